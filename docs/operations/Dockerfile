@@ -7,6 +7,6 @@ RUN cargo build --locked --profile dist -p tidings
 # A C library, certificates and no shell. It runs as user 65532.
 FROM gcr.io/distroless/cc-debian12:nonroot
 COPY --from=build /tidings/target/dist/tidings /usr/local/bin/tidings
-EXPOSE 7000 8000
+EXPOSE 7000/tcp 7000/udp 8000/tcp
 ENTRYPOINT ["/usr/local/bin/tidings"]
 CMD ["agent", "--help"]

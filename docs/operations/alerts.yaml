@@ -140,7 +140,7 @@ groups:
         annotations:
           summary: "{{ printf \"%.1f\" $value }} exchanges a second that {{ $labels.instance }} opens fail"
           why: "Gossip still works on the rest, but slower. Beside members that died it means loss, a firewall, or a seed that is gone."
-          action: "GET /v1/exchanges of that agent names the peers. timed-out: something drops packets; refused: nobody listens there; failed: the connection broke."
+          action: "GET /v1/exchanges of that agent names the peers. refused: no connection came about, since nobody listens there or a firewall drops or rejects it; timed-out: connected, then silence, as with loss or a small MTU; failed: the connection broke."
 
       - alert: TidingsTlsRefused
         expr: >
@@ -150,7 +150,7 @@ groups:
         annotations:
           summary: "TLS ends exchanges of {{ $labels.instance }}"
           why: "A certificate has run out, is of an authority that is not trusted, or lacks the name; or a peer speaks no TLS."
-          action: "The log at warn names the peer and the reason. Renew the files, then SIGHUP the agent that has them."
+          action: "The log at warn names the peer and the reason. Renew the files, then reload the agent that has them."
 
       - alert: TidingsCertificateExpiresSoon
         expr: >
@@ -161,7 +161,7 @@ groups:
         annotations:
           summary: "A certificate of {{ $labels.instance }} ends within a week, or has ended"
           why: "From then on all peers refuse this node, and it is dead to them."
-          action: "Replace the certificate and its key, then SIGHUP the agent."
+          action: "Replace the certificate and its key, then reload the agent."
 
       - alert: TidingsPacketsRejected
         expr: >

@@ -1,5 +1,6 @@
-# A cluster of agents: three pods that find each other by a headless service. Before it, the token:
+# A cluster of agents: three pods that find each other by a headless service. Before it, the key and the token:
 #
+#   kubectl create secret generic tidings-key --from-literal=key="$(openssl rand -hex 32)"
 #   kubectl create secret generic tidings-http-token --from-literal=token="$(openssl rand -hex 32)"
 #
 # There is no published image: `image` below is to be one of yours, with the binary at /usr/local/bin/tidings.
@@ -38,6 +39,7 @@ data:
     cluster_id = "production"
     listen = "0.0.0.0:7000"
     seeds = ["tidings:7000"]
+    key_file = "/etc/tidings-key/key"
     # The lifetime of the service's DNS records is 30 s by default.
     resolve_interval = "30s"
 
@@ -112,6 +114,7 @@ spec:
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
           ports:
             - {name: gossip, containerPort: 7000}
+            - {name: gossip-udp, containerPort: 7000, protocol: UDP}
             - {name: http, containerPort: 8000}
           # Both answer without a token. /healthz: 200 while the gossip loop runs, 503 from when the agent leaves. /readyz: 200
           # once it has reached its cluster, so that a rollout with a wrong cluster_id or authority stops at its first pod.
@@ -137,12 +140,15 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: config, mountPath: /etc/tidings, readOnly: true}
+            - {name: key, mountPath: /etc/tidings-key, readOnly: true}
             - {name: token, mountPath: /etc/tidings-token, readOnly: true}
       volumes:
         - name: config
           configMap: {name: tidings}
+        # 0440, which programs that read YAML take for different numbers.
+        - name: key
+          secret: {secretName: tidings-key, defaultMode: 288}
         - name: token
-          # 0440, which programs that read YAML take for different numbers.
           secret: {secretName: tidings-http-token, defaultMode: 288}
 ---
 # Nodes are drained one at a time.
@@ -156,7 +162,7 @@ spec:
   selector:
     matchLabels: {app.kubernetes.io/name: tidings}
 ---
-# Without TLS whoever reaches the gossip port is a member. Programs that are members themselves belong in its `from`.
+# Only members need the gossip port. Programs that are members themselves belong in its `from`, and need the key.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -172,5 +178,6 @@ spec:
             matchLabels: {app.kubernetes.io/name: tidings}
       ports:
         - {port: gossip}
+        - {port: gossip-udp, protocol: UDP}
     - ports:
         - {port: http}

@@ -4,7 +4,7 @@
 //! already run on async-std, and `tidings-smol` in new ones. Both have the same types and methods, so to switch you
 //! only change the crate's name.
 //!
-//! A [`Cluster`] is a handle to one member. Members gossip over TCP, detect which of them are live, and replicate
+//! A [`Cluster`] is a handle to one member. Members gossip over UDP and TCP, detect which of them are live, and replicate
 //! each member's key-values to all others. A member can also join a cluster of Python aiocluster nodes.
 //!
 //! ```
@@ -47,6 +47,8 @@
 //!
 //! [RUSTSEC-2025-0052]: https://rustsec.org/advisories/RUSTSEC-2025-0052.html
 
+mod datagrams;
+
 use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
@@ -54,8 +56,12 @@ use std::time::Instant;
 
 use async_std::net::{TcpListener, TcpStream, ToSocketAddrs};
 use async_std::task;
-use tidings_driver::Runtime;
+use tidings_driver::{DatagramSocket, Runtime};
 
+#[cfg(feature = "key")]
+pub use tidings_driver::KeyError;
+#[expect(deprecated, reason = "a former name")]
+pub use tidings_driver::LiveNodes;
 #[cfg(feature = "json")]
 pub use tidings_driver::core::JsonError;
 pub use tidings_driver::core::{
@@ -65,9 +71,9 @@ pub use tidings_driver::core::{
     VersionedValue,
 };
 pub use tidings_driver::{
-    Answer, Answers, ClusterStats, Direction, DriverStats, EventStats, ExchangeOutcome, HookStats, JoinError, Lagged,
-    LeaveReport, OutcomeCounts, RecentExchange, Seed, SeedState, ShutdownReport, StartError, Subscription, WaitError,
-    Watch, WriteError, core,
+    Answer, Answers, ClusterStats, Death, Direction, DriverStats, Encryption, EventStats, ExchangeOutcome, HookStats,
+    JoinError, Lagged, LeaveReport, OutcomeCounts, RecentExchange, Seed, SeedState, ShutdownReport, StartError,
+    Subscription, Transport, WaitError, Watch, WriteError, core,
 };
 #[cfg(feature = "tls-no-provider")]
 pub use tidings_driver::{Tls, TlsError, rustls};
@@ -132,6 +138,10 @@ impl Runtime for AsyncStd {
 
     async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
         TcpStream::connect(address).await.map(prepared)
+    }
+
+    async fn bind_datagrams(address: SocketAddr) -> io::Result<Box<dyn DatagramSocket>> {
+        datagrams::bind(address)
     }
 
     async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {

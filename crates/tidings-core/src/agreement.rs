@@ -8,8 +8,8 @@
 use core::time::Duration;
 
 use crate::config::Dialect;
-use crate::members::LastSeen;
 use crate::time::Instant;
+use crate::time::LastSeen;
 
 /// The cluster goes back to the dialect between nodes of ours when no node has needed aiocluster's for so long.
 const QUIET: Duration = Duration::from_secs(60);

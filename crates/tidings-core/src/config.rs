@@ -45,8 +45,8 @@ pub struct Config {
     /// the first interval.
     #[cfg_attr(feature = "serde", serde(with = "crate::readable::seconds"))]
     pub gossip_interval: Duration,
-    /// The number of live nodes that each round gossips with (the fanout) in [`Dialect::Aiocluster`], 1 to 64. A round may
-    /// also contact a dead node and a seed. Default: 3.
+    /// The number of live nodes that each round gossips with (the fanout), 1 to 64. A round may also contact a dead node and
+    /// a seed. Default: 3.
     pub gossip_count: usize,
     /// Addresses to contact until other nodes are known, and occasionally after that. This node's own address is
     /// skipped.
@@ -204,9 +204,9 @@ impl ExchangeTimeouts {
 
 /// Settings of the phi-accrual failure detector, with aiocluster's names.
 ///
-/// The defaults differ from aiocluster's. They were chosen by measurement (docs/simulation.md, "Detection against
-/// false positives"): they detect crashes sooner than [`FailureDetectorConfig::aiocluster`], especially of nodes that
-/// started recently, and raise fewer false alarms when packets are lost. Nodes with different settings can share a
+/// The defaults differ from aiocluster's. They were chosen by measurement (docs/benchmarks.md, "The aiocluster
+/// dialect"): they detect crashes sooner than [`FailureDetectorConfig::aiocluster`], especially of nodes that started
+/// recently, and raise fewer false alarms when packets are lost. Nodes with different settings can share a
 /// cluster.
 #[derive(Clone, Debug, PartialEq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(default, deny_unknown_fields))]
@@ -387,7 +387,7 @@ impl Config {
         self.failure_detector.initial_interval.unwrap_or_else(|| SHORTEST.max(self.gossip_interval))
     }
 
-    /// How long a node is silent, at the usual intervals, before it is taken for dead.
+    /// In aiocluster's dialect: how long a node is silent, at the usual intervals, before it is taken for dead.
     pub(crate) fn shortest_suspicion(&self) -> Duration {
         let secs = self.initial_interval().as_secs_f64() * self.failure_detector.phi_threshold;
         Duration::try_from_secs_f64(secs).unwrap_or(Duration::MAX)

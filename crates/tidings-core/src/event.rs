@@ -58,15 +58,15 @@ pub enum EventKind {
         /// The node.
         node: NodeId,
     },
-    /// This node reaches no other member, or fewer than half of those that it knew, so its view may be out of date.
+    /// More than half of the members vanished at about the same time, so this node may be cut off, and its view out of date.
     /// Emitted once; read [`Node::reachable_ratio`](crate::Node::reachable_ratio) to follow what happens next.
     Isolated {
         /// The number of live members, without this node.
         reachable: usize,
-        /// The number of members that were live and have not left or been forgotten since.
+        /// The same, and those that vanished. Members that left or were forgotten since do not count.
         known: usize,
     },
-    /// This node reaches half of the members again, or has forgotten those that it cannot reach.
+    /// This node reaches half as many members again, or has forgotten those that vanished.
     Reconnected {
         /// As in `Isolated`.
         reachable: usize,
@@ -247,7 +247,35 @@ impl fmt::Display for Beginning<'_> {
 }
 
 impl EventKind {
-    /// A stable identifier for the kind of event, such as `node-joined` or `key-changed`.
+    /// A stable word for programs, such as `member-live` or `key-changed`. The agent's events and metrics use the same
+    /// words.
+    #[must_use]
+    pub fn code(&self) -> &'static str {
+        match self {
+            EventKind::NodeJoined { .. } => "member-live",
+            EventKind::NodeLeft { .. } => "member-left",
+            EventKind::NodeDied { .. } => "member-dead",
+            EventKind::NodeSuspected { .. } => "member-suspected",
+            EventKind::NodeRecovered { .. } => "member-recovered",
+            EventKind::NodeForgotten { .. } => "member-forgotten",
+            EventKind::NodeRestarted { .. } => "member-restarted",
+            EventKind::NodeMoved { .. } => "member-moved",
+            EventKind::NodeConflict { .. } => "name-conflict",
+            EventKind::NameRefused { .. } => "name-refused",
+            EventKind::Isolated { .. } => "isolated",
+            EventKind::Reconnected { .. } => "reconnected",
+            EventKind::OtherCluster { .. } => "other-cluster",
+            EventKind::KeyChanged { new, .. } if new.is_readable() => "key-changed",
+            EventKind::KeyChanged { .. } => "key-deleted",
+            EventKind::VersionRefused { .. } => "version-refused",
+            EventKind::DigestTruncated { .. } => "digest-truncated",
+            EventKind::DialectChanged { .. } => "dialect-changed",
+            EventKind::LeaveFinished { .. } => "leave-finished",
+        }
+    }
+
+    /// The variant's name, such as `node-joined`.
+    #[deprecated(note = "use `code`, the word that the agent uses too")]
     #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {

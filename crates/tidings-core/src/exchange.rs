@@ -2,6 +2,9 @@
 
 mod deadline;
 mod outcome;
+mod purpose;
+mod rejected;
+mod source;
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::string::String;
@@ -12,14 +15,16 @@ use core::net::{IpAddr, Ipv6Addr};
 use core::time::Duration;
 
 use crate::config::ExchangeTimeouts;
-use crate::error::Rejected;
 use crate::id::{Address, NodeId};
-use crate::members::{Proof, Source};
-use crate::time::Instant;
+use crate::identity::Proof;
+use crate::time::{Instant, Timers};
 use deadline::{Deadlines, Due};
 
 pub use deadline::Deadline;
 pub use outcome::Outcome;
+pub(crate) use purpose::Purpose;
+pub use rejected::Rejected;
+pub(crate) use source::Source;
 
 /// Identifies an exchange for as long as the node runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -166,42 +171,58 @@ struct Exchange {
     /// What is under way: `Connect`, then `Packet`; and since when, on the active clock.
     step: Deadline,
     step_began_at: Instant,
-    /// When this step must be over, and with it perhaps the whole.
-    due: Due,
     /// When all of it must be over.
     total_due: Instant,
     /// What is to be sent first is too old after this.
     stale_after: Instant,
     /// Whence it was accepted; `None`: dialled.
     accepted_from: Option<IpAddr>,
-    aim: Aim,
+    /// What it was dialled for.
+    purpose: Option<Purpose>,
+    /// Whether its end says how well this node reaches others: it gossips with one that is live, as far as is known, and has
+    /// not been silent for long.
+    measures_reach: bool,
+    /// When it was dialled.
+    sent: Instant,
+    wait: Wait,
     /// Where it was dialled, as long as nobody has answered there.
     unanswered: Option<Address>,
     /// When this node last had something to say on it.
     asked_at: Instant,
+    /// The answer to that may be written already, and only needs a connection.
+    is_answered: bool,
     /// Who speaks on it, once it has.
     peer: Option<NodeId>,
 }
 
-/// What an exchange was dialled for.
-#[derive(Clone, Copy, Debug, Default)]
+/// Whether the node that was dialled still has to answer, in tidings' own dialect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub(crate) struct Aim {
-    /// To say goodbye.
-    pub(crate) tells_farewell: bool,
-    /// To gossip with a node that is live, as far as is known, and has not been silent for long.
-    pub(crate) to_live: bool,
-    /// Not to gossip, but to find out whether a node lives, or to deliver. These have places of their own: many are open while
-    /// nodes do not answer, and the rounds have to go on.
-    pub(crate) is_probe: bool,
+enum Wait {
+    /// It has answered, or its answer does not matter.
+    Over,
+    InTime,
+    /// Its silence has had its consequences already. How late it is shows how slow the links are.
+    Late,
+}
+
+/// An exchange whose first answer has come, or will not come any more.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Pending {
+    pub(crate) purpose: Purpose,
+    pub(crate) sent: Instant,
+    /// It was too late already.
+    pub(crate) is_late: bool,
 }
 
 /// What an exchange was when it was closed.
 #[derive(Clone, Debug)]
 pub(crate) struct Closed {
     pub(crate) stage: Stage,
-    pub(crate) aim: Aim,
+    pub(crate) purpose: Option<Purpose>,
+    pub(crate) measures_reach: bool,
     pub(crate) unanswered: Option<Address>,
+    pub(crate) pending: Option<Pending>,
 }
 
 /// Returns the network that counts as one caller: an IPv4 address itself, or the first address of its IPv6 /64 network.
@@ -236,6 +257,8 @@ pub(crate) struct Exchanges {
     accepted_by_ip: BTreeMap<IpAddr, usize>,
     last_id: u64,
     deadlines: Deadlines,
+    /// When those that wait for their first answer have waited for too long.
+    late: Timers<ExchangeId>,
     aborts: VecDeque<Abort>,
 }
 
@@ -266,32 +289,45 @@ impl Patience<'_> {
 
 impl Exchanges {
     /// Opens an exchange by dialling `to`.
-    pub(crate) fn dial(&mut self, patience: Patience<'_>, to: Address, aim: Aim) -> ExchangeId {
-        self.probes += usize::from(aim.is_probe);
+    pub(crate) fn dial(
+        &mut self,
+        patience: Patience<'_>,
+        to: Address,
+        purpose: Purpose,
+        measures_reach: bool,
+    ) -> ExchangeId {
+        self.probes += usize::from(purpose.is_probe());
         let total_due = patience.active + patience.timeouts.total;
-        self.insert(Exchange {
-            unanswered: Some(to.clone()),
-            asked_at: patience.now,
-            stage: Stage::SynAck { to, asked_at: patience.now },
-            opened_at: patience.active,
-            step: Deadline::Connect,
-            step_began_at: patience.active,
-            due: patience.due(patience.timeouts.connect, total_due),
-            total_due,
-            stale_after: patience.now + patience.timeouts.connect,
-            accepted_from: None,
-            aim,
-            peer: None,
-        })
+        let due = patience.due(patience.timeouts.connect, total_due);
+        self.insert(
+            due,
+            Exchange {
+                unanswered: Some(to.clone()),
+                asked_at: patience.now,
+                is_answered: false,
+                stage: Stage::SynAck { to, asked_at: patience.now },
+                opened_at: patience.active,
+                step: Deadline::Connect,
+                step_began_at: patience.active,
+                total_due,
+                stale_after: patience.now + patience.timeouts.connect,
+                accepted_from: None,
+                purpose: Some(purpose),
+                measures_reach,
+                sent: patience.now,
+                wait: Wait::Over,
+                peer: None,
+            },
+        )
     }
 
-    /// The same in the dialect between nodes of ours, for whoever is at `to`.
+    /// The same in the dialect between nodes of ours, for whoever is at `to`. An answer after `late_at` is late.
     pub(crate) fn dial_message(
         &mut self,
         patience: Patience<'_>,
         to: Address,
-        is_announced: bool,
-        aim: Aim,
+        (purpose, is_announced): (Purpose, bool),
+        late_at: Instant,
     ) -> ExchangeId {
         let stage = Stage::Message {
             to: Some(to.clone()),
@@ -300,11 +336,50 @@ impl Exchanges {
             is_announced,
             acknowledged: None,
         };
-        let id = self.dial(patience, to, aim);
+        let id = self.dial(patience, to, purpose, matches!(purpose, Purpose::Round(_)));
         if let Some(exchange) = self.open.get_mut(&id) {
-            exchange.stage = stage;
+            (exchange.stage, exchange.wait) = (stage, Wait::InTime);
+            self.late.set(id, late_at);
         }
         id
+    }
+
+    /// The first answer to an exchange has come, or does not matter any more. `None`: that was so before.
+    pub(crate) fn take_pending(&mut self, id: ExchangeId) -> Option<Pending> {
+        let exchange = self.open.get_mut(&id).filter(|exchange| exchange.wait != Wait::Over)?;
+        self.late.cancel(&id);
+        let is_late = core::mem::replace(&mut exchange.wait, Wait::Over) == Wait::Late;
+        Some(Pending { purpose: exchange.purpose?, sent: exchange.sent, is_late })
+    }
+
+    /// The next exchange whose first answer is late from now on.
+    pub(crate) fn next_late(&mut self, now: Instant) -> Option<Pending> {
+        let (_, id) = self.late.pop(now)?;
+        let exchange = self.open.get_mut(&id)?;
+        exchange.wait = Wait::Late;
+        Some(Pending { purpose: exchange.purpose?, sent: exchange.sent, is_late: false })
+    }
+
+    /// When that is.
+    pub(crate) fn next_late_at(&self) -> Option<Instant> {
+        self.late.next()
+    }
+
+    /// No answer matters any more: the cluster speaks the other dialect.
+    pub(crate) fn forget_pending(&mut self) {
+        self.late = Timers::default();
+        self.open.values_mut().for_each(|exchange| exchange.wait = Wait::Over);
+    }
+
+    /// Those that wait for their first answer, late or not.
+    pub(crate) fn pending(&self) -> impl Iterator<Item = Purpose> {
+        self.open.values().filter(|exchange| exchange.wait != Wait::Over).filter_map(|exchange| exchange.purpose)
+    }
+
+    /// Whether a late answer is taken all the same: it shows how slow the links are.
+    pub(crate) fn is_patient(&self, id: ExchangeId) -> bool {
+        let exchange = self.open.get(&id).filter(|exchange| exchange.wait != Wait::Over);
+        exchange.and_then(|exchange| exchange.purpose).is_some_and(Purpose::is_patient)
     }
 
     /// Takes in an exchange opened by a peer, which may have waited for so long; `None`: there are too many, of all peers or
@@ -328,26 +403,32 @@ impl Exchanges {
         self.accepted += 1;
         self.accepted_by_ip.insert(caller, its_own + 1);
         let total_due = patience.active + patience.timeouts.total;
-        Some(self.insert(Exchange {
-            unanswered: None,
-            asked_at: patience.now,
-            stage: Stage::Syn { accepted_at: patience.now, may_have_waited },
-            opened_at: patience.active,
-            step: Deadline::Packet,
-            step_began_at: patience.active,
-            due: patience.due_of_peer(total_due),
-            total_due,
-            stale_after: Instant::FAR_FUTURE,
-            accepted_from: Some(from),
-            aim: Aim::default(),
-            peer: None,
-        }))
+        Some(self.insert(
+            patience.due_of_peer(total_due),
+            Exchange {
+                unanswered: None,
+                asked_at: patience.now,
+                is_answered: false,
+                stage: Stage::Syn { accepted_at: patience.now, may_have_waited },
+                opened_at: patience.active,
+                step: Deadline::Packet,
+                step_began_at: patience.active,
+                total_due,
+                stale_after: Instant::FAR_FUTURE,
+                accepted_from: Some(from),
+                purpose: None,
+                measures_reach: false,
+                sent: patience.now,
+                wait: Wait::Over,
+                peer: None,
+            },
+        ))
     }
 
-    fn insert(&mut self, exchange: Exchange) -> ExchangeId {
+    fn insert(&mut self, due: Due, exchange: Exchange) -> ExchangeId {
         self.last_id += 1;
         let id = ExchangeId(self.last_id);
-        self.deadlines.insert(exchange.due, id);
+        self.deadlines.set(id, due);
         self.open.insert(id, exchange);
         id
     }
@@ -360,13 +441,15 @@ impl Exchanges {
         // Its reader allows for as long as connecting may take. The deadline, on the active clock, leaves pauses out.
         if patience.now > exchange.stale_after {
             // That says nothing of the network.
-            exchange.aim.to_live = false;
+            exchange.measures_reach = false;
             exchange.unanswered = None;
             return false;
         }
-        exchange.asked_at = patience.now;
-        if let Stage::Message { asked_at, .. } = &mut exchange.stage {
-            *asked_at = patience.now;
+        if !exchange.is_answered {
+            exchange.asked_at = patience.now;
+            if let Stage::Message { asked_at, .. } = &mut exchange.stage {
+                *asked_at = patience.now;
+            }
         }
         self.begin_step(patience, id);
         true
@@ -383,13 +466,12 @@ impl Exchanges {
     /// The next packet, ours or the peer's, has from now on its own time.
     pub(crate) fn begin_step(&mut self, patience: Patience<'_>, id: ExchangeId) {
         if let Some(exchange) = self.open.get_mut(&id) {
-            self.deadlines.remove(exchange.due, id);
             (exchange.step, exchange.step_began_at) = (Deadline::Packet, patience.active);
-            exchange.due = match exchange.accepted_from {
+            let due = match exchange.accepted_from {
                 Some(_) => patience.due_of_peer(exchange.total_due),
                 None => patience.due(patience.timeouts.packet, exchange.total_due),
             };
-            self.deadlines.insert(exchange.due, id);
+            self.deadlines.set(id, due);
         }
     }
 
@@ -410,8 +492,7 @@ impl Exchanges {
 
     /// Has the caller cut the connection of an exchange that is about to be closed.
     pub(crate) fn abort(&mut self, id: ExchangeId) {
-        if let Some(exchange) = self.open.get(&id) {
-            let due = self.deadlines.valid(exchange.due);
+        if let Some((exchange, due)) = self.open.get(&id).zip(self.deadlines.of(id)) {
             let (deadline, since) = match due < exchange.total_due {
                 true => (exchange.step, exchange.step_began_at),
                 false => (Deadline::Total, exchange.opened_at),
@@ -447,13 +528,14 @@ impl Exchanges {
         if self.accepted != by_ip.values().sum::<usize>() || self.accepted_by_ip != by_ip {
             return Err("the accepted ones are not as many as are counted");
         }
-        if self.probes != self.open.values().filter(|exchange| exchange.aim.is_probe).count() {
+        if self.probes != self.open.values().filter(|exchange| exchange.purpose.is_some_and(Purpose::is_probe)).count()
+        {
             return Err("the probes are not as many as are counted");
         }
         if self.open.last_key_value().is_some_and(|(id, _)| id.0 > self.last_id) {
             return Err("one is open that is still to come");
         }
-        if !self.deadlines.are(self.open.iter().map(|(id, exchange)| (exchange.due, *id))) {
+        if !self.deadlines.are(self.open.keys().copied()) {
             return Err("the deadlines are not those of the open ones");
         }
         Ok(())
@@ -474,6 +556,29 @@ impl Exchanges {
         self.accepted
     }
 
+    /// A dialled exchange goes on over a connection, under the id that this gives. `is_answered`: to get an answer that is written
+    /// already.
+    pub(crate) fn redial(&mut self, patience: Patience<'_>, id: ExchangeId, is_answered: bool) -> Option<ExchangeId> {
+        let late_at = self.late.get(&id);
+        let exchange = self.remove(id)?;
+        self.probes += usize::from(exchange.purpose.is_some_and(Purpose::is_probe));
+        let due = patience.due(patience.timeouts.connect, exchange.total_due);
+        let stale_after = patience.now + patience.timeouts.connect;
+        let began = (Deadline::Connect, patience.active);
+        let id =
+            self.insert(due, Exchange { step: began.0, step_began_at: began.1, stale_after, is_answered, ..exchange });
+        late_at.into_iter().for_each(|late_at| self.late.set(id, late_at));
+        Some(id)
+    }
+
+    /// A connection that was accepted goes on with an exchange that was, too.
+    pub(crate) fn take_over(&mut self, connection: ExchangeId, begun: ExchangeId) {
+        let Some(Exchange { stage, asked_at, peer, .. }) = self.remove(begun) else { return };
+        if let Some(exchange) = self.open.get_mut(&connection) {
+            (exchange.stage, exchange.asked_at, exchange.peer) = (stage, asked_at, peer);
+        }
+    }
+
     /// The exchange with this address that is open by our dialling, and not answered yet.
     pub(crate) fn dialling(&self, address: &Address) -> Option<ExchangeId> {
         let is_there = |stage: &Stage| match stage {
@@ -486,6 +591,10 @@ impl Exchanges {
     /// Whether there is one.
     pub(crate) fn is_dialling(&self, address: &Address) -> bool {
         self.dialling(address).is_some()
+    }
+
+    pub(crate) fn is_open(&self, id: ExchangeId) -> bool {
+        self.open.contains_key(&id)
     }
 
     /// What the exchange waits for, if it is open and this node has that role in it. From now on it waits for
@@ -546,8 +655,15 @@ impl Exchanges {
 
     /// Forgets an exchange and gives what it was.
     pub(crate) fn close(&mut self, id: ExchangeId) -> Option<Closed> {
+        let pending = self.take_pending(id);
+        let Exchange { stage, purpose, measures_reach, unanswered, .. } = self.remove(id)?;
+        Some(Closed { stage, purpose, measures_reach, unanswered, pending })
+    }
+
+    fn remove(&mut self, id: ExchangeId) -> Option<Exchange> {
         let exchange = self.open.remove(&id)?;
-        self.deadlines.remove(exchange.due, id);
+        self.late.cancel(&id);
+        self.deadlines.cancel(id);
         if let Some(ip) = exchange.accepted_from {
             self.accepted -= 1;
             let caller = caller_network(ip);
@@ -558,9 +674,8 @@ impl Exchanges {
                 }
             }
         }
-        let Exchange { stage, aim, unanswered, .. } = exchange;
-        self.probes -= usize::from(aim.is_probe);
-        Some(Closed { stage, aim, unanswered })
+        self.probes -= usize::from(exchange.purpose.is_some_and(Purpose::is_probe));
+        Some(exchange)
     }
 }
 

@@ -52,6 +52,18 @@ impl PeerIdentity {
     }
 }
 
+/// What speaks for the word of a node about itself. The better one is the greater one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(crate) enum Proof {
+    /// It dialled this node and said so; anybody can.
+    Presence,
+    /// It answered where it says that it is reached.
+    Address,
+    /// Its certificate holds the name that it goes by.
+    Certificate,
+}
+
 /// The DNS names and IP addresses among a certificate's subject alternative names. The common name does not count.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]

@@ -31,11 +31,10 @@ use crate::config::Dialect;
 use crate::exchange::{Abort, Reply, Transmit, Via};
 use crate::id::{NodeId, Run};
 use crate::identity::PeerIdentity;
-use crate::members::LastSeen;
 use crate::node::Node;
 use crate::snapshot::Member;
 use crate::state::{ENTRY_OVERHEAD, LEFT_KEY, LONGEST_FAREWELL, NodeState, ValueStatus, VersionedValue};
-use crate::time::Instant;
+use crate::time::{Instant, LastSeen};
 use crate::work::Work;
 
 /// A violated invariant.
@@ -69,10 +68,12 @@ pub fn check(node: &Node) -> Result<(), Violation> {
     let limits = &knowledge.config.limits;
     let tables = [
         ("exchanges", node.exchanges().check()),
+        ("datagrams", node.datagrams().check(|exchange| node.exchanges().is_open(exchange))),
         ("own state", knowledge.own.check()),
         ("members", knowledge.members.check()),
         ("events", knowledge.events.check()),
         ("messages", knowledge.messages.check(limits)),
+        ("table", node.tidings().map_or(Ok(()), |tidings| tidings.check(knowledge))),
     ];
     for (table, result) in tables {
         result.map_err(|what| Violation { invariant: 7, message: format!("{}: {table}: {what}", node.id()) })?;
@@ -273,7 +274,12 @@ pub fn rejection(now: Instant, node: &Node, via: Via, packet: &[u8]) -> Result<(
     let mut after = node.clone();
     let reply = after.handle_packet(now, via, packet, &PeerIdentity::default());
     if let Some(rejected) = &reply.rejected {
-        let view = |node: &Node| format!("{:?}", node.snapshot(now).members);
+        let view = |node: &Node| {
+            let mut members = node.snapshot(now).members;
+            // Its own heartbeat counts what it sends, and it may have answered.
+            members.iter_mut().filter(|member| member.id == *node.id()).for_each(|own| own.heartbeat = 0);
+            format!("{members:?}")
+        };
         let (was, is) = (view(node), view(&after));
         ensure(10, was == is, || format!("a packet rejected ({rejected}) turned {was} into {is}"))?;
     }

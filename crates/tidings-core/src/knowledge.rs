@@ -1,23 +1,26 @@
 //! Everything that a node knows, independent of the dialect.
 
+pub(crate) mod claims;
+
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::agreement::Agreement;
-use crate::claims::Claims;
 use crate::config::Config;
 use crate::confirmation::Confirmation;
 use crate::event::{EventKind, EventQueue};
+use crate::exchange::Source;
 use crate::id::{NodeId, Run};
-use crate::members::{Env, Members, Source, Word};
+use crate::members::{Env, Members, Word};
 use crate::messages::Messages;
 use crate::rng::Random;
 use crate::settings::Settings;
 use crate::state::{Claim, KeyChange, KeyValueUpdate, OwnState};
 use crate::stats::Stats;
 use crate::suspicion::{Detector, DigestCoverage, LocalHealth};
-use crate::time::Instant;
+use crate::time::Moment;
+use claims::Claims;
 
 /// All that a node knows.
 #[derive(Clone, Debug)]
@@ -54,13 +57,6 @@ pub(crate) struct Knowledge {
     pub(crate) messages: Messages,
     /// What peers claimed to hold of its own key-values.
     pub(crate) claims: Claims,
-}
-
-/// The time of an input: as it is, and as this process has been running.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Moment {
-    pub(crate) now: Instant,
-    pub(crate) active: Instant,
 }
 
 impl Knowledge {
@@ -164,7 +160,8 @@ impl Knowledge {
             return false;
         }
         // Who may have holes tells of nothing that it has not shown before: else the owner would never hear of a lie.
-        let shown = if claim.complete_to.is_none() { peer.heard_version } else { u64::MAX };
+        let may_lie = claim.complete_to.is_none() && !word.is_proved();
+        let shown = if may_lie { peer.heard_version } else { u64::MAX };
         let key_values = &key_values[..key_values.partition_point(|update| update.version <= shown)];
         let Some(applied) = members.apply(&mut env, position, claim, key_values, word) else { return false };
         self.stats.deltas_ignored += u64::from(applied.ignored);

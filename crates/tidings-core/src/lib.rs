@@ -20,6 +20,9 @@
 //!   on. An exchange ends either with your call to [`handle_closed`](Node::handle_closed), or with an [`Abort`] from
 //!   the node, which enforces all deadlines ([`ExchangeTimeouts`]). The only timer you need is the one for
 //!   `poll_timeout`.
+//! - **Datagrams** are optional. After [`set_max_datagram_bytes`](Node::set_max_datagram_bytes), also drain
+//!   [`poll_datagram`](Node::poll_datagram), and pass what arrives to [`handle_datagram`](Node::handle_datagram). Most
+//!   exchanges then need no connection.
 //! - **Determinism**: the same config, seed and inputs produce the same outputs, byte for byte.
 //!
 //! # A whole run loop
@@ -121,10 +124,10 @@ extern crate alloc;
 extern crate std;
 
 mod agreement;
-mod claims;
 mod config;
 mod confirmation;
 mod conflict;
+mod datagrams;
 mod dialect;
 mod dials;
 mod error;
@@ -148,6 +151,7 @@ pub mod reconcile;
 #[cfg(feature = "record")]
 pub mod record;
 mod rng;
+mod seed_search;
 mod self_reach;
 mod settings;
 mod snapshot;
@@ -163,18 +167,19 @@ mod work;
 pub use agreement::DialectClaim;
 pub use config::{Config, DetectionConfig, Dialect, ExchangeTimeouts, FailureDetectorConfig};
 pub use conflict::Conflict;
-pub use error::{ConfigError, ForgetError, Rejected};
+pub use datagrams::{Carried, Datagram, Recipient};
+pub use error::ConfigError;
 pub use event::{Event, EventKind};
 pub use evidence::Evidence;
-pub use exchange::{Abort, Deadline, ExchangeId, Next, Outcome, Reply, Transmit, Via, caller_network};
+pub use exchange::{Abort, Deadline, ExchangeId, Next, Outcome, Rejected, Reply, Transmit, Via, caller_network};
 pub use id::{Address, DialRule, HostNameError, NodeId, ParseAddressError, ParseDialRuleError, Run};
 pub use identity::{CertificateNames, PeerIdentity};
-pub use limits::{DecodeLimits, Limits, MAX_VERSION};
-pub use members::{Contact, DialFailure};
-pub use messages::{MAX_BROADCAST_BYTES, Message, MessageError, MessageId, MessageKind, Response};
+pub use limits::{DecodeLimits, Limits, MAX_BROADCAST_BYTES, MAX_VERSION};
+pub use members::ForgetError;
+pub use messages::{Message, MessageError, MessageId, MessageKind, Response};
 pub use node::{DialError, Node};
 pub use settings::{Settings, SettingsRange};
-pub use snapshot::{Liveness, Member, Snapshot};
+pub use snapshot::{Contact, DialFailure, Liveness, Member, Snapshot};
 #[cfg(feature = "json")]
 pub use state::JsonError;
 pub use state::{

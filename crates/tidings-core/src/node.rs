@@ -8,23 +8,28 @@ use core::net::IpAddr;
 use core::time::Duration;
 
 use crate::config::{Config, Dialect};
+use crate::datagrams::Datagrams;
 use crate::dialect;
 use crate::dialect::aiocluster::Aiocluster;
 use crate::dialect::tidings::Tidings;
 use crate::dials::Dials;
-use crate::error::{ConfigError, ForgetError};
+use crate::error::ConfigError;
 use crate::event::{Event, EventKind};
-use crate::exchange::{Abort, Closed, ExchangeId, Exchanges, Next, Outcome, Patience, Reply, Stage, Transmit, Via};
+use crate::exchange::{
+    Abort, Closed, ExchangeId, Exchanges, Next, Outcome, Patience, Pending, Purpose, Reply, Stage, Transmit, Via,
+};
 use crate::farewell::Farewell;
 use crate::id::{Address, NodeId, Run};
 use crate::identity::PeerIdentity;
-use crate::knowledge::{Knowledge, Moment};
+use crate::knowledge::Knowledge;
+use crate::members::ForgetError;
 use crate::reach::Reach;
 use crate::rng::Random;
+use crate::seed_search::SeedSearch;
 use crate::self_reach::SelfReach;
 use crate::stats::Stats;
 use crate::suspicion::{ActiveClock, Attention};
-use crate::time::Instant;
+use crate::time::{Instant, Moment};
 use crate::wire::tidings::holds_message;
 
 /// A local pause shorter than this is none: schedulers are late now and then.
@@ -36,12 +41,14 @@ const MIN_PAUSE: Duration = Duration::from_millis(250);
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub struct Node {
     knowledge: Knowledge,
-    dialect: Aiocluster,
+    aiocluster: Aiocluster,
     /// The dialect between nodes of ours, while it is the one that is spoken.
     tidings: Option<Box<Tidings>>,
     exchanges: Exchanges,
+    datagrams: Datagrams,
     transmits: VecDeque<Transmit>,
     seeds: Vec<Address>,
+    seed_search: SeedSearch,
     self_reach: SelfReach,
     reach: Reach,
     dials: Dials,
@@ -72,14 +79,17 @@ impl Node {
         let mut knowledge = Knowledge::new(config, random);
         // aiocluster's first heartbeat is 1, and 0 means that none was heard.
         knowledge.own.heartbeat = 1;
-        let tidings = dialect::tidings_of(&knowledge);
+        let tidings = dialect::tidings_of(&mut knowledge);
         Ok(Node {
             knowledge,
             tidings,
-            dialect: Aiocluster::default(),
+            aiocluster: Aiocluster::default(),
             exchanges: Exchanges::default(),
+            // Of its own, so that a node without datagrams draws what it always drew.
+            datagrams: Datagrams::new(now, Random::from_seed(seed.map(|byte| !byte))),
             transmits: VecDeque::new(),
             seeds,
+            seed_search: SeedSearch::default(),
             self_reach: SelfReach::default(),
             reach: Reach::default(),
             dials: Dials::default(),
@@ -122,13 +132,12 @@ impl Node {
     #[must_use]
     pub fn handle_connected(&mut self, now: Instant, exchange: ExchangeId) -> bool {
         let at = self.moment(now);
-        let is_patient = self.tidings.as_ref().is_some_and(|tidings| tidings.is_worth_waiting(exchange));
-        let timeouts = self.message_timeouts(is_patient);
+        let timeouts = self.message_timeouts(self.exchanges.is_patient(exchange));
         let patience = patience(&self.knowledge.config, at);
         let patience = timeouts.as_ref().map_or(patience, |timeouts| Patience { timeouts, ..patience });
         let is_to_be_sent = self.exchanges.connected(patience, exchange);
-        if let Some(tidings) = self.tidings.as_mut().filter(|_| !is_to_be_sent) {
-            tidings.unsent(&mut self.knowledge, at.now, exchange);
+        if !is_to_be_sent {
+            self.forget_answer(at, exchange);
         }
         is_to_be_sent
     }
@@ -137,6 +146,9 @@ impl Node {
     /// the reply says.
     pub fn handle_packet(&mut self, now: Instant, via: Via, packet: &[u8], peer: &PeerIdentity) -> Reply {
         let at = self.moment(now);
+        if let Some(reply) = self.take_resumed(now, via, packet, peer) {
+            return reply;
+        }
         self.knowledge.stats.bytes_received += packet.len() as u64;
         self.knowledge.stats.work.touch(packet.len());
         self.knowledge.source = self.exchanges.source(via, self.knowledge.hash_seed);
@@ -153,8 +165,10 @@ impl Node {
         };
         if taken.is_ok() {
             self.hear_answer(at, via);
+            let is_unheard = self.datagrams.answered_over_connection(at.now, via.exchange());
+            self.knowledge.stats.datagrams_unanswered += u64::from(is_unheard);
         }
-        self.dial_messages();
+        self.follow_and_dial();
         match taken {
             Ok((packet, next)) => Reply { packet, next, rejected: None },
             Err((packet, rejected)) => {
@@ -169,7 +183,7 @@ impl Node {
     pub fn handle_closed(&mut self, now: Instant, exchange: ExchangeId, outcome: Outcome) {
         self.moment(now);
         self.close(exchange, outcome);
-        self.dial_messages();
+        self.follow_and_dial();
     }
 
     /// Call this at the time that [`Node::poll_timeout`] returned. Earlier calls have no effect.
@@ -177,6 +191,7 @@ impl Node {
         let deadline = self.poll_timeout().unwrap_or(Instant::FAR_FUTURE);
         let at = self.moment(now);
         self.clock.timer_came(at.now, deadline, self.knowledge.config.shortest_suspicion() / 4);
+        self.ask_the_silent(at);
         self.end_overdue(at);
         if self.knowledge.own.next_deadline().is_some_and(|deadline| deadline <= at.now) {
             self.knowledge.expire_lifetimes(at);
@@ -187,6 +202,7 @@ impl Node {
         } else {
             self.knowledge.refresh_due(at);
         }
+        self.search_seeds(at);
         self.wake_tidings(at);
         self.finish_farewell();
     }
@@ -218,6 +234,10 @@ impl Node {
         let exchange = self.exchanges.next_due().map_or(Instant::FAR_FUTURE, |due| self.clock.when(due));
         let message = self.tidings.as_ref().and_then(|tidings| tidings.next_due()).unwrap_or(Instant::FAR_FUTURE);
         let sent = self.knowledge.messages.next_due().unwrap_or(Instant::FAR_FUTURE);
+        let answer = self.exchanges.next_late_at().unwrap_or(Instant::FAR_FUTURE);
+        let seed = self.seed_search.due().unwrap_or(Instant::FAR_FUTURE);
+        let silent = self.datagrams.next_silent_at().unwrap_or(Instant::FAR_FUTURE);
+        let message = message.min(answer).min(seed).min(silent);
         Some(self.next_round.min(lifetime).min(farewell).min(suspicion).min(exchange).min(message).min(sent))
     }
 
@@ -288,7 +308,9 @@ impl Node {
             return Err(ForgetError::Live { node: self.id().clone() });
         }
         let (members, mut env) = self.knowledge.members(at);
-        members.forget_for_good(&mut env, id)
+        let result = members.forget_for_good(&mut env, id);
+        self.follow_and_dial();
+        result
     }
 
     // ---- getters ----
@@ -327,6 +349,11 @@ impl Node {
         &self.exchanges
     }
 
+    /// For `invariants`, which looks inside.
+    pub(crate) fn tidings(&self) -> Option<&Tidings> {
+        self.tidings.as_deref()
+    }
+
     /// For the tests of `record`, which break it.
     #[cfg(all(test, feature = "record"))]
     pub(crate) fn knowledge_mut(&mut self) -> &mut Knowledge {
@@ -337,6 +364,11 @@ impl Node {
     #[cfg(feature = "record")]
     pub(crate) fn farewell(&self) -> Option<&Farewell> {
         self.farewell.as_ref()
+    }
+
+    /// For `invariants`, which looks inside.
+    pub(crate) fn datagrams(&self) -> &Datagrams {
+        &self.datagrams
     }
 
     /// For `record`, which looks at what waits to be drained.
@@ -351,6 +383,7 @@ impl Node {
     fn moment(&mut self, now: Instant) -> Moment {
         let before = self.now;
         self.now = self.now.max(now);
+        (self.knowledge.source, self.knowledge.speaker) = Default::default();
         self.attention.input(self.now);
         let tolerance = self.knowledge.config.gossip_interval.max(MIN_PAUSE);
         let may_have_paused = self.clock.may_have_paused(self.now, tolerance);
@@ -368,11 +401,12 @@ impl Node {
     }
 
     fn close(&mut self, exchange: ExchangeId, outcome: Outcome) {
-        let Some(Closed { stage, aim, unanswered }) = self.exchanges.close(exchange) else {
-            return;
-        };
+        self.datagrams.close(exchange, self.exchanges.peer(exchange), outcome);
+        let Some(closed) = self.exchanges.close(exchange) else { return };
+        let Closed { stage, purpose, measures_reach, unanswered, pending } = closed;
         if let Some(address) = &unanswered {
             self.miss_answer(address, outcome);
+            self.seed_search.hurry(self.now);
         }
         if let Some(address) =
             unanswered.filter(|address| !self.seeds.contains(address) && !self.is_looked_into(address))
@@ -380,12 +414,12 @@ impl Node {
             let Knowledge { config, random, .. } = &mut self.knowledge;
             self.dials.failed(self.now, &address, config.gossip_interval, random);
         }
-        if aim.to_live {
+        if measures_reach {
             self.knowledge.health.exchange_over(outcome);
         }
         let at = Moment { now: self.now, active: self.clock.at(self.now) };
-        if let Some(tidings) = &mut self.tidings {
-            tidings.closed(&mut self.knowledge, at, exchange, outcome);
+        if let (Some(tidings), Some(pending)) = (&mut self.tidings, pending.filter(|pending| !pending.is_late)) {
+            tidings.failed(&mut self.knowledge, at, pending, Some(outcome));
         }
         let acknowledged = match stage {
             Stage::Close { completed: true, acknowledged } if outcome == Outcome::Done => {
@@ -401,7 +435,14 @@ impl Node {
                 None
             }
         };
-        self.go_on_with_farewell(acknowledged, aim.tells_farewell);
+        self.go_on_with_farewell(acknowledged, matches!(purpose, Some(Purpose::Farewell { .. })));
+    }
+
+    /// What was to open an exchange is not sent, or not read: that nobody answers it says nothing.
+    fn forget_answer(&mut self, at: Moment, exchange: ExchangeId) {
+        if let Some(Pending { purpose: Purpose::Deliver(to), .. }) = self.exchanges.take_pending(exchange) {
+            self.knowledge.messages.outbox.exchange_over(at.now, to);
+        }
     }
 
     /// Nobody has answered at `address` as a node does.
@@ -423,6 +464,7 @@ impl Node {
             // What the caller has not taken out has no connection yet.
             match self.transmits.binary_search_by_key(&exchange, |transmit| transmit.exchange) {
                 Ok(position) => drop(self.transmits.remove(position)),
+                Err(_) if self.datagrams.carry(exchange) => {}
                 Err(_) => self.exchanges.abort(exchange),
             }
             self.close(exchange, Outcome::TimedOut);
@@ -434,11 +476,13 @@ fn patience(config: &Config, at: Moment) -> Patience<'_> {
     Patience { now: at.now, active: at.active, timeouts: &config.exchange_timeouts }
 }
 
+mod admission;
 mod agreement;
+mod aiocluster;
+mod datagrams;
 mod dial;
 mod farewell;
 mod messages;
-mod packet;
 mod read;
 mod round;
 mod tidings;

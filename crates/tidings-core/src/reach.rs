@@ -1,14 +1,26 @@
-//! Measures how many of the members that were live here still are.
+//! Tells whether this node is cut off: whether most members vanished at about the same time.
 
+use core::time::Duration;
+
+use crate::config::Config;
 use crate::event::EventKind;
+use crate::time::Instant;
 
-/// How many of those that it knew a node reaches, and whether its user was told that these are few.
+/// Members that died within so many rounds, or this time, vanished together.
+const TOGETHER_ROUNDS: u32 = 60;
+const TOGETHER: Duration = Duration::from_secs(60);
+
+/// How many of the members a node reaches, and whether its user was told that these are few.
+///
+/// Members that end one after another, and are replaced under other names, are no sign of a broken network. So the dead
+/// count only for a while, unless they were so many that this node may be cut off: then until it reaches as many again.
 #[derive(Clone, Copy, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Reach {
     reachable: usize,
     known: usize,
     is_isolated: bool,
+    counts_from: Instant,
 }
 
 impl Reach {
@@ -22,8 +34,16 @@ impl Reach {
         self.is_isolated
     }
 
-    /// Takes note of how many are live, and how many that were live have died and are not forgotten. Gives what there is to
-    /// tell.
+    /// Members count as lost that have died since this instant.
+    pub(crate) fn counts_from(&mut self, now: Instant, config: &Config) -> Instant {
+        if !self.is_isolated {
+            let together = TOGETHER.max(config.gossip_interval.saturating_mul(TOGETHER_ROUNDS));
+            self.counts_from = self.counts_from.max(now - together);
+        }
+        self.counts_from
+    }
+
+    /// Takes note of how many are live, and how many that were live are lost. Gives what there is to tell.
     pub(crate) fn note(&mut self, live: usize, lost: usize) -> Option<EventKind> {
         (self.reachable, self.known) = (live, live + lost);
         let is_isolated = self.reachable * 2 < self.known;
@@ -40,6 +60,7 @@ impl Reach {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::testing::{config, secs};
 
     #[test]
     fn it_is_told_once_that_fewer_than_half_are_reached_and_once_that_this_is_over() {
@@ -51,5 +72,17 @@ mod tests {
         assert_eq!(reach.note(4, 4), Some(EventKind::Reconnected { reachable: 4, known: 8 }));
         assert_eq!(reach.note(0, 1), Some(EventKind::Isolated { reachable: 0, known: 1 }));
         assert_eq!(reach.note(0, 0), Some(EventKind::Reconnected { reachable: 0, known: 0 }), "they are forgotten");
+    }
+
+    #[test]
+    fn the_dead_count_for_a_minute_and_longer_only_while_it_may_be_cut_off() {
+        let (mut reach, mut config) = (Reach::default(), config("a"));
+        assert_eq!(reach.counts_from(secs(100), &config), secs(40));
+        reach.note(1, 3);
+        assert_eq!(reach.counts_from(secs(4_000), &config), secs(40));
+        reach.note(3, 3);
+        assert_eq!(reach.counts_from(secs(4_000), &config), secs(3_940));
+        config.gossip_interval = Duration::from_secs(10);
+        assert_eq!(reach.counts_from(secs(5_000), &config), secs(4_400));
     }
 }

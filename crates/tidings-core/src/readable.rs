@@ -7,9 +7,6 @@ use core::fmt::Display;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::id::NodeId;
-use crate::state::NodeState;
-
 /// `value` as the text that it prints, or else as these `parts`.
 pub(crate) fn serialize<S: Serializer>(
     value: &impl Display,
@@ -75,16 +72,6 @@ pub(crate) mod optional_seconds {
     pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Duration>, D::Error> {
         Ok(Option::<Seconds>::deserialize(deserializer)?.map(|Seconds(duration)| duration))
     }
-}
-
-/// A member by its name, which is one's alone.
-pub(crate) fn name_of<S: Serializer>(id: &Option<NodeId>, serializer: S) -> Result<S::Ok, S::Error> {
-    id.as_ref().map(NodeId::name).serialize(serializer)
-}
-
-/// The keys that can be read, each with its value.
-pub(crate) fn keys<S: Serializer>(state: &NodeState, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.collect_map(state.iter().map(|(key, held)| (key, &*held.value)))
 }
 
 #[cfg(test)]

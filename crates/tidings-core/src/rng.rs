@@ -21,6 +21,26 @@ impl Random {
         Random(random)
     }
 
+    /// 32 random bytes.
+    pub(crate) fn secret(&mut self) -> [u8; 32] {
+        let mut secret = [0; 32];
+        self.0.fill_bytes(&mut secret);
+        secret
+    }
+
+    /// What stands for a value of two halves under a secret. Nobody can work it out without that.
+    pub(crate) fn of(secret: [u8; 32], [high, low]: [u64; 2]) -> u64 {
+        let mut random = ChaCha8Rng::from_seed(secret);
+        random.set_stream(high);
+        random.set_block_pos(low);
+        random.next_u64()
+    }
+
+    /// Any number.
+    pub(crate) fn number(&mut self) -> u32 {
+        self.0.next_u32()
+    }
+
     /// A number in `0..bound`; 0 where `bound` is 0.
     pub(crate) fn below(&mut self, bound: u64) -> u64 {
         let wide = u128::from(self.0.next_u64()) * u128::from(bound);

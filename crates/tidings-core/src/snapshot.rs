@@ -6,8 +6,8 @@ use core::fmt;
 use core::time::Duration;
 
 use crate::evidence::Evidence;
+use crate::exchange::Outcome;
 use crate::id::{Address, NodeId, Run};
-use crate::members::{Contact, DialFailure};
 use crate::settings::{Settings, SettingsRange};
 use crate::state::NodeState;
 use crate::time::Instant;
@@ -118,7 +118,7 @@ pub struct Member {
     /// as for Python nodes.
     pub settings: Option<Settings>,
     /// The member's key-values.
-    #[cfg_attr(feature = "serde", serde(rename = "keys", serialize_with = "crate::readable::keys"))]
+    #[cfg_attr(feature = "serde", serde(rename = "keys", serialize_with = "keys"))]
     pub state: Arc<NodeState>,
 }
 
@@ -146,8 +146,7 @@ impl Member {
     #[must_use]
     pub fn is_out_of_reach(&self) -> bool {
         const MOST_FAILURES: u32 = 2;
-        let is_failing =
-            |failure: DialFailure| failure.consecutive_failures > MOST_FAILURES && failure.ago <= self.unchanged_for;
+        let is_failing = |failure: DialFailure| failure.consecutive_failures > MOST_FAILURES;
         self.is_live() && self.contact.failure.is_some_and(is_failing)
     }
 
@@ -191,4 +190,56 @@ impl fmt::Display for Liveness {
             Liveness::Left => "left",
         })
     }
+}
+
+/// How this node hears from a member, and whether it can reach it.
+#[derive(Clone, Debug, Default, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
+#[non_exhaustive]
+pub struct Contact {
+    /// The node that reported the member's last sign of life, or the member itself if it contacted this node. `None`
+    /// for this node itself.
+    #[cfg_attr(feature = "serde", serde(serialize_with = "name_of"))]
+    pub heard_from: Option<NodeId>,
+    /// The round-trip time of the last request that the member answered, without the time to connect.
+    /// `None` if the member has not answered yet.
+    #[cfg_attr(feature = "serde", serde(with = "crate::readable::optional_seconds"))]
+    pub round_trip: Option<Duration>,
+    /// Why this node cannot reach the member at its advertised address. `None` if the last attempt succeeded, or
+    /// there was none since the member joined or came back to life.
+    pub failure: Option<DialFailure>,
+}
+
+/// Why dialling a member or a seed fails.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
+#[non_exhaustive]
+pub struct DialFailure {
+    /// The outcome of the last attempt.
+    pub outcome: Outcome,
+    /// How long ago that was.
+    #[cfg_attr(feature = "serde", serde(with = "crate::readable::seconds"))]
+    pub ago: Duration,
+    /// The number of failures since the last answer.
+    pub consecutive_failures: u32,
+}
+
+impl DialFailure {
+    /// Creates the record of a failed dial.
+    #[must_use]
+    pub const fn new(outcome: Outcome, ago: Duration, consecutive_failures: u32) -> DialFailure {
+        DialFailure { outcome, ago, consecutive_failures }
+    }
+}
+
+/// A member by its name, which is one's alone.
+#[cfg(feature = "serde")]
+fn name_of<S: serde::Serializer>(id: &Option<NodeId>, serializer: S) -> Result<S::Ok, S::Error> {
+    serde::Serialize::serialize(&id.as_ref().map(NodeId::name), serializer)
+}
+
+/// The keys that can be read, each with its value.
+#[cfg(feature = "serde")]
+fn keys<S: serde::Serializer>(state: &NodeState, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_map(state.iter().map(|(key, held)| (key, &*held.value)))
 }

@@ -79,6 +79,10 @@ pub struct Stats {
     pub probes: u64,
     /// Suspicions that this node raised itself. Only in [`Dialect::Tidings`](crate::Dialect).
     pub accusations: u64,
+    /// Datagrams received.
+    pub datagrams_received: u64,
+    /// Questions in datagrams that were not answered, although the node at that address answered over a connection.
+    pub datagrams_unanswered: u64,
     /// Detected pauses of this process.
     pub pauses: u64,
     /// Events emitted.

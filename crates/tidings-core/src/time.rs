@@ -1,8 +1,14 @@
 //! The core's notion of time: an integer that the caller provides.
 
+mod last_seen;
+mod timers;
+
 use core::fmt;
 use core::ops::{Add, AddAssign, Sub};
 use core::time::Duration;
+
+pub(crate) use last_seen::LastSeen;
+pub(crate) use timers::Timers;
 
 /// A point in time, in nanoseconds since an origin that the caller chooses.
 ///
@@ -10,6 +16,13 @@ use core::time::Duration;
 /// it never panics.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Instant(u64);
+
+/// The time of an input: as it is, and as this process has been running.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Moment {
+    pub(crate) now: Instant,
+    pub(crate) active: Instant,
+}
 
 impl Instant {
     /// The caller's origin.

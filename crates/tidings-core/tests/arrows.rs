@@ -1,5 +1,7 @@
-//! Who imports whom: the rooms that both dialects share know nothing of any dialect, of the wire or of the node.
+//! Who imports whom: no module of the crate's root needs itself by way of others, and those that both dialects share know
+//! nothing of any dialect, of the wire or of the node.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -55,6 +57,54 @@ fn named(code: &str) -> Vec<String> {
         }
     }
     names
+}
+
+/// The modules of the crate's root, each with those that it names.
+fn arrows() -> BTreeMap<String, BTreeSet<String>> {
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    let mut files = Vec::new();
+    rust_files(&source, &mut files);
+    let mut arrows: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for file in files {
+        let place = file.strip_prefix(&source).expect("a source").with_extension("");
+        let module = place.iter().next().expect("a name").to_string_lossy().into_owned();
+        let names = named(&code(&fs::read_to_string(&file).expect("a source is text")));
+        arrows.entry(module).or_default().extend(names);
+    }
+    // The root names all, and what only tests use may name whom it likes.
+    ["lib", "testing"].iter().for_each(|name| drop(arrows.remove(*name)));
+    arrows
+}
+
+/// Takes away whoever names nobody that is left, until there is no such module any more.
+fn in_cycles(mut arrows: BTreeMap<String, BTreeSet<String>>) -> BTreeMap<String, BTreeSet<String>> {
+    loop {
+        let left: BTreeSet<String> = arrows.keys().cloned().collect();
+        arrows.iter_mut().for_each(|(module, named)| named.retain(|name| name != module && left.contains(name)));
+        arrows.retain(|_, named| !named.is_empty());
+        if arrows.len() == left.len() {
+            return arrows;
+        }
+    }
+}
+
+#[test]
+fn no_module_needs_itself_by_way_of_others() {
+    let arrows = arrows();
+    assert!(arrows.len() > 20 && arrows["node"].contains("members"), "{arrows:?}");
+    let cycles = in_cycles(arrows);
+    assert!(cycles.is_empty(), "move what they share to a module below: {cycles:#?}");
+}
+
+#[test]
+fn a_cycle_is_found_and_what_hangs_on_it_is_shown() {
+    let arrows = |all: &[(&str, &str)]| {
+        let one = |(module, named): &(&str, &str)| (module.to_string(), named.split(' ').map(String::from).collect());
+        all.iter().map(one).collect::<BTreeMap<String, BTreeSet<String>>>()
+    };
+    assert!(in_cycles(arrows(&[("a", "a b c"), ("b", "c"), ("c", "")])).is_empty());
+    let cycles = in_cycles(arrows(&[("a", "b"), ("b", "c d"), ("c", "b"), ("d", "")]));
+    assert_eq!(cycles.into_keys().collect::<Vec<_>>(), ["a", "b", "c"]);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Key-values take at most 1.3 times the memory that the limits count.
 //!
 //! Measured as the system sees it, by the process's resident pages: the allocator's own overhead is in it. So this is the
-//! only test of its binary. (A counting allocator would be unsafe code, which this workspace forbids.)
+//! only test of its binary.
 #![cfg(target_os = "linux")]
 
 use std::time::Duration;

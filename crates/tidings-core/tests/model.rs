@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use proptest::prelude::*;
 use tidings_core::invariants::{self, Violation};
-use tidings_core::{Instant, Lifetime, Node, SetError};
+use tidings_core::{Dialect, Instant, Lifetime, Node, SetError};
 use world::{SAME_GENERATION, World};
 
 const NODES: usize = 4;
@@ -105,10 +105,12 @@ struct Run {
 }
 
 impl Run {
-    fn new(seed: u64, max_payload_size: usize) -> Run {
+    fn new(seed: u64, max_payload_size: usize, dialect: Dialect) -> Run {
         let world = World::new(NODES, seed, move |index, generation| {
             let mut config = world::config(index, generation, NODES);
-            config.max_payload_size = max_payload_size;
+            config.dialect = Some(dialect);
+            // The least that a dialect takes, or a little more.
+            config.max_payload_size = max_payload_size + if dialect == Dialect::Tidings { 4_096 - 512 } else { 0 };
             config.marked_for_deletion_grace_period = GRACE;
             config.failure_detector.dead_node_grace_period = Duration::from_secs(120);
             config
@@ -226,8 +228,10 @@ proptest! {
         seed in any::<u64>(),
         max_payload_size in prop_oneof![Just(512_usize), 512_usize..1_200],
         ops in proptest::collection::vec(op(), 1..250),
+        // Last, so that the cases of the past stay what they are.
+        dialect in prop_oneof![Just(Dialect::Aiocluster), Just(Dialect::Tidings)],
     ) {
-        let mut run = Run::new(seed, max_payload_size);
+        let mut run = Run::new(seed, max_payload_size, dialect);
         for op in &ops {
             run.apply(op).map_err(TestCaseError::fail)?;
         }

@@ -1,11 +1,16 @@
 //! Configuring and starting a node.
 
 mod addresses;
+mod former;
 mod hooks;
+mod loopback;
+mod port;
+mod value;
 
 use std::fmt;
 use std::io;
 use std::marker::PhantomData;
+use std::mem;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::pin::Pin;
@@ -23,14 +28,23 @@ use crate::cluster::Cluster;
 use crate::companions::Companions;
 use crate::error::StartError;
 use crate::events::Subscription;
+use crate::given::IntoKeyValues;
 use crate::hooks::Hooks;
+use crate::key::Keyring;
 use crate::names::Names;
+use crate::port::Port;
+use crate::protection::Protection;
 use crate::record::{self, RecordFile};
 use crate::remembered::remember;
-use crate::run::run;
+use crate::run::{run, serve};
 use crate::runtime::Runtime;
 use crate::shared::{LivenessPredicate, Shared, SharedSettings, Timeouts};
 use crate::tls::Endpoint;
+use crate::transport::Transport;
+
+use port::Bound;
+pub use value::IntoValue;
+pub(crate) use value::PlainValue;
 
 const DEFAULT_LISTEN: (IpAddr, u16) = (IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 /// The timeout that aiocluster uses for its hooks.
@@ -40,8 +54,22 @@ const DEFAULT_RESOLVE_INTERVAL: Duration = Duration::from_secs(30);
 /// The size of aiocluster's hook queue.
 const DEFAULT_EVENT_BUFFER: usize = 10_000;
 
+/// Fits the smallest packet that every IPv6 path carries, 1,280 bytes, with the headers of IP and UDP.
+const DEFAULT_DATAGRAM_BYTES: usize = 1_200;
+
+/// What the headers of IP and UDP leave of the longest packet.
+const LONGEST_DATAGRAM: usize = 65_507;
+const SHORTEST_DATAGRAM: usize = 256;
 const LONGEST_TIMEOUT: Duration = Duration::from_secs(86_400);
 const LARGEST_EVENT_BUFFER: usize = 1 << 24;
+
+/// The settings that `start` uses before there is a node.
+struct Prepared {
+    listen: Address,
+    advertise: Option<Address>,
+    seeds: Vec<Address>,
+    tls: Option<Endpoint>,
+}
 
 type ChangeConfig = Box<dyn FnOnce(&mut Config) + Send>;
 
@@ -61,12 +89,18 @@ pub struct Builder<R> {
     key_values: Vec<(String, String)>,
     changes: Vec<ChangeConfig>,
     timeouts: Timeouts,
+    /// The longest of the times given by former names of `packet_timeout`.
+    former_packet_timeout: Option<Duration>,
     resolve_interval: Duration,
+    transport: Transport,
+    max_datagram_bytes: usize,
     event_buffer: usize,
     predicate: Option<LivenessPredicate>,
     tls_name: Option<String>,
     #[cfg(feature = "tls-no-provider")]
     tls: Option<crate::Tls>,
+    #[cfg(feature = "key")]
+    key_file: Option<PathBuf>,
     record: Option<record::Target>,
     runtime: PhantomData<fn() -> R>,
 }
@@ -84,12 +118,17 @@ impl<R: Runtime> Builder<R> {
             key_values: Vec::new(),
             changes: Vec::new(),
             timeouts: Timeouts { leave: DEFAULT_END_TIMEOUT, shutdown: DEFAULT_END_TIMEOUT },
+            former_packet_timeout: None,
             resolve_interval: DEFAULT_RESOLVE_INTERVAL,
+            transport: Transport::default(),
+            max_datagram_bytes: DEFAULT_DATAGRAM_BYTES,
             event_buffer: DEFAULT_EVENT_BUFFER,
             predicate: None,
             tls_name: None,
             #[cfg(feature = "tls-no-provider")]
             tls: None,
+            #[cfg(feature = "key")]
+            key_file: None,
             record: None,
             runtime: PhantomData,
         }
@@ -145,19 +184,31 @@ impl<R: Runtime> Builder<R> {
         self
     }
 
-    /// Sets one of the node's own keys before it starts to gossip.
-    pub fn key_value(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
-        self.key_values.push((key.into(), value.into()));
+    /// Sets one of the node's own keys before it starts to gossip. The value may be text, a number, a `bool` or an
+    /// address.
+    ///
+    /// ```
+    /// # use tidings_driver::{Cluster, Runtime};
+    /// # fn example<R: Runtime>() {
+    /// let builder = Cluster::<R>::builder("web-1").key_value("role", "web").key_value("port", 8080);
+    /// # }
+    /// ```
+    pub fn key_value<Via>(mut self, key: impl Into<String>, value: impl IntoValue<Via>) -> Self {
+        self.key_values.push((key.into(), value.into_value()));
         self
     }
 
-    /// Sets several of the node's own keys before it starts to gossip.
-    pub fn key_values<K, V>(mut self, pairs: impl IntoIterator<Item = (K, V)>) -> Self
-    where
-        K: Into<String>,
-        V: Into<String>,
-    {
-        self.key_values.extend(pairs.into_iter().map(|(key, value)| (key.into(), value.into())));
+    /// Sets several of the node's own keys before it starts to gossip. The values are of one type, as
+    /// [`key_value`](Builder::key_value) takes it.
+    ///
+    /// ```
+    /// # use tidings_driver::{Cluster, Runtime};
+    /// # fn example<R: Runtime>() {
+    /// let builder = Cluster::<R>::builder("web-1").key_values([("http-port", 8080), ("admin-port", 8081)]);
+    /// # }
+    /// ```
+    pub fn key_values<K, V>(mut self, pairs: impl IntoKeyValues<K, V>) -> Self {
+        self.key_values.extend(pairs.into_key_values());
         self
     }
 
@@ -206,6 +257,42 @@ impl<R: Runtime> Builder<R> {
     #[cfg(feature = "tls-no-provider")]
     pub fn tls(mut self, tls: crate::Tls) -> Self {
         self.tls = Some(tls);
+        self
+    }
+
+    /// Keeps everybody out who does not have the cluster's key, and encrypts all connections with it. Default: no key.
+    ///
+    /// The file has one key to a line, 64 hexadecimal digits as `openssl rand -hex 32` prints them. Lines that begin with
+    /// `#` are comments. On Unix, the file must not be readable by everybody. The node uses the first key on the
+    /// connections that it opens, and accepts all of them, up to 8.
+    ///
+    /// To change the key of a running cluster, change the file on all nodes in three steps, and have each node read it with
+    /// [`Cluster::reload_key`]: add the new key as the last line, move it to the first, then remove the old key. To give a
+    /// cluster its first key, use the line `plaintext` in place of the old key; it stands for connections without
+    /// encryption. `reload_key` refuses a step that comes too early.
+    ///
+    /// Each node publishes short ids of its keys under `cluster.key`. Python nodes cannot join a cluster with a key, and TLS
+    /// does not go together with it. Whoever has the key is trusted like any member.
+    #[cfg(feature = "key")]
+    pub fn key_file(mut self, path: impl Into<PathBuf>) -> Self {
+        self.key_file = Some(path.into());
+        self
+    }
+
+    /// Chooses what carries gossip. By default, short packets go over UDP, on the port of the same number as for TCP, and all
+    /// else over TCP. If datagrams get no answer, for example because a firewall drops them, TCP takes their place. Nodes with
+    /// different settings understand each other.
+    ///
+    /// With TLS, nodes use TCP only, and do not start with [`Transport::Udp`].
+    pub fn transport(mut self, transport: Transport) -> Self {
+        self.transport = transport;
+        self
+    }
+
+    /// Sets the maximum size of a datagram, with what encryption adds and without the headers of IP and UDP. Longer packets go
+    /// over TCP. Default: 1,200 bytes, which every path should carry.
+    pub fn max_datagram_bytes(mut self, bytes: usize) -> Self {
+        self.max_datagram_bytes = bytes;
         self
     }
 
@@ -280,46 +367,39 @@ impl<R: Runtime> Builder<R> {
         self
     }
 
+    /// Checks all settings as [`start`](Builder::start) does, and reads the files of keys and certificates, but
+    /// opens no socket and starts nothing. Whether the address can be listened on is not known before the start.
+    ///
+    /// # Errors
+    ///
+    /// Returns the error with which `start` would refuse the settings.
+    pub fn check(mut self) -> Result<(), StartError> {
+        let Prepared { listen, advertise, seeds, tls } = self.prepare()?;
+        let clock = Clock::start(R::now, R::suspended);
+        // Port 0 stands for one that only a socket can have.
+        let port = listen.port().max(1);
+        self.node(advertised_address(advertise.as_ref().unwrap_or(&listen), port)?, seeds, tls, clock).map(drop)
+    }
+
     /// Opens the listening socket and starts the node's task on the current runtime. Also reads the TLS
     /// files and creates the recording file, with blocking I/O.
     ///
     /// # Errors
     ///
     /// Returns an error if a setting is invalid or the address cannot be bound. Nothing is left running.
-    pub async fn start(self) -> Result<Cluster<R>, StartError> {
-        self.check()?;
-        let named = |field| move |source| StartError::Address { field, source };
-        let listen = self.listen.map_err(named("listen"))?;
-        let advertise = self.advertise.transpose().map_err(named("advertise"))?;
-        let seeds = self.seeds.into_iter().collect::<Result<Vec<_>, _>>().map_err(named("seed"))?;
-        let generation = self.generation.map_or_else(generation_from_wall_clock::<R>, Ok)?;
-
-        #[cfg(feature = "tls-no-provider")]
-        let tls = self.tls.map(|tls| Endpoint::new(tls, self.tls_name.clone())).transpose()?;
-        #[cfg(not(feature = "tls-no-provider"))]
-        let tls: Option<Endpoint> = None;
-
-        let (listener, local_addr) = bind::<R>(&listen).await?;
+    pub async fn start(mut self) -> Result<Cluster<R>, StartError> {
+        let Prepared { listen, advertise, seeds, tls } = self.prepare()?;
+        R::available().map_err(StartError::Runtime)?;
+        let transport = if tls.is_some() { Transport::Tcp } else { self.transport };
+        let Bound { listener, local_addr, datagrams } = Bound::<R>::new(&listen, transport).await?;
         let advertised = advertised_address(advertise.as_ref().unwrap_or(&listen), local_addr.port())?;
-        let node_id = NodeId::with_tls_name(self.name, generation, advertised, self.tls_name);
-
-        let mut config = Config::new(node_id.clone());
-        config.seeds = seeds;
-        for change in self.changes {
-            change(&mut config);
-        }
-        config.node_id = node_id;
-
         let clock = Clock::start(R::now, R::suspended);
-        let seed = R::random_seed().map_err(StartError::Random)?;
-        let mut node = Node::new(config, clock.now(), seed)?;
-        for (key, value) in self.key_values {
-            if let Err(source) = node.set(clock.now(), &key, &value, Lifetime::Forever) {
-                return Err(StartError::KeyValue { key, source });
-            }
-        }
+        let (node, protection, seed) = self.node(advertised, seeds, tls, clock)?;
 
         let mut node = record::machine(node);
+        if let Some(overhead) = protection.datagram_overhead().filter(|_| datagrams.is_some()) {
+            node.set_max_datagram_bytes(clock.now(), self.max_datagram_bytes - overhead);
+        }
         let record = self.record.map(|target| RecordFile::create(target, &mut node)).transpose()?;
 
         let config = node.config().clone();
@@ -330,14 +410,15 @@ impl<R: Runtime> Builder<R> {
             timer: Box::new(R::timer()),
             names: Names::new(clock, self.resolve_interval, own, usize::from(seed[0])).allowing(is_allowed),
             timeouts: self.timeouts,
-            tls,
+            protection,
             predicate: self.predicate,
             event_buffer: self.event_buffer,
             recording: record.as_ref().map(RecordFile::recording),
         };
         let shared = Arc::new(Shared::new(node, clock, settings));
         // Where one of the next steps fails, this is dropped, and ends what the former ones have begun.
-        let run = run::<R>(Arc::clone(&shared), listener);
+        let port = Arc::new(Port::new(serve::<R>(Arc::clone(&shared), listener, datagrams)));
+        let run = run::<R>(Arc::clone(&shared), Arc::clone(&port));
         if let Some(record) = record {
             record.write_in_background::<R>(&shared)?;
         }
@@ -349,10 +430,73 @@ impl<R: Runtime> Builder<R> {
             Companions::spawn::<R>(&shared, remember::<R>(Arc::clone(&shared), path));
         }
         R::spawn(run.instrument(shared.span.clone()));
-        Ok(Cluster::new(shared))
+        shared.read(|node, _| loopback::warn(node.id().gossip_advertise_addr(), node.seeds()));
+        Ok(Cluster::new(shared, port))
     }
 
-    fn check(&self) -> Result<(), StartError> {
+    /// What can be said of the settings, one by one.
+    fn prepare(&mut self) -> Result<Prepared, StartError> {
+        self.check_driver()?;
+        let named = |field| move |source| StartError::Address { field, source };
+        let prepared = Prepared {
+            listen: self.listen.clone().map_err(named("listen"))?,
+            advertise: self.advertise.take().transpose().map_err(named("advertise"))?,
+            seeds: mem::take(&mut self.seeds).into_iter().collect::<Result<_, _>>().map_err(named("seed"))?,
+            #[cfg(feature = "tls-no-provider")]
+            tls: self.tls.take().map(|tls| Endpoint::new(tls, self.tls_name.clone())).transpose()?,
+            #[cfg(not(feature = "tls-no-provider"))]
+            tls: None,
+        };
+        if prepared.tls.is_some() && self.transport == Transport::Udp {
+            let source = io::Error::new(io::ErrorKind::Unsupported, "TLS encrypts connections only");
+            return Err(StartError::Datagrams { address: prepared.listen, source });
+        }
+        Ok(prepared)
+    }
+
+    /// The node that others reach at `advertised`, with its key-values, what protects its connections, and the seed of its
+    /// randomness.
+    fn node(
+        &mut self,
+        advertised: Address,
+        seeds: Vec<Address>,
+        tls: Option<Endpoint>,
+        clock: Clock,
+    ) -> Result<(Node, Protection, [u8; 32]), StartError> {
+        let generation = self.generation.map_or_else(generation_from_wall_clock::<R>, Ok)?;
+        let node_id = NodeId::with_tls_name(mem::take(&mut self.name), generation, advertised, self.tls_name.take());
+        let mut config = Config::new(node_id.clone());
+        config.seeds = seeds;
+        for change in mem::take(&mut self.changes) {
+            change(&mut config);
+        }
+        config.node_id = node_id;
+
+        #[cfg(feature = "key")]
+        let keys = match self.key_file.take() {
+            Some(_) if tls.is_some() => return Err(crate::KeyError::Tls.into()),
+            Some(path) => Some(Keyring::new(path, config.cluster_id.clone(), R::random_seed)?),
+            None => None,
+        };
+        #[cfg(not(feature = "key"))]
+        let keys: Option<Keyring> = None;
+        let protection = match (tls, keys) {
+            (Some(tls), _) => Protection::Tls(Box::new(tls)),
+            (None, Some(keys)) => Protection::Key(keys),
+            (None, None) => Protection::None,
+        };
+
+        let seed = R::random_seed().map_err(StartError::Random)?;
+        let mut node = Node::new(config, clock.now(), seed)?;
+        for (key, value) in protection.published().into_iter().chain(mem::take(&mut self.key_values)) {
+            if let Err(source) = node.set(clock.now(), &key, &value, Lifetime::Forever) {
+                return Err(StartError::KeyValue { key, source });
+            }
+        }
+        Ok((node, protection, seed))
+    }
+
+    fn check_driver(&self) -> Result<(), StartError> {
         let timeouts = [
             ("leave_timeout", self.timeouts.leave),
             ("shutdown_timeout", self.timeouts.shutdown),
@@ -368,6 +512,10 @@ impl<R: Runtime> Builder<R> {
             let value = self.event_buffer.to_string();
             return Err(StartError::Setting { field: "event_buffer", value, allowed: "from 1 to 16777216 events" });
         }
+        if !(SHORTEST_DATAGRAM..=LONGEST_DATAGRAM).contains(&self.max_datagram_bytes) {
+            let value = self.max_datagram_bytes.to_string();
+            return Err(StartError::Setting { field: "max_datagram_bytes", value, allowed: "from 256 to 65507 bytes" });
+        }
         self.record.as_ref().map_or(Ok(()), record::Target::check)
     }
 }
@@ -376,27 +524,6 @@ fn generation_from_wall_clock<R: Runtime>() -> Result<u64, StartError> {
     let since_1970 = R::wall_clock().duration_since(UNIX_EPOCH).map_err(|_| StartError::Clock)?;
     // A u64 of nanoseconds lasts until the year 2554.
     Ok(u64::try_from(since_1970.as_nanos()).unwrap_or(u64::MAX))
-}
-
-/// Binds to the first of the host's addresses that works.
-async fn bind<R: Runtime>(address: &Address) -> Result<(R::Listener, SocketAddr), StartError> {
-    let resolve_error = |source| StartError::Resolve { address: address.clone(), source };
-    let candidates = R::resolve(address.host(), address.port()).await.map_err(resolve_error)?;
-    let mut last = None;
-    for candidate in candidates {
-        let bound = R::bind(candidate).await.and_then(|listener| {
-            let local_addr = R::local_addr(&listener)?;
-            Ok((listener, local_addr))
-        });
-        match bound {
-            Ok(bound) => return Ok(bound),
-            Err(error) => last = Some(error),
-        }
-    }
-    Err(match last {
-        Some(source) => StartError::Listen { address: address.clone(), source },
-        None => resolve_error(io::Error::new(io::ErrorKind::NotFound, "the host has no address")),
-    })
 }
 
 /// The address that others dial: `address`, with the actual port in place of port 0.

@@ -14,13 +14,15 @@ use std::time::Duration;
 
 use futures_lite::future::or;
 use tidings_core::{
-    Address, Config, ConfigError, Conflict, Dialect, ForgetError, Member, NodeId, NodeState, ParseAddressError, Run,
-    Snapshot,
+    Address, Config, ConfigError, Conflict, Dialect, ForgetError, Member, NodeId, NodeState, Run, Snapshot,
 };
 
 use crate::builder::Builder;
 use crate::events::Subscription;
+use crate::given::{IntoAddress, IntoAddresses};
 use crate::history::RecentExchange;
+use crate::port::Port;
+use crate::protection::Encryption;
 use crate::report::{LeaveReport, ShutdownReport};
 use crate::runtime::Runtime;
 use crate::seeds::{Seed, SeedState};
@@ -52,6 +54,7 @@ pub struct Cluster<R: Runtime> {
 /// The state shared by all clones of a handle. Dropping it stops the node.
 struct Handle {
     shared: Arc<Shared>,
+    port: Arc<Port>,
 }
 
 impl Drop for Handle {
@@ -59,6 +62,7 @@ impl Drop for Handle {
         self.shared.orphaned.raise();
         self.shared.stopping.raise();
         self.shared.cancelled.raise();
+        self.port.free();
     }
 }
 
@@ -69,12 +73,18 @@ impl<R: Runtime> Cluster<R> {
         Builder::new(name.into())
     }
 
-    pub(crate) fn new(shared: Arc<Shared>) -> Cluster<R> {
-        Cluster { handle: Arc::new(Handle { shared }), runtime: PhantomData }
+    pub(crate) fn new(shared: Arc<Shared>, port: Arc<Port>) -> Cluster<R> {
+        Cluster { handle: Arc::new(Handle { shared, port }), runtime: PhantomData }
     }
 
     fn shared(&self) -> &Arc<Shared> {
         &self.handle.shared
+    }
+
+    /// The node's name, as given to [`builder`](Cluster::builder).
+    #[must_use]
+    pub fn name(&self) -> &str {
+        self.shared().id.name()
     }
 
     /// The node's identity, including the address that others dial. If you gave port 0, it contains the actual port. It
@@ -184,10 +194,10 @@ impl<R: Runtime> Cluster<R> {
         let shared = self.shared();
         let (seeds, advertised) =
             shared.read(|node, _| (node.seeds().to_vec(), node.id().gossip_advertise_addr().clone()));
-        let mut seeds = shared.seeds.read(&seeds);
+        let mut seeds = shared.seeds.read(shared.clock.system_now(), &seeds);
         // This node's own address is never dialled.
         let own = seeds.iter_mut().filter(|seed| seed.address == advertised || shared.names.is_own(&seed.address));
-        own.for_each(|seed| seed.state = SeedState::ThisNode);
+        own.for_each(|seed| (seed.state, seed.failure) = (SeedState::ThisNode, None));
         seeds
     }
 
@@ -204,10 +214,33 @@ impl<R: Runtime> Cluster<R> {
         self.shared().read(|node, now| node.unconfirmed_for(now))
     }
 
-    /// Whether connections are encrypted with TLS.
+    /// The live member whose newer key-values have been missing here for longest, and for how long nothing of them has
+    /// arrived. `None` if there is none, or while the cluster speaks aiocluster's dialect.
+    ///
+    /// News is under way for moments. If it is missing for longer than that, messages with long values may not arrive,
+    /// for example because of the path's MTU.
+    #[must_use]
+    pub fn missing_key_values(&self) -> Option<(NodeId, Duration)> {
+        self.shared().read(|node, now| node.missing_key_values(now))
+    }
+
+    /// Whether the connections that this node opens are encrypted, with TLS or with the cluster's key.
     #[must_use]
     pub fn is_encrypted(&self) -> bool {
-        self.shared().tls.is_some()
+        self.encryption() != Encryption::None
+    }
+
+    /// What encrypts the connections that this node opens.
+    #[must_use]
+    pub fn encryption(&self) -> Encryption {
+        self.shared().protection.encryption()
+    }
+
+    /// Whether anybody who reaches this node's port can take part in the cluster: the node has neither a key nor TLS, still
+    /// accepts connections without the key, or asks those that dial it for no certificate.
+    #[must_use]
+    pub fn is_open(&self) -> bool {
+        self.shared().protection.is_open()
     }
 
     /// Removes a dead node before its grace period ends, with its key-values. This also releases its name, so that a
@@ -237,12 +270,9 @@ impl<R: Runtime> Cluster<R> {
     /// # Errors
     ///
     /// Returns an error if the address is invalid. Nothing changes in that case.
-    pub fn set_advertise_addr(
-        &self,
-        address: impl TryInto<Address, Error: Into<ParseAddressError>>,
-    ) -> Result<NodeId, ConfigError> {
+    pub fn set_advertise_addr<Via>(&self, address: impl IntoAddress<Via>) -> Result<NodeId, ConfigError> {
         let shared = self.shared();
-        let address = address.try_into().map_err(Into::into)?;
+        let address = address.into_address()?;
         let new = address.clone();
         let (old, id) = shared.with_node(|node, now| {
             let old = node.id().gossip_advertise_addr().clone();
@@ -257,12 +287,8 @@ impl<R: Runtime> Cluster<R> {
     /// # Errors
     ///
     /// Returns an error if the builder would refuse an address. The seeds then stay as they were.
-    pub fn set_seeds<A>(&self, seeds: impl IntoIterator<Item = A>) -> Result<(), ConfigError>
-    where
-        A: TryInto<Address, Error: Into<ParseAddressError>>,
-    {
-        let seeds = seeds.into_iter().map(|seed| seed.try_into().map_err(Into::into));
-        let seeds = seeds.collect::<Result<Vec<Address>, ParseAddressError>>()?;
+    pub fn set_seeds<A>(&self, seeds: impl IntoAddresses<A>) -> Result<(), ConfigError> {
+        let seeds = seeds.into_addresses().collect::<Result<Vec<Address>, _>>()?;
         let shared = self.shared();
         shared.with_node(|node, _| node.set_seeds(seeds.clone()))?;
         shared.seeds.keep(&seeds);
@@ -281,7 +307,22 @@ impl<R: Runtime> Cluster<R> {
     /// current certificates.
     #[cfg(feature = "tls-no-provider")]
     pub fn reload_tls(&self) -> Result<(), crate::TlsError> {
-        self.shared().tls.as_ref().ok_or(crate::TlsError::NotConfigured)?.reload()
+        self.shared().protection.tls().ok_or(crate::TlsError::NotConfigured)?.reload()
+    }
+
+    /// Reads the key file again, to change the cluster's key without a restart. New connections use the new keys; open
+    /// connections are not affected. The call blocks while it reads the file.
+    ///
+    /// [`Builder::key_file`](crate::Builder::key_file) has the steps of a change.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the file is invalid, or if a live member and this node could not reach each other with the new
+    /// keys. The node then keeps its current keys.
+    #[cfg(feature = "key")]
+    pub fn reload_key(&self) -> Result<(), crate::KeyError> {
+        let shared = self.shared();
+        shared.protection.key().ok_or(crate::KeyError::NotConfigured)?.reload(shared)
     }
 
     /// When the first certificate in the node's own chain expires. After that, peers reject the node. `None` without
@@ -290,7 +331,7 @@ impl<R: Runtime> Cluster<R> {
     #[cfg(feature = "tls-no-provider")]
     #[must_use]
     pub fn certificate_expiry(&self) -> Option<std::time::SystemTime> {
-        self.shared().tls.as_ref()?.certificate_expiry()
+        self.shared().protection.tls()?.certificate_expiry()
     }
 
     /// Returns the current state and a stream of all events after it, with no gap in between.
@@ -308,6 +349,12 @@ impl<R: Runtime> Cluster<R> {
     /// [`liveness_predicate`](crate::Builder::liveness_predicate) filters it.
     pub fn watch_live_nodes(&self) -> Watch<Vec<NodeId>> {
         Watch::live_nodes(self.shared())
+    }
+
+    /// Watches the set of live nodes.
+    #[deprecated(note = "renamed to `watch_live_nodes`")]
+    pub fn live_nodes_watch(&self) -> Watch<Vec<NodeId>> {
+        self.watch_live_nodes()
     }
 
     /// Watches the live members for which `is_wanted` returns `true`, with their key-values, in order of name.
@@ -348,7 +395,7 @@ impl<R: Runtime> Cluster<R> {
         let notified = shared.notified.get().copied();
         let shutdown = self.shutdown().await;
         let timed_out = notified.is_none_or(|(_, missing)| missing > 0);
-        LeaveReport { notified: notified.map_or(0, |(notified, _)| notified), timed_out, shutdown }
+        LeaveReport::new(notified.map_or(0, |(notified, _)| notified), timed_out, shutdown)
     }
 
     /// Stops the node. It opens no new exchanges, finishes the open ones, and delivers the remaining events to the

@@ -11,6 +11,7 @@ use tidings_core::wire::frame::{self, FrameDecoder, FrameError};
 use tidings_core::{Deadline, Outcome};
 
 use crate::history::ExchangeOutcome;
+use crate::key;
 use crate::shared::Shared;
 use crate::stats::Counter;
 use crate::tls::Refusal;
@@ -37,14 +38,17 @@ pub(crate) enum Failure {
     Stale,
     /// One side refused the other over TLS.
     Tls(Refusal),
+    /// One side refused the other's cluster key.
+    #[cfg_attr(not(feature = "key"), expect(dead_code, reason = "no keyring refuses anybody"))]
+    Key(key::Refusal),
     /// The connection broke.
     Broken(io::Error),
     /// The peer closed the connection when it should have sent a packet.
     Closed,
     /// The received data is not a frame.
     Frame(FrameError),
-    /// The received data is TLS, but this node does not use TLS.
-    SpeaksTls,
+    /// The received data is of another protocol; the text says which.
+    Foreign(&'static str),
     /// The peer sent more than it was allowed to at this point.
     Trailing,
 }
@@ -58,8 +62,10 @@ impl Failure {
             Failure::TimedOut { .. } => ExchangeOutcome::TimedOut,
             // One that ended without a word too: a peer without TLS does that.
             Failure::Tls(_) => ExchangeOutcome::TlsRefused,
+            Failure::Key(refusal) if refusal.is_silent() => ExchangeOutcome::Failed,
+            Failure::Key(_) => ExchangeOutcome::KeyRefused,
             Failure::Stale | Failure::Broken(_) | Failure::Closed => ExchangeOutcome::Failed,
-            Failure::Frame(_) | Failure::SpeaksTls | Failure::Trailing => ExchangeOutcome::Rejected,
+            Failure::Frame(_) | Failure::Foreign(_) | Failure::Trailing => ExchangeOutcome::Rejected,
         }
     }
 
@@ -83,20 +89,30 @@ impl Failure {
             // A node without a free place does the same, and so does a proxy whose node is down.
             Failure::Tls(refusal) if refusal.is_silent() => Outcome::Failed,
             Failure::Tls(_) => Outcome::TlsRefused,
+            Failure::Key(refusal) if refusal.is_silent() => Outcome::Failed,
+            Failure::Key(_) => Outcome::KeyRefused,
             Failure::Stale | Failure::Broken(_) | Failure::Closed => Outcome::Failed,
-            Failure::Frame(_) | Failure::SpeaksTls | Failure::Trailing => Outcome::Rejected,
+            Failure::Frame(_) | Failure::Foreign(_) | Failure::Trailing => Outcome::Rejected,
         }
     }
+}
+
+/// Why a dial failed, in one line. It begins with the words that stand for the outcome everywhere.
+pub(crate) fn in_words(outcome: Outcome, detail: &impl fmt::Display) -> String {
+    let (outcome, detail) = (outcome.to_string(), detail.to_string());
+    let (kind, _) = outcome.split_once(':').unwrap_or((&outcome, ""));
+    if detail.starts_with(kind) { detail } else { format!("{kind}: {detail}") }
 }
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Failure::Unresolved(error) => write!(f, "the host name does not resolve: {error}"),
-            Failure::Unreached(error) => write!(f, "cannot connect: {error}"),
+            Failure::Unresolved(error) => error.fmt(f),
+            Failure::Unreached(error) if error.kind() == io::ErrorKind::ConnectionRefused => Outcome::Refused.fmt(f),
+            Failure::Unreached(error) => error.fmt(f),
             Failure::OnlyItself => f.write_str("all addresses of the host are this node's own"),
             Failure::NotAllowed => f.write_str("dial_allowed excludes all addresses of the host"),
-            Failure::ConnectTimedOut => f.write_str("cannot connect: timed out"),
+            Failure::ConnectTimedOut => f.write_str("timed out while connecting"),
             Failure::Stale => f.write_str("this process was paused, and its packet is out of date"),
             Failure::TimedOut { deadline, after } => {
                 let step = match deadline {
@@ -107,10 +123,13 @@ impl fmt::Display for Failure {
                 write!(f, "{step} took longer than {after:.1?}")
             }
             Failure::Tls(refusal) => refusal.fmt(f),
-            Failure::Broken(error) => write!(f, "the connection broke: {error}"),
-            Failure::Closed => f.write_str("the peer closed the connection before it had sent a complete packet"),
+            Failure::Key(refusal) => refusal.fmt(f),
+            Failure::Broken(error) => error.fmt(f),
+            Failure::Closed => f.write_str(
+                "the peer closed the connection before it had sent a complete packet; it may demand a key or TLS",
+            ),
             Failure::Frame(error) => error.fmt(f),
-            Failure::SpeaksTls => f.write_str("it speaks TLS, and this node does not"),
+            Failure::Foreign(problem) => f.write_str(problem),
             Failure::Trailing => f.write_str("the packet was followed by more bytes and is rejected"),
         }
     }
@@ -119,16 +138,24 @@ impl fmt::Display for Failure {
 impl From<FrameError> for Failure {
     fn from(error: FrameError) -> Failure {
         match error {
-            FrameError::TooLong { len, .. } if is_tls(len) => Failure::SpeaksTls,
+            FrameError::TooLong { len, .. } => foreign(len).map_or(Failure::Frame(error), Failure::Foreign),
             error => Failure::Frame(error),
         }
     }
 }
 
-/// Whether a frame's length looks like the start of a TLS record: the type, version 3.x, and half of the length. As a
-/// real length it would exceed 320 MB, far above any accepted frame.
-fn is_tls(len: usize) -> bool {
-    u32::try_from(len).is_ok_and(|len| matches!(len.to_be_bytes(), [0x14..=0x17, 3, 0..=4, _]))
+/// What is wrong if a frame's length is in fact the beginning of another protocol. As a real length it would exceed
+/// 320 MB, far above any accepted frame.
+fn foreign(len: usize) -> Option<&'static str> {
+    match &u32::try_from(len).ok()?.to_be_bytes() {
+        // A TLS record: the type, version 3.x, and half of the length.
+        [0x14..=0x17, 3, 0..=4, _] => Some("it speaks TLS, and this node does not"),
+        &key::GREETING => Some("it uses a cluster key, and this node has none; set key_file"),
+        b"HTTP" | b"GET " | b"HEAD" | b"PUT " | b"POST" | b"DELE" | b"OPTI" => {
+            Some("it speaks HTTP, and this is gossip; each has a port of its own")
+        }
+        _ => None,
+    }
 }
 
 /// An I/O error on a stream. With TLS this includes the peer's refusal: in TLS 1.3, it arrives after the handshake is
@@ -181,9 +208,10 @@ impl<'a> Connection<'a> {
     }
 
     /// Signals the end of the stream, so that the peer does not wait for its deadline. Errors are ignored, because
-    /// everything has been sent.
-    pub(crate) async fn finish(mut self) {
+    /// everything has been sent. A stream is returned on which the peer has something left to say.
+    pub(crate) async fn finish(mut self) -> Option<Stream> {
         let _ = self.stream.close().await;
+        Some(self.stream).filter(|_| self.shared.protection.has_goodbyes())
     }
 
     /// Receives the peer's next packet. Any data after it is an error, because the peers take turns.
@@ -229,8 +257,22 @@ mod tests {
         assert_eq!(Failure::Tls(Refusal::NoCertificate).reason(), Outcome::TlsRefused);
     }
 
+    /// What a program compares with, or an operator looks for, is at the beginning.
     #[test]
-    fn tls_is_told_from_a_long_frame() {
+    fn each_reason_begins_with_the_words_for_its_outcome() {
+        let told = |failure: Failure| in_words(failure.reason(), &failure);
+        let refused = io::Error::from_raw_os_error(111);
+        assert_eq!(told(Failure::Unreached(refused)), "connection refused");
+        assert_eq!(told(Failure::ConnectTimedOut), "timed out while connecting");
+        assert_eq!(told(Failure::NotAllowed), "not dialled: dial_allowed excludes all addresses of the host");
+        let foreign = Failure::Foreign("it speaks TLS, and this node does not");
+        assert_eq!(told(foreign), "answer rejected: it speaks TLS, and this node does not");
+        let unknown = io::Error::other("no such host");
+        assert_eq!(told(Failure::Unresolved(unknown)), "host name not resolved: no such host");
+    }
+
+    #[test]
+    fn another_protocol_is_told_from_a_long_frame() {
         let beginning = |bytes| {
             let len = usize::try_from(u32::from_be_bytes(bytes)).unwrap();
             Failure::from(FrameError::TooLong { len, limit: 131_014 }).to_string()
@@ -239,7 +281,10 @@ mod tests {
         for tls in [[0x15, 3, 3, 0], [0x16, 3, 1, 2]] {
             assert!(beginning(tls).contains("speaks TLS"), "{tls:x?}");
         }
-        for other in [*b"GET ", [0x16, 4, 1, 2], [0, 3, 3, 0]] {
+        for http in [b"GET ", b"HTTP", b"POST"] {
+            assert!(beginning(*http).contains("speaks HTTP"), "{http:?}");
+        }
+        for other in [*b"SSH-", [0x16, 4, 1, 2], [0, 3, 3, 0]] {
             assert!(beginning(other).contains("over the limit"), "{other:x?}");
         }
     }

@@ -5,15 +5,17 @@ use std::sync::OnceLock;
 
 use tidings_core::{Abort, NodeId};
 
-use crate::history::ExchangeOutcome;
 use crate::signal::Signal;
+
+/// Who answered, or why nobody did.
+pub(crate) type End = Result<NodeId, String>;
 
 /// Signals when a deadline of the exchange passes, and again when the exchange has ended.
 #[derive(Debug, Default)]
 pub(crate) struct Cut {
     abort: OnceLock<Abort>,
     raised: Signal,
-    end: OnceLock<(ExchangeOutcome, Option<NodeId>)>,
+    end: OnceLock<End>,
     ended: Signal,
 }
 
@@ -37,14 +39,14 @@ impl Cut {
         }
     }
 
-    /// Marks the exchange as ended. `peer` is the node that was on the other side.
-    pub(crate) fn end(&self, outcome: ExchangeOutcome, peer: Option<NodeId>) {
-        self.end.get_or_init(|| (outcome, peer));
+    /// Marks the exchange as ended.
+    pub(crate) fn end(&self, end: End) {
+        self.end.get_or_init(|| end);
         self.ended.raise();
     }
 
     /// Waits until the exchange has ended. If the node stopped before the exchange started, this never completes.
-    pub(crate) async fn over(&self) -> &(ExchangeOutcome, Option<NodeId>) {
+    pub(crate) async fn over(&self) -> &End {
         self.ended.wait().await;
         match self.end.get() {
             Some(end) => end,

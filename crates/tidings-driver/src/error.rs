@@ -12,6 +12,8 @@ use tidings_core::{Address, ConfigError, ParseAddressError, SetError};
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum StartError {
+    /// `start` was awaited outside the async runtime that the node needs.
+    Runtime(io::Error),
     /// An address is not of the form `host:port`.
     Address {
         /// The builder's method.
@@ -33,6 +35,13 @@ pub enum StartError {
         /// The system's error for the last address tried.
         source: io::Error,
     },
+    /// [`Transport::Udp`](crate::Transport::Udp) is set, and the node cannot have it.
+    Datagrams {
+        /// The address given to `listen`, with the port that the node would use.
+        address: Address,
+        /// The system's error.
+        source: io::Error,
+    },
     /// The advertised address is `0.0.0.0` or `::`, which other nodes cannot dial. It comes from `advertise`, or from
     /// `listen` if `advertise` is not set.
     AdvertiseUnspecified {
@@ -42,6 +51,9 @@ pub enum StartError {
     /// The TLS settings are invalid.
     #[cfg(feature = "tls-no-provider")]
     Tls(crate::TlsError),
+    /// The key file is invalid.
+    #[cfg(feature = "key")]
+    Key(crate::KeyError),
     /// A protocol setting is out of range.
     Config(ConfigError),
     /// A setting of the driver is out of range.
@@ -79,6 +91,9 @@ pub enum StartError {
 impl fmt::Display for StartError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            StartError::Runtime(error) => {
+                write!(f, "start: this is not inside the node's async runtime ({error}); await start within it")
+            }
             StartError::Address { field, source } => write!(f, "{field}: {source}"),
             StartError::Resolve { address, source } => write!(
                 f,
@@ -89,6 +104,10 @@ impl fmt::Display for StartError {
                 "listen: cannot listen on {address} ({source}); use an address of this machine and a free port, or \
                  port 0 to get any free port"
             ),
+            StartError::Datagrams { address, source } => {
+                let free = if source.kind() == io::ErrorKind::AddrInUse { "free that UDP port, or " } else { "" };
+                write!(f, "transport: udp cannot be used on {address} ({source}); {free}set transport to auto or tcp")
+            }
             StartError::AdvertiseUnspecified { address } => write!(
                 f,
                 "advertise: other nodes cannot dial {address}; set advertise to an address that they can reach, such as \
@@ -96,6 +115,8 @@ impl fmt::Display for StartError {
             ),
             #[cfg(feature = "tls-no-provider")]
             StartError::Tls(error) => error.fmt(f),
+            #[cfg(feature = "key")]
+            StartError::Key(error) => error.fmt(f),
             StartError::Config(error) => error.fmt(f),
             StartError::Setting { field, value, allowed } => write!(f, "{field}: {value} is not {allowed}"),
             StartError::KeyValue { key, source } => write!(f, "key_value: key {key:?}: {source}"),
@@ -129,14 +150,18 @@ impl Error for StartError {
     fn source(&self) -> Option<&(dyn Error + 'static)> {
         match self {
             StartError::Address { source, .. } => Some(source),
-            StartError::Resolve { source, .. } | StartError::Listen { source, .. } => Some(source),
+            StartError::Resolve { source, .. }
+            | StartError::Listen { source, .. }
+            | StartError::Datagrams { source, .. } => Some(source),
             #[cfg(feature = "tls-no-provider")]
             StartError::Tls(error) => Some(error),
+            #[cfg(feature = "key")]
+            StartError::Key(error) => Some(error),
             StartError::Config(error) => Some(error),
             StartError::KeyValue { source, .. } => Some(source),
             #[cfg(feature = "record")]
             StartError::Record { source, .. } => Some(source),
-            StartError::Random(error) | StartError::Hooks(error) => Some(error),
+            StartError::Runtime(error) | StartError::Random(error) | StartError::Hooks(error) => Some(error),
             StartError::AdvertiseUnspecified { .. } | StartError::Setting { .. } | StartError::Clock => None,
         }
     }
@@ -152,5 +177,12 @@ impl From<ConfigError> for StartError {
 impl From<crate::TlsError> for StartError {
     fn from(error: crate::TlsError) -> StartError {
         StartError::Tls(error)
+    }
+}
+
+#[cfg(feature = "key")]
+impl From<crate::KeyError> for StartError {
+    fn from(error: crate::KeyError) -> StartError {
+        StartError::Key(error)
     }
 }

@@ -9,7 +9,7 @@ use std::task::{Context, Poll, ready};
 use async_broadcast::{InactiveReceiver, Receiver, RecvError, Sender, TryRecvError};
 use futures_core::Stream;
 use futures_lite::stream;
-use tidings_core::{Event, EventKind, Snapshot};
+use tidings_core::{Event, EventKind, Member, NodeId, Snapshot};
 
 use crate::shared::Shared;
 use crate::stats::{Counter, EventStats, HookCounters};
@@ -236,6 +236,11 @@ impl Subscription {
         self.shared.between_events(|node, now| node.snapshot(now))
     }
 
+    /// What the node knows of a member now, if the member's name still belongs to this run.
+    pub(crate) fn member(&self, id: &NodeId) -> Option<Member> {
+        self.shared.read(|node, now| node.member(now, id.name())).filter(|member| member.id == *id)
+    }
+
     /// The counters for hooks, which read events like any other subscriber.
     pub(crate) fn hook_counters(&self) -> &HookCounters {
         &self.shared.counters.hooks
@@ -299,7 +304,7 @@ impl fmt::Debug for Subscription {
 
 #[cfg(test)]
 mod tests {
-    use tidings_core::{Address, NodeId};
+    use tidings_core::Address;
 
     use super::*;
 

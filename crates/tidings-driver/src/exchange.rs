@@ -8,18 +8,18 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use futures_lite::{AsyncReadExt, AsyncWriteExt, future};
-use tidings_core::{Abort, Address, ExchangeId, Next, Outcome, PeerIdentity, Rejected, Transmit, Via};
-use tracing::{Instrument, debug, debug_span, info, warn};
+use tidings_core::{Abort, Address, ExchangeId, Member, Next, Outcome, PeerIdentity, Rejected, Transmit, Via};
+use tracing::{Instrument, debug, debug_span, warn};
 
-use crate::connection::{Connection, Failure, Stream, Traffic};
+use crate::connection::{Connection, Failure, Stream, Traffic, in_words};
 use crate::cut::Cut;
 use crate::deadline::{by, next, within};
 use crate::history::{Direction, ExchangeOutcome, RecentExchange};
 use crate::runtime::Runtime;
-use crate::seeds::News;
+use crate::seeds::Dialled;
 use crate::shared::{Dial, Shared};
 
-/// How long a peer that was refused over TLS has to read the reason.
+/// How long a peer has to read why it is refused, and to say goodbye.
 const LINGER: Duration = Duration::from_secs(1);
 
 /// Opens an exchange for the node, in its own task.
@@ -28,11 +28,16 @@ pub(crate) fn dial<R: Runtime>(shared: &Arc<Shared>, Dial { transmit, cut }: Dia
     let open = Open::new(shared, transmit.exchange, cut, Direction::Dialled, transmit.to.clone());
     let span = debug_span!(parent: &shared.span, "exchange", direction = "outbound", peer = %transmit.to);
     let task = async move {
-        let end = unless_cut(&open, dialled::<R>(&open, &transmit)).await;
+        let (shared, mut left) = (Arc::clone(&open.shared), None);
+        let end = unless_cut(&open, dialled::<R>(&open, &transmit, &mut left)).await;
         if matches!(end, Some(Err(_))) {
-            open.shared.names.distrust(&transmit.to);
+            shared.names.distrust(&transmit.to);
         }
+        // How long the peer takes from here on says nothing of its health.
         open.close(end);
+        if let Some(stream) = left {
+            future::or(shared.cancelled.wait(), linger::<R>(stream)).await;
+        }
     };
     R::spawn(task.instrument(span));
 }
@@ -50,9 +55,9 @@ pub(crate) fn accept<R: Runtime>(shared: &Arc<Shared>, stream: R::Stream, peer: 
     shared.counters.accepted.increment();
     let open = Open::new(shared, exchange, cut, Direction::Accepted, Address::new(from.to_string(), peer.port()));
     let task = async move {
-        let mut refused = None;
-        let end = unless_cut(&open, accepted::<R>(&open, stream, peer, &mut refused)).await;
-        if let Some(stream) = refused {
+        let mut left = None;
+        let end = unless_cut(&open, accepted::<R>(&open, stream, &mut left)).await;
+        if let Some(stream) = left {
             // Once the core has ended the exchange, its place is free, and the connection must not stay.
             let ended = async {
                 open.cut.wait().await;
@@ -64,55 +69,55 @@ pub(crate) fn accept<R: Runtime>(shared: &Arc<Shared>, stream: R::Stream, peer: 
     R::spawn(task.instrument(span));
 }
 
-async fn dialled<R: Runtime>(open: &Open, transmit: &Transmit) -> Result<Option<Rejected>, Failure> {
+/// A stream on which the peer still has something to read or to say is put in `left`.
+async fn dialled<R: Runtime>(
+    open: &Open,
+    transmit: &Transmit,
+    left: &mut Option<Stream>,
+) -> Result<Option<Rejected>, Failure> {
     let shared = &*open.shared;
     let (stream, address) = connect::<R>(shared, transmit).await?;
     open.is_connected.store(true, Ordering::Relaxed);
-    let (stream, identity) = match &shared.tls {
-        Some(tls) => tls.connect(stream, transmit).await?,
-        None => (Box::new(stream) as Stream, PeerIdentity::Plaintext),
-    };
+    let (stream, identity) = unless_refused(shared.protection.connect(stream, transmit).await, left)?;
     if !shared.with_node(|node, now| node.handle_connected(now, transmit.exchange)) {
         return Err(Failure::Stale);
     }
     let mut connection = Connection::new(stream, shared, &open.traffic);
     connection.send(&transmit.packet).await?;
-    let rejected = converse(shared, connection, Via::Dialled(transmit.exchange), &transmit.to, &identity).await?;
+    let rejected = converse(open, connection, Via::Dialled(transmit.exchange), &identity, left).await?;
     match rejected {
         Some(Rejected::OwnPacket) => shared.names.reached_itself(address),
         Some(_) => shared.names.distrust(&transmit.to),
         None => {
             shared.names.reached_another(address);
-            shared.end_warning(&transmit.to);
+            shared.refusals.forget(&open.peer());
         }
     }
     Ok(rejected)
 }
 
-/// If TLS refuses the peer, its stream is left in `refused`.
+/// As [`dialled`], for a peer that has dialled this node.
 async fn accepted<R: Runtime>(
     open: &Open,
     stream: R::Stream,
-    peer: SocketAddr,
-    refused: &mut Option<Stream>,
+    left: &mut Option<Stream>,
 ) -> Result<Option<Rejected>, Failure> {
     let shared = &*open.shared;
-    let (stream, identity) = match &shared.tls {
-        Some(tls) => match tls.accept(stream).await {
-            Ok(secured) => secured,
-            Err((failure, stream)) => {
-                *refused = stream.filter(|_| matches!(failure, Failure::Tls(_)));
-                return Err(failure);
-            }
-        },
-        None => (Box::new(stream) as Stream, PeerIdentity::Plaintext),
-    };
+    let (stream, identity) = unless_refused(shared.protection.accept(stream).await, left)?;
     let connection = Connection::new(stream, shared, &open.traffic);
-    converse(shared, connection, Via::Accepted(open.exchange), &peer, &identity).await
+    converse(open, connection, Via::Accepted(open.exchange), &identity, left).await
 }
 
-/// Gives a refused peer time to read the reason. If the connection were dropped while data from the peer is unread,
-/// the operating system would discard the TLS alert.
+/// If TLS or the cluster's key refuses the peer, its stream is put in `left`.
+fn unless_refused<T>(secured: Result<T, (Failure, Option<Stream>)>, left: &mut Option<Stream>) -> Result<T, Failure> {
+    secured.map_err(|(failure, stream)| {
+        *left = stream.filter(|_| matches!(failure, Failure::Tls(_) | Failure::Key(_)));
+        failure
+    })
+}
+
+/// Closes a connection once the peer has done so, too. If it were dropped while something from the peer is unread or under
+/// way, the operating system would reset it, and discard what the peer has not read yet.
 async fn linger<R: Runtime>(mut stream: Stream) {
     let read_on = async {
         let mut rest = [0; 512];
@@ -126,12 +131,13 @@ async fn linger<R: Runtime>(mut stream: Stream) {
 /// Passes each packet to the node and sends its replies, until the node ends the exchange. Returns the reason if the
 /// last packet was rejected.
 async fn converse(
-    shared: &Shared,
+    open: &Open,
     mut connection: Connection<'_>,
     via: Via,
-    peer: &impl Display,
     identity: &PeerIdentity,
+    left: &mut Option<Stream>,
 ) -> Result<Option<Rejected>, Failure> {
+    let (shared, peer) = (&*open.shared, &open.address);
     loop {
         let packet = connection.receive().await?;
         let reply = shared.with_node(|node, now| node.handle_packet(now, via, &packet, identity));
@@ -140,28 +146,29 @@ async fn converse(
             match reason {
                 // Where a name stands for all nodes, each finds itself among them.
                 Rejected::OwnPacket => debug!(%peer, %reason, "packet rejected"),
-                // Its address is another's now. It is tried again, and says nothing new.
-                Rejected::WrongPeer { dialled, .. } if !shared.is_first_warning(dialled) => {
-                    debug!(%peer, %reason, "packet rejected");
-                }
-                _ => warn!(%peer, %reason, "packet rejected"),
+                _ if open.is_news(reason) => warn!(%peer, %reason, "packet rejected"),
+                _ => debug!(%peer, %reason, "packet rejected"),
             }
         }
         if let Some(packet) = &reply.packet {
             connection.send(packet).await?;
         }
         if reply.next == Next::Close {
-            connection.finish().await;
+            *left = connection.finish().await;
             return Ok(reply.rejected);
         }
     }
 }
+
+/// How long to wait for an address before another one of the host is dialled as well, at most.
+const NEXT_ADDRESS: Duration = Duration::from_millis(150);
 
 /// Connects to the first of the host's addresses that works, and returns that address. Another one is tried when an attempt
 /// fails, or takes longer than its share of the time; it then goes on beside the others.
 async fn connect<R: Runtime>(shared: &Shared, transmit: &Transmit) -> Result<(R::Stream, SocketAddr), Failure> {
     let addresses = shared.names.addresses::<R>(&transmit.to, R::now() + transmit.connect_timeout).await?;
     let share = transmit.connect_timeout / u32::try_from(addresses.len()).unwrap_or(u32::MAX).max(1);
+    let share = share.min(NEXT_ADDRESS);
     let mut waiting = addresses.into_iter();
     let (mut open, mut failure) = (Vec::new(), Failure::ConnectTimedOut);
     loop {
@@ -210,6 +217,8 @@ struct Open {
     traffic: Traffic,
     /// The result, for the counters and for the node.
     outcome: (ExchangeOutcome, Outcome),
+    /// The same in words.
+    reason: String,
 }
 
 impl Open {
@@ -225,6 +234,7 @@ impl Open {
             opened: shared.clock.system_now(),
             traffic: Traffic::default(),
             outcome: (ExchangeOutcome::Cancelled, Outcome::Cancelled),
+            reason: "this node was shut down".to_owned(),
         }
     }
 
@@ -235,6 +245,19 @@ impl Open {
         Failure::TimedOut { deadline: abort.deadline, after: abort.after }
     }
 
+    /// Whether the log is to warn that this peer was refused.
+    fn is_news(&self, reason: &impl Display) -> bool {
+        self.shared.refusals.is_news(self.shared.clock.system_now(), self.peer(), reason.to_string())
+    }
+
+    /// The peer as it will be met again: whoever dials comes from another port each time.
+    fn peer(&self) -> String {
+        match self.direction {
+            Direction::Dialled => self.address.to_string(),
+            Direction::Accepted => self.address.host().to_string(),
+        }
+    }
+
     /// Records and logs the result. `None` means that the exchange was cancelled.
     fn close(mut self, end: Option<Result<Option<Rejected>, Failure>>) {
         self.outcome = match &end {
@@ -243,35 +266,81 @@ impl Open {
             Some(Err(failure)) => (failure.outcome(), failure.reason()),
             None => (ExchangeOutcome::Cancelled, Outcome::Cancelled),
         };
-        let peer = &self.address;
         if let Some(end) = end.as_ref().filter(|_| self.direction == Direction::Dialled) {
+            self.reason = match end {
+                Ok(None) => "the peer did not identify itself".to_owned(),
+                Ok(Some(rejected)) => in_words(Outcome::Rejected, rejected),
+                Err(failure) => in_words(failure.reason(), failure),
+            };
             self.note_seed(end);
         }
+        let peer = &self.address;
         match end {
             Some(Ok(_)) => debug!("exchange done"),
-            Some(Err(reason @ (Failure::Frame(_) | Failure::SpeaksTls | Failure::Trailing))) => {
+            Some(Err(reason @ (Failure::Frame(_) | Failure::Foreign(_) | Failure::Trailing))) => {
                 self.shared.counters.frames_rejected.increment();
-                warn!(%peer, %reason, "packet rejected");
+                if self.is_news(&reason) {
+                    warn!(%peer, %reason, "packet rejected");
+                } else {
+                    debug!(%peer, %reason, "packet rejected");
+                }
             }
-            Some(Err(reason @ Failure::Tls(_))) => warn!(%peer, %reason, "TLS refused"),
+            Some(Err(reason @ Failure::Tls(_))) if self.is_news(&reason) => warn!(%peer, %reason, "TLS refused"),
+            Some(Err(reason @ Failure::Key(_))) if self.is_news(&reason) => warn!(%peer, %reason, "key refused"),
             Some(Err(reason)) => debug!(%peer, %reason, "exchange failed"),
             None => debug!(%peer, "exchange cancelled"),
         }
     }
 
+    /// Logs that a live member cannot be reached. One that has crashed is dead before that.
+    fn note_member(&self) {
+        let (member, suspicion) =
+            self.shared.read(|node, now| (node.member_at(now, &self.address), node.config().detection.suspicion_time));
+        let now = self.shared.clock.system_now();
+        if let Some(member) = member.filter(Member::is_out_of_reach)
+            && self.shared.refusals.is_lasting(now, self.peer(), suspicion * 3)
+            && let Some(failure) = member.contact.failure
+            && self.is_news(&failure.outcome)
+        {
+            let (name, address, outcome) = (member.name(), &self.address, failure.outcome);
+            let is_cut_off = matches!(outcome, Outcome::Refused | Outcome::TimedOut | Outcome::Unreachable);
+            let advice = if is_cut_off { "; check its firewall" } else { "" };
+            warn!(parent: &self.shared.span, "{name} is live, yet not reached at {address}: {outcome}{advice}");
+        }
+    }
+
+    /// Logs whose key-values have not arrived for so long that this exchange has probably failed for the same reason.
+    fn note_missing_values(&self) {
+        let (missing, suspicion) =
+            self.shared.read(|node, now| (node.missing_key_values(now), node.config().detection.suspicion_time));
+        if let Some((owner, missing_for)) = missing
+            && missing_for >= suspicion * 3
+            && self.shared.refusals.is_news(
+                self.shared.clock.system_now(),
+                owner.name().to_owned(),
+                "its key-values are missing".to_owned(),
+            )
+        {
+            let name = owner.name();
+            warn!(
+                parent: &self.shared.span,
+                "key-values of {name} do not arrive: long messages may not get through; check the MTU of the path"
+            );
+        }
+    }
+
     /// Records whether a seed answered, and logs it if it did not.
     fn note_seed(&self, end: &Result<Option<Rejected>, Failure>) {
+        let dialled = match end {
+            Ok(None) => Dialled::Answered,
+            Ok(Some(Rejected::OwnPacket)) | Err(Failure::OnlyItself) => Dialled::ThisNode,
+            _ => Dialled::Failed { outcome: self.outcome.1, reason: &self.reason },
+        };
         let seed = &self.address;
         if !self.shared.read(|node, _| node.seeds().contains(seed)) {
             return;
         }
-        match self.shared.seeds.dialled(self.shared.clock.system_now(), seed, end) {
-            Some(News::Unreachable { reason, consecutive_failures }) => {
-                warn!("seed {seed} does not answer ({consecutive_failures} tries): {reason}")
-            }
-            Some(News::ReachableAgain) => info!("seed {seed} answers again"),
-            None => {}
-        }
+        self.shared.note_seed(seed, dialled);
     }
 }
 
@@ -279,8 +348,15 @@ impl Drop for Open {
     fn drop(&mut self) {
         let (outcome, reason) = self.outcome;
         let peer = self.shared.close(self.exchange, reason);
+        if self.direction == Direction::Dialled && reason != Outcome::Done {
+            self.note_member();
+        }
+        if reason == Outcome::TimedOut {
+            self.note_missing_values();
+        }
         let peer = peer.or_else(|| self.cut.abort()?.peer.clone());
-        self.cut.end(self.outcome.0, peer.clone());
+        let answered = peer.clone().filter(|_| outcome == ExchangeOutcome::Completed);
+        self.cut.end(answered.ok_or_else(|| std::mem::take(&mut self.reason)));
         let ended = self.shared.clock.system_now();
         self.shared.history.push(RecentExchange {
             sequence: 0,
@@ -288,6 +364,7 @@ impl Drop for Open {
             address: self.address.clone(),
             peer,
             outcome,
+            failure: (reason != Outcome::Done).then_some(reason),
             ended,
             duration: ended.saturating_duration_since(self.opened),
             bytes_sent: self.traffic.sent.get(),

@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use tidings_core::{Address, NodeId};
+use tidings_core::{Address, NodeId, Outcome};
 
 use crate::stats::{Counter, OutcomeCounts};
 
@@ -20,13 +20,15 @@ pub struct RecentExchange {
     pub sequence: u64,
     /// Which side opened it.
     pub direction: Direction,
-    /// The address that was dialled, as the node knew it. For an accepted exchange, the peer's address on this
-    /// connection, which is not where it listens.
+    /// The address that was dialled, as the node knew it. For an accepted exchange, the address that the peer wrote from,
+    /// which need not be where it listens.
     pub address: Address,
     /// The peer's identity, or `None` if the node accepted no packet from it.
     pub peer: Option<NodeId>,
-    /// How it ended.
+    /// How it ended, as [`DriverStats`](crate::DriverStats) counts it.
     pub outcome: ExchangeOutcome,
+    /// Why it failed, in the form that members and seeds have too. `None` if it ran to its regular end.
+    pub failure: Option<Outcome>,
     /// When it ended.
     pub ended: Instant,
     /// How long it took, including the time to connect.
@@ -46,7 +48,7 @@ pub enum Direction {
     Accepted,
 }
 
-/// How an exchange ended.
+/// How an exchange ended, in the categories of the counters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum ExchangeOutcome {
@@ -66,6 +68,8 @@ pub enum ExchangeOutcome {
     TlsRefused,
     /// The node was shut down, or its last handle was dropped.
     Cancelled,
+    /// One side rejected the other's cluster key, or the handshake failed.
+    KeyRefused,
 }
 
 impl fmt::Display for Direction {
@@ -87,6 +91,7 @@ impl fmt::Display for ExchangeOutcome {
             ExchangeOutcome::TimedOut => "timed-out",
             ExchangeOutcome::Failed => "failed",
             ExchangeOutcome::TlsRefused => "tls-refused",
+            ExchangeOutcome::KeyRefused => "key-refused",
             ExchangeOutcome::Cancelled => "cancelled",
         })
     }
@@ -100,7 +105,7 @@ pub(crate) struct History {
     recent: Mutex<Recent>,
 }
 
-const OUTCOMES: usize = ExchangeOutcome::Cancelled as usize + 1;
+const OUTCOMES: usize = ExchangeOutcome::KeyRefused as usize + 1;
 
 #[derive(Debug, Default)]
 struct Recent {
@@ -136,6 +141,7 @@ impl History {
             timed_out: count(ExchangeOutcome::TimedOut),
             failed: count(ExchangeOutcome::Failed),
             tls_refused: count(ExchangeOutcome::TlsRefused),
+            key_refused: count(ExchangeOutcome::KeyRefused),
             cancelled: count(ExchangeOutcome::Cancelled),
         }
     }
@@ -163,6 +169,7 @@ mod tests {
             address: Address::new("h", 1),
             peer: None,
             outcome,
+            failure: None,
             ended: Instant::now(),
             duration: Duration::ZERO,
             bytes_sent: 0,

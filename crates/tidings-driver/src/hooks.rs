@@ -5,14 +5,16 @@ use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use futures_lite::future::yield_now;
-use tidings_core::{EventKind, Liveness, NodeId, VersionedValue};
+use tidings_core::{EventKind, Liveness, Member, NodeId, VersionedValue};
 use tracing::{error, warn};
 
 use crate::cluster::live;
+use crate::death::Death;
 use crate::events::{Lagged, Subscription};
 use crate::stats::HookCounters;
 
 type OnNode = Box<dyn FnMut(&NodeId) + Send>;
+type OnDeath = Box<dyn FnMut(&Death) + Send>;
 type OnKeyChange = Box<dyn FnMut(&NodeId, &str, Option<&str>, Option<&str>) + Send>;
 
 /// The hooks from the builder, and the nodes that they have been told about.
@@ -20,7 +22,7 @@ type OnKeyChange = Box<dyn FnMut(&NodeId, &str, Option<&str>, Option<&str>) + Se
 pub(crate) struct Hooks {
     pub(crate) join: Vec<OnNode>,
     pub(crate) leave: Vec<OnNode>,
-    pub(crate) death: Vec<OnNode>,
+    pub(crate) death: Vec<OnDeath>,
     /// Each hook with its key prefix.
     pub(crate) key_change: Vec<(String, OnKeyChange)>,
     /// The nodes that joined and are still there. Each join is matched by one departure.
@@ -40,7 +42,7 @@ impl Hooks {
             match item {
                 Ok(event) => {
                     if event.sequence > self.members_until || matches!(event.kind, EventKind::KeyChanged { .. }) {
-                        self.tell(&event.kind, events.hook_counters());
+                        self.tell(&event.kind, |node| events.member(node), events.hook_counters());
                     }
                 }
                 Err(lagged) => self.catch_up(&events, lagged),
@@ -50,15 +52,19 @@ impl Hooks {
         }
     }
 
-    fn tell(&mut self, event: &EventKind, counters: &HookCounters) {
+    /// `look` gives what the node knows of a member now.
+    fn tell(&mut self, event: &EventKind, look: impl Fn(&NodeId) -> Option<Member>, counters: &HookCounters) {
         match event {
             EventKind::NodeJoined { node } => self.joined(node, counters),
-            EventKind::NodeLeft { node } => self.gone(node, true, counters),
-            EventKind::NodeDied { node, .. } | EventKind::NodeRestarted { old: node, .. } => {
-                self.gone(node, false, counters);
+            EventKind::NodeLeft { node } => self.left(node, counters),
+            EventKind::NodeDied { node, evidence } => {
+                self.died(&Death::of(node.clone(), Some(evidence.clone()), look(node).as_ref()), counters);
+            }
+            EventKind::NodeRestarted { old, new } => {
+                self.died(&Death::by_restart(old.clone(), new.clone()), counters);
             }
             EventKind::NodeMoved { old, new } if self.live.contains(old) => {
-                self.gone(old, true, counters);
+                self.left(old, counters);
                 self.joined(new, counters);
             }
             EventKind::KeyChanged { node, key, old, new } => {
@@ -78,10 +84,15 @@ impl Hooks {
         }
     }
 
-    fn gone(&mut self, node: &NodeId, has_left: bool, counters: &HookCounters) {
+    fn left(&mut self, node: &NodeId, counters: &HookCounters) {
         if self.live.remove(node) {
-            let hooks = if has_left { &mut self.leave } else { &mut self.death };
-            hooks.iter_mut().for_each(|hook| guarded(counters, || hook(node)));
+            self.leave.iter_mut().for_each(|hook| guarded(counters, || hook(node)));
+        }
+    }
+
+    fn died(&mut self, death: &Death, counters: &HookCounters) {
+        if self.live.remove(&death.node) {
+            self.death.iter_mut().for_each(|hook| guarded(counters, || hook(death)));
         }
     }
 
@@ -103,8 +114,12 @@ impl Hooks {
         let others = live(snapshot).filter(|member| member.id != snapshot.self_id);
         let now: BTreeSet<NodeId> = others.map(|member| member.id.clone()).collect();
         for node in self.live.difference(&now).cloned().collect::<Vec<_>>() {
-            let has_left = snapshot.get(&node).is_some_and(|member| member.liveness == Liveness::Left);
-            self.gone(&node, has_left, counters);
+            let member = snapshot.get(&node);
+            match now.iter().find(|new| new.name() == node.name()) {
+                _ if member.is_some_and(|member| member.liveness == Liveness::Left) => self.left(&node, counters),
+                Some(new) => self.died(&Death::by_restart(node, new.clone()), counters),
+                None => self.died(&Death::of(node, None, member), counters),
+            }
         }
         now.iter().for_each(|node| self.joined(node, counters));
     }
@@ -147,7 +162,8 @@ mod tests {
             })
         };
         let mut hooks = Hooks { join: vec![hook("join")], leave: vec![hook("leave")], ..Hooks::default() };
-        hooks.death = vec![Box::new(|_| panic!("on purpose")), hook("death")];
+        let mut death = hook("death");
+        hooks.death = vec![Box::new(|_| panic!("on purpose")), Box::new(move |dead| death(&dead.node))];
         let counters = HookCounters::default();
         for event in [
             EventKind::NodeLeft { node: id("a", 1) },
@@ -159,7 +175,7 @@ mod tests {
             EventKind::NodeJoined { node: id("a", 3) },
             EventKind::NodeLeft { node: id("a", 3) },
         ] {
-            hooks.tell(&event, &counters);
+            hooks.tell(&event, |_| None, &counters);
         }
         let expected = ["join 1", "leave 1", "join 2", "death 2", "join 3", "leave 3"];
         assert_eq!(*told.lock().unwrap(), expected);

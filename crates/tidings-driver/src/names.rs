@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, SocketAddrV6};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -18,7 +18,7 @@ use crate::runtime::Runtime;
 /// How long a dial waits for a new answer if it has an earlier one. Many dials have to connect within 500 ms.
 const REFRESH_PATIENCE: Duration = Duration::from_millis(100);
 /// How many addresses of a name one dial tries, so that each gets enough time. The next dial starts with another one.
-const MOST_TRIED: usize = 4;
+const MOST_TRIED: usize = 8;
 /// The maximum number of remembered names, and of addresses for each. Each member that advertises a name needs one.
 const MOST_NAMES: usize = 4_096;
 const MOST_ADDRESSES: usize = 256;
@@ -40,6 +40,8 @@ pub(crate) struct Names {
     is_allowed: Arc<dyn Fn(SocketAddr) -> bool + Send + Sync>,
     lookups: Arc<Lookups>,
     known: Arc<Mutex<Known>>,
+    /// The interface of this node's own link-local address.
+    interface: Option<u32>,
 }
 
 impl Names {
@@ -52,8 +54,10 @@ impl Names {
         first_turn: usize,
     ) -> Names {
         let mut known = Known { names: BTreeMap::new(), own: BTreeMap::new(), first_turn };
-        own.into_iter().for_each(|address| known.add_own(address));
+        let own: Vec<SocketAddr> = own.into_iter().collect();
+        own.iter().for_each(|address| known.add_own(*address));
         Names {
+            interface: own.iter().find_map(|address| interface_of(*address)),
             clock,
             resolve_interval,
             is_allowed: Arc::new(|_| true),
@@ -75,7 +79,7 @@ impl Names {
     ) -> Result<Vec<SocketAddr>, Failure> {
         // An IP address is dialled as it is. If it is this node's own, the core learns so and waits.
         if let Some(address) = to.to_socket_addr() {
-            return Ok(vec![address]);
+            return Ok(self.on_own_link(address));
         }
         let fresh_until = self.known().fresh_until(to);
         if fresh_until.is_none_or(|fresh_until| fresh_until <= R::now()) {
@@ -84,6 +88,38 @@ impl Names {
         match self.known().next(R::now(), to) {
             addresses if addresses.is_empty() => Err(Failure::OnlyItself),
             addresses => Ok(addresses),
+        }
+    }
+
+    /// Where a datagram for `to` goes; `None`: its host has not been resolved yet. A name that is due again is resolved in the
+    /// background, and its earlier address serves meanwhile.
+    pub(crate) fn known_address<R: Runtime>(&self, to: &Address) -> Option<SocketAddr> {
+        if let Some(address) = to.to_socket_addr() {
+            return self.on_own_link(address).first().copied();
+        }
+        let (mut known, now) = (self.known(), R::now());
+        if known.fresh_until(to)? <= now {
+            known.trust(to, now + self.resolve_interval);
+            let (lookups, learn, to) = (Arc::clone(&self.lookups), self.learn::<R>(to), to.clone());
+            R::spawn(async move {
+                if let Err(reason) = lookups.resolve::<R, _>(&to, learn).await {
+                    debug!(host = %to, %reason, "host name not resolved; using its previous addresses");
+                }
+            });
+        }
+        known.others(now, to).first().copied()
+    }
+
+    /// A link-local address names the interface of whoever wrote it. A member's is on the other side of this node's own
+    /// interface, and one from this node's user is right as it is.
+    fn on_own_link(&self, address: SocketAddr) -> Vec<SocketAddr> {
+        match (address, self.interface) {
+            (SocketAddr::V6(v6), Some(interface)) if v6.ip().is_unicast_link_local() && v6.scope_id() != interface => {
+                let here = SocketAddrV6::new(*v6.ip(), v6.port(), v6.flowinfo(), interface);
+                let as_given = Some(address).filter(|_| v6.scope_id() != 0);
+                [Some(here.into()), as_given].into_iter().flatten().collect()
+            }
+            _ => vec![address],
         }
     }
 
@@ -194,7 +230,16 @@ impl Known {
 
     /// The addresses of a name to try next, without this node's own. The result may be empty.
     fn next(&mut self, now: Instant, name: &Address) -> Vec<SocketAddr> {
-        let Some(name) = self.names.get_mut(name) else { return Vec::new() };
+        let addresses = self.others(now, name);
+        if let Some(name) = self.names.get_mut(name).filter(|_| !addresses.is_empty()) {
+            name.turn = name.turn.wrapping_add(1);
+        }
+        addresses
+    }
+
+    /// The same, and the next ones stay the next.
+    fn others(&self, now: Instant, name: &Address) -> Vec<SocketAddr> {
+        let Some(name) = self.names.get(name) else { return Vec::new() };
         let is_other = |address: &SocketAddr| match self.own.get(&canonical(*address)) {
             Some(Own::Always) => false,
             Some(Own::Until { again, .. }) => now >= *again,
@@ -205,7 +250,6 @@ impl Known {
             let first = name.turn % addresses.len();
             addresses.rotate_left(first);
             addresses.truncate(MOST_TRIED);
-            name.turn = name.turn.wrapping_add(1);
         }
         addresses
     }
@@ -254,6 +298,14 @@ impl Known {
     }
 }
 
+/// The interface of a link-local address.
+fn interface_of(address: SocketAddr) -> Option<u32> {
+    match address {
+        SocketAddr::V6(v6) if v6.ip().is_unicast_link_local() => Some(v6.scope_id()).filter(|scope| *scope != 0),
+        _ => None,
+    }
+}
+
 /// Converts an IPv4-mapped IPv6 address to IPv4.
 fn canonical(address: SocketAddr) -> SocketAddr {
     SocketAddr::new(address.ip().to_canonical(), address.port())
@@ -296,8 +348,8 @@ mod tests {
     fn a_dial_tries_a_few_addresses_and_the_dials_try_them_all() {
         let mut known = known(0);
         known.learn(&service(), (1..=9).map(node).collect(), Instant::now());
-        assert_eq!(known.next(Instant::now(), &service()), [1, 2, 3, 4].map(node));
-        assert_eq!(known.next(Instant::now(), &service()), [2, 3, 4, 5].map(node));
+        assert_eq!(known.next(Instant::now(), &service()), [1, 2, 3, 4, 5, 6, 7, 8].map(node));
+        assert_eq!(known.next(Instant::now(), &service()), [2, 3, 4, 5, 6, 7, 8, 9].map(node));
         assert_eq!(firsts(&mut known, 7), [3, 4, 5, 6, 7, 8, 9].map(|number| Some(node(number))));
     }
 
@@ -312,6 +364,20 @@ mod tests {
         assert_eq!(firsts(&mut known, 2), [Some(node(3)), Some(node(3))], "another port is another node");
         known.add_own(node(3));
         assert_eq!(firsts(&mut known, 1), [None]);
+    }
+
+    #[test]
+    fn a_link_local_address_is_dialled_through_this_nodes_own_interface() {
+        let names =
+            |own: &str| Names::new(Clock::start(Instant::now, || Duration::ZERO), HOUR, [own.parse().unwrap()], 0);
+        let dialled = |own: &str, to: &str| -> Vec<String> {
+            names(own).on_own_link(to.parse().unwrap()).iter().map(SocketAddr::to_string).collect()
+        };
+        assert_eq!(dialled("[fe80::1%3]:1", "[fe80::2%7]:1"), ["[fe80::2%3]:1", "[fe80::2%7]:1"]);
+        assert_eq!(dialled("[fe80::1%3]:1", "[fe80::2]:1"), ["[fe80::2%3]:1"]);
+        assert_eq!(dialled("[fe80::1%3]:1", "[fe80::2%3]:1"), ["[fe80::2%3]:1"]);
+        assert_eq!(dialled("[fe80::1%3]:1", "[2001:db8::2]:1"), ["[2001:db8::2]:1"]);
+        assert_eq!(dialled("10.0.0.1:1", "[fe80::2%7]:1"), ["[fe80::2%7]:1"], "it has no such interface itself");
     }
 
     #[test]

@@ -3,14 +3,27 @@
 use std::fmt;
 use std::io;
 
-use tidings_core::{PeerIdentity, Transmit};
+use tidings_core::{Address, PeerIdentity};
 
 use crate::connection::{Failure, Stream};
 
 pub(crate) enum Endpoint {}
 
 impl Endpoint {
-    pub(crate) async fn connect<S>(&self, _: S, _: &Transmit) -> Result<(Stream, PeerIdentity), Failure> {
+    pub(crate) fn accepts_anybody(&self) -> bool {
+        match *self {}
+    }
+
+    pub(crate) fn handshakes(&self) -> [u64; 2] {
+        match *self {}
+    }
+
+    pub(crate) async fn connect<S>(
+        &self,
+        _: S,
+        _: &Address,
+        _: Option<&str>,
+    ) -> Result<(Stream, PeerIdentity), (Failure, Option<Stream>)> {
         match *self {}
     }
 

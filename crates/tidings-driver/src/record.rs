@@ -237,6 +237,7 @@ mod tests {
     use super::*;
     use crate::clock::Clock;
     use crate::names::Names;
+    use crate::protection::Protection;
     use crate::shared::{SharedSettings, Timeouts};
 
     fn shared(node: Machine, recording: Recording) -> Shared {
@@ -248,7 +249,7 @@ mod tests {
             timer: Box::new(|_| Box::pin(future::pending())),
             names: Names::new(clock, second, [], 0),
             timeouts,
-            tls: None,
+            protection: Protection::None,
             predicate: None,
             event_buffer: 1,
             recording: Some(recording),

@@ -22,4 +22,17 @@ pub struct LeaveReport {
     pub timed_out: bool,
     /// The result of the shutdown that followed.
     pub shutdown: ShutdownReport,
+    /// The same as `notified`.
+    #[deprecated(note = "renamed to `notified`")]
+    pub told: usize,
+    /// The same as `timed_out`.
+    #[deprecated(note = "renamed to `timed_out`")]
+    pub gave_up: bool,
+}
+
+#[expect(deprecated, reason = "the former names stay filled in")]
+impl LeaveReport {
+    pub(crate) fn new(notified: usize, timed_out: bool, shutdown: ShutdownReport) -> LeaveReport {
+        LeaveReport { notified, timed_out, shutdown, told: notified, gave_up: timed_out }
+    }
 }

@@ -1,4 +1,4 @@
-//! The node's own task: the gossip loop, the accept loop, and their shutdown.
+//! The node's own task: the gossip loop, the accept loop, the datagrams, and their shutdown.
 
 use std::future::{self, Future};
 use std::io;
@@ -8,11 +8,13 @@ use std::time::Duration;
 use futures_lite::future::{or, yield_now, zip};
 use tracing::{debug, error, info};
 
+use crate::datagrams;
 use crate::deadline::by;
 use crate::exchange;
+use crate::port::Port;
 use crate::record::Recording;
 use crate::report::ShutdownReport;
-use crate::runtime::Runtime;
+use crate::runtime::{DatagramSocket, Runtime};
 use crate::shared::{Shared, Turn};
 
 /// The minimum sleep of the gossip loop. Timers are no more precise, and rounds are far apart.
@@ -24,17 +26,17 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 
 /// Runs the node until it is stopped, and then shuts it down gracefully. If the runtime drops this future before it
 /// starts, the node counts as stopped.
-pub(crate) fn run<R: Runtime>(shared: Arc<Shared>, listener: R::Listener) -> impl Future<Output = ()> + Send {
-    let stopped = StoppedOnDrop(Arc::clone(&shared));
+pub(crate) fn run<R: Runtime>(shared: Arc<Shared>, port: Arc<Port>) -> impl Future<Output = ()> + Send {
+    let stopped = StoppedOnDrop(Arc::clone(&shared), Arc::clone(&port));
     async move {
         let _stopped = stopped;
-        or(run_to_the_end::<R>(&shared, listener), flushes::<R>(&shared)).await;
+        or(run_to_the_end::<R>(&shared, &port), flushes::<R>(&shared)).await;
     }
 }
 
-async fn run_to_the_end<R: Runtime>(shared: &Arc<Shared>, listener: R::Listener) {
+async fn run_to_the_end<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
     info!(listening = %shared.local_addr, "node started");
-    zip(or(shared.stopping.wait(), turns::<R>(shared)), accept::<R>(shared, listener)).await;
+    zip(or(shared.stopping.wait(), turns::<R>(shared)), port.accepting()).await;
     shared.stop_sending();
 
     let deadline = R::now() + shared.timeouts.shutdown;
@@ -86,7 +88,20 @@ async fn turns<R: Runtime>(shared: &Arc<Shared>) {
     }
 }
 
-/// Accepts connections until the node is stopping, and then frees the port.
+/// Accepts connections, and carries datagrams if there is a socket for them, until the node is stopping. Then frees the port.
+pub(crate) async fn serve<R: Runtime>(
+    shared: Arc<Shared>,
+    listener: R::Listener,
+    socket: Option<Box<dyn DatagramSocket>>,
+) {
+    let datagrams = async {
+        if let Some(socket) = socket {
+            datagrams::carry::<R>(&shared, socket).await;
+        }
+    };
+    zip(accept::<R>(&shared, listener), datagrams).await;
+}
+
 async fn accept<R: Runtime>(shared: &Arc<Shared>, listener: R::Listener) {
     let mut pause = FIRST_PAUSE;
     let stopping = || async {
@@ -123,11 +138,12 @@ fn concerns_one_connection(error: &io::Error) -> bool {
 }
 
 /// Marks the node as stopped, even if its task is dropped with the runtime.
-struct StoppedOnDrop(Arc<Shared>);
+struct StoppedOnDrop(Arc<Shared>, Arc<Port>);
 
 impl Drop for StoppedOnDrop {
     fn drop(&mut self) {
-        let shared = &self.0;
+        let StoppedOnDrop(shared, port) = self;
+        port.free();
         shared.stopping.raise();
         shared.cancelled.raise();
         shared.stop_sending();

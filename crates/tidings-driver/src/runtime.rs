@@ -1,9 +1,10 @@
 //! The interface between the driver and an async runtime.
 
-use std::future::Future;
+use std::future::{self, Future};
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
+use std::task::{Context, Poll};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -16,21 +17,47 @@ use crate::deadline::{after, within};
 /// What the function that [`Runtime::timer`] returns gives: a future that completes at the chosen time.
 pub type Sleep = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// An async runtime: TCP, timers, name resolution and tasks, and optionally its own clocks, randomness and threads.
+/// A UDP socket of a [`Runtime`]. Dropping it frees its port.
+pub trait DatagramSocket: Send + Sync {
+    /// Receives the next datagram into `buffer`, and returns its length and its source. One task at a time waits here.
+    ///
+    /// # Errors
+    ///
+    /// Returns the system's error.
+    fn poll_receive(&self, context: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<(usize, SocketAddr)>>;
+
+    /// Sends `datagram` to `to` without waiting.
+    ///
+    /// # Errors
+    ///
+    /// Returns the system's error, for example of kind [`WouldBlock`](io::ErrorKind::WouldBlock) if its buffer is full.
+    /// The datagram is lost then.
+    fn send(&self, datagram: &[u8], to: SocketAddr) -> io::Result<()>;
+}
+
+/// An async runtime: TCP, timers, name resolution and tasks, and optionally UDP, its own clocks, randomness and threads.
 ///
 /// Each runtime crate implements this trait once, on a unit type. If you use a [`Cluster`](crate::Cluster) on a
 /// single runtime, you never call it. To run a service on several runtimes, such as a real one and a simulated one
 /// for tests, make it generic over this trait and use these functions to sleep, spawn and connect. All functions are
 /// called in the runtime's context, except [`now`](Runtime::now), [`suspended`](Runtime::suspended) and what
 /// [`timer`](Runtime::timer) returns. Every future may be dropped before it completes. If your runtime wraps another
-/// one, forward these three as well, and [`spawn_blocking`](Runtime::spawn_blocking).
+/// one, forward these three as well, [`spawn_blocking`](Runtime::spawn_blocking) and
+/// [`bind_datagrams`](Runtime::bind_datagrams).
 pub trait Runtime: Send + Sync + 'static {
     /// A listening TCP socket. Dropping it frees its port.
     type Listener: Send + Sync + 'static;
-    /// A TCP connection with `TCP_NODELAY` set. Dropping it closes the connection. Implement `poll_write_vectored` so
-    /// that several slices are sent at once; otherwise a peer rejected over TLS may not receive the alert with the
-    /// reason.
+    /// A TCP connection with `TCP_NODELAY` set. Dropping it closes the connection.
     type Stream: AsyncRead + AsyncWrite + Send + Unpin + 'static;
+
+    /// Whether the runtime can be used here. [`Builder::start`](crate::Builder::start) asks first. Default: it can.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if this is called outside the runtime, and the runtime needs to be around it.
+    fn available() -> io::Result<()> {
+        Ok(())
+    }
 
     /// Binds a listener to `address`. Port 0 lets the system choose a port.
     ///
@@ -60,6 +87,16 @@ pub trait Runtime: Send + Sync + 'static {
     ///
     /// Returns the system's error.
     fn connect(address: SocketAddr) -> impl Future<Output = io::Result<Self::Stream>> + Send;
+
+    /// Binds a UDP socket to `address`, for short packets. Default: an error, and nodes use TCP only.
+    ///
+    /// # Errors
+    ///
+    /// Returns the system's error, or one of kind [`Unsupported`](io::ErrorKind::Unsupported) if the runtime has no UDP.
+    fn bind_datagrams(address: SocketAddr) -> impl Future<Output = io::Result<Box<dyn DatagramSocket>>> + Send {
+        let _ = address;
+        future::ready(Err(io::ErrorKind::Unsupported.into()))
+    }
 
     /// Resolves `host`, a DNS name or an IP address without brackets, to all its addresses, each with `port`.
     ///

@@ -1,13 +1,10 @@
 //! Tracks whether each seed answers.
 
 use std::collections::BTreeMap;
-use std::fmt::Display;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use tidings_core::{Address, Rejected};
-
-use crate::connection::Failure;
+use tidings_core::{Address, DialFailure, Outcome};
 
 /// The log warns about a seed after this many consecutive failures, then after four times as many, and so on.
 const WARNED_AFTER: u32 = 4;
@@ -22,6 +19,9 @@ pub struct Seed {
     pub state: SeedState,
     /// When another node last answered at this address. `None` if none has since this node started.
     pub answered: Option<Instant>,
+    /// Why the last attempts failed, in the form that members have too. `None` if the last one succeeded, or there was
+    /// none.
+    pub failure: Option<DialFailure>,
 }
 
 /// The outcome of the last attempt to reach a seed.
@@ -37,13 +37,21 @@ pub enum SeedState {
     ThisNode,
     /// No node of this cluster answered.
     Unreachable {
-        /// Why the last attempt failed.
+        /// Why the last attempt failed, in words. They begin with those of the [`Outcome`] in [`Seed::failure`].
         reason: String,
         /// When the first of the consecutive failures occurred.
         since: Instant,
         /// The number of failures since the last success.
         consecutive_failures: u32,
     },
+}
+
+/// How a dial of a seed ended.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Dialled<'a> {
+    Answered,
+    ThisNode,
+    Failed { outcome: Outcome, reason: &'a str },
 }
 
 /// What to log about a dial.
@@ -61,31 +69,31 @@ pub(crate) struct Seeds(Mutex<BTreeMap<Address, Record>>);
 struct Record {
     state: SeedState,
     answered: Option<Instant>,
+    /// The last failure, while there is one.
+    failed: Option<(Outcome, Instant)>,
 }
 
 impl Seeds {
     /// Records how a dial of a seed ended.
-    pub(crate) fn dialled(
-        &self,
-        now: Instant,
-        seed: &Address,
-        end: &Result<Option<Rejected>, Failure>,
-    ) -> Option<News> {
+    pub(crate) fn dialled(&self, now: Instant, seed: &Address, dialled: Dialled<'_>) -> Option<News> {
         let mut records = self.lock();
         let record = records.entry(seed.clone()).or_default();
-        match end {
-            Ok(None) => {
+        record.failed = None;
+        match dialled {
+            Dialled::Answered => {
                 record.answered = Some(now);
                 let before = std::mem::replace(&mut record.state, SeedState::Reachable);
                 let was_told = matches!(before, SeedState::Unreachable { consecutive_failures, .. } if consecutive_failures >= WARNED_AFTER);
                 was_told.then_some(News::ReachableAgain)
             }
-            Ok(Some(Rejected::OwnPacket)) | Err(Failure::OnlyItself) => {
+            Dialled::ThisNode => {
                 record.state = SeedState::ThisNode;
                 None
             }
-            Ok(Some(rejected)) => record.fail(now, rejected),
-            Err(failure) => record.fail(now, failure),
+            Dialled::Failed { outcome, reason } => {
+                record.failed = Some((outcome, now));
+                record.fail(now, reason)
+            }
         }
     }
 
@@ -95,11 +103,17 @@ impl Seeds {
     }
 
     /// Returns the records of these seeds, in their order.
-    pub(crate) fn read(&self, seeds: &[Address]) -> Vec<Seed> {
+    pub(crate) fn read(&self, now: Instant, seeds: &[Address]) -> Vec<Seed> {
         let records = self.lock();
         let seed = |address: &Address| {
-            let Record { state, answered } = records.get(address).cloned().unwrap_or_default();
-            Seed { address: address.clone(), state, answered }
+            let Record { state, answered, failed } = records.get(address).cloned().unwrap_or_default();
+            let failure = match (&state, failed) {
+                (SeedState::Unreachable { consecutive_failures, .. }, Some((outcome, at))) => {
+                    Some(DialFailure::new(outcome, now.saturating_duration_since(at), *consecutive_failures))
+                }
+                _ => None,
+            };
+            Seed { address: address.clone(), state, answered, failure }
         };
         seeds.iter().map(seed).collect()
     }
@@ -110,12 +124,12 @@ impl Seeds {
 }
 
 impl Record {
-    fn fail(&mut self, now: Instant, reason: &impl Display) -> Option<News> {
+    fn fail(&mut self, now: Instant, reason: &str) -> Option<News> {
         let (since, before) = match self.state {
             SeedState::Unreachable { since, consecutive_failures, .. } => (since, consecutive_failures),
             _ => (now, 0),
         };
-        let (reason, consecutive_failures) = (reason.to_string(), before.saturating_add(1));
+        let (reason, consecutive_failures) = (reason.to_owned(), before.saturating_add(1));
         self.state = SeedState::Unreachable { reason: reason.clone(), since, consecutive_failures };
         let is_told = consecutive_failures >= WARNED_AFTER
             && consecutive_failures.is_power_of_two()
@@ -126,7 +140,11 @@ impl Record {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
+
+    const REFUSED: Dialled<'static> = Dialled::Failed { outcome: Outcome::Refused, reason: "connection refused" };
 
     fn seed() -> Address {
         Address::new("seed.example", 7000)
@@ -136,35 +154,36 @@ mod tests {
     fn a_seed_that_fails_is_told_of_ever_more_seldom_until_it_answers() {
         let (seeds, start) = (Seeds::default(), Instant::now());
         let told: Vec<u32> = (1..=300)
-            .filter(|_| matches!(seeds.dialled(start, &seed(), &Err(Failure::Closed)), Some(News::Unreachable { .. })))
+            .filter(|_| matches!(seeds.dialled(start, &seed(), REFUSED), Some(News::Unreachable { .. })))
             .collect();
         assert_eq!(told, [4, 16, 64, 256]);
-        let [Seed { state: SeedState::Unreachable { reason, since, consecutive_failures }, answered: None, .. }] =
-            &seeds.read(&[seed()])[..]
+        let minute = Duration::from_secs(60);
+        let read = seeds.read(start + minute, &[seed()]);
+        let [
+            Seed {
+                state: SeedState::Unreachable { reason, since, consecutive_failures }, answered: None, failure, ..
+            },
+        ] = &read[..]
         else {
             panic!("it fails")
         };
-        assert_eq!(
-            (reason.as_str(), *since, *consecutive_failures),
-            ("the peer closed the connection before it had sent a complete packet", start, 300)
-        );
+        assert_eq!((reason.as_str(), *since, *consecutive_failures), ("connection refused", start, 300));
+        assert_eq!(*failure, Some(DialFailure::new(Outcome::Refused, minute, 300)));
 
-        assert_eq!(seeds.dialled(start, &seed(), &Ok(None)), Some(News::ReachableAgain));
-        assert_eq!(seeds.dialled(start, &seed(), &Ok(None)), None);
-        let answers = Seed { address: seed(), state: SeedState::Reachable, answered: Some(start) };
-        assert_eq!(seeds.read(&[seed()]), [answers]);
-        assert_eq!(seeds.dialled(start, &seed(), &Err(Failure::Closed)), None);
-        assert_eq!(seeds.dialled(start, &seed(), &Ok(None)), None, "what was not told has no end either");
+        assert_eq!(seeds.dialled(start, &seed(), Dialled::Answered), Some(News::ReachableAgain));
+        assert_eq!(seeds.dialled(start, &seed(), Dialled::Answered), None);
+        let answers = Seed { address: seed(), state: SeedState::Reachable, answered: Some(start), failure: None };
+        assert_eq!(seeds.read(start, &[seed()]), [answers]);
+        assert_eq!(seeds.dialled(start, &seed(), REFUSED), None);
+        assert_eq!(seeds.dialled(start, &seed(), Dialled::Answered), None, "what was not told has no end either");
     }
 
     #[test]
     fn this_nodes_own_address_is_no_fault_and_a_seed_no_more_is_forgotten() {
         let (seeds, now) = (Seeds::default(), Instant::now());
-        for end in [Ok(Some(Rejected::OwnPacket)), Err(Failure::OnlyItself)] {
-            seeds.dialled(now, &seed(), &end);
-            assert_eq!(seeds.read(&[seed()])[0].state, SeedState::ThisNode);
-            seeds.keep(&[]);
-            assert_eq!(seeds.read(&[seed()])[0].state, SeedState::Untried);
-        }
+        seeds.dialled(now, &seed(), Dialled::ThisNode);
+        assert_eq!(seeds.read(now, &[seed()])[0].state, SeedState::ThisNode);
+        seeds.keep(&[]);
+        assert_eq!(seeds.read(now, &[seed()])[0].state, SeedState::Untried);
     }
 }

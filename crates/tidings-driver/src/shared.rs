@@ -1,6 +1,6 @@
 //! The state that the tasks and handles of one node share.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 use event_listener::Event;
 use futures_lite::future::or;
 use tidings_core::{
-    Address, DialError, EventKind, ExchangeId, MessageError, MessageId, Node, NodeId, NodeState, Outcome, Response,
-    Transmit,
+    Address, Carried, Datagram, DialError, EventKind, ExchangeId, MessageError, MessageId, Node, NodeId, NodeState,
+    Outcome, Recipient, Response, Transmit,
 };
 use tracing::{Span, debug, info, warn};
 
@@ -19,16 +19,18 @@ use crate::awaited::Awaited;
 use crate::clock::Clock;
 use crate::companions::Companions;
 use crate::cut::Cut;
+use crate::datagrams;
 use crate::events::EventBus;
 use crate::history::{Direction, History};
 use crate::names::Names;
+use crate::protection::Protection;
 use crate::record::{Machine, Recording};
+use crate::refusals::Refusals;
 use crate::report::ShutdownReport;
 use crate::runtime::Sleep;
-use crate::seeds::Seeds;
+use crate::seeds::{self, Dialled, Seeds};
 use crate::signal::Signal;
 use crate::stats::{Counters, DriverStats};
-use crate::tls::Endpoint;
 
 /// Which live nodes [`Cluster::watch_live_nodes`](crate::Cluster::watch_live_nodes) reports.
 pub(crate) type LivenessPredicate = Box<dyn Fn(&NodeId, &NodeState) -> bool + Send + Sync>;
@@ -49,8 +51,7 @@ pub(crate) struct Shared {
     pub(crate) local_addr: SocketAddr,
     pub(crate) max_frame: usize,
     pub(crate) timeouts: Timeouts,
-    /// `None`: traffic is in the clear.
-    pub(crate) tls: Option<Endpoint>,
+    pub(crate) protection: Protection,
     pub(crate) predicate: Option<LivenessPredicate>,
     pub(crate) span: Span,
     pub(crate) clock: Clock,
@@ -62,6 +63,8 @@ pub(crate) struct Shared {
     pub(crate) bus: EventBus,
     /// Wakes the gossip loop: there is something to send, or an earlier deadline than it waits for.
     pub(crate) wake: Event,
+    /// A datagram waits to be sent.
+    pub(crate) datagrams_wait: Event,
     /// A message waits in the inbox.
     pub(crate) arrival: Event,
     /// The farewell has begun: nobody hears of what is written from now on.
@@ -82,8 +85,7 @@ pub(crate) struct Shared {
     pub(crate) report: OnceLock<ShutdownReport>,
     /// `None`: the node is not recorded.
     pub(crate) recording: Option<Recording>,
-    /// The addresses whose wrong peers the log has warned of.
-    warned: Mutex<BTreeSet<Address>>,
+    pub(crate) refusals: Refusals,
     open: AtomicUsize,
     idle: Event,
     core: Mutex<Core>,
@@ -92,6 +94,7 @@ pub(crate) struct Shared {
 struct Core {
     node: Machine,
     outbox: Vec<Dial>,
+    datagrams: Vec<Datagram>,
     /// How to cut each exchange that is open at the node.
     cuts: BTreeMap<ExchangeId, Arc<Cut>>,
     /// Who waits to hear what becomes of a message or a query.
@@ -150,7 +153,7 @@ impl Shared {
             id,
             local_addr: settings.local_addr,
             timeouts: settings.timeouts,
-            tls: settings.tls,
+            protection: settings.protection,
             predicate: settings.predicate,
             span,
             clock,
@@ -161,6 +164,7 @@ impl Shared {
             names: settings.names,
             bus: EventBus::new(settings.event_buffer, node.config().limits.max_queued_event_bytes),
             wake: Event::new(),
+            datagrams_wait: Event::new(),
             arrival: Event::new(),
             leaving: Signal::default(),
             stopping: Signal::default(),
@@ -172,12 +176,13 @@ impl Shared {
             notified: OnceLock::new(),
             report: OnceLock::new(),
             recording: settings.recording,
-            warned: Mutex::default(),
+            refusals: Refusals::default(),
             open: AtomicUsize::new(0),
             idle: Event::new(),
             core: Mutex::new(Core {
                 node,
                 outbox: Vec::new(),
+                datagrams: Vec::new(),
                 cuts: BTreeMap::new(),
                 awaited: BTreeMap::new(),
                 armed: None,
@@ -288,6 +293,11 @@ impl Shared {
         turn
     }
 
+    /// The datagrams to send now.
+    pub(crate) fn take_datagrams(&self) -> Vec<Datagram> {
+        std::mem::take(&mut self.lock().datagrams)
+    }
+
     /// From now on nothing is sent: what waits in the outbox, and what comes later, is closed unsent.
     pub(crate) fn stop_sending(&self) {
         let mut core = self.lock();
@@ -301,9 +311,8 @@ impl Shared {
         self.log(&news);
     }
 
-    /// Moves the node's events to the subscribers and its packets to the outbox, and cuts what the node has ended. Returns the events, to be logged once
-    /// the lock is released.
-    fn drain(&self, core: &mut Core, now: tidings_core::Instant) -> Vec<Arc<tidings_core::Event>> {
+    /// Moves the node's events to the subscribers and its packets to the outbox, and cuts what the node has ended.
+    fn drain(&self, core: &mut Core, now: tidings_core::Instant) -> News {
         while let Some(transmit) = core.node.poll_transmit() {
             let cut = core.register(transmit.exchange);
             if core.sending {
@@ -312,19 +321,29 @@ impl Shared {
                 core.close(now, transmit.exchange, Outcome::Cancelled);
             }
         }
+        while let Some(datagram) = core.node.poll_datagram() {
+            if !self.stopping.is_raised() {
+                core.datagrams.push(datagram);
+                self.datagrams_wait.notify(1);
+            }
+        }
         while let Some(abort) = core.node.poll_abort() {
             core.outbox.retain(|dial| dial.transmit.exchange != abort.exchange);
             if let Some(cut) = core.cuts.remove(&abort.exchange) {
                 cut.raise(abort);
             }
         }
-        let mut news = Vec::new();
+        let mut news = News::default();
+        while let Some(carried) = core.node.poll_carried() {
+            let is_seed = matches!(&carried.address, Recipient::Node(address) if core.node.seeds().contains(address));
+            news.carried.push((carried, is_seed));
+        }
         while let Some(event) = core.node.poll_event() {
             let event = Arc::new(event);
             self.bus.publish(&event);
-            news.push(event);
+            news.events.push(event);
         }
-        if !news.is_empty() {
+        if !news.events.is_empty() {
             self.bus.changes.notify(usize::MAX);
         }
         while let Some(response) = core.node.poll_response() {
@@ -345,8 +364,11 @@ impl Shared {
         act(&mut self.lock().node)
     }
 
-    fn log(&self, news: &[Arc<tidings_core::Event>]) {
-        for event in news {
+    fn log(&self, news: &News) {
+        for (carried, is_seed) in &news.carried {
+            datagrams::note(self, carried, *is_seed);
+        }
+        for event in &news.events {
             let kind = &event.kind;
             match kind {
                 EventKind::KeyChanged { .. } => debug!(parent: &self.span, "{kind:#}"),
@@ -368,28 +390,20 @@ impl Shared {
         }
     }
 
-    /// Whether the log has not warned of this address yet. Past so many it begins anew.
-    pub(crate) fn is_first_warning(&self, address: &Address) -> bool {
-        const MOST_WARNED: usize = 256;
-        let mut warned = self.warned();
-        if warned.len() >= MOST_WARNED {
-            warned.clear();
+    /// Records how a dial of a seed ended, and logs it if it is news.
+    pub(crate) fn note_seed(&self, seed: &Address, dialled: Dialled<'_>) {
+        match self.seeds.dialled(self.clock.system_now(), seed, dialled) {
+            Some(seeds::News::Unreachable { reason, consecutive_failures }) => {
+                warn!(parent: &self.span, "seed {seed} does not answer ({consecutive_failures} tries): {reason}");
+            }
+            Some(seeds::News::ReachableAgain) => info!(parent: &self.span, "seed {seed} answers again"),
+            None => {}
         }
-        warned.insert(address.clone())
-    }
-
-    /// The right peer has answered at this address: a wrong one is news again.
-    pub(crate) fn end_warning(&self, address: &Address) {
-        self.warned().remove(address);
-    }
-
-    fn warned(&self) -> MutexGuard<'_, BTreeSet<Address>> {
-        self.warned.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn driver_stats(&self) -> DriverStats {
         let [dialled, accepted] = [Direction::Dialled, Direction::Accepted].map(|it| self.history.counts(it));
-        self.counters.read(self.open_exchanges() as u64, dialled, accepted)
+        self.counters.read(self.open_exchanges() as u64, self.protection.handshakes(), dialled, accepted)
     }
 
     /// The exchanges, of both directions, that are open now.
@@ -435,13 +449,21 @@ impl Shared {
     }
 }
 
+/// What is to be logged and counted once the lock is released.
+#[derive(Default)]
+struct News {
+    events: Vec<Arc<tidings_core::Event>>,
+    /// Exchanges that datagrams have carried, and whether each was with a seed.
+    carried: Vec<(Carried, bool)>,
+}
+
 /// What [`Shared::new`] needs beside the node.
 pub(crate) struct SharedSettings {
     pub(crate) local_addr: SocketAddr,
     pub(crate) timer: Timer,
     pub(crate) names: Names,
     pub(crate) timeouts: Timeouts,
-    pub(crate) tls: Option<Endpoint>,
+    pub(crate) protection: Protection,
     pub(crate) predicate: Option<LivenessPredicate>,
     pub(crate) event_buffer: usize,
     pub(crate) recording: Option<Recording>,

@@ -17,12 +17,12 @@ pub struct ClusterStats {
     pub hooks: HookStats,
 }
 
-/// Connections and bytes since the node's start. `exchanges_open` is a current value.
+/// Exchanges and bytes since the node's start. `exchanges_open` is a current value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(default))]
 #[non_exhaustive]
 pub struct DriverStats {
-    /// Incoming connections that became an exchange.
+    /// Exchanges that peers opened.
     pub accepted: u64,
     /// Incoming connections closed at once because a limit was reached.
     pub accept_refused: u64,
@@ -48,8 +48,21 @@ pub struct DriverStats {
     /// If a valid certificate does not match the node that the peer claims to be, `packets_rejected` and the core's
     /// counters count it instead.
     pub tls_refused: u64,
+    /// Exchanges in either direction that ended because one side rejected the other's cluster key.
+    pub key_refused: u64,
+    /// TLS handshakes in either direction in which certificates were exchanged and checked.
+    pub tls_full_handshakes: u64,
+    /// TLS handshakes in either direction that resumed a session and exchanged no certificates.
+    pub tls_resumed_handshakes: u64,
     /// Exchanges cancelled because the node was shut down or its last handle was dropped.
     pub cancelled: u64,
+    /// Datagrams sent.
+    pub datagrams_sent: u64,
+    /// Datagrams that were not sent, because the host name was not resolved yet, or the system refused them. Connections
+    /// took their place.
+    pub datagrams_unsent: u64,
+    /// Datagrams ignored because their sender does not have the cluster's key, or has another cluster id.
+    pub datagrams_refused: u64,
     /// Bytes received, including length prefixes.
     pub bytes_received: u64,
     /// Bytes sent, including length prefixes.
@@ -87,6 +100,8 @@ pub struct OutcomeCounts {
     pub failed: u64,
     /// TLS failed, or one side rejected the other's certificate.
     pub tls_refused: u64,
+    /// One side rejected the other's cluster key.
+    pub key_refused: u64,
     /// Ended by a shutdown, or by dropping the last handle.
     pub cancelled: u64,
 }
@@ -143,8 +158,9 @@ impl OutcomeCounts {
     /// The sum of all outcomes.
     #[must_use]
     pub fn total(&self) -> u64 {
-        let OutcomeCounts { completed, rejected, refused, skipped, timed_out, failed, tls_refused, cancelled } = *self;
-        completed + rejected + refused + skipped + timed_out + failed + tls_refused + cancelled
+        let OutcomeCounts { completed, rejected, refused, skipped, timed_out, failed, .. } = *self;
+        let OutcomeCounts { tls_refused, key_refused, cancelled, .. } = *self;
+        completed + rejected + refused + skipped + timed_out + failed + tls_refused + key_refused + cancelled
     }
 }
 
@@ -175,6 +191,9 @@ pub(crate) struct Counters {
     pub(crate) dialled: Counter,
     pub(crate) frames_rejected: Counter,
     pub(crate) packets_rejected: Counter,
+    pub(crate) datagrams_sent: Counter,
+    pub(crate) datagrams_unsent: Counter,
+    pub(crate) datagrams_refused: Counter,
     pub(crate) bytes_received: Counter,
     pub(crate) bytes_sent: Counter,
     pub(crate) recorded_bytes: Counter,
@@ -201,6 +220,7 @@ impl Counters {
     pub(crate) fn read(
         &self,
         exchanges_open: u64,
+        [tls_full_handshakes, tls_resumed_handshakes]: [u64; 2],
         dialled_outcomes: OutcomeCounts,
         accepted_outcomes: OutcomeCounts,
     ) -> DriverStats {
@@ -217,7 +237,13 @@ impl Counters {
             frames_rejected: self.frames_rejected.get(),
             packets_rejected: self.packets_rejected.get(),
             tls_refused: both(|counts| counts.tls_refused),
+            key_refused: both(|counts| counts.key_refused),
+            tls_full_handshakes,
+            tls_resumed_handshakes,
             cancelled: both(|counts| counts.cancelled),
+            datagrams_sent: self.datagrams_sent.get(),
+            datagrams_unsent: self.datagrams_unsent.get(),
+            datagrams_refused: self.datagrams_refused.get(),
             bytes_received: self.bytes_received.get(),
             bytes_sent: self.bytes_sent.get(),
             exchanges_open,

@@ -28,6 +28,10 @@ pub struct Watch<T> {
     listener: Option<EventListener>,
 }
 
+/// What [`Cluster::watch_live_nodes`](crate::Cluster::watch_live_nodes) returns.
+#[deprecated(note = "write `Watch<Vec<NodeId>>`")]
+pub type LiveNodes = Watch<Vec<NodeId>>;
+
 impl<T> Watch<T> {
     /// `look` is called while the node is unlocked, because it may call user code that uses a handle.
     fn new(

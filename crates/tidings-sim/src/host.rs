@@ -53,6 +53,8 @@ pub(crate) struct Host {
     pub(crate) clock: Clock,
     /// What came while the process was paused.
     pub(crate) backlog: VecDeque<SimEvent>,
+    /// When the process last went on after a pause.
+    pub(crate) resumed_at: Instant,
     /// When the process wakes, in the world's time, and which setting of the timer that is.
     pub(crate) armed: Option<Instant>,
     pub(crate) setting: u64,
@@ -82,6 +84,7 @@ impl Host {
             run: 0,
             clock: Clock::started_at(now),
             backlog: VecDeque::new(),
+            resumed_at: Instant::ZERO,
             armed: None,
             setting: 0,
             stalled_until: Instant::ZERO,

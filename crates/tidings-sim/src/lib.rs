@@ -56,6 +56,8 @@ pub use random::Random;
 pub use scenario::{Checks, Protocol, Scenario, ScenarioError, Workload};
 pub use simulation::{RunOptions, run, run_with};
 pub use stranger::{ForgedAddress, ForgedGeneration, Holding, Lie, Stranger};
+#[doc(hidden)]
+pub use text::parse_duration;
 pub use text::{Share, Who};
 pub use tidings_core::record::{self, play, replay};
 pub use trace::PacketText;

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use tidings_core::Instant;
 
 use crate::random::Random;
+use crate::text::parse_duration;
 
 /// The latency of a packet, evenly distributed between `min` and `max`. With the probability `tail`, it doubles, then
 /// doubles again with the same probability, and so on, up to a factor of 64.
@@ -76,7 +77,7 @@ impl FromStr for Latency {
             None => (text, 0.0),
         };
         let (min, max) = range.split_once("..").unwrap_or((range, range));
-        let parse = |text: &str| humantime::parse_duration(text.trim()).map_err(|_| wrong());
+        let parse = |text: &str| parse_duration(text.trim()).map_err(|_| wrong());
         let latency = Latency { min: parse(min)?, max: parse(max)?, tail };
         if latency.min <= latency.max && (0.0..=1.0).contains(&tail) { Ok(latency) } else { Err(wrong()) }
     }
@@ -135,6 +136,12 @@ pub struct Network {
     silence: (f64, u64),
     /// The loss of what a node sends and receives, where it is worse than the others'.
     losses: BTreeMap<usize, f64>,
+    /// The longest packet that a node can send and receive, where that is limited.
+    longest: BTreeMap<usize, usize>,
+    /// Nodes that can open no connections.
+    walled_in: BTreeSet<usize>,
+    /// The share of all links that carry no datagrams, and which: others with each number.
+    only_connections: (f64, u64),
     /// When each node has sent what it was given to send.
     free_at: BTreeMap<usize, Instant>,
 }
@@ -151,6 +158,9 @@ impl Network {
             sides: BTreeMap::new(),
             silence: (0.0, 0),
             losses: BTreeMap::new(),
+            longest: BTreeMap::new(),
+            walled_in: BTreeSet::new(),
+            only_connections: (0.0, 0),
             free_at: BTreeMap::new(),
         }
     }
@@ -190,8 +200,17 @@ impl Network {
     }
 
     fn is_silent(&self, from: usize, to: usize) -> bool {
-        let (share, number) = self.silence;
-        share > 0.0 && Random::from_seed(number ^ ((from.min(to) as u64) << 32 | from.max(to) as u64)).chance(share)
+        is_among(self.silence, from, to)
+    }
+
+    /// Drops datagrams on this fraction of the links, in both directions, as firewalls do that let only TCP pass. Each
+    /// `number` selects other links.
+    pub fn drop_datagrams(&mut self, share: f64, number: u64) {
+        self.only_connections = (share, number);
+    }
+
+    pub(crate) fn carries_datagrams(&self, from: usize, to: usize) -> bool {
+        !is_among(self.only_connections, from, to) && !self.walled_in.contains(&from) && !self.walled_in.contains(&to)
     }
 
     /// Sets the probability that packets from and to this node are lost.
@@ -199,13 +218,38 @@ impl Network {
         self.losses.insert(node, loss);
     }
 
-    /// Ends all cuts, all partitions, and the losses of individual nodes.
+    /// Drops all packets from and to `node` that are longer than `bytes`, as on a path whose MTU is smaller than both
+    /// ends assume. `None` ends that.
+    pub fn set_longest_packet(&mut self, node: usize, bytes: Option<usize>) {
+        match bytes {
+            Some(bytes) => drop(self.longest.insert(node, bytes)),
+            None => drop(self.longest.remove(&node)),
+        }
+    }
+
+    /// Drops whatever opens a connection from `node`, or ends that. Others can still connect to it.
+    pub fn set_walled_in(&mut self, node: usize, is_walled_in: bool) {
+        if is_walled_in {
+            self.walled_in.insert(node);
+        } else {
+            self.walled_in.remove(&node);
+        }
+    }
+
+    /// Whether connections from one node to the other can be opened.
+    pub(crate) fn can_connect(&self, from: usize, to: usize) -> bool {
+        !self.walled_in.contains(&from) && !self.is_cut(from, to)
+    }
+
+    /// Ends all cuts and partitions, and whatever is wrong with individual nodes.
     pub fn heal(&mut self) {
         self.cuts.clear();
         self.deaf.clear();
         self.sides.clear();
         self.silence = (0.0, 0);
         self.losses.clear();
+        self.longest.clear();
+        self.walled_in.clear();
     }
 
     /// Ends all that holds for this one node, which is gone.
@@ -214,6 +258,8 @@ impl Network {
         self.deaf.remove(&node);
         self.sides.remove(&node);
         self.losses.remove(&node);
+        self.longest.remove(&node);
+        self.walled_in.remove(&node);
         self.free_at.remove(&node);
     }
 
@@ -237,7 +283,8 @@ impl Network {
         let sent = self.sent_at(now, from, bytes);
         let worse = |node| self.losses.get(node).copied().unwrap_or(0.0);
         let loss = self.config.loss.max(worse(&from)).max(worse(&to));
-        if self.random.chance(loss) || self.is_cut(from, to) {
+        let is_too_long = |node| self.longest.get(node).is_some_and(|longest| bytes > *longest);
+        if self.random.chance(loss) || self.is_cut(from, to) || is_too_long(&from) || is_too_long(&to) {
             return Delivery::Lost;
         }
         let mut latency = self.latency();
@@ -260,6 +307,11 @@ impl Network {
         *free_at = (*free_at).max(now) + takes;
         *free_at
     }
+}
+
+/// Whether the link between two nodes is one of this share of all.
+fn is_among((share, number): (f64, u64), from: usize, to: usize) -> bool {
+    share > 0.0 && Random::from_seed(number ^ ((from.min(to) as u64) << 32 | from.max(to) as u64)).chance(share)
 }
 
 #[cfg(test)]
@@ -292,6 +344,16 @@ mod tests {
         assert_eq!(network.carry(Instant::ZERO, 0, 3, 1), Delivery::Lost);
         network.heal();
         assert!(!network.is_cut(0, 1) && !network.is_cut(0, 2) && !network.is_cut(3, 0));
+    }
+
+    #[test]
+    fn long_packets_are_dropped_from_and_to_a_node_and_short_ones_pass() {
+        let mut network = network(LinkConfig::default());
+        network.set_longest_packet(1, Some(1_400));
+        let mut is_lost = |from, to, bytes| network.carry(Instant::ZERO, from, to, bytes) == Delivery::Lost;
+        assert!(is_lost(0, 1, 1_401) && is_lost(1, 0, 1_401) && !is_lost(0, 1, 1_400) && !is_lost(0, 2, 9_000));
+        network.heal();
+        assert_ne!(network.carry(Instant::ZERO, 0, 1, 9_000), Delivery::Lost);
     }
 
     #[test]

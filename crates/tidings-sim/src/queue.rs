@@ -7,6 +7,7 @@ use bytes::Bytes;
 use tidings_core::{Instant, Via};
 
 use crate::connection::{ConnectionId, Side};
+use crate::world::Post;
 
 /// Something that is going to happen.
 #[derive(Clone, Debug)]
@@ -23,6 +24,8 @@ pub(crate) enum SimEvent {
     Refused(ConnectionId),
     /// A packet reaches a node.
     Packet(Arrival),
+    /// A datagram reaches a node.
+    Datagram(Post),
     /// `side` learns that the other end has closed.
     PeerClosed { connection: ConnectionId, side: Side },
     /// A stranger at `side` has waited long enough.

@@ -72,6 +72,20 @@ pub(crate) fn run_with_tap<'a>(scenario: &'a Scenario, tap: Tap<'a>) -> Result<R
 /// Looks at a node after each step.
 type Tap<'a> = &'a mut dyn FnMut(&World, usize);
 
+/// The longest payload of a datagram that a node may encrypt in 1,200 bytes.
+const MAX_DATAGRAM_BYTES: usize = 1_160;
+
+/// Datagrams pass on all links for three of four seeds; for the others, some links drop them.
+fn open_for_datagrams(world: &mut World, scenario: &Scenario) {
+    if !scenario.tls {
+        world.set_max_datagram_bytes(MAX_DATAGRAM_BYTES);
+    }
+    if scenario.seed % 4 == 3 {
+        let share = [0.1, 0.5, 1.0][usize::try_from(scenario.seed / 4 % 3).unwrap_or(0)];
+        world.network().drop_datagrams(share, scenario.seed);
+    }
+}
+
 struct Simulation<'a> {
     scenario: &'a Scenario,
     world: World,
@@ -118,7 +132,8 @@ impl<'a> Simulation<'a> {
     fn new(scenario: &'a Scenario) -> Result<Simulation<'a>, ScenarioError> {
         scenario.validate()?;
         let mut random = Random::from_seed(scenario.seed);
-        let world = World::new(random.below(u64::MAX), scenario.link);
+        let mut world = World::new(random.below(u64::MAX), scenario.link);
+        open_for_datagrams(&mut world, scenario);
         let checker = Checker::new(scenario, random.fork());
         let mut faults = random.fork();
         let mut measure = Measure::default();
@@ -308,11 +323,16 @@ impl<'a> Simulation<'a> {
             let mut live = node.live_nodes();
             let cluster = self.scenario.cluster_of(*observer);
             for owner in running.iter().filter(|owner| self.scenario.cluster_of(**owner) == cluster) {
-                let Some(id) = self.world.node(*owner).map(|node| node.id()) else { continue };
+                let Some((id, run)) = self.world.node(*owner).map(|node| (node.id(), node.run())) else { continue };
                 let Some(position) = live.iter().position(|live| live == id) else {
                     return Err(format!("node {observer} does not take {id} for live"));
                 };
                 live.swap_remove(position);
+                // Of two processes with one id the other one may count here for a while, and nothing that this one writes.
+                let counts = node.member(self.world.local_now(*observer), id.name()).and_then(|member| member.run);
+                if counts.is_some_and(|other| other != run) {
+                    return Err(format!("node {observer} takes another process for {id}"));
+                }
                 let shown = node.node_state(id).into_iter().flat_map(|state| state.iter());
                 let shown = shown.map(|(key, value)| (key, &*value.value));
                 // What is about to go may be gone at the owner and not here, or the other way.
@@ -371,6 +391,8 @@ impl<'a> Simulation<'a> {
     fn sample(&mut self) -> Result<(), Violation> {
         let running: Vec<usize> = self.world.running().collect();
         self.measure.sample(self.world.now(), &running, self.world.traffic().bytes);
+        let in_turn = self.measure.samples().len() % running.len().max(1);
+        running.iter().enumerate().for_each(|(turn, index)| self.world.note_view(*index, turn == in_turn));
         self.measure.sent((0..self.world.len()).map(|index| self.world.bytes_sent(index)).collect());
         if self.converged_at.is_none() && self.is_converged() {
             self.converged_at = Some(self.world.now());
@@ -449,6 +471,7 @@ impl<'a> Simulation<'a> {
     // ---- the end ----
 
     fn report(mut self, violation: Option<Violation>, rounds_to_heal: Option<f64>, cpu_s: f64) -> Report {
+        (0..self.world.len()).for_each(|index| self.world.note_view(index, true));
         let virtual_s = self.world.now().saturating_duration_since(Instant::ZERO).as_secs_f64();
         let node_s = (self.node_hours * 3600.0).max(f64::MIN_POSITIVE);
         let traffic = self.world.traffic();

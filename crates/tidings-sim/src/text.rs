@@ -8,6 +8,19 @@ use serde::{Deserialize, Serialize};
 
 use crate::random::Random;
 
+/// Parses a duration such as `1m 30s` or `20ms`.
+///
+/// # Errors
+///
+/// The text is no duration, or it has the unit `M`, which means months and is mostly written for minutes.
+#[doc(hidden)]
+pub fn parse_duration(text: &str) -> Result<Duration, String> {
+    match humantime::parse_duration(text) {
+        Ok(_) if text.contains('M') => Err("M means months; write m for minutes, or months".to_string()),
+        parsed => parsed.map_err(|error| error.to_string()),
+    }
+}
+
 /// Durations as text, `1m 30s` or `20ms`. For `#[serde(with = ...)]`.
 pub(crate) mod duration {
     use super::Duration;
@@ -19,7 +32,7 @@ pub(crate) mod duration {
 
     pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
         let text = String::deserialize(deserializer)?;
-        humantime::parse_duration(&text)
+        super::parse_duration(&text)
             .map_err(|error| D::Error::custom(format!("{text:?} is not a duration ({error}); examples: 1m 30s, 20ms")))
     }
 }
@@ -137,6 +150,15 @@ impl FromStr for Share {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn months_are_written_out() {
+        assert_eq!(parse_duration("5m 1s"), Ok(Duration::from_secs(301)));
+        assert!(parse_duration("1month").is_ok());
+        for text in ["5M", "1h 30M"] {
+            assert!(parse_duration(text).unwrap_err().contains("write m for minutes"), "{text}");
+        }
+    }
 
     #[test]
     fn shares_mean_what_they_say() {

@@ -19,9 +19,13 @@ pub(crate) enum Note<'a> {
     Accepted { from: usize },
     Sent { to: usize, packet: &'a [u8], lost: bool },
     Received { from: usize, packet: &'a [u8], is_copy: bool },
+    Posted { to: usize, payload: &'a [u8], lost: bool },
+    Delivered { from: usize, payload: &'a [u8], is_copy: bool },
     Rejected { reason: &'a dyn fmt::Display },
     Closed { peer: usize, outcome: tidings_core::Outcome },
     Told { event: &'a tidings_core::EventKind },
+    Responded { response: &'a tidings_core::Response },
+    Shows { what: &'a dyn fmt::Debug },
     Command { what: &'a dyn fmt::Display },
 }
 
@@ -59,7 +63,8 @@ impl Trace {
             place.copy_from_slice(&number.to_le_bytes());
         }
         self.hash.update(&bytes);
-        if let Some(sink) = &mut self.sink {
+        // What a node shows would hide what happens.
+        if let Some(sink) = self.sink.as_mut().filter(|_| !matches!(note, Note::Shows { .. })) {
             // A trace that cannot be written must not change the run.
             let _ = writeln!(sink, "{now:?} {node:>4} {note}");
         }
@@ -84,10 +89,14 @@ impl Note<'_> {
             Note::Accepted { from } => (6, from as u64, 0),
             Note::Sent { to, packet, lost } => (8 + u64::from(lost), to as u64, xxh3_64(packet)),
             Note::Received { from, packet, is_copy } => (10 + u64::from(is_copy), from as u64, xxh3_64(packet)),
+            Note::Posted { to, payload, lost } => (18 + u64::from(lost), to as u64, xxh3_64(payload)),
+            Note::Delivered { from, payload, is_copy } => (20 + u64::from(is_copy), from as u64, xxh3_64(payload)),
             Note::Rejected { reason } => (12, text(reason), 0),
             Note::Closed { peer, outcome } => (13, peer as u64, outcome as u64),
             Note::Told { event } => (14, text(event), 0),
             Note::Command { what } => (15, text(what), 0),
+            Note::Responded { response } => (16, text(&format_args!("{response:?}")), 0),
+            Note::Shows { what } => (17, text(&format_args!("{what:?}")), 0),
         }
     }
 }
@@ -112,10 +121,44 @@ impl fmt::Display for Note<'_> {
                     if *is_copy { ", once more" } else { "" }
                 )
             }
+            Note::Posted { to, payload, lost } => {
+                write!(f, "posts {} to node {to}{}", DatagramText(payload), if *lost { ", lost" } else { "" })
+            }
+            Note::Delivered { from, payload, is_copy } => {
+                let again = if *is_copy { ", once more" } else { "" };
+                write!(f, "gets {} from node {from}{again}", DatagramText(payload))
+            }
             Note::Rejected { reason } => write!(f, "rejects it: {reason}"),
             Note::Closed { peer, outcome } => write!(f, "closes with node {peer}: {outcome:?}"),
             Note::Told { event } => write!(f, "tells: {event}"),
+            Note::Responded { response } => write!(f, "responds: {response:?}"),
+            Note::Shows { what } => write!(f, "shows {what:?}"),
             Note::Command { what } => write!(f, "is told: {what}"),
+        }
+    }
+}
+
+/// How many bytes of a datagram stand before its packet: kind and number, and the reader's hash or a token.
+pub(crate) fn header_len(datagram: &[u8]) -> usize {
+    match datagram.first() {
+        Some(0x07) => 7,
+        Some(0x0f | 0x27) => 13,
+        _ => 5,
+    }
+}
+
+/// A datagram as one readable line.
+struct DatagramText<'a>(&'a [u8]);
+
+impl fmt::Display for DatagramText<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let packet = PacketText(self.0.get(header_len(self.0)..).unwrap_or_default());
+        match self.0.first() {
+            Some(0x07 | 0x17 | 0x1f) => write!(f, "in a datagram {packet}"),
+            Some(0x0f) => write!(f, "in a datagram with proof {packet}"),
+            Some(0x27) => f.write_str("a demand to prove its address"),
+            Some(0x2f) => f.write_str("a demand for a connection"),
+            _ => write!(f, "{} bytes", self.0.len()),
         }
     }
 }

@@ -1,5 +1,6 @@
 //! The simulated world: hosts, links, a clock and the queue of events.
 
+mod datagram;
 mod exchange;
 mod introduce;
 mod listeners;
@@ -22,6 +23,7 @@ use crate::random::Random;
 use crate::stranger::Actor;
 use crate::trace::{Note, Trace};
 
+pub(crate) use datagram::Post;
 pub use introduce::Introduction;
 use listeners::Listeners;
 pub use listeners::Listens;
@@ -75,6 +77,7 @@ pub struct World {
     responses: Vec<(usize, Response)>,
     /// The first packet that cost more than it may.
     too_dear: Option<invariants::Violation>,
+    max_datagram_bytes: usize,
 }
 
 /// The address of the node with this index.
@@ -106,6 +109,7 @@ impl World {
             news: Vec::new(),
             responses: Vec::new(),
             too_dear: None,
+            max_datagram_bytes: 0,
         }
     }
 
@@ -184,6 +188,11 @@ impl World {
         self.hosts.get(index).map_or(self.now, |host| host.clock.read(self.now))
     }
 
+    /// When a node's process last went on after a pause.
+    pub(crate) fn resumed_at(&self, index: usize) -> Instant {
+        self.hosts.get(index).map_or(Instant::ZERO, |host| host.resumed_at)
+    }
+
     /// The links.
     pub fn network(&mut self) -> &mut Network {
         &mut self.network
@@ -201,10 +210,21 @@ impl World {
         self.hosts.get(index).map_or(0, |host| host.bytes_sent)
     }
 
-    /// A hash of everything that has happened: every step of every node, with all packets.
+    /// A hash of everything that has happened: every step of every node, with all packets, and what the nodes
+    /// show in their snapshots and counters.
     #[must_use]
     pub fn trace_hash(&self) -> u64 {
         self.trace.hash()
+    }
+
+    /// Adds to the trace what a node shows of itself, and of the others if `with_members`.
+    pub(crate) fn note_view(&mut self, index: usize, with_members: bool) {
+        let now = self.local_now(index);
+        let Some(node) = self.hosts.get(index).and_then(Host::node) else { return };
+        self.trace.note(self.now, index, Note::Shows { what: node.stats() });
+        if with_members {
+            self.trace.note(self.now, index, Note::Shows { what: &node.snapshot(now) });
+        }
     }
 
     /// The first packet that cost a node more than it may, if there was one.
@@ -253,6 +273,7 @@ impl World {
             SimEvent::Accept(id) => self.connections.get_mut(*id)?.end(Side::Acceptor).node,
             SimEvent::Connected(id) | SimEvent::Refused(id) => self.connections.get_mut(*id)?.end(Side::Dialler).node,
             SimEvent::Packet(arrival) => arrival.node,
+            SimEvent::Datagram(post) => post.node,
             SimEvent::PeerClosed { connection, side } | SimEvent::GivenUp { connection, side } => {
                 self.connections.get_mut(*connection)?.end(*side).node
             }
@@ -273,6 +294,7 @@ impl World {
             SimEvent::Connected(id) => self.connected(id),
             SimEvent::Refused(id) => self.close(id, Side::Dialler, Outcome::Refused),
             SimEvent::Packet(arrival) => self.receive_packet(&arrival),
+            SimEvent::Datagram(post) => self.receive_datagram(&post),
             SimEvent::PeerClosed { connection, side } => self.close(connection, side, Outcome::Failed),
             SimEvent::GivenUp { connection, side } => self.close(connection, side, Outcome::TimedOut),
         };
@@ -308,6 +330,9 @@ impl World {
             let Transmit { exchange, to, tls_name, packet, .. } = transmit;
             self.open(index, &to, Dial { exchange: Some(exchange), syn: packet, expects: tls_name });
         }
+        while let Some(datagram) = self.hosts[index].node_mut().and_then(|node| node.poll_datagram()) {
+            self.post(index, datagram);
+        }
         while let Some(abort) = self.hosts[index].node_mut().and_then(|node| node.poll_abort()) {
             self.abort(index, abort.exchange);
         }
@@ -316,6 +341,7 @@ impl World {
             self.news.push((index, event));
         }
         while let Some(response) = self.hosts[index].node_mut().and_then(|node| node.poll_response()) {
+            self.trace.note(self.now, index, Note::Responded { response: &response });
             self.responses.push((index, response));
         }
         self.arm(index);

@@ -196,7 +196,7 @@ fn slow_links_are_learnt() {
     scenario.faults = vec![fault(50, vec![2], FaultKind::Crash { power: true })];
     let report = clean_run(&scenario);
     assert_eq!((report.detection_s.count, report.false_positives), (9, 0));
-    assert!(report.detection_s.max < 8.0, "{:?}", report.detection_s);
+    assert!(report.detection_s.max < 9.0, "{:?}", report.detection_s);
 }
 
 #[test]

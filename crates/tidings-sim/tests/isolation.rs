@@ -83,3 +83,51 @@ fn those_that_leave_are_not_missed() {
     world.run_until(world.now() + Duration::from_secs(30));
     assert_eq!((told(&mut world), share(&world, 0)), (vec![], 1.0));
 }
+
+/// Starts a node with a new name at a new address.
+fn add_new(world: &mut World, dialect: Dialect) -> usize {
+    let mut config = config(world.len(), wall_clock(world));
+    config.dialect = Some(dialect);
+    world.add(config).expect("a valid config")
+}
+
+#[test]
+fn members_that_are_killed_and_replaced_under_new_names_cut_nobody_off() {
+    for dialect in [Dialect::Aiocluster, Dialect::Tidings] {
+        let mut world = cluster(5, 4, |config| config.dialect = Some(dialect));
+        // The last two once more, so that more have died than ever ran.
+        for killed in [1, 2, 3, 4, 5, 6] {
+            world.power_off(killed);
+            world.run_until(world.now() + Duration::from_secs(30));
+            add_new(&mut world, dialect);
+            world.run_until(world.now() + Duration::from_secs(300));
+            assert_eq!((told(&mut world), share(&world, 0)), (vec![], 1.0), "{dialect:?}, node {killed}");
+        }
+        assert_eq!(live_names(&world, 0).len(), 4);
+    }
+}
+
+#[test]
+fn a_cluster_that_shrinks_member_by_member_is_whole() {
+    let mut world = cluster(6, 8, |config| config.dialect = Some(Dialect::Tidings));
+    for killed in (2..8).rev() {
+        world.power_off(killed);
+        world.run_until(world.now() + Duration::from_secs(100));
+        assert_eq!((told(&mut world), share(&world, 0)), (vec![], 1.0), "node {killed}");
+    }
+}
+
+#[test]
+fn members_that_vanish_at_once_are_told_of_until_as_many_are_there_again() {
+    let mut world = cluster(7, 4, |config| config.dialect = Some(Dialect::Tidings));
+    (1..4).for_each(|index| world.power_off(index));
+    world.run_until(world.now() + Duration::from_secs(600));
+    assert_eq!(told(&mut world), [(0, EventKind::Isolated { reachable: 0, known: 3 })]);
+    for _ in 0..3 {
+        add_new(&mut world, Dialect::Tidings);
+    }
+    world.run_until(world.now() + Duration::from_secs(60));
+    let reconnected = told(&mut world);
+    assert!(matches!(reconnected[..], [(0, EventKind::Reconnected { .. })]), "{reconnected:?}");
+    assert_eq!(share(&world, 0), 1.0);
+}

@@ -1,4 +1,4 @@
-//! What the presets mean in seconds: docs/operations.md has the table that this prints with `--nocapture`.
+//! What the presets mean in seconds while a Python node is live: docs/settings.md has the ranges, `--nocapture` the rest.
 
 use std::time::Duration;
 

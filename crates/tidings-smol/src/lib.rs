@@ -1,6 +1,6 @@
 //! Cluster membership by gossip, on smol.
 //!
-//! A [`Cluster`] is a handle to one member. Members gossip over TCP, detect which of them are live, and replicate
+//! A [`Cluster`] is a handle to one member. Members gossip over UDP and TCP, detect which of them are live, and replicate
 //! each member's key-values to all others. A member can also join a cluster of Python aiocluster nodes.
 //!
 //! ```
@@ -42,6 +42,8 @@
 //! can use a [`Cluster`] from any executor, and from a program without one: call `smol::block_on` to wait for its
 //! start, its events and its leave. All other calls return at once.
 
+mod datagrams;
+
 use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
@@ -49,8 +51,12 @@ use std::time::Instant;
 
 use smol::net::{TcpListener, TcpStream};
 use smol::{Timer, net};
-use tidings_driver::Runtime;
+use tidings_driver::{DatagramSocket, Runtime};
 
+#[cfg(feature = "key")]
+pub use tidings_driver::KeyError;
+#[expect(deprecated, reason = "a former name")]
+pub use tidings_driver::LiveNodes;
 #[cfg(feature = "json")]
 pub use tidings_driver::core::JsonError;
 pub use tidings_driver::core::{
@@ -60,9 +66,9 @@ pub use tidings_driver::core::{
     VersionedValue,
 };
 pub use tidings_driver::{
-    Answer, Answers, ClusterStats, Direction, DriverStats, EventStats, ExchangeOutcome, HookStats, JoinError, Lagged,
-    LeaveReport, OutcomeCounts, RecentExchange, Seed, SeedState, ShutdownReport, StartError, Subscription, WaitError,
-    Watch, WriteError, core,
+    Answer, Answers, ClusterStats, Death, Direction, DriverStats, Encryption, EventStats, ExchangeOutcome, HookStats,
+    JoinError, Lagged, LeaveReport, OutcomeCounts, RecentExchange, Seed, SeedState, ShutdownReport, StartError,
+    Subscription, Transport, WaitError, Watch, WriteError, core,
 };
 #[cfg(feature = "tls-no-provider")]
 pub use tidings_driver::{Tls, TlsError, rustls};
@@ -127,6 +133,10 @@ impl Runtime for Smol {
 
     async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
         TcpStream::connect(address).await.map(prepared)
+    }
+
+    async fn bind_datagrams(address: SocketAddr) -> io::Result<Box<dyn DatagramSocket>> {
+        datagrams::bind(address)
     }
 
     async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {

@@ -3,12 +3,14 @@
 //!     cargo run -p tidings-tokio --example http -- one 127.0.0.1:7001 127.0.0.1:8001
 //!     cargo run -p tidings-tokio --example http -- two 127.0.0.1:7002 127.0.0.1:8002 127.0.0.1:7001
 //!
-//! and in a third `curl -X PUT localhost:8001/keys/colour/green`, then `curl localhost:8002/members`.
+//! and in a third `curl -X PUT localhost:8001/keys/colour/green`, then `curl localhost:8002/members`. Ctrl-C or SIGTERM ends
+//! one of them, and the other then shows it no more.
 #![allow(clippy::print_stdout, reason = "it says where it listens")]
 
 use std::collections::BTreeMap;
 use std::env;
 use std::error::Error;
+use std::io;
 use std::time::Duration;
 
 use axum::extract::{Path, State};
@@ -46,25 +48,84 @@ fn answer(written: Result<Option<u64>, WriteError>) -> (StatusCode, String) {
     }
 }
 
+/// Completes when somebody asks this process to end: with Ctrl-C, or with SIGTERM, as systemd, Docker and Kubernetes do.
+/// From the call on, a signal no longer ends the process by itself.
+fn asked_to_end() -> io::Result<impl Future<Output = ()>> {
+    #[cfg(unix)]
+    let mut terminate = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())?;
+    Ok(async move {
+        #[cfg(unix)]
+        tokio::select! {
+            _ = tokio::signal::ctrl_c() => {}
+            _ = terminate.recv() => {}
+        }
+        #[cfg(not(unix))]
+        let _ = tokio::signal::ctrl_c().await;
+    })
+}
+
+/// Serves until the process is asked to end, and says goodbye.
+async fn serve(cluster: Cluster, listener: TcpListener) -> io::Result<()> {
+    let app = Router::new()
+        .route("/members", get(members))
+        .route("/keys/{key}", axum::routing::delete(delete))
+        .route("/keys/{key}/{value}", put(set))
+        .with_state(cluster.clone());
+    let asked = asked_to_end()?;
+    let end = async move {
+        asked.await;
+        cluster.leave().await;
+        // The last members hear of it a moment later, and send requests here until then.
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    };
+    axum::serve(listener, app).with_graceful_shutdown(end).await
+}
+
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<String> = env::args().skip(1).collect();
     let [name, listen, http, seeds @ ..] = &arguments[..] else {
         return Err("give a name, an address to gossip at, one for HTTP, and seeds if there are any".into());
     };
+    let listener = TcpListener::bind(http).await?;
     let cluster = Cluster::builder(name).listen(listen).seeds(seeds).local().start().await?;
-    let app = Router::new()
-        .route("/members", get(members))
-        .route("/keys/{key}", axum::routing::delete(delete))
-        .route("/keys/{key}/{value}", put(set))
-        .with_state(cluster.clone());
-    println!("{} is at http://{http}/members", cluster.id());
-    let leaving = cluster.clone();
-    let end = async move {
-        let _ = tokio::signal::ctrl_c().await;
-        leaving.leave().await;
-        // The last members hear of it a moment later, and send requests here until then.
-        tokio::time::sleep(Duration::from_secs(1)).await;
+    println!("{} is at http://{http}/members", cluster.name());
+    Ok(serve(cluster, listener).await?)
+}
+
+/// It is the only test of this program: the signal goes to the whole of it.
+#[cfg(unix)]
+#[tokio::test]
+async fn on_sigterm_it_leaves_its_cluster() -> Result<(), Box<dyn Error>> {
+    use tidings_tokio::Liveness;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpStream;
+
+    let node = |name| Cluster::builder(name).cluster_id("http-example").local();
+    let other = node("other").start().await?;
+    let server = node("server").seed(other.local_addr()).start().await?;
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let mut client = TcpStream::connect(listener.local_addr()?).await?;
+    let serving = tokio::spawn(serve(server, listener));
+    other.wait_for_members(2, Duration::from_secs(60)).await?;
+
+    // Once it answers, it also listens for signals.
+    client.write_all(b"GET /members HTTP/1.0\r\n\r\n").await?;
+    let mut answer = String::new();
+    client.read_to_string(&mut answer).await?;
+    assert!(answer.starts_with("HTTP/1.0 200"), "{answer}");
+    let kill = format!("kill -TERM {}", std::process::id());
+    assert!(
+        tokio::task::spawn_blocking(move || std::process::Command::new("sh").args(["-c", &kill]).status())
+            .await??
+            .success()
+    );
+    serving.await??;
+
+    let has_left = |snapshot: &tidings_tokio::Snapshot| {
+        snapshot.member("server").is_some_and(|server| server.liveness == Liveness::Left)
     };
-    Ok(axum::serve(TcpListener::bind(http).await?, app).with_graceful_shutdown(end).await?)
+    other.wait_for(has_left, Duration::from_secs(60)).await?;
+    assert_eq!(other.stats().events.died, 0);
+    Ok(())
 }

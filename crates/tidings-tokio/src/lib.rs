@@ -1,6 +1,6 @@
 //! Cluster membership by gossip, on tokio.
 //!
-//! A [`Cluster`] is a handle to one member. Members gossip over TCP, detect which of them are live, and replicate
+//! A [`Cluster`] is a handle to one member. Members gossip over UDP and TCP, detect which of them are live, and replicate
 //! each member's key-values to all others. A member can also join a cluster of Python aiocluster nodes.
 //!
 //! ```
@@ -39,6 +39,7 @@
 //! Call [`Builder::start`] inside a tokio runtime, single- or multi-threaded, with its I/O and time drivers enabled
 //! (`enable_all`).
 
+mod datagrams;
 mod stream;
 
 use std::future::Future;
@@ -48,11 +49,15 @@ use std::thread;
 use std::time::Instant;
 
 use futures_lite::future::block_on;
-use tidings_driver::{Runtime, Sleep};
+use tidings_driver::{DatagramSocket, Runtime, Sleep};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
 
 pub use stream::Stream;
+#[cfg(feature = "key")]
+pub use tidings_driver::KeyError;
+#[expect(deprecated, reason = "a former name")]
+pub use tidings_driver::LiveNodes;
 #[cfg(feature = "json")]
 pub use tidings_driver::core::JsonError;
 pub use tidings_driver::core::{
@@ -61,10 +66,12 @@ pub use tidings_driver::core::{
     MessageKind, NodeId, NodeState, Outcome, Run, SetError, Settings, SettingsRange, Snapshot, Stats, ValueStatus,
     VersionedValue,
 };
+#[doc(hidden)]
+pub use tidings_driver::read_text;
 pub use tidings_driver::{
-    Answer, Answers, ClusterStats, Direction, DriverStats, EventStats, ExchangeOutcome, HookStats, JoinError, Lagged,
-    LeaveReport, OutcomeCounts, RecentExchange, Seed, SeedState, ShutdownReport, StartError, Subscription, WaitError,
-    Watch, WriteError, core,
+    Answer, Answers, ClusterStats, Death, Direction, DriverStats, Encryption, EventStats, ExchangeOutcome, HookStats,
+    JoinError, Lagged, LeaveReport, OutcomeCounts, RecentExchange, Seed, SeedState, ShutdownReport, StartError,
+    Subscription, Transport, WaitError, Watch, WriteError, core,
 };
 #[cfg(feature = "tls-no-provider")]
 pub use tidings_driver::{Tls, TlsError, rustls};
@@ -113,6 +120,10 @@ impl Runtime for Tokio {
     type Listener = TcpListener;
     type Stream = Stream;
 
+    fn available() -> io::Result<()> {
+        inside_a_runtime()
+    }
+
     async fn bind(address: SocketAddr) -> io::Result<TcpListener> {
         inside_a_runtime()?;
         TcpListener::bind(address).await
@@ -129,6 +140,11 @@ impl Runtime for Tokio {
 
     async fn connect(address: SocketAddr) -> io::Result<Stream> {
         TcpStream::connect(address).await.map(prepared)
+    }
+
+    async fn bind_datagrams(address: SocketAddr) -> io::Result<Box<dyn DatagramSocket>> {
+        inside_a_runtime()?;
+        datagrams::bind(address).await
     }
 
     async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {

@@ -8,7 +8,8 @@ use tokio::time::timeout;
 
 fn node(name: &str) -> Builder {
     let patient = FailureDetectorConfig { phi_threshold: 1_000.0, ..Default::default() };
-    Cluster::builder(name).gossip_interval(Duration::from_millis(50)).failure_detector(patient)
+    let cluster_id = std::thread::current().name().expect("a test has a name").to_owned();
+    Cluster::builder(name).cluster_id(cluster_id).gossip_interval(Duration::from_millis(50)).failure_detector(patient)
 }
 
 #[tokio::test]
@@ -22,11 +23,11 @@ async fn members_are_found_by_name_by_key_and_by_the_event_about_them() {
         let mut about = Vec::new();
         while !has_all() {
             let event = events.next().await.expect("the node runs").expect("no lag");
-            about.extend(event.kind.node().map(|node| (event.kind.name(), node.name().to_owned())));
+            about.extend(event.kind.node().map(|node| (event.kind.code(), node.name().to_owned())));
         }
         about
     });
-    assert!(joined.await.expect("they meet").contains(&("node-joined", "two".into())));
+    assert!(joined.await.expect("they meet").contains(&("member-live", "two".into())));
 
     let snapshot = one.snapshot();
     let web: Vec<&str> = snapshot.with_value("role", "web").map(|member| member.name()).collect();

@@ -17,8 +17,9 @@ fn runtime() -> Runtime {
 fn outside_a_runtime_the_start_is_an_error() {
     for listen in ["127.0.0.1:0", "localhost:0"] {
         let error = block_on(Cluster::builder("a").listen(listen).start()).unwrap_err();
-        assert!(matches!(error, StartError::Resolve { .. } | StartError::Listen { .. }), "{error}");
-        assert!(error.to_string().contains("no reactor running"), "{error}");
+        assert!(matches!(error, StartError::Runtime(_)), "{error}");
+        let text = error.to_string();
+        assert!(text.contains("Tokio 1.x runtime") && !text.contains("address"), "{text}");
     }
 }
 

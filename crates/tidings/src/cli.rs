@@ -9,6 +9,7 @@ use clap_complete::Shell;
 
 use crate::agent::{self, AgentArgs};
 use crate::commands::AgentCommand;
+use crate::words::duration;
 
 /// Cluster membership by gossip: shows which members are live and what each of them publishes about itself.
 #[derive(Debug, Parser)]
@@ -26,6 +27,16 @@ pub(crate) enum Command {
     Agent(AgentArgs),
     #[command(flatten)]
     Talk(AgentCommand),
+    /// Make a key for a cluster: all members need it as their key_file, and nobody else gets in.
+    #[cfg(feature = "key")]
+    Keygen {
+        /// A new file, which only its owner can read. By default, the key is printed.
+        #[arg(value_name = "FILE")]
+        file: Option<PathBuf>,
+        /// Keep the file if it exists
+        #[arg(long, requires = "file")]
+        if_missing: bool,
+    },
     /// Print a completion script for a shell.
     ///
     /// For bash: tidings completions bash > ~/.local/share/bash-completion/completions/tidings
@@ -48,7 +59,7 @@ pub(crate) struct DemoArgs {
     pub(crate) nodes: u16,
 
     /// Stop after this time, such as 20s, 1m or 500ms. By default, run until Ctrl-C.
-    #[arg(long = "for", value_name = "TIME", value_parser = humantime::parse_duration)]
+    #[arg(long = "for", value_name = "TIME", value_parser = duration)]
     pub(crate) run_for: Option<Duration>,
 
     /// Print one line per event and a summary every second, instead of a table.
@@ -58,7 +69,7 @@ pub(crate) struct DemoArgs {
     pub(crate) plain: bool,
 
     /// Time between two gossip rounds.
-    #[arg(long, default_value = "200ms", value_name = "TIME", value_parser = humantime::parse_duration)]
+    #[arg(long, default_value = "200ms", value_name = "TIME", value_parser = duration)]
     pub(crate) gossip_interval: Duration,
 
     /// Serve a web page that shows all nodes at this loopback address. Port 0 lets the system choose a port.

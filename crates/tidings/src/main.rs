@@ -1,16 +1,22 @@
 //! The `tidings` command. `demo` runs a whole cluster in one process, `agent` runs one cluster member with an HTTP
 //! API, and the other commands talk to a running agent.
 
+// The objects of the statistics have more members than `json!` takes otherwise.
+#![recursion_limit = "256"]
+
 mod agent;
 mod call;
 mod cli;
 mod commands;
 mod demo;
+#[cfg(feature = "key")]
+mod keygen;
 mod logfmt;
 mod members;
 mod page;
 mod shell;
 mod stop;
+mod words;
 
 use std::convert::Infallible;
 use std::error::Error;
@@ -56,6 +62,8 @@ fn run(command: Command) -> Result<ExitCode, Box<dyn Error>> {
         Command::Agent(args) => on_runtime(agent::run(args)),
         Command::Talk(command) => on_runtime(async { Ok::<_, Infallible>(commands::run(command).await) }),
         Command::Completions { shell } => shell::completions(shell).map(|()| ExitCode::SUCCESS),
+        #[cfg(feature = "key")]
+        Command::Keygen { file, if_missing } => keygen::keygen(file.as_deref(), if_missing).map(|()| ExitCode::SUCCESS),
         Command::Manual { directory } => shell::manual(&directory).map(|()| ExitCode::SUCCESS),
     }
 }

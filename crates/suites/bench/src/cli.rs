@@ -5,8 +5,11 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
 use tidings_bench::operations::Operation;
+use tidings_bench::wire::{CLUSTER, MEMBER};
 use tidings_bench::{Kind, Outcome, count};
 use tidings_sim::{Fault, FaultKind, Latency, Scenario, Share, Who};
+
+use crate::processes::WireArgs;
 
 /// tidings, chitchat, foca and kinship over the same simulated links.
 #[derive(Debug, Parser)]
@@ -22,6 +25,20 @@ pub(crate) enum Command {
     Run(RunArgs),
     /// Run clusters of several systems, sizes and losses, and print one table.
     Compare(CompareArgs),
+    /// Run real processes of several systems on loopback, and print one table. Takes Linux and root.
+    Wire(WireArgs),
+    /// Run one of these clusters, in this network namespace.
+    #[command(hide = true, name = CLUSTER)]
+    WireCluster {
+        /// As JSON.
+        inside: String,
+    },
+    /// Run one of its nodes.
+    #[command(hide = true, name = MEMBER)]
+    WireMember {
+        /// As JSON.
+        member: String,
+    },
     /// Count the instructions of single operations, with valgrind.
     Count(CountArgs),
     /// Do an operation, for valgrind to count.

@@ -1,8 +1,9 @@
-//! The `tidings-bench` command: tidings, chitchat, foca and kinship over the same simulated links.
+//! The `tidings-bench` command: tidings, chitchat, foca and kinship over the same simulated links, and as real processes.
 #![allow(clippy::print_stdout, reason = "a command prints")]
 
 mod cli;
 mod compare;
+mod processes;
 
 use std::process::ExitCode;
 
@@ -13,6 +14,9 @@ fn main() -> ExitCode {
         cli::Command::Run(args) => cli::run(&args),
         cli::Command::Compare(args) => compare::run(&args),
         cli::Command::Count(args) => cli::count(&args),
+        cli::Command::Wire(args) => processes::run(&args),
+        cli::Command::WireCluster { inside } => processes::cluster(&inside),
+        cli::Command::WireMember { member } => processes::member(&member),
         cli::Command::Perform { operation, nodes, times } => {
             operation.perform(nodes, times).map(|bytes| println!("{bytes}"))
         }

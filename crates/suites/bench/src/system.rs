@@ -1,7 +1,7 @@
 //! A cluster of one membership system in virtual time.
 
-mod chitchat;
-mod foca;
+pub(crate) mod chitchat;
+pub(crate) mod foca;
 mod kinship;
 mod tidings;
 
@@ -10,7 +10,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use clap::ValueEnum;
 use serde::Serialize;
-use tidings_core::{Dialect, Instant};
+use tidings_core::{Dialect, Instant, NodeId};
 use tidings_sim::{Random, Scenario, Traffic};
 
 use crate::links::Deliveries;
@@ -142,25 +142,35 @@ const GENERATION: u64 = 1_750_000_000_000_000_000;
 const FIRST_IP: u32 = 0x0a00_0001;
 
 /// The address of a node: that of `tidings_sim::address`.
-fn socket_address(index: usize) -> SocketAddr {
+pub(crate) fn socket_address(index: usize) -> SocketAddr {
     // Scenarios have at most 100,000 nodes.
     let offset = u32::try_from(index).unwrap_or(u32::MAX - FIRST_IP);
     SocketAddr::new(IpAddr::V4(Ipv4Addr::from(FIRST_IP + offset)), 7000)
 }
 
 /// The node at this address.
-fn index_of(address: SocketAddr) -> Option<usize> {
+pub(crate) fn index_of(address: SocketAddr) -> Option<usize> {
     let IpAddr::V4(ip) = address.ip() else { return None };
     usize::try_from(u32::from(ip).checked_sub(FIRST_IP)?).ok()
 }
 
+/// The tidings node of this id: its name has its index.
+pub(crate) fn index_of_id(id: &NodeId) -> Option<usize> {
+    id.name().strip_prefix("node")?.parse().ok()
+}
+
 /// The values that a node's user sets, as `tidings-sim` writes them: each another one, all of the same length.
 #[derive(Debug, Default)]
-struct Values {
+pub(crate) struct Values {
     writes: u64,
 }
 
 impl Values {
+    /// Those that a node has from its start, and their keys.
+    pub(crate) fn key_values(&mut self, keys: usize, value_bytes: usize) -> Vec<(String, String)> {
+        (0..keys).map(|key| (format!("key{key}"), self.next(value_bytes))).collect()
+    }
+
     fn next(&mut self, len: usize) -> String {
         self.writes += 1;
         let number = format!("{}:", self.writes);

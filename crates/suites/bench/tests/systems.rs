@@ -124,7 +124,8 @@ fn tidings_is_measured_as_tidings_sim_measures_it() {
         assert_eq!(fields(&ours), fields(&theirs));
         for (field, value) in ours.as_object().unwrap() {
             match (field.as_str(), value.as_f64(), theirs[field].as_f64()) {
-                ("node_hours_per_cpu_s" | "violations" | "violated", ..) => {}
+                // The simulator's trace has what its nodes show, too.
+                ("node_hours_per_cpu_s" | "violations" | "violated" | "trace_hash", ..) => {}
                 (_, Some(ours), Some(theirs)) => assert!((ours - theirs).abs() <= 1e-9 * theirs, "{name}: {field}"),
                 _ => assert_eq!(*value, theirs[field], "{name}: {field}"),
             }

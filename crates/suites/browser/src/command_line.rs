@@ -1,14 +1,13 @@
 //! The command line.
 
-use std::env;
 use std::io::Write as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
 use clap::builder::{PossibleValue, PossibleValuesParser};
 use clap::{Parser, Subcommand};
-use tidings_program::Program;
+use tidings_program::{Program, build_folder};
 
 use crate::requirements::Chromium;
 use crate::scenario;
@@ -68,21 +67,13 @@ fn tell_environment() -> Result<ExitCode> {
 fn run(scenarios: &[String], program: Option<PathBuf>, screenshots: Option<PathBuf>) -> Result<ExitCode> {
     let chromium = Chromium::find()?;
     let program = program.map_or_else(Program::build, Program::at)?;
-    let screenshots = screenshots.unwrap_or_else(|| target_directory().join("browser"));
+    let screenshots = screenshots.unwrap_or_else(|| build_folder().join("browser"));
     std::fs::create_dir_all(&screenshots)
         .with_context(|| format!("cannot make {}; name another with --screenshots", screenshots.display()))?;
     let stage = Stage::set(program, &chromium, screenshots)?;
     let report = scenario::run(&stage, scenarios)?;
     writeln!(std::io::stdout(), "{report}\nscreenshots: {}", stage.screenshots().display())?;
     Ok(if report.is_success() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
-}
-
-/// Where cargo puts what it builds.
-fn target_directory() -> PathBuf {
-    match env::var_os("CARGO_TARGET_DIR") {
-        Some(directory) => PathBuf::from(directory),
-        None => Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join("..").join("..").join("target"),
-    }
 }
 
 #[cfg(test)]

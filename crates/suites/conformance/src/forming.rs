@@ -6,8 +6,8 @@ use tidings_driver::core::{EventKind, FailureDetectorConfig, Lifetime, ValueStat
 use tidings_driver::{Cluster, Runtime};
 
 use crate::peer::exchange;
-use crate::wait::{free, soon, until};
-use crate::{node, pair, sees, start, value_at};
+use crate::wait::{soon, until};
+use crate::{cluster_id, node, pair, sees, start, value_at};
 
 /// Three nodes that know one seed become a cluster, with the key-values they were started with.
 pub async fn three_nodes_form_from_one_seed<R: Runtime>() {
@@ -29,7 +29,7 @@ pub async fn three_nodes_form_from_one_seed<R: Runtime>() {
     assert_eq!(value_at(&third, &second, "zone").as_deref(), Some("b"));
     assert_eq!(first.stats().events.joined, 2);
     let snapshot = second.snapshot();
-    assert_eq!((&*snapshot.cluster_id, snapshot.members.len()), ("conformance", 3));
+    assert_eq!((&*snapshot.cluster_id, snapshot.members.len()), (&*cluster_id(), 3));
     let stats = third.stats();
     assert!(stats.driver.dialled > 0 && stats.driver.bytes_sent > 0 && stats.driver.bytes_received > 0, "{stats:?}");
     assert_eq!(stats.core.rejected.total(), 0, "{stats:?}");
@@ -91,7 +91,10 @@ pub async fn keys_are_published_again<R: Runtime>() {
 /// A key with a lifetime of its own is deleted by its owner when that is over, long before the next round.
 pub async fn a_lifetime_ends_on_time<R: Runtime>() {
     let lonely = start(node::<R>("lonely").gossip_interval(Duration::from_secs(3_600))).await;
-    assert!(exchange::<R>(lonely.local_addr()).await, "its task runs, and waits for the next round by now");
+    assert!(
+        exchange::<R>(&cluster_id(), lonely.local_addr()).await,
+        "its task runs, and waits for the next round by now"
+    );
     let mut events = lonely.subscribe_prefix("short");
     let (before, lifetime) = (R::now(), Duration::from_millis(300));
     lonely.set_with("short", "lived", Lifetime::For(lifetime)).expect("a short key");
@@ -121,7 +124,6 @@ pub async fn a_restarted_node_supersedes_its_former_run<R: Runtime>() {
     for (run, generation) in [("higher", None), ("lower", Some(7)), ("the same", Some(7))] {
         let (former, former_run, address) = (second.id().clone(), second.run(), second.local_addr());
         drop(second);
-        free::<R>(address).await;
 
         let mut builder = node::<R>("second").listen(address.to_string()).seed(&seed).key_value("run", run);
         if let Some(generation) = generation {

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use tidings_driver::Runtime;
 
-use crate::wait::{free, soon, until};
+use crate::wait::{soon, until};
 use crate::{node, sees, start, started};
 
 /// Hooks hear of all that happens, in order, and are done when the node has stopped; a panic of one stops nothing.
@@ -20,7 +20,7 @@ pub async fn hooks_are_called_in_order_to_the_end<R: Runtime>() {
         .on_join(|_| panic!("on purpose"))
         .on_join(move |node| join(node.name().to_owned()))
         .on_leave(move |node| leave(node.name().to_owned()))
-        .on_death(move |node| death(node.name().to_owned()))
+        .on_died(move |dead| death(format!("{} {dead}", dead.node.name())))
         .on_key_change("app/", move |node, key, old, new| change(format!("{} {key} {old:?} {new:?}", node.name())));
     let first = start(first).await;
 
@@ -35,7 +35,6 @@ pub async fn hooks_are_called_in_order_to_the_end<R: Runtime>() {
     until::<R>("the third is alive", || sees(&first, &third)).await;
     let address = third.local_addr();
     drop(third);
-    free::<R>(address).await;
     third = start(node::<R>("third").listen(address).seed(first.local_addr())).await;
     until::<R>("its next run is alive", || sees(&first, &third)).await;
     first.set("app/b", 1).expect("a short key");
@@ -48,7 +47,7 @@ pub async fn hooks_are_called_in_order_to_the_end<R: Runtime>() {
         "change second app/a None Some(\"1\")",
         "leave second",
         "join third",
-        "death third",
+        "death third restarted",
         "join third",
         "change first app/b None Some(\"1\")",
         "change first app/b Some(\"1\") None",

@@ -8,7 +8,7 @@ use tidings_driver::{Builder, Cluster, ClusterStats, Runtime};
 
 use crate::peer::{ANY_PORT, Peer, ack, exchange, framed, nobody, packet, silent_listener, syn};
 use crate::wait::{soon, until};
-use crate::{CLUSTER_ID, node, start, started};
+use crate::{cluster_id, node, start, started};
 
 /// Long enough for an honest peer on this machine, short enough to wait for.
 const TIMEOUT: Duration = Duration::from_millis(400);
@@ -33,7 +33,7 @@ pub async fn a_silent_peer_is_timed_out<R: Runtime>() {
 pub async fn a_peer_that_stalls_is_timed_out<R: Runtime>() {
     let victim = start(impatient::<R>()).await;
     let mut peer = Peer::<R>::dial(victim.local_addr()).await;
-    let syn = framed(&syn(CLUSTER_ID));
+    let syn = framed(&syn(&cluster_id()));
     peer.send(&syn[..syn.len() / 2]).await.expect("the connection is open");
     peer.closed().await;
     goes_on(&victim, |stats| stats.driver.timed_out == 1).await;
@@ -68,7 +68,7 @@ pub async fn a_peer_that_does_not_read_is_timed_out<R: Runtime>() {
     });
     let victim = start(builder.key_values((0..VALUES).map(|n| (n.to_string(), value.clone())))).await;
     let mut peer = Peer::<R>::dial(victim.local_addr()).await;
-    peer.send(&framed(&syn(CLUSTER_ID))).await.expect("the connection is open");
+    peer.send(&framed(&syn(&cluster_id()))).await.expect("the connection is open");
     until::<R>("the misdeed is counted", || victim.stats().driver.timed_out == 1).await;
     drop(peer);
     goes_on(&victim, |stats| stats.driver.timed_out == 1).await;
@@ -79,7 +79,7 @@ pub async fn an_inbound_exchange_has_a_deadline_as_a_whole<R: Runtime>() {
     let hour = Duration::from_secs(3_600);
     let victim = start(node::<R>("victim").packet_timeout(hour).exchange_timeout(TIMEOUT)).await;
     let mut peer = Peer::<R>::dial(victim.local_addr()).await;
-    peer.send(&framed(&syn(CLUSTER_ID))).await.expect("the connection is open");
+    peer.send(&framed(&syn(&cluster_id()))).await.expect("the connection is open");
     assert!(peer.packet().await.is_some(), "the Syn is answered");
     peer.closed().await;
     goes_on(&victim, |stats| stats.driver.timed_out == 1).await;
@@ -124,7 +124,7 @@ pub async fn an_empty_frame_is_rejected<R: Runtime>() {
 
 /// An honest packet with more behind it, where it is the node's turn: not even the packet is taken.
 pub async fn bytes_after_a_packet_are_rejected<R: Runtime>() {
-    let mut bytes = framed(&syn(CLUSTER_ID)).to_vec();
+    let mut bytes = framed(&syn(&cluster_id())).to_vec();
     bytes.extend_from_slice(b"and then some");
     let stats = rejects_frame::<R>(&bytes).await;
     assert_eq!(stats.core.packets_received.syn, 0, "{stats:?}");
@@ -134,9 +134,9 @@ pub async fn bytes_after_a_packet_are_rejected<R: Runtime>() {
 pub async fn bytes_after_the_last_packet_are_rejected<R: Runtime>() {
     let victim = started::<R>("victim").await;
     let mut peer = Peer::<R>::dial(victim.local_addr()).await;
-    peer.send(&framed(&syn(CLUSTER_ID))).await.expect("the connection is open");
+    peer.send(&framed(&syn(&cluster_id()))).await.expect("the connection is open");
     assert!(peer.packet().await.is_some(), "the Syn is answered");
-    let mut bytes = framed(&packet(CLUSTER_ID, ack())).to_vec();
+    let mut bytes = framed(&packet(&cluster_id(), ack())).to_vec();
     bytes.push(0);
     peer.send(&bytes).await.expect("the connection is open");
     peer.closed().await;
@@ -164,14 +164,14 @@ pub async fn random_bytes_are_rejected<R: Runtime>() {
 
 /// An honest packet whose end is missing, in a frame that says so.
 pub async fn a_truncated_packet_is_rejected<R: Runtime>() {
-    let syn = syn(CLUSTER_ID);
+    let syn = syn(&cluster_id());
     let stats = rejects_packet::<R>(&syn[..syn.len() - 3]).await;
     assert_eq!(stats.core.rejected.malformed, 1, "{stats:?}");
 }
 
 /// An answer on an exchange that nobody opened.
 pub async fn an_ack_that_comes_first_is_rejected<R: Runtime>() {
-    let stats = rejects_packet::<R>(&packet(CLUSTER_ID, ack())).await;
+    let stats = rejects_packet::<R>(&packet(&cluster_id(), ack())).await;
     assert_eq!(stats.core.rejected.unexpected_message, 1, "{stats:?}");
 }
 
@@ -216,7 +216,7 @@ pub async fn clusters_with_different_ids_stay_apart<R: Runtime>() {
 
 /// A dialled peer that answers the Syn with an Ack, with noise, with a frame of 4 GiB.
 pub async fn bad_answers_are_rejected<R: Runtime>() {
-    let out_of_turn = answered::<R>(&framed(&packet(CLUSTER_ID, ack()))).await;
+    let out_of_turn = answered::<R>(&framed(&packet(&cluster_id(), ack()))).await;
     assert!(out_of_turn.core.rejected.unexpected_message >= 1, "{out_of_turn:?}");
     let noise = answered::<R>(&framed(&[0xff; 64])).await;
     assert!(noise.core.rejected.malformed >= 1, "{noise:?}");
@@ -244,7 +244,7 @@ async fn goes_on<R: Runtime>(victim: &Cluster<R>, counted: impl Fn(&ClusterStats
     let stats = victim.stats();
     // An honest peer on a busy machine may miss the short deadline too, but not every time.
     let deadline = R::now() + crate::wait::PATIENCE;
-    while !exchange::<R>(victim.local_addr()).await {
+    while !exchange::<R>(&cluster_id(), victim.local_addr()).await {
         assert!(R::now() < deadline, "the node no longer answers: {stats:?}");
     }
     assert!(victim.is_running());

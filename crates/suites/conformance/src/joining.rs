@@ -32,7 +32,7 @@ pub async fn joining_in_vain_says_why<R: Runtime>() {
     for address in tried {
         assert!(text.contains(&address.to_string()), "{text}");
     }
-    assert!(text.contains("cannot connect") && text.contains("another cluster"), "{text}");
+    assert!(text.contains("connection refused") && text.contains("another cluster"), "{text}");
 
     let error = cluster.join(["127.0.0.1:1", "nowhere"]).await.expect_err("the second is none").to_string();
     assert!(error.contains("\"nowhere\"") && error.contains("host:port"), "{error}");

@@ -1,22 +1,24 @@
 //! What every runtime's driver must do, as scenarios that are written once.
 //!
-//! A runtime crate has one test for each scenario, which runs it on that runtime. A scenario panics where the driver
-//! fails it. All wait for what they expect, with a generous deadline; none takes a fixed sleep as proof.
+//! A runtime crate calls [`tests!`], which makes a test of each scenario. A scenario panics where the driver fails it. All wait for what they expect, with a generous deadline; none takes a fixed sleep as proof.
 //!
 //! The hostile peers are written on the same [`Runtime`], so that they exercise it too.
 
+mod list;
 mod peer;
 mod resolver;
 mod wait;
 
 pub mod addresses;
 pub mod certificates;
+pub mod datagrams;
 pub mod events;
 pub mod forming;
 pub mod history;
 pub mod hooks;
 pub mod hostile;
 pub mod joining;
+pub mod key;
 pub mod lifecycle;
 pub mod limits;
 pub mod messages;
@@ -30,13 +32,21 @@ pub mod writing;
 
 use std::time::Duration;
 
-use tidings_driver::{Builder, Cluster, Runtime};
+use tidings_driver::{Builder, Cluster, Runtime, Transport};
 
-const CLUSTER_ID: &str = "conformance";
+/// The id of a test's own cluster: its name, which is that of the thread that it runs on. Tests run side by side, and the port
+/// of a node that has ended may be given to a node of another test next.
+fn cluster_id() -> String {
+    std::thread::current().name().unwrap_or("conformance").to_owned()
+}
 
 /// A node on a port of its own, with rounds fast enough for a test.
 fn node<R: Runtime>(name: &str) -> Builder<R> {
-    Cluster::builder(name).cluster_id(CLUSTER_ID).gossip_interval(Duration::from_millis(50))
+    let builder = Cluster::builder(name).cluster_id(cluster_id()).gossip_interval(Duration::from_millis(50));
+    key::COMMON.with_borrow(|key| match key {
+        Some(key) => builder.key_file(key.path()).transport(Transport::Udp),
+        None => builder,
+    })
 }
 
 /// As [`node`], started.

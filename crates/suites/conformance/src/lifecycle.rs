@@ -7,7 +7,7 @@ use tidings_driver::{Runtime, WriteError};
 
 use crate::certificates::Authority;
 use crate::peer::Peer;
-use crate::wait::{free, soon, until};
+use crate::wait::{soon, until};
 use crate::{node, pair, sees, start, started, tls};
 
 /// A node that leaves is seen as left, not as dead, by all.
@@ -105,12 +105,12 @@ pub async fn a_shutdown_frees_the_port<R: Runtime>() {
 pub async fn a_shutdown_finishes_open_exchanges<R: Runtime>() {
     let node = started::<R>("a").await;
     let mut peer = Peer::<R>::dial(node.local_addr()).await;
-    peer.send(&crate::peer::framed(&crate::peer::syn(crate::CLUSTER_ID))).await.expect("the connection is open");
+    peer.send(&crate::peer::framed(&crate::peer::syn(&crate::cluster_id()))).await.expect("the connection is open");
     assert!(peer.packet().await.is_some(), "the Syn is answered");
 
     let finishing = async {
         until::<R>("the shutdown has begun", || !node.is_running()).await;
-        let ack = crate::peer::packet(crate::CLUSTER_ID, crate::peer::ack());
+        let ack = crate::peer::packet(&crate::cluster_id(), crate::peer::ack());
         peer.send(&crate::peer::framed(&ack)).await.expect("the connection is still open");
         peer.closed().await;
     };
@@ -144,11 +144,25 @@ pub async fn dropping_the_last_handle_stops_the_node<R: Runtime>() {
     assert!(clone.is_running(), "a handle is left");
     drop(clone);
 
+    // For whoever binds next, in this program or another.
+    drop(R::bind(address).await.expect("the port is free at once"));
     hanging.closed().await;
-    free::<R>(address).await;
     while soon::<R, _>("the watch ends", watch.changed()).await.is_some() {}
     assert!(events.next().await.is_some_and(|item| item.is_ok()), "events are kept for the subscriber");
     assert_eq!(soon::<R, _>("the events end", events.next()).await, None);
+}
+
+/// A service that is replaced within its process comes back at its address without waiting.
+pub async fn a_dropped_node_is_followed_by_the_next_at_its_port<R: Runtime>() {
+    let mut former = started::<R>("a").await;
+    let address = former.local_addr();
+    for _ in 0..20 {
+        let clone = former.clone();
+        drop(former);
+        drop(clone);
+        former = start(node::<R>("a").listen(address)).await;
+    }
+    assert_eq!(former.local_addr(), address);
 }
 
 /// Leaving is over in its time, also when the only peer is gone without a word and the next round is far.
@@ -158,9 +172,7 @@ pub async fn leaving_has_a_deadline<R: Runtime>() {
     let quiet = start(quiet).await;
     let other = start(node::<R>("other").seed(quiet.local_addr().to_string())).await;
     until::<R>("it sees the other", || sees(&quiet, &other)).await;
-    let address = other.local_addr();
     drop(other);
-    free::<R>(address).await;
 
     let begin = R::now();
     let report = soon::<R, _>("it leaves", quiet.leave()).await;

@@ -13,7 +13,7 @@ use tidings_driver::{Builder, Runtime};
 
 use crate::peer::{Peer, exchange, silent_listener};
 use crate::wait::until;
-use crate::{node, sees, start, started, value_at};
+use crate::{cluster_id, node, sees, start, started, value_at};
 
 /// Longer than any scenario: what hangs, hangs.
 const FOR_EVER: Duration = Duration::from_secs(3_600);
@@ -33,14 +33,14 @@ pub async fn inbound_exchanges_are_capped<R: Runtime>() {
         silent.push(Peer::<R>::dial(victim.local_addr()).await);
         until::<R>("the exchange is open", || victim.stats().driver.exchanges_open == count).await;
     }
-    assert!(!exchange::<R>(victim.local_addr()).await, "there is no room");
+    assert!(!exchange::<R>(&cluster_id(), victim.local_addr()).await, "there is no room");
     let stats = victim.stats();
     assert_eq!((stats.driver.accepted, stats.driver.accept_refused), (3, 1), "{stats:?}");
     assert_eq!(stats.core.exchanges_refused, 1, "{stats:?}");
 
     silent.pop();
     until::<R>("there is room again", || victim.stats().driver.exchanges_open == 2).await;
-    assert!(exchange::<R>(victim.local_addr()).await, "there is room for one");
+    assert!(exchange::<R>(&cluster_id(), victim.local_addr()).await, "there is room for one");
     drop(silent);
     until::<R>("all are closed", || victim.stats().driver.exchanges_open == 0).await;
     let stats = victim.stats();
@@ -112,12 +112,12 @@ pub async fn honest_exchanges_succeed_beside_silent_connections<R: Runtime>() {
     let (begin, address) = (R::now(), victim.local_addr());
     let tally = Arc::new(Tally::default());
     for client in 0..CLIENTS {
-        let tally = Arc::clone(&tally);
+        let (tally, cluster_id) = (Arc::clone(&tally), cluster_id());
         let first = begin + PACE * u32::try_from(client).expect("few") / u32::try_from(CLIENTS).expect("few");
         R::spawn(async move {
             for number in 0..EACH {
                 R::sleep_until(first + PACE * u32::try_from(number).expect("few")).await;
-                let counter = if exchange::<R>(address).await { &tally.succeeded } else { &tally.failed };
+                let counter = if exchange::<R>(&cluster_id, address).await { &tally.succeeded } else { &tally.failed };
                 counter.fetch_add(1, Ordering::SeqCst);
             }
         });
@@ -157,7 +157,7 @@ struct Tally {
 pub async fn accepting_survives_a_lack_of_file_descriptors<R: Runtime>() {
     let begin = R::now();
     let victim = started::<Flaky<R>>("victim").await;
-    assert!(exchange::<R>(victim.local_addr()).await);
+    assert!(exchange::<R>(&cluster_id(), victim.local_addr()).await);
     assert_eq!(victim.stats().driver.accept_errors, FAILURES as u64);
     // Pauses of 10, 20, 40, 80 and 160 ms.
     assert!(R::now() - begin >= Duration::from_millis(310), "{:?}", R::now() - begin);

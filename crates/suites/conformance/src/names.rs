@@ -5,7 +5,7 @@ use tidings_driver::{Builder, Cluster, Runtime};
 
 use crate::certificates::{Authority, Files};
 use crate::tls::{all_see_all, member};
-use crate::wait::{free, soon, until};
+use crate::wait::{soon, until};
 use crate::{node, sees, start, value_at};
 
 /// A node with a good certificate for `tls_name`, whatever its own name is.
@@ -69,7 +69,6 @@ pub async fn a_renewed_certificate_keeps_the_name<R: Runtime>() {
 
     let (former, address) = (n1.id().clone(), n1.local_addr());
     drop(n1);
-    free::<R>(address).await;
     let builder = node::<R>("n1").tls_name("N1.example").tls(files1.tls()).listen(address.to_string());
     let n1 = start(builder.seed(n2.local_addr().to_string())).await;
     all_see_all(&[&n1, &n2]).await;

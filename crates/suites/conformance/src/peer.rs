@@ -12,7 +12,6 @@ use tidings_driver::core::wire::aiocluster::{self, Digest, Message, NodeDigest, 
 use tidings_driver::core::wire::frame::{self, FrameDecoder};
 use tidings_driver::core::{Address, DecodeLimits, NodeId, Settings};
 
-use crate::CLUSTER_ID;
 use crate::wait::soon;
 
 /// A loopback address with a port that the system chooses.
@@ -78,13 +77,13 @@ impl<R: Runtime> Peer<R> {
 }
 
 /// Opens an exchange as an honest node would, and says whether it was carried through.
-pub(crate) async fn exchange<R: Runtime>(address: SocketAddr) -> bool {
+pub(crate) async fn exchange<R: Runtime>(cluster_id: &str, address: SocketAddr) -> bool {
     let mut peer = Peer::<R>::dial(address).await;
-    if peer.send(&framed(&syn(CLUSTER_ID))).await.is_err() {
+    if peer.send(&framed(&syn(cluster_id))).await.is_err() {
         return false;
     }
     let Some(Packet { message: Message::SynAck { .. }, .. }) = peer.packet().await else { return false };
-    let sent = peer.send(&framed(&packet(CLUSTER_ID, ack()))).await.is_ok();
+    let sent = peer.send(&framed(&packet(cluster_id, ack()))).await.is_ok();
     peer.closed().await;
     sent
 }

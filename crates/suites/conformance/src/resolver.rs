@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Instant, SystemTime};
 
-use tidings_driver::Runtime;
+use tidings_driver::{DatagramSocket, Runtime};
 
 /// `R`, in whose world the names of a [`Zone`] are resolved as that says, port and all; other names as ever.
 pub(crate) struct Named<R>(PhantomData<fn() -> R>);
@@ -56,6 +56,13 @@ impl Zone {
     }
 }
 
+impl Drop for Zone {
+    fn drop(&mut self) {
+        // The name stays, so that a node that is still ending does not ask the system for it.
+        records().insert(self.0, Record { answer: Answer::Fails, asked: 0 });
+    }
+}
+
 impl<R: Runtime> Runtime for Named<R> {
     type Listener = R::Listener;
     type Stream = R::Stream;
@@ -74,6 +81,10 @@ impl<R: Runtime> Runtime for Named<R> {
 
     fn connect(address: SocketAddr) -> impl Future<Output = io::Result<Self::Stream>> + Send {
         R::connect(address)
+    }
+
+    fn bind_datagrams(address: SocketAddr) -> impl Future<Output = io::Result<Box<dyn DatagramSocket>>> + Send {
+        R::bind_datagrams(address)
     }
 
     async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {

@@ -35,6 +35,7 @@ pub(crate) fn configs(identity: &Identity, trusted: &Authority) -> Tls {
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_slice(trusted.pem().as_bytes()).expect("a certificate")).expect("an authority");
     let roots = Arc::new(roots);
+    #[allow(deprecated, reason = "rustls 0.23.48 prefers a provider that needs a C compiler")]
     let provider = Arc::new(ring::default_provider());
 
     let verifier = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone());

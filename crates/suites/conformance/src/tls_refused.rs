@@ -9,7 +9,7 @@ use crate::certificates::{Authority, Files};
 use crate::peer::{Peer, exchange, framed, silent_listener, syn};
 use crate::tls::{all_see_all, configs, member, started};
 use crate::wait::until;
-use crate::{CLUSTER_ID, node, sees, start};
+use crate::{cluster_id, node, sees, start};
 
 /// Long enough for an honest peer on this machine, short enough to wait for.
 const TIMEOUT: Duration = Duration::from_millis(400);
@@ -99,8 +99,10 @@ pub async fn a_peer_of_another_authority_is_refused<R: Runtime>() {
 /// Its certificate was good once.
 pub async fn a_peer_whose_certificate_has_expired_is_refused<R: Runtime>() {
     let authority = Authority::new("authority");
-    let files = Files::new(&authority.certify_until_2020(&["stranger.example", "127.0.0.1"]), &[&authority]);
-    stays_out::<R>(&authority, || stranger(&files), |stats| stats.driver.tls_refused).await;
+    let identity = authority.certify_until_2020(&["stranger.example", "127.0.0.1"]);
+    // From files it would not start.
+    let stranger = || node::<R>("stranger").tls_name("stranger.example").tls(configs(&identity, &authority));
+    stays_out::<R>(&authority, stranger, |stats| stats.driver.tls_refused).await;
 }
 
 /// A member, by its certificate, that speaks as another one. From files it would not start: it is told that itself.
@@ -154,7 +156,7 @@ pub async fn a_plain_text_peer_is_refused<R: Runtime>() {
     let authority = Authority::new("authority");
     let victim = listener::<R>(&authority).await;
     let mut peer = Peer::<R>::dial(victim.local_addr()).await;
-    peer.send(&framed(&syn(CLUSTER_ID))).await.expect("the connection is open");
+    peer.send(&framed(&syn(&cluster_id()))).await.expect("the connection is open");
     peer.closed().await;
     until::<R>("it is counted", || victim.stats().driver.tls_refused == 1).await;
     admits(&authority, &victim).await;
@@ -175,7 +177,11 @@ pub async fn a_tls_peer_at_a_plain_node_is_refused<R: Runtime>() {
     .await;
     assert_eq!(victim.stats().driver.accepted_outcomes.timed_out, 0, "it is rejected at once, not after a deadline");
     assert!(victim.node_state(&stranger.id()).is_none() && stranger.node_state(&victim.id()).is_none());
-    assert!(exchange::<R>(victim.local_addr()).await, "the node no longer answers: {:?}", victim.stats());
+    assert!(
+        exchange::<R>(&cluster_id(), victim.local_addr()).await,
+        "the node no longer answers: {:?}",
+        victim.stats()
+    );
 }
 
 /// Silence where TLS should begin: from who dials, and from who is dialled. The deadlines are those without TLS.

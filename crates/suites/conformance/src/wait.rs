@@ -1,7 +1,6 @@
 //! Waiting for what must come, with a deadline.
 
 use std::future::Future;
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_lite::future;
@@ -16,15 +15,6 @@ pub(crate) async fn until<R: Runtime>(what: &str, mut holds: impl FnMut() -> boo
     let deadline = R::now() + PATIENCE;
     while !holds() {
         assert!(R::now() < deadline, "not within {PATIENCE:?}: {what}");
-        R::sleep_until(R::now() + BETWEEN_LOOKS).await;
-    }
-}
-
-/// Waits until nobody listens at this address of the runtime's network, which may be a simulated one.
-pub(crate) async fn free<R: Runtime>(address: SocketAddr) {
-    let deadline = R::now() + PATIENCE;
-    while R::bind(address).await.is_err() {
-        assert!(R::now() < deadline, "not within {PATIENCE:?}: {address} is free");
         R::sleep_until(R::now() + BETWEEN_LOOKS).await;
     }
 }

@@ -1,26 +1,22 @@
-//! Every scenario is run on every runtime: one that no test calls would look as if it passed.
+//! Every scenario is in the list that runtimes make their tests of: one that is not would look as if it passed.
 
 use std::fs;
 use std::path::Path;
 
 #[test]
-fn each_runtime_has_a_test_for_each_scenario() {
-    let here = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let mut scenarios = Vec::new();
-    for entry in fs::read_dir(here.join("src")).unwrap() {
+fn each_scenario_is_listed_once() {
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    let list = fs::read_to_string(source.join("list.rs")).unwrap();
+    let listed: Vec<&str> = list.split_whitespace().collect();
+    let mut count = 0;
+    for entry in fs::read_dir(source).unwrap() {
         let source = fs::read_to_string(entry.unwrap().path()).unwrap();
         let names =
             source.lines().filter_map(|line| line.strip_prefix("pub async fn ")?.strip_suffix("<R: Runtime>() {"));
-        scenarios.extend(names.map(str::to_owned));
-    }
-    assert!(scenarios.len() > 40, "{scenarios:?}");
-
-    for (runtime, name) in [("tidings-async-std", "AsyncStd"), ("tidings-smol", "Smol"), ("tidings-tokio", "Tokio")] {
-        let tests = fs::read_to_string(here.join("../..").join(runtime).join("tests/conformance.rs")).unwrap();
-        for scenario in &scenarios {
-            let call = format!("suite::{scenario}::<{name}>()");
-            assert!(tests.contains(&call), "{runtime} does not run {scenario}");
+        for scenario in names {
+            assert_eq!(listed.iter().filter(|word| **word == scenario).count(), 1, "{scenario}");
+            count += 1;
         }
-        assert_eq!(tests.matches("suite::").count(), scenarios.len(), "{runtime} runs each scenario once");
     }
+    assert!(count > 40, "{count} scenarios");
 }

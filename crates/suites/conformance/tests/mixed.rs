@@ -1,10 +1,11 @@
-//! One cluster of three nodes, each on a runtime of its own.
+//! One cluster of three nodes with a key, each on a runtime of its own.
 
 use std::time::{Duration, Instant};
 
 use tidings_async_std::AsyncStd;
+use tidings_conformance::key::{KeyFile, OLD};
 use tidings_driver::core::NodeId;
-use tidings_driver::{Builder, Cluster, Runtime};
+use tidings_driver::{Builder, Cluster, Runtime, Transport};
 use tidings_smol::Smol;
 use tidings_tokio::Tokio;
 
@@ -13,10 +14,11 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 #[tokio::test]
 async fn three_nodes_on_three_runtimes_are_one_cluster() {
-    let on_tokio = node::<Tokio>("on-tokio").key_value("runtime", "tokio").start().await.unwrap();
+    let key = KeyFile::new(&[OLD]);
+    let on_tokio = node::<Tokio>("on-tokio", &key).key_value("runtime", "tokio").start().await.unwrap();
     let seed = on_tokio.local_addr().to_string();
-    let on_smol = node::<Smol>("on-smol").seed(&seed).key_value("runtime", "smol").start().await.unwrap();
-    let on_async_std = node::<AsyncStd>("on-async-std").seed(&seed).key_value("runtime", "async-std");
+    let on_smol = node::<Smol>("on-smol", &key).seed(&seed).key_value("runtime", "smol").start().await.unwrap();
+    let on_async_std = node::<AsyncStd>("on-async-std", &key).seed(&seed).key_value("runtime", "async-std");
     let on_async_std = on_async_std.start().await.unwrap();
 
     let owners =
@@ -30,6 +32,11 @@ async fn three_nodes_on_three_runtimes_are_one_cluster() {
     until("the news is everywhere", || has_news(&on_tokio, &on_smol.id()) && has_news(&on_async_std, &on_smol.id()))
         .await;
 
+    until("datagrams come to each", || {
+        [on_tokio.stats(), on_smol.stats(), on_async_std.stats()].iter().all(|it| it.core.datagrams_received >= 8)
+    })
+    .await;
+
     let gone = on_async_std.id().clone();
     let report = on_async_std.leave().await;
     assert!(report.notified >= 1 && !report.timed_out, "{report:?}");
@@ -39,12 +46,13 @@ async fn three_nodes_on_three_runtimes_are_one_cluster() {
     .await;
     for stats in [on_tokio.stats(), on_smol.stats(), on_async_std.stats()] {
         assert_eq!((stats.core.rejected.total(), stats.driver.frames_rejected), (0, 0), "{stats:?}");
-        assert_eq!(stats.events.died, 0, "{stats:?}");
+        assert_eq!((stats.events.died, stats.driver.datagrams_refused), (0, 0), "{stats:?}");
     }
 }
 
-fn node<R: Runtime>(name: &str) -> Builder<R> {
-    Cluster::builder(name).cluster_id("mixed").gossip_interval(Duration::from_millis(50))
+fn node<R: Runtime>(name: &str, key: &KeyFile) -> Builder<R> {
+    let builder = Cluster::builder(name).cluster_id("mixed").gossip_interval(Duration::from_millis(50));
+    builder.key_file(key.path()).transport(Transport::Udp)
 }
 
 fn sees_all<R: Runtime>(observer: &Cluster<R>, owners: &[(NodeId, &str)]) -> bool {

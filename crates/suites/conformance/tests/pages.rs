@@ -14,11 +14,61 @@ async fn start() -> Result {
         .listen("0.0.0.0:7000")
         .advertise("web-1.example:7000")
         .seeds(["web-1.example:7000", "web-2.example:7000"])
+        .cluster_id("shop")
         .key_value("role", "web")
+        .key_value("address", "10.0.0.7:8080")
         .start()
         .await?;
     node.leave().await;
     Ok(())
+}
+
+#[cfg(unix)]
+#[allow(dead_code, reason = "it waits for a signal")]
+async fn stop(node: &Cluster) -> Result {
+    use tokio::signal::unix::{SignalKind, signal};
+
+    let mut terminate = signal(SignalKind::terminate())?;
+    tokio::select! {
+        _ = tokio::signal::ctrl_c() => {}
+        _ = terminate.recv() => {}
+    }
+    node.leave().await;
+    tokio::time::sleep(Duration::from_secs(1)).await; // go on serving until all know
+    Ok(())
+}
+
+#[allow(dead_code, reason = "its hosts exist on the page only")]
+async fn keep_out() -> Result {
+    let node = Cluster::builder("node1").key_file("/etc/service/key").seed("node2.example:7000").start().await?;
+    node.reload_key()?; // after a change of the file, without a restart
+    Ok(())
+}
+
+#[allow(dead_code, reason = "it waits for ever")]
+async fn watch(node: &Cluster) -> Result {
+    let mut web = node.watch_members(|member| member.get("role") == Some("web"));
+    while let Some(members) = web.changed().await {
+        let addresses: Vec<&str> = members.iter().filter_map(|member| member.get("address")).collect();
+        println!("{} web servers, at {addresses:?}", members.len());
+    }
+    Ok(())
+}
+
+mod in_a_test {
+    use std::time::Duration;
+
+    use tidings_tokio::Cluster;
+
+    #[tokio::test]
+    async fn a_server_is_found() -> Result<(), Box<dyn std::error::Error>> {
+        let node = |name| Cluster::builder(name).cluster_id("a_server_is_found").local();
+        let server = node("server").key_value("port", 8080).start().await?;
+        let client = node("client").seed(server.local_addr()).start().await?;
+        let (_, port) = client.wait_for_key("server", "port", Duration::from_secs(30)).await?;
+        assert_eq!(&*port, "8080");
+        Ok(())
+    }
 }
 
 #[allow(dead_code, reason = "its hosts exist on the page only")]
@@ -31,7 +81,7 @@ async fn encrypt() -> Result {
 
 fn look(node: &Cluster) {
     for member in node.snapshot().with_value("role", "web") {
-        println!("{} at {}, version {}", member.name(), member.address(), member.get("version").unwrap_or("unknown"));
+        println!("{} serves {}", member.name(), member.get("address").unwrap_or("nothing"));
     }
 }
 
@@ -63,6 +113,10 @@ async fn follow(node: &Cluster) -> Result {
             EventKind::NodeRestarted { old, .. } => println!("{} restarted", old.name()),
             // The same run, with another id.
             EventKind::NodeMoved { new, .. } => println!("{} has another address", new.name()),
+            // A key is an `Arc<str>`: `&*key` can be compared with text.
+            EventKind::KeyChanged { node, key, new, .. } if &*key == "port" && new.is_readable() => {
+                println!("{} serves port {}", node.name(), new.value);
+            }
             _ => {}
         }
     }

@@ -3,18 +3,81 @@
 //! Every function takes the bytes that a peer could send, or that could stand in a file, and panics where a promise is
 //! broken.
 
+// The agent's numbers are one long `json!`.
+#![recursion_limit = "256"]
+
 use bytes::Bytes;
 use tidings_core::record::Recording;
 use tidings_core::wire::aiocluster::{Decoded, Message, Packet, decode, encode};
 use tidings_core::wire::frame::{self, FrameDecoder, FrameError};
 use tidings_core::{DecodeLimits, MAX_VERSION};
 
+mod against_prost;
+#[cfg(not(test))]
+#[allow(unused, unexpected_cfgs, reason = "much of the agent is not needed here")]
+mod agent;
+#[cfg(not(test))]
+#[allow(dead_code, reason = "the agent needs it")]
+#[path = "../../../tidings/src/call.rs"]
+mod call;
+mod cluster;
 mod conversation;
 pub mod crowd;
+mod datagrams;
+#[allow(missing_docs, unreachable_pub, reason = "it is generated")]
+#[path = "../../../tidings-core/src/wire/aiocluster/generated.rs"]
+mod generated;
+mod key_file;
+#[cfg(not(test))]
+#[path = "../../../tidings/src/members.rs"]
+mod members;
 pub mod recordings;
+mod scenario;
+mod sealed_datagrams;
+mod secret_file;
 pub mod seeds;
+mod soup;
+#[cfg(not(test))]
+#[allow(dead_code, reason = "the agent needs it")]
+#[path = "../../../tidings/src/words.rs"]
+mod words;
+#[path = "../../../tidings-core/tests/world/mod.rs"]
+mod world;
 
+pub use against_prost::against_prost;
+#[cfg(not(test))]
+pub use agent::{agent_events, agent_http, agent_settings};
+pub use cluster::cluster;
 pub use crowd::dearest_packet;
+pub use datagrams::datagrams;
+pub use key_file::key_file;
+pub use scenario::scenario;
+pub use sealed_datagrams::sealed_datagrams;
+
+/// What a fuzz target checks of any bytes.
+#[cfg(not(test))]
+pub type Body = fn(&[u8]);
+
+/// Each fuzz target, and what it checks.
+#[cfg(not(test))]
+pub const TARGETS: [(&str, Body); 14] = [
+    ("against_prost", against_prost),
+    ("agent_events", agent_events),
+    ("agent_http", agent_http),
+    ("agent_settings", agent_settings),
+    ("cluster", cluster),
+    ("datagrams", datagrams),
+    ("dearest_packet", |data| {
+        dearest_packet(data);
+    }),
+    ("frame_decode", frame_decode),
+    ("key_file", key_file),
+    ("message_decode", message_decode),
+    ("packet_decode", packet_decode),
+    ("recording", recording),
+    ("scenario", scenario),
+    ("sealed_datagrams", sealed_datagrams),
+];
 
 /// Whatever decodes is within its limits, and is written as bytes that decode to the same, with the length foretold.
 ///

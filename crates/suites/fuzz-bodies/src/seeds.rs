@@ -11,7 +11,7 @@ use tidings_core::wire::aiocluster::{Digest, Message, NodeDigest, Packet, encode
 use tidings_core::wire::frame;
 use tidings_core::{Address, KeyValueUpdate, MAX_VERSION, NodeId, Settings, ValueStatus};
 
-use crate::{crowd, recordings};
+use crate::{cluster, crowd, datagrams, key_file, recordings, scenario, sealed_datagrams};
 
 /// The folder of a target's inputs.
 #[must_use]
@@ -27,7 +27,62 @@ pub fn all() -> Vec<(&'static str, &'static str, Vec<u8>)> {
     let frames = frames().into_iter().map(|(name, input)| ("frame_decode", name, input));
     let recordings = recordings::seeds().into_iter().map(|(name, input)| ("recording", name, input));
     let dear = crowd::seeds().into_iter().map(|(name, input)| ("dearest_packet", name, input));
-    packets.chain(messages).chain(frames).chain(recordings).chain(dear).collect()
+    let both = packets_of_both().into_iter().map(|(name, input)| ("against_prost", name, input));
+    let clusters = cluster::seeds().into_iter().map(|(name, input)| ("cluster", name, input));
+    let scenarios = scenario::seeds().into_iter().map(|(name, input)| ("scenario", name, input));
+    let datagrams = datagrams::seeds().into_iter().map(|(name, input)| ("datagrams", name, input));
+    let sealed = sealed_datagrams::seeds().into_iter().map(|(name, input)| ("sealed_datagrams", name, input));
+    let keys = key_file::seeds().into_iter().map(|(name, input)| ("key_file", name, input));
+    let texts = texts().into_iter().map(|(target, name, input)| (target, name, input.to_vec()));
+    let all = packets.chain(messages).chain(frames).chain(recordings).chain(dear);
+    all.chain(both).chain(clusters).chain(scenarios).chain(datagrams).chain(sealed).chain(keys).chain(texts).collect()
+}
+
+/// Packets of both dialects.
+pub(crate) fn packets_of_both() -> Vec<(&'static str, Vec<u8>)> {
+    let named = |(name, input): (&'static str, _)| (if name == "empty" { "nothing" } else { name }, input);
+    packets().into_iter().chain(messages().into_iter().map(named)).collect()
+}
+
+/// What people and browsers write.
+fn texts() -> Vec<(&'static str, &'static str, &'static [u8])> {
+    vec![
+        (
+            "agent_settings",
+            "some",
+            b"name = \"a\"\nlisten = \"[::1]:7000\"\nseeds = [\"b:1\", \"10.0.0.1:2\"]\ngossip_interval = \"500ms\"\n\
+              [key_values]\nrole = \"web\"\n[http]\nlisten = \"127.0.0.1:8000\"\nmax_streams = 3\n",
+        ),
+        ("agent_settings", "unknown", b"nmae = \"a\"\n[http]\nlisten = 5\n"),
+        ("agent_http", "members", b"GET /v1/members?show=role&search=web HTTP/1.1\r\nhost: localhost\r\n\r\n"),
+        (
+            "agent_http",
+            "set",
+            b"PUT /v1/keys/a%2Fb?ttl=5s HTTP/1.1\r\nhost: localhost\r\ncontent-length: 3\r\n\r\none\
+              GET /v1/nodes/fuzz/keys/a%2Fb HTTP/1.1\r\nhost: localhost\r\n\r\n\
+              DELETE /v1/keys/a%2Fb HTTP/1.1\r\nhost: localhost\r\n\r\n",
+        ),
+        (
+            "agent_http",
+            "events",
+            b"GET /v1/events?member=fuzz&key_prefix=a HTTP/1.1\r\nhost: [::1]:80\r\nlast-event-id: 1-0\r\n\r\n",
+        ),
+        (
+            "agent_http",
+            "several",
+            b"GET /metrics HTTP/1.1\r\nhost: localhost\r\n\r\nGET /v1/state HTTP/1.1\r\nhost: localhost\r\n\r\n\
+              GET /v1/stats HTTP/1.1\r\nhost: localhost\r\n\r\nGET /v1/views HTTP/1.1\r\nhost: localhost\r\n\r\n\
+              POST /v1/nodes/a/forget HTTP/1.1\r\nhost: localhost\r\norigin: http://localhost\r\n\r\n",
+        ),
+        ("agent_http", "foreign", b"GET /%ff HTTP/1.0\r\nhost: evil.example\r\norigin: null\r\n\r\n"),
+        (
+            "agent_events",
+            "some",
+            b"\x07: hello\n\nid: 7-1\nevent: member-live\ndata: {\"a\":1}\n\nid:7-2\r\ndata: one\r\ndata:  two\r\n\r\n\
+              data: \xc3\xbc\r\rid: 7-9\n\nretry: 5\ndata: cut o",
+        ),
+        ("agent_events", "no_text", b"\x02data: \xff\n\n"),
+    ]
 }
 
 fn packets() -> Vec<(&'static str, Vec<u8>)> {
@@ -136,6 +191,8 @@ fn messages() -> Vec<(&'static str, Vec<u8>)> {
         ("joining", packet(Message { cursor: Some(NodeHash(0)), ..plain() })),
         ("messages", packet(Message { messages, ..plain() })),
         ("receipt", packet(Message { kind: Kind::Answer, receipt: Some(receipt), broadcasts, ..plain() })),
+        // Protobuf merges the second half into the first: a receipt with refusal 38, which nobody knows.
+        ("unknown_refusal", [packet(plain()), vec![0xf2, 0x06, 5, 0xda, 0x01, 2, 0x10, 38]].concat()),
         ("later_revision", packet(Message { revision: 9, lowest_revision: 8, ..plain() })),
         ("empty", vec![]),
     ]

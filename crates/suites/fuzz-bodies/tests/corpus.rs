@@ -4,36 +4,54 @@ use std::fs;
 use std::panic;
 use std::path::Path;
 
+use chacha20::ChaCha8Rng;
+use chacha20::rand_core::{Rng as _, SeedableRng};
 use tidings_core::record::{FORMAT, ReadError, Recording};
-use tidings_fuzz_bodies::{dearest_packet, frame_decode, packet_decode, recording, recordings, seeds};
+use tidings_fuzz_bodies::{TARGETS, against_prost, dearest_packet, packet_decode, recordings, seeds};
+
+/// More would make every clone slow.
+const MOST_BYTES: usize = 5 << 20;
 
 #[test]
-fn packet_decode_holds_for_its_corpus_and_for_the_recorded_packets() {
-    replay(&seeds::corpus("packet_decode"), packet_decode);
-    let vectors = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../proto/vectors");
-    replay(&vectors, packet_decode);
+fn every_target_holds_for_its_corpus() {
+    let mut bytes = 0;
+    for (target, body) in TARGETS {
+        bytes += replay(&seeds::corpus(target), body);
+    }
+    assert!(bytes < MOST_BYTES, "the corpus has {bytes} bytes; minimise it with `cargo +nightly fuzz cmin`");
 }
 
 #[test]
-fn frame_decode_holds_for_its_corpus() {
-    replay(&seeds::corpus("frame_decode"), frame_decode);
+fn packet_decode_holds_for_the_recorded_packets() {
+    replay(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../proto/vectors"), packet_decode);
 }
 
 #[test]
-fn dearest_packet_holds_for_its_corpus() {
-    replay(&seeds::corpus("dearest_packet"), |data| {
-        dearest_packet(data);
-    });
+fn every_target_can_be_run() {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../fuzz/fuzz_targets");
+    let files = fs::read_dir(folder).expect("the folder").map(|entry| entry.expect("a file").file_name());
+    let mut files: Vec<_> = files.map(|name| name.to_string_lossy().replace(".rs", "")).collect();
+    files.sort();
+    assert_eq!(files, TARGETS.map(|(target, _)| target));
+}
+
+#[test]
+fn dearest_packet_gets_behind_the_decoder() {
     let work = |name| dearest_packet(&fs::read(seeds::corpus("dearest_packet").join(name)).expect("the seed is there"));
-    // They get behind the decoder.
     assert!(work("short_syn").is_some_and(|work| work.visited > 500), "{:?}", work("short_syn"));
     assert!(work("generations").is_some_and(|work| work.visited > 1_200), "{:?}", work("generations"));
     assert!(work("short_synack").is_some_and(|work| work.visited > 0), "{:?}", work("short_synack"));
 }
 
+/// Random bytes describe messages well enough to do without a search.
 #[test]
-fn recording_holds_for_its_corpus() {
-    replay(&seeds::corpus("recording"), recording);
+fn our_reader_takes_from_any_fields_what_prosts_takes() {
+    let mut rng = ChaCha8Rng::seed_from_u64(1);
+    for _ in 0..2_000 {
+        let mut input = vec![0; rng.next_u32() as usize % 96];
+        rng.fill_bytes(&mut input);
+        assert!(panic::catch_unwind(|| against_prost(&input)).is_ok(), "with {input:?}");
+    }
 }
 
 /// So that nobody's recordings are taken for what they are not, as they would be by a version that has changed them.
@@ -81,13 +99,15 @@ fn the_seeds_are_in_the_corpus() {
     }
 }
 
-fn replay(folder: &Path, body: fn(&[u8])) {
-    let mut replayed = 0;
+/// Gives how many bytes there are.
+fn replay(folder: &Path, body: fn(&[u8])) -> usize {
+    let mut bytes = 0;
     for entry in fs::read_dir(folder).unwrap_or_else(|error| panic!("{}: {error}", folder.display())) {
         let path = entry.expect("the corpus can be listed").path();
         let input = fs::read(&path).expect("an input can be read");
         assert!(panic::catch_unwind(|| body(&input)).is_ok(), "with {}", path.display());
-        replayed += 1;
+        bytes += input.len();
     }
-    assert!(replayed > 0, "{} holds nothing to replay", folder.display());
+    assert!(bytes > 0, "{} holds nothing to replay", folder.display());
+    bytes
 }

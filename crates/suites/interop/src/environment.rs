@@ -6,6 +6,7 @@ use std::process::{Command, Output};
 use std::{env, fs};
 
 use anyhow::{Context, Result, bail};
+use tidings_program::build_folder;
 
 /// What aiocluster 1.1.0 asks for in its metadata, and needs: its logging does not run on 3.12.
 const OLDEST_PYTHON: (u32, u32) = (3, 13);
@@ -23,7 +24,7 @@ pub(crate) struct Environment {
 impl Environment {
     /// Finds the environment of an earlier run, or makes it: some seconds, and the package index is needed.
     pub(crate) fn prepare() -> Result<Environment> {
-        let directory = target_directory().join("tidings-interop").join("venv");
+        let directory = build_folder().join("tidings-interop").join("venv");
         let stamp = directory.join("complete");
         let environment = Environment { python: directory.join("bin").join("python") };
         if fs::read_to_string(&stamp).is_ok_and(|text| text == REQUIREMENTS) && environment.imports_aiocluster() {
@@ -67,14 +68,6 @@ impl Environment {
 /// The path of one of this crate's Python files.
 pub(crate) fn script(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("python").join(name)
-}
-
-/// Where cargo puts what it builds.
-pub(crate) fn target_directory() -> PathBuf {
-    match env::var_os("CARGO_TARGET_DIR") {
-        Some(directory) => PathBuf::from(directory),
-        None => workspace_root().join("target"),
-    }
 }
 
 /// The folder with the workspace's Cargo.toml.

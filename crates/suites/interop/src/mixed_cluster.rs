@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::io::Write as _;
-use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 use tidings_conformance::certificates::Authority;
 use tidings_core::{Address, NodeId};
+use tidings_program::free_port;
 use tokio::time::sleep;
 
 use crate::environment::Environment;
@@ -20,9 +20,6 @@ use crate::view::{Detail, View};
 
 /// How often the members are asked while something is waited for.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-
-/// Below the ports that systems give to outgoing connections, so that none of these takes one between choice and use.
-const PORTS: std::ops::Range<u16> = 20_000..30_000;
 
 /// What a mixed cluster is started with.
 #[derive(Clone, Debug)]
@@ -272,19 +269,4 @@ fn new_spec(kind: Kind, name: &str) -> Result<Spec> {
         max_payload_bytes: 65_507,
         security: None,
     })
-}
-
-/// A port of loopback that nobody listens on; each call gives another one.
-fn free_port() -> Result<u16> {
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    let count = PORTS.end - PORTS.start;
-    // Two runs at the same time begin at different ports.
-    let first = u16::try_from(std::process::id() * 97 % u32::from(count))?;
-    for _ in PORTS {
-        let port = PORTS.start + (first + NEXT.fetch_add(1, Ordering::Relaxed) % count) % count;
-        if std::net::TcpListener::bind(("127.0.0.1", port)).is_ok() {
-            return Ok(port);
-        }
-    }
-    bail!("every port from {} to {} of 127.0.0.1 is taken", PORTS.start, PORTS.end - 1)
 }

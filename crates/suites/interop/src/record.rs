@@ -12,8 +12,9 @@ use anyhow::{Context, Result, bail, ensure};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tidings_core::Address;
+use tidings_program::build_folder;
 
-use crate::environment::{Environment, script, target_directory, workspace_root};
+use crate::environment::{Environment, script, workspace_root};
 use crate::python_peer::{PythonConfig, PythonPeer};
 use crate::relay::Relay;
 
@@ -56,7 +57,7 @@ pub(crate) async fn record(environment: &Environment) -> Result<usize> {
 /// Records all packets and compares them with those in proto/vectors, which it leaves alone.
 pub(crate) async fn check(environment: &Environment) -> Result<usize> {
     let packets = play_all(environment).await?;
-    let directory = target_directory().join("tidings-interop").join("vectors");
+    let directory = build_folder().join("tidings-interop").join("vectors");
     write_vectors(environment, &directory, &packets)?;
     let (committed, recorded) = (read_vectors(&vectors_directory())?, read_vectors(&directory)?);
     for name in committed.keys().chain(recorded.keys()) {

@@ -1,5 +1,6 @@
 //! The commands for certificates, as they are written.
 
+use std::fs;
 use std::path::Path;
 use std::process::Command;
 
@@ -8,7 +9,8 @@ use tidings_operations::read;
 
 use crate::agent::{agent, eventually};
 
-/// Has `sh` run them in `folder`, and two agents speak TLS with what they make.
+/// Has `sh` run them in `folder`, and two agents speak TLS with what they make. The unit's command to reload fails where one of
+/// them is to take a certificate that peers refuse.
 pub(crate) fn check(program: &Path, folder: &Path) -> Result<()> {
     let page = read("../operations.md")?;
     let section = page.split("\n## Certificates\n").nth(1).context("operations.md has no section Certificates")?;
@@ -36,5 +38,26 @@ pub(crate) fn check(program: &Path, folder: &Path) -> Result<()> {
     eventually("the two as one cluster", || {
         let metrics = ureq::get(format!("http://{http}/metrics")).call()?.body_mut().read_to_string()?;
         Ok(metrics.contains("tidings_members{state=\"live\"} 2\n"))
-    })
+    })?;
+
+    let unit = read("tidings.service")?;
+    let command = unit.lines().find_map(|line| line.strip_prefix("ExecReload=/usr/local/bin/tidings "));
+    let command = command.context("the unit has no command to reload")?;
+    fs::write(folder.join("http-token"), "any")?;
+    let reload = || {
+        let words = command.replace("/etc/tidings/", &format!("{}/", folder.display()));
+        let output = Command::new(program).args(words.split(' ')).env("TIDINGS_API", &http).output()?;
+        Ok::<_, anyhow::Error>((output.status.success(), String::from_utf8_lossy(&output.stderr).into_owned()))
+    };
+    let (is_done, said) = reload()?;
+    ensure!(is_done, "the same certificate is refused: {said}");
+    let self_signed = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=node2.example \
+                       -addext subjectAltName=DNS:node2.example -keyout node2.example.key -out node2.example.crt";
+    crate::tool::run(Command::new("sh").args(["-euc", self_signed]).current_dir(folder), "openssl")?;
+    let (is_done, said) = reload()?;
+    ensure!(
+        !is_done && said.contains("CA:TRUE"),
+        "an authority's certificate is taken, or refused without a reason: {said}"
+    );
+    Ok(())
 }

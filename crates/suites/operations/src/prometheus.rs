@@ -34,6 +34,7 @@ pub(crate) fn scrape(program: &Path, folder: &Path) -> Result<()> {
     let token_file = ["--http-token-file", token.to_str().context("a folder with another name")?];
     let (_one, gossip, http) = agent(program, "one", &token_file)?;
     let (two, _, other_http) = agent(program, "two", &[&token_file[..], &["--seed", &gossip]].concat())?;
+    check_metrics(folder, &http)?;
     let (_prometheus, url) = start(folder, &token, &[&http, &other_http])?;
 
     let both = || Ok(query(&url, "sum(up{job=\"tidings\"})")?.first().is_some_and(|sample| sample["value"][1] == "2"));
@@ -63,6 +64,17 @@ pub(crate) fn scrape(program: &Path, folder: &Path) -> Result<()> {
         let alerts = alerts["alerts"].as_array().context("no alerts")?;
         Ok(alerts.iter().any(|alert| alert["labels"]["alertname"] == "TidingsAgentDown"))
     })
+}
+
+/// What promtool says of an agent's metrics, which it reads in the older format.
+fn check_metrics(folder: &Path, agent: &str) -> Result<()> {
+    let request = ureq::get(format!("http://{agent}/metrics")).header("accept", "text/plain");
+    let text = request.header("authorization", format!("Bearer {TOKEN}")).call()?.body_mut().read_to_string()?;
+    let file = folder.join("metrics.txt");
+    fs::write(&file, text)?;
+    let said = crate::tool::run(Command::new("promtool").args(["check", "metrics"]).stdin(File::open(file)?), PACKAGE)?;
+    ensure!(said.trim().is_empty(), "promtool says of the metrics:\n{said}");
+    Ok(())
 }
 
 /// Prometheus with the configuration as it is, but for these agents and every second; and its address.

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 
-/// How long it may take to be ready.
-const START_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long it may take to be ready, even on a busy machine.
+const START_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A process that has said that it is ready. Dropping it kills it.
 #[derive(Debug)]
@@ -23,7 +23,7 @@ pub struct Running {
 
 impl Running {
     /// Starts it and waits for the line of its output with `sign`, as in `event=ready`. An error, with the end of its
-    /// log, if that does not come within ten seconds.
+    /// log, if that does not come within two minutes.
     pub fn start(command: &mut Command, sign: &str) -> Result<Running> {
         let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
         let mut child = child.with_context(|| format!("{} did not start", command.get_program().display()))?;
@@ -83,7 +83,8 @@ impl Drop for Running {
     }
 }
 
-fn field_of<'a>(line: &'a str, name: &str) -> Option<&'a str> {
+/// The value of a field of such a line, as in `name=one`; for values without spaces.
+pub fn field_of<'a>(line: &'a str, name: &str) -> Option<&'a str> {
     line.split(' ').find_map(|field| field.strip_prefix(name)?.strip_prefix('='))
 }
 

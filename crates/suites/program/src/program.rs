@@ -1,6 +1,7 @@
 //! The `tidings` binary that a suite runs.
 
 use std::env;
+use std::ffi::OsStr;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -26,11 +27,21 @@ impl Program {
     pub fn build() -> Result<Program> {
         writeln!(std::io::stdout(), "building tidings")?;
         let profile = if cfg!(debug_assertions) { "dev" } else { "release" };
+        Program::run_cargo(Path::new(env!("CARGO_MANIFEST_DIR")), profile, &[])
+    }
+
+    /// Builds that of the workspace in `folder`, with a build folder of its own.
+    pub(crate) fn build_in(folder: &Path, profile: &str, target: &Path) -> Result<Program> {
+        Program::run_cargo(folder, profile, &["--locked".as_ref(), "--target-dir".as_ref(), target.as_os_str()])
+    }
+
+    fn run_cargo(folder: &Path, profile: &str, more: &[&OsStr]) -> Result<Program> {
         let cargo = env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
         let output = Command::new(cargo)
             .args(["build", "--package", "tidings", "--bin", "tidings", "--profile", profile])
             .args(["--quiet", "--message-format", "json-render-diagnostics", "--manifest-path"])
-            .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("Cargo.toml"))
+            .arg(folder.join("Cargo.toml"))
+            .args(more)
             .stderr(Stdio::inherit())
             .output()
             .context("cannot run cargo; name a tidings binary with --program instead")?;

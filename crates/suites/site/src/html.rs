@@ -46,6 +46,9 @@ pub fn dead_links(folder: &Path, skipped: &[&str]) -> Result<Vec<String>> {
     Ok(dead.into_iter().collect())
 }
 
+/// What implements a trait in other crates. rustdoc refers to that even if there is nothing.
+const IMPLEMENTORS: &str = "/trait.impl/";
+
 #[derive(Debug, Default)]
 struct Document {
     ids: BTreeSet<String>,
@@ -59,7 +62,8 @@ impl Document {
     fn new(text: &str) -> Document {
         let own = OTHERS.iter().filter_map(|id| text.find(id)).min().unwrap_or(text.len());
         let own = text.get(..own).unwrap_or(text);
-        let links = values(own, "href=\"").chain(values(own, "src=\"")).filter(|link| !link.contains("${"));
+        let links = values(own, "href=\"").chain(values(own, "src=\""));
+        let links = links.filter(|link| !link.contains("${") && !link.contains(IMPLEMENTORS));
         let unresolved = own.split(UNRESOLVED).skip(1).filter_map(|rest| rest.split_once("</code>]"));
         Document {
             ids: values(text, " id=\"").map(str::to_owned).collect(),
@@ -116,8 +120,7 @@ mod tests {
         let folder = tempfile::tempdir()?;
         fs::create_dir(folder.path().join("a"))?;
         fs::write(folder.path().join("a/index.html"), "<h1 id=\"top\">A</h1><a href=\"https://x.example/\">x</a>")?;
-        let page =
-            "<a href=\"a/#top\"></a><a href=\"a/index.html#low\"></a><a href=\"core::Node\"></a>[<code>Node</code>]";
+        let page = "<script src=\"../trait.impl/a/trait.A.js\"></script><a href=\"a/#top\"></a><a href=\"a/index.html#low\"></a><a href=\"core::Node\"></a>[<code>Node</code>]";
         fs::write(folder.path().join("page.html"), page)?;
         fs::write(folder.path().join("skipped.html"), page)?;
         let moved = "<meta http-equiv=\"refresh\" content=\"0;URL=a/index.html\">";

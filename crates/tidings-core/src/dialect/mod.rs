@@ -13,11 +13,10 @@ pub(crate) mod aiocluster;
 pub(crate) mod tidings;
 
 /// The dialect between nodes of ours, where it is spoken.
-pub(crate) fn tidings_of(knowledge: &Knowledge) -> Option<Box<tidings::Tidings>> {
-    match knowledge.agreement.dialect() {
-        config::Dialect::Aiocluster => None,
-        config::Dialect::Tidings => Some(Box::new(tidings::Tidings::new(knowledge))),
-    }
+pub(crate) fn tidings_of(knowledge: &mut Knowledge) -> Option<Box<tidings::Tidings>> {
+    let is_spoken = knowledge.agreement.dialect() == config::Dialect::Tidings;
+    knowledge.members.note_changes(is_spoken);
+    is_spoken.then(|| Box::new(tidings::Tidings::new(knowledge)))
 }
 
 impl Config {

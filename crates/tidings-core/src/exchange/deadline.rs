@@ -1,11 +1,10 @@
 //! The deadlines of open exchanges, ordered by time.
 
-use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::fmt;
 
 use crate::exchange::ExchangeId;
-use crate::time::Instant;
+use crate::time::{Instant, Timers};
 
 /// The timeout that ended an exchange: a field of [`ExchangeTimeouts`](crate::ExchangeTimeouts).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -32,8 +31,7 @@ impl fmt::Display for Deadline {
 }
 
 /// When a step of an exchange must be over, on the active clock.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct Due {
     pub(super) usual: Instant,
     /// While peers have many exchanges open.
@@ -44,8 +42,8 @@ pub(super) struct Due {
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Deadlines {
-    usual: BTreeSet<(Instant, ExchangeId)>,
-    crowded: BTreeSet<(Instant, ExchangeId)>,
+    usual: Timers<ExchangeId>,
+    crowded: Timers<ExchangeId>,
     /// Which of the two hold.
     is_crowded: bool,
     /// Nothing is overdue before this.
@@ -53,14 +51,14 @@ pub(super) struct Deadlines {
 }
 
 impl Deadlines {
-    pub(super) fn insert(&mut self, due: Due, exchange: ExchangeId) {
-        self.usual.insert((due.usual, exchange));
-        self.crowded.insert((due.crowded, exchange));
+    pub(super) fn set(&mut self, exchange: ExchangeId, due: Due) {
+        self.usual.set(exchange, due.usual);
+        self.crowded.set(exchange, due.crowded);
     }
 
-    pub(super) fn remove(&mut self, due: Due, exchange: ExchangeId) {
-        self.usual.remove(&(due.usual, exchange));
-        self.crowded.remove(&(due.crowded, exchange));
+    pub(super) fn cancel(&mut self, exchange: ExchangeId) {
+        self.usual.cancel(&exchange);
+        self.crowded.cancel(&exchange);
     }
 
     /// Peers have many exchanges open from now on, or no longer.
@@ -73,18 +71,18 @@ impl Deadlines {
         self.spared_until = active;
     }
 
-    /// Which deadline of these holds.
-    pub(super) fn valid(&self, due: Due) -> Instant {
-        if self.is_crowded { due.crowded } else { due.usual }
+    fn valid(&self) -> &Timers<ExchangeId> {
+        if self.is_crowded { &self.crowded } else { &self.usual }
     }
 
-    fn by_due(&self) -> &BTreeSet<(Instant, ExchangeId)> {
-        if self.is_crowded { &self.crowded } else { &self.usual }
+    /// When an exchange is due.
+    pub(super) fn of(&self, exchange: ExchangeId) -> Option<Instant> {
+        self.valid().get(&exchange)
     }
 
     /// When the next deadline passes.
     pub(super) fn next(&self) -> Option<Instant> {
-        self.by_due().first().map(|(due, _)| self.spared_until.max(*due))
+        self.valid().next().map(|due| self.spared_until.max(due))
     }
 
     /// The exchanges whose deadline has passed, the soonest first.
@@ -92,13 +90,16 @@ impl Deadlines {
         if active < self.spared_until {
             return Vec::new();
         }
-        self.by_due().iter().take_while(|(due, _)| *due <= active).map(|(_, exchange)| *exchange).collect()
+        self.valid().iter().take_while(|(due, _)| *due <= active).map(|(_, exchange)| *exchange).collect()
     }
 
     /// Whether these, and no others, are due.
-    pub(super) fn are(&self, due: impl Iterator<Item = (Due, ExchangeId)>) -> bool {
-        let mut all = Deadlines::default();
-        due.for_each(|(due, exchange)| all.insert(due, exchange));
-        (&self.usual, &self.crowded) == (&all.usual, &all.crowded)
+    pub(super) fn are(&self, mut exchanges: impl Iterator<Item = ExchangeId>) -> bool {
+        let is_due = |id: ExchangeId| self.usual.get(&id).is_some() && self.crowded.get(&id).is_some();
+        let mut count = 0;
+        exchanges.all(|id| {
+            count += 1;
+            is_due(id)
+        }) && (self.usual.len(), self.crowded.len()) == (count, count)
     }
 }

@@ -31,15 +31,38 @@ pub enum Outcome {
     /// This machine could not open a connection, for example because the process has no file descriptors left, or a
     /// firewall on it forbids the connection.
     NotOpened,
+    /// The handshake with the cluster's key failed, or one side rejected the other's key.
+    KeyRefused,
 }
 
 impl Outcome {
+    /// A stable word for programs, such as `refused` or `timed-out`. It is the serialised form too.
+    #[must_use]
+    pub const fn code(self) -> &'static str {
+        match self {
+            Outcome::Done => "done",
+            Outcome::Refused => "refused",
+            Outcome::TimedOut => "timed-out",
+            Outcome::Failed => "failed",
+            Outcome::Unresolved => "unresolved",
+            Outcome::Unreachable => "unreachable",
+            Outcome::TlsRefused => "tls-refused",
+            Outcome::KeyRefused => "key-refused",
+            Outcome::Rejected => "rejected",
+            Outcome::Skipped => "skipped",
+            Outcome::Cancelled => "cancelled",
+            Outcome::NotOpened => "not-opened",
+        }
+    }
+
     /// Whether packets were lost or late, as in a bad network. `None`: it says nothing of the network, whose packets may all
     /// have been carried, or never sent.
     pub(crate) fn shows_loss(self) -> Option<bool> {
         match self {
             Outcome::Done => Some(false),
-            Outcome::TimedOut | Outcome::Failed | Outcome::TlsRefused | Outcome::Rejected => Some(true),
+            Outcome::TimedOut | Outcome::Failed | Outcome::TlsRefused | Outcome::KeyRefused | Outcome::Rejected => {
+                Some(true)
+            }
             Outcome::Refused
             | Outcome::Unresolved
             | Outcome::Unreachable
@@ -60,6 +83,7 @@ impl fmt::Display for Outcome {
             Outcome::Unresolved => "host name not resolved",
             Outcome::Unreachable => "network unreachable",
             Outcome::TlsRefused => "refused over TLS",
+            Outcome::KeyRefused => "cluster key refused",
             Outcome::Rejected => "answer rejected",
             Outcome::Skipped => "not dialled: own address or excluded by dial_allowed",
             Outcome::Cancelled => "cancelled",

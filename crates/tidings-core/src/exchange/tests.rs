@@ -70,7 +70,7 @@ fn while_half_of_the_places_are_taken_a_silent_peer_has_a_third_of_the_time() {
     let (first, second) = (accept(), accept());
     assert_eq!(exchanges.next_due(), secs(6), "one was open when the second came");
     let third = exchanges.accept(at(0), Duration::ZERO, B, 4, 9).unwrap();
-    let dialled = exchanges.dial(at(0), Address::new("h", 1), Aim::default());
+    let dialled = exchanges.dial(at(0), Address::new("h", 1), Purpose::Try, false);
     assert_eq!(exchanges.next_due(), secs(2), "for those that were open before, too");
     assert_eq!(aborted(&mut exchanges, Instant::from_secs(2)), [first, second, third].map(|id| (id, Deadline::Packet)));
     assert_eq!(exchanges.next_due(), secs(3), "what this node dials has its own time");
@@ -90,7 +90,7 @@ fn while_half_of_the_places_are_taken_a_silent_peer_has_a_third_of_the_time() {
 #[test]
 fn a_stage_is_given_only_to_its_own_role_and_only_once() {
     let mut exchanges = Exchanges::default();
-    let dialled = exchanges.dial(at(0), Address::new("h", 1), Aim::default());
+    let dialled = exchanges.dial(at(0), Address::new("h", 1), Purpose::Try, false);
     assert!(exchanges.take_stage(Via::Accepted(dialled)).is_none());
     assert!(matches!(exchanges.take_stage(Via::Dialled(dialled)), Some(Stage::SynAck { .. })));
     assert!(matches!(exchanges.take_stage(Via::Dialled(dialled)), Some(Stage::Close { .. })));
@@ -111,14 +111,12 @@ fn what_an_exchange_waits_for_is_what_it_is_when_it_is_closed() {
     );
     let closed = exchanges.close(accepted).unwrap();
     assert_eq!(exchanges.peer(accepted), None);
-    assert!(matches!(
-        closed,
-        Closed { stage: Stage::Ack { .. }, aim: Aim { tells_farewell: false, to_live: false, .. }, .. }
-    ));
+    assert!(matches!(closed, Closed { stage: Stage::Ack { .. }, purpose: None, measures_reach: false, .. }));
 
-    let dialled =
-        exchanges.dial(at(0), Address::new("h", 1), Aim { to_live: true, tells_farewell: true, is_probe: false });
-    assert!(exchanges.close(dialled).is_some_and(|closed| closed.aim.tells_farewell && closed.aim.to_live));
+    let dialled = exchanges.dial(at(0), Address::new("h", 1), Purpose::Try, true);
+    assert!(
+        exchanges.close(dialled).is_some_and(|closed| closed.purpose == Some(Purpose::Try) && closed.measures_reach)
+    );
     assert_eq!((exchanges.dialled(), exchanges.accepted()), (0, 0));
     // Of what is closed nothing is expected, and nothing is kept.
     exchanges.wait_for(Via::Dialled(dialled), Stage::Syn { accepted_at: NOW, may_have_waited: Duration::ZERO });
@@ -129,7 +127,7 @@ fn what_an_exchange_waits_for_is_what_it_is_when_it_is_closed() {
 fn an_address_is_being_dialled_until_its_answer_is_in() {
     let mut exchanges = Exchanges::default();
     let (here, there) = (Address::new("h", 1), Address::new("h", 2));
-    let dialled = exchanges.dial(at(0), here.clone(), Aim::default());
+    let dialled = exchanges.dial(at(0), here.clone(), Purpose::Try, false);
     assert!(exchanges.is_dialling(&here) && !exchanges.is_dialling(&there));
     exchanges.take_stage(Via::Dialled(dialled)).unwrap();
     assert!(!exchanges.is_dialling(&here));
@@ -139,8 +137,8 @@ fn an_address_is_being_dialled_until_its_answer_is_in() {
 fn a_dialled_exchange_has_its_time_to_connect_and_then_for_each_packet() {
     let mut exchanges = Exchanges::default();
     assert_eq!(exchanges.next_due(), None);
-    let slow = exchanges.dial(at(0), Address::new("slow", 1), Aim::default());
-    let silent = exchanges.dial(at(0), Address::new("silent", 1), Aim::default());
+    let slow = exchanges.dial(at(0), Address::new("slow", 1), Purpose::Try, false);
+    let silent = exchanges.dial(at(0), Address::new("silent", 1), Purpose::Try, false);
     assert_eq!(exchanges.next_due(), secs(3));
     exchanges.connected(at(2), silent);
     exchanges.check().unwrap();
@@ -170,7 +168,7 @@ fn all_steps_of_an_exchange_have_their_time_together() {
     // Also where connecting alone could take longer.
     let hasty = ExchangeTimeouts { total: Duration::from_secs(1), ..TIMEOUTS };
     let now = Patience { now: Instant::from_secs(20), active: Instant::from_secs(20), timeouts: &hasty };
-    let dialled = exchanges.dial(now, Address::new("h", 1), Aim::default());
+    let dialled = exchanges.dial(now, Address::new("h", 1), Purpose::Try, false);
     exchanges.connected(now, dialled);
     assert_eq!(aborted(&mut exchanges, Instant::from_secs(21)), [(dialled, Deadline::Total)]);
 }
@@ -178,7 +176,7 @@ fn all_steps_of_an_exchange_have_their_time_together() {
 #[test]
 fn an_abort_says_how_much_time_there_was() {
     let mut exchanges = Exchanges::default();
-    let dialled = exchanges.dial(at(1), Address::new("h", 1), Aim::default());
+    let dialled = exchanges.dial(at(1), Address::new("h", 1), Purpose::Try, false);
     let abort = |exchanges: &mut Exchanges| {
         exchanges.abort(dialled);
         exchanges.next_abort().map(|abort| (abort.deadline, abort.after))

@@ -4,7 +4,8 @@ use alloc::collections::BTreeMap;
 use core::time::Duration;
 
 use crate::id::{NodeId, Run};
-use crate::members::precedence::{Proof, Standing, Word};
+use crate::identity::Proof;
+use crate::members::precedence::{Standing, Word};
 use crate::members::proof::LastProof;
 use crate::members::pulse::Pulse;
 use crate::members::{Env, Report};
@@ -21,6 +22,8 @@ pub(crate) struct Challenger {
     pub(super) id: NodeId,
     pub(super) run: Option<Run>,
     pub(super) pulse: Pulse,
+    /// Who told of its last sign of life.
+    pub(super) heard_from: Option<NodeId>,
     /// The highest version heard of. Told in its digest entry as if it were held, so that nobody sends its key-values.
     pub(super) heard_version: u64,
     /// Since when it has been held against the holder (in active time).
@@ -28,8 +31,6 @@ pub(crate) struct Challenger {
     pub(super) proof: LastProof,
     /// It held the name before.
     pub(super) was_replaced: bool,
-    /// Others say that it has taken the holder's place.
-    pub(super) is_successor: bool,
     pub(super) conflict_reported: bool,
     /// Which members take it for the holder, as each last showed itself.
     votes: BTreeMap<NodeId, bool>,
@@ -41,11 +42,11 @@ impl Challenger {
             id: report.id.clone(),
             run: report.run,
             pulse: Pulse::new(env, report),
+            heard_from: env.speaker.cloned(),
             heard_version: report.max_version,
             since: env.active,
             proof: LastProof::default(),
             was_replaced,
-            is_successor: false,
             conflict_reported,
             votes: BTreeMap::new(),
         };
@@ -85,7 +86,11 @@ impl Challenger {
     }
 
     pub(super) fn hear(&mut self, env: &mut Env<'_>, report: &Report<'_>) {
+        let before = self.pulse.last_seen();
         self.pulse.hear(env, report);
+        if self.pulse.last_seen() > before {
+            self.heard_from = env.speaker.cloned();
+        }
         self.run = self.run.or(report.run);
         self.heard_version = self.heard_version.max(report.max_version);
         self.proof.hear(env.active, env.detector.max_interval(), report.word);

@@ -1,14 +1,14 @@
 //! Remembers forgotten nodes, so that old reports do not bring them back.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
 use core::ops::Bound;
 
 use crate::id::{NodeId, Run};
 use crate::limits::HEARSAY_STEP;
 use crate::members::peer::Former;
 use crate::members::precedence::Word;
-use crate::members::{Env, LastSeen, Peer, Report};
-use crate::time::Instant;
+use crate::members::{Env, Peer, Report};
+use crate::time::{Instant, LastSeen, Timers};
 
 /// So many heartbeats in a row, each a proof of nothing by itself, bring a forgotten node back.
 pub(super) const BEATS_TO_RETURN: u32 = 3;
@@ -18,8 +18,8 @@ pub(super) const BEATS_TO_RETURN: u32 = 3;
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Forgotten {
     nodes: BTreeMap<NodeId, Memory>,
-    /// The same in the order in which they were forgotten.
-    order: BTreeSet<(Instant, NodeId)>,
+    /// When each was forgotten. The oldest give way.
+    order: Timers<NodeId>,
     /// Those of them that Python relays have told of lately, so that no digest needs a look at all.
     relayed: BTreeMap<NodeId, Relayed>,
 }
@@ -43,8 +43,6 @@ struct Memory {
     former: Option<(Run, u64)>,
     /// When it last lived, by every account there was.
     last_seen: LastSeen,
-    /// When it was forgotten: the oldest give way.
-    at: Instant,
     /// When its heartbeat last went up, how often in a row, and since when (in active time).
     beat_at: Instant,
     beats: u32,
@@ -118,7 +116,7 @@ impl Forgotten {
             let Some((_, oldest)) = self.order.first().cloned() else { break };
             self.remove(&oldest);
         }
-        self.order.insert((memory.at, id.clone()));
+        self.order.set(id.clone(), env.now);
         self.nodes.insert(id, memory);
     }
 
@@ -149,8 +147,10 @@ impl Forgotten {
             return is_welcome;
         };
         let is_other_run = Run::differ(memory.run, report.run) && !memory.is_of_former(report);
+        // The last packets of one that has left may arrive after it was forgotten.
+        let is_leaving = memory.last_seen > LastSeen::at(env.now);
         // Its own word may have been under way for long, while this process was stopped.
-        let says_so = matches!(report.word, Word::Own(_)) && report.heartbeat > memory.heartbeat;
+        let says_so = matches!(report.word, Word::Own(_)) && report.heartbeat > memory.heartbeat && !is_leaving;
         // Where no heartbeats are told, a sign of life has an age.
         let lived =
             report.silence.filter(|_| report.lives == Some(true)).map(|of| LastSeen::reported(report.written, of));
@@ -199,16 +199,16 @@ impl Forgotten {
 
     /// Ends the memory of a node, and gives what it was at its end.
     pub(super) fn remove(&mut self, id: &NodeId) -> Option<Former> {
-        let Memory { heartbeat, run, at, .. } = self.nodes.remove(id)?;
-        self.order.remove(&(at, id.clone()));
+        let Memory { heartbeat, run, .. } = self.nodes.remove(id)?;
+        self.order.cancel(id);
         self.relayed.remove(id);
-        Some(Former { id: id.clone(), run, heartbeat, conflict_reported: false })
+        Some(Former { id: id.clone(), run, heartbeat, conflict_reported: false, incarnation: 0, ended_at: None })
     }
 
     /// What `invariants` holds against the memory.
     pub(super) fn check(&self) -> Result<(), &'static str> {
-        let is_ordered = |(id, memory): (&NodeId, &Memory)| self.order.contains(&(memory.at, id.clone()));
-        if self.order.len() != self.nodes.len() || !self.nodes.iter().all(is_ordered) {
+        let is_ordered = |id: &NodeId| self.order.get(id).is_some();
+        if self.order.len() != self.nodes.len() || !self.nodes.keys().all(is_ordered) {
             return Err("the forgotten nodes in order are not those that are remembered");
         }
         if self.relayed.keys().any(|id| !self.nodes.contains_key(id)) {
@@ -227,16 +227,7 @@ impl Forgotten {
 
 impl Memory {
     fn new(env: &Env<'_>, heartbeat: u64, run: Option<Run>, last_seen: LastSeen) -> Memory {
-        Memory {
-            heartbeat,
-            run,
-            former: None,
-            last_seen,
-            at: env.now,
-            beat_at: env.active,
-            beats: 0,
-            beats_since: env.active,
-        }
+        Memory { heartbeat, run, former: None, last_seen, beat_at: env.active, beats: 0, beats_since: env.active }
     }
 
     /// Whether it is an old packet of the run before that one, and no third run.

@@ -1,12 +1,12 @@
 //! Applies reports about nodes.
 
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 
 use crate::id::NodeId;
+use crate::identity::Proof;
 use crate::limits::{HEARSAY_STEP, HEARSAY_STEP_PER_SEC, OWN_VERSIONS_STEP};
 use crate::members::pulse::{Heard, UNPROVEN_INTERVALS};
-use crate::members::{Env, Members, Peer, Proof, Report, Word};
+use crate::members::{Env, Members, Peer, Report, Word};
 use crate::settings::Settings;
 use crate::snapshot::Liveness;
 
@@ -61,7 +61,14 @@ impl Members {
         if report.heartbeat == peer.pulse.heartbeat() && report.word.is_trusted() {
             peer.release(report.released_version);
         }
-        peer.hear_versions(env, report);
+        peer.hear_version(env, report);
+        if report.word.is_proved() {
+            self.correct(env, position, report.max_version);
+        }
+        if report.word.is_trusted() {
+            self.follow_gc(env, position, report.last_gc_version);
+        }
+        let Some((_, peer)) = self.peers.at(position) else { return };
         // Nearly always a live node has beaten again, and nothing changes by it.
         let is_plain = peer.liveness == Liveness::Live && !peer.has_left && peer.challenger().is_none();
         match heard {
@@ -87,14 +94,32 @@ impl Members {
         }
     }
 
-    /// As [`Peer::correct`].
-    pub(crate) fn correct(&mut self, env: &mut Env<'_>, id: &NodeId, max_version: u64) -> bool {
-        self.peers.get_mut(id).is_some_and(|peer| peer.correct(env, id, max_version))
+    /// The owner of the key-values at `position` has collected its tombstones up to this version. True: that is news here.
+    pub(crate) fn follow_gc(&mut self, env: &mut Env<'_>, position: usize, last_gc_version: u64) -> bool {
+        let can_follow = |peer: &Peer| (peer.last_gc_version + 1..=peer.complete_version).contains(&last_gc_version);
+        if !self.peers.at(position).is_some_and(|(_, peer)| can_follow(peer)) {
+            return false;
+        }
+        let now = env.now;
+        self.change(env, position, |id, peer, env| {
+            peer.change_keys(env, id, |state, changes| state.follow_gc(now, last_gc_version, changes));
+        });
+        true
     }
 
-    /// A node says itself up to which version it has collected its tombstones. True: that is news here.
-    pub(crate) fn hear_gc(&mut self, env: &mut Env<'_>, id: &NodeId, last_gc_version: u64) -> bool {
-        self.peers.get_mut(id).is_some_and(|peer| peer.follow_gc(env, id, last_gc_version))
+    /// The node at `position` says itself that this is its last version. What is held far above it was never its own. True:
+    /// there was such.
+    pub(crate) fn correct(&mut self, env: &mut Env<'_>, position: usize, max_version: u64) -> bool {
+        let is_far = |peer: &Peer| peer.complete_version.max(peer.last_gc_version) > max_version + HEARSAY_STEP;
+        if !self.peers.at(position).is_some_and(|(_, peer)| is_far(peer)) {
+            return false;
+        }
+        let now = env.now;
+        self.change(env, position, |id, peer, env| {
+            peer.heard_version = max_version;
+            peer.change_keys(env, id, |state, changes| state.distrust(now, max_version, changes));
+        });
+        true
     }
 
     /// Whether a stranger is none of those that have ended.
@@ -118,11 +143,10 @@ impl Members {
 }
 
 impl Peer {
-    /// Takes note of the versions that are said of it. Hearsay counts up and only so far; the node itself sets what counts.
-    fn hear_versions(&mut self, env: &mut Env<'_>, report: &Report<'_>) {
+    /// Takes note of the version that is said of it. Hearsay counts up and only so far; the node itself sets what counts.
+    fn hear_version(&mut self, env: &mut Env<'_>, report: &Report<'_>) {
         if report.word.is_proved() {
             self.heard_version = report.max_version.max(self.complete_version);
-            self.correct(env, report.id, report.max_version);
         } else if report.max_version > self.heard_version {
             if self.believes_version(report.max_version, env) {
                 self.heard_version = report.max_version;
@@ -131,33 +155,6 @@ impl Peer {
                 self.is_doubted = true;
             }
         }
-        if report.word.is_trusted() {
-            self.follow_gc(env, report.id, report.last_gc_version);
-        }
-    }
-
-    /// Its owner has collected its tombstones up to this version. True: that is news here.
-    fn follow_gc(&mut self, env: &mut Env<'_>, id: &NodeId, last_gc_version: u64) -> bool {
-        let can_follow = self.last_gc_version + 1..=self.complete_version;
-        if !can_follow.contains(&last_gc_version) {
-            return false;
-        }
-        let mut changes = Vec::new();
-        self.change_state(|state| state.follow_gc(env.now, last_gc_version, &mut changes));
-        env.emit_changes(id, changes);
-        true
-    }
-
-    /// The node itself says that this is its last version. What is held far above it was never its own. True: there was such.
-    fn correct(&mut self, env: &mut Env<'_>, id: &NodeId, max_version: u64) -> bool {
-        let is_invented = self.complete_version.max(self.last_gc_version).saturating_sub(max_version) > HEARSAY_STEP;
-        if is_invented {
-            let mut changes = Vec::new();
-            self.change_state(|state| state.distrust(env.now, max_version, &mut changes));
-            self.heard_version = max_version;
-            env.emit_changes(id, changes);
-        }
-        is_invented
     }
 
     /// Whether hearsay of this version is believed: it is one that the node can have reached since it was last heard, or

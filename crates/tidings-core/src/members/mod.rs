@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 
 use crate::config::Config;
 use crate::event::{EventKind, EventQueue};
+use crate::exchange::Source;
 use crate::id::{Address, NodeId};
 use crate::limits::Limits;
 use crate::settings::Settings;
@@ -16,16 +17,17 @@ use crate::state::NodeState;
 use crate::state::{Applied, Claim, KeyChange, LEFT_KEY, RESERVED_PREFIX, ValueStatus};
 use crate::stats::Stats;
 use crate::suspicion::Detector;
-use crate::time::Instant;
+use crate::time::{Instant, Timers};
 
 mod addresses;
-mod age;
 mod bindings;
 mod challenger;
 mod contact;
-mod ending;
+mod forget;
 mod forgotten;
 mod hear;
+#[cfg(feature = "record")]
+mod in_order;
 mod listed;
 mod names;
 mod peer;
@@ -36,28 +38,24 @@ mod proof;
 mod pulse;
 mod rank;
 mod report;
-mod source;
 mod table;
 mod unproven;
 mod upkeep;
 mod verdict;
 
 use addresses::Addresses;
-pub(crate) use age::LastSeen;
 use bindings::Bindings;
 pub(crate) use challenger::Challenger;
-pub use contact::{Contact, DialFailure};
-use ending::Ending;
+pub use forget::ForgetError;
 pub(crate) use forgotten::Echo;
 use forgotten::Forgotten;
 use listed::Listed;
 #[cfg(test)]
 pub(crate) use peer::Holding;
-pub(crate) use peer::Peer;
-pub(crate) use precedence::{Proof, Word};
+pub(crate) use peer::{Former, Peer};
+pub(crate) use precedence::Word;
 pub(crate) use rank::Rank;
 pub(crate) use report::Report;
-pub(crate) use source::Source;
 use table::Table;
 use unproven::Unproven;
 pub(crate) use verdict::followed;
@@ -106,15 +104,14 @@ pub(crate) struct Members {
     /// Live peers that will have been silent for too long before the next look at all of them, and from when on (in
     /// active time). Who beats meanwhile stays in here until then.
     due: BTreeSet<(Instant, NodeId)>,
-    /// Bytes of all peers' keys and values: exact after a look at all of them, and never too low.
+    /// Bytes of all peers' keys and values.
     state_bytes: usize,
-    ending: Ending,
+    /// When the next key-value of a peer ends. Most have none that does.
+    ending: Timers<NodeId>,
     /// Those that were never live here.
     unproven: Unproven,
     /// How many were live at the last look at all of them.
     live: usize,
-    /// How many that were live were dead then.
-    lost: usize,
     /// Somebody was turned away for want of a place since places were last made free.
     is_crowded: bool,
     listed: Listed,
@@ -137,10 +134,9 @@ impl Members {
             conflicts: BTreeSet::new(),
             due: BTreeSet::new(),
             state_bytes: 0,
-            ending: Ending::default(),
+            ending: Timers::default(),
             unproven: Unproven::default(),
             live: 0,
-            lost: 0,
             is_crowded: false,
             listed: Listed::default(),
             no_state: Arc::default(),
@@ -216,17 +212,44 @@ impl Members {
         self.live
     }
 
-    /// How many that were live had died by the last round, and were not forgotten.
-    pub(crate) fn lost_len(&self) -> usize {
-        self.lost
+    /// How many that were live have died since then, and are not forgotten.
+    pub(crate) fn lost_since(&self, then: Instant) -> usize {
+        let is_lost = |peer: &Peer| peer.was_live() && peer.since() >= then;
+        self.with_liveness(Liveness::Dead).filter(|(_, peer)| is_lost(peer)).count()
     }
 
     pub(crate) fn is_live_at(&self, position: usize) -> bool {
         self.peers.at(position).is_some_and(|(_, peer)| peer.liveness == Liveness::Live)
     }
 
-    pub(crate) fn state_bytes(&self) -> usize {
-        self.peers.peers().map(|peer| peer.state.bytes()).sum()
+    /// From now on, the dialect asks which members have changed, or does not.
+    pub(crate) fn note_changes(&mut self, is_asked_for: bool) {
+        self.peers.note_changes(is_asked_for);
+    }
+
+    /// The members that may have changed, come or gone since this was last asked.
+    pub(crate) fn take_changed(&mut self) -> Vec<NodeId> {
+        self.peers.take_changed()
+    }
+
+    /// Changes the member at `position`, and all that follows from it: totals, timers, lists, and what users are told. `None`:
+    /// there is none.
+    pub(super) fn change<T>(
+        &mut self,
+        env: &mut Env<'_>,
+        position: usize,
+        change: impl FnOnce(&NodeId, &mut Peer, &mut Env<'_>) -> T,
+    ) -> Option<T> {
+        let (id, peer) = self.peers.at_mut(position)?;
+        let before = peer.state.bytes();
+        let result = change(id, peer, env);
+        self.state_bytes = self.state_bytes + peer.state.bytes() - before;
+        match peer.state.next_end(env.config.marked_for_deletion_grace_period) {
+            Some(end) => self.ending.set(id.clone(), end),
+            None => self.ending.cancel(id),
+        }
+        self.refresh(env, position);
+        Some(result)
     }
 
     /// Applies a delta to the state of the peer at `position`, within the limits of that peer and of all together. `None`:
@@ -239,24 +262,20 @@ impl Members {
         key_values: &[KeyValueUpdate],
         word: Word,
     ) -> Option<Applied> {
-        let (id, peer) = self.peers.at_mut(position)?;
         let limits = &env.config.limits;
-        let before = peer.state.bytes();
-        let room = before.saturating_add(limits.max_state_bytes.saturating_sub(self.state_bytes));
+        let taken = self.peers.at(position)?.1.state.bytes();
+        let room = taken.saturating_add(limits.max_state_bytes.saturating_sub(self.state_bytes));
         let limits = Limits { max_state_bytes_per_node: limits.max_state_bytes_per_node.min(room), ..limits.clone() };
-        let mut changes = Vec::new();
-        let applied = peer.change_state(|state| state.apply(env.now, claim, key_values, &limits, &mut changes));
-        self.state_bytes = (self.state_bytes + peer.state.bytes()).saturating_sub(before);
-        peer.heard_version = peer.heard_version.max(peer.complete_version);
-        let says_so = |update: &KeyValueUpdate| *update.key == *LEFT_KEY && update.status != ValueStatus::Deleted;
-        peer.is_farewell_sure |= peer.has_left && word.is_proved() && key_values.iter().any(says_so);
-        peer.keys_reported |= !changes.is_empty();
-        if let Some(end) = peer.state.next_end(env.config.marked_for_deletion_grace_period) {
-            self.ending.expect(id, end);
-        }
-        env.emit_changes(id, changes);
-        self.refresh(env, position);
-        Some(applied)
+        let now = env.now;
+        self.change(env, position, |id, peer, env| {
+            let applied =
+                peer.change_keys(env, id, |state, changes| state.apply(now, claim, key_values, &limits, changes));
+            let last = key_values.last().filter(|_| word.is_proved()).map_or(0, |last| last.version);
+            peer.heard_version = peer.heard_version.max(peer.complete_version).max(last);
+            let says_so = |update: &KeyValueUpdate| *update.key == *LEFT_KEY && update.status != ValueStatus::Deleted;
+            peer.is_farewell_sure |= peer.has_left && word.is_proved() && key_values.iter().any(says_so);
+            applied
+        })
     }
 
     pub(crate) fn forgotten_len(&self) -> usize {
@@ -296,6 +315,9 @@ impl Members {
         let is_placed = |(position, peer): (usize, &Peer)| self.unproven.contains(position) != peer.announced;
         if !self.unproven.is_consistent() || !self.peers.peers().enumerate().all(is_placed) {
             return Err("the unproven nodes are not those that were never live");
+        }
+        if self.state_bytes != self.peers.peers().map(|peer| peer.state.bytes()).sum::<usize>() {
+            return Err("the key-values are not as many bytes as are counted");
         }
         self.check_listed()?;
         self.forgotten.check()

@@ -9,10 +9,11 @@ use core::time::Duration;
 use crate::conflict::Conflict;
 use crate::event::EventKind;
 use crate::id::{Address, NodeId, Run};
+use crate::identity::Proof;
 use crate::members::challenger::Challenger;
 use crate::members::hear::is_ended;
 use crate::members::peer::Former;
-use crate::members::precedence::{History, Proof, Ruling, is_later, rule};
+use crate::members::precedence::{History, Ruling, is_later, rule};
 use crate::members::{Env, Members, Peer, Report};
 use crate::snapshot::Liveness;
 use crate::suspicion::Detector;
@@ -58,9 +59,10 @@ impl Members {
         let Some(mut challenger) = peer.take_challenger() else { return false };
         let (standing, mut other) = (peer.standing(id, env), challenger.standing(env));
         // Where no heartbeats are told, whoever says that the other one lives may not have heard of the holder: it counts
-        // if it was seen later, or is said to have taken the holder's place.
+        // if it was seen later, or if the holder is said to be replaced and it is the later one.
         let (holder_seen, seen) = (peer.pulse.last_seen(), challenger.pulse.last_seen());
-        let may_be_older = seen <= holder_seen && !challenger.is_successor;
+        let is_successor = peer.account().is_replaced() && challenger.id.generation_id() > id.generation_id();
+        let may_be_older = seen <= holder_seen && !is_successor;
         if challenger.pulse.is_by_verdict() && may_be_older {
             // The last words of a run that was replaced come late, and prove nothing once the holder has spoken again.
             other.proof = other.proof.filter(|_| !challenger.was_replaced);
@@ -104,7 +106,7 @@ impl Members {
         };
         let bytes = successor.state.bytes();
         let old = core::mem::replace(old, successor);
-        self.state_bytes = (self.state_bytes + bytes).saturating_sub(old.state.bytes());
+        self.state_bytes = self.state_bytes + bytes - old.state.bytes();
         if let Some(former) = old.former().filter(|former| former.id != old_id) {
             self.forgotten.remember_former(env, former, &new_id);
         }
@@ -121,22 +123,21 @@ impl Members {
             if self.conflicts.remove(&old_id) {
                 self.conflicts.insert(new_id.clone());
             }
-            self.ending.remove(&old_id);
-            let end = self
-                .peers
-                .at(position)
-                .and_then(|(_, peer)| peer.state.next_end(env.config.marked_for_deletion_grace_period));
-            end.into_iter().for_each(|end| self.ending.expect(&new_id, end));
+            self.ending.cancel(&old_id);
         }
         match old.liveness {
             _ if has_moved && (old.announced || old.keys_reported) => {
+                // What was said of it was said of its former address.
+                if old.shown() == Liveness::Suspect {
+                    env.emit(EventKind::NodeRecovered { node: old_id.clone() });
+                }
                 env.emit(EventKind::NodeMoved { old: old_id, new: new_id })
             }
             Liveness::Live => env.emit(EventKind::NodeRestarted { old: old_id, new: new_id }),
             _ if old.announced || old.keys_reported => env.emit(EventKind::NodeForgotten { node: old_id }),
             _ => {}
         }
-        self.refresh(env, position);
+        self.change(env, position, |_, _, _| ());
     }
 
     /// Takes note of another process under this node's own name. Here this node counts, whatever others say; that both

@@ -2,24 +2,26 @@
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 use core::num::NonZeroU32;
 use core::time::Duration;
 
 use crate::config::Config;
 use crate::evidence::Evidence;
 use crate::id::{NodeId, Run};
+use crate::identity::Proof;
 use crate::members::challenger::Challenger;
 use crate::members::contact::Failure;
-use crate::members::precedence::{Proof, Standing, Word};
+use crate::members::precedence::{Standing, Word};
 use crate::members::proof::LastProof;
 use crate::members::pulse::Pulse;
-use crate::members::{Env, LastSeen, Report};
+use crate::members::{Env, Report};
 use crate::reconcile::Known;
 use crate::settings::Settings;
 use crate::snapshot::Liveness;
-use crate::state::{LEFT_KEY, NodeState};
-use crate::suspicion::Detector;
-use crate::time::Instant;
+use crate::state::{KeyChange, LEFT_KEY, NodeState};
+use crate::suspicion::{Account, Accusation, Detector};
+use crate::time::{Instant, LastSeen};
 
 /// Another node as it is known here: the run that holds its name.
 ///
@@ -34,7 +36,7 @@ pub(crate) struct Peer {
     /// What it last said of its settings.
     pub(super) settings: Option<Arc<Settings>>,
     pub(crate) pulse: Pulse,
-    /// Which of its refutations it has last made; see [`cases`](crate::suspicion).
+    /// See [`Account`].
     pub(crate) incarnation: u64,
     /// Who told of its last sign of life.
     pub(super) heard_from: Option<NodeId>,
@@ -76,7 +78,10 @@ pub(crate) struct Aside {
     pub(super) former: Option<Former>,
     /// Another run that lays claim to the name.
     pub(super) challenger: Option<Box<Challenger>>,
-    /// What stands against it: it makes a live node suspect.
+    /// See [`Account`]. One that was refuted is not kept.
+    pub(super) accusation: Option<Accusation>,
+    pub(super) replaced: Option<u64>,
+    /// Why users see it as suspect or dead.
     pub(super) evidence: Option<Evidence>,
     /// Why it is not reached.
     pub(super) failure: Option<Failure>,
@@ -97,6 +102,8 @@ impl Aside {
             Aside {
                 former: None,
                 challenger: None,
+                accusation: None,
+                replaced: None,
                 evidence: None,
                 failure: None,
                 has_returned: false,
@@ -123,11 +130,15 @@ pub(crate) struct Holding {
 /// A run that was replaced by the one that holds its name.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub(super) struct Former {
+pub(crate) struct Former {
     pub(super) id: NodeId,
-    pub(super) run: Option<Run>,
+    pub(crate) run: Option<Run>,
     pub(super) heartbeat: u64,
     pub(super) conflict_reported: bool,
+    /// Its last incarnation.
+    pub(crate) incarnation: u64,
+    /// When another run was met in its place, or it last failed to answer; `None`: others need not be told.
+    pub(crate) ended_at: Option<Instant>,
 }
 
 impl Peer {
@@ -170,13 +181,19 @@ impl Peer {
         old: &Peer,
         no_state: Arc<NodeState>,
     ) -> Peer {
+        let proof = challenger.proof.in_force(env.active, env.detector.max_interval());
+        let failed_at =
+            || old.account().standing().filter(|_| !old.pulse.is_alive(env)).map(|of| of.failed_at.instant());
         let former = Former {
+            incarnation: old.incarnation,
+            ended_at: if proof > Some(Proof::Presence) { Some(env.now) } else { failed_at() },
             id: old_id.clone(),
             run: old.run,
             heartbeat: old.pulse.heartbeat(),
             conflict_reported: challenger.conflict_reported,
         };
         Peer {
+            heard_from: challenger.heard_from,
             heard_version: challenger.heard_version,
             proof: challenger.proof,
             aside: Some(Box::new(Aside { former: Some(former), ..Aside::default() })),
@@ -188,16 +205,26 @@ impl Peer {
     pub(super) fn moved(env: &Env<'_>, challenger: Challenger, old_id: &NodeId, old: &Peer) -> Peer {
         let mut pulse = old.pulse.clone();
         pulse.go_on_as(env, &challenger.pulse);
+        let is_heard_since = pulse.last_seen() > old.pulse.last_seen();
+        let heard_from = if is_heard_since { &challenger.heard_from } else { &old.heard_from }.clone();
         let heard_version = old.heard_version.max(challenger.heard_version);
         let successor = Peer::succeeding(env, challenger, old_id, old, old.state.clone());
         let former = successor.aside.and_then(|aside| aside.former);
         let aside = old.aside.as_deref().cloned().unwrap_or_default();
         Peer {
             pulse,
+            heard_from,
             heard_version,
             proof: successor.proof,
-            aside: Some(Box::new(Aside { former, challenger: None, ..aside })),
-            // What was proved was proved at the former address.
+            aside: Some(Box::new(Aside {
+                former,
+                challenger: None,
+                accusation: None,
+                replaced: None,
+                evidence: None,
+                ..aside
+            })),
+            // What was proved, and what did not answer, was at the former address.
             run_is_proved: false,
             is_doubted: false,
             ..old.clone()
@@ -283,6 +310,31 @@ impl Peer {
         self.since
     }
 
+    /// What others are told of it, whatever its key-values.
+    pub(crate) fn account(&self) -> Account {
+        let (accusation, replaced) = self.aside().map_or((None, None), |aside| (aside.accusation, aside.replaced));
+        Account { incarnation: self.incarnation, seen: self.pulse.last_seen(), accusation, replaced }
+    }
+
+    /// Takes in what others tell of it.
+    pub(super) fn merge(&mut self, env: &mut Env<'_>, told: Account) {
+        let mut account = self.account();
+        account.merge(told);
+        self.incarnation = account.incarnation;
+        self.change_pulse(env, |pulse, _| pulse.see(account.seen));
+        if account.standing().is_some() {
+            let aside = self.aside_mut();
+            (aside.accusation, aside.replaced) = (account.accusation, account.replaced);
+        }
+    }
+
+    /// It is dead until it refutes that: it has been silent since it was last seen, or for as long as it is accused of.
+    pub(super) fn end(&mut self) {
+        let Account { incarnation, seen, accusation, .. } = self.account();
+        self.aside_mut().accusation = accusation.max(Some(Accusation::new(incarnation, seen, seen)));
+        self.pulse.set_verdict(false);
+    }
+
     /// Changes what is known of its signs of life, and notes who told of the last one. `env` is asked afterwards.
     pub(super) fn change_pulse<'a, T>(
         &mut self,
@@ -304,6 +356,20 @@ impl Peer {
         self.last_gc_version = self.state.last_gc_version();
         self.has_left = self.state.get(LEFT_KEY).is_some();
         self.is_farewell_sure &= self.has_left;
+        result
+    }
+
+    /// The same, and tells users of it.
+    pub(super) fn change_keys<T>(
+        &mut self,
+        env: &mut Env<'_>,
+        id: &NodeId,
+        change: impl FnOnce(&mut NodeState, &mut Vec<KeyChange>) -> T,
+    ) -> T {
+        let mut changes = Vec::new();
+        let result = self.change_state(|state| change(state, &mut changes));
+        self.keys_reported |= !changes.is_empty();
+        env.emit_changes(id, changes);
         result
     }
 
@@ -427,13 +493,10 @@ impl Peer {
     }
 
     /// How long ago it ended. Where nobody tells of heartbeats, this node may have heard of its last one long before: then
-    /// the evidence against it says since when it was silent.
+    /// the accusation says since when it was silent.
     pub(super) fn gone_for(&self, now: Instant) -> Duration {
-        let silence = self.pulse.silence(now);
-        let evidence = self.evidence().filter(|_| self.liveness == Liveness::Dead && self.pulse.is_by_verdict());
-        let accused_for =
-            evidence.map(|evidence| now.saturating_duration_since(self.since).saturating_add(evidence.silent_for));
-        accused_for.map_or(silence, |accused_for| accused_for.min(silence))
+        let accusation = self.account().standing();
+        accusation.map_or(self.pulse.last_seen(), |accusation| accusation.silent_since).silence(now)
     }
 
     /// How long it has been silent, if it is told of at all: at least so long as it really was.

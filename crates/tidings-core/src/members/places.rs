@@ -50,8 +50,7 @@ impl Members {
             self.peers.push(id, peer);
         } else if let Some(old_id) = self.peers.rename(position, id) {
             let displaced = self.peers.at_mut(position).map(|(_, place)| core::mem::replace(place, peer));
-            let bytes = displaced.as_ref().map_or(0, |displaced| displaced.state.bytes());
-            self.state_bytes = self.state_bytes.saturating_sub(bytes);
+            self.state_bytes -= displaced.as_ref().map_or(0, |displaced| displaced.state.bytes());
             let has_returned = |peer: &Peer| peer.aside().is_some_and(|aside| aside.has_returned);
             let was_known = |peer: &Peer| peer.keys_reported || has_returned(peer) || peer.former().is_some();
             let displaced = displaced.filter(was_known);
@@ -64,7 +63,7 @@ impl Members {
                 }
             }
             self.conflicts.remove(&old_id);
-            self.ending.remove(&old_id);
+            self.ending.cancel(&old_id);
             self.addresses.remove(old_id.gossip_advertise_addr(), position);
         }
         if let Some((id, _)) = self.peers.at(position) {

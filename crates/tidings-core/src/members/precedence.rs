@@ -5,18 +5,7 @@
 //! is still alive.
 
 use crate::id::{NodeId, Run};
-
-/// What speaks for the word of a node about itself. The better one is the greater one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub(crate) enum Proof {
-    /// It dialled this node and said so; anybody can.
-    Presence,
-    /// It answered where it says that it is reached.
-    Address,
-    /// Its certificate holds the name that it goes by.
-    Certificate,
-}
+use crate::identity::Proof;
 
 /// Whose word a report is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

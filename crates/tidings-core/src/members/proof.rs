@@ -2,7 +2,8 @@
 
 use core::time::Duration;
 
-use crate::members::precedence::{Proof, Word};
+use crate::identity::Proof;
+use crate::members::precedence::Word;
 use crate::time::Instant;
 
 /// A proof counts for so many times `max_interval`.

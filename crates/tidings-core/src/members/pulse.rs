@@ -3,10 +3,9 @@
 use core::time::Duration;
 
 use crate::limits::{HEARSAY_STEP, HEARSAY_STEP_PER_SEC};
-use crate::members::age::LastSeen;
 use crate::members::{Env, Report};
 use crate::suspicion::{Detector, HeartbeatWindow};
-use crate::time::Instant;
+use crate::time::{Instant, LastSeen};
 
 /// The signs of life of one run.
 #[derive(Clone, Debug)]
@@ -65,7 +64,7 @@ impl Pulse {
             None if is_beat => self.last_seen = self.last_seen.max(LastSeen::at(env.now)),
             None => {}
         }
-        self.verdict = report.lives.or(self.verdict);
+        self.verdict = self.verdict.or(report.lives);
         if !is_beat {
             return Heard::Nothing;
         }
@@ -152,10 +151,14 @@ impl Pulse {
         self.window.suspect_at(&env.detector).filter(|_| self.verdict.is_none())
     }
 
-    /// It was found out whether it lives. `seen`: when it last did.
-    pub(super) fn judge(&mut self, lives: bool, seen: Option<LastSeen>) {
+    /// It was found out whether it lives.
+    pub(super) fn set_verdict(&mut self, lives: bool) {
         self.verdict = Some(lives);
-        self.last_seen = seen.map_or(self.last_seen, |seen| self.last_seen.max(seen));
+    }
+
+    /// It lived then.
+    pub(super) fn see(&mut self, seen: LastSeen) {
+        self.last_seen = self.last_seen.max(seen);
     }
 
     /// The latest instant at which it is known to have lived.
@@ -213,11 +216,6 @@ impl Pulse {
             Some(false) => self.window.reset(),
             None => {}
         }
-    }
-
-    /// What its heartbeats say is what is known of it until somebody asks it.
-    pub(super) fn go_by_verdicts(&mut self, env: &Env<'_>) {
-        self.verdict = Some(self.is_alive(env));
     }
 
     /// It is dead: it has to beat twice to come back, unless it does so at once.

@@ -1,5 +1,6 @@
 //! Holds the members, and finds them by name, by id and by position.
 
+use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
 
 use foldhash::fast::FixedState;
@@ -14,14 +15,36 @@ use crate::members::Peer;
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Table {
     /// In the order in which they were heard of, but for what removals move: the same on every machine.
-    #[cfg_attr(feature = "record", serde(with = "crate::record::in_order"))]
+    #[cfg_attr(feature = "record", serde(with = "crate::members::in_order"))]
     peers: IndexMap<ByName, Peer, FixedState>,
+    /// The members that may have changed, come or gone since this was last asked for; `None`: nobody asks.
+    changed: Option<Vec<NodeId>>,
+}
+
+/// Takes note that a member may have changed.
+#[inline]
+fn note(changed: &mut Option<Vec<NodeId>>, id: &NodeId) {
+    if let Some(changed) = changed
+        && changed.last() != Some(id)
+    {
+        changed.push(id.clone());
+    }
 }
 
 impl Table {
     /// `hash_seed` keeps peers from choosing names that collide.
     pub(super) fn new(hash_seed: u64) -> Table {
-        Table { peers: IndexMap::with_hasher(FixedState::with_seed(hash_seed)) }
+        Table { peers: IndexMap::with_hasher(FixedState::with_seed(hash_seed)), changed: None }
+    }
+
+    /// From now on, somebody asks which members have changed, or nobody does.
+    pub(super) fn note_changes(&mut self, is_asked_for: bool) {
+        self.changed = is_asked_for.then(Vec::new);
+    }
+
+    /// The members that may have changed, come or gone since this was last asked.
+    pub(super) fn take_changed(&mut self) -> Vec<NodeId> {
+        self.changed.as_mut().map(core::mem::take).unwrap_or_default()
     }
 
     pub(super) fn len(&self) -> usize {
@@ -58,7 +81,9 @@ impl Table {
 
     #[inline]
     pub(super) fn at_mut(&mut self, position: usize) -> Option<(&NodeId, &mut Peer)> {
-        self.peers.get_index_mut(position).map(|(ByName(id), peer)| (id, peer))
+        let (ByName(id), peer) = self.peers.get_index_mut(position)?;
+        note(&mut self.changed, id);
+        Some((id, peer))
     }
 
     pub(super) fn get(&self, id: &NodeId) -> Option<&Peer> {
@@ -75,19 +100,24 @@ impl Table {
             // By default it would double, and most of the memory of a large cluster is here.
             self.peers.reserve_exact(self.peers.len() / 8 + 4);
         }
+        note(&mut self.changed, &id);
         self.peers.insert(ByName(id), peer);
     }
 
     /// Gives the place at `position` another id, whose name no other peer may have. Gives the former id.
     pub(super) fn rename(&mut self, position: usize, id: NodeId) -> Option<NodeId> {
         let is_there = position < self.peers.len();
-        let former = is_there.then(|| self.peers.replace_index(position, ByName(id)))?;
-        former.ok().map(|ByName(former)| former)
+        note(&mut self.changed, &id);
+        let ByName(former) = is_there.then(|| self.peers.replace_index(position, ByName(id)))?.ok()?;
+        note(&mut self.changed, &former);
+        Some(former)
     }
 
     /// Takes out a peer. The last one has its position from now on.
     pub(super) fn swap_remove(&mut self, position: usize) -> Option<(NodeId, Peer)> {
-        self.peers.swap_remove_index(position).map(|(ByName(id), peer)| (id, peer))
+        let (ByName(id), peer) = self.peers.swap_remove_index(position)?;
+        note(&mut self.changed, &id);
+        Some((id, peer))
     }
 
     pub(super) fn iter(&self) -> impl ExactSizeIterator<Item = (&NodeId, &Peer)> {

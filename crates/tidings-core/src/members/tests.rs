@@ -9,13 +9,15 @@ use super::*;
 use crate::config::FailureDetectorConfig;
 use crate::dialect::aiocluster::Sender;
 use crate::dialect::aiocluster::unmarked::claim_of;
-use crate::error::ForgetError;
-use crate::evidence::Evidence;
 use crate::id::Address;
+use crate::identity::Proof;
 use crate::limits::{HEARSAY_STEP, HEARSAY_STEP_PER_SEC};
+use crate::members::ForgetError;
 use crate::reconcile::NodeDelta;
 use crate::settings::Settings;
+use crate::suspicion::{Account, Accusation, Accuser};
 use crate::testing::{config, deleted, entry, hear, hear_from, id, run, secs, sender, set, told};
+use crate::time::LastSeen;
 use crate::wire::aiocluster::NodeDigest;
 
 /// The members as one node, "me" of generation 1, sees them, a second at a time.
@@ -55,6 +57,22 @@ impl World {
         let (detector, source) = (Detector::new(config, 0.0), Source::of_host(1, host));
         let speaker = speaker.as_ref();
         (members, Env { now: *now, active: *now - *paused, detector, source, speaker, config, events, stats })
+    }
+
+    /// It is found out by asking who lives.
+    fn is_asked_from_now_on(&mut self) {
+        let (members, env) = self.env();
+        members.go_by_verdicts(&env);
+    }
+
+    /// Another node says that this one has been silent for four seconds.
+    fn is_accused(&mut self, id: &NodeId) {
+        let silent_since = LastSeen::at(self.now - Duration::from_secs(4));
+        let by = Accuser { id: &crate::testing::id("b", 1), strength: None, is_lone: false };
+        let (members, mut env) = self.env();
+        let Some(account) = members.get(id).map(Peer::account) else { return };
+        let accusation = Some(Accusation::new(account.incarnation, silent_since, LastSeen::at(env.now)));
+        members.hear_account(&mut env, id, Account { accusation, ..account }, Some(by));
     }
 
     fn hear(&mut self, entry: &NodeDigest) {
@@ -178,6 +196,8 @@ fn a_value_ends_with_its_grace_period_whichever_members_a_round_looks_at() {
         world.now += duration;
         let (members, mut env) = world.env();
         members.refresh_some(&mut env, 1, 8);
+        // The room that it took is free at once.
+        world.members.check().unwrap();
         world.members.get(&a).unwrap().state.get("lease").is_some()
     };
     assert!(has_lease_after(&mut world, grace - Duration::from_secs(1)));
@@ -202,13 +222,11 @@ fn the_grace_period_of_a_dead_node_begins_with_its_end_not_with_what_was_last_he
     let (mut world, a) = (World::new(), id("a", 1));
     world.config.failure_detector.dead_node_grace_period = Duration::from_secs(600);
     world.beat(3, 1, &[&a]);
-    let (members, mut env) = world.env();
-    members.judge(&mut env, &a, true, None);
+    world.is_asked_from_now_on();
     world.silence(500);
+    world.is_accused(&a);
     let (members, mut env) = world.env();
-    let evidence = Evidence { silent_for: Duration::from_secs(4), detected_by: id("b", 1), strength: None };
-    assert!(members.suspect(env.now, &a, Some(evidence)));
-    members.judge(&mut env, &a, false, None);
+    members.declare_dead(&mut env, &a);
     world.silence(590);
     assert_eq!(world.liveness(&a), Some(Liveness::Dead));
     world.silence(10);
@@ -250,6 +268,29 @@ fn who_told_of_the_last_sign_of_life_is_kept_and_of_no_earlier_one() {
     world.now += Duration::from_secs(1);
     world.hear_itself(&entry(&a, 5));
     assert_eq!(heard_from(&world), Some(a.clone()));
+}
+
+#[test]
+fn of_a_run_that_takes_a_silent_ones_place_the_teller_is_kept_whoever_speaks_by_then() {
+    let (mut world, old, new, b) = (World::new(), id("a", 1), id("a", 2), id("b", 1));
+    world.beat(20, 1, &[&old]);
+    world.speaker = Some(b.clone());
+    world.beat(6, 1, &[&new]);
+    world.speaker = None;
+    world.silence(2);
+    let contact = world.members.get(&new).map(|peer| peer.contact(world.now));
+    assert_eq!(contact.and_then(|contact| contact.heard_from), Some(b));
+}
+
+#[test]
+fn a_suspicion_that_ends_with_the_dialect_is_taken_back() {
+    let (mut world, a) = (World::new(), id("a", 1));
+    world.beat(3, 1, &[&a]);
+    world.is_asked_from_now_on();
+    world.is_accused(&a);
+    let (members, mut env) = world.env();
+    members.go_by_heartbeats(&mut env);
+    assert_eq!(world.events().last().unwrap(), "a is live and no longer suspected");
 }
 
 #[test]

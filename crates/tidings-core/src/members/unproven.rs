@@ -5,8 +5,8 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use foldhash::fast::FixedState;
 use indexmap::IndexMap;
 
+use crate::exchange::Source;
 use crate::members::positions::short;
-use crate::members::source::Source;
 
 /// The place of a node that was never live here: a number that rises with each. The highest bit is set if the node spoke
 /// itself. The lowest place is given up first.
@@ -26,7 +26,7 @@ type Places = BTreeMap<Place, u32>;
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Unproven {
     /// Positions are this node's own choice, so none collide on purpose.
-    #[cfg_attr(feature = "record", serde(with = "crate::record::in_order"))]
+    #[cfg_attr(feature = "record", serde(with = "crate::members::in_order"))]
     all: IndexMap<u32, (Source, Place), FixedState>,
     by_source: BTreeMap<Source, Places>,
     /// The sources, by how many they have.

@@ -2,7 +2,6 @@
 
 use alloc::vec::Vec;
 
-use crate::error::ForgetError;
 use crate::event::EventKind;
 use crate::evidence::Evidence;
 use crate::id::NodeId;
@@ -14,6 +13,11 @@ use crate::time::Instant;
 impl Members {
     /// Looks again at the node at `position`: its signs of life, and its farewell.
     pub(super) fn refresh(&mut self, env: &mut Env<'_>, position: usize) {
+        let Some((_, peer)) = self.peers.at_mut(position) else { return };
+        if peer.pulse.is_by_verdict() && peer.account().standing().is_none() {
+            peer.pulse.set_verdict(true);
+            self.end_suspicion(env, position);
+        }
         let Some((_, peer)) = self.peers.at_mut(position) else { return };
         let is_alive = peer.pulse.is_alive(env);
         // Nobody has died if the node is heard of under its next id, or was restarted.
@@ -31,7 +35,7 @@ impl Members {
         let has_died = peer.liveness == Liveness::Live && liveness == Liveness::Dead;
         if has_died && peer.evidence().is_none() {
             let (silent_for, strength) = (peer.silence(env.now), peer.pulse.phi(env.active, &env.detector));
-            peer.accuse(Evidence { silent_for, detected_by: self.self_id.clone(), strength });
+            peer.aside_mut().evidence = Some(Evidence { silent_for, detected_by: self.self_id.clone(), strength });
         }
         let evidence = peer.evidence().filter(|_| has_died).cloned();
         if !is_alive {
@@ -43,10 +47,13 @@ impl Members {
         }
         peer.since = env.now;
         if liveness != Liveness::Dead {
-            peer.acquit();
+            peer.clear_aside(|aside| aside.evidence = None);
         }
-        if liveness == Liveness::Live && !core::mem::replace(&mut peer.announced, true) {
-            self.unproven.remove(position);
+        if liveness == Liveness::Live {
+            peer.forget_failure();
+            if !core::mem::replace(&mut peer.announced, true) {
+                self.unproven.remove(position);
+            }
         }
         let node = id.clone();
         self.note(env, position);
@@ -61,45 +68,40 @@ impl Members {
     /// A node did not answer. True: it has said goodbye, or somebody in its name, and nobody doubts that any more.
     pub(crate) fn confirm_farewell(&mut self, env: &mut Env<'_>, id: &NodeId) -> bool {
         let Some(position) = self.peers.position(id) else { return false };
-        let Some((_, peer)) = self.peers.at_mut(position) else { return false };
-        if !peer.has_doubtful_farewell() {
-            return false;
-        }
-        peer.is_farewell_sure = true;
-        self.refresh(env, position);
-        true
+        let is_doubtful = self.peers.at(position).is_some_and(|(_, peer)| peer.has_doubtful_farewell());
+        is_doubtful && self.change(env, position, |_, peer, _| peer.is_farewell_sure = true).is_some()
     }
 
     /// A node that was asked at `asked_at` has answered without its farewell: if there is one here from before, somebody else
     /// has forged it. True: there was.
     pub(crate) fn deny_farewell(&mut self, env: &mut Env<'_>, id: &NodeId, asked_at: Instant) -> bool {
         let Some(position) = self.peers.position(id) else { return false };
-        let Some((_, peer)) = self.peers.at_mut(position) else { return false };
+        let Some((_, peer)) = self.peers.at(position) else { return false };
         if peer.state.get_versioned(LEFT_KEY).is_none_or(|farewell| farewell.changed_at > asked_at) {
             return false;
         }
-        let (before, mut changes) = (peer.state.bytes(), Vec::new());
-        peer.change_state(|state| state.remove_with_change(env.now, LEFT_KEY, &mut changes));
-        self.state_bytes = (self.state_bytes + peer.state.bytes()).saturating_sub(before);
-        env.emit_changes(id, changes);
-        self.refresh(env, position);
+        let now = env.now;
+        self.change(env, position, |id, peer, env| {
+            peer.change_keys(env, id, |state, changes| {
+                state.remove_with_change(now, LEFT_KEY, changes);
+                // The owner may have written something at the version that the forged one had.
+                state.distrust(now, u64::MAX, changes);
+            });
+        });
         true
     }
 
     /// Once a round: looks at every node, ends grace periods, forgets.
     pub(crate) fn refresh_all(&mut self, env: &mut Env<'_>) {
         let mut over = Vec::new();
-        // They are all looked at.
-        while self.ending.take_due(env.now).is_some() {}
         self.due.clear();
         env.stats.work.visit(self.peers.len());
-        (self.live, self.lost) = (0, 0);
+        self.live = 0;
         for position in 0..self.peers.len() {
             over.extend(self.refresh_and_expire(env, position));
             self.watch(env, position);
             let Some((_, peer)) = self.peers.at(position) else { continue };
             self.live += usize::from(peer.liveness == Liveness::Live);
-            self.lost += usize::from(peer.liveness == Liveness::Dead && peer.announced);
         }
         for id in &over {
             self.forget(env, id);
@@ -108,14 +110,13 @@ impl Members {
         self.free_names(env);
         self.settle_namesake(env);
         self.forgotten.expire(env);
-        self.state_bytes = self.state_bytes();
     }
 
-    /// Looks at the `count` nodes from `from` on, ends their grace periods, and forgets. Gives the forgotten ones. A dialect
-    /// whose nodes change by what is told of them alone looks at a few each round, whatever the number of all.
-    pub(crate) fn refresh_some(&mut self, env: &mut Env<'_>, from: usize, count: usize) -> Vec<NodeId> {
+    /// Looks at the `count` nodes from `from` on, ends their grace periods, and forgets. A dialect whose nodes change by what
+    /// is told of them alone looks at a few each round, whatever the number of all.
+    pub(crate) fn refresh_some(&mut self, env: &mut Env<'_>, from: usize, count: usize) {
         let mut over = Vec::new();
-        while let Some(id) = self.ending.take_due(env.now) {
+        while let Some((_, id)) = self.ending.pop(env.now) {
             if let Some(position) = self.peers.position(&id) {
                 self.expire(env, position);
             }
@@ -132,11 +133,9 @@ impl Members {
         }
         if from == 0 {
             self.free_names(env);
-            self.state_bytes = self.state_bytes();
         }
         self.settle_namesake(env);
         self.forgotten.expire(env);
-        over
     }
 
     /// Looks at the node at `position` and its challenger, and ends what is over of its key-values. Gives it where all of it
@@ -151,15 +150,11 @@ impl Members {
 
     /// Ends the key-values of the node at `position` whose time is over.
     fn expire(&mut self, env: &mut Env<'_>, position: usize) {
-        let Some((id, peer)) = self.peers.at_mut(position) else { return };
-        let grace = env.config.marked_for_deletion_grace_period;
-        if peer.state.has_expired(env.now, grace) {
-            let mut changes = Vec::new();
-            peer.change_state(|state| state.expire(env.now, grace, &mut changes));
-            env.emit_changes(id, changes);
-        }
-        if let Some(end) = peer.state.next_end(grace) {
-            self.ending.expect(id, end);
+        let (now, grace) = (env.now, env.config.marked_for_deletion_grace_period);
+        if self.peers.at(position).is_some_and(|(_, peer)| peer.state.has_expired(now, grace)) {
+            self.change(env, position, |id, peer, env| {
+                peer.change_keys(env, id, |state, changes| state.expire(now, grace, changes));
+            });
         }
     }
 
@@ -206,44 +201,6 @@ impl Members {
         let at = if peer.has_left { peer.pulse.pauses_at(env) } else { peer.pulse.suspect_at(env) };
         if let Some(at) = at.filter(|at| *at > env.active && *at < until) {
             self.due.insert((at, id.clone()));
-        }
-    }
-
-    /// An operator knows that a node will not come back: forgets it, and whose its name is. The name may outlast what is
-    /// known of the node.
-    pub(crate) fn forget_for_good(&mut self, env: &mut Env<'_>, id: &NodeId) -> Result<(), ForgetError> {
-        if let Some((holder, _)) = self.holder_of(id).and_then(|position| self.peers.at(position))
-            && self.is_live(holder)
-        {
-            return Err(ForgetError::Live { node: holder.clone() });
-        }
-        let was_bound = self.bindings.release(id.name());
-        let peer = self.get(id);
-        let is_known = peer.is_some();
-        let has_left = peer.filter(|peer| peer.liveness == Liveness::Left);
-        let farewell_over = has_left.map(|peer| peer.since + env.config.longest_farewell());
-        self.forget(env, id);
-        self.forgotten.note_end(id, farewell_over.map_or(env.now, |over| over.max(env.now)));
-        if is_known || was_bound { Ok(()) } else { Err(ForgetError::Unknown { node: id.clone() }) }
-    }
-
-    pub(super) fn forget(&mut self, env: &mut Env<'_>, id: &NodeId) {
-        env.stats.work.visit(1);
-        let Some(position) = self.peers.position(id) else { return };
-        let Some((_, peer)) = self.peers.swap_remove(position) else { return };
-        self.state_bytes = self.state_bytes.saturating_sub(peer.state.bytes());
-        self.conflicts.remove(id);
-        self.ending.remove(id);
-        self.addresses.remove(id.gossip_advertise_addr(), position);
-        self.unproven.swap_removed(position, self.peers.len());
-        self.listed.swap_removed(position, self.peers.len());
-        if let Some((moved, _)) = self.peers.at(position) {
-            self.addresses.remove(moved.gossip_advertise_addr(), self.peers.len());
-            self.addresses.insert(moved.gossip_advertise_addr(), position);
-        }
-        self.forgotten.remember(env, id.clone(), &peer);
-        if peer.announced || peer.keys_reported {
-            env.emit(EventKind::NodeForgotten { node: id.clone() });
         }
     }
 }

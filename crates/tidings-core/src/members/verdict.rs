@@ -1,11 +1,11 @@
 //! Applies verdicts about liveness that do not come from heartbeats but from probes.
 
-use core::time::Duration;
-
+use crate::event::EventKind;
 use crate::evidence::Evidence;
 use crate::id::NodeId;
-use crate::members::{Env, LastSeen, Members, Peer};
-use crate::time::Instant;
+use crate::members::{Env, Former, Members};
+use crate::snapshot::Liveness;
+use crate::suspicion::{Account, Accuser};
 
 impl Members {
     /// Where a node stands.
@@ -13,36 +13,41 @@ impl Members {
         self.peers.position(id)
     }
 
-    /// The node that holds the name of `id`.
-    pub(crate) fn holder_of_name(&self, id: &NodeId) -> Option<&NodeId> {
-        let position = self.holder_of(id)?;
-        self.peers.at(position).map(|(holder, _)| holder)
-    }
-
-    /// It was found out whether a node lives. `seen`: when it last did.
-    pub(crate) fn judge(&mut self, env: &mut Env<'_>, id: &NodeId, lives: bool, seen: Option<LastSeen>) {
+    /// Takes in an account of a member. `by`: who accuses it now.
+    pub(crate) fn hear_account(&mut self, env: &mut Env<'_>, id: &NodeId, told: Account, by: Option<Accuser<'_>>) {
         let Some(position) = self.peers.position(id) else { return };
-        let Some((_, peer)) = self.peers.at_mut(position) else { return };
-        peer.change_pulse(env, |pulse, _| pulse.judge(lives, seen));
-        if lives {
-            peer.acquit();
-        }
-        self.refresh(env, position);
+        self.change(env, position, |id, peer, env| {
+            let was_accused = peer.account().standing().is_some();
+            peer.merge(env, told);
+            // Where another run has taken its name, users hear of that once it is known here, or this one is found dead.
+            let account = peer.account();
+            let accusation = account.standing().filter(|_| !was_accused && !account.is_replaced());
+            let Some((accusation, by)) = accusation.zip(by) else { return };
+            let silent_for = accusation.silent_since.silence(env.now);
+            let evidence = Evidence { silent_for, detected_by: by.id.clone(), strength: by.strength };
+            let was_live = peer.shown() == Liveness::Live;
+            peer.aside_mut().evidence = Some(evidence.clone());
+            if was_live {
+                peer.since = env.now;
+                env.emit(EventKind::NodeSuspected { node: id.clone(), evidence });
+            }
+        });
     }
 
-    /// Others say that another run has taken the place of this one: nobody has died. A run from before this one is not meant.
-    pub(crate) fn note_successor(&mut self, id: &NodeId) {
-        if let Some(challenger) = self.peers.get_mut(id).and_then(Peer::challenger_mut) {
-            challenger.is_successor = challenger.id.generation_id() > id.generation_id();
-        }
+    /// A member has not refuted the accusation against it in time, or nobody has heard of it for too long.
+    pub(crate) fn declare_dead(&mut self, env: &mut Env<'_>, id: &NodeId) {
+        let Some(position) = self.peers.position(id) else { return };
+        self.change(env, position, |_, peer, env| {
+            peer.end();
+            let silent_for = peer.gone_for(env.now);
+            peer.aside_mut().evidence.iter_mut().for_each(|evidence| evidence.silent_for = silent_for);
+        });
     }
 
-    /// What stands against a node has led to a verdict, and by now it has been silent for so long.
-    pub(crate) fn note_silence(&mut self, id: &NodeId, silent_for: Duration) {
-        let accused = self.peers.get_mut(id).filter(|peer| peer.evidence().is_some());
-        if let Some(evidence) = accused.and_then(|peer| peer.aside_mut().evidence.as_mut()) {
-            evidence.silent_for = silent_for;
-        }
+    /// The run that held the name of `id` before, if it is the one of that id.
+    pub(crate) fn former(&self, id: &NodeId) -> Option<&Former> {
+        let (_, holder) = self.peers.at(self.holder_of(id)?)?;
+        holder.former().filter(|former| former.id == *id)
     }
 
     /// From now on heartbeats say who lives. Who lives has the time to beat first.
@@ -50,8 +55,8 @@ impl Members {
         for position in 0..self.peers.len() {
             if let Some((_, peer)) = self.peers.at_mut(position) {
                 peer.pulse.go_by_heartbeats(env);
-                peer.acquit();
             }
+            self.end_suspicion(env, position);
             self.refresh(env, position);
         }
     }
@@ -59,24 +64,22 @@ impl Members {
     /// From now on it is found out by asking who lives. It begins with what the heartbeats have said.
     pub(crate) fn go_by_verdicts(&mut self, env: &Env<'_>) {
         for peer in self.peers.peers_mut().filter(|peer| peer.is_marked()) {
-            peer.pulse.go_by_verdicts(env);
+            match peer.pulse.is_alive(env) {
+                true => peer.pulse.set_verdict(true),
+                false => peer.end(),
+            }
         }
     }
 
-    /// A node is accused of being dead, by this evidence, or is not any more. True: it was live and is suspect, or the other
-    /// way round.
-    pub(crate) fn suspect(&mut self, now: Instant, id: &NodeId, evidence: Option<Evidence>) -> bool {
-        let Some(peer) = self.peers.get_mut(id) else { return false };
-        let before = peer.shown();
-        match evidence {
-            Some(evidence) => peer.accuse(evidence),
-            None => peer.acquit(),
+    /// The member at `position` has refuted what it was accused of, or the dialect has changed.
+    pub(super) fn end_suspicion(&mut self, env: &mut Env<'_>, position: usize) {
+        let Some((id, peer)) = self.peers.at_mut(position) else { return };
+        let was_suspect = peer.shown() == Liveness::Suspect;
+        peer.clear_aside(|aside| (aside.accusation, aside.replaced, aside.evidence) = (None, None, None));
+        if was_suspect {
+            peer.since = env.now;
+            env.emit(EventKind::NodeRecovered { node: id.clone() });
         }
-        let has_changed = peer.shown() != before;
-        if has_changed {
-            peer.since = now;
-        }
-        has_changed
     }
 
     /// It has said itself, or others say, which of its refutations is its last. True: the number has risen. `is_own_word`: it

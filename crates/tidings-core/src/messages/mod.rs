@@ -24,8 +24,8 @@ use alloc::collections::VecDeque;
 use bytes::Bytes;
 
 use crate::id::NodeId;
-use crate::knowledge::Moment;
 use crate::limits::Limits;
+use crate::time::Moment;
 use crate::wire::tidings::{NodeHash, Refusal, UserMessage};
 use broadcasts::Broadcasts;
 use inbox::Inbox;
@@ -37,9 +37,6 @@ pub(crate) use outbox::{Outgoing, WIRE_OVERHEAD};
 pub(crate) use recent::Noted;
 
 pub use message::{Message, MessageError, MessageId, MessageKind, Response};
-
-/// The maximum size of a broadcast or a query, in bytes.
-pub const MAX_BROADCAST_BYTES: usize = 1_200;
 
 /// What a message takes beside its body. The same on every machine, so that a recording plays everywhere.
 const OVERHEAD: usize = 128;

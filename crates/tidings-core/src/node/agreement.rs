@@ -10,17 +10,14 @@ use super::{Node, patience};
 use crate::agreement::{DialectClaim, Heard};
 use crate::config::Dialect;
 use crate::dialect::aiocluster;
-use crate::dialect::tidings::{Purpose, Tidings};
-use crate::error::Rejected;
+use crate::dialect::tidings::Tidings;
 use crate::event::EventKind;
-use crate::exchange::{Next, Stage, Via};
+use crate::exchange::{Next, Purpose, Rejected, Stage, Via};
 use crate::id::{Address, NodeId};
-use crate::identity::PeerIdentity;
-use crate::knowledge::Moment;
-use crate::members::Proof;
+use crate::identity::{PeerIdentity, Proof};
 use crate::settings::Settings;
 use crate::snapshot::Liveness;
-use crate::time::Instant;
+use crate::time::{Instant, Moment};
 use crate::wire::tidings::{Kind, decode_known, hash_of};
 
 /// Who makes a claim about the dialect, and when it was written: at `written`, or up to `transit` before.
@@ -72,11 +69,14 @@ impl Node {
                 // Each of them has answered somebody's question whether it lives.
                 let live = members.with_liveness(Liveness::Live);
                 live.for_each(|(id, _)| self.dials.answered(id.gossip_advertise_addr()));
+                members.note_changes(false);
                 self.tidings = None;
+                self.exchanges.forget_pending();
                 self.knowledge.messages.end();
             }
             Dialect::Tidings => {
                 members.go_by_verdicts(&env);
+                members.note_changes(true);
                 self.tidings = Some(Box::new(Tidings::resume(&self.knowledge, at)));
             }
         }
@@ -106,14 +106,14 @@ impl Node {
         }
         match self.tidings {
             Some(_) => self.dial_message(at, to, Purpose::Try),
-            None => self.open_exchange(at, to, false),
+            None => self.open_exchange(at, to, Purpose::Try),
         };
     }
 
     /// A packet for somebody of whom it is not known what he understands: a Syn, and `message` behind it. A Python node reads
     /// the one, and a node of ours the other.
     pub(super) fn greet(&mut self, at: Moment, to: &Address, message: &Bytes) -> Bytes {
-        let syn = self.dialect.syn(&mut self.knowledge, at, to, false);
+        let syn = self.aiocluster.syn(&mut self.knowledge, at, to, false);
         let mut both = BytesMut::with_capacity(syn.len() + message.len());
         both.extend_from_slice(&syn);
         both.extend_from_slice(message);
@@ -131,7 +131,7 @@ impl Node {
         let (cluster_id, message) = (decoded.packet.cluster_id, decoded.packet.message);
         let id = message.own.as_ref().and_then(|own| named(&own.node)).cloned();
         if id.is_some() && cluster_id != self.knowledge.cluster_id {
-            self.dialect.tell_other_cluster(&mut self.knowledge, &cluster_id, id);
+            self.aiocluster.tell_other_cluster(&mut self.knowledge, &cluster_id, id);
             return Err((None, Rejected::OtherCluster { cluster_id }));
         }
         let id = id.filter(|id| hash_of(&self.knowledge.cluster_id, id) == message.sender && id != self.id());
@@ -141,14 +141,8 @@ impl Node {
             _ => None,
         };
         if let Some(id) = &id {
-            if let Err(held) = peer.check(id) {
-                return Err((None, Rejected::WrongName { claimed_id: id.clone(), held: held.clone() }));
-            }
-            let proof = match &dialled {
-                _ if peer.proves(id) => Proof::Certificate,
-                Some(to) if to == id.gossip_advertise_addr() => Proof::Address,
-                _ => Proof::Presence,
-            };
+            let is_certified = self.identify(at, id, peer).map_err(|rejected| (None, rejected))?;
+            let proof = self.admit(dialled.as_ref(), id, is_certified).map_err(|rejected| (None, rejected))?;
             self.exchanges.introduce(via, id);
             let from = Claimant { id, proof, written: at.now, transit: Duration::ZERO };
             self.hear_claim(at, from, Some(claim));

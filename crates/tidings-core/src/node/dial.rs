@@ -3,8 +3,7 @@
 use core::fmt;
 
 use super::Node;
-use crate::dialect::tidings::Purpose;
-use crate::exchange::ExchangeId;
+use crate::exchange::{ExchangeId, Purpose};
 use crate::id::Address;
 use crate::time::Instant;
 
@@ -49,7 +48,7 @@ impl Node {
         }
         let is_opened = match self.tidings {
             Some(_) => self.dial_message(at, address.clone(), Purpose::Try),
-            None => self.open_exchange(at, address.clone(), false),
+            None => self.open_exchange(at, address.clone(), Purpose::Try),
         };
         let opened = self.transmits.back().filter(|_| is_opened);
         opened.map(|transmit| transmit.exchange).ok_or(DialError::Busy)

@@ -1,12 +1,12 @@
 //! Leaves the cluster gracefully.
 
 use super::Node;
-use crate::dialect::tidings::Purpose;
 use crate::event::EventKind;
+use crate::exchange::Purpose;
 use crate::farewell::Farewell;
 use crate::id::NodeId;
-use crate::knowledge::{Knowledge, Moment};
-use crate::time::Instant;
+use crate::knowledge::Knowledge;
+use crate::time::{Instant, Moment};
 
 impl Node {
     /// Starts to leave gracefully, so that peers report this node as left, not dead. The node notifies several live
@@ -19,7 +19,7 @@ impl Node {
         }
         let version = self.knowledge.own.mark_left(at.now);
         self.farewell = Some(Farewell::new(at.now, version, &self.knowledge.config));
-        self.own_changed(at);
+        self.follow_and_dial();
         self.dial_for_farewell(at);
         self.finish_farewell();
     }
@@ -30,9 +30,10 @@ impl Node {
         let targets = farewell.targets(members, random);
         let version = farewell.version();
         for target in targets {
+            let purpose = Purpose::Farewell { version };
             let is_dialled = match self.tidings {
-                Some(_) => self.dial_message(at, target, Purpose::Farewell { version }),
-                None => self.open_exchange(at, target, true),
+                Some(_) => self.dial_message(at, target, purpose),
+                None => self.open_exchange(at, target, purpose),
             };
             if !is_dialled && let Some(farewell) = &mut self.farewell {
                 farewell.exchange_over(None, true);

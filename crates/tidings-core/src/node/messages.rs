@@ -6,9 +6,9 @@ use super::Node;
 use crate::dialect::tidings::Tidings;
 use crate::exchange::Via;
 use crate::id::{Address, NodeId};
-use crate::knowledge::{Knowledge, Moment};
+use crate::knowledge::Knowledge;
 use crate::messages::{Message, MessageError, MessageId, Response};
-use crate::time::Instant;
+use crate::time::{Instant, Moment};
 
 /// # Messages
 ///
@@ -105,7 +105,7 @@ impl Node {
         }
         let tidings = self.tidings.as_mut().ok_or(MessageError::OtherDialect)?;
         let done = act(tidings, &mut self.knowledge, at);
-        self.dial_messages();
+        self.follow_and_dial();
         done
     }
 

@@ -7,12 +7,12 @@ use core::time::Duration;
 use super::Node;
 use crate::conflict::Conflict;
 use crate::exchange::ExchangeId;
-use crate::id::NodeId;
-use crate::members::{Contact, Peer};
-use crate::snapshot::{Liveness, Member, Snapshot};
+use crate::id::{Address, NodeId};
+use crate::members::Peer;
+use crate::snapshot::{Contact, Liveness, Member, Snapshot};
 use crate::state::{LEFT_KEY, NodeState, VersionedValue};
 use crate::suspicion::Detector;
-use crate::time::Instant;
+use crate::time::{Instant, Moment};
 
 impl Node {
     /// Everything that this node knows at the moment. Snapshots share key-values instead of copying them.
@@ -40,6 +40,25 @@ impl Node {
         let members = &self.knowledge.members;
         let (id, peer) = members.get_full(members.holder(name)?)?;
         Some(self.view(now).member(id, peer))
+    }
+
+    /// The member that advertises this address, and a live one if there are several. `None` if there is none.
+    #[must_use]
+    pub fn member_at(&self, now: Instant, address: &Address) -> Option<Member> {
+        let (id, peer) = self.peer_at(address)?;
+        Some(self.view(now).member(id, peer))
+    }
+
+    /// The live member whose newer key-values have been missing here for longest, and for how long nothing of them has
+    /// arrived. `None` if there is none. Only in [`Dialect::Tidings`](crate::Dialect).
+    ///
+    /// News is under way for moments. If it is missing for longer than that, messages with long values may not arrive,
+    /// for example because of the path's MTU.
+    #[must_use]
+    pub fn missing_key_values(&self, now: Instant) -> Option<(NodeId, Duration)> {
+        let at = Moment { now: now.max(self.now), active: self.clock.at(self.now) };
+        let (id, missing_for) = self.tidings.as_ref()?.missing(at)?;
+        Some((id.clone(), missing_for))
     }
 
     /// Whether this run of a node is live, as far as this node knows. For this node itself, whether it has not left.
@@ -110,8 +129,9 @@ impl Node {
         self.knowledge.health.failure_ratio()
     }
 
-    /// The fraction of known members that are still live, from 0 to 1, as of the last round. Members that left or
-    /// were forgotten do not count, nor does this node. It is 1 if no other member was known. Below 0.5, this node is
+    /// The fraction of members that did not vanish, from 0 to 1, as of the last round. Members that left or were
+    /// forgotten do not count, nor does this node. Members that died count for a minute (60 rounds, if that is longer),
+    /// and as long as the value is below 0.5. It is 1 if no other member was known. Below 0.5, this node is
     /// cut off from most of its cluster, or most of the cluster is down; see [`EventKind::Isolated`](crate::EventKind::Isolated).
     #[must_use]
     pub fn reachable_ratio(&self) -> f64 {

@@ -1,14 +1,19 @@
 //! Rounds: selects the peers, and opens the exchanges.
 
 use alloc::string::String;
+use alloc::vec::Vec;
 
 use super::{Node, patience};
 use crate::dialect::aiocluster::{MOST_AT_ONE_ADDRESS, round};
-use crate::exchange::{Aim, Transmit};
+use crate::exchange::{Purpose, Transmit};
 use crate::id::{Address, NodeId};
-use crate::knowledge::{Knowledge, Moment};
+use crate::knowledge::Knowledge;
 use crate::members::Peer;
 use crate::snapshot::Liveness;
+use crate::time::Moment;
+
+/// While no node is live, seeds that hang are dialled again up to so many open exchanges.
+const MOST_HANGING: usize = 16;
 
 impl Node {
     pub(super) fn run_round(&mut self, at: Moment) {
@@ -23,7 +28,7 @@ impl Node {
         if self.tidings.is_some() {
             return self.run_message_round(at);
         }
-        self.dialect.maintain(&mut self.knowledge, at);
+        self.aiocluster.maintain(&mut self.knowledge, at);
         self.look_back(at);
         if self.tidings.is_some() {
             return self.run_message_round(at);
@@ -36,7 +41,11 @@ impl Node {
         let reach = round::Reach { avoided: &avoided, dials: &self.dials, detector };
         let targets = round::targets(members, &self.seeds, reach, at, config, random, stats);
         for target in targets {
-            self.open_exchange(at, target, false);
+            self.open_exchange(at, target, Purpose::Try);
+        }
+        if self.knowledge.members.live_len() == 0 {
+            // One is among the targets.
+            self.begin_seed_search(at, &avoided, 1);
         }
         if let Some(farewell) = &mut self.farewell {
             farewell.try_again();
@@ -44,29 +53,54 @@ impl Node {
         }
     }
 
+    /// Nobody is live here, so seeds are dialled until one answers. `dialled`: how many this round has dialled already.
+    pub(super) fn begin_seed_search(&mut self, at: Moment, avoided: &[Address], dialled: usize) {
+        let mut seeds: Vec<Address> = self.seeds.iter().filter(|seed| !avoided.contains(seed)).cloned().collect();
+        let others = seeds.len().saturating_sub(1);
+        self.knowledge.random.choose(&mut seeds, others);
+        // One that hangs may have lost a packet, or run again. It is dialled again if there is room for that.
+        seeds.sort_by_key(|seed| self.exchanges.is_dialling(seed));
+        let idle = seeds.iter().filter(|seed| !self.exchanges.is_dialling(seed)).count();
+        let room =
+            if self.tidings.is_some() { MOST_HANGING.saturating_sub(self.exchanges.dialled()).max(1) } else { 0 };
+        seeds.truncate(idle.max(room));
+        self.seed_search.begin(at.now, dialled, seeds);
+    }
+
+    /// Dials the next seeds, if nobody has answered by now.
+    pub(super) fn search_seeds(&mut self, at: Moment) {
+        for seed in self.seed_search.next(at.now) {
+            match self.tidings {
+                Some(_) => self.dial_message(at, seed, Purpose::Try),
+                None => self.open_exchange(at, seed, Purpose::Try),
+            };
+        }
+    }
+
     /// Finds out whether this node is cut off from most of those that it knew.
     pub(super) fn look_at_reach(&mut self) {
-        let members = &self.knowledge.members;
-        let by_heartbeats = || (members.live_len(), members.lost_len());
-        let (live, lost) = self.tidings.as_ref().map_or_else(by_heartbeats, |tidings| tidings.reach(&self.knowledge));
+        let (members, then) = (&self.knowledge.members, self.reach.counts_from(self.now, &self.knowledge.config));
+        let by_heartbeats = || (members.live_len(), members.lost_since(then));
+        let tidings = self.tidings.as_ref();
+        let (live, lost) = tidings.map_or_else(by_heartbeats, |tidings| tidings.reach(&self.knowledge, then));
         if let Some(news) = self.reach.note(live, lost).filter(|_| !self.has_left) {
             self.knowledge.emit(news);
         }
     }
 
     /// Opens an exchange in aiocluster's dialect, unless too many are open, or one with this address.
-    pub(super) fn open_exchange(&mut self, at: Moment, to: Address, tells_farewell: bool) -> bool {
+    pub(super) fn open_exchange(&mut self, at: Moment, to: Address, purpose: Purpose) -> bool {
         if self.refuses_dial(&to) {
             return false;
         }
         let dialled = self.exchanges.dialled() + self.exchanges.aborts().len();
         let is_full = dialled >= self.knowledge.config.max_concurrent_gossip;
-        if is_full || (!tells_farewell && self.exchanges.is_dialling(&to)) {
+        if is_full || (purpose == Purpose::Try && self.exchanges.is_dialling(&to)) {
             self.knowledge.stats.exchanges_not_opened += 1;
             return false;
         }
         let is_proven = self.seeds.contains(&to) || self.dials.is_proven(&to);
-        let packet = self.dialect.syn(&mut self.knowledge, at, &to, is_proven);
+        let packet = self.aiocluster.syn(&mut self.knowledge, at, &to, is_proven);
         self.knowledge.stats.dials_unproven += u64::from(!is_proven);
         let peer = self.peer_at(&to);
         let to_live = peer.is_some_and(|(_, peer)| peer.liveness() == Liveness::Live);
@@ -76,8 +110,7 @@ impl Node {
         let tls_name = self.knowledge.demanded(tls_name, to_live);
         // Where a node that may well be dead does not answer, that says nothing of this one.
         let counts = to_live && !is_overdue;
-        let aim = Aim { to_live: counts, tells_farewell, is_probe: false };
-        let exchange = self.exchanges.dial(patience(&self.knowledge.config, at), to.clone(), aim);
+        let exchange = self.exchanges.dial(patience(&self.knowledge.config, at), to.clone(), purpose, counts);
         self.knowledge.stats.exchanges_opened += 1;
         let connect_timeout = self.knowledge.config.exchange_timeouts.connect;
         self.transmits.push_back(Transmit { exchange, to, tls_name, packet, connect_timeout });

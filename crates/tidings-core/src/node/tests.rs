@@ -13,7 +13,7 @@ use chacha20::rand_core::SeedableRng;
 
 use super::*;
 use crate::dialect::aiocluster::PROTOCOL_REVISION;
-use crate::error::Rejected;
+use crate::exchange::Rejected;
 use crate::reconcile::Delta;
 use crate::settings::Settings;
 use crate::snapshot::Liveness;

@@ -10,14 +10,14 @@ use super::{Node, patience};
 use crate::agreement::DialectClaim;
 use crate::config::ExchangeTimeouts;
 use crate::dialect::aiocluster;
-use crate::dialect::tidings::{Dial, From, Purpose, Step};
-use crate::error::Rejected;
-use crate::exchange::{Aim, Next, Patience, Stage, Transmit, Via};
+use crate::dialect::tidings::{Dial, From, Step};
+use crate::exchange::Rejected;
+use crate::exchange::{Next, Patience, Purpose, Stage, Transmit, Via};
 use crate::id::{Address, NodeId};
-use crate::identity::PeerIdentity;
-use crate::knowledge::Moment;
-use crate::members::{self, Proof, Word};
+use crate::identity::{PeerIdentity, Proof};
+use crate::members::{self, Word};
 use crate::snapshot::Liveness;
+use crate::time::Moment;
 use crate::wire::DecodeError;
 use crate::wire::tidings::{Kind, Message, Named, decode_known, hash_of};
 
@@ -41,19 +41,19 @@ impl Node {
         self.knowledge.own.incarnation
     }
 
-    /// The own key-values may have changed.
-    pub(super) fn own_changed(&mut self, at: Moment) {
-        if let Some(tidings) = &mut self.tidings {
-            tidings.own_changed(&self.knowledge, at);
-        }
-    }
-
     pub(super) fn wake_tidings(&mut self, at: Moment) {
         if let Some(tidings) = &mut self.tidings {
-            tidings.own_changed(&self.knowledge, at);
+            while let Some(pending) = self.exchanges.next_late(at.now) {
+                tidings.failed(&mut self.knowledge, at, pending, None);
+                // Not where an exchange was refused, or cannot be opened: the next one would fail as soon, without end.
+                if pending.purpose.asks_for_lacking() {
+                    let asking = self.exchanges.pending().filter(|purpose| purpose.asks_for_lacking());
+                    tidings.ask_another(&mut self.knowledge, asking.count());
+                }
+            }
             tidings.wake(&mut self.knowledge, at);
         }
-        self.dial_messages();
+        self.follow_and_dial();
         if self.tidings.as_ref().is_some_and(|tidings| tidings.is_isolated() && !self.reach.is_isolated()) {
             self.look_at_reach();
         }
@@ -64,19 +64,25 @@ impl Node {
         self.dials.begin_round(at.now, |address| members.at(address).next().is_some());
         let mut avoided = self.self_reach.avoided(at.now);
         avoided.push(self.knowledge.config.node_id.gossip_advertise_addr().clone());
-        if let Some(tidings) = &mut self.tidings {
-            tidings.round(&mut self.knowledge, at, &self.seeds, &avoided);
+        if let Some(tidings) = &mut self.tidings
+            && tidings.round(&mut self.knowledge, at, &self.seeds, &avoided)
+        {
+            self.begin_seed_search(at, &avoided, 0);
         }
-        self.dial_messages();
+        self.follow_and_dial();
         if let Some(farewell) = &mut self.farewell {
             farewell.try_again();
             self.dial_for_farewell(at);
         }
     }
 
-    /// Opens the exchanges that the dialect wants.
-    pub(super) fn dial_messages(&mut self) {
+    /// Has the dialect follow what has changed, and opens the exchanges that it wants. After every input and command that can
+    /// change anything.
+    pub(super) fn follow_and_dial(&mut self) {
         let at = Moment { now: self.now, active: self.clock.at(self.now) };
+        if let Some(tidings) = &mut self.tidings {
+            tidings.follow(&mut self.knowledge, at, true);
+        }
         while let Some(Dial { to, purpose }) = self.tidings.as_mut().and_then(|tidings| tidings.next_dial()) {
             let is_dialled = self.dial_message(at, to, purpose);
             if let Purpose::Deliver(to) = purpose
@@ -96,12 +102,13 @@ impl Node {
         if self.refuses_dial(&to) {
             return false;
         }
-        let is_gossip =
-            matches!(purpose, Purpose::Round(_) | Purpose::News(_) | Purpose::Try | Purpose::Farewell { .. });
         let (config, exchanges) = (&self.knowledge.config, &self.exchanges);
         let (dialled, probes) = (exchanges.dialled(), exchanges.probes());
-        let is_full =
-            if is_gossip { dialled - probes >= config.max_concurrent_gossip } else { probes >= config.max_probes() };
+        let is_full = if purpose.is_probe() {
+            probes >= config.max_probes()
+        } else {
+            dialled - probes >= config.max_concurrent_gossip
+        };
         if is_full || dialled + exchanges.aborts().len() >= config.max_dialled() {
             self.knowledge.stats.exchanges_not_opened += 1;
             return false;
@@ -110,12 +117,14 @@ impl Node {
         let chosen = self.tidings.as_ref().and_then(|tidings| tidings.dialled(&self.knowledge, purpose));
         let peer = chosen.or_else(|| self.peer_at(&to));
         let is_live = peer.is_some_and(|(_, peer)| peer.liveness() == Liveness::Live);
+        let silent_after = self.datagram_patience(at.now, &to, purpose, peer.map(|(_, peer)| peer));
+        let reader = peer.map(|(id, _)| hash_of(&self.knowledge.cluster_id, id));
         let tls_name = peer.and_then(|(id, _)| id.tls_name()).map(String::from);
         let tls_name = self.knowledge.demanded(tls_name, is_live);
         // Who does not know it after all asks.
         let delivers = matches!(purpose, Purpose::Deliver(_));
         let is_known = !delivers && is_live && self.tidings.as_ref().is_some_and(|tidings| tidings.has_joined());
-        let void_after = timeouts.connect + timeouts.packet;
+        let void_after = timeouts.connect + timeouts.packet + silent_after.unwrap_or_default();
         let patience = Patience { now: at.now, active: at.active, timeouts: &timeouts };
         let Some(tidings) = &mut self.tidings else { return false };
         let is_announced = tidings.has_more(purpose);
@@ -125,15 +134,12 @@ impl Node {
             packet = self.greet(at, &to, &packet);
         }
         let Some(tidings) = &mut self.tidings else { return false };
-        let aim = Aim {
-            to_live: matches!(purpose, Purpose::Round(_)),
-            tells_farewell: matches!(purpose, Purpose::Farewell { .. }),
-            is_probe: !is_gossip,
-        };
-        let exchange = self.exchanges.dial_message(patience, to.clone(), is_announced, aim);
-        tidings.opened(&self.knowledge, at, exchange, purpose);
+        // The connection that follows a datagram in vain needs its time, too: twice as many round trips.
+        let late_at = at.now + tidings.timeout(&self.knowledge).max(silent_after.unwrap_or_default() * 8 / 3);
+        let exchange = self.exchanges.dial_message(patience, to.clone(), (purpose, is_announced), late_at);
         self.knowledge.stats.exchanges_opened += 1;
-        self.transmits.push_back(Transmit { exchange, to, tls_name, packet, connect_timeout: timeouts.connect });
+        let transmit = Transmit { exchange, to, tls_name, packet, connect_timeout: timeouts.connect };
+        self.open(at, transmit, reader.zip(silent_after));
         true
     }
 
@@ -148,7 +154,7 @@ impl Node {
         let (cluster_id, message) = (decoded.packet.cluster_id, decoded.packet.message);
         if message.own.is_some() && cluster_id != self.knowledge.cluster_id {
             let from = message.own.as_ref().and_then(|own| named(&own.node)).cloned();
-            self.dialect.tell_other_cluster(&mut self.knowledge, &cluster_id, from);
+            self.aiocluster.tell_other_cluster(&mut self.knowledge, &cluster_id, from);
             // The other side learns of it the same way.
             let answer = matches!(stage, Stage::Syn { .. }).then(|| self.who_are_you(Kind::Answer)).flatten();
             return Err((answer, Rejected::OtherCluster { cluster_id }));
@@ -196,56 +202,30 @@ impl Node {
         message: &Message,
         peer: &PeerIdentity,
     ) -> Taken {
-        if let Err(held) = peer.check(id) {
-            return Err((None, Rejected::WrongName { claimed_id: id.clone(), held: held.clone() }));
-        }
-        let is_certified = peer.proves(id);
-        if is_certified {
-            self.check_name(at, id).map_err(|rejected| (None, rejected))?;
-        }
+        let is_certified = self.identify(at, id, peer).map_err(|rejected| (None, rejected))?;
         if id == self.id() {
-            return Err((self.hear_itself(at, &stage, message), Rejected::OwnPacket));
+            return Err((self.hear_own_message(at, &stage, message), Rejected::OwnPacket));
         }
         let hash = message.sender;
-        let (from, to, is_announced, is_opening, acknowledged) = match &stage {
+        let unexpected = || (None, Rejected::UnexpectedMessage { got: name_of(message.kind) });
+        let is_first = matches!(stage, Stage::Syn { .. });
+        let (to, (lived, slack, transit), is_opening, is_announced, acknowledged) = match stage {
             Stage::Syn { accepted_at, may_have_waited } => {
-                let transit = Duration::from_millis(message.void_after_ms.into()) + *may_have_waited;
-                let proof = if is_certified { Proof::Certificate } else { Proof::Presence };
-                (
-                    From { id, hash, proof, lived: *accepted_at, slack: *may_have_waited, transit },
-                    None,
-                    false,
-                    true,
-                    None,
-                )
+                let transit = Duration::from_millis(message.void_after_ms.into()) + may_have_waited;
+                let slack = may_have_waited + self.datagrams.transit(via.exchange());
+                (None, (accepted_at, slack, transit), true, false, None)
             }
+            Stage::Message { from: Some(from), .. } if from != *id => return Err(unexpected()),
             Stage::Message { to, asked_at, from, is_announced, acknowledged } => {
-                if from.as_ref().is_some_and(|from| from != id) {
-                    return Err((None, Rejected::UnexpectedMessage { got: name_of(message.kind) }));
-                }
-                if let Some(to) = to
-                    && self.is_wrong_peer(to, id)
-                {
-                    return Err((None, Rejected::WrongPeer { dialled: to.clone(), got: id.clone() }));
-                }
-                let proof = match (is_certified, to) {
-                    (true, _) => Proof::Certificate,
-                    (false, Some(to)) if id.gossip_advertise_addr() == to => Proof::Address,
-                    (false, _) => Proof::Presence,
-                };
-                let lived = *asked_at;
                 let is_opening = to.is_none() && from.is_none();
-                let from = From { id, hash, proof, lived, slack: Duration::ZERO, transit: Duration::ZERO };
-                (from, to.clone(), *is_announced, is_opening, *acknowledged)
+                (to, (asked_at, Duration::ZERO, Duration::ZERO), is_opening, is_announced, acknowledged)
             }
-            _ => return Err((None, Rejected::UnexpectedMessage { got: name_of(message.kind) })),
+            _ => return Err(unexpected()),
         };
-        self.bind_name(id, is_certified);
-        if let Some(to) = &to {
-            self.self_reach.reached_another(to);
-            self.dials.answered_again(to);
-        }
+        let proof = self.admit(to.as_ref(), id, is_certified).map_err(|rejected| (None, rejected))?;
+        to.iter().for_each(|to| self.dials.answered_again(to));
         self.introduce(via, id);
+        let from = From { id, hash, proof, lived, slack, transit };
         let claimant = Claimant { id, proof: from.proof, written: from.lived, transit: from.transit };
         let claim = DialectClaim { changes: message.dialect_changes, aiocluster_heard_ms: None };
         if self.hear_claim(at, claimant, Some(claim)) {
@@ -254,10 +234,11 @@ impl Node {
         }
         let Some(tidings) = &mut self.tidings else { return Err((None, Rejected::UnknownExchange)) };
         let knowledge = &mut self.knowledge;
-        let answered = match message.kind {
-            Kind::Answer => tidings.answered(knowledge, at, via.exchange(), hash, from.lived),
-            _ => None,
-        };
+        let pending = if message.kind == Kind::Answer { self.exchanges.take_pending(via.exchange()) } else { None };
+        if message.kind == Kind::Answer {
+            tidings.answered(knowledge, at, pending, hash, from.lived);
+        }
+        let answered = pending.map(|pending| pending.purpose);
         let Step { message: answer, reads_on } = match via {
             Via::Accepted(_) if is_opening => tidings.answer(knowledge, at, from, message),
             Via::Accepted(_) => tidings.reply(knowledge, at, from, message),
@@ -274,7 +255,7 @@ impl Node {
         };
         let next = if reads_on {
             // What comes next may be a copy of what has come already, so it proves no life later than the first question.
-            let asked_at = if matches!(stage, Stage::Syn { .. }) { at.now } else { from.lived };
+            let asked_at = if is_first { at.now } else { from.lived };
             let from = Some(id.clone());
             self.exchanges.wait_for(via, Stage::Message { to, asked_at, from, is_announced: false, acknowledged });
             Next::Read
@@ -301,29 +282,25 @@ impl Node {
         Ok(self.tidings.as_ref().and_then(|tidings| tidings.id_of(&self.knowledge, message.sender)).cloned())
     }
 
-    /// A message came from this node's own id: it has dialled itself, or another process goes by its id.
-    fn hear_itself(&mut self, at: Moment, stage: &Stage, message: &Message) -> Option<Bytes> {
-        if message.run != self.knowledge.run {
-            let id = self.id().clone();
-            let report = members::Report {
-                id: &id,
-                run: Some(message.run),
-                word: Word::Own(Proof::Presence),
-                written: at.now,
-                silence: Some(Duration::ZERO),
-                allowance: Duration::ZERO,
-                lives: None,
-                heartbeat: message.counter,
-                max_version: 0,
-                complete_version: 0,
-                last_gc_version: 0,
-                released_version: None,
-            };
-            let (members, mut env) = self.knowledge.members(at);
-            members.hear_of_namesake(&mut env, &report);
-        } else if let Stage::Message { to: Some(to), .. } = stage {
-            self.self_reach.reached_itself(at.now, to, self.knowledge.config.gossip_interval);
-        }
+    /// A message came from this node's own id. Gives the answer.
+    fn hear_own_message(&mut self, at: Moment, stage: &Stage, message: &Message) -> Option<Bytes> {
+        let id = self.id().clone();
+        let report = members::Report {
+            id: &id,
+            run: Some(message.run),
+            word: Word::Own(Proof::Presence),
+            written: at.now,
+            silence: Some(Duration::ZERO),
+            allowance: Duration::ZERO,
+            lives: None,
+            heartbeat: message.counter,
+            max_version: 0,
+            complete_version: 0,
+            last_gc_version: 0,
+            released_version: None,
+        };
+        let dialled = if let Stage::Message { to, .. } = stage { to.as_ref() } else { None };
+        self.hear_itself(at, dialled, &report);
         // The side that dialled learns from the answer whom it has reached.
         matches!(stage, Stage::Syn { .. }).then(|| self.who_are_you(Kind::Answer)).flatten()
     }

@@ -21,7 +21,7 @@ impl Node {
         let mut changes = Vec::new();
         let version = self.knowledge.own.set(at.now, key, value, lifetime, &mut changes);
         self.knowledge.emit_own_changes(at, changes);
-        self.own_changed(at);
+        self.follow_and_dial();
         Ok(version)
     }
 
@@ -35,7 +35,7 @@ impl Node {
         let mut changes = Vec::new();
         let version = self.knowledge.own.delete(at.now, key, &mut changes);
         self.knowledge.emit_own_changes(at, changes);
-        self.own_changed(at);
+        self.follow_and_dial();
         Ok(version)
     }
 
@@ -50,7 +50,7 @@ impl Node {
         let mut changes = Vec::new();
         let version = self.knowledge.own.delete_after_ttl(at.now, key, &mut changes);
         self.knowledge.emit_own_changes(at, changes);
-        self.own_changed(at);
+        self.follow_and_dial();
         Ok(version)
     }
 
@@ -58,12 +58,12 @@ impl Node {
     /// again. Returns the number of keys.
     ///
     /// Use it after a Python node has joined through another Python node and permanently lacks some of this node's
-    /// keys (see docs/protocol.md). It sends all keys through the cluster again. Between tidings nodes it is never
-    /// needed.
+    /// keys (see docs/protocol-aiocluster.md). It sends all keys through the cluster again. Between tidings nodes it is
+    /// never needed.
     pub fn republish(&mut self, now: Instant) -> usize {
         let at = self.moment(now);
-        let count = self.dialect.republish(&mut self.knowledge, at);
-        self.own_changed(at);
+        let count = self.aiocluster.republish(&mut self.knowledge, at);
+        self.follow_and_dial();
         count
     }
 
@@ -107,7 +107,7 @@ impl Node {
         let version = own.state().max_version();
         self.knowledge.own = own;
         self.knowledge.emit_own_changes(at, changes);
-        self.own_changed(at);
+        self.follow_and_dial();
         Ok(version)
     }
 }

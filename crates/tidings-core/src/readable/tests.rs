@@ -98,7 +98,9 @@ fn events_read_back_and_are_named_as_they_name_themselves() {
         let event = Event { sequence, kind };
         let text = to_value(&event).unwrap();
         let names: Vec<&String> = text["kind"].as_object().unwrap().keys().collect();
-        assert_eq!(names, [event.kind.name()]);
+        #[expect(deprecated, reason = "the name of the variant, as it is serialised")]
+        let name = event.kind.name();
+        assert_eq!(names, [name]);
         assert_eq!(from_value::<Event>(text).unwrap(), event);
     }
 }

@@ -104,12 +104,11 @@ pub(crate) fn pack(news: &[News<'_>], budget: Budget, lengths: &impl Lengths, ra
         let (news, smallest) = (measure.news, measure.smallest);
         // No more can have something of what is left.
         let sharing = (order.len() - position).min(left / smallest_from[position].max(1)).max(1);
-        let share = left / sharing;
         let room = if position == lead {
             left += core::mem::take(&mut reserved);
-            share.max(smallest).min(left)
+            (left / sharing).max(smallest).min(left)
         } else {
-            share
+            left / sharing
         };
         let whole_len = measure.len(lengths);
         let (node_delta, len) = match () {

@@ -2,7 +2,7 @@
 
 use alloc::borrow::Cow;
 use core::fmt;
-use core::net::IpAddr;
+use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
 
 use serde::{Deserialize, Serialize, Serializer};
@@ -134,6 +134,19 @@ pub enum Input<'a> {
         /// The query.
         query: MessageId,
     },
+    /// [`Node::set_max_datagram_bytes`].
+    SetMaxDatagramBytes {
+        /// The length.
+        bytes: usize,
+    },
+    /// [`Node::handle_datagram`].
+    Datagram {
+        /// Where it came from.
+        from: SocketAddr,
+        /// Its payload.
+        #[serde(serialize_with = "as_bytes")]
+        datagram: &'a [u8],
+    },
 }
 
 fn as_bytes<S: Serializer>(bytes: &&[u8], serializer: S) -> Result<S::Ok, S::Error> {
@@ -171,6 +184,8 @@ impl Input<'_> {
             Input::Answer { query, body } => Answer::from(&node.answer(now, query, body)),
             Input::Receive => Answer::from(&node.receive(now)),
             Input::EndQuery { query } => Answer::from(&node.end_query(now, *query)),
+            Input::SetMaxDatagramBytes { bytes } => Answer::from(&node.set_max_datagram_bytes(now, *bytes)),
+            Input::Datagram { from, datagram } => Answer::from(&node.handle_datagram(now, *from, datagram)),
         };
         (answer, None)
     }
@@ -208,6 +223,8 @@ impl fmt::Display for Input<'_> {
             Input::Query { body, timeout } => write!(f, "ask all with {} bytes, for {timeout:?}", body.len()),
             Input::Answer { query, body } => write!(f, "answer {} with {} bytes", query.from, body.len()),
             Input::Receive => f.write_str("take a message out of the inbox"),
+            Input::SetMaxDatagramBytes { bytes } => write!(f, "use datagrams of up to {bytes} bytes"),
+            Input::Datagram { from, datagram } => write!(f, "a datagram of {} bytes comes from {from}", datagram.len()),
             Input::EndQuery { .. } => f.write_str("wait for no more answers to a query"),
         }
     }

@@ -15,7 +15,7 @@
 //!   the caller [takes](Recorder::take) the bytes and writes them where it likes. While it is not recording, the
 //!   overhead is one check of an `Option` per call.
 //! - [`Recording`] reads the bytes and yields the [`Step`]s. It accepts any input without panicking, and allocates
-//!   memory only in proportion to it.
+//!   memory only in proportion to it. [`Steps`] does the same without the state.
 //! - [`replay`] replays a recording and fails at the first output that differs. [`play`] continues to the end.
 //!
 //! # The bytes
@@ -29,31 +29,36 @@
 //!
 //! The payloads are this crate's own types, encoded with [postcard](https://postcard.jamesmunns.com). A checkpoint
 //! contains all fields of the node, so none can be forgotten. As a consequence, other versions of this crate may be
-//! unable to read it, and return an error; replay a recording with the version that made it.
+//! unable to read it, and return an error that names the commit which replays the recording. [`Steps`] still reads its
+//! inputs and outputs.
 //!
 //! Outgoing packets are recorded as length and hash, because a replay produces them again. Incoming packets and
 //! events are recorded completely. So **a recording contains every key-value that the node sees, unencrypted**, the
 //! names and addresses of nodes, and the names in their certificates. It never contains private keys, which the node
 //! does not have. Counters are not part of a checkpoint: in a replay, they count from the start of the recording.
 
+mod error;
 mod file;
 mod input;
 mod output;
+mod recording;
 mod replay;
 mod restore;
 
 use alloc::borrow::Cow;
 use alloc::boxed::Box;
 use alloc::vec::Vec;
-use core::net::IpAddr;
+use core::net::{IpAddr, SocketAddr};
 use core::ops::Deref;
 use core::time::Duration;
 
-use crate::error::{ConfigError, ForgetError};
+use crate::datagrams::{Carried, Datagram};
+use crate::error::ConfigError;
 use crate::event::Event;
-use crate::exchange::{Abort, ExchangeId, Outcome, Reply, Transmit, Via};
+use crate::exchange::{Abort, ExchangeId, Outcome, Rejected, Reply, Transmit, Via};
 use crate::id::{Address, NodeId};
 use crate::identity::PeerIdentity;
+use crate::members::ForgetError;
 use crate::messages::{Message, MessageError, MessageId, Response};
 use crate::node::{DialError, Node};
 use crate::state::{Batch, Lifetime, SetError};
@@ -61,9 +66,11 @@ use crate::time::Instant;
 use file::Writer;
 use output::Mark;
 
-pub use file::{End, FORMAT, ReadError, Recording, Step};
+pub use error::ReadError;
+pub use file::FORMAT;
 pub use input::Input;
-pub use output::{Answer, Fingerprint, Output, Sent};
+pub use output::{Answer, Fingerprint, Output, Sent, SentDatagram};
+pub use recording::{End, Recording, Step, Steps};
 pub use replay::{Difference, ReplayError, Replayed, ReplayedStep, play, replay};
 
 /// A [`Node`] whose inputs can be recorded. It has the node's methods and dereferences to the node for reading.
@@ -287,6 +294,26 @@ impl Recorder {
         self.step(now, || Input::SetSeeds { seeds: Cow::Borrowed(&seeds) }, |node| node.set_seeds(seeds.clone()))
     }
 
+    /// See [`Node::set_max_datagram_bytes`].
+    pub fn set_max_datagram_bytes(&mut self, now: Instant, bytes: usize) {
+        self.step(now, || Input::SetMaxDatagramBytes { bytes }, |node| node.set_max_datagram_bytes(now, bytes));
+    }
+
+    /// See [`Node::handle_datagram`].
+    pub fn handle_datagram(&mut self, now: Instant, from: SocketAddr, datagram: &[u8]) -> Option<Rejected> {
+        self.step(now, || Input::Datagram { from, datagram }, |node| node.handle_datagram(now, from, datagram))
+    }
+
+    /// See [`Node::poll_datagram`]. The output is already recorded with the input that caused it.
+    pub fn poll_datagram(&mut self) -> Option<Datagram> {
+        self.node.poll_datagram()
+    }
+
+    /// See [`Node::poll_carried`]. This is not recorded.
+    pub fn poll_carried(&mut self) -> Option<Carried> {
+        self.node.poll_carried()
+    }
+
     /// See [`Node::poll_transmit`]. The output is already recorded with the input that caused it.
     pub fn poll_transmit(&mut self) -> Option<Transmit> {
         self.node.poll_transmit()
@@ -344,34 +371,7 @@ impl Checkpoint {
     }
 }
 
-/// The members in the order in which they stand. Not as a map: what a map asks for at once would be as much as the bytes
-/// say, not as much as there are.
-pub(crate) mod in_order {
-    use alloc::vec::Vec;
-    use core::hash::{BuildHasher, Hash};
-
-    use indexmap::IndexMap;
-    use serde::{Deserialize, Deserializer, Serialize, Serializer};
-
-    pub(crate) fn serialize<K, V, H, S>(map: &IndexMap<K, V, H>, serializer: S) -> Result<S::Ok, S::Error>
-    where
-        K: Serialize,
-        V: Serialize,
-        S: Serializer,
-    {
-        serializer.collect_seq(map)
-    }
-
-    pub(crate) fn deserialize<'de, K, V, H, D>(deserializer: D) -> Result<IndexMap<K, V, H>, D::Error>
-    where
-        K: Deserialize<'de> + Eq + Hash,
-        V: Deserialize<'de>,
-        H: BuildHasher + Default,
-        D: Deserializer<'de>,
-    {
-        Ok(Vec::<(K, V)>::deserialize(deserializer)?.into_iter().collect())
-    }
-}
-
+#[cfg(test)]
+mod released;
 #[cfg(test)]
 mod tests;

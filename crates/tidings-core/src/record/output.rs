@@ -8,10 +8,12 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::error::{ConfigError, ForgetError};
+use crate::datagrams::{Datagram, Recipient};
+use crate::error::ConfigError;
 use crate::event::Event;
-use crate::exchange::{Abort, ExchangeId, Next, Reply, Transmit};
+use crate::exchange::{Abort, ExchangeId, Next, Rejected, Reply, Transmit};
 use crate::id::{Address, NodeId};
+use crate::members::ForgetError;
 use crate::messages::{Message, MessageError, MessageId, Response};
 use crate::node::{DialError, Node};
 use crate::state::SetError;
@@ -33,6 +35,20 @@ pub struct Output {
     pub responses: Vec<Response>,
     /// The next timeout, from [`Node::poll_timeout`].
     pub timeout: Option<Instant>,
+    /// The datagrams to send, from [`Node::poll_datagram`].
+    // Released recordings have none, so they are written behind the rest.
+    #[serde(skip)]
+    pub datagrams: Vec<SentDatagram>,
+}
+
+/// A recorded [`Datagram`].
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct SentDatagram {
+    /// Where to send it.
+    pub to: Recipient,
+    /// What to send.
+    pub payload: Fingerprint,
 }
 
 /// The return value of one of the node's methods.
@@ -70,6 +86,8 @@ pub enum Answer {
     Sent(Result<Option<MessageId>, String>),
     /// From [`Node::receive`].
     Received(Option<Message>),
+    /// From [`Node::handle_datagram`]: why the packet was rejected.
+    Datagram(Option<String>),
 }
 
 /// A recorded [`Transmit`].
@@ -111,6 +129,7 @@ pub(super) struct Mark {
     /// How many wait to be drained.
     aborts: usize,
     responses: usize,
+    datagrams: usize,
 }
 
 impl Mark {
@@ -118,7 +137,8 @@ impl Mark {
         let exchanges = node.exchanges();
         let sequence = node.knowledge().events.last_sequence();
         let responses = node.knowledge().messages.responses().len();
-        Mark { sequence, exchange: exchanges.last_id(), aborts: exchanges.aborts().len(), responses }
+        let (aborts, datagrams) = (exchanges.aborts().len(), node.datagrams().waiting().len());
+        Mark { sequence, exchange: exchanges.last_id(), aborts, responses, datagrams }
     }
 
     /// What is new. The node's outputs stay where they are, to be drained.
@@ -130,12 +150,23 @@ impl Mark {
             events: node.knowledge().events.after(self.sequence).cloned().collect(),
             responses: node.knowledge().messages.responses().iter().skip(self.responses).cloned().collect(),
             timeout: node.poll_timeout(),
+            datagrams: self.datagrams_since(node).map(SentDatagram::from).collect(),
         }
+    }
+
+    pub(super) fn datagrams_since<'a>(&self, node: &'a Node) -> impl Iterator<Item = &'a Datagram> {
+        node.datagrams().waiting().iter().skip(self.datagrams)
     }
 
     pub(super) fn transmits_since<'a>(&self, node: &'a Node) -> impl Iterator<Item = &'a Transmit> {
         let transmits = node.transmits();
         transmits.iter().skip(transmits.partition_point(|transmit| transmit.exchange <= self.exchange))
+    }
+}
+
+impl From<&Datagram> for SentDatagram {
+    fn from(Datagram { to, payload }: &Datagram) -> SentDatagram {
+        SentDatagram { to: to.clone(), payload: Fingerprint::of(payload) }
     }
 }
 
@@ -221,6 +252,12 @@ impl From<&Result<(), MessageError>> for Answer {
     }
 }
 
+impl From<&Option<Rejected>> for Answer {
+    fn from(rejected: &Option<Rejected>) -> Answer {
+        Answer::Datagram(rejected.as_ref().map(ToString::to_string))
+    }
+}
+
 impl From<&Option<Message>> for Answer {
     fn from(message: &Option<Message>) -> Answer {
         Answer::Received(message.clone())
@@ -235,7 +272,7 @@ impl From<&usize> for Answer {
 
 impl fmt::Display for Output {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Output { answer, transmits, aborts, events, responses, timeout } = self;
+        let Output { answer, transmits, aborts, events, responses, timeout, datagrams } = self;
         if *answer != Answer::Nothing {
             writeln!(f, "{answer}")?;
         }
@@ -243,6 +280,9 @@ impl fmt::Display for Output {
             write!(f, "opens {exchange} to {to}")?;
             tls_name.iter().try_for_each(|name| write!(f, ", certified as {name:?}"))?;
             writeln!(f, ", with {packet}")?;
+        }
+        for SentDatagram { to, payload } in datagrams {
+            writeln!(f, "sends {to} {payload}")?;
         }
         for Abort { exchange, deadline, after, .. } in aborts {
             writeln!(f, "cuts {exchange}: {deadline} timeout after {after:?}")?;
@@ -288,6 +328,8 @@ impl fmt::Display for Answer {
             Answer::Dialled(Ok(exchange)) => write!(f, "dials on {exchange}"),
             Answer::Dialled(Err(reason)) | Answer::Sent(Err(reason)) => write!(f, "refuses: {reason}"),
             Answer::Sent(Ok(_)) => f.write_str("takes the message"),
+            Answer::Datagram(Some(reason)) => write!(f, "rejects: {reason}"),
+            Answer::Datagram(None) => f.write_str("takes the datagram"),
             Answer::Received(Some(message)) => write!(f, "gives {} bytes from {}", message.body.len(), message.from),
             Answer::Received(None) => f.write_str("has no message"),
         }

@@ -7,8 +7,9 @@ use core::fmt;
 
 use bytes::Bytes;
 
-use super::file::{End, ReadError, Recording, Step};
+use super::error::ReadError;
 use super::output::{Mark, Output};
+use super::recording::{End, Recording, Step};
 use crate::node::Node;
 use crate::time::Instant;
 
@@ -19,7 +20,7 @@ pub struct ReplayedStep {
     /// The outputs, to compare with the recorded ones.
     pub output: Output,
     /// The complete packets, of which recordings contain only fingerprints: first the reply, then those of newly
-    /// opened exchanges.
+    /// opened exchanges, then datagrams.
     pub packets: Vec<Bytes>,
 }
 
@@ -30,7 +31,8 @@ impl Step<'_> {
         let (answer, reply) = self.input.apply(node, self.at);
         let output = before.output_since(node, answer);
         let packets = reply.into_iter().chain(before.transmits_since(node).map(|transmit| transmit.packet.clone()));
-        let packets = packets.collect();
+        let datagrams = before.datagrams_since(node).map(|datagram| datagram.payload.clone());
+        let packets = packets.chain(datagrams).collect();
         drain(node);
         ReplayedStep { output, packets }
     }
@@ -51,6 +53,7 @@ impl Step<'_> {
 
 pub(super) fn drain(node: &mut Node) {
     while node.poll_transmit().is_some() {}
+    while node.poll_datagram().is_some() {}
     while node.poll_abort().is_some() {}
     while node.poll_event().is_some() {}
     while node.poll_response().is_some() {}

@@ -164,6 +164,11 @@ impl NodeState {
         self.prefix_as_of.max(self.as_of())
     }
 
+    /// The highest version that is held, also of what came ahead of the prefix.
+    pub(crate) fn last_held(&self) -> u64 {
+        self.news(self.max_version, u64::MAX).last().map_or(self.max_version, |entry| entry.value.version)
+    }
+
     /// Entries with versions in `(from, up_to]`, in order of version.
     pub(crate) fn news(&self, from: u64, up_to: u64) -> impl Iterator<Item = &Arc<Entry>> {
         between(&self.by_version, from, up_to)

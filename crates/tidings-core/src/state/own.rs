@@ -1,6 +1,5 @@
 //! This node's own key-values, the only ones that it writes.
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -11,7 +10,7 @@ use super::entry::{ENTRY_OVERHEAD, entry_bytes};
 use super::node_state::{KeyChange, LEFT_KEY, NodeState, RESERVED_PREFIX};
 use super::value::ValueStatus;
 use crate::limits::Limits;
-use crate::time::Instant;
+use crate::time::{Instant, Timers};
 
 /// How long a key lives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -162,9 +161,7 @@ pub(crate) struct OwnState {
     pub(crate) incarnation: u64,
     state: Arc<NodeState>,
     /// When a key with a lifetime of its own is to be deleted.
-    deadlines: BTreeMap<Arc<str>, Instant>,
-    /// The same, soonest first.
-    queue: BTreeSet<(Instant, Arc<str>)>,
+    lifetimes: Timers<Arc<str>>,
 }
 
 impl OwnState {
@@ -185,12 +182,9 @@ impl OwnState {
             Lifetime::GracePeriod => ValueStatus::DeleteAfterTtl,
             Lifetime::Forever | Lifetime::For(_) => ValueStatus::Set,
         };
-        self.clear_deadline(key);
-        if let Lifetime::For(duration) = lifetime {
-            let key: Arc<str> = Arc::from(key);
-            let deadline = now + duration;
-            self.deadlines.insert(key.clone(), deadline);
-            self.queue.insert((deadline, key));
+        match lifetime {
+            Lifetime::For(duration) => self.lifetimes.set(Arc::from(key), now + duration),
+            _ => self.lifetimes.cancel(key),
         }
         // A grace period starts again with a new version, for that is how replicas learn of it.
         let unchanged = self
@@ -206,7 +200,7 @@ impl OwnState {
     /// Deletes a key and gives the tombstone's version; `None` if there was nothing to delete.
     pub(crate) fn delete(&mut self, now: Instant, key: &str, changes: &mut Vec<KeyChange>) -> Option<u64> {
         self.state.get(key)?;
-        self.clear_deadline(key);
+        self.lifetimes.cancel(key);
         let state = Arc::make_mut(&mut self.state);
         Some(state.write(now, Arc::from(key), Arc::from(""), ValueStatus::Deleted, changes))
     }
@@ -225,17 +219,12 @@ impl OwnState {
 
     /// The soonest instant at which a key's own lifetime ends.
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
-        self.queue.first().map(|(deadline, _)| *deadline)
+        self.lifetimes.next()
     }
 
     /// Deletes the keys whose own lifetime is over.
     pub(crate) fn expire_lifetimes(&mut self, now: Instant, changes: &mut Vec<KeyChange>) {
-        while let Some((deadline, key)) = self.queue.first() {
-            if *deadline > now {
-                return;
-            }
-            let key = key.clone();
-            self.clear_deadline(&key);
+        while let Some((_, key)) = self.lifetimes.pop(now) {
             self.delete(now, &key, changes);
         }
     }
@@ -332,17 +321,7 @@ impl OwnState {
 
     /// What `invariants` holds against this state.
     pub(crate) fn check(&self) -> Result<(), &'static str> {
-        let is_queued = |(key, deadline): (&Arc<str>, &Instant)| self.queue.contains(&(*deadline, key.clone()));
-        if self.queue.len() != self.deadlines.len() || !self.deadlines.iter().all(is_queued) {
-            return Err("the queue of deadlines is not that of the keys");
-        }
         self.state.check()
-    }
-
-    fn clear_deadline(&mut self, key: &str) {
-        if let Some((key, deadline)) = self.deadlines.remove_entry(key) {
-            self.queue.remove(&(deadline, key));
-        }
     }
 }
 

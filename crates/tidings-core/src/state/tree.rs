@@ -1,4 +1,6 @@
 //! An ordered tree of key-values whose copies share unchanged parts.
+//!
+//! It is our own because `imbl` needs `std` and has another licence, and `rpds` allocates a node for each entry.
 
 use alloc::sync::Arc;
 use alloc::vec;

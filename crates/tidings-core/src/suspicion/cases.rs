@@ -3,8 +3,8 @@
 //! A regular exchange that fails opens a *case*, from the instant at which it was sent. Probes follow; each failure that
 //! is reported is worth -log10 of the share of this node's own regular exchanges that fail, and any sign of life later
 //! than the start closes the case. With enough evidence, by enough others and at enough instants, the case becomes an
-//! *accusation*: silent since, last failed at. Everybody who hears it takes the node for suspect, and for dead once it
-//! has been silent for long enough, unless a later sign of life comes.
+//! *accusation*: silent since, last failed at. It is part of the member's [`Account`], which nodes tell each other. While
+//! it stands, each of them suspects the member, and declares it dead once it has been silent for long enough.
 //!
 //! Nodes are named by numbers here, whatever stands behind them.
 
@@ -12,11 +12,8 @@ use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use core::time::Duration;
 
 use crate::config::Config;
-use crate::members::LastSeen;
-use crate::time::Instant;
-
-/// Signs of life that differ by less are one.
-const SLACK: Duration = Duration::from_millis(60);
+use crate::suspicion::{Account, Accuser};
+use crate::time::{Instant, LastSeen, Timers};
 
 /// No verdict sooner than this after an accusation is heard, nor after waking from a pause.
 const FLOOR: Duration = Duration::from_millis(1_500);
@@ -71,56 +68,25 @@ struct Case {
     evidence: f64,
     paths: BTreeSet<u64>,
     instants: u64,
+    /// The instants of this node's own probes that were not answered.
+    own_instants: u64,
     batches: u32,
-    next_batch: Instant,
+    /// It has not failed to answer, for it never does, but to call.
+    is_missing: bool,
 }
 
-/// An accusation that was heard or made, until it is refuted or the node is forgotten.
+/// What this node does about a member against which an accusation stands.
 #[derive(Clone, Copy, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub(crate) struct Accusation {
-    /// Since when the node has been silent.
-    pub(crate) start: LastSeen,
-    /// When it last failed to answer. A sign of life before that moves the start, and only a later one refutes.
-    pub(crate) failed: LastSeen,
-    /// When there is to be a verdict, or was.
-    due: Instant,
-    is_decided: bool,
-    /// How much later than usual the verdict is: nobody answers this node.
-    pub(crate) is_lone: bool,
-    /// Whether an exchange of this node's failed that counts only if the node lives after all.
+struct Suspicion {
+    /// The last failure that others were told of.
+    failed_at: LastSeen,
+    /// When the verdict was due, once there is one.
+    decided: Option<Instant>,
+    /// Nobody answers this node, and nobody else accuses the member. So the verdict takes twice as long.
+    is_lone: bool,
+    /// Whether an exchange of this node's failed that counts only if the member lives after all.
     is_uncounted: bool,
-}
-
-impl Accusation {
-    /// Whether the node was declared dead.
-    pub(crate) fn is_decided(&self) -> bool {
-        self.is_decided
-    }
-}
-
-/// What came of hearing an accusation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Accused {
-    /// It lived later than that.
-    Refuted,
-    /// It is suspect from now on.
-    New,
-    /// It was accused already, of failures not as late.
-    Later,
-    /// Nothing new.
-    Known,
-}
-
-/// What came of a sign of life.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Seen {
-    /// Nothing was said against the node, or still is.
-    Nothing,
-    /// It was suspect.
-    Recovered,
-    /// It was dead.
-    Revived,
 }
 
 /// Evidence that is complete.
@@ -133,34 +99,36 @@ pub(crate) struct Complete {
     pub(crate) is_lone: bool,
 }
 
-/// The cases and accusations of one node.
+/// The cases and suspicions of one node.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Cases {
     open: BTreeMap<u64, Case>,
-    accusations: BTreeMap<u64, Accusation>,
-    dues: BTreeSet<(Instant, u64)>,
-    batches: BTreeSet<(Instant, u64)>,
+    suspicions: BTreeMap<u64, Suspicion>,
+    /// When there is to be a verdict on a suspect.
+    verdicts: Timers<u64>,
+    /// When the next probes of a case are due.
+    batches: Timers<u64>,
     succeeded: f64,
     failed: f64,
     answers: VecDeque<(Instant, u64)>,
     woke_at: Option<Instant>,
-    /// Those who were declared dead wrongly: how often, and until when that counts.
-    wronged: BTreeMap<u64, (u32, Instant)>,
+    /// The members that were declared dead wrongly: how often, and until when that counts.
+    false_verdicts: BTreeMap<u64, (u32, Instant)>,
 }
 
 impl Default for Cases {
     fn default() -> Cases {
         Cases {
             open: BTreeMap::new(),
-            accusations: BTreeMap::new(),
-            dues: BTreeSet::new(),
-            batches: BTreeSet::new(),
+            suspicions: BTreeMap::new(),
+            verdicts: Timers::default(),
+            batches: Timers::default(),
             succeeded: 10.0,
             failed: 0.1,
             answers: VecDeque::new(),
             woke_at: None,
-            wronged: BTreeMap::new(),
+            false_verdicts: BTreeMap::new(),
         }
     }
 }
@@ -197,6 +165,7 @@ impl Cases {
         }
         self.answers.retain(|(_, other)| *other != who);
         self.answers.push_back((now, who));
+        self.open.get_mut(&who).into_iter().for_each(|case| case.own_instants = 0);
     }
 
     /// Those who have answered lately.
@@ -207,7 +176,7 @@ impl Cases {
     /// This process was stopped until now: what it took for silence was its own.
     pub(crate) fn wake(&mut self, now: Instant) {
         self.open.clear();
-        self.batches.clear();
+        self.batches = Timers::default();
         self.woke_at = Some(now);
     }
 
@@ -218,32 +187,42 @@ impl Cases {
 
     /// Whether there is a case, or an accusation.
     pub(crate) fn is_about(&self, who: u64) -> bool {
-        self.open.contains_key(&who) || self.accusations.contains_key(&who)
+        self.open.contains_key(&who) || self.is_suspected(who)
     }
 
-    /// What is said against a node.
-    pub(crate) fn accusation(&self, who: u64) -> Option<&Accusation> {
-        self.accusations.get(&who)
+    /// Whether an accusation stands against a member, with or without a verdict.
+    pub(crate) fn is_suspected(&self, who: u64) -> bool {
+        self.suspicions.contains_key(&who)
+    }
+
+    /// Whether nobody but this node accuses a member, and nobody answers this node. Others are not told of that.
+    pub(crate) fn is_lone(&self, who: u64) -> bool {
+        self.suspicions.get(&who).is_some_and(|suspicion| suspicion.is_lone)
+    }
+
+    /// Whether a member was declared dead.
+    pub(crate) fn is_dead(&self, who: u64) -> bool {
+        self.suspicions.get(&who).is_some_and(|suspicion| suspicion.decided.is_some())
     }
 
     /// Those who are suspected and not declared dead yet, unless nobody but this node does.
     pub(crate) fn suspects(&self) -> impl Iterator<Item = u64> {
-        self.dues.iter().map(|(_, who)| *who).filter(|who| self.accusations.get(who).is_some_and(|a| !a.is_lone))
+        self.verdicts.iter().map(|(_, who)| *who).filter(|who| !self.is_lone(*who))
     }
 
     /// How many are suspected.
     pub(crate) fn suspects_len(&self) -> usize {
-        self.dues.len()
+        self.verdicts.len()
     }
 
     /// How many do not answer: cases, and suspects.
     pub(crate) fn len(&self) -> usize {
-        self.open.len() + self.dues.len()
+        self.open.len() + self.verdicts.len()
     }
 
     /// Those who were declared dead.
     pub(crate) fn dead(&self) -> impl Iterator<Item = u64> {
-        self.accusations.iter().filter(|(_, accusation)| accusation.is_decided()).map(|(who, _)| *who)
+        self.suspicions.iter().filter(|(_, suspicion)| suspicion.decided.is_some()).map(|(who, _)| *who)
     }
 
     /// An exchange that was sent then has failed. `is_counted`: it is one of those whose share that fail is measured.
@@ -262,12 +241,36 @@ impl Cases {
             evidence: 0.0,
             paths: BTreeSet::new(),
             instants: 0,
+            own_instants: 0,
             batches: 0,
-            next_batch: now,
+            is_missing: false,
         };
         self.open.insert(who, case);
-        self.batches.insert((now, who));
+        self.batches.set(who, now);
         self.fail(who, sent, 0);
+    }
+
+    /// A node that cannot be dialled called regularly, and last then.
+    pub(crate) fn open_missing(&mut self, now: Instant, who: u64, called_at: Instant, config: &Config) {
+        if !self.is_about(who) {
+            self.open(now, who, called_at, false, config);
+            self.open.get_mut(&who).into_iter().for_each(|case| case.is_missing = true);
+        }
+    }
+
+    /// So many of the exchanges that failed say nothing of the links.
+    pub(crate) fn discount(&mut self, failures: u8) {
+        self.failed = (self.failed - f64::from(failures)).max(0.0);
+    }
+
+    /// At how many instants a node that is a case has not answered this one.
+    pub(crate) fn unanswered(&self, who: u64) -> u32 {
+        self.open.get(&who).map_or(0, |case| case.own_instants.count_ones())
+    }
+
+    /// Whether those are to be asked whom a node calls if it can only dial. Most cases are closed before.
+    pub(crate) fn is_time_for_watchers(&self, who: u64) -> bool {
+        self.open.get(&who).is_some_and(|case| (3..=6).contains(&case.batches))
     }
 
     /// A probe that was sent then was not answered; `path`: by whose report, 0 for this node's own.
@@ -280,6 +283,9 @@ impl Cases {
             case.paths.insert(path);
         }
         case.instants |= instant_of(sent);
+        if path == 0 {
+            case.own_instants |= instant_of(sent);
+        }
     }
 
     /// The peer closed the connection of a probe that was sent then, without an answer. A node with no place left does that
@@ -291,8 +297,16 @@ impl Cases {
         }
     }
 
-    /// What is known of a case whose evidence is complete. `live`: how many live nodes are known, this one too.
-    pub(crate) fn complete(&self, now: Instant, who: u64, live: usize, config: &Config) -> Option<Complete> {
+    /// What is known of a case whose evidence is complete. `live`: how many live nodes are known, this one too. `is_called`:
+    /// others dial this node.
+    pub(crate) fn complete(
+        &self,
+        now: Instant,
+        who: u64,
+        live: usize,
+        is_called: bool,
+        config: &Config,
+    ) -> Option<Complete> {
         let case = self.open.get(&who)?;
         let others = self.answerers(now).filter(|other| *other != who).count();
         let most = live.saturating_sub(2).max(1);
@@ -305,132 +319,109 @@ impl Cases {
             return None;
         }
         let Case { start, failed_at, evidence, .. } = *case;
-        Some(Complete { start, failed_at, evidence, is_lone: is_lone && live > 2 })
+        // That nobody else answers is nothing new where others can only dial as well.
+        Some(Complete { start, failed_at, evidence, is_lone: is_lone && live > 2 && !(case.is_missing && is_called) })
     }
 
     /// Ends a case, whatever came of it. True: its failure counts in the share of those that fail.
     pub(crate) fn close(&mut self, who: u64) -> bool {
         let Some(case) = self.open.remove(&who) else { return false };
-        self.batches.remove(&(case.next_batch, who));
+        self.batches.cancel(&who);
         case.is_counted
     }
 
-    /// It was declared dead by other means, and last seen then.
-    pub(crate) fn take_for_dead(&mut self, who: u64, seen: LastSeen) {
-        let accusation = Accusation {
-            start: seen,
-            failed: seen,
-            due: seen.instant(),
-            is_decided: true,
-            is_lone: false,
-            is_uncounted: false,
-        };
-        self.accusations.insert(who, accusation);
-    }
-
-    /// Hears, or makes, an accusation. `proof`: the last sign of life that is known.
-    pub(crate) fn accuse(
+    /// Follows what is known of a member. `by`: who accuses it now. True: others are to hear of the accusation, or that it is
+    /// refuted.
+    pub(crate) fn follow(
         &mut self,
         now: Instant,
         who: u64,
-        accusation: (LastSeen, LastSeen, bool),
-        proof: LastSeen,
+        (account, is_dead): (&Account, bool),
+        by: Option<Accuser<'_>>,
         config: &Config,
-    ) -> Accused {
-        let (start, failed, is_lone) = accusation;
-        if proof > failed.plus(SLACK) {
-            return Accused::Refuted;
-        }
-        let start = start.max(proof);
-        if let Some(known) = self.accusations.get_mut(&who) {
-            if known.is_lone && !is_lone {
-                known.is_lone = false;
-            }
-            if failed <= known.failed.plus(SLACK) {
-                return Accused::Known;
-            }
-            known.failed = failed;
-            return Accused::Later;
-        }
-        // That an ended node does not answer says nothing of the links. Without this, who sees many vanish at once would take
-        // all links for bad, and need many times the evidence.
-        let is_uncounted = self.close(who);
-        if is_uncounted {
-            self.failed = (self.failed - 1.0).max(0.0);
-        }
-        let mut due = due_of(now, start, self.patience(now, who, is_lone), config);
-        // When a partition ends, one side accuses everybody on the other, and so many refute at once that it takes longer.
-        if failed.silence(now) > OLD {
-            due = due.max(now + config.detection.suspicion_time);
-        }
-        self.accusations.insert(who, Accusation { start, failed, due, is_decided: false, is_lone, is_uncounted });
-        self.dues.insert((due, who));
-        Accused::New
-    }
-
-    /// A node lived then.
-    pub(crate) fn seen(&mut self, who: u64, at: LastSeen) -> Seen {
-        if self.open.get(&who).is_some_and(|case| at > LastSeen::at(case.start)) {
+    ) -> bool {
+        if self.open.get(&who).is_some_and(|case| account.seen > LastSeen::at(case.start)) {
             self.close(who);
         }
-        let Some(accusation) = self.accusations.get_mut(&who) else { return Seen::Nothing };
-        if at > accusation.start.max(accusation.failed).plus(SLACK) {
-            return self.acquit(who, at);
+        let Some(accusation) = account.standing() else { return self.refute(who, account.seen.instant()) };
+        let (silent_since, failed_at) = (accusation.silent_since, accusation.failed_at);
+        let usual_patience = self.patience(now, who, false);
+        if let Some(known) = self.suspicions.get_mut(&who) {
+            if known.is_lone && by.is_some_and(|by| !by.is_lone) {
+                // Others find it silent, too.
+                known.is_lone = false;
+                if known.decided.is_none() {
+                    self.verdicts.set(who, due_of(now, silent_since, usual_patience, config));
+                }
+            }
+            let is_news = failed_at.is_later_than(known.failed_at);
+            known.failed_at = if is_news { failed_at } else { known.failed_at };
+            return is_news;
         }
-        if !accusation.is_decided && at > accusation.start {
-            accusation.start = at;
+        let is_lone = by.is_some_and(|by| by.is_lone);
+        // The silence of a dead member says nothing about the links. Otherwise a node that sees many vanish at once would take
+        // all links for bad, and need many times the evidence.
+        let is_uncounted = self.close(who);
+        self.discount(u8::from(is_uncounted));
+        let mut due = due_of(now, silent_since, self.patience(now, who, is_lone), config);
+        // When a partition ends, one side accuses everybody on the other, and so many refute at once that it takes longer.
+        if failed_at.silence(now) > OLD {
+            due = due.max(now + config.detection.suspicion_time);
         }
-        Seen::Nothing
+        let decided = is_dead.then_some(now);
+        self.suspicions.insert(who, Suspicion { failed_at, decided, is_lone, is_uncounted });
+        if !is_dead {
+            self.verdicts.set(who, due);
+        }
+        !is_lone
     }
 
-    /// Takes back what is said against a node that lived then.
-    pub(crate) fn acquit(&mut self, who: u64, at: LastSeen) -> Seen {
-        // Whom nobody answers finds everybody dead, and that says nothing of the others.
-        let verdict = self.accusations.get(&who).filter(|accusation| accusation.is_decided() && !accusation.is_lone);
-        if verdict.is_some_and(|verdict| at.instant() < verdict.due + WRONGLY) {
-            let at = at.instant();
-            let before = self.wronged.get(&who).filter(|(_, until)| at < *until).map_or(0, |(times, _)| *times);
-            self.wronged.retain(|_, (_, until)| at < *until);
-            self.wronged.insert(who, ((before + 1).min(MOST_LENIENCY - 1), at + LENIENCY));
+    /// No accusation stands against a member any more, which was last seen then. True: one did.
+    fn refute(&mut self, who: u64, seen: Instant) -> bool {
+        // A node that nobody answers finds everybody dead, which says nothing about them.
+        let verdict = self.suspicions.get(&who).filter(|suspicion| !suspicion.is_lone).and_then(|of| of.decided);
+        if verdict.is_some_and(|decided| seen < decided + WRONGLY) {
+            let before =
+                self.false_verdicts.get(&who).filter(|(_, until)| seen < *until).map_or(0, |(times, _)| *times);
+            self.false_verdicts.retain(|_, (_, until)| seen < *until);
+            self.false_verdicts.insert(who, ((before + 1).min(MOST_LENIENCY - 1), seen + LENIENCY));
         }
-        self.drop_charges(who)
+        self.end_suspicion(who)
     }
 
     /// How many times the usual time passes before a verdict.
     fn patience(&self, now: Instant, who: u64, is_lone: bool) -> u32 {
-        let wronged = self.wronged.get(&who).filter(|(_, until)| now < *until);
-        (1 + wronged.map_or(0, |(times, _)| *times)) * if is_lone { 2 } else { 1 }
+        let false_verdicts = self.false_verdicts.get(&who).filter(|(_, until)| now < *until);
+        (1 + false_verdicts.map_or(0, |(times, _)| *times)) * if is_lone { 2 } else { 1 }
     }
 
-    fn drop_charges(&mut self, who: u64) -> Seen {
-        self.close(who);
-        let Some(accusation) = self.accusations.remove(&who) else { return Seen::Nothing };
-        if accusation.is_uncounted {
+    fn end_suspicion(&mut self, who: u64) -> bool {
+        let Some(suspicion) = self.suspicions.remove(&who) else { return false };
+        if suspicion.is_uncounted {
             self.exchange_failed();
         }
-        if accusation.is_decided {
-            return Seen::Revived;
-        }
-        self.dues.remove(&(accusation.due, who));
-        Seen::Recovered
+        self.verdicts.cancel(&who);
+        true
     }
 
-    /// The next whose time is over, as a verdict.
-    pub(crate) fn next_verdict(&mut self, now: Instant, config: &Config) -> Option<u64> {
-        while let Some((due, who)) = self.dues.first().copied().filter(|(due, _)| *due <= now) {
-            self.dues.pop_first();
-            let woke_at = self.woke_at;
-            let Some((start, is_lone)) = self.accusations.get(&who).map(|of| (of.start, of.is_lone)) else { continue };
-            let usual = due_of(Instant::ZERO, start, self.patience(now, who, is_lone), config);
-            let Some(accusation) = self.accusations.get_mut(&who) else { continue };
-            let rested = woke_at.map_or(Instant::ZERO, |at| at + time_to_refute(config));
+    /// The next whose time is over, as a verdict. `seen`: when a member was last seen. That postpones its verdict; a later
+    /// accusation does not, or each accuser would.
+    pub(crate) fn next_verdict(
+        &mut self,
+        now: Instant,
+        config: &Config,
+        seen: impl Fn(u64) -> Option<LastSeen>,
+    ) -> Option<u64> {
+        while let Some((due, who)) = self.verdicts.pop(now) {
+            let Some(seen) = seen(who) else { continue };
+            let usual = due_of(Instant::ZERO, seen, self.patience(now, who, self.is_lone(who)), config);
+            let rested = self.woke_at.map_or(Instant::ZERO, |at| at + time_to_refute(config));
             let later = usual.max(rested);
             if later > due && later > now {
-                accusation.due = later;
-                self.dues.insert((later, who));
+                self.verdicts.set(who, later);
                 continue;
             }
-            accusation.is_decided = true;
+            self.suspicions.get_mut(&who).into_iter().for_each(|suspicion| suspicion.decided = Some(due));
             return Some(who);
         }
         None
@@ -438,16 +429,14 @@ impl Cases {
 
     /// The next case whose batch of probes is due.
     pub(crate) fn next_batch(&mut self, now: Instant) -> Option<u64> {
-        while let Some((_, who)) = self.batches.first().copied().filter(|(at, _)| *at <= now) {
-            self.batches.pop_first();
+        while let Some((_, who)) = self.batches.pop(now) {
             let Some(case) = self.open.get_mut(&who) else { continue };
             case.batches = case.batches.saturating_add(1);
             if case.batches > MAX_BATCHES {
                 self.open.remove(&who);
                 continue;
             }
-            case.next_batch = now + BATCH;
-            self.batches.insert((case.next_batch, who));
+            self.batches.set(who, now + BATCH);
             return Some(who);
         }
         None
@@ -466,15 +455,14 @@ impl Cases {
 
     /// When there is something to do.
     pub(crate) fn next_due(&self) -> Option<Instant> {
-        let due = self.dues.first().map(|(at, _)| *at);
-        let batch = self.batches.first().map(|(at, _)| *at);
-        due.into_iter().chain(batch).min()
+        self.verdicts.next().into_iter().chain(self.batches.next()).min()
     }
 
     /// Forgets a node.
     pub(crate) fn forget(&mut self, who: u64) {
-        self.wronged.remove(&who);
-        self.drop_charges(who);
+        self.false_verdicts.remove(&who);
+        self.close(who);
+        self.end_suspicion(who);
     }
 }
 

@@ -1,6 +1,7 @@
-//! Failure detection: heartbeats and phi, suspicion cases, this node's own health, and a clock that stops during
-//! pauses.
+//! Failure detection. The tidings dialect uses `account`, which nodes tell each other, and `cases`; aiocluster's uses
+//! `window`, `health` and `coverage`. `clock` and `attention` serve both: they know of this process's own pauses.
 
+mod account;
 mod attention;
 mod cases;
 mod clock;
@@ -8,8 +9,9 @@ mod coverage;
 mod health;
 mod window;
 
+pub(crate) use account::{Account, Accusation, Accuser};
 pub(crate) use attention::Attention;
-pub(crate) use cases::{Accusation, Accused, Cases, Seen};
+pub(crate) use cases::Cases;
 pub(crate) use clock::ActiveClock;
 pub(crate) use coverage::DigestCoverage;
 pub(crate) use health::LocalHealth;

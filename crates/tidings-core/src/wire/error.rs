@@ -14,7 +14,7 @@ pub enum DecodeError {
         /// [`DecodeLimits::max_packet_bytes`](crate::DecodeLimits::max_packet_bytes).
         limit: usize,
     },
-    /// The data is not protobuf, is truncated, has a field of a wrong type, or contains a string that is not UTF-8.
+    /// The data is not protobuf, is truncated, or contains a string that is not UTF-8.
     /// The sender is not a node.
     NotProtobuf {
         /// The name of the invalid message in the schema.

@@ -4,6 +4,7 @@
 //! packets on a stream.
 
 pub mod aiocluster;
+pub(crate) mod datagram;
 mod error;
 pub mod frame;
 mod reader;

@@ -14,14 +14,20 @@ pub(in crate::wire) enum Value<'a> {
     Varint(u64),
     /// A string or a nested message.
     Bytes(&'a [u8]),
-    /// 4 or 8 bytes, the lowest first.
-    Fixed(u64),
+    /// 4 bytes, the lowest first.
+    Fixed32(u32),
+    /// 8 bytes, the lowest first.
+    Fixed64(u64),
 }
+
+/// So deep may groups lie in each other, as in protobuf's own decoders.
+const MAX_GROUPS: usize = 100;
 
 /// Hands the fields of `bytes` to `take`, in the order in which they stand there. Errors call the message by its name in
 /// the schema.
 ///
-/// After an error it ends. Groups, which proto3 no longer has, are an error.
+/// After an error it ends. Groups, which proto3 no longer has, are passed over. So should `take` pass over any field whose
+/// value is of another type than the schema says: to protobuf that is an unknown field.
 #[inline]
 pub(in crate::wire) fn read_fields<'a>(
     message: &'static str,
@@ -30,10 +36,20 @@ pub(in crate::wire) fn read_fields<'a>(
 ) -> Result<(), DecodeError> {
     let mut fields = Fields { rest: bytes };
     while !fields.rest.is_empty() {
-        let (tag, value) = fields.field().ok_or(DecodeError::NotProtobuf { message })?;
-        take(tag, value)?;
+        match fields.part().ok_or(DecodeError::NotProtobuf { message })? {
+            (tag, Part::Value(value)) => take(tag, value)?,
+            (tag, Part::GroupStart) => fields.skip_group(tag).ok_or(DecodeError::NotProtobuf { message })?,
+            (_, Part::GroupEnd) => return Err(DecodeError::NotProtobuf { message }),
+        }
     }
     Ok(())
+}
+
+/// What follows a field's number.
+enum Part<'a> {
+    Value(Value<'a>),
+    GroupStart,
+    GroupEnd,
 }
 
 /// What is not read yet.
@@ -43,19 +59,43 @@ struct Fields<'a> {
 
 impl<'a> Fields<'a> {
     #[inline(always)]
-    fn field(&mut self) -> Option<(u32, Value<'a>)> {
+    fn part(&mut self) -> Option<(u32, Part<'a>)> {
         let key = u32::try_from(self.varint()?).ok()?;
-        let value = match key & 7 {
-            0 => Value::Varint(self.varint()?),
-            1 => self.take(8).map(fixed)?,
+        let part = match key & 7 {
+            0 => Part::Value(Value::Varint(self.varint()?)),
+            1 => Part::Value(Value::Fixed64(u64::from_le_bytes(self.take(8)?.try_into().ok()?))),
             2 => {
                 let len = usize::try_from(self.varint()?).ok()?;
-                Value::Bytes(self.take(len)?)
+                Part::Value(Value::Bytes(self.take(len)?))
             }
-            5 => self.take(4).map(fixed)?,
+            3 => Part::GroupStart,
+            4 => Part::GroupEnd,
+            5 => Part::Value(Value::Fixed32(u32::from_le_bytes(self.take(4)?.try_into().ok()?))),
             _ => return None,
         };
-        (key >> 3 != 0).then_some((key >> 3, value))
+        (key >> 3 != 0).then_some((key >> 3, part))
+    }
+
+    /// Passes over the rest of the group `tag`, with the groups in it.
+    #[inline(never)]
+    fn skip_group(&mut self, tag: u32) -> Option<()> {
+        let mut open = [0; MAX_GROUPS];
+        open[0] = tag;
+        let mut depth = 1;
+        while depth > 0 {
+            match self.part()? {
+                (_, Part::Value(_)) => {}
+                (tag, Part::GroupStart) => {
+                    *open.get_mut(depth)? = tag;
+                    depth += 1;
+                }
+                (tag, Part::GroupEnd) => {
+                    depth -= 1;
+                    (open[depth] == tag).then_some(())?;
+                }
+            }
+        }
+        Some(())
     }
 
     #[inline]
@@ -83,10 +123,6 @@ impl<'a> Fields<'a> {
     }
 }
 
-fn fixed(bytes: &[u8]) -> Value<'_> {
-    Value::Fixed(bytes.iter().rev().fold(0, |number, byte| number << 8 | u64::from(*byte)))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -109,8 +145,8 @@ mod tests {
         let fields = vec![
             (1, Value::Varint(150)),
             (2, Value::Bytes(b"hi")),
-            (3, Value::Fixed(0x0403_0201)),
-            (4, Value::Fixed(0x0807_0605_0403_0201)),
+            (3, Value::Fixed32(0x0403_0201)),
+            (4, Value::Fixed64(0x0807_0605_0403_0201)),
         ];
         assert_eq!(read(&bytes), Ok(fields));
     }
@@ -128,15 +164,31 @@ mod tests {
     }
 
     #[test]
+    fn groups_are_passed_over_however_they_lie_in_each_other() {
+        // Group 1 with a number, text that looks like its end, and group 2 with group 1 in it.
+        let group = [0x0b, 0x08, 1, 0x12, 1, 0x0c, 0x13, 0x0b, 0x0c, 0x14, 0x0c];
+        let bytes = [&[0x08, 1][..], &group, &[0x10, 2], &group].concat();
+        assert_eq!(read(&bytes), Ok(vec![(1, Value::Varint(1)), (2, Value::Varint(2))]));
+
+        let nested = |depth| [vec![0x0b; depth], vec![0x0c; depth]].concat();
+        assert_eq!(read(&nested(MAX_GROUPS)), Ok(vec![]));
+        assert!(read(&nested(MAX_GROUPS + 1)).is_err());
+    }
+
+    #[test]
     fn what_is_cut_off_or_no_field_is_an_error() {
-        let cases: [&[u8]; 9] = [
+        let cases: [&[u8]; 12] = [
             &[0x08],
             &[0x08, 0x80],
             &[0x12, 2, b'h'],
             &[0x12, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01],
             &[0x1d, 1, 2, 3],
             &[0x21, 1, 2, 3, 4, 5, 6, 7],
-            &[0x0b, 0x0c],
+            // Groups: not ended, ended by another number, only ended, with an end inside that is cut off.
+            &[0x0b, 0x08, 1],
+            &[0x0b, 0x14],
+            &[0x0c],
+            &[0x0b, 0x12, 2, 0x0c],
             &[0x00, 0x00],
             &[0x80, 0x80, 0x80, 0x80, 0x10, 0x00],
         ];

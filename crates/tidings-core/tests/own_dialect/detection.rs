@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tidings_core::wire::tidings::{Entry, Kind, Message, Named, Status, hash_of};
-use tidings_core::{Address, Config, EventKind, NodeId, Run};
+use tidings_core::{Address, Config, EventKind, Liveness, NodeId, Run, Via};
 
 use crate::peers::*;
 
@@ -152,6 +152,61 @@ fn an_accusation_that_was_refuted_counts_no_more() {
     world.call(0);
     let events = world.events();
     assert!(matches!(&events[..], [EventKind::NodeSuspected { node, .. }] if *node == accused_id), "{events:?}");
+}
+
+/// An exchange that it opened before its end is read after the verdict.
+#[test]
+fn no_message_from_before_its_last_failure_brings_a_dead_member_back() {
+    let mut world = World::with(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 1)], |config| {
+        config.exchange_timeouts.packet = Duration::from_secs(10);
+    });
+    let (dead, run) = (world.peers[1].id.clone(), world.peers[1].run);
+    world.peers[1].is_silent = true;
+    let exchange = world.node.accept(world.now, LOCALHOST).expect("there is room for an exchange");
+    world.pass(Duration::from_secs(1));
+    world.peers[0].says = vec![entry(&dead, run, 0, SUSPECT)];
+    world.call(0);
+    world.pass(Duration::from_secs(5));
+    assert!(!world.node.is_live(&dead));
+    let late = world.peers[1].message(Kind::Open);
+    world.give(Via::Accepted(exchange), late);
+    assert!(!world.node.is_live(&dead), "{:?}", world.events());
+    world.call(1);
+    assert!(world.node.is_live(&dead));
+}
+
+/// Its former address does not answer any more, and that is what stood against it.
+#[test]
+fn a_suspect_that_has_moved_is_none_any_more() {
+    let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 1)]);
+    let (former, run) = (world.peers[1].id.clone(), world.peers[1].run);
+    let moved = NodeId::new("b", 2, Address::new("elsewhere", 7000));
+    world.peers[1].id = moved.clone();
+    world.peers[0].says = vec![entry(&former, run, 0, SUSPECT)];
+    world.call(0);
+    world.call(1);
+    world.pass(Duration::from_secs(10));
+    let snapshot = world.node.snapshot(world.now);
+    assert_eq!(snapshot.get(&moved).map(|member| member.liveness), Some(Liveness::Live));
+    let events = world.events();
+    assert!(
+        matches!(&events[..], [
+        EventKind::NodeSuspected { .. },
+        EventKind::NodeRecovered { node },
+        EventKind::NodeMoved { old, .. },
+    ] if *node == former && *old == former),
+        "{events:?}"
+    );
+}
+
+#[test]
+fn a_forgotten_member_leaves_nothing_in_the_table_that_nodes_compare() {
+    let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 1)]);
+    let gone = world.peers[1].id.clone();
+    world.peers[1].is_silent = true;
+    world.pass(Duration::from_secs(20));
+    world.node.forget(world.now, &gone).expect("it is dead");
+    tidings_core::invariants::check(&world.node).expect("its row is gone");
 }
 
 #[test]

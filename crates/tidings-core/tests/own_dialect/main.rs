@@ -1,7 +1,11 @@
 //! A node among peers whose messages of tidings' own dialect are written by hand. These are rules that a cluster gets
 //! along without for a while, since other rules make up for them: simulations seldom notice when one is missing.
 
+mod callers;
 mod detection;
+mod giving;
 mod lies;
+mod members;
 mod peers;
 mod tables;
+mod verdicts;

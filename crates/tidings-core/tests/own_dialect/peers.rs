@@ -7,7 +7,7 @@ use tidings_core::reconcile::{Delta, NodeDelta};
 use tidings_core::wire::tidings::{Entry, Kind, Message, Named, NodeHash, Packet, Status, decode, encode, hash_of};
 use tidings_core::{
     Address, Config, DecodeLimits, Dialect, EventKind, Instant, KeyValueUpdate, Node, NodeId, Outcome, PeerIdentity,
-    Run, ValueStatus, Via,
+    Run, ValueStatus, Via, invariants,
 };
 
 pub(crate) const CLUSTER: &str = "default-cluster";
@@ -182,7 +182,11 @@ impl World {
         while self.now < end {
             // A process that hears nothing for long may have been stopped, and believes ages less.
             self.now = end.min(self.now + Duration::from_millis(50));
+            let is_due = self.node.poll_timeout().is_some_and(|due| due <= self.now);
+            let opened = self.node.stats().exchanges_opened;
             self.node.handle_timeout(self.now);
+            // Its callers have one timer, and would be late.
+            assert!(is_due || self.node.stats().exchanges_opened == opened, "what was due then was not told of");
             while let Some(transmit) = self.node.poll_transmit() {
                 let peer = self.peers.iter_mut().find(|peer| *peer.id.gossip_advertise_addr() == transmit.to);
                 let answering = peer.and_then(|peer| {
@@ -200,6 +204,7 @@ impl World {
                 self.node.handle_closed(self.now, transmit.exchange, Outcome::Done);
             }
         }
+        invariants::check(&self.node).expect("it holds at any time");
     }
 
     pub(crate) fn events(&mut self) -> Vec<EventKind> {

@@ -190,3 +190,38 @@ fn a_suspect_is_named_although_its_keys_are_told_too() {
     let is_accused = |entry: &Entry| matches!(entry.status, Status::Suspect { .. }) && entry.run == run;
     assert!(answer.rumours.iter().any(is_accused), "{answer:?}");
 }
+
+/// In between there may be deletions.
+#[test]
+fn key_values_that_do_not_follow_on_those_held_are_ignored() {
+    let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("owner", 1), 2)]);
+    let (owner, run) = (world.peers[1].id.clone(), world.peers[1].run);
+    let delta = |from: u64, to: u64| {
+        let update = |version: u64| KeyValueUpdate {
+            key: format!("key{version}").into(),
+            value: "value".into(),
+            version,
+            status: ValueStatus::Set,
+        };
+        NodeDelta {
+            node_id: owner.clone(),
+            from_version_excluded: from,
+            last_gc_version: 0,
+            key_values: (from + 1..=to).map(update).collect(),
+            max_version: Some(to),
+            sender_complete_version: Some(to),
+            run: Some(run),
+        }
+    };
+    let mut hear = |delta: NodeDelta| {
+        let opening = world.peers[0].message(Kind::Open);
+        world.exchange(Message { delta: Delta { node_deltas: vec![delta] }, ..opening });
+        let held = world.node.node_state(&owner).map_or(0, |state| state.len());
+        let stats = world.node.stats();
+        (held, stats.deltas_ignored, stats.key_values_applied)
+    };
+    assert_eq!(hear(delta(0, 2)), (2, 0, 2));
+    assert_eq!(hear(delta(5, 7)), (2, 1, 2));
+    assert_eq!(hear(delta(1, 5)), (5, 1, 5), "what is held already is not taken again");
+    assert_eq!(hear(delta(5, 7)), (7, 1, 7));
+}

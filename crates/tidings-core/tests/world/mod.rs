@@ -9,7 +9,7 @@ use chacha20::ChaCha8Rng;
 use chacha20::rand_core::{Rng as _, SeedableRng};
 use tidings_core::invariants::{self, Monitor, Violation};
 use tidings_core::{
-    Address, Config, Dialect, Event, EventKind, Instant, Next, Node, NodeId, Outcome, PeerIdentity, Via,
+    Address, Config, Dialect, Event, EventKind, Instant, Next, Node, NodeId, Outcome, PeerIdentity, Via, Work,
 };
 
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
@@ -37,6 +37,8 @@ pub(crate) struct World {
     in_flight: Vec<InFlight>,
     /// Packets that were delivered, to be delivered again.
     delivered: Vec<InFlight>,
+    /// Every packet was written by the node that sent it, so nobody holds anything of a node that it did not say.
+    is_honest: bool,
     rng: ChaCha8Rng,
 }
 
@@ -64,6 +66,7 @@ impl World {
             monitors: vec![Monitor::default(); count],
             in_flight: Vec::new(),
             delivered: Vec::new(),
+            is_honest: true,
             rng: ChaCha8Rng::seed_from_u64(seed),
         };
         for index in 0..count {
@@ -95,12 +98,18 @@ impl World {
 
     /// Lets time pass and the timers fire that come due in it. Packets stay where they are.
     pub(crate) fn advance(&mut self, duration: Duration) {
-        let end = self.now + duration;
+        let (end, mut fired) = (self.now + duration, 0);
         loop {
             let due = (0..self.nodes.len()).filter_map(|i| Some((self.nodes[i].poll_timeout()?, i))).min();
             let Some((deadline, index)) = due.filter(|(deadline, _)| *deadline <= end) else { break };
             self.now = deadline.max(self.now);
+            let before = self.nodes[index].stats().work;
             self.nodes[index].handle_timeout(self.now);
+            // There are few nodes to look at.
+            let work = self.nodes[index].stats().work - before;
+            assert!(work.total() <= Work::MAX_PER_INPUT, "a timer of node {index} costs {work:?}");
+            fired += 1;
+            assert!(fired <= 1_000 + duration.as_millis(), "the timer of node {index} fires again and again");
             self.drain(index);
         }
         self.now = end;
@@ -150,8 +159,31 @@ impl World {
             return Ok(());
         }
         let packet = self.delivered[position % self.delivered.len()].clone();
-        let index = packet.to;
         let old = packet.receiver.filter(|_| position.is_multiple_of(2));
+        self.hand_in_alone(packet.to, old, &packet.packet)
+    }
+
+    /// Changes a packet on its way: the byte at this place, counted round and round.
+    #[allow(dead_code, reason = "most tests know only honest nodes")]
+    pub(crate) fn alter(&mut self, position: usize, place: usize, by: u8) {
+        let mut packet = self.in_flight[position].packet.to_vec();
+        let len = packet.len().max(1);
+        if let Some(byte) = packet.get_mut(place % len) {
+            *byte ^= by;
+        }
+        self.in_flight[position].packet = packet.into();
+        self.is_honest = false;
+    }
+
+    /// Somebody who is no node connects and sends this.
+    #[allow(dead_code, reason = "most tests know only honest nodes")]
+    pub(crate) fn inject(&mut self, index: usize, packet: &[u8]) -> Result<(), Violation> {
+        self.is_honest = false;
+        self.hand_in_alone(index, None, packet)
+    }
+
+    /// Hands a packet to a node, on this exchange or on one of its own, and sends no answer.
+    fn hand_in_alone(&mut self, index: usize, old: Option<Via>, packet: &[u8]) -> Result<(), Violation> {
         let via = match old {
             Some(via) => via,
             None => match self.nodes[index].accept(self.now, LOCALHOST) {
@@ -159,7 +191,7 @@ impl World {
                 None => return Ok(()),
             },
         };
-        let (after, _) = invariants::rejection(self.now, &self.nodes[index], via, &packet.packet)?;
+        let (after, _) = invariants::rejection(self.now, &self.nodes[index], via, packet)?;
         self.nodes[index] = after;
         if old.is_none() {
             self.nodes[index].handle_closed(self.now, via.exchange(), Outcome::Failed);
@@ -224,6 +256,9 @@ impl World {
     pub(crate) fn check(&mut self, index: usize) -> Result<(), Violation> {
         let node = &self.nodes[index];
         invariants::check(node)?;
+        if !self.is_honest {
+            return Ok(());
+        }
         self.monitors[index].observe(self.now, node)?;
         for owner in self.nodes.iter().filter(|owner| owner.id() != node.id()) {
             invariants::isolation(owner, node)?;

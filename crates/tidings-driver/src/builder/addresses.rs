@@ -2,9 +2,8 @@
 
 use std::path::PathBuf;
 
-use tidings_core::{Address, ParseAddressError};
-
-use super::{Builder, Given};
+use super::Builder;
+use crate::given::{IntoAddress, IntoAddresses};
 use crate::runtime::Runtime;
 
 impl<R: Runtime> Builder<R> {
@@ -15,42 +14,39 @@ impl<R: Runtime> Builder<R> {
     /// [`start`](Builder::start) reports invalid addresses.
     ///
     /// ```
-    /// # use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+    /// # use std::net::{Ipv4Addr, SocketAddr};
     /// # use tidings_driver::{Cluster, Runtime};
     /// # fn example<R: Runtime>() {
     /// let builder = Cluster::<R>::builder("node1")
-    ///     .listen((IpAddr::from(Ipv4Addr::UNSPECIFIED), 7000))
+    ///     .listen((Ipv4Addr::UNSPECIFIED, 7000))
     ///     .advertise(("node1.example", 7000))
     ///     .seed("node2.example:7000")
     ///     .seed(SocketAddr::from(([10, 0, 0, 3], 7000)));
     /// # }
     /// ```
-    pub fn listen(mut self, address: impl TryInto<Address, Error: Into<ParseAddressError>>) -> Self {
-        self.listen = given(address);
+    pub fn listen<Via>(mut self, address: impl IntoAddress<Via>) -> Self {
+        self.listen = address.into_address();
         self
     }
 
     /// Sets the address where other nodes dial this one. Port 0 stands for the port that the node listens on.
     /// Default: the listening address.
-    pub fn advertise(mut self, address: impl TryInto<Address, Error: Into<ParseAddressError>>) -> Self {
-        self.advertise = Some(given(address));
+    pub fn advertise<Via>(mut self, address: impl IntoAddress<Via>) -> Self {
+        self.advertise = Some(address.into_address());
         self
     }
 
     /// Adds a seed, a node that this one contacts to find the others. A host name may resolve to several nodes,
     /// including this one, as with a Kubernetes headless service. All its addresses are used in turn, and the name is
     /// resolved again at every [`resolve_interval`](Builder::resolve_interval).
-    pub fn seed(mut self, address: impl TryInto<Address, Error: Into<ParseAddressError>>) -> Self {
-        self.seeds.push(given(address));
+    pub fn seed<Via>(mut self, address: impl IntoAddress<Via>) -> Self {
+        self.seeds.push(address.into_address());
         self
     }
 
     /// Adds several seeds.
-    pub fn seeds<A>(mut self, addresses: impl IntoIterator<Item = A>) -> Self
-    where
-        A: TryInto<Address, Error: Into<ParseAddressError>>,
-    {
-        self.seeds.extend(addresses.into_iter().map(given));
+    pub fn seeds<A>(mut self, addresses: impl IntoAddresses<A>) -> Self {
+        self.seeds.extend(addresses.into_addresses());
         self
     }
 
@@ -66,8 +62,4 @@ impl<R: Runtime> Builder<R> {
         self.remembered = Some(path.into());
         self
     }
-}
-
-fn given(address: impl TryInto<Address, Error: Into<ParseAddressError>>) -> Given {
-    address.try_into().map_err(Into::into)
 }

@@ -3,6 +3,7 @@
 use tidings_core::NodeId;
 
 use super::Builder;
+use crate::death::Death;
 use crate::runtime::Runtime;
 
 impl<R: Runtime> Builder<R> {
@@ -27,7 +28,7 @@ impl<R: Runtime> Builder<R> {
     /// let builder = Cluster::<R>::builder("node1")
     ///     .on_join(|node| println!("{node} is here"))
     ///     .on_leave(|node| println!("{node} said goodbye"))
-    ///     .on_death(|node| println!("{node} is gone"))
+    ///     .on_died(|death| println!("{} is gone: {death}", death.node))
     ///     .on_key_change("config/", |node, key, old, new| println!("{node} changed {key} from {old:?} to {new:?}"));
     /// # }
     /// ```
@@ -43,10 +44,17 @@ impl<R: Runtime> Builder<R> {
         self
     }
 
-    /// Calls `hook` when a node dies, that is, falls silent or restarts. See [`on_join`](Builder::on_join).
-    pub fn on_death(mut self, hook: impl FnMut(&NodeId) + Send + 'static) -> Self {
+    /// Calls `hook` when a node dies, that is, falls silent or restarts. The argument says why, and what the node had
+    /// published. See [`on_join`](Builder::on_join).
+    pub fn on_died(mut self, hook: impl FnMut(&Death) + Send + 'static) -> Self {
         self.hooks.death.push(Box::new(hook));
         self
+    }
+
+    /// Calls `hook` when a node dies.
+    #[deprecated(note = "use `on_died`, whose argument says why, and has this one as its field `node`")]
+    pub fn on_death(self, mut hook: impl FnMut(&NodeId) + Send + 'static) -> Self {
+        self.on_died(move |death| hook(&death.node))
     }
 
     /// Calls `hook` when a key that begins with `prefix` changes on any node, including this one. The arguments are

@@ -5,12 +5,12 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Instant;
 
-use tidings_core::{Address, DialError, NodeId, ParseAddressError};
+use tidings_core::{Address, DialError, NodeId, Outcome, ParseAddressError};
 
 use super::Cluster;
 use crate::cut::Cut;
 use crate::deadline::{after, next};
-use crate::history::ExchangeOutcome;
+use crate::given::IntoAddresses;
 use crate::runtime::Runtime;
 use crate::shared::Shared;
 
@@ -24,7 +24,7 @@ pub enum JoinError {
     Stopped,
     /// No member of this cluster answered.
     NoAnswer {
-        /// Each address and the reason for its failure. The log has more details at level `debug`.
+        /// Each address and the reason for its failure. It begins with the words of the [`Outcome`].
         tried: Vec<(Address, String)>,
     },
 }
@@ -78,16 +78,8 @@ impl<R: Runtime> Cluster<R> {
     ///
     /// Returns an error if no address answers, or only nodes of other clusters do. Each has the builder's
     /// `exchange_timeout` from its dial on. The error gives the reason for each address.
-    pub fn join<A>(
-        &self,
-        addresses: impl IntoIterator<Item = A>,
-    ) -> impl Future<Output = Result<NodeId, JoinError>> + Send
-    where
-        A: TryInto<Address, Error: Into<ParseAddressError>>,
-    {
-        let addresses = addresses.into_iter().map(|address| address.try_into().map_err(Into::into));
-        let addresses = addresses.collect::<Result<Vec<Address>, ParseAddressError>>();
-        self.join_one_of(addresses)
+    pub fn join<A>(&self, addresses: impl IntoAddresses<A>) -> impl Future<Output = Result<NodeId, JoinError>> + Send {
+        self.join_one_of(addresses.into_addresses().collect())
     }
 
     async fn join_one_of(&self, addresses: Result<Vec<Address>, ParseAddressError>) -> Result<NodeId, JoinError> {
@@ -131,23 +123,10 @@ async fn answer(
     deadline: Instant,
 ) -> Result<NodeId, (Address, String)> {
     let reason = match shared.by(deadline, exchange.over()).await {
-        Some((ExchangeOutcome::Completed, Some(peer))) => return Ok(peer.clone()),
-        Some((outcome, _)) => in_words(*outcome),
-        None if shared.stopped.is_raised() => in_words(ExchangeOutcome::Cancelled),
-        None => "timed out",
+        Some(Ok(peer)) => return Ok(peer.clone()),
+        Some(Err(reason)) => reason.clone(),
+        None if shared.stopped.is_raised() => "this node was shut down".to_owned(),
+        None => Outcome::TimedOut.to_string(),
     };
-    Err((address, reason.to_owned()))
-}
-
-fn in_words(outcome: ExchangeOutcome) -> &'static str {
-    match outcome {
-        ExchangeOutcome::Completed => "the peer did not identify itself",
-        ExchangeOutcome::Rejected => "this is this node itself, another cluster, or another service",
-        ExchangeOutcome::Refused => "cannot connect",
-        ExchangeOutcome::Skipped => "not dialled: this node's own address, or excluded by dial_allowed",
-        ExchangeOutcome::TimedOut => "connected, but timed out",
-        ExchangeOutcome::Failed => "the connection broke",
-        ExchangeOutcome::TlsRefused => "TLS failed",
-        ExchangeOutcome::Cancelled => "this node was shut down",
-    }
+    Err((address, reason))
 }

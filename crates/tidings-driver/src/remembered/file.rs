@@ -80,6 +80,20 @@ mod tests {
         folder
     }
 
+    /// As the first released version wrote it.
+    const FORMAT_1: &str = "tidings members 1
+10.0.0.1:7000
+[fe80::1]:7002
+node.example:7001
+end of 3
+";
+
+    #[test]
+    fn a_released_format_is_read() {
+        let addresses = [("10.0.0.1", 7000), ("fe80::1", 7002), ("node.example", 7001)].map(Address::from);
+        assert_eq!(parse(FORMAT_1.as_bytes()).unwrap(), addresses);
+    }
+
     #[test]
     fn what_was_written_is_read_and_what_is_damaged_is_kept_aside() {
         let folder = folder("damaged");

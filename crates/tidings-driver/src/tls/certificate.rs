@@ -7,18 +7,12 @@ use rustls::pki_types::CertificateDer;
 use tidings_core::CertificateNames;
 use x509_cert::Certificate;
 use x509_cert::certificate::Version;
-use x509_cert::der::{Decode, Error};
+use x509_cert::der::{Decode, Encode, Error};
+use x509_cert::ext::pkix::SubjectAltName;
 use x509_cert::ext::pkix::name::GeneralName;
-use x509_cert::ext::pkix::{ExtendedKeyUsage, SubjectAltName};
-use x509_cert::spki::ObjectIdentifier;
 
-const ANY_USE: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.29.37.0");
-const SERVER: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.6.1.5.5.7.3.1");
-const CLIENT: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.6.1.5.5.7.3.2");
-
-/// Returns why a node cannot use this certificate, or `None` if it can. `as_client` also checks it for outgoing
-/// connections.
-pub(super) fn fault_of(certificate: &CertificateDer<'_>, as_client: bool) -> Result<Option<&'static str>, Error> {
+/// Returns why a certificate names no node, or `None` if it names one.
+pub(super) fn unfit(certificate: &CertificateDer<'_>) -> Result<Option<&'static str>, Error> {
     let certificate = Certificate::from_der(certificate)?;
     let certificate = certificate.tbs_certificate();
     if certificate.version() != Version::V3 {
@@ -27,15 +21,12 @@ pub(super) fn fault_of(certificate: &CertificateDer<'_>, as_client: bool) -> Res
     if certificate.get_extension::<SubjectAltName>()?.is_none() {
         return Ok(Some("has no subject alternative name (a common name does not count)"));
     }
-    let uses = certificate.get_extension::<ExtendedKeyUsage>()?;
-    let is_good_for = |wanted| {
-        uses.as_ref().is_none_or(|(_, ExtendedKeyUsage(uses))| uses.iter().any(|it| [wanted, ANY_USE].contains(it)))
-    };
-    Ok(match (is_good_for(SERVER), is_good_for(CLIENT) || !as_client) {
-        (true, true) => None,
-        (false, _) => Some("is not good for a server according to its extended key usage"),
-        (true, false) => Some("is not good for a client according to its extended key usage, and nodes also dial"),
-    })
+    Ok(None)
+}
+
+/// The encoded name of whoever has issued it.
+pub(super) fn issuer_of(certificate: &CertificateDer<'_>) -> Result<Vec<u8>, Error> {
+    Certificate::from_der(certificate)?.tbs_certificate().issuer().to_der()
 }
 
 /// The start and end of a certificate's validity.
@@ -73,7 +64,7 @@ fn ip_address(octets: &[u8]) -> Option<IpAddr> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rcgen::{CertificateParams, DnType, ExtendedKeyUsagePurpose, KeyPair, SanType};
+    use rcgen::{CertificateParams, DnType, KeyPair, SanType};
     use rustls::pki_types::ServerName;
     use rustls::pki_types::pem::PemObject;
 
@@ -110,25 +101,12 @@ O0rQS7eaZpJnlW2wv6/HQFdGO/uR
 ";
 
     #[test]
-    fn a_certificate_says_what_it_lacks() {
-        use rcgen::ExtendedKeyUsagePurpose::{Any, ClientAuth, ServerAuth};
-
-        let with = |names: &[&str], uses: &[ExtendedKeyUsagePurpose]| {
-            let mut params = CertificateParams::new(names.iter().map(ToString::to_string).collect::<Vec<_>>()).unwrap();
-            params.extended_key_usages = uses.to_vec();
-            params.self_signed(&KeyPair::generate().unwrap()).unwrap().der().clone()
-        };
-        let fault = |certificate: &CertificateDer<'_>, as_client| fault_of(certificate, as_client).unwrap();
-        for good in [&[][..], &[Any], &[ClientAuth, ServerAuth]] {
-            assert_eq!(fault(&with(&["n1"], good), true), None, "{good:?}");
-        }
-        let server = with(&["n1"], &[ServerAuth]);
-        assert_eq!(fault(&server, false), None);
-        assert!(fault(&server, true).unwrap().contains("not good for a client"));
-        assert!(fault(&with(&["n1"], &[ClientAuth]), true).unwrap().contains("not good for a server"));
-        assert!(fault(&with(&[], &[]), true).unwrap().contains("no subject alternative name"));
+    fn a_certificate_without_names_says_so() {
+        let without = CertificateParams::default().self_signed(&KeyPair::generate().unwrap()).unwrap();
+        assert!(unfit(without.der()).unwrap().unwrap().contains("no subject alternative name"));
         let old = CertificateDer::from_pem_slice(VERSION_1.as_bytes()).unwrap();
-        assert!(fault(&old, true).unwrap().contains("old version of X.509"));
+        assert!(unfit(&old).unwrap().unwrap().contains("old version of X.509"));
+        assert_eq!(unfit(&certificate(&["n1"])).unwrap(), None);
     }
 
     #[test]

@@ -5,22 +5,33 @@ use std::time::{Duration, SystemTime};
 
 use futures_io::{AsyncRead, AsyncWrite};
 use futures_rustls::{TlsAcceptor, TlsConnector, TlsStream};
-use rustls::CommonState;
 use rustls::pki_types::ServerName;
-use tidings_core::{PeerIdentity, Transmit};
+use rustls::{CommonState, HandshakeKind, ProtocolVersion};
+use tidings_core::{Address, PeerIdentity};
 use tracing::warn;
+use x509_cert::der::Error;
 
-use super::certificate::names_of;
-use super::pem::Loaded;
+use super::certificate::{names_of, validity_of};
+use super::configs::{Loaded, Own, PemFiles};
+use super::heard::Heard;
+use super::sessions::Span;
+use super::turns::Turns;
 use super::{Configs, Refusal, Source, Tls, TlsError};
 use crate::connection::{Failure, Stream};
+use crate::stats::Counter;
+
+/// A certificate that was issued just now may begin a moment ahead of this machine's clock.
+const CLOCK_SKEW: Duration = Duration::from_secs(5);
 
 /// The TLS state of a running node, created from its [`Tls`].
 pub(crate) struct Endpoint {
     tls: Tls,
     tls_name: Option<String>,
     default_server_name: Option<ServerName<'static>>,
+    heard: Arc<Heard>,
     current: RwLock<Current>,
+    full_handshakes: Counter,
+    resumed_handshakes: Counter,
 }
 
 /// The settings for new connections.
@@ -29,6 +40,10 @@ struct Current {
     configs: Configs,
     /// When the first of the node's certificates expires, if known.
     end: Option<SystemTime>,
+    /// The node's own certificate, if known.
+    own: Option<Own>,
+    /// How long the sessions of `configs` may be resumed. `None`: that is up to whoever has made them.
+    sessions: Option<Span>,
 }
 
 impl Endpoint {
@@ -41,19 +56,57 @@ impl Endpoint {
         tls_name.as_ref().map(|name| server_name("tls_name", name)).transpose()?;
         let default = tls.default_server_name.as_ref();
         let default_server_name = default.map(|name| server_name("default_server_name", name)).transpose()?;
+        let heard = Arc::default();
         let current = match &tls.source {
-            Source::Files(files) => checked(files.load(tls.server_auth_only)?, tls_name.as_deref())?,
-            Source::Configs(configs) => Current { configs: configs.clone(), end: None },
+            Source::Files(files) => {
+                let loaded = files.load(tls.server_auth_only, now(), &heard)?;
+                let current = checked(loaded, tls_name.as_deref())?;
+                // Peers may trust others than this node does.
+                if let Some(error) = current.own.as_ref().and_then(|own| doubtful(own, files)) {
+                    warn!("{error}");
+                }
+                current
+            }
+            Source::Configs(configs) => Current { configs: configs.clone(), end: None, own: None, sessions: None },
         };
-        Ok(Endpoint { tls, tls_name, default_server_name, current: RwLock::new(current) })
+        Ok(Endpoint {
+            tls,
+            tls_name,
+            default_server_name,
+            heard,
+            current: RwLock::new(current),
+            full_handshakes: Counter::default(),
+            resumed_handshakes: Counter::default(),
+        })
     }
 
-    /// Reads the files again, for new connections. After an error, the old settings stay in use.
+    /// Reads the files again, for new connections. After an error, the old settings stay in use: a new certificate must not
+    /// take a node out of its cluster.
     pub(crate) fn reload(&self) -> Result<(), TlsError> {
         let Source::Files(files) = &self.tls.source else { return Err(TlsError::NotReloadable) };
-        let current = checked(files.load(self.tls.server_auth_only)?, self.tls_name.as_deref())?;
-        *self.current.write().unwrap_or_else(PoisonError::into_inner) = current;
+        let new = checked(files.load(self.tls.server_auth_only, now(), &self.heard)?, self.tls_name.as_deref())?;
+        let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
+        if let (Some(old), Some(own)) = (&current.own, &new.own) {
+            self.compare(old, own, files)?;
+        }
+        *current = new;
         Ok(())
+    }
+
+    /// Refuses a certificate that is worse than the old one.
+    fn compare(&self, old: &Own, new: &Own, files: &PemFiles) -> Result<(), TlsError> {
+        let soon = now() + CLOCK_SKEW;
+        if new.begin > soon && old.begin <= soon {
+            return Err(TlsError::CertificateNotYetValid { path: files.certificates.clone(), begin: new.begin });
+        }
+        let Some(error) = doubtful(new, files) else { return Ok(()) };
+        // Where peers have not said whose certificates they take, it counts what they took so far.
+        let is_taken = || self.heard.accepts(&new.issuers).unwrap_or(old.doubt.is_some());
+        if old.certificate == new.certificate || is_taken() {
+            warn!("{error}");
+            return Ok(());
+        }
+        Err(error)
     }
 
     /// When the first of the node's certificates expires.
@@ -61,81 +114,146 @@ impl Endpoint {
         self.current.read().unwrap_or_else(PoisonError::into_inner).end
     }
 
-    /// Performs the TLS handshake with the peer that was dialled for `transmit`.
-    pub(crate) async fn connect<S>(&self, stream: S, transmit: &Transmit) -> Result<(Stream, PeerIdentity), Failure>
+    /// Whether peers that dial this node need no certificate.
+    pub(crate) fn accepts_anybody(&self) -> bool {
+        self.tls.server_auth_only
+    }
+
+    /// How many handshakes were full, and how many resumed a session.
+    pub(crate) fn handshakes(&self) -> [u64; 2] {
+        [self.full_handshakes.get(), self.resumed_handshakes.get()]
+    }
+
+    /// Performs the TLS handshake with the peer that was dialled at `to`, whose certificate is to contain `tls_name` if that is
+    /// known. If it fails, the connection may be returned.
+    pub(crate) async fn connect<S>(
+        &self,
+        stream: S,
+        to: &Address,
+        tls_name: Option<&str>,
+    ) -> Result<(Stream, PeerIdentity), (Failure, Option<Stream>)>
     where
         S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
     {
-        let name = self.expected_name(transmit).map_err(Failure::Tls)?;
-        let connector = TlsConnector::from(self.configs().client);
-        let stream = connector.connect(name, stream).await;
-        // Whoever was dialled should speak TLS, so that even an end without a word is a refusal.
-        let refusal = |error| Failure::Tls(Refusal::within(&error).unwrap_or(Refusal::Ended(error)));
-        self.proved(TlsStream::Client(stream.map_err(refusal)?))
+        let name = self.expected_name(to, tls_name).map_err(|refusal| (Failure::Tls(refusal), None))?;
+        let connector = TlsConnector::from(self.configs(now()).to_dial(to));
+        match connector.connect(name, Turns::new(stream)).into_fallible().await {
+            Ok(stream) => self.proved(TlsStream::Client(stream)),
+            Err((error, stream)) => {
+                // Whoever was dialled should speak TLS, so that even an end without a word is a refusal.
+                let refusal = Refusal::within(&error).unwrap_or(Refusal::Ended(error));
+                Err((Failure::Tls(refusal), Some(Box::new(stream))))
+            }
+        }
     }
 
-    /// Performs the TLS handshake with the peer that opened this connection. If it fails, the connection is returned.
+    /// Performs the TLS handshake with the peer that opened this connection. If it fails, the connection may be returned.
     pub(crate) async fn accept<S>(&self, stream: S) -> Result<(Stream, PeerIdentity), (Failure, Option<Stream>)>
     where
         S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
     {
-        let acceptor = TlsAcceptor::from(self.configs().server);
-        match acceptor.accept(stream).into_fallible().await {
-            Ok(stream) => self.proved(TlsStream::Server(stream)).map_err(|failure| (failure, None)),
+        let acceptor = TlsAcceptor::from(self.configs(now()).server);
+        match acceptor.accept(Turns::new(stream)).into_fallible().await {
+            Ok(mut stream) => {
+                let (connection, session) = stream.get_mut();
+                // In TLS 1.3, only the ticket for the peer's next connection waits.
+                if session.protocol_version() == Some(ProtocolVersion::TLSv1_3) {
+                    connection.wait_for_more();
+                }
+                self.proved(TlsStream::Server(stream))
+            }
             Err((error, stream)) => Err((error.into(), Some(Box::new(stream)))),
         }
     }
 
-    fn configs(&self) -> Configs {
-        self.current.read().unwrap_or_else(PoisonError::into_inner).configs.clone()
+    /// The configurations for a connection that begins now.
+    pub(super) fn configs(&self, now: SystemTime) -> Configs {
+        let current = self.current.read().unwrap_or_else(PoisonError::into_inner);
+        if current.sessions.is_none_or(|span| span.contains(now)) {
+            return current.configs.clone();
+        }
+        drop(current);
+        let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
+        current.configs = current.configs.without_sessions();
+        current.sessions = Some(Span::default());
+        current.configs.clone()
     }
 
     /// The name that the dialled node's certificate must contain.
-    fn expected_name(&self, transmit: &Transmit) -> Result<ServerName<'static>, Refusal> {
-        let name = match (&transmit.tls_name, &self.default_server_name) {
+    fn expected_name(&self, to: &Address, tls_name: Option<&str>) -> Result<ServerName<'static>, Refusal> {
+        let name = match (tls_name, &self.default_server_name) {
             (Some(tls_name), _) => tls_name,
             (None, Some(default)) => return Ok(default.clone()),
-            (None, None) => match transmit.to.to_socket_addr() {
+            (None, None) => match to.to_socket_addr() {
                 Some(address) => return Ok(address.ip().into()),
-                None => transmit.to.host(),
+                None => to.host(),
             },
         };
         ServerName::try_from(name.to_owned()).map_err(|_| Refusal::BadName(name.to_owned()))
     }
 
-    fn proved<S>(&self, stream: TlsStream<S>) -> Result<(Stream, PeerIdentity), Failure>
+    fn proved<S>(&self, stream: TlsStream<S>) -> Result<(Stream, PeerIdentity), (Failure, Option<Stream>)>
     where
         S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
     {
-        let identity = self.identity(stream.get_ref().1).map_err(Failure::Tls)?;
-        Ok((Box::new(stream), identity))
+        match self.identity(stream.get_ref().1) {
+            Ok(identity) => Ok((Box::new(stream), identity)),
+            Err(refusal) => Err((Failure::Tls(refusal), Some(Box::new(stream)))),
+        }
     }
 
+    /// Who the peer is. A resumed session knows the certificates that it began with.
     fn identity(&self, session: &CommonState) -> Result<PeerIdentity, Refusal> {
-        let Some(certificate) = session.peer_certificates().and_then(<[_]>::first) else {
+        let certificates = session.peer_certificates().unwrap_or_default();
+        let unreadable = |error: Error| Refusal::UnreadableCertificate(error.to_string());
+        if session.handshake_kind() == Some(HandshakeKind::Resumed) {
+            self.resumed_handshakes.increment();
+        } else {
+            self.full_handshakes.increment();
+            let validities = certificates.iter().map(validity_of).collect::<Result<Vec<_>, _>>();
+            self.limit_sessions(&validities.map_err(unreadable)?);
+        }
+        let Some(certificate) = certificates.first() else {
             return if self.tls.server_auth_only { Ok(PeerIdentity::Anonymous) } else { Err(Refusal::NoCertificate) };
         };
-        let names = names_of(certificate).map_err(|error| Refusal::UnreadableCertificate(error.to_string()))?;
-        let names = Arc::new(names);
+        let names = Arc::new(names_of(certificate).map_err(unreadable)?);
         Ok(if self.tls.server_auth_only {
             PeerIdentity::OptionalCertificate(names)
         } else {
             PeerIdentity::RequiredCertificate(names)
         })
     }
+
+    /// Takes into account that a session depends on certificates with these validities.
+    fn limit_sessions(&self, validities: &[[SystemTime; 2]]) {
+        let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
+        let now = now();
+        current.sessions = current.sessions.map(|span| validities.iter().fold(span, |span, it| span.within(*it, now)));
+    }
 }
 
 /// Rejects this node's own certificate if it is unusable, and logs a warning if it soon will be.
-#[allow(clippy::disallowed_methods, reason = "rustls checks certificates by the system's clock, too")]
 fn checked(loaded: Loaded, tls_name: Option<&str>) -> Result<Current, TlsError> {
-    let Loaded { configs, names, validity } = loaded;
+    let Loaded { configs, names, validity, own } = loaded;
     if let Some(tls_name) = tls_name.filter(|tls_name| !names.is_valid_for(tls_name)) {
         return Err(TlsError::TlsNameMismatch { tls_name: tls_name.into(), held: names });
     }
-    if let Some(warning) = validity.and_then(|[begin, end]| warning(begin, end, SystemTime::now())) {
+    if let Some(warning) = validity.and_then(|[begin, end]| warning(begin, end, now())) {
         warn!("{warning}");
     }
-    Ok(Current { configs, end: validity.map(|[_, end]| end) })
+    Ok(Current { configs, end: validity.map(|[_, end]| end), own: Some(own), sessions: Some(Span::default()) })
+}
+
+/// What peers have against a certificate if they trust the same authorities as this node.
+fn doubtful(own: &Own, files: &PemFiles) -> Option<TlsError> {
+    let (certificates, authorities) = (files.certificates.clone(), files.authorities.clone());
+    let reason = own.doubt.clone()?;
+    Some(TlsError::UntrustedCertificate { certificates, authorities, reason })
+}
+
+#[allow(clippy::disallowed_methods, reason = "rustls checks certificates by the system's clock, too")]
+fn now() -> SystemTime {
+    SystemTime::now()
 }
 
 /// The warning for a certificate that is valid from `begin` to `end`.

@@ -3,9 +3,11 @@
 use std::error::Error;
 use std::fmt;
 use std::path::PathBuf;
+use std::time::SystemTime;
 
 use rustls::pki_types::pem;
 use tidings_core::CertificateNames;
+use x509_cert::der::DateTime;
 
 /// Why [`Builder::start`](crate::Builder::start) or [`Cluster::reload_tls`](crate::Cluster::reload_tls) rejected the
 /// TLS settings.
@@ -48,6 +50,41 @@ pub enum TlsError {
         path: PathBuf,
         /// What is wrong with it.
         fault: &'static str,
+    },
+    /// The private key needs a password, and there is nobody to ask.
+    EncryptedKey {
+        /// The file.
+        path: PathBuf,
+    },
+    /// The file begins with another certificate than the node's own.
+    CertificateNotFirst {
+        /// The file.
+        path: PathBuf,
+        /// The place of the node's own certificate in it, from 1.
+        number: usize,
+    },
+    /// The node's certificate, or an intermediate one, has expired.
+    CertificateExpired {
+        /// The file.
+        path: PathBuf,
+        /// When it expired.
+        end: SystemTime,
+    },
+    /// The new certificate will only be valid later. The current one is valid now.
+    CertificateNotYetValid {
+        /// The file.
+        path: PathBuf,
+        /// When it will be valid.
+        begin: SystemTime,
+    },
+    /// Peers that trust the same authorities as this node would reject its certificate.
+    UntrustedCertificate {
+        /// The file with the certificate.
+        certificates: PathBuf,
+        /// The file with the authorities.
+        authorities: PathBuf,
+        /// The reason.
+        reason: String,
     },
     /// The node has no `tls_name`. Every node needs one unless [`server_auth_only`](crate::Tls::server_auth_only) is
     /// set.
@@ -105,6 +142,39 @@ impl fmt::Display for TlsError {
                  subject alternative name, good for server and client (docs/operations.md has the commands)",
                 path.display()
             ),
+            TlsError::EncryptedKey { path } => write!(
+                f,
+                "tls: the private key in {0} needs a password; write it without one, with 'openssl pkey -in {0} -out \
+                 node.key', and protect the file by its permissions",
+                path.display()
+            ),
+            TlsError::CertificateNotFirst { path, number } => write!(
+                f,
+                "tls: {} begins with another certificate than the node's own, which is number {number} in it; put that \
+                 first, and the intermediate certificates after it",
+                path.display()
+            ),
+            TlsError::CertificateExpired { path, end } => write!(
+                f,
+                "tls: the certificate in {} expired at {}, so peers would reject the node; renew it, or set this \
+                 machine's clock if that is wrong",
+                path.display(),
+                Date(*end)
+            ),
+            TlsError::CertificateNotYetValid { path, begin } => write!(
+                f,
+                "tls: the certificate in {} is not valid before {}, so peers would reject the node; load it then, or set \
+                 this machine's clock if that is wrong",
+                path.display(),
+                Date(*begin)
+            ),
+            TlsError::UntrustedCertificate { certificates, authorities, reason } => write!(
+                f,
+                "tls: peers that trust the authorities in {} would reject the certificate in {}: {reason}; append the \
+                 intermediate certificates to the node's own, or make all nodes trust its authority first",
+                authorities.display(),
+                certificates.display()
+            ),
             TlsError::NoTlsName => f.write_str(
                 "tls_name: not set; set it to a name in the node's certificate, because peers identify the node by it \
                  (with server_auth_only it is optional)",
@@ -138,12 +208,30 @@ impl Error for TlsError {
             TlsError::Authority { source, .. } | TlsError::Certificate { source, .. } => Some(source),
             TlsError::NoCertificate { .. }
             | TlsError::UnusableCertificate { .. }
+            | TlsError::EncryptedKey { .. }
+            | TlsError::CertificateNotFirst { .. }
+            | TlsError::CertificateExpired { .. }
+            | TlsError::CertificateNotYetValid { .. }
+            | TlsError::UntrustedCertificate { .. }
             | TlsError::NoTlsName
             | TlsError::TlsNameMismatch { .. }
             | TlsError::InvalidName { .. }
             | TlsError::NotReloadable
             | TlsError::NotConfigured
             | TlsError::NoProvider => None,
+        }
+    }
+}
+
+/// A time as certificates have it: 2026-01-31T12:00:00Z.
+struct Date(SystemTime);
+
+impl fmt::Display for Date {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match DateTime::from_unix_duration(self.0.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()) {
+            Ok(date) => date.fmt(f),
+            // Certificates have no such time.
+            Err(_) => f.write_str("an unknown time"),
         }
     }
 }

@@ -1,10 +1,17 @@
 //! TLS settings.
 
 mod certificate;
+mod check;
+mod configs;
 mod endpoint;
 mod error;
+mod heard;
 mod pem;
 mod refusal;
+mod sessions;
+#[cfg(test)]
+mod tests;
+mod turns;
 
 use std::fmt;
 use std::path::PathBuf;
@@ -17,14 +24,16 @@ pub use error::TlsError;
 pub(crate) use endpoint::Endpoint;
 pub(crate) use refusal::Refusal;
 
-use pem::PemFiles;
+use configs::PemFiles;
+use sessions::Dialled;
 
 /// A node's certificate, and how it verifies its peers; see [`Builder::tls`](crate::Builder::tls).
 ///
 /// By default TLS is mutual: both sides of a connection present a certificate and verify the other's. Each node needs
 /// a [`tls_name`](crate::Builder::tls_name), a DNS name or an IP address among the subject alternative names of its
 /// certificate. A peer can only send packets as a node whose `tls_name` its certificate contains. Nodes both dial and
-/// accept connections, so an extended key usage must permit server and client authentication.
+/// accept connections, so an extended key usage must permit server and client authentication. The certificate must not
+/// be that of an authority (`CA:TRUE`).
 ///
 /// When it dials a node, this node expects a certificate for the other's `tls_name`. If that is unknown, it expects
 /// the [`default_server_name`](Tls::default_server_name), or else the host that it dials.
@@ -49,15 +58,19 @@ enum Source {
 struct Configs {
     server: Arc<ServerConfig>,
     client: Arc<ClientConfig>,
+    /// `None`: whoever has made the configurations decides which sessions are resumed.
+    dialled: Option<Arc<Dialled>>,
 }
 
 impl Tls {
     /// Reads PEM files: this node's certificate followed by any intermediate certificates, its private key, and the
     /// certificates of the trusted authorities. The files are read when the node starts, and again by
-    /// [`Cluster::reload_tls`](crate::Cluster::reload_tls).
+    /// [`Cluster::reload_tls`](crate::Cluster::reload_tls). A certificate that peers would refuse is an error, and a node that
+    /// runs keeps what it has.
     ///
-    /// Connections use TLS 1.2 or 1.3, with the cryptography provider that the process has installed, or else ring. Sessions are not resumed, so every connection verifies
-    /// certificates again.
+    /// Connections use TLS 1.2 or 1.3, with the cryptography provider that the process has installed, or else ring.
+    /// Two nodes that meet again resume their session and exchange no certificates. All sessions end with
+    /// [`Cluster::reload_tls`](crate::Cluster::reload_tls), and when any peer's certificate expires.
     pub fn from_pem_files(
         certificates: impl Into<PathBuf>,
         key: impl Into<PathBuf>,
@@ -74,7 +87,7 @@ impl Tls {
     /// The client configuration needs a client certificate. If you enable session resumption, resumed sessions do not
     /// verify certificates again. To renew certificates, use a rustls certificate resolver.
     pub fn from_configs(server: Arc<ServerConfig>, client: Arc<ClientConfig>) -> Tls {
-        Tls::new(Source::Configs(Configs { server, client }))
+        Tls::new(Source::Configs(Configs { server, client, dialled: None }))
     }
 
     fn new(source: Source) -> Tls {
@@ -96,6 +109,12 @@ impl Tls {
     pub fn server_auth_only(mut self) -> Tls {
         self.server_auth_only = true;
         self
+    }
+
+    /// Requires a certificate only from the side that is dialled.
+    #[deprecated(note = "renamed to `server_auth_only`")]
+    pub fn server_only(self) -> Tls {
+        self.server_auth_only()
     }
 }
 

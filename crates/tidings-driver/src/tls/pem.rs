@@ -1,121 +1,120 @@
-//! Builds the TLS configurations of both sides from PEM files.
+//! Reads certificates and keys from PEM files, however they were saved.
 
-use std::iter;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::time::SystemTime;
+use std::path::Path;
 
-use rustls::client::Resumption;
-use rustls::crypto::CryptoProvider;
-use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
-use rustls::{ClientConfig, RootCertStore, ServerConfig};
-use tidings_core::CertificateNames;
-use x509_cert::der::Error;
+use x509_cert::der::{Reader, SliceReader};
 
-use super::Configs;
-use super::certificate::{fault_of, names_of, validity_of};
 use super::error::TlsError;
+use crate::text::read_text;
 
-/// The paths of a node's certificates and key.
-#[derive(Clone, Debug)]
-pub(super) struct PemFiles {
-    /// The node's certificate, followed by any intermediate certificates.
-    pub(super) certificates: PathBuf,
-    pub(super) key: PathBuf,
-    pub(super) authorities: PathBuf,
+/// The private key in a file.
+pub(super) fn private_key_in(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
+    let unreadable = |source| TlsError::File { path: path.to_owned(), source };
+    let text = sections_in(path).map_err(unreadable)?;
+    if is_encrypted(&text) {
+        return Err(TlsError::EncryptedKey { path: path.to_owned() });
+    }
+    PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(unreadable)
 }
 
-/// The loaded contents.
-pub(super) struct Loaded {
-    pub(super) configs: Configs,
-    /// The names in the node's own certificate.
-    pub(super) names: CertificateNames,
-    /// The validity of the certificate that expires first: its start and end.
-    pub(super) validity: Option<[SystemTime; 2]>,
+/// Whether a key asks for a password: in its label, or in the older form behind it.
+fn is_encrypted(text: &str) -> bool {
+    text.contains("-----BEGIN ENCRYPTED PRIVATE KEY-----") || text.contains("\nProc-Type:\n4,ENCRYPTED\n")
 }
 
-impl PemFiles {
-    /// Reads all files.
-    pub(super) fn load(&self, server_auth_only: bool) -> Result<Loaded, TlsError> {
-        let (own, chain) = certificates_in(&self.certificates)?;
-        let unreadable = |error: Error| self.unusable(rustls::Error::General(error.to_string()));
-        if let Some(fault) = fault_of(&own, !server_auth_only).map_err(unreadable)? {
-            return Err(TlsError::UnusableCertificate { path: self.certificates.clone(), fault });
+/// The certificates in a file: one at least.
+pub(super) fn certificates_in(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    let certificates = sections_in(path).and_then(|text| CertificateDer::pem_slice_iter(text.as_bytes()).collect());
+    let certificates: Vec<_> = certificates.map_err(|source| TlsError::File { path: path.to_owned(), source })?;
+    match certificates.is_empty() {
+        true => Err(TlsError::NoCertificate { path: path.to_owned() }),
+        false => Ok(certificates.into_iter().map(alone).collect()),
+    }
+}
+
+/// A certificate without what openssl writes behind it in a `TRUSTED CERTIFICATE`.
+fn alone(der: CertificateDer<'static>) -> CertificateDer<'static> {
+    let first = SliceReader::new(&der).and_then(|mut reader| reader.tlv_bytes().map(<[u8]>::to_vec));
+    first.map_or(der, CertificateDer::from)
+}
+
+/// The text of a PEM file, as [`sections_of`] gives it.
+fn sections_in(path: &Path) -> Result<String, pem::Error> {
+    read_text(path).map(|text| sections_of(&String::from_utf8_lossy(&text))).map_err(pem::Error::Io)
+}
+
+/// The sections of a PEM text, with each marker on a line of its own. The parser passes over those whose `BEGIN` does not
+/// stand at the beginning of a line: behind a blank, or behind the `END` of a file without a last line break.
+fn sections_of(text: &str) -> String {
+    let mut sections = String::with_capacity(text.len());
+    let mut is_within = false;
+    for part in text.split("-----").map(|part| part.trim_matches('-')) {
+        let begins = part.starts_with("BEGIN ");
+        if begins || part.starts_with("END ") {
+            // Other names of the same.
+            let label =
+                part.replace(" X509 CERTIFICATE", " CERTIFICATE").replace(" TRUSTED CERTIFICATE", " CERTIFICATE");
+            sections.extend(["-----", &label, "-----\n"]);
+            is_within = begins;
+        } else if is_within {
+            // As variables and JSON hold it, with `\n` for each line break.
+            sections.extend(part.split("\\n").flat_map(str::split_whitespace).flat_map(|line| [line, "\n"]));
         }
-        let names = names_of(&own).map_err(unreadable)?;
-        let chain: Vec<_> = iter::once(own).chain(chain).collect();
-        let validities = chain.iter().map(validity_of).collect::<Result<Vec<_>, _>>().map_err(unreadable)?;
-        let configs = configs(chain, self.private_key()?, Arc::new(self.roots()?), server_auth_only, provider()?);
-        Ok(Loaded {
-            configs: configs.map_err(|error| self.unusable(error))?,
-            names,
-            validity: validities.into_iter().min_by_key(|[_, end]| *end),
-        })
     }
+    sections
+}
 
-    fn private_key(&self) -> Result<PrivateKeyDer<'static>, TlsError> {
-        PrivateKeyDer::from_pem_file(&self.key).map_err(|source| TlsError::File { path: self.key.clone(), source })
-    }
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-    fn roots(&self) -> Result<RootCertStore, TlsError> {
-        let mut roots = RootCertStore::empty();
-        let (first, others) = certificates_in(&self.authorities)?;
-        for certificate in iter::once(first).chain(others) {
-            let unusable = |source| TlsError::Authority { path: self.authorities.clone(), source };
-            roots.add(certificate).map_err(unusable)?;
+    #[test]
+    fn every_certificate_of_a_text_is_found_however_it_was_copied() {
+        let pem = |data: &str| format!("-----BEGIN CERTIFICATE-----\n{data}\n-----END CERTIFICATE-----\n");
+        let (one, two) = (pem("AAAA\nAQ=="), pem("AgIC"));
+        let plain = format!("{one}{two}");
+        for text in [
+            plain.clone(),
+            plain.replace('\n', "\r\n"),
+            plain.replace('\n', " "),
+            plain.replace('\n', "\\n"),
+            plain.replace('\n', "\n    "),
+            format!("    {plain}"),
+            format!("{}{two}", one.trim_end()),
+            format!("\u{feff}{one}\u{feff}{two}"),
+            format!("# An authority -- of ours -----\n{one}----------\nsubject=/CN=two\n{two}"),
+            plain.replace(" CERTIFICATE", " X509 CERTIFICATE"),
+        ] {
+            let sections = sections_of(&text);
+            let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(sections.as_bytes()).collect();
+            let found: Vec<_> = found.unwrap().iter().map(|der| der.to_vec()).collect();
+            assert_eq!(found, [vec![0, 0, 0, 1], vec![2, 2, 2]], "{text:?}");
         }
-        Ok(roots)
     }
 
-    fn unusable(&self, source: rustls::Error) -> TlsError {
-        TlsError::Certificate { certificates: self.certificates.clone(), key: self.key.clone(), source }
+    #[test]
+    fn what_openssl_trusts_a_certificate_for_is_left_out() {
+        for (der, expected) in
+            [(&[0x30, 1, 5, 0x30, 0][..], &[0x30, 1, 5][..]), (&[0x30, 0], &[0x30, 0]), (&[0x30], &[0x30])]
+        {
+            assert_eq!(*alone(der.to_vec().into()), *expected);
+        }
     }
-}
 
-/// The first certificate in a file, and the rest.
-fn certificates_in(path: &Path) -> Result<(CertificateDer<'static>, Vec<CertificateDer<'static>>), TlsError> {
-    let certificates = CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>);
-    let mut certificates = certificates.map_err(|source| TlsError::File { path: path.to_owned(), source })?.into_iter();
-    match certificates.next() {
-        Some(first) => Ok((first, certificates.collect())),
-        None => Err(TlsError::NoCertificate { path: path.to_owned() }),
+    #[test]
+    fn a_key_with_a_password_is_told_from_others() {
+        let pem = |label: &str, data: &str| format!("-----BEGIN {label}-----\n{data}\n-----END {label}-----\n");
+        let old = "Proc-Type: 4,ENCRYPTED\nDEK-Info: AES-256-CBC,00\n\nAAAA";
+        for (text, expected) in [
+            (pem("ENCRYPTED PRIVATE KEY", "AAAA"), true),
+            (pem("EC PRIVATE KEY", old), true),
+            (pem("RSA PRIVATE KEY", old).replace('\n', "\r\n"), true),
+            (pem("PRIVATE KEY", "AAAA"), false),
+            (format!("# ENCRYPTED PRIVATE KEY\n{}", pem("EC PRIVATE KEY", "AAAA")), false),
+        ] {
+            assert_eq!(is_encrypted(&sections_of(&text)), expected, "{text}");
+        }
     }
-}
-
-fn configs(
-    chain: Vec<CertificateDer<'static>>,
-    key: PrivateKeyDer<'static>,
-    roots: Arc<RootCertStore>,
-    server_auth_only: bool,
-    provider: Arc<CryptoProvider>,
-) -> Result<Configs, rustls::Error> {
-    let server = ServerConfig::builder_with_provider(provider.clone()).with_safe_default_protocol_versions()?;
-    let server = if server_auth_only {
-        server.with_no_client_auth()
-    } else {
-        let verifier = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone()).build();
-        server.with_client_cert_verifier(verifier.map_err(|error| rustls::Error::General(error.to_string()))?)
-    };
-    let mut server = server.with_single_cert(chain.clone(), key.clone_key())?;
-
-    let client = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
-    let client = client.with_root_certificates(roots);
-    let mut client =
-        if server_auth_only { client.with_no_client_auth() } else { client.with_client_auth_cert(chain, key)? };
-
-    // A resumed session would outlive the certificate that it began with.
-    server.session_storage = Arc::new(NoServerSessionStorage {});
-    server.send_tls13_tickets = 0;
-    client.resumption = Resumption::disabled();
-    Ok(Configs { server: Arc::new(server), client: Arc::new(client) })
-}
-
-/// The cryptography that this process has chosen, or else ring.
-fn provider() -> Result<Arc<CryptoProvider>, TlsError> {
-    let installed = CryptoProvider::get_default().cloned();
-    #[cfg(feature = "tls")]
-    let installed = installed.or_else(|| Some(Arc::new(rustls::crypto::ring::default_provider())));
-    installed.ok_or(TlsError::NoProvider)
 }

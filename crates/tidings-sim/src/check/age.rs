@@ -15,6 +15,8 @@ use crate::world::World;
 pub(crate) struct Ages {
     /// `None`: more is lost than the dialect bears, and a death may be found late.
     longest: Option<Duration>,
+    /// How long the last news of a run may take to come around.
+    news: Duration,
     /// All clocks run at one rate, so that a silence is as long at every node.
     is_exact: bool,
 }
@@ -31,9 +33,9 @@ impl Ages {
         let has_slow_clocks = scenario.faults.iter().any(|fault| matches!(fault.kind, FaultKind::ClockSkew { .. }));
         // A clock that is a fifth too slow, beside those of the nodes that it passed through.
         let grace = scenario.protocol.dead_grace.mul_f64(if has_slow_clocks { 1.6 } else { 1.0 });
-        let longest = grace + scenario.protocol.interval * TRANSIT_ROUNDS + BROKEN_EXCHANGES;
-        let longest = (scenario.link.loss <= MOST_LOSS).then_some(longest);
-        (!makes_up_runs).then_some(Ages { longest, is_exact: !has_slow_clocks })
+        let news = scenario.protocol.interval * TRANSIT_ROUNDS + BROKEN_EXCHANGES;
+        let longest = (scenario.link.loss <= MOST_LOSS).then_some(grace + news);
+        (!makes_up_runs).then_some(Ages { longest, news, is_exact: !has_slow_clocks })
     }
 
     /// Looks at whom a node knows.
@@ -51,7 +53,8 @@ impl Ages {
             // Nothing is remembered of a run whose grace period is long over.
             None => !runs.is_running(id),
         };
-        if let Some(longest) = self.longest
+        // After a long pause it reads first what waited for it, from runs that may have ended since.
+        if let Some(longest) = self.longest.filter(|_| world.now() > world.resumed_at(index) + self.news)
             && let Some((id, _)) = node.heartbeats().find(|(id, _)| is_over(id, longest))
         {
             return Err(format!("it knows {id}, which ended {:?}; nobody may after {longest:?}", runs.ended(id)));

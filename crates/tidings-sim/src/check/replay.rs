@@ -14,6 +14,8 @@ use super::violation::Rule;
 pub(crate) struct Replay {
     last_sequence: u64,
     live: BTreeSet<NodeId>,
+    /// Those of them that are suspected.
+    suspects: BTreeSet<NodeId>,
     nodes: BTreeMap<NodeId, BTreeMap<Arc<str>, Shown>>,
     /// The latest run of each name that was told of, and which of all runs that is.
     latest: BTreeMap<String, (u64, NodeId)>,
@@ -51,7 +53,24 @@ impl Replay {
             }
             _ => {}
         }
+        let was_suspect = match &event.kind {
+            EventKind::NodeSuspected { node, .. }
+            | EventKind::NodeRecovered { node }
+            | EventKind::NodeLeft { node }
+            | EventKind::NodeDied { node, .. }
+            | EventKind::NodeRestarted { old: node, .. } => self.suspects.remove(node),
+            _ => false,
+        };
         match &event.kind {
+            EventKind::NodeSuspected { node, .. } => {
+                self.suspects.insert(node.clone());
+                must_be(
+                    !was_suspect && self.live.contains(node),
+                    node,
+                    "is suspected, which was not live, or was suspected already",
+                )
+            }
+            EventKind::NodeRecovered { node } => must_be(was_suspect, node, "recovered, which was not suspected"),
             EventKind::NodeJoined { node } => {
                 must_be(self.live.insert(node.clone()), node, "joined, which was live already")
             }
@@ -161,6 +180,16 @@ impl Replay {
         }
         if let Some(node) = live.iter().find(|node| !self.live.contains(**node)) {
             return Err((Rule::Events, format!("{node} is live in the snapshot, not by the events")));
+        }
+        let suspects: BTreeSet<&NodeId> = snapshot
+            .members
+            .iter()
+            .filter(|member| member.liveness == Liveness::Suspect)
+            .map(|member| &member.id)
+            .collect();
+        if !self.suspects.iter().eq(suspects.iter().copied()) {
+            let message = format!("suspects are {:?} by the events, {suspects:?} in the snapshot", self.suspects);
+            return Err((Rule::Events, message));
         }
         self.compared.retain(|id, state| snapshot.get(id).is_some_and(|member| Arc::ptr_eq(state, &member.state)));
         for (node, keys) in self.nodes.iter().filter(|(node, _)| !self.compared.contains_key(*node)) {

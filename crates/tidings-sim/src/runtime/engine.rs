@@ -12,6 +12,7 @@ use tidings_core::Instant;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::tcp::{Connection, Flight, Host};
+use super::udp::Datagram;
 use crate::link::{LinkConfig, Network};
 use crate::queue::Queue;
 use crate::random::Random;
@@ -59,6 +60,8 @@ pub(super) enum SimEvent {
     Arrives(Flight),
     /// A packet that was lost is sent again.
     Again(Flight),
+    /// A datagram reaches the other host.
+    Datagram(Datagram),
 }
 
 /// Tasks that wait for one thing.
@@ -217,6 +220,7 @@ impl Engine {
             }
             SimEvent::Arrives(flight) => self.arrive(flight),
             SimEvent::Again(flight) => self.send_again(flight),
+            SimEvent::Datagram(datagram) => self.deliver(datagram),
         }
         true
     }

@@ -4,11 +4,14 @@ use std::any::Any;
 use std::collections::BTreeMap;
 use std::mem;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
+use std::time::Duration;
 
 use super::engine::{self, Program};
+use super::sleep::{self, Sleep};
 use crate::random::Random;
 
 /// Tasks that run so often while no time passes never wait for anything.
@@ -19,7 +22,15 @@ pub(super) struct Executor {
     ready: Arc<Mutex<Vec<u64>>>,
     /// The hosts whose processes are stopped, with the tasks that could run.
     paused: BTreeMap<usize, Vec<u64>>,
+    delay: Option<Delay>,
     random: Random,
+}
+
+/// How often a task that could run has to wait first, and for how long.
+#[derive(Clone, Copy)]
+pub(super) struct Delay {
+    pub(super) probability: f64,
+    pub(super) longest: Duration,
 }
 
 struct Task {
@@ -28,6 +39,27 @@ struct Task {
     is_main: bool,
     program: Program,
     wakeup: Arc<Wakeup>,
+    /// It was woken, and runs when this is over.
+    delayed: Option<Sleep>,
+}
+
+impl Task {
+    /// Whether it has to wait although it was woken. If so, it is woken again when it may run.
+    fn is_delayed(&mut self, delay: Option<Delay>, random: &mut Random) -> bool {
+        if let (None, Some(Delay { probability, longest })) = (&self.delayed, delay)
+            && random.chance(probability)
+        {
+            let now = engine::existing(|engine| engine.now());
+            self.delayed = Some(sleep::until(now + random.duration(Duration::ZERO, longest)));
+        }
+        let Some(sleep) = &mut self.delayed else { return false };
+        self.wakeup.is_ready.store(false, Ordering::SeqCst);
+        let waker = Waker::from(Arc::clone(&self.wakeup));
+        if Pin::new(sleep).poll(&mut Context::from_waker(&waker)).is_ready() {
+            self.delayed = None;
+        }
+        self.delayed.is_some()
+    }
 }
 
 struct Wakeup {
@@ -56,7 +88,11 @@ pub(super) struct Crash {
 
 impl Executor {
     pub(super) fn new(random: Random) -> Executor {
-        Executor { tasks: BTreeMap::new(), ready: Arc::default(), paused: BTreeMap::new(), random }
+        Executor { tasks: BTreeMap::new(), ready: Arc::default(), paused: BTreeMap::new(), delay: None, random }
+    }
+
+    pub(super) fn set_delay(&mut self, delay: Delay) {
+        self.delay = Some(delay);
     }
 
     /// Starts a host's process.
@@ -68,7 +104,7 @@ impl Executor {
         let task = engine::existing(engine::Engine::next_id);
         let wakeup = Arc::new(Wakeup { task, is_ready: AtomicBool::new(false), ready: Arc::clone(&self.ready) });
         wakeup.wake_by_ref();
-        self.tasks.insert(task, Task { host, is_main, program, wakeup });
+        self.tasks.insert(task, Task { host, is_main, program, wakeup, delayed: None });
     }
 
     pub(super) fn is_running(&self, host: usize) -> bool {
@@ -113,6 +149,9 @@ impl Executor {
             let host = task.host;
             if let Some(held) = self.paused.get_mut(&host) {
                 held.push(id);
+                continue;
+            }
+            if task.is_delayed(self.delay, &mut self.random) {
                 continue;
             }
             polls += 1;

@@ -32,7 +32,8 @@
 //! sim.crash("web-2");
 //! sim.run_until(MINUTE, || observer.live_nodes().len() == 3);
 //!
-//! // A test that waits, waits in virtual time.
+//! // A goodbye may take longer than a node waits for it while packets are lost. A test that waits, waits in virtual time.
+//! sim.set_loss(0.0);
 //! let left = sim.block_on(MINUTE, async move {
 //!     Simulated::sleep(Duration::from_secs(5)).await;
 //!     observer.leave().await
@@ -48,10 +49,11 @@
 //!   long, and so on, and delays everything after it. For the first packet of a connection, the initial delay is 1 s.
 //!   Connections are refused if nothing listens, and hang if the host is missing or cut off. When a process crashes,
 //!   its connections are reset.
+//! - **UDP**: each datagram arrives on its own, late, twice or not at all.
 //! - **Names**: a host's name resolves to its address, and `localhost` to the host itself.
 //! - **Processes**: a host runs one process. It ends with its main task, and takes all spawned tasks with it.
 //! - **Task order**: if several tasks can run, the next one is chosen at random, so each seed tests a different
-//!   order.
+//!   order. [`Sim::set_task_delay`] also makes tasks late.
 //!
 //! The same seed produces the same run, byte for byte; [`Sim::fingerprint`] tells whether it did. Anything outside
 //! the runtime can break this: threads, the system's clock and random source, maps with random state (`HashMap`), and
@@ -63,6 +65,7 @@ mod sim;
 mod sleep;
 mod socket;
 mod tcp;
+mod udp;
 
 use std::future::Future;
 use std::io;
@@ -71,6 +74,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 pub use sim::Sim;
 pub use socket::{Listener, Stream};
+use tidings_driver::DatagramSocket;
 pub use tidings_driver::{self as driver, Runtime};
 
 /// A handle to a running member of a cluster, in a simulation.
@@ -89,6 +93,10 @@ impl Runtime for Simulated {
     type Listener = Listener;
     type Stream = Stream;
 
+    fn available() -> io::Result<()> {
+        engine::with(|_| ()).ok_or_else(engine::outside)
+    }
+
     async fn bind(address: SocketAddr) -> io::Result<Listener> {
         Listener::bind(address)
     }
@@ -103,6 +111,10 @@ impl Runtime for Simulated {
 
     async fn connect(address: SocketAddr) -> io::Result<Stream> {
         Stream::connect(address).await
+    }
+
+    async fn bind_datagrams(address: SocketAddr) -> io::Result<Box<dyn DatagramSocket>> {
+        Ok(Box::new(udp::Socket::bind(address)?))
     }
 
     async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {

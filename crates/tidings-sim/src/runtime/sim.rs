@@ -12,7 +12,7 @@ use std::time::Duration;
 use tidings_core::Instant;
 
 use super::engine::{self, Engine, Program};
-use super::executor::{Crash, Executor};
+use super::executor::{Crash, Delay, Executor};
 use crate::link::{Latency, LinkConfig};
 use crate::random::Random;
 
@@ -167,6 +167,17 @@ impl Sim {
     pub fn set_loss(&mut self, loss: f64) {
         assert!((0.0..=1.0).contains(&loss), "loss: {loss} is not from 0 to 1");
         self.set_links(LinkConfig { loss, ..self.links });
+    }
+
+    /// Delays tasks as a busy machine does. Each time that a task could run, it first waits with this `probability`, for a
+    /// random time of up to `longest`, while other tasks go on. By default, no task is delayed.
+    ///
+    /// # Panics
+    ///
+    /// Panics if `probability` is not from 0 to 1.
+    pub fn set_task_delay(&mut self, probability: f64, longest: Duration) {
+        assert!((0.0..=1.0).contains(&probability), "probability: {probability} is not from 0 to 1");
+        self.executor.set_delay(Delay { probability, longest });
     }
 
     /// Sets the latency of packets, evenly distributed over this range.

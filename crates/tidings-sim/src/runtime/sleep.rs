@@ -8,11 +8,11 @@ use std::time::Instant;
 use super::engine;
 
 /// Is ready when the runtime's clock reads `deadline`.
-pub(super) fn until(deadline: Instant) -> impl Future<Output = ()> + Send {
+pub(super) fn until(deadline: Instant) -> Sleep {
     Sleep { deadline, timer: None }
 }
 
-struct Sleep {
+pub(super) struct Sleep {
     deadline: Instant,
     timer: Option<u64>,
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 use bytes::{Buf, Bytes, BytesMut};
 
 use super::engine::{Engine, SimEvent, Waiting};
+use super::udp::Bound;
 use crate::connection::Side;
 use crate::link::Delivery;
 
@@ -26,9 +27,19 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(120);
 /// A machine of the simulation.
 pub(super) struct Host {
     pub(super) name: String,
-    ip: Ipv4Addr,
+    pub(super) ip: Ipv4Addr,
     listeners: BTreeMap<u64, Listening>,
+    /// Those for datagrams.
+    pub(super) sockets: BTreeMap<u64, Bound>,
     last_port: u16,
+}
+
+impl Host {
+    /// A port that the system chooses.
+    pub(super) fn next_port(&mut self) -> u16 {
+        self.last_port = self.last_port.checked_add(1).unwrap_or(FIRST_FREE_PORT);
+        self.last_port
+    }
 }
 
 struct Listening {
@@ -150,8 +161,8 @@ impl Engine {
         let index = self.hosts.len();
         // 10.0.0.1 and so on.
         let ip = Ipv4Addr::from_bits(0x0a00_0001 + u32::try_from(index).unwrap_or(0));
-        let (name, listeners) = (name.to_owned(), BTreeMap::new());
-        self.hosts.push(Host { name, ip, listeners, last_port: FIRST_FREE_PORT });
+        let (name, listeners, sockets) = (name.to_owned(), BTreeMap::new(), BTreeMap::new());
+        self.hosts.push(Host { name, ip, listeners, sockets, last_port: FIRST_FREE_PORT });
         index
     }
 
@@ -169,7 +180,11 @@ impl Engine {
 
     /// The host at `ip`, as seen from the host whose code runs.
     fn host_at(&self, ip: IpAddr) -> Option<usize> {
-        if ip.is_loopback() { Some(self.host) } else { self.hosts.iter().position(|host| host.ip == ip) }
+        if ip.is_loopback() { Some(self.host) } else { self.host_with(ip) }
+    }
+
+    pub(super) fn host_with(&self, ip: IpAddr) -> Option<usize> {
+        self.hosts.iter().position(|host| host.ip == ip)
     }
 }
 
@@ -184,8 +199,7 @@ impl Engine {
             return Err(io::Error::new(ErrorKind::AddrNotAvailable, what));
         }
         if address.port() == 0 {
-            host.last_port = host.last_port.checked_add(1).unwrap_or(FIRST_FREE_PORT);
-            address.set_port(host.last_port);
+            address.set_port(host.next_port());
         }
         let collides = |other: &Listening| {
             other.takes(address) || other.address.port() == address.port() && address.ip().is_unspecified()

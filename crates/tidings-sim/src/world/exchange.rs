@@ -19,7 +19,7 @@ impl World {
         if is_stranger {
             self.give_up_later(id, Side::Dialler);
         }
-        if !self.network.is_cut(from, to) {
+        if self.network.can_connect(from, to) {
             let at = self.hosts[from].passes(self.now) + self.network.latency();
             self.queue.push(self.hosts[to].passes(at), SimEvent::Connect(id));
         }
@@ -107,10 +107,8 @@ impl World {
         let adds = &self.hosts[from].adds;
         let packet = if adds.is_empty() { packet } else { Bytes::from([&packet[..], &adds[..]].concat()) };
         let packet = self.hosts[from].forge(packet);
-        self.hosts[from].bytes_sent += packet.len() as u64;
-        self.traffic.packets += 1;
-        self.traffic.bytes += packet.len() as u64;
-        self.traffic.max_packet_bytes = self.traffic.max_packet_bytes.max(packet.len() as u64);
+        self.count_sent(from, packet.len());
+        let Some(connection) = self.connections.get_mut(id) else { return };
         let end = connection.end_mut(side);
         let stalls = end.stalls;
         let is_syn = side == Side::Dialler && !std::mem::replace(&mut end.has_spoken, true);

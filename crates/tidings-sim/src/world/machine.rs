@@ -42,6 +42,7 @@ impl World {
         self.listeners.add(address, index, listens);
         let program = Program::Node(Box::new(Recorder::new(node)));
         self.hosts.push(Host::new(self.now, program, advertised.unwrap_or_else(|| ip(index))));
+        self.open_for_datagrams(index);
         self.drain(index);
         Ok(index)
     }
@@ -161,6 +162,7 @@ impl World {
         host.run += 1;
         host.clock = Clock::started_at(self.now);
         self.trace.note(self.now, index, Note::Started { generation });
+        self.open_for_datagrams(index);
         self.drain(index);
         Ok(())
     }
@@ -181,6 +183,7 @@ impl World {
             return;
         }
         host.process = Process::Running;
+        host.resumed_at = self.now;
         for event in std::mem::take(&mut host.backlog) {
             self.queue.push(self.now, event);
         }

@@ -90,6 +90,8 @@ fn the_quiet_take_a_minute_and_nobody_dies() {
     let stats = nodes.handles.borrow()["one"].stats();
     assert_eq!((stats.events.died, stats.driver.timed_out, stats.driver.failed), (0, 0, 0));
     assert!(stats.driver.dialled > 500, "{stats:?}");
+    let exchanges = stats.driver.dialled + stats.driver.accepted;
+    assert!(stats.driver.datagrams_sent + 50 > exchanges, "rounds need no connections: {stats:?}");
 }
 
 #[test]

@@ -2,7 +2,9 @@
 
 mod cluster;
 mod conformance;
+mod delays;
 mod ending;
+mod key;
 mod tcp;
 
 use std::time::Duration;

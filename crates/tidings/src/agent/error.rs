@@ -28,6 +28,8 @@ impl AgentError {
                 StartError::AdvertiseUnspecified { .. } => true,
                 #[cfg(feature = "tls")]
                 StartError::Tls(_) => true,
+                #[cfg(feature = "key")]
+                StartError::Key(_) => true,
                 _ => false,
             },
             _ => false,
@@ -49,7 +51,7 @@ impl fmt::Display for AgentError {
                 write!(
                     f,
                     "log.filter: {error}; write a level or targets, such as debug or tidings_driver=debug,info, in --log-filter, \
-                     RUST_LOG or the file"
+                     TIDINGS_LOG_FILTER, RUST_LOG or the file"
                 )
             }
             AgentError::Log(error) => write!(f, "cannot write a log to stderr: {error}"),

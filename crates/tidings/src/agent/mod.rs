@@ -1,5 +1,6 @@
 //! `tidings agent`: a cluster member for programs in any language, with an HTTP API and a web page.
 
+mod check;
 mod config;
 mod error;
 pub(crate) mod http;
@@ -9,7 +10,6 @@ mod reload;
 mod service;
 mod start;
 
-use std::fs;
 use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::process::ExitCode;
@@ -22,16 +22,18 @@ use tokio::task::JoinSet;
 use tracing::{error, info, warn};
 
 pub(crate) use self::config::AgentArgs;
-use self::config::{ConfigError, HttpSettings, Loaded, TOKEN_ENV};
+use self::config::{ConfigError, Environment, HttpSettings, Loaded, environment};
 pub(crate) use self::config::{Settings, socket};
 pub(crate) use self::error::AgentError;
 use self::http::server::Server;
 use self::http::{ClusterApi, PORT_KEY, Token, Views};
 use self::log::Log;
 pub(crate) use self::log::lines_lost;
+use self::reload::reload;
 use crate::logfmt::Line;
 use crate::page::{self, PageNode};
 use crate::stop::Stop;
+use crate::words;
 
 /// The exit code for settings that are of no use, as for flags that are.
 const USAGE: u8 = 2;
@@ -50,15 +52,16 @@ pub(crate) async fn run(args: AgentArgs) -> Result<ExitCode, AgentError> {
 }
 
 async fn run_with(args: &AgentArgs) -> Result<ExitCode, AgentError> {
-    let loaded = Loaded::from(args, |name| std::env::var(name).ok())?;
-    let token_in_env = std::env::var(TOKEN_ENV).ok().filter(|token| !token.is_empty());
+    let environment = Environment::of_process();
+    let loaded = Loaded::from(args, &environment)?;
+    let token_in_env = environment.get(environment::TOKEN)?;
     if args.print_config {
-        let text = config::print(&loaded, token_in_env.is_some());
-        return write_out(&text).map(|()| ExitCode::SUCCESS).map_err(AgentError::Output);
+        return check::print_and_check(loaded, token_in_env);
     }
     let token = token(&loaded, token_in_env)?;
     loaded.check(token.is_some())?;
     let log = Log::start(&loaded.settings.log)?;
+    loaded.doubts.iter().for_each(|doubt| warn!("{doubt}"));
     let ended = tokio::select! {
         ended = run_node(loaded, token) => ended,
         never = log.sum_up() => match never {},
@@ -68,9 +71,6 @@ async fn run_with(args: &AgentArgs) -> Result<ExitCode, AgentError> {
 }
 
 async fn run_node(mut loaded: Loaded, token: Option<Token>) -> Result<ExitCode, AgentError> {
-    for (variable, meant) in Loaded::slips(std::env::vars_os().filter_map(|(name, _)| name.into_string().ok())) {
-        warn!("the variable {variable} is not a setting and has no effect; did you mean {meant}?");
-    }
     let mut stop = Stop::listen().map_err(AgentError::Signals)?;
     // Before the cluster hears of this node, so that a taken port leaves no trace there.
     let listener = match loaded.settings.http.listen {
@@ -89,8 +89,11 @@ async fn run_node(mut loaded: Loaded, token: Option<Token>) -> Result<ExitCode, 
     }
     let mut beside = JoinSet::new();
     beside.spawn(service::keep_alive(api.clone()));
-    if settings.tls.is_on() {
-        beside.spawn(reload::on_hangup(cluster.clone()).map_err(AgentError::Signals)?);
+    if let Some(reloads) = reload::on_hangup(settings, cluster.clone()).map_err(AgentError::Signals)? {
+        beside.spawn(reloads);
+    }
+    if let Some(warning) = http::open_to_all(&cluster) {
+        warn!("{}; {}", warning.text, warning.advice);
     }
     announce(&cluster, http.as_ref().map(|http| http.address));
     service::ready();
@@ -166,21 +169,21 @@ fn write_out(text: &str) -> io::Result<()> {
 }
 
 /// The API's token: of flags, environment and file the first that has one, as with every setting.
-fn token(loaded: &Loaded, in_env: Option<String>) -> Result<Option<Token>, ConfigError> {
+fn token(loaded: &Loaded, in_env: Option<&str>) -> Result<Option<Token>, ConfigError> {
     let file = loaded.settings.http.token_file.as_ref();
     match (file, in_env) {
         (Some(path), in_env) if in_env.is_none() || loaded.is_flag("http.token_file") => {
-            let text = fs::read_to_string(path).map_err(|source| ConfigError::File { path: path.clone(), source })?;
+            let text = words::read(path).map_err(|source| ConfigError::File { path: path.clone(), source })?;
             let wrong = |advice| loaded.wrong("http.token_file", path.display().to_string(), advice);
             Token::new(&text).map(Some).map_err(wrong)
         }
         (_, Some(text)) => {
             let wrong = |advice| ConfigError::Value {
-                subject: format!("the token in {TOKEN_ENV}"),
+                subject: format!("the token in {}", environment::TOKEN),
                 value: "not valid".to_string(),
                 advice,
             };
-            Token::new(&text).map(Some).map_err(wrong)
+            Token::new(text).map(Some).map_err(wrong)
         }
         _ => Ok(None),
     }

@@ -1,29 +1,71 @@
-//! Reloads the TLS files on SIGHUP. Without TLS, the signal ends the process, as usual when a terminal closes.
+//! Reads the TLS files or the key file again, on SIGHUP and on request. Without either, the signal ends the process, as
+//! usual when a terminal closes.
 
 use std::io;
 
 use tidings_tokio::Cluster;
+use tracing::{error, info};
 
-#[cfg(all(unix, feature = "tls"))]
-pub(super) fn on_hangup(cluster: Cluster) -> io::Result<impl Future<Output = ()>> {
-    use tokio::signal::unix::{SignalKind, signal};
-    use tracing::{error, info};
+use super::Settings;
 
-    let mut hangup = signal(SignalKind::hangup())?;
-    Ok(async move {
-        while hangup.recv().await.is_some() {
-            let cluster = cluster.clone();
-            // It waits for files.
-            match tokio::task::spawn_blocking(move || cluster.reload_tls()).await {
-                Ok(Ok(())) => info!("the TLS files were read again; new connections use them"),
-                Ok(Err(error)) => error!(%error, "the TLS files are invalid; the node keeps its previous certificates"),
-                Err(error) => error!(%error, "cannot read the TLS files"),
-            }
+/// Reads the files again and returns why the node keeps what it had, if it does. The log has it, too.
+pub(super) async fn reload(cluster: Cluster) -> Result<(), String> {
+    // It waits for files.
+    let read = tokio::task::spawn_blocking(move || read_again(&cluster)).await;
+    match read.unwrap_or_else(|error| Err(format!("the files cannot be read: {error}"))) {
+        Ok(true) => {
+            info!("the files of keys and certificates were read again; new connections use them");
+            Ok(())
         }
-    })
+        Ok(false) => {
+            Err("this agent has neither TLS nor a key file, and reads other settings only at its start; restart it"
+                .into())
+        }
+        Err(error) => {
+            error!("{error}; the node goes on with what it had");
+            Err(format!("the node goes on with what it had: {error}"))
+        }
+    }
 }
 
-#[cfg(not(all(unix, feature = "tls")))]
-pub(super) fn on_hangup(_: Cluster) -> io::Result<impl Future<Output = ()>> {
-    Ok(async {})
+/// False: there is nothing to read again.
+fn read_again(cluster: &Cluster) -> Result<bool, String> {
+    #[cfg(feature = "key")]
+    match cluster.reload_key() {
+        Err(tidings_tokio::KeyError::NotConfigured) => {}
+        read => return read.map(|()| true).map_err(|error| error.to_string()),
+    }
+    #[cfg(feature = "tls")]
+    match cluster.reload_tls() {
+        Err(tidings_tokio::TlsError::NotConfigured) => {}
+        read => return read.map(|()| true).map_err(|error| error.to_string()),
+    }
+    let _ = cluster;
+    Ok(false)
+}
+
+/// Serves the signal if there is a file to read again.
+#[cfg(all(unix, any(feature = "key", feature = "tls")))]
+pub(super) fn on_hangup(settings: &Settings, cluster: Cluster) -> io::Result<Option<impl Future<Output = ()> + use<>>> {
+    use tokio::signal::unix::{SignalKind, signal};
+
+    use super::service;
+
+    if settings.key_file.is_none() && !settings.tls.is_on() {
+        return Ok(None);
+    }
+    let mut hangup = signal(SignalKind::hangup())?;
+    Ok(Some(async move {
+        while hangup.recv().await.is_some() {
+            service::reloading();
+            // The log says what comes of it.
+            let _ = reload(cluster.clone()).await;
+            service::ready();
+        }
+    }))
+}
+
+#[cfg(not(all(unix, any(feature = "key", feature = "tls"))))]
+pub(super) fn on_hangup(_: &Settings, _: Cluster) -> io::Result<Option<impl Future<Output = ()> + use<>>> {
+    Ok(None::<std::future::Ready<()>>)
 }

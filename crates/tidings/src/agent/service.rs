@@ -2,6 +2,12 @@
 //! Outside of systemd, this does nothing.
 
 #[cfg(unix)]
+use std::io;
+#[cfg(unix)]
+use std::os::unix::ffi::OsStrExt;
+#[cfg(unix)]
+use std::os::unix::net::{SocketAddr, UnixDatagram};
+#[cfg(unix)]
 use std::time::{Duration, Instant};
 
 #[cfg(unix)]
@@ -19,6 +25,16 @@ const MOST_ROUNDS_LATE: u32 = 5;
 pub(super) fn ready() {
     #[cfg(unix)]
     tell(&[NotifyState::Ready]);
+}
+
+/// The agent reads its files again, until it is ready.
+#[cfg(all(unix, any(feature = "key", feature = "tls")))]
+pub(super) fn reloading() {
+    // Of several reloads the manager tells by the time which one has ended.
+    match NotifyState::monotonic_usec_now() {
+        Ok(now) => tell(&[NotifyState::Reloading, now]),
+        Err(error) => warn!(%error, "cannot read the system's clock"),
+    }
 }
 
 /// The node is leaving.
@@ -41,7 +57,7 @@ pub(super) async fn keep_alive(api: ClusterApi) {
             (rounds, since) = (rounds_now, Instant::now());
         }
         // Also when it is leaving: that has a deadline of its own.
-        if api.is_alive() && since.elapsed() <= longest_pause.max(interval / 2) {
+        if api.is_alive() && since.elapsed() <= longest_pause {
             tell(&[NotifyState::Watchdog]);
         }
     }
@@ -52,7 +68,21 @@ pub(super) async fn keep_alive(_: ClusterApi) {}
 
 #[cfg(unix)]
 fn tell(state: &[NotifyState<'_>]) {
-    if let Err(error) = sd_notify::notify(state) {
+    let Some(socket) = std::env::var_os("NOTIFY_SOCKET") else { return };
+    let message: String = state.iter().map(|state| format!("{state}\n")).collect();
+    let told = address(socket.as_bytes())
+        .and_then(|address| UnixDatagram::unbound()?.send_to_addr(message.as_bytes(), &address));
+    if let Err(error) = told {
         warn!(%error, "cannot notify the service manager at NOTIFY_SOCKET");
     }
+}
+
+/// The address of a path, or, on Linux, of an abstract name behind an `@`, which sd_notify's crate takes for a path.
+#[cfg(unix)]
+fn address(socket: &[u8]) -> io::Result<SocketAddr> {
+    #[cfg(target_os = "linux")]
+    if let Some(name) = socket.strip_prefix(b"@") {
+        return <SocketAddr as std::os::linux::net::SocketAddrExt>::from_abstract_name(name);
+    }
+    SocketAddr::from_pathname(std::ffi::OsStr::from_bytes(socket))
 }

@@ -7,8 +7,17 @@ use super::config::{ConfigError, Loaded, Settings};
 
 /// Starts the node that the settings describe.
 pub(super) async fn start(loaded: &Loaded) -> Result<Cluster, AgentError> {
-    let builder = with_tls(builder(&loaded.settings), loaded)?;
+    let builder = protected(loaded)?;
     builder.start().await.map_err(|error| refusal(loaded, error))
+}
+
+/// Checks all that a start checks before it opens a socket.
+pub(super) fn check(loaded: &Loaded) -> Result<(), AgentError> {
+    protected(loaded)?.check().map_err(|error| refusal(loaded, error))
+}
+
+fn protected(loaded: &Loaded) -> Result<Builder, ConfigError> {
+    with_key(with_tls(builder(&loaded.settings), loaded)?, loaded)
 }
 
 fn builder(settings: &Settings) -> Builder {
@@ -17,6 +26,8 @@ fn builder(settings: &Settings) -> Builder {
         .listen(&settings.listen)
         .seeds(&settings.seeds)
         .key_values(settings.key_values.iter().cloned())
+        .transport(settings.transport)
+        .max_datagram_bytes(settings.max_datagram_bytes)
         .resolve_interval(settings.resolve_interval)
         .leave_timeout(settings.leave_timeout)
         .shutdown_timeout(settings.shutdown_timeout)
@@ -72,6 +83,25 @@ fn with_tls(builder: Builder, loaded: &Loaded) -> Result<Builder, ConfigError> {
         Some((name, file)) => {
             let advice = "this program was built without TLS; build it with the feature tls";
             Err(loaded.wrong(name, format!("{:?}", file.display()), advice.to_string()))
+        }
+        None => Ok(builder),
+    }
+}
+
+#[cfg(feature = "key")]
+fn with_key(builder: Builder, loaded: &Loaded) -> Result<Builder, ConfigError> {
+    Ok(match &loaded.settings.key_file {
+        Some(file) => builder.key_file(file),
+        None => builder,
+    })
+}
+
+#[cfg(not(feature = "key"))]
+fn with_key(builder: Builder, loaded: &Loaded) -> Result<Builder, ConfigError> {
+    match &loaded.settings.key_file {
+        Some(file) => {
+            let advice = "this program was built without cluster keys; build it with the feature key";
+            Err(loaded.wrong("key_file", format!("{:?}", file.display()), advice.to_string()))
         }
         None => Ok(builder),
     }

@@ -5,6 +5,8 @@ use std::str::FromStr;
 
 use axum::http::Uri;
 
+use crate::words::plain;
+
 /// `http://HOST:PORT`, with a path before that of each request where a proxy or the demo wants one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ApiAddress {
@@ -39,6 +41,7 @@ impl FromStr for ApiAddress {
 
     fn from_str(text: &str) -> Result<ApiAddress, String> {
         const EXAMPLE: &str = "write HOST:PORT, such as 127.0.0.1:8000";
+        let text = plain(text);
         let has_scheme = text.contains("://");
         let url = if has_scheme { text.to_string() } else { format!("http://{text}") };
         let uri: Uri = url.parse().map_err(|error| format!("{error}; {EXAMPLE}"))?;
@@ -91,6 +94,7 @@ mod tests {
         let demo = parse("http://localhost:8080/nodes/node1/").unwrap();
         assert_eq!(demo.path("/v1/state"), "/nodes/node1/v1/state");
         assert_eq!(parse("http://agent.example").unwrap().port(), 80);
+        assert_eq!(parse(" \"localhost:8400\"\n"), parse("localhost:8400"));
         for short in ["localhost:8400", "[::1]:8400", "localhost:8400/nodes/one"] {
             assert_eq!(parse(short), parse(&format!("http://{short}")));
         }

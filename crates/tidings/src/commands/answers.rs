@@ -11,6 +11,9 @@ pub(crate) struct Members<K> {
     #[serde(rename = "self")]
     pub(crate) self_name: String,
     pub(crate) warnings: Vec<Warning>,
+    /// Agents of the first version have none.
+    #[serde(default)]
+    pub(crate) notices: Vec<Warning>,
     pub(crate) members: Vec<Member<K>>,
 }
 

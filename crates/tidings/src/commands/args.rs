@@ -1,12 +1,18 @@
 //! Arguments of the commands that talk to an agent.
 
+use std::convert::Infallible;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
 use tidings_tokio::Address;
+use tidings_tokio::core::ParseAddressError;
 
 use super::address::ApiAddress;
+use crate::words::{duration, key_value, plain};
+
+const API_VARIABLE: &str = "TIDINGS_API";
+const DEFAULT_API: &str = "127.0.0.1:8000";
 
 /// The commands that talk to a running agent.
 #[derive(Clone, Debug, Subcommand)]
@@ -21,7 +27,17 @@ pub(crate) enum AgentCommand {
         #[command(flatten)]
         api: ApiArgs,
     },
+    /// A former name of `keys`.
+    #[command(hide = true)]
+    State {
+        #[arg(value_name = "NODE")]
+        node: Option<String>,
+        #[command(flatten)]
+        api: ApiArgs,
+    },
     /// List the members that have a key, with their values.
+    ///
+    /// This is about key-values. To generate a key that encrypts a cluster, use 'tidings keygen'.
     Key {
         #[arg(value_name = "KEY")]
         key: String,
@@ -29,25 +45,25 @@ pub(crate) enum AgentCommand {
         api: ApiArgs,
     },
     /// Print one value, from the agent's own node or from another.
-    #[command(allow_missing_positional = true)]
+    #[command(override_usage = "tidings get [OPTIONS] [NODE] <KEY>")]
     Get {
-        /// The node that has the key. By default, the agent's own node.
-        #[arg(value_name = "NODE")]
-        node: Option<String>,
-        #[arg(value_name = "KEY")]
-        key: String,
+        /// The key, and before it the node that has it. By default, that is the agent's own node.
+        // With two arguments, clap takes what follows `--` for the last one.
+        #[arg(value_name = "[NODE] KEY", required = true, num_args = 1..=2)]
+        words: Vec<String>,
         #[command(flatten)]
         api: ApiArgs,
     },
     /// Set a key on the agent's own node.
     Set {
+        /// The key. KEY=VALUE without a second word sets both.
         #[arg(value_name = "KEY")]
         key: String,
         /// The value. `-` reads standard input, including any final newline.
         #[arg(value_name = "VALUE", allow_negative_numbers = true)]
-        value: String,
+        value: Option<String>,
         /// Delete the key after this time, such as 30s or 5m.
-        #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
+        #[arg(long, value_name = "TIME", value_parser = duration)]
         ttl: Option<Duration>,
         #[command(flatten)]
         api: ApiArgs,
@@ -68,7 +84,7 @@ pub(crate) enum AgentCommand {
     /// Make the agent join a cluster through one of its nodes. The agent dials it once.
     Join {
         /// The node's gossip address, such as 10.0.0.1:7000.
-        #[arg(value_name = "HOST:PORT")]
+        #[arg(value_name = "HOST:PORT", value_parser = address)]
         address: Address,
         #[command(flatten)]
         api: ApiArgs,
@@ -82,6 +98,8 @@ pub(crate) enum AgentCommand {
         #[command(flatten)]
         api: ApiArgs,
     },
+    /// Make the agent read its certificates or its key file again, and fail if it keeps the old ones.
+    Reload(ApiArgs),
     /// Make the agent leave the cluster and stop.
     Leave(ApiArgs),
 }
@@ -97,7 +115,7 @@ pub(crate) struct MembersArgs {
     pub(crate) state: Vec<State>,
 
     /// Add a column for each of these keys, such as role,version.
-    #[arg(long, value_name = "KEYS", value_delimiter = ',')]
+    #[arg(long, value_name = "KEYS", value_delimiter = ',', value_parser = key)]
     pub(crate) show: Vec<String>,
 
     /// The order of the members.
@@ -107,6 +125,10 @@ pub(crate) struct MembersArgs {
     /// Add columns for phi, number of keys, version, heartbeat and generation.
     #[arg(long)]
     pub(crate) wide: bool,
+
+    /// Former runs too, which are no longer listed. It has no effect.
+    #[arg(long, hide = true)]
+    pub(crate) all: bool,
 
     #[command(flatten)]
     pub(crate) api: ApiArgs,
@@ -132,11 +154,6 @@ pub(crate) enum Order {
     Phi,
 }
 
-fn key_value(text: &str) -> Result<(String, String), String> {
-    let (key, value) = text.split_once('=').ok_or("write KEY=VALUE, such as role=web")?;
-    Ok((key.to_string(), value.to_string()))
-}
-
 #[derive(Args, Clone, Debug)]
 pub(crate) struct WatchArgs {
     /// Show only events of this node.
@@ -154,7 +171,7 @@ pub(crate) struct WatchArgs {
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ApiArgs {
     /// The address of the agent's API, as in its --http option, such as localhost:8000.
-    #[arg(long, env = "TIDINGS_API", default_value = "127.0.0.1:8000", value_name = "HOST:PORT")]
+    #[arg(long, env = API_VARIABLE, default_value = DEFAULT_API, value_name = "HOST:PORT", value_parser = api)]
     pub(crate) api: ApiAddress,
 
     /// File with the agent's token. By default, the token comes from TIDINGS_HTTP_TOKEN, if set.
@@ -170,8 +187,22 @@ pub(crate) struct ApiArgs {
     pub(crate) json: bool,
 }
 
+/// A variable that is set to nothing is a template that was not filled in.
+fn api(text: &str) -> Result<ApiAddress, String> {
+    let is_unfilled = text.is_empty() && std::env::var_os(API_VARIABLE).is_some_and(|text| text.is_empty());
+    if is_unfilled { DEFAULT_API } else { text }.parse()
+}
+
+fn key(text: &str) -> Result<String, Infallible> {
+    Ok(plain(text).to_string())
+}
+
+fn address(text: &str) -> Result<Address, ParseAddressError> {
+    plain(text).parse()
+}
+
 fn some_time(text: &str) -> Result<Duration, String> {
-    match humantime::parse_duration(text) {
+    match duration(text) {
         Ok(Duration::ZERO) => Err("write a time above zero, such as 10s".into()),
         Ok(time) => Ok(time),
         Err(error) => Err(format!("{error}; write a time such as 10s or 500ms")),

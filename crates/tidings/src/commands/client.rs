@@ -17,6 +17,7 @@ use super::address::ApiAddress;
 use super::args::ApiArgs;
 use super::error::{CommandError, Refusal};
 use crate::call::call;
+use crate::words::{plain, read};
 
 const TOKEN_VARIABLE: &str = "TIDINGS_HTTP_TOKEN";
 /// RFC 3986's unreserved characters stay as they are.
@@ -35,7 +36,7 @@ impl Client {
         let authorization = match &args.token_file {
             Some(path) => Some(token_in(path)?),
             // A variable that is set to nothing is a template that was not filled in, as for the agent.
-            None => match std::env::var_os(TOKEN_VARIABLE).filter(|token| !token.is_empty()) {
+            None => match std::env::var_os(TOKEN_VARIABLE).filter(|token| token.to_str().map(plain) != Some("")) {
                 Some(token) => Some(token.to_str().and_then(bearer).ok_or(CommandError::TokenVariable)?),
                 None => None,
             },
@@ -174,13 +175,12 @@ fn with_cause(error: &dyn std::error::Error) -> String {
 
 fn token_in(path: &Path) -> Result<HeaderValue, CommandError> {
     let refuse = |problem: String| CommandError::TokenFile { path: path.to_owned(), problem };
-    let text =
-        std::fs::read_to_string(path).map_err(|error| refuse(format!("{error}; name a file that you can read")))?;
+    let text = read(path).map_err(|error| refuse(format!("{error}; name a file that you can read")))?;
     bearer(&text).ok_or_else(|| refuse("not a valid token; the file must contain only the token, on one line".into()))
 }
 
 fn bearer(token: &str) -> Option<HeaderValue> {
-    let token = token.trim();
+    let token = plain(token);
     if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
         return None;
     }
@@ -203,7 +203,7 @@ mod tests {
 
     #[test]
     fn a_token_is_one_visible_word() {
-        for good in ["abc", " abc\n"] {
+        for good in ["abc", " abc\n", "\"abc\"", "\u{feff}abc\r\n"] {
             assert_eq!(bearer(good).unwrap().to_str().unwrap(), "Bearer abc");
         }
         for bad in ["", " \n", "a b", "a\nb", "ü"] {

@@ -18,6 +18,8 @@ pub(crate) enum CommandError {
     TokenFile { path: PathBuf, problem: String },
     /// The environment variable's.
     TokenVariable,
+    /// `set` was given one word that is no pair.
+    NoValue(String),
     /// The value could not be read from the standard input.
     Input(io::Error),
     /// No connection.
@@ -43,7 +45,10 @@ impl CommandError {
     pub(crate) fn exit_code(&self) -> ExitCode {
         match self {
             CommandError::Refused(_) => 1.into(),
-            CommandError::TokenFile { .. } | CommandError::TokenVariable | CommandError::Input(_) => 2.into(),
+            CommandError::TokenFile { .. }
+            | CommandError::TokenVariable
+            | CommandError::NoValue(_)
+            | CommandError::Input(_) => 2.into(),
             CommandError::NotReached { .. } | CommandError::Interrupted { .. } => 3.into(),
             CommandError::NotAnAgent { .. } => 4.into(),
             // Whoever read the output has had enough of it, as `head` has.
@@ -89,6 +94,7 @@ impl fmt::Display for CommandError {
                 "TIDINGS_HTTP_TOKEN is not a valid token: it must be one word of visible ASCII characters; correct it or \
                  unset it",
             ),
+            CommandError::NoValue(advice) => write!(f, "set: {advice}, or KEY VALUE"),
             CommandError::Input(error) => {
                 write!(f, "cannot read the value from standard input: {error}; it must be UTF-8")
             }
@@ -100,8 +106,10 @@ impl fmt::Display for CommandError {
             ),
             CommandError::Interrupted { api, problem } => write!(
                 f,
-                "the agent at {api} did not complete its answer: {problem}. It may be stopped or overloaded. If this was a \
-                 write, check with 'tidings keys' whether it happened"
+                "the agent at {api} did not complete its answer: {problem}. It may be stopped or overloaded, or {} is its gossip \
+                 port: --api takes the address of its --http. If this was a write, check with 'tidings keys' whether it \
+                 happened",
+                api.port()
             ),
             CommandError::NotAnAgent { api, problem } => write!(
                 f,

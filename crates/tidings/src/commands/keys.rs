@@ -15,6 +15,7 @@ use super::members::summary;
 use super::output::Output;
 use super::table::{Table, number, text};
 use super::text::visible;
+use crate::words::key_value;
 
 /// The standard input instead of a value.
 const STDIN: &str = "-";
@@ -66,14 +67,15 @@ pub(crate) async fn key(key: &str, api: &ApiArgs) -> Result<(), CommandError> {
     output.table(&table)
 }
 
-pub(crate) async fn get(node: Option<&str>, key: &str, api: &ApiArgs) -> Result<(), CommandError> {
+/// One value. `words`: its key, and before it perhaps the node that has it.
+pub(crate) async fn get(words: &[String], api: &ApiArgs) -> Result<(), CommandError> {
     let client = Client::new(api)?;
     let own;
-    let node = match node {
-        Some(node) => node,
-        None => {
+    let (node, key) = match words {
+        [node, key] => (node, key),
+        _ => {
             own = client.get::<Members<u64>>("/v1/members").await?.1.self_name;
-            &own
+            (&own, &words[0])
         }
     };
     let path = format!("/v1/nodes/{}/keys/{}", segment(node), segment(key));
@@ -86,11 +88,20 @@ pub(crate) async fn get(node: Option<&str>, key: &str, api: &ApiArgs) -> Result<
     }
 }
 
-pub(crate) async fn set(key: &str, value: String, ttl: Option<Duration>, api: &ApiArgs) -> Result<(), CommandError> {
+pub(crate) async fn set(
+    key: String,
+    value: Option<String>,
+    ttl: Option<Duration>,
+    api: &ApiArgs,
+) -> Result<(), CommandError> {
+    let (key, value) = match value {
+        Some(value) => (key, value),
+        None => key_value(&key).map_err(CommandError::NoValue)?,
+    };
     let client = Client::new(api)?;
     let value = if value == STDIN { from_stdin()? } else { value };
     let query = ttl.map(|ttl| format!("?ttl_s={}", ttl.as_secs_f64())).unwrap_or_default();
-    let path = format!("/v1/keys/{}{query}", segment(key));
+    let path = format!("/v1/keys/{}{query}", segment(&key));
     wrote(&client, Method::PUT, &path, Bytes::from(value), "set", api).await
 }
 

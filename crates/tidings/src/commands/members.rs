@@ -30,7 +30,8 @@ pub(crate) async fn members(args: &MembersArgs) -> Result<(), CommandError> {
     }
     output.line(&summary(&members))?;
     let columns = output.columns().unwrap_or(usize::MAX);
-    members.warnings.iter().flat_map(|warning| told(warning, columns)).try_for_each(|line| output.line(&line))?;
+    let warnings = members.warnings.iter().chain(&members.notices);
+    warnings.flat_map(|warning| told(warning, columns)).try_for_each(|line| output.line(&line))?;
     let chosen: Vec<_> = chosen.iter().map(|&at| &members.members[at]).collect();
     output.table(&member_table(&chosen, args))
 }
@@ -233,7 +234,8 @@ mod tests {
         assert_eq!(names(&["--state", "dead,left", "--sort", "name"]), ["database-1", "database-2", "gone"]);
         assert_eq!(names(&["role=web", "--sort", "latest"]), ["gone", "a-web-server"]);
         assert_eq!(names(&["role=web", "--state", "live"]), ["a-web-server"]);
-        assert!(shown(&members, &["--show", "role"])[0].contains("role"));
+        let with_role = shown(&members, &["--show", "run, role"]);
+        assert!(with_role.iter().any(|line| line.contains("  web  ")), "a blank is no part of a key: {with_role:?}");
         assert!(shown(&members, &["--wide"])[1].ends_with("0.50     1        1         12  1795298149057459107"));
     }
 

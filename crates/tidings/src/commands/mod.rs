@@ -1,5 +1,5 @@
 //! The commands that talk to an agent: `members`, `keys`, `key`, `get`, `set`, `delete`, `watch`, `views`,
-//! `join`, `forget`, `leave`.
+//! `join`, `forget`, `reload`, `leave`.
 
 mod address;
 mod answers;
@@ -42,23 +42,39 @@ pub(crate) async fn run(command: AgentCommand) -> ExitCode {
 }
 
 async fn carry_out(command: AgentCommand) -> Result<(), CommandError> {
+    if let Some(deprecation) = deprecation(&command) {
+        output::complain(&deprecation);
+    }
     match command {
         AgentCommand::Members(args) => members::members(&args).await,
-        AgentCommand::Keys { node, api } => keys::keys(node.as_deref(), &api).await,
+        AgentCommand::Keys { node, api } | AgentCommand::State { node, api } => keys::keys(node.as_deref(), &api).await,
         AgentCommand::Key { key, api } => keys::key(&key, &api).await,
-        AgentCommand::Get { node, key, api } => keys::get(node.as_deref(), &key, &api).await,
-        AgentCommand::Set { key, value, ttl, api } => keys::set(&key, value, ttl, &api).await,
+        AgentCommand::Get { words, api } => keys::get(&words, &api).await,
+        AgentCommand::Set { key, value, ttl, api } => keys::set(key, value, ttl, &api).await,
         AgentCommand::Delete { key, api } => keys::delete(&key, &api).await,
         AgentCommand::Watch(args) => watch::watch(&args).await,
         AgentCommand::Views(args) => views::views(&args).await,
         AgentCommand::Join { address, api } => join::join(&address, &api).await,
         AgentCommand::Forget { node, api } => members::forget(&node, &api).await,
-        AgentCommand::Leave(api) => leave(&api).await,
+        AgentCommand::Reload(api) => {
+            order(&api, "/v1/reload", "the agent has read its files again; new connections use them").await
+        }
+        AgentCommand::Leave(api) => order(&api, "/v1/leave", "the agent is leaving the cluster and will stop").await,
     }
 }
 
-async fn leave(api: &ApiArgs) -> Result<(), CommandError> {
-    let (text, IgnoredAny) = Client::new(api)?.call(Method::POST, "/v1/leave", Bytes::new()).await?;
+/// What to write instead of a former name.
+fn deprecation(command: &AgentCommand) -> Option<&'static str> {
+    match command {
+        AgentCommand::State { .. } => Some("'state' is a former name, and still works; write 'keys' instead"),
+        AgentCommand::Members(args) if args.all => Some("--all has no effect, because all members are listed"),
+        _ => None,
+    }
+}
+
+/// Has the agent do something that needs no more words, and says `done`.
+async fn order(api: &ApiArgs, path: &str, done: &str) -> Result<(), CommandError> {
+    let (text, IgnoredAny) = Client::new(api)?.call(Method::POST, path, Bytes::new()).await?;
     let mut output = Output::new();
-    if api.json { output.document(&text) } else { output.line("the agent is leaving the cluster and will stop") }
+    if api.json { output.document(&text) } else { output.line(done) }
 }

@@ -123,9 +123,7 @@ fn for_people(event: &Event) -> Result<String, serde_json::Error> {
         ));
     }
     let data: Data = serde_json::from_str(&event.data)?;
-    let at = UNIX_EPOCH.checked_add(Duration::from_millis(data.at_ms));
-    let at = at.map_or_else(|| data.at_ms.to_string(), |at| humantime::format_rfc3339_millis(at).to_string());
-    let mut line = format!("{at}  {:<16} {}", visible(&event.name), visible(&data.name));
+    let mut line = format!("{}  {:<16} {}", date(data.at_ms), visible(&event.name), visible(&data.name));
     if let Some(address) = &data.address {
         line.push_str(&format!("  {}", visible(address)));
     }
@@ -151,6 +149,17 @@ fn for_people(event: &Event) -> Result<String, serde_json::Error> {
         }
     }
     Ok(line)
+}
+
+/// A date, or the number itself where that has no date of four digits for the year: an agent's clock may be anywhere.
+fn date(at_ms: u64) -> String {
+    /// The beginning of the year 10,000.
+    const END_MS: u64 = 253_402_300_800_000;
+
+    match at_ms {
+        ..END_MS => humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(at_ms)).to_string(),
+        _ => at_ms.to_string(),
+    }
 }
 
 #[derive(Deserialize)]
@@ -230,6 +239,19 @@ mod tests {
             assert_eq!(for_people(&event).unwrap(), line);
         }
         assert!(for_people(&event("member-live", "[]")).is_err());
+    }
+
+    #[test]
+    fn any_time_is_a_date_or_a_number() {
+        let cases = [
+            (0, "1970-01-01T00:00:00.000Z"),
+            (253_402_300_799_999, "9999-12-31T23:59:59.999Z"),
+            (253_402_300_800_000, "253402300800000"),
+            (u64::MAX, "18446744073709551615"),
+        ];
+        for (at_ms, expected) in cases {
+            assert_eq!(date(at_ms), expected);
+        }
     }
 
     #[test]

@@ -6,4 +6,5 @@ mod agent;
 mod commands;
 mod demo;
 mod operations;
+mod released;
 mod support;

@@ -61,7 +61,7 @@ fn every_metric_and_label_that_is_named_exists() {
 
     let samples: BTreeSet<&str> = served.lines().filter(|line| !line.starts_with('#')).collect();
     let mut checked = 0;
-    for file in ["alerts.yaml", "grafana-dashboard.json", "../operations.md"] {
+    for file in ["alerts.yaml", "grafana-dashboard.json", "../operations.md", "../../crates/tidings/README.md"] {
         for (name, labels) in named(&read(file)) {
             let of_name: Vec<&&str> = samples
                 .iter()
@@ -103,7 +103,9 @@ fn printed(file: &Path, more: &[&str]) -> String {
 #[test]
 fn the_file_for_systemd_is_taken() {
     let out = printed(&folder().join("agent.toml"), &["--name", "host", "--advertise", "host:7000"]);
-    for setting in ["cluster_id = \"production\"", "listen = \"0.0.0.0:7000\"", "/etc/tidings/http-token"] {
+    for setting in
+        ["cluster_id = \"production\"", "listen = \"0.0.0.0:7000\"", "/etc/tidings/http-token", "/etc/tidings/key\""]
+    {
         assert!(out.contains(setting), "{setting}: {out}");
     }
     let unit = read("tidings.service");
@@ -120,9 +122,15 @@ fn the_file_in_the_kubernetes_manifest_is_taken() {
     std::fs::write(&file, text).unwrap();
     let out = printed(&file, &["--name=tidings-0", "--advertise=10.0.0.7:7000"]);
     std::fs::remove_file(&file).unwrap();
-    for setting in
-        ["tidings:7000", "10.0.0.7:7000", "0.0.0.0:8000", "/etc/tidings-token/token", "format = \"json\"", "67108864"]
-    {
+    for setting in [
+        "tidings:7000",
+        "10.0.0.7:7000",
+        "0.0.0.0:8000",
+        "/etc/tidings-token/token",
+        "/etc/tidings-key/key",
+        "format = \"json\"",
+        "67108864",
+    ] {
         assert!(out.contains(setting), "{setting}: {out}");
     }
 }
@@ -132,12 +140,19 @@ fn the_commands_for_compose_are_taken() {
     let compose = read("compose.yaml");
     let commands = compose.lines().filter_map(|line| line.trim().strip_prefix("command: "));
     let commands: Vec<Vec<String>> = commands.map(|command| serde_json::from_str(command).unwrap()).collect();
-    assert_eq!(commands.len(), 3);
-    for command in commands {
+    let (agents, others): (Vec<_>, Vec<_>) = commands.into_iter().partition(|command| command[0] == "agent");
+    assert_eq!((agents.len(), others.len()), (3, 1));
+    // Its folder is that of the key that the agents have.
+    let made = &others[0][2];
+    assert!(others[0][0] == "keygen" && compose.contains(&format!("TIDINGS_KEY_FILE: {made}\n")), "{others:?}");
+    for command in agents {
         let mut words: Vec<&str> = command.iter().map(String::as_str).collect();
         words.push("--print-config");
-        let (code, out, err) = run(&words);
-        assert_eq!(code, Some(0), "{err}");
+        let environment = [("TIDINGS_HTTP_TOKEN", "as-in-the-environment"), ("TIDINGS_KEY_FILE", made)];
+        let mut running = Running::start_with(&words, &environment);
+        let (status, out) = running.wait();
+        assert!(status.success(), "{}", running.log());
+        let out = out.join("\n");
         let service = words[1].strip_prefix("--name=").unwrap();
         // Others dial it by the name of its service.
         assert!(compose.contains(&format!("\n  {service}:\n")), "{service}");

@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::{Context as _, anyhow, ensure};
 use chitchat::{ChitchatConfig, ChitchatHandle, ChitchatId, FailureDetectorConfig, ProtocolVersion, spawn_chitchat};
 use tidings_core::Instant;
-use tidings_sim::{Random, Scenario, Traffic};
+use tidings_sim::{Random, Scenario, Traffic, Workload};
 use tokio::runtime::{Builder, Runtime};
 use tokio::time;
 
@@ -71,21 +71,6 @@ impl Cluster {
         })
     }
 
-    fn config(&self, index: usize) -> ChitchatConfig {
-        ChitchatConfig {
-            chitchat_id: ChitchatId::new(format!("node{index}"), GENERATION, socket_address(index)),
-            cluster_id: "default-cluster".to_string(),
-            gossip_interval: self.scenario.protocol.interval,
-            listen_addr: socket_address(index),
-            seed_nodes: vec![socket_address(0).to_string()],
-            failure_detector_config: FailureDetectorConfig::default(),
-            marked_for_deletion_grace_period: Duration::from_secs(2 * 60 * 60),
-            catchup_callback: None,
-            extra_liveness_predicate: None,
-            protocol_version: self.version,
-        }
-    }
-
     /// Tells of every change of whom the node takes for live, when it happens.
     fn watch(&self, observer: usize, node: &ChitchatHandle) -> anyhow::Result<()> {
         let mut watcher =
@@ -110,19 +95,33 @@ impl Cluster {
     }
 }
 
-fn index_of_id(id: &ChitchatId) -> Option<usize> {
+/// The settings of a node; all but these are chitchat's own.
+pub(crate) fn config(index: usize, interval: Duration, version: ProtocolVersion) -> ChitchatConfig {
+    ChitchatConfig {
+        chitchat_id: ChitchatId::new(format!("node{index}"), GENERATION, socket_address(index)),
+        cluster_id: "default-cluster".to_string(),
+        gossip_interval: interval,
+        listen_addr: socket_address(index),
+        seed_nodes: vec![socket_address(0).to_string()],
+        failure_detector_config: FailureDetectorConfig::default(),
+        marked_for_deletion_grace_period: Duration::from_secs(2 * 60 * 60),
+        catchup_callback: None,
+        extra_liveness_predicate: None,
+        protocol_version: version,
+    }
+}
+
+pub(crate) fn index_of_id(id: &ChitchatId) -> Option<usize> {
     index_of(id.gossip_advertise_addr)
 }
 
 impl System for Cluster {
     fn spawn(&mut self) -> anyhow::Result<()> {
         let index = self.nodes.len();
-        let mut key_values = Vec::new();
-        for key in 0..self.scenario.workload.keys {
-            key_values.push((format!("key{key}"), self.values.next(self.scenario.workload.value_bytes)));
-        }
+        let Workload { keys, value_bytes, .. } = self.scenario.workload;
+        let key_values = self.values.key_values(keys, value_bytes);
         let transport = AirTransport::new(self.air.clone(), self.clock);
-        let config = self.config(index);
+        let config = config(index, self.scenario.protocol.interval, self.version);
         let node = self.runtime.block_on(spawn_chitchat(config, key_values, &transport))?;
         self.watch(index, &node)?;
         self.nodes.push(Some(node));

@@ -20,13 +20,13 @@ use crate::links::{Deliveries, Links};
 /// What foca's own example uses: an address, and a number that grows each time the node has to come back under a new
 /// identity because the others have declared the old one dead.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Id {
-    address: SocketAddr,
+pub(crate) struct Id {
+    pub(crate) address: SocketAddr,
     bump: u64,
 }
 
 impl Id {
-    fn of(index: usize) -> Id {
+    pub(crate) fn of(index: usize) -> Id {
         Id { address: socket_address(index), bump: GENERATION / 1_000_000_000 }
     }
 }
@@ -137,22 +137,27 @@ impl Cluster {
             }
         }
         while let Some(notification) = self.runtime.to_notify() {
-            // That a member came back under a new identity (`Rename`) is told of only when it was down or will be.
-            let (id, change) = match notification {
-                OwnedNotification::MemberUp(id) => (id, Change::Joined),
-                OwnedNotification::MemberDown(id) => (id, Change::Died),
-                _ => continue,
-            };
-            if let Some(subject) = index_of(id.address) {
+            if let Some((subject, change)) = news(&notification) {
                 self.news.push(News { at: self.now, observer: index, subject, change });
             }
         }
     }
 }
 
+/// What a notification says about whom.
+pub(crate) fn news(notification: &OwnedNotification<Id>) -> Option<(usize, Change)> {
+    // That a member came back under a new identity (`Rename`) is told of only when it was down or will be.
+    let (id, change) = match notification {
+        OwnedNotification::MemberUp(id) => (id, Change::Joined),
+        OwnedNotification::MemberDown(id) => (id, Change::Died),
+        _ => return None,
+    };
+    Some((index_of(id.address)?, change))
+}
+
 /// foca's settings for a LAN of this size, all times in proportion to the interval, which is that of its probes. (At a
 /// second they are as they come.)
-fn config(nodes: NonZeroU32, interval: Duration) -> foca::Config {
+pub(crate) fn config(nodes: NonZeroU32, interval: Duration) -> foca::Config {
     let mut config = foca::Config::new_lan(nodes);
     let factor = interval.as_secs_f64() / config.probe_period.as_secs_f64();
     let scale = |time: &mut Duration| *time = time.mul_f64(factor);

@@ -1,11 +1,14 @@
 //! tidings, through the simulator's [`World`].
 
 use anyhow::anyhow;
-use tidings_core::{EventKind, Instant, Lifetime, NodeId};
-use tidings_sim::{Random, Scenario, Traffic, World};
+use tidings_core::{EventKind, Instant, Lifetime};
+use tidings_sim::{Random, Scenario, Traffic, Workload, World};
 
-use super::{Change, GENERATION, News, System, Values};
+use super::{Change, GENERATION, News, System, Values, index_of_id};
 use crate::links::Deliveries;
+
+/// The drivers' default.
+const MAX_DATAGRAM_BYTES: usize = 1_200;
 
 #[derive(Debug)]
 pub(super) struct Tidings {
@@ -17,7 +20,8 @@ pub(super) struct Tidings {
 
 impl Tidings {
     pub(super) fn new(scenario: Scenario, mut random: Random) -> Tidings {
-        let world = World::new(random.below(u64::MAX), scenario.link);
+        let mut world = World::new(random.below(u64::MAX), scenario.link);
+        world.set_max_datagram_bytes(MAX_DATAGRAM_BYTES);
         Tidings { scenario, world, values: Values::default(), news: Vec::new() }
     }
 
@@ -29,24 +33,20 @@ impl Tidings {
                 EventKind::NodeDied { node, .. } => (node, Change::Died),
                 _ => continue,
             };
-            if let Some(subject) = index_of(node) {
+            if let Some(subject) = index_of_id(node) {
                 self.news.push(News { at, observer, subject, change });
             }
         }
     }
 }
 
-fn index_of(node: &NodeId) -> Option<usize> {
-    node.name().strip_prefix("node")?.parse().ok()
-}
-
 impl System for Tidings {
     fn spawn(&mut self) -> anyhow::Result<()> {
         let generation = GENERATION + self.world.now().as_nanos();
         let index = self.world.add(self.scenario.config(self.world.len(), generation))?;
-        for key in 0..self.scenario.workload.keys {
-            let value = self.values.next(self.scenario.workload.value_bytes);
-            let set = self.world.set(index, &format!("key{key}"), &value, Lifetime::Forever);
+        let Workload { keys, value_bytes, .. } = self.scenario.workload;
+        for (key, value) in self.values.key_values(keys, value_bytes) {
+            let set = self.world.set(index, &key, &value, Lifetime::Forever);
             set.ok_or_else(|| anyhow!("node {index} does not run"))??;
         }
         self.gather_news();
@@ -71,7 +71,7 @@ impl System for Tidings {
 
     fn live(&self, observer: usize) -> Vec<usize> {
         let Some(node) = self.world.node(observer) else { return Vec::new() };
-        let mut live: Vec<usize> = node.live_nodes().iter().filter_map(index_of).collect();
+        let mut live: Vec<usize> = node.live_nodes().iter().filter_map(index_of_id).collect();
         live.retain(|index| *index != observer);
         live.sort_unstable();
         live

@@ -25,15 +25,22 @@ pub(crate) struct Agent {
 }
 
 impl Agent {
-    /// Starts the host's agent and waits until it listens. Its only key is `host`, with the host's name.
-    pub(crate) fn start(program: &Program, host: &Host, seeds: &[String], gossip_interval: Duration) -> Result<Agent> {
+    /// Starts the host's agent with these flags beside the usual ones, and waits until it listens. Its only key is `host`, with
+    /// the host's name.
+    pub(crate) fn start(
+        program: &Program,
+        host: &Host,
+        seeds: &[String],
+        gossip_interval: Duration,
+        flags: &[String],
+    ) -> Result<Agent> {
         let name = host.name();
         let mut command = host.namespace().command(program.path());
         command.args(["agent", "--name", name, "--set", &format!("host={name}")]);
         command.args(["--listen", &host.listen_address(), "--advertise", &host.gossip_address()]);
         command.args(["--http", &host.http_address()]);
         command.args(["--gossip-interval", &format!("{}ms", gossip_interval.as_millis())]);
-        command.args(seeds.iter().flat_map(|seed| ["--seed", seed]));
+        command.args(seeds.iter().flat_map(|seed| ["--seed", seed])).args(flags);
         // The log tells of every death, however short. Ctrl-C in a terminal is for this program, not for the agents.
         command.env("RUST_LOG", "info").process_group(0);
         let process = Running::start(&mut command, "event=ready").with_context(|| format!("the agent of {name}"))?;
@@ -95,6 +102,26 @@ pub(crate) fn metric(host: &Host, sample: &str) -> Result<f64> {
     value.with_context(|| format!("{} has no {sample}", host.name()))
 }
 
+/// The problems of network and settings that the host's agent warns of: their codes, and what it says of them.
+pub(crate) fn notices(host: &Host) -> Result<Vec<(String, String)>> {
+    #[derive(serde::Deserialize)]
+    struct Members {
+        notices: Vec<Notice>,
+    }
+    #[derive(serde::Deserialize)]
+    struct Notice {
+        code: String,
+        text: String,
+    }
+    let members: Members = serde_json::from_str(&request(host, "GET", "/v1/members", "")?)?;
+    Ok(members.notices.into_iter().map(|notice| (notice.code, notice.text)).collect())
+}
+
+/// Why the host's agent is not ready; `None`: it is.
+pub(crate) fn unready(host: &Host) -> Result<Option<String>> {
+    Ok(Some(answer(host, "GET", "/readyz", "")?).filter(|(status, _)| *status != 200).map(|(_, text)| text))
+}
+
 /// Sets a key of the host's agent. Takes keys that need no percent-encoding.
 pub(crate) fn set(host: &Host, key: &str, value: &str) -> Result<()> {
     request(host, "PUT", &format!("/v1/keys/{key}"), value).map(drop)
@@ -105,11 +132,16 @@ pub(crate) fn delete(host: &Host, key: &str) -> Result<()> {
     request(host, "DELETE", &format!("/v1/keys/{key}"), "").map(drop)
 }
 
-/// Asks the host's agent from inside the host: it serves its API on loopback alone.
+/// What the host's agent answers, if that is no error.
 fn request(host: &Host, method: &str, path: &str, body: &str) -> Result<String> {
-    let call = || format!("{method} {path} on {}", host.name());
-    let (status, answer) = host
-        .namespace()
+    let (status, answer) = answer(host, method, path, body)?;
+    ensure!(status == 200, "{method} {path} on {} was answered with {status}: {answer}", host.name());
+    Ok(answer)
+}
+
+/// Asks the host's agent from inside the host: it serves its API on loopback alone.
+fn answer(host: &Host, method: &str, path: &str, body: &str) -> Result<(u16, String)> {
+    host.namespace()
         .enter(|| {
             let config = ureq::Agent::config_builder().http_status_as_error(false).timeout_global(Some(HTTP_TIMEOUT));
             let client: ureq::Agent = config.build().into();
@@ -119,7 +151,5 @@ fn request(host: &Host, method: &str, path: &str, body: &str) -> Result<String> 
             let text = response.body_mut().read_to_string()?;
             Ok((response.status().as_u16(), text))
         })
-        .with_context(call)?;
-    ensure!(status == 200, "{} was answered with {status}: {answer}", call());
-    Ok(answer)
+        .with_context(|| format!("{method} {path} on {}", host.name()))
 }

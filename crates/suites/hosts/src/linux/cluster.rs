@@ -13,6 +13,7 @@ use tidings_program::Program;
 
 use crate::linux::agent::{self, Agent};
 use crate::linux::detector::longest_silence;
+use crate::linux::encryption::{Encryption, Secrets};
 use crate::linux::fault::{Drops, Rule};
 use crate::linux::interrupt;
 use crate::linux::network::{Addressing, Host, Network};
@@ -43,6 +44,7 @@ pub(crate) struct Setup {
     pub(crate) seed_is_up: bool,
     /// The time from one round to the next.
     pub(crate) gossip_interval: Duration,
+    pub(crate) encryption: Encryption,
 }
 
 impl Default for Setup {
@@ -53,6 +55,7 @@ impl Default for Setup {
             seed: "host-1",
             seed_is_up: true,
             gossip_interval: GOSSIP_INTERVAL,
+            encryption: Encryption::None,
         }
     }
 }
@@ -66,6 +69,7 @@ pub(crate) struct Cluster<'a> {
     program: &'a Program,
     seed: String,
     gossip_interval: Duration,
+    secrets: Secrets,
     formed: Option<Instant>,
 }
 
@@ -74,8 +78,9 @@ impl<'a> Cluster<'a> {
     pub(crate) fn start(program: &'a Program, setup: Setup) -> Result<Cluster<'a>> {
         let network = Network::create(setup.hosts, setup.addressing)?;
         let seed = setup.seed.to_owned();
-        let gossip_interval = setup.gossip_interval;
-        let mut cluster = Cluster { agents: BTreeMap::new(), network, program, seed, gossip_interval, formed: None };
+        let (gossip_interval, secrets) = (setup.gossip_interval, Secrets::new(setup.encryption, program)?);
+        let agents = BTreeMap::new();
+        let mut cluster = Cluster { agents, network, program, seed, gossip_interval, secrets, formed: None };
         for name in cluster.all_hosts() {
             if setup.seed_is_up || name != setup.seed {
                 cluster.start_agent(&name)?;
@@ -88,7 +93,9 @@ impl<'a> Cluster<'a> {
     pub(crate) fn start_agent(&mut self, name: &str) -> Result<()> {
         interrupt::check()?;
         let seeds = if name == self.seed { Vec::new() } else { vec![self.network.host(&self.seed)?.gossip_address()] };
-        let agent = Agent::start(self.program, self.network.host(name)?, &seeds, self.gossip_interval)?;
+        let host = self.network.host(name)?;
+        let flags = self.secrets.flags(name, &host.address().to_string());
+        let agent = Agent::start(self.program, host, &seeds, self.gossip_interval, &flags)?;
         self.agents.insert(name.to_owned(), agent);
         Ok(())
     }
@@ -286,6 +293,28 @@ impl<'a> Cluster<'a> {
 
     fn death_of_whom_is_cut_off_now(&self) -> Instant {
         Instant::now() + self.time_to_death()
+    }
+
+    /// Waits until what an agent says of itself fulfils the condition, and tells how long it took.
+    pub(crate) fn says(
+        &self,
+        what: &str,
+        at: &str,
+        within: Duration,
+        condition: impl Fn(&Host) -> Result<bool>,
+    ) -> Result<()> {
+        let (start, host) = (Instant::now(), self.network.host(at)?);
+        while !condition(host)? {
+            ensure!(start.elapsed() <= within, "not within {within:.1?}: {at} says {what}");
+            interrupt::sleep(POLL_INTERVAL)?;
+        }
+        self.tell(format_args!("{at} says {what} ({:.1} s)", start.elapsed().as_secs_f64()));
+        Ok(())
+    }
+
+    /// Whether the log of this host's agent has a line with this text.
+    pub(crate) fn log_has(&self, name: &str, text: &str) -> Result<bool> {
+        Ok(self.agent(name)?.log().iter().any(|line| line.contains(text)))
     }
 
     /// The deaths that the log of this host's agent tells of, in order. It has those too that no view shows, since they

@@ -10,6 +10,7 @@ use clap::{Parser, Subcommand};
 use tidings_program::Program;
 
 use crate::linux::measure::{self, Measurement};
+use crate::linux::soak::{self, Plan};
 use crate::linux::{interrupt, leftovers, requirements, scenario};
 
 /// What shells give for a process that Ctrl-C ended.
@@ -41,6 +42,14 @@ enum Command {
         #[arg(long, value_name = "PATH")]
         program: Option<PathBuf>,
     },
+    /// Keep a cluster busy for a long time, and check that its agents do not grow
+    Soak {
+        #[command(flatten)]
+        wanted: Plan,
+        /// Run this `tidings` binary instead of building one
+        #[arg(long, value_name = "PATH")]
+        program: Option<PathBuf>,
+    },
 }
 
 fn scenario_names() -> PossibleValuesParser {
@@ -53,6 +62,7 @@ pub(crate) fn obey() -> ExitCode {
     let done = match Arguments::parse().command {
         Command::Run { scenarios, program } => run(&scenarios, program),
         Command::Measure { wanted, program } => measure(&wanted, program),
+        Command::Soak { wanted, program } => soak(&wanted, program),
     };
     match done {
         Ok(code) => code,
@@ -77,6 +87,14 @@ fn measure(wanted: &Measurement, program: Option<PathBuf>) -> Result<ExitCode> {
     interrupt::listen()?;
     let program = program.map_or_else(Program::build, Program::at)?;
     writeln!(std::io::stdout(), "{}", measure::measure(&program, wanted)?)?;
+    Ok(ExitCode::SUCCESS)
+}
+
+fn soak(wanted: &Plan, program: Option<PathBuf>) -> Result<ExitCode> {
+    interrupt::listen()?;
+    leftovers::remove()?;
+    let program = program.map_or_else(Program::build, Program::at)?;
+    soak::run(&program, wanted)?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -21,6 +21,11 @@ pub(crate) enum Rule<'a> {
     /// All IP packets from and to this host. Its hardware address is still found, so that nothing tells a sender that
     /// its packets vanish.
     Blackhole(&'a str),
+    /// All IP packets from and to this host that are longer than so many bytes, as on a path with a smaller MTU than both
+    /// ends assume, and nothing that tells them.
+    Long { host: &'a str, bytes: u16 },
+    /// UDP between the first hosts and the second, as firewalls do that let only TCP pass.
+    OnlyTcp { between: &'a [&'a str], and: &'a [&'a str] },
     /// What would open a TCP connection from this host. Those that others open to it work in both directions.
     NoDialling(&'a str),
     /// So many of 100, drawn at random.
@@ -76,6 +81,12 @@ impl Rule<'_> {
             Rule::Blackhole(host) => {
                 ["iifname", "oifname"].map(|side| format!("ether type {{ ip, ip6 }} {side} {}", set(&[host]))).to_vec()
             }
+            Rule::Long { host, bytes } => {
+                ["iifname", "oifname"].map(|side| format!("{side} {} meta length > {bytes}", set(&[host]))).to_vec()
+            }
+            Rule::OnlyTcp { between, and } => [(between, and), (and, between)]
+                .map(|(from, to)| format!("iifname {} oifname {} meta l4proto udp", set(from), set(to)))
+                .to_vec(),
             Rule::NoDialling(host) => vec![format!("iifname {} tcp flags & (syn | ack) == syn", set(&[host]))],
             Rule::Loss { percent } => vec![format!("numgen random mod 100 < {percent}")],
         }
@@ -112,6 +123,8 @@ mod tests {
             Rule::Mute("d"),
             Rule::Blackhole("e"),
             Rule::NoDialling("f"),
+            Rule::Long { host: "g", bytes: 1_400 },
+            Rule::OnlyTcp { between: &["h"], and: &["i"] },
             Rule::Loss { percent: 30 },
         ];
         let script = script(&rules);
@@ -121,6 +134,10 @@ mod tests {
             "ether type { ip, ip6 } iifname { \"e\" } counter name dropped drop",
             "ether type { ip, ip6 } oifname { \"e\" } counter name dropped drop",
             "iifname { \"f\" } tcp flags & (syn | ack) == syn counter name dropped drop",
+            "iifname { \"g\" } meta length > 1400 counter name dropped drop",
+            "oifname { \"g\" } meta length > 1400 counter name dropped drop",
+            "iifname { \"h\" } oifname { \"i\" } meta l4proto udp counter name dropped drop",
+            "iifname { \"i\" } oifname { \"h\" } meta l4proto udp counter name dropped drop",
             "numgen random mod 100 < 30 counter name dropped drop",
         ] {
             assert_eq!(script.lines().filter(|have| have.trim() == line).count(), 1, "{line}\n{script}");

@@ -5,6 +5,7 @@ mod cluster;
 mod command_line;
 mod cpu;
 mod detector;
+mod encryption;
 mod fault;
 mod interrupt;
 mod leftovers;
@@ -14,6 +15,7 @@ mod network;
 mod report;
 mod requirements;
 mod scenario;
+mod soak;
 mod tool;
 mod view;
 

@@ -134,6 +134,11 @@ impl Host {
         &self.name
     }
 
+    /// Its address on the switch.
+    pub(crate) const fn address(&self) -> IpAddr {
+        self.address
+    }
+
     /// Where its programs and sockets live.
     pub(crate) const fn namespace(&self) -> &Namespace {
         &self.namespace

@@ -106,12 +106,14 @@ fn files_are_where_the_agent_looks_for_them() {
 
     let config = one("ConfigMap", "tidings");
     let config = config["data"]["agent.toml"].as_str().expect("the file");
-    assert!(config.contains(&format!("token_file = \"{}/token\"", mounted("token"))), "{config}");
-    let secret = volume("token")["secret"]["secretName"].as_str().expect("a name").to_string();
-    let made = format!("kubectl create secret generic {secret} --from-literal=token=");
-    assert!(tidings_operations::read("kubernetes.yaml").expect("the manifest").contains(&made), "{made}");
-    // Group and others: the group may read it, for the container's user is in `fsGroup`.
-    assert_eq!(volume("token")["secret"]["defaultMode"], 0o440);
+    for name in ["key", "token"] {
+        assert!(config.contains(&format!("{name}_file = \"{}/{name}\"", mounted(name))), "{config}");
+        let secret = volume(name)["secret"]["secretName"].as_str().expect("a name").to_string();
+        let made = format!("kubectl create secret generic {secret} --from-literal={name}=");
+        assert!(tidings_operations::read("kubernetes.yaml").expect("the manifest").contains(&made), "{made}");
+        // Group and others: the group may read it, for the container's user is in `fsGroup`.
+        assert_eq!(volume(name)["secret"]["defaultMode"], 0o440);
+    }
 }
 
 #[test]

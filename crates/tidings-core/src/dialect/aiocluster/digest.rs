@@ -7,13 +7,14 @@ use crate::agreement::DialectClaim;
 use crate::config::{Config, Dialect};
 use crate::event::EventKind;
 use crate::id::{Address, NodeId, Run};
-use crate::knowledge::{Knowledge, Moment};
+use crate::identity::Proof;
+use crate::knowledge::Knowledge;
 use crate::limits::MAX_VERSION;
-use crate::members::{Challenger, Echo, Env, Members, Peer, Proof, Rank, Report, Word};
+use crate::members::{Challenger, Echo, Env, Members, Peer, Rank, Report, Word};
 use crate::reconcile::Known;
 use crate::settings::Settings;
 use crate::snapshot::Liveness;
-use crate::time::Instant;
+use crate::time::{Instant, Moment};
 use crate::wire::aiocluster::size::{self, MessageLen};
 use crate::wire::aiocluster::{Digest, EncodedDigest, Envelope, FRESH_MS, NodeDigest, Subject, Subjects};
 

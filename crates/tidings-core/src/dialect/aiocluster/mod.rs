@@ -16,13 +16,13 @@ use bytes::Bytes;
 use crate::agreement::DialectClaim;
 use crate::event::EventKind;
 use crate::id::{Address, NodeId};
-use crate::knowledge::{Knowledge, Moment};
+use crate::knowledge::Knowledge;
 use crate::members::Peer;
 use crate::reconcile::{Budget, Delta, News, NodeDelta, Packed, news_of, pack};
 use crate::settings::Settings;
 use crate::snapshot::Liveness;
 use crate::state::{LEFT_KEY, ValueStatus};
-use crate::time::Instant;
+use crate::time::{Instant, Moment};
 use crate::wire::aiocluster::size::{self, MessageLen, Sizes};
 use crate::wire::aiocluster::{Digest, EncodedDigest, Envelope, NodeDigest, Outgoing, Subjects, encode_outgoing};
 

@@ -2,9 +2,10 @@
 
 use core::time::Duration;
 
-use crate::knowledge::{Knowledge, Moment};
+use crate::knowledge::Knowledge;
 use crate::limits::{FARTHEST_CLAIM, OWN_STEP};
 use crate::members::Report;
+use crate::time::Moment;
 
 use super::Aiocluster;
 

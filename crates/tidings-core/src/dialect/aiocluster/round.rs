@@ -6,12 +6,12 @@ use core::cell::Cell;
 use crate::config::Config;
 use crate::dials::Dials;
 use crate::id::Address;
-use crate::knowledge::Moment;
 use crate::members::{Members, Peer};
 use crate::rng::Random;
 use crate::snapshot::Liveness;
 use crate::stats::Stats;
 use crate::suspicion::Detector;
+use crate::time::Moment;
 
 /// How many nodes of a cluster ask in one round who lays claim to a name, or of whom others say what cannot be believed.
 const ASKED_BY: usize = 10;

@@ -3,7 +3,8 @@
 use core::time::Duration;
 
 use crate::id::NodeId;
-use crate::members::{Proof, Word};
+use crate::identity::Proof;
+use crate::members::Word;
 use crate::time::Instant;
 
 /// The revision of our rules, in every packet of ours. A packet without one comes from an unmarked peer.

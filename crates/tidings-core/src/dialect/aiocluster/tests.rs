@@ -7,10 +7,11 @@ use core::time::Duration;
 
 use super::*;
 use crate::DecodeLimits;
-use crate::claims::MOST_UNHEARD_VERSIONS;
 use crate::config::Config;
+use crate::identity::Proof;
+use crate::knowledge::claims::MOST_UNHEARD_VERSIONS;
 use crate::limits::{FARTHEST_CLAIM, HEARSAY_STEP, HEARSAY_STEP_PER_SEC, OWN_STEP, OWN_VERSIONS_STEP};
-use crate::members::{Proof, Word};
+use crate::members::Word;
 use crate::reconcile::Known;
 use crate::reconcile::NodeDelta;
 use crate::state::{Claim, ENTRY_OVERHEAD, KeyValueUpdate, LEFT_KEY, Lifetime};
@@ -641,7 +642,10 @@ fn all_other_nodes_state_together_is_bounded_and_room_comes_back_at_once() {
     a.apply_known(&c);
     let tell = |a: &mut Gossip, node_id: &NodeId, len: usize, version: u64| {
         a.apply(at(1), &whole(node_id, vec![set("k", &"v".repeat(len), version)]), ours(node_id));
-        let (bytes, all) = (a.members.get(node_id).unwrap().state.bytes(), a.members.state_bytes());
+        let (bytes, all) = (
+            a.members.get(node_id).unwrap().state.bytes(),
+            a.members.iter().map(|(_, peer)| peer.state.bytes()).sum::<usize>(),
+        );
         (bytes - ENTRY_OVERHEAD, all - 2 * ENTRY_OVERHEAD)
     };
     // 2 bytes each so far.

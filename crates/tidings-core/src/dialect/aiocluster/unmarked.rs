@@ -2,8 +2,9 @@
 //!
 //! Such peers are called *unmarked*, because their packets carry no protocol revision. They relay key-values with
 //! gaps, claim versions that they do not hold, collect other nodes' tombstones on their own clock, and drop live keys
-//! below a collected tombstone. Each function here handles one of these problems; docs/protocol.md describes them one
-//! by one. Without such peers, this file could be deleted: for marked peers, every function has a trivial result.
+//! below a collected tombstone. Each function here handles one of these problems, by the numbers
+//! of docs/protocol-aiocluster.md. Without such peers, this file could be deleted: for marked peers, every function has a
+//! trivial result.
 
 use crate::config::Config;
 use crate::id::{Address, NodeId};

@@ -3,17 +3,18 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use crate::exchange::{ExchangeId, Outcome};
+use crate::exchange::{Outcome, Pending, Purpose};
 use crate::id::NodeId;
-use crate::knowledge::{Knowledge, Moment};
-use crate::members::LastSeen;
+use crate::knowledge::Knowledge;
+use crate::members::Peer;
 use crate::snapshot::Liveness;
-use crate::time::Instant;
-use crate::wire::tidings::{NodeHash, Report, hash_of};
+use crate::suspicion::{Account, Accusation, Accuser};
+use crate::time::{Instant, LastSeen, Moment};
+use crate::wire::tidings::{NodeHash, Report};
 
 use super::exchange::Drawn;
 use super::round::NEVER;
-use super::{Dial, From, Obituary, Pending, Purpose, Tidings, Undelivered};
+use super::{Dial, From, Tidings, Undelivered};
 
 /// Where so many members do not answer, and at least one in `MANY_OF`, news that nobody answers opens a case too.
 const MANY: usize = 4;
@@ -31,40 +32,22 @@ impl Tidings {
         self.pace.timeout(knowledge.config.detection.probe_timeout)
     }
 
-    /// An exchange was opened.
-    pub(crate) fn opened(&mut self, knowledge: &Knowledge, at: Moment, exchange: ExchangeId, purpose: Purpose) {
-        let due = at.now + self.timeout(knowledge);
-        self.pending.insert(exchange, Pending { purpose, sent: at.now, due, has_failed: false });
-        self.overdue.insert((due, exchange));
-    }
-
-    /// Whether an exchange is worth waiting for when it has failed: how late the answer is shows how slow the links are.
-    pub(crate) fn is_worth_waiting(&self, exchange: ExchangeId) -> bool {
-        self.pending.get(&exchange).is_some_and(|pending| pending.purpose.is_patient())
-    }
-
-    fn take_pending(&mut self, exchange: ExchangeId) -> Option<Pending> {
-        let pending = self.pending.remove(&exchange)?;
-        self.overdue.remove(&(pending.due, exchange));
-        Some(pending)
-    }
-
-    /// An exchange that this node opened was answered. Gives what it was opened for.
+    /// An exchange that this node opened was answered. `pending`: if that is the first answer.
     pub(crate) fn answered(
         &mut self,
         knowledge: &mut Knowledge,
         at: Moment,
-        exchange: ExchangeId,
+        pending: Option<Pending>,
         by: NodeHash,
         asked_at: Instant,
-    ) -> Option<Purpose> {
+    ) {
         self.cases.answered(at.now, by.0);
-        self.in_vain.remove(&by);
+        self.one_way.answered(by);
         self.is_isolated = false;
-        let pending = self.take_pending(exchange)?;
+        let Some(pending) = pending else { return };
         self.pace.took(at.now.saturating_duration_since(pending.sent));
         match pending.purpose {
-            _ if pending.has_failed => {}
+            _ if pending.is_late => {}
             // Another one is at its address: it has ended, or another run of its name takes its place in a moment.
             Purpose::Round(hash) if hash != by => self.open_case(knowledge, at, hash, pending.sent, false),
             Purpose::Probe(hash) if hash != by => {
@@ -80,40 +63,11 @@ impl Tidings {
             Purpose::Relay { target, asked_by } => self.report(target, asked_by, by == target, asked_at),
             _ => {}
         }
-        Some(pending.purpose)
     }
 
-    /// What was to open an exchange is not sent: that nobody answers it says nothing.
-    pub(crate) fn unsent(&mut self, knowledge: &mut Knowledge, now: Instant, exchange: ExchangeId) {
-        if let Some(Pending { purpose: Purpose::Deliver(to), .. }) = self.take_pending(exchange) {
-            knowledge.messages.outbox.exchange_over(now, to);
-        }
-    }
-
-    /// An exchange that this node opened is over; if it was not answered by then, it never will be.
-    pub(crate) fn closed(&mut self, knowledge: &mut Knowledge, at: Moment, exchange: ExchangeId, outcome: Outcome) {
-        if let Some(pending) = self.take_pending(exchange).filter(|pending| !pending.has_failed) {
-            self.failed(knowledge, at, pending, Some(outcome));
-        }
-    }
-
-    pub(super) fn end_overdue(&mut self, knowledge: &mut Knowledge, at: Moment) {
-        while let Some((due, exchange)) = self.overdue.first().copied().filter(|(due, _)| *due <= at.now) {
-            self.overdue.remove(&(due, exchange));
-            if let Some(pending) = self.pending.get_mut(&exchange) {
-                pending.has_failed = true;
-                let pending = *pending;
-                self.failed(knowledge, at, pending, None);
-                // Not where an exchange was refused, or cannot be opened: the next one would fail as soon, without end.
-                if pending.purpose.asks_for_lacking() {
-                    self.ask_another(knowledge);
-                }
-            }
-        }
-    }
-
-    /// `outcome`: `None` while the exchange is still open, but too late to count.
-    fn failed(&mut self, knowledge: &mut Knowledge, at: Moment, pending: Pending, outcome: Option<Outcome>) {
+    /// An exchange that this node opened is over without an answer. `outcome`: `None` while it is still open, but too late to
+    /// count.
+    pub(crate) fn failed(&mut self, knowledge: &mut Knowledge, at: Moment, pending: Pending, outcome: Option<Outcome>) {
         let Pending { purpose, sent, .. } = pending;
         if let Purpose::Deliver(to) = purpose {
             return knowledge.messages.outbox.exchange_over(at.now, to);
@@ -126,7 +80,7 @@ impl Tidings {
         {
             let (members, mut env) = knowledge.members(at);
             if members.confirm_farewell(&mut env, &id) {
-                return self.touch(knowledge, at, hash, &id);
+                return;
             }
         }
         if matches!(purpose, Purpose::Round(_) | Purpose::News(_)) {
@@ -134,16 +88,27 @@ impl Tidings {
         }
         match purpose {
             Purpose::Round(hash) => {
-                if self.cases.is_about(hash.0) {
+                // That one which cannot be dialled does not answer says nothing.
+                if self.cases.is_about(hash.0) || self.one_way.is_vain(hash) {
                     return;
                 }
                 if self.table.id_of(hash).is_some() {
-                    let times = self.in_vain.entry(hash).or_default();
-                    *times = times.saturating_add(1);
+                    self.one_way.missed(hash);
+                    if self.one_way.is_vain(hash) {
+                        let failures = self.one_way.cannot_dial(hash);
+                        let id = self.table.id_of(hash).cloned();
+                        return id.iter().for_each(|id| self.discount(knowledge, id, failures - 1));
+                    }
                 }
                 // A refusal says nothing of the network.
                 let is_counted = outcome.is_none_or(|outcome| outcome.shows_loss().is_some());
+                let was_next = self.next_behind(knowledge, self.own, 0).is_some_and(|(next, _)| next == hash);
                 self.open_case(knowledge, at, hash, sent, is_counted);
+                // Where several members next to each other end at once, none of them waits for the next round to be missed.
+                if was_next && self.cases.is_about(hash.0) {
+                    let next = self.next_behind(knowledge, self.own, 0);
+                    self.dials.extend(next.map(|(hash, id)| Dial::regular(hash, &id)));
+                }
             }
             // Where many have vanished at once, a round finds too few of them.
             Purpose::News(hash) | Purpose::Ask { helper: hash, .. } if self.misses_many() => {
@@ -176,11 +141,22 @@ impl Tidings {
     fn open_case(&mut self, knowledge: &mut Knowledge, at: Moment, hash: NodeHash, sent: Instant, is_counted: bool) {
         let peer = self.table.id_of(hash).and_then(|id| knowledge.members.get(id));
         let Some(seen) = peer.map(|peer| peer.pulse.last_seen()) else { return };
+        // Whoever can dial nobody learns from its callers who has ended.
+        if self.one_way.is_unheeded(at.now, knowledge.config.gossip_interval) {
+            return;
+        }
         if seen <= LastSeen::at(sent) {
             self.cases.open(at.now, hash.0, sent, is_counted, &knowledge.config);
             self.look_into(knowledge, at, hash);
         } else if is_counted {
             self.cases.exchange_failed();
+        }
+    }
+
+    /// That a node which has never answered does not answer says nothing of the links.
+    pub(super) fn discount(&mut self, knowledge: &Knowledge, id: &NodeId, failures: u8) {
+        if knowledge.members.get(id).is_some_and(|peer| !peer.has_proved_itself()) {
+            self.cases.discount(failures);
         }
     }
 
@@ -200,12 +176,12 @@ impl Tidings {
         }
     }
 
-    /// How many live nodes are reached, this one left out, and how many that were live have died.
-    pub(crate) fn reach(&self, knowledge: &Knowledge) -> (usize, usize) {
+    /// How many live nodes are reached, this one left out, and how many that were live have died since then.
+    pub(crate) fn reach(&self, knowledge: &Knowledge, then: Instant) -> (usize, usize) {
         let live = self.known_live(knowledge).saturating_sub(1);
         let was_live = |who: &u64| {
             let peer = self.table.id_of(NodeHash(*who)).and_then(|id| knowledge.members.get(id));
-            peer.is_some_and(|peer| peer.was_live() && peer.liveness() == Liveness::Dead)
+            peer.is_some_and(|peer| peer.was_live() && peer.liveness() == Liveness::Dead && peer.since() >= then)
         };
         let lost = self.cases.dead().filter(was_live).count();
         // Whoever nobody answers reaches nobody, though no verdict is made yet.
@@ -223,7 +199,7 @@ impl Tidings {
         if at.now >= stopped_at + knowledge.config.failure_detector.dead_node_grace_period {
             self.stopped_at = Some(stopped_at);
             for (id, _) in knowledge.members.iter() {
-                self.touch(knowledge, at, hash_of(&knowledge.cluster_id, id), id);
+                self.look_at(knowledge, at, id);
             }
         }
     }
@@ -231,15 +207,29 @@ impl Tidings {
     /// Accuses, if the evidence is complete.
     fn look_into(&mut self, knowledge: &mut Knowledge, at: Moment, hash: NodeHash) {
         let live = self.known_live(knowledge);
-        let complete = self.cases.complete(at.now, hash.0, live, &knowledge.config);
+        let is_called = self.one_way.is_called(at.now, knowledge.config.gossip_interval);
+        let complete = self.cases.complete(at.now, hash.0, live, is_called, &knowledge.config);
         let Some(complete) = complete else { return };
-        self.is_isolated |= complete.is_lone;
+        self.is_isolated |= complete.is_lone && !is_called;
         knowledge.stats.accusations += 1;
         let Some(id) = self.table.id_of(hash).cloned() else { return };
         let own = knowledge.config.node_id.clone();
-        let said = (LastSeen::at(complete.start), LastSeen::at(complete.failed_at), complete.is_lone);
-        self.hear_accusation(knowledge, at, (hash, &id), said, Some((&own, Some(complete.evidence))));
+        let Some(known) = knowledge.members.get(&id).map(Peer::account) else { return };
+        let silent_since = self.silent_since(knowledge, hash, complete.start);
+        let failed_at = LastSeen::at(complete.failed_at);
+        let accusation = Some(Accusation::new(known.incarnation, silent_since, failed_at));
+        let by = Accuser { id: &own, strength: Some(complete.evidence), is_lone: complete.is_lone };
+        self.hear_account(knowledge, at, (hash, &id), Account { accusation, ..known }, Some(by));
         self.cases.close(hash.0);
+    }
+
+    /// Since when a node is silent that did not answer what was sent then. If this node heard from it a round before, since
+    /// that: whoever has heard from it later says so. A longer time ago, it may have called many others since.
+    fn silent_since(&self, knowledge: &Knowledge, hash: NodeHash, sent: Instant) -> LastSeen {
+        let round = knowledge.config.gossip_interval * 3 / 2;
+        let seen = self.table.id_of(hash).and_then(|id| knowledge.members.get(id)).map(|peer| peer.pulse.last_seen());
+        let seen = seen.filter(|seen| seen.plus(round) >= LastSeen::at(sent));
+        LastSeen::at(sent).min(seen.unwrap_or(LastSeen::at(sent)))
     }
 
     /// Probes the cases whose turn has come, directly and through others.
@@ -257,10 +247,16 @@ impl Tidings {
             for _ in 0..wanted - through_others {
                 self.probe_once(knowledge, at, hash, &id);
             }
+            // If it can only dial, the next member has heard of it since.
+            let asks_next = through_others > 0 && self.cases.is_time_for_watchers(who);
             for number in 0..=through_others {
                 // Where most have vanished at once, few of those that are taken for live can help.
-                let sure = if number % 2 == 0 { self.draw_answerer(knowledge, at, hash) } else { None };
-                self.ask_about(knowledge, at, hash, sure);
+                let helper = match number {
+                    1 | 2 if asks_next => self.next_behind(knowledge, hash, number - 1),
+                    _ if number % 2 == 0 => self.draw_answerer(knowledge, at, hash),
+                    _ => None,
+                };
+                self.ask_about(knowledge, at, hash, helper);
             }
         }
     }
@@ -344,7 +340,7 @@ impl Tidings {
         let when = from.instant(age_ms);
         if is_alive {
             self.cases.answered(at.now, from.hash.0);
-            return self.hear_alive(knowledge, at, (target, &id), when, false);
+            return self.hear_alive(knowledge, at, (target, &id), when);
         }
         // It failed when it was sent, and that was not later than this node hears of it.
         self.cases.answered(at.now, from.hash.0);
@@ -355,38 +351,19 @@ impl Tidings {
 
     /// Declares a node dead that nobody has heard of for too long.
     pub(super) fn take_for_dead(&mut self, knowledge: &mut Knowledge, at: Moment, id: &NodeId) {
-        let hash = hash_of(&knowledge.cluster_id, id);
-        let seen = knowledge.members.get(id).map(|peer| peer.pulse.last_seen());
-        seen.into_iter().for_each(|seen| self.cases.take_for_dead(hash.0, seen));
         let (members, mut env) = knowledge.members(at);
-        members.judge(&mut env, id, false, None);
-        self.touch(knowledge, at, hash, id);
+        members.declare_dead(&mut env, id);
     }
 
     /// Declares those dead who have been suspect for long enough.
     pub(super) fn judge(&mut self, knowledge: &mut Knowledge, at: Moment) {
-        while let Some(who) = self.cases.next_verdict(at.now, &knowledge.config) {
-            let hash = NodeHash(who);
-            let Some(id) = self.table.id_of(hash).cloned() else {
-                self.cases.forget(who);
-                continue;
-            };
-            let silent_for = self.cases.accusation(who).map(|accusation| accusation.start.silence(at.now));
-            let (members, mut env) = knowledge.members(at);
-            silent_for.into_iter().for_each(|silent_for| members.note_silence(&id, silent_for));
-            let ended = members.get(&id).and_then(|peer| Some((peer.run()?, peer.incarnation))).zip(self.died_at(hash));
-            if self.obituaries.contains_key(&hash) {
-                members.note_successor(&id);
-            }
-            members.judge(&mut env, &id, false, None);
-            self.touch(knowledge, at, hash, &id);
-            if let Some(holder) = knowledge.members.holder_of_name(&id).cloned() {
-                if holder != id
-                    && let Some(((run, incarnation), ended_at)) = ended
-                {
-                    self.bury(at, hash, Obituary { id: id.clone(), run, incarnation, at: ended_at });
-                }
-                self.admit(knowledge, at, &holder);
+        loop {
+            let peer = |who| knowledge.members.get(self.table.id_of(NodeHash(who))?);
+            let seen = |who| Some(peer(who)?.pulse.last_seen());
+            let Some(who) = self.cases.next_verdict(at.now, &knowledge.config, seen) else { return };
+            if let Some(id) = self.table.id_of(NodeHash(who)).cloned() {
+                self.take_for_dead(knowledge, at, &id);
+                self.follow(knowledge, at, true);
             }
         }
     }

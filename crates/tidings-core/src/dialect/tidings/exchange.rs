@@ -8,20 +8,21 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
+use crate::exchange::Purpose;
 use crate::id::NodeId;
-use crate::knowledge::{Knowledge, Moment};
+use crate::knowledge::Knowledge;
 use crate::messages::WIRE_OVERHEAD;
 use crate::reconcile::{Budget, Delta, Known, news_of, pack, pack_whole};
 use crate::settings::Settings;
 use crate::state::LEFT_KEY;
-use crate::suspicion::Accusation;
-use crate::wire::aiocluster::size::Sizes;
+use crate::time::Moment;
+use crate::wire::aiocluster::size::{Sizes, delta_len_of};
 use crate::wire::tidings::{Entry, Kind, Message, Named, NodeHash, Packet, ProbeOutcome, encode, entry_len};
 
 use super::hear::Heard;
 use super::messages::longest_message;
 use super::reconcile::range_len;
-use super::{From, Purpose, Tidings, rumours};
+use super::{From, Tidings, rumours};
 
 /// The longest message, but for key-values and those who join.
 pub(super) const USUAL: usize = 1_200;
@@ -89,6 +90,7 @@ impl Tidings {
         if matches!(purpose, Purpose::Probe(_) | Purpose::Relay { .. } | Purpose::Ask { .. }) {
             knowledge.stats.probes += 1;
         }
+        self.follow(knowledge, at, true);
         let mut message = self.blank(knowledge, kind);
         message.void_after_ms = u32::try_from(void_after.as_millis()).unwrap_or(u32::MAX);
         if !is_known {
@@ -99,6 +101,7 @@ impl Tidings {
             Purpose::Report { target, is_alive, at: then, .. } => {
                 message.report = Some(Tidings::report_of(target, is_alive, then, at.now));
             }
+            Purpose::Fetch(owner) => self.ask_for_short(knowledge, at, owner, &mut message),
             // The goodbye is the last of the own key-values. The others would leave no room for it.
             Purpose::Farewell { version } => self.rumours.add_keys(self.own, version.saturating_sub(1)),
             _ => {}
@@ -113,7 +116,7 @@ impl Tidings {
         if let Purpose::Deliver(to) = purpose {
             let room = longest_message(knowledge) + WIRE_OVERHEAD;
             message.messages = knowledge.messages.outbox.batch(to, at.now, room);
-        } else if kind == Kind::Open {
+        } else if kind == Kind::Open && !matches!(purpose, Purpose::Fetch(_)) {
             message.more = self.has_more(purpose);
             let most = room_for_news(message.ask.is_some() || message.report.is_some());
             self.tell_news(knowledge, at, &mut message, &[], (false, most), |_| false);
@@ -136,7 +139,9 @@ impl Tidings {
         let own_len = message.own.as_ref().map_or(0, entry_len);
         let ranges_len = message.ranges.iter().map(range_len).sum::<usize>();
         let entries_len = message.rumours.iter().map(entry_len).sum::<usize>();
-        let taken = own_len + 4 * message.sums.len() + 8 * message.wants.len() + ranges_len + entries_len;
+        // Where key-values make the message long anyway, news takes no part of it.
+        let keys_len = Some(delta_len_of(&message.delta)).filter(|len| *len < USUAL).unwrap_or(0);
+        let taken = own_len + 4 * message.sums.len() + 8 * message.wants.len() + ranges_len + entries_len + keys_len;
         let all = most_bytes.saturating_sub(ENVELOPE + knowledge.cluster_id.len() + taken);
         let mut room = all;
         let mut keys_room = NEWS_KEYS.min(room);
@@ -202,7 +207,13 @@ impl Tidings {
 
     /// The small news of a node's key-values, and its length. `None`: there is room for a part alone, and a message with less
     /// other news in it will hold all. What was written in one step is to arrive in one step.
-    fn keys_above(&self, knowledge: &mut Knowledge, hash: NodeHash, from: u64, room: usize) -> Option<(Delta, usize)> {
+    pub(super) fn keys_above(
+        &self,
+        knowledge: &mut Knowledge,
+        hash: NodeHash,
+        from: u64,
+        room: usize,
+    ) -> Option<(Delta, usize)> {
         let Knowledge { config, run, own, members, random, .. } = knowledge;
         let (id, run, state) = if hash == self.own {
             (&config.node_id, Some(*run), &**own.state())
@@ -221,9 +232,21 @@ impl Tidings {
         Some((packed.delta, packed.len))
     }
 
+    /// Notes whether somebody knows the same as this node.
+    fn note_agreement(&mut self, message: &Message) {
+        if message.fingerprint != self.table.fingerprint() {
+            self.agreed = 0;
+        }
+    }
+
     /// Takes in a message that opens an exchange, and answers it.
     pub(crate) fn answer(&mut self, knowledge: &mut Knowledge, at: Moment, from: From<'_>, message: &Message) -> Step {
-        let heard = self.take(knowledge, at, from, message, (true, &BTreeSet::new()));
+        let heard = self.take(knowledge, at, from, message, (true, &BTreeSet::new(), false));
+        self.note_agreement(message);
+        if knowledge.members.is_live(from.id) {
+            self.one_way.called(at.now, from.hash, knowledge.config.gossip_interval);
+            self.is_isolated = false;
+        }
         if message.kind == Kind::Open {
             self.doubt_farewell(knowledge, at, from);
         }
@@ -240,6 +263,10 @@ impl Tidings {
                 let (above, room) = (farewell.version - 1, knowledge.config.max_payload_size / 2);
                 answer.delta = self.keys_above(knowledge, self.own, above, room).unwrap_or_default().0;
             }
+            return Step { message: Some(answer), reads_on: false };
+        }
+        if message.known == 0 && *message.wants == [self.own] {
+            answer.delta = self.short_own(knowledge, message);
             return Step { message: Some(answer), reads_on: false };
         }
         // Who asks about a node hears at once what is known of it here: whether it is dead, or was seen.
@@ -289,8 +316,10 @@ impl Tidings {
             knowledge.messages.outbox.exchange_over(at.now, to);
         }
         let has_asked = answered.is_some_and(Purpose::asks_for_lacking);
-        let asked_for = if has_asked { self.lacking.clone() } else { BTreeSet::new() };
-        self.take(knowledge, at, from, message, (message.kind == Kind::Answer, &asked_for));
+        let asked_for = if has_asked { self.lacking.keys().copied().collect() } else { BTreeSet::new() };
+        let may_skip = matches!(answered, Some(Purpose::Fetch(_)));
+        self.take(knowledge, at, from, message, (message.kind == Kind::Answer, &asked_for, may_skip));
+        self.note_agreement(message);
         if let Some(Purpose::Probe(hash)) = answered {
             self.hear_no_farewell(knowledge, at, hash, from, message);
         }
@@ -338,7 +367,7 @@ impl Tidings {
 
     /// Goes on with an exchange that the other side opened.
     pub(crate) fn reply(&mut self, knowledge: &mut Knowledge, at: Moment, from: From<'_>, message: &Message) -> Step {
-        self.take(knowledge, at, from, message, (false, &BTreeSet::new()));
+        self.take(knowledge, at, from, message, (false, &BTreeSet::new(), false));
         let mut more = self.blank(knowledge, Kind::More);
         if message.who {
             more.own = Some(self.own_entry(knowledge, true));
@@ -358,20 +387,22 @@ impl Tidings {
     }
 
     /// What every message may hold. What is new is passed on if `is_news`, but for the key-values of those in `asked_for`.
+    /// `may_skip`: as in `hear_delta`.
     fn take(
         &mut self,
         knowledge: &mut Knowledge,
         at: Moment,
         from: From<'_>,
         message: &Message,
-        (is_news, asked_for): (bool, &BTreeSet<NodeHash>),
+        (is_news, asked_for, may_skip): (bool, &BTreeSet<NodeHash>, bool),
     ) -> Heard {
         let mut heard = Heard::default();
         self.hear_sender(knowledge, at, from, message);
+        self.follow(knowledge, at, true);
         if message.fingerprint == self.table.fingerprint() {
             // Whoever said that there is more may have lied. Where it is true, somebody's table differs.
-            self.lacking.clear();
-            let is_dead = |hash: NodeHash| self.cases.accusation(hash.0).is_some_and(Accusation::is_decided);
+            self.lacking.retain(|_, lacking| lacking.is_sure);
+            let is_dead = |hash: NodeHash| self.cases.is_dead(hash.0);
             self.rumours.known_elsewhere(at.now, rumours::times(self.table.live()), is_dead);
             knowledge.own_is_confirmed(at, knowledge.own.state().max_version());
         }
@@ -380,7 +411,7 @@ impl Tidings {
         for entry in &message.rumours {
             self.hear_entry(knowledge, at, from, entry, is_news, &mut heard);
         }
-        self.hear_delta(knowledge, at, from, &message.delta, (is_news, asked_for));
+        self.hear_delta(knowledge, at, from, &message.delta, (is_news, asked_for, may_skip));
         if let Some(target) = message.ask {
             heard.report = self.relay(knowledge, at, target, from.hash);
         }
@@ -392,6 +423,7 @@ impl Tidings {
             self.hear_report_of_probe(knowledge, at, from, report.target, is_alive, age_ms);
         }
         heard.receipt = self.hear_messages(knowledge, at, from, message);
+        self.follow(knowledge, at, true);
         heard
     }
 }

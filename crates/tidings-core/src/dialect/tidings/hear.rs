@@ -4,18 +4,18 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use crate::event::EventKind;
-use crate::evidence::Evidence;
 use crate::id::{NodeId, Run};
-use crate::knowledge::{Knowledge, Moment};
-use crate::members::{self, LastSeen, Proof, Word};
+use crate::identity::Proof;
+use crate::knowledge::Knowledge;
+use crate::members::{self, Former, Word};
 use crate::reconcile::{Delta, NodeDelta};
 use crate::snapshot::Liveness;
 use crate::state::Claim;
-use crate::suspicion::{Accused, Seen};
-use crate::time::Instant;
+use crate::suspicion::{Account, Accusation, Accuser};
+use crate::time::{LastSeen, Moment};
 use crate::wire::tidings::{Entry, Message, Named, NodeHash, Receipt, Report, Status, hash_of};
 
+use super::short::Lacking;
 use super::table::FADE;
 use super::{From, Obituary, Tidings};
 
@@ -24,6 +24,9 @@ const MOST_OBITUARIES: usize = 256;
 
 /// Key-values for which there is no room here are asked for again after so many rounds.
 const ROUNDS_WITHOUT_ROOM: u32 = 60;
+
+/// If a node lives and has not answered probes of so many instants, it cannot be dialled.
+const UNANSWERED: u32 = 3;
 
 /// What came of hearing entries.
 #[derive(Debug, Default)]
@@ -68,6 +71,7 @@ impl Tidings {
             last_gc_version,
             released_version: None,
         };
+        let is_new = known.is_none();
         let is_heard = self.hear_report(knowledge, at, from.hash, &report);
         if message.settings.if_known().is_some() {
             knowledge.members.hear_settings(from.id, message.settings, from.proof);
@@ -77,9 +81,12 @@ impl Tidings {
         }
         if let Some(own) = &message.own {
             knowledge.members.hear_incarnation(from.id, own.incarnation, Word::Own(from.proof).is_proved());
-            self.note_lacking(knowledge, at, from.hash, from.id);
+            self.note_lacking(knowledge, at, (from.hash, from.id), Word::Own(from.proof).is_proved());
         }
-        self.hear_alive(knowledge, at, (from.hash, from.id), from.seen(), true);
+        self.hear_alive(knowledge, at, (from.hash, from.id), from.seen());
+        if is_new && knowledge.members.is_live(from.id) {
+            self.spread(at, from.hash, true, false);
+        }
     }
 
     /// A node has opened an exchange long after it has left, by what is known here. Somebody may have forged its farewell, so
@@ -106,9 +113,7 @@ impl Tidings {
             return;
         }
         let (members, mut env) = knowledge.members(at);
-        if members.deny_farewell(&mut env, from.id, from.lived) {
-            self.touch(knowledge, at, from.hash, from.id);
-        }
+        members.deny_farewell(&mut env, from.id, from.lived);
     }
 
     /// Hands a report to the members. False: the node is not the one that is known by this name, or is not taken in.
@@ -119,18 +124,7 @@ impl Tidings {
         hash: NodeHash,
         report: &members::Report<'_>,
     ) -> bool {
-        let run_before = knowledge.members.get(report.id).map(|peer| peer.run());
-        // Who is not known may take the place of another run of its name.
-        let former = match run_before {
-            Some(_) => None,
-            None => {
-                let holder = knowledge.members.holder_of_name(report.id);
-                holder.and_then(|id| {
-                    Some((id.clone(), knowledge.members.get(id)?.run()?, knowledge.members.get(id)?.incarnation))
-                })
-            }
-        };
-        let run_before = run_before.flatten();
+        let run_before = knowledge.members.get(report.id).and_then(members::Peer::run);
         let (members, mut env) = knowledge.members(at);
         match members.position_of(report.id) {
             Some(position) => members.hear_of_peer(&mut env, position, report),
@@ -138,76 +132,64 @@ impl Tidings {
                 members.hear_of_stranger(&mut env, report);
             }
         }
-        let peer = knowledge.members.get(report.id);
-        let is_known = peer.is_some_and(|peer| !peer.is_other_run(report.run));
-        let is_new_run = is_known && Run::differ(run_before, report.run);
-        if let Some((former, run, incarnation)) = former.filter(|_| is_known) {
-            let former_hash = hash_of(&knowledge.cluster_id, &former);
-            let ended_at = if report.word.is_proved() { Some(at.now) } else { self.died_at(former_hash) };
-            self.touch(knowledge, at, former_hash, &former);
-            // The same process under its next id has moved: nobody died.
-            if Run::differ(Some(run), report.run)
-                && let Some(ended_at) = ended_at
-            {
-                self.bury(at, former_hash, Obituary { id: former, run, incarnation, at: ended_at });
-            }
-        }
-        if is_new_run {
+        let is_known = members.get(report.id).is_some_and(|peer| !peer.is_other_run(report.run));
+        if is_known && Run::differ(run_before, report.run) {
             self.cases.forget(hash.0);
         }
+        // Whoever hears of a new member passes that on by itself.
+        self.follow(knowledge, at, false);
         is_known
-    }
-
-    /// When a node that was declared dead last failed to answer.
-    pub(super) fn died_at(&self, hash: NodeHash) -> Option<Instant> {
-        let accusation = self.cases.accusation(hash.0)?;
-        (accusation.is_decided() && !accusation.is_lone).then(|| accusation.failed.instant())
     }
 
     /// Tells the others of a run that has ended and whose place another one has taken. Who missed its end would take it for
     /// live for as long as nobody speaks of it.
-    pub(super) fn bury(&mut self, at: Moment, hash: NodeHash, obituary: Obituary) {
-        if self.obituaries.len() < MOST_OBITUARIES && obituary.at + FADE > at.now {
+    pub(super) fn tell_of_replaced(&mut self, at: Moment, hash: NodeHash, id: &NodeId, former: &Former) {
+        let recent = former.run.zip(former.ended_at.filter(|ended_at| *ended_at + FADE > at.now));
+        if let Some((run, ended_at)) = recent.filter(|_| self.obituaries.len() < MOST_OBITUARIES) {
+            let obituary = Obituary { id: id.clone(), run, incarnation: former.incarnation, at: ended_at };
             self.obituaries.insert(hash, obituary);
-            self.rumours.add(hash, false, true);
-            self.throttle.hurry(at.now);
+            self.spread(at, hash, false, true);
         }
     }
 
-    /// A node lived then. `is_own_word`: it is there now, whatever else is said.
+    /// A node lived then.
     pub(super) fn hear_alive(
         &mut self,
         knowledge: &mut Knowledge,
         at: Moment,
-        (hash, id): (NodeHash, &NodeId),
+        node: (NodeHash, &NodeId),
         seen: LastSeen,
-        is_own_word: bool,
     ) {
-        let was_live = knowledge.members.is_live(id);
-        let was_known = self.table.id_of(hash).is_some();
-        let outcome = self.cases.seen(hash.0, seen);
-        let is_accused = self.cases.accusation(hash.0).is_some_and(crate::suspicion::Accusation::is_decided);
-        if outcome == Seen::Recovered {
-            self.recover(knowledge, at, id);
+        if let Some(peer) = knowledge.members.get(node.1) {
+            let told = Account { seen, ..peer.account() };
+            self.hear_account(knowledge, at, node, told, None);
         }
-        if !was_live && !is_accused && (is_own_word || outcome != Seen::Nothing || !self.cases.is_about(hash.0)) {
-            let (members, mut env) = knowledge.members(at);
-            members.judge(&mut env, id, true, Some(seen));
-        }
-        let is_live = knowledge.members.is_live(id);
-        if outcome != Seen::Nothing {
-            self.rumours.add(hash, false, true);
-            self.throttle.hurry(at.now);
-        } else if is_live && (!was_live || !was_known) && is_own_word {
-            self.rumours.add(hash, true, false);
-            self.throttle.hurry(at.now);
-        }
-        self.touch(knowledge, at, hash, id);
     }
 
-    fn recover(&mut self, knowledge: &mut Knowledge, at: Moment, id: &NodeId) {
-        if knowledge.members.suspect(at.now, id, None) {
-            knowledge.emit(EventKind::NodeRecovered { node: id.clone() });
+    /// Somebody gives this account of a member. `by`: who accuses it now.
+    pub(super) fn hear_account(
+        &mut self,
+        knowledge: &mut Knowledge,
+        at: Moment,
+        (hash, id): (NodeHash, &NodeId),
+        told: Account,
+        by: Option<Accuser<'_>>,
+    ) {
+        let unanswered = self.cases.unanswered(hash.0);
+        let (members, mut env) = knowledge.members(at);
+        members.hear_account(&mut env, id, told, by);
+        let Some(peer) = knowledge.members.get(id) else { return };
+        let failed_at = told.accusation.filter(|_| by.is_some()).map(|accusation| accusation.failed_at);
+        if failed_at.is_some_and(|failed_at| peer.pulse.last_seen().is_later_than(failed_at)) {
+            // Who accuses it is to hear that it has lived since.
+            self.spread(at, hash, false, true);
+        }
+        self.follow_account(knowledge, at, hash, peer, by);
+        if unanswered >= UNANSWERED && !self.cases.is_about(hash.0) {
+            // It lives, and cannot be dialled, or could not until now.
+            let failures = self.one_way.cannot_dial(hash);
+            self.discount(knowledge, id, failures);
+            self.probe_once(knowledge, at, hash, id);
         }
     }
 
@@ -237,21 +219,28 @@ impl Tidings {
             let is_same_run = knowledge.members.get(&id).is_some_and(|peer| !peer.is_other_run(Some(entry.run)));
             let is_proved = Word::Own(from.proof).is_proved();
             if is_same_run && knowledge.members.hear_incarnation(&id, entry.incarnation, is_proved) {
-                self.hear_refutation(knowledge, at, (hash, &id), is_news);
-                self.touch(knowledge, at, hash, &id);
+                let known = knowledge.members.get(&id).map(members::Peer::account);
+                known.into_iter().for_each(|known| self.hear_account(knowledge, at, (hash, &id), known, None));
+                if is_news {
+                    self.spread(at, hash, false, false);
+                }
             }
             let (members, mut env) = knowledge.members(at);
-            let is_corrected = is_same_run && is_proved && members.correct(&mut env, &id, entry.max_version);
-            // Relays tell of it as well, and are believed.
-            let is_collected = is_same_run && members.hear_gc(&mut env, &id, entry.last_gc_version);
-            if is_corrected || is_collected {
-                self.touch(knowledge, at, hash, &id);
+            let position = members.position_of(&id).filter(|_| is_same_run);
+            if let Some(position) = position.filter(|_| is_proved) {
+                members.correct(&mut env, position, entry.max_version);
             }
+            // Relays tell of it as well, and are believed.
+            let is_collected = position.is_some_and(|of| members.follow_gc(&mut env, of, entry.last_gc_version));
             if is_collected && is_news {
-                self.rumours.add(hash, false, false);
-                self.throttle.hurry(at.now);
+                self.spread(at, hash, false, false);
             }
             let is_behind = |peer: &members::Peer| peer.complete_version < entry.max_version;
+            if is_same_run && is_proved {
+                let peer = knowledge.members.get_mut(&id);
+                peer.into_iter().for_each(|peer| peer.heard_version = peer.heard_version.max(entry.max_version));
+                self.note_lacking(knowledge, at, (hash, &id), true);
+            }
             let is_wanted = !is_news && self.refused_version(knowledge, at, hash).is_none();
             if is_wanted && knowledge.members.get(&id).is_some_and(is_behind) {
                 heard.wants.push(hash);
@@ -268,153 +257,67 @@ impl Tidings {
         if !was_known && !matches!(entry.status, Status::Live { .. }) {
             return;
         }
-        let allowance = from.transit;
-        let report = members::Report {
-            id: &id,
-            run: Some(entry.run),
-            word: Word::Relay,
-            written: from.lived,
-            silence: seen_ms.map(|seen_ms| Duration::from_millis(seen_ms).saturating_add(allowance)),
-            allowance,
-            lives: (!was_known).then_some(true),
-            heartbeat: 0,
-            max_version: entry.max_version,
-            complete_version: entry.max_version,
-            last_gc_version: entry.last_gc_version,
-            released_version: None,
-        };
+        let lives = (!was_known).then_some(true);
+        let report = members::Report { lives, ..report_of(entry, &id, from, seen_ms) };
         if !self.hear_report(knowledge, at, hash, &report) {
             return;
         }
-        if knowledge.members.get(&id).is_some_and(|peer| peer.incarnation > entry.incarnation) {
-            // Others may have made its number up, and it cannot follow as fast. That it was seen counts all the same.
-            if let Status::Live { seen_ms } = entry.status {
-                self.hear_alive(knowledge, at, (hash, &id), from.instant(seen_ms), false);
-            }
-            return;
-        }
+        let Some(known) = knowledge.members.get(&id).map(members::Peer::account) else { return };
         // However often a message says so, it is one step.
-        if !heard.raised.contains(&hash) && knowledge.members.hear_incarnation(&id, entry.incarnation, false) {
+        let may_rise = !heard.raised.contains(&hash);
+        let incarnation = members::followed(known.incarnation, entry.incarnation);
+        let incarnation = if may_rise { incarnation } else { incarnation.min(known.incarnation) };
+        if incarnation > known.incarnation {
             heard.raised.insert(hash);
-            self.hear_refutation(knowledge, at, (hash, &id), was_known && is_news);
-        }
-        match entry.status {
-            Status::Live { seen_ms } => {
-                self.hear_alive(knowledge, at, (hash, &id), from.instant(seen_ms), !was_known && is_news);
+            if was_known && is_news {
+                self.spread(at, hash, false, false);
             }
+        }
+        let accused = |silent_ms, failed_ms| {
+            let accusation = Accusation::new(incarnation, from.instant(silent_ms), from.instant(failed_ms));
+            Account { incarnation, accusation: Some(accusation), ..known }
+        };
+        let told = match entry.status {
+            Status::Live { seen_ms } => Account { incarnation, seen: from.instant(seen_ms), ..known },
+            // It has refuted that, and its incarnation says so to whoever compares tables.
+            _ if incarnation < known.incarnation => known,
             Status::Suspect { silent_ms, failed_ms } | Status::Dead { silent_ms, failed_ms } => {
-                let said = (from.instant(silent_ms), from.instant(failed_ms), false);
-                self.hear_accusation(knowledge, at, (hash, &id), said, Some((from.id, None)));
+                accused(silent_ms, failed_ms)
             }
-            Status::Replaced { silent_ms } => {
-                // Users hear of it when this node knows the other run, or finds this one dead.
-                let met = from.instant(silent_ms);
-                if self.obituaries.len() < MOST_OBITUARIES {
-                    let Entry { run, incarnation, .. } = *entry;
-                    self.obituaries.insert(hash, Obituary { id: id.clone(), run, incarnation, at: met.instant() });
-                }
-                self.hear_accusation(knowledge, at, (hash, &id), (met, met, false), None);
-            }
-            Status::Left { .. } => {}
-        }
+            Status::Replaced { silent_ms } => Account { replaced: Some(incarnation), ..accused(silent_ms, silent_ms) },
+            Status::Left { .. } => Account { incarnation, ..known },
+        };
+        let by =
+            (told.accusation != known.accusation).then_some(Accuser { id: from.id, strength: None, is_lone: false });
+        self.hear_account(knowledge, at, (hash, &id), told, by);
         let is_behind = knowledge.members.get(&id).is_some_and(|peer| peer.complete_version < entry.max_version);
         if is_behind && !is_news && self.refused_version(knowledge, at, hash).is_none() {
             heard.wants.push(hash);
         }
-        self.note_lacking(knowledge, at, hash, &id);
+        self.note_lacking(knowledge, at, (hash, &id), false);
         if !was_known && is_news {
-            self.rumours.add(hash, true, false);
-            self.throttle.hurry(at.now);
+            self.spread(at, hash, true, false);
         }
-        self.touch(knowledge, at, hash, &id);
     }
 
-    /// Something was said of a node: this one may lack key-values of it.
-    fn note_lacking(&mut self, knowledge: &Knowledge, at: Moment, hash: NodeHash, id: &NodeId) {
+    /// Something was said of a node: this one may lack key-values of it. `is_sure`: that node has said so itself.
+    fn note_lacking(&mut self, knowledge: &Knowledge, at: Moment, (hash, id): (NodeHash, &NodeId), is_sure: bool) {
         let peer = knowledge.members.get(id).filter(|peer| peer.liveness() == Liveness::Live);
         let is_behind = peer.is_some_and(|peer| peer.heard_version > peer.complete_version);
         if is_behind && self.refused_version(knowledge, at, hash).is_none() {
-            self.lacking.insert(hash);
-        }
-    }
-
-    /// A node has a higher incarnation than it was accused with.
-    fn hear_refutation(
-        &mut self,
-        knowledge: &mut Knowledge,
-        at: Moment,
-        (hash, id): (NodeHash, &NodeId),
-        is_news: bool,
-    ) {
-        self.obituaries.remove(&hash);
-        if self.cases.acquit(hash.0, LastSeen::at(at.now)) != Seen::Nothing {
-            self.recover(knowledge, at, id);
-            let (members, mut env) = knowledge.members(at);
-            members.judge(&mut env, id, true, None);
-        }
-        if is_news {
-            self.rumours.add(hash, false, false);
-            self.throttle.hurry(at.now);
-        }
-    }
-
-    /// A node is said to be silent. `by`: who says so, and on what evidence; `None`: it is no news to users yet.
-    pub(super) fn hear_accusation(
-        &mut self,
-        knowledge: &mut Knowledge,
-        at: Moment,
-        (hash, id): (NodeHash, &NodeId),
-        said: (LastSeen, LastSeen, bool),
-        by: Option<(&NodeId, Option<f64>)>,
-    ) {
-        let Some(peer) = knowledge.members.get(id).filter(|peer| peer.liveness() != Liveness::Left) else { return };
-        let proof = peer.pulse.last_seen();
-        let config = &knowledge.config;
-        match self.cases.accuse(at.now, hash.0, said, proof, config) {
-            Accused::Known => {}
-            Accused::Refuted | Accused::Later => {
-                self.rumours.add(hash, false, true);
-                self.throttle.hurry(at.now);
-            }
-            Accused::New => {
-                if !said.2 {
-                    self.rumours.add(hash, false, true);
-                    self.throttle.hurry(at.now);
-                }
-                if let Some((by, evidence)) = by {
-                    let evidence =
-                        Evidence { silent_for: said.0.silence(at.now), detected_by: by.clone(), strength: evidence };
-                    if knowledge.members.suspect(at.now, id, Some(evidence.clone())) {
-                        knowledge.emit(EventKind::NodeSuspected { node: id.clone(), evidence });
-                    }
-                }
-            }
+            self.lacking.entry(hash).or_insert(Lacking { since: at.now, is_sure }).is_sure |= is_sure;
         }
     }
 
     /// Answers what others say of this very node: it lives, and raises its life number so that everybody sees it.
     fn refute(&mut self, knowledge: &mut Knowledge, at: Moment, from: From<'_>, entry: &Entry, heard: &mut Heard) {
         let own_id = knowledge.config.node_id.clone();
-        let report = members::Report {
-            id: &own_id,
-            run: Some(entry.run),
-            word: Word::Relay,
-            written: from.lived,
-            silence: Some(from.transit),
-            allowance: from.transit,
-            lives: None,
-            heartbeat: 0,
-            max_version: entry.max_version,
-            complete_version: entry.max_version,
-            last_gc_version: entry.last_gc_version,
-            released_version: None,
-        };
+        let report = report_of(entry, &own_id, from, Some(0));
         if entry.run != knowledge.run {
             let (members, mut env) = knowledge.members(at);
             return members.hear_of_namesake(&mut env, &report);
         }
         knowledge.own_is_held(at, &report, false);
-        self.own_changed(knowledge, at);
         let is_accused = !matches!(entry.status, Status::Live { .. } | Status::Left { .. });
         let own = knowledge.own.incarnation;
         let is_raised = entry.incarnation > own || (is_accused && entry.incarnation == own);
@@ -423,19 +326,19 @@ impl Tidings {
         } else if !is_accused {
             return;
         }
-        self.touch_own(knowledge);
-        self.rumours.add(self.own, false, false);
-        self.throttle.hurry(at.now);
+        self.count_own(knowledge);
+        self.spread(at, self.own, false, false);
     }
 
-    /// Takes in key-values. `is_news`: they are passed on, but for those of nodes in `asked_for`.
+    /// Takes in key-values. `is_news`: they are passed on, but for those of nodes in `asked_for`. `may_skip`: the sender was
+    /// asked for those of its own that are short, and has left out longer ones before them.
     pub(super) fn hear_delta(
         &mut self,
         knowledge: &mut Knowledge,
         at: Moment,
         from: From<'_>,
         delta: &Delta,
-        (is_news, asked_for): (bool, &BTreeSet<NodeHash>),
+        (is_news, asked_for, may_skip): (bool, &BTreeSet<NodeHash>, bool),
     ) {
         for node_delta in &delta.node_deltas {
             let id = &node_delta.node_id;
@@ -445,8 +348,12 @@ impl Tidings {
             }
             let before = knowledge.members.get(id).map(|peer| peer.complete_version);
             let word = if id == from.id { Word::Own(from.proof) } else { Word::Relay };
-            let is_over_limit =
-                knowledge.apply_claim(at, id, node_delta.run, claim_of(node_delta), &node_delta.key_values, word);
+            let mut claim = claim_of(node_delta);
+            let follows = before.is_some_and(|before| claim.from <= before);
+            if may_skip && word.is_proved() && !follows {
+                claim.complete_to = None;
+            }
+            let is_over_limit = knowledge.apply_claim(at, id, node_delta.run, claim, &node_delta.key_values, word);
             let Some((before, peer)) = before.zip(knowledge.members.get(id)) else { continue };
             let has_advanced = peer.complete_version > before;
             let hash = hash_of(&knowledge.cluster_id, id);
@@ -458,16 +365,35 @@ impl Tidings {
             if has_advanced && peer.has_doubtful_farewell() {
                 self.probe_once(knowledge, at, hash, id);
             }
-            self.touch(knowledge, at, hash, id);
-            // It would be sent for ever.
-            if !has_advanced {
-                self.lacking.remove(&hash);
+            match self.lacking.get_mut(&hash) {
+                Some(lacking) if has_advanced => lacking.since = at.now,
+                // It would be sent for ever.
+                Some(_) if follows => drop(self.lacking.remove(&hash)),
+                _ => {}
             }
             if !has_advanced && is_over_limit {
                 let until = at.now + knowledge.config.gossip_interval * ROUNDS_WITHOUT_ROOM;
                 self.without_room.insert(hash, (until, claim_of(node_delta).as_of));
             }
         }
+    }
+}
+
+/// What `from` says of the node `id`, which it has seen so long ago.
+fn report_of<'a>(entry: &Entry, id: &'a NodeId, from: From<'_>, seen_ms: Option<u64>) -> members::Report<'a> {
+    members::Report {
+        id,
+        run: Some(entry.run),
+        word: Word::Relay,
+        written: from.lived,
+        silence: seen_ms.map(|seen_ms| Duration::from_millis(seen_ms).saturating_add(from.transit)),
+        allowance: from.transit,
+        lives: None,
+        heartbeat: 0,
+        max_version: entry.max_version,
+        complete_version: entry.max_version,
+        last_gc_version: entry.last_gc_version,
+        released_version: None,
     }
 }
 

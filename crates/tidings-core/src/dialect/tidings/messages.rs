@@ -5,16 +5,18 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
+use crate::exchange::Purpose;
 use crate::id::NodeId;
-use crate::knowledge::{Knowledge, Moment};
+use crate::knowledge::Knowledge;
+use crate::limits::MAX_BROADCAST_BYTES;
 use crate::messages::{
-    MAX_BROADCAST_BYTES, Message as Incoming, MessageError, MessageId, MessageKind, Noted, Outgoing, Response,
-    WIRE_OVERHEAD,
+    Message as Incoming, MessageError, MessageId, MessageKind, Noted, Outgoing, Response, WIRE_OVERHEAD,
 };
+use crate::time::Moment;
 use crate::wire::tidings::{Entry, Message, Named, NodeHash, Receipt, Refusal, Status, entry_len, hash_of};
 
 use super::exchange::ENVELOPE;
-use super::{Dial, From, Purpose, Tidings};
+use super::{Dial, From, Tidings};
 
 /// Nobody waits longer for answers.
 const LONGEST_QUERY: Duration = Duration::from_secs(3_600);

@@ -19,30 +19,35 @@ mod detect;
 mod exchange;
 mod hear;
 mod messages;
+mod one_way;
 mod pace;
 mod reconcile;
 mod round;
 mod rumours;
 mod service;
+mod short;
 mod table;
 mod throttle;
 
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::collections::{BTreeMap, VecDeque};
 use core::time::Duration;
 
-use crate::exchange::ExchangeId;
+use crate::exchange::Purpose;
 use crate::id::{Address, NodeId, Run};
-use crate::knowledge::{Knowledge, Moment};
-use crate::members::{LastSeen, Peer, Proof};
+use crate::identity::Proof;
+use crate::knowledge::Knowledge;
+use crate::members::Peer;
 use crate::snapshot::Liveness;
-use crate::suspicion::{Accusation, Cases};
-use crate::time::Instant;
+use crate::suspicion::{Accuser, Cases};
+use crate::time::{Instant, LastSeen, Moment};
 use crate::wire::tidings::{Entry, Named, NodeHash, Report, Status, hash_of};
 
 pub(crate) use exchange::Step;
+use one_way::OneWay;
 use pace::Pace;
 use rumours::Rumours;
 use service::Service;
+use short::Lacking;
 use table::{Counted, FADE, Table};
 use throttle::Throttle;
 
@@ -63,25 +68,22 @@ pub(crate) struct Tidings {
     told_own: (u64, u64),
     /// From where on the table of others is still to be fetched; `None`: it was.
     cursor: Option<NodeHash>,
-    /// The live nodes that are said to have written more than this node has of them.
-    lacking: BTreeSet<NodeHash>,
+    /// The live nodes that are said to have written more than this node has of them, and since when nothing of it has come.
+    lacking: BTreeMap<NodeHash, Lacking>,
     /// The nodes whose key-values have no room here: until when nobody is to send them, and up to which version.
     without_room: BTreeMap<NodeHash, (Instant, u64)>,
-    /// The exchanges that wait for their first answer.
-    pending: BTreeMap<ExchangeId, Pending>,
-    overdue: BTreeSet<(Instant, ExchangeId)>,
+    /// In how many rounds nobody has shown another fingerprint than this node's.
+    agreed: u8,
     throttle: Throttle,
     /// Which node is to be looked at next.
     swept: usize,
-    audited: NodeHash,
     /// The probes that may still be sent, and when the second ends that they are for.
     probes_left: u32,
     probes_until: Instant,
     /// What may be sent to those who join or are behind, until the next round.
     service: Service,
     is_isolated: bool,
-    /// Who answers nothing and lives all the same: how many regular exchanges with it have failed since it last answered.
-    in_vain: BTreeMap<NodeHash, u8>,
+    one_way: OneWay,
     /// How many exchanges, for rounds and news, nobody answered. Each answer halves it.
     unanswered: u8,
     /// What came of probes for others, who could not be dialled: told when they dial.
@@ -123,65 +125,11 @@ pub(crate) struct Dial {
     pub(crate) purpose: Purpose,
 }
 
-/// What an exchange was opened for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub(crate) enum Purpose {
-    /// A round's, with a node that is taken for live. If it fails, that node becomes a case.
-    Round(NodeHash),
-    /// To pass news on.
-    News(NodeHash),
-    /// In case somebody is there: a seed, or one that was dead. Or to ask somebody else for key-values that are lacking.
-    Try,
-    /// To say goodbye, which this node did at this version.
-    Farewell { version: u64 },
-    /// To find out whether a case lives.
-    Probe(NodeHash),
-    /// The same for somebody else.
-    Relay { target: NodeHash, asked_by: NodeHash },
-    /// To ask another, who is dialled, to find out whether a case lives.
-    Ask { helper: NodeHash, target: NodeHash },
-    /// To bring what the user sends to this node.
-    Deliver(NodeHash),
-    /// To say what came of a probe: when the node lived, or when what it did not answer was sent.
-    Report { to: NodeHash, target: NodeHash, is_alive: bool, at: Instant },
-}
-
-impl Purpose {
-    /// Whether both sides find out what the other lacks. Who leaves passes on what it has heard before it goes.
-    pub(crate) fn reconciles(self) -> bool {
-        matches!(self, Purpose::Round(_) | Purpose::Try | Purpose::Farewell { .. })
+impl Dial {
+    /// One of the regular exchanges, by which the links are measured and members are missed.
+    fn regular(hash: NodeHash, id: &NodeId) -> Dial {
+        Dial { to: id.gossip_advertise_addr().clone(), purpose: Purpose::Round(hash) }
     }
-
-    /// Whether it asks for key-values that this node lacks. Who leaves needs none.
-    pub(super) fn asks_for_lacking(self) -> bool {
-        matches!(self, Purpose::Round(_) | Purpose::Try)
-    }
-
-    /// The node that is dialled, where it was chosen and not its address.
-    fn dialled(self) -> Option<NodeHash> {
-        match self {
-            Purpose::Round(hash) | Purpose::News(hash) | Purpose::Probe(hash) => Some(hash),
-            Purpose::Relay { target, .. } => Some(target),
-            Purpose::Ask { helper, .. } => Some(helper),
-            _ => None,
-        }
-    }
-
-    /// Whether a late answer is taken all the same.
-    pub(crate) fn is_patient(self) -> bool {
-        matches!(self, Purpose::Round(_) | Purpose::Try | Purpose::Deliver(_))
-    }
-}
-
-#[derive(Clone, Copy, Debug)]
-#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-struct Pending {
-    purpose: Purpose,
-    sent: Instant,
-    due: Instant,
-    /// It was not answered in time. It may still be, late.
-    has_failed: bool,
 }
 
 /// Whose message it is, and what is known of when it was written.
@@ -219,19 +167,15 @@ impl Tidings {
     pub(crate) fn new(knowledge: &Knowledge) -> Tidings {
         let own = hash_of(&knowledge.cluster_id, &knowledge.config.node_id);
         let mut tidings = Tidings { own, cursor: Some(NodeHash(0)), ..Tidings::default() };
-        tidings.touch_own(knowledge);
+        tidings.count_own(knowledge);
         tidings
     }
 
     /// The same where the members are known already, and were told of in the other dialect.
     pub(crate) fn resume(knowledge: &Knowledge, at: Moment) -> Tidings {
         let mut tidings = Tidings::new(knowledge);
-        for (id, peer) in knowledge.members.iter() {
-            let hash = hash_of(&knowledge.cluster_id, id);
-            if peer.was_live() && peer.liveness() == Liveness::Dead {
-                tidings.cases.take_for_dead(hash.0, peer.pulse.last_seen());
-            }
-            tidings.touch(knowledge, at, hash, id);
+        for (id, _) in knowledge.members.iter() {
+            tidings.look_at(knowledge, at, id);
         }
         if tidings.table.live() > 1 {
             tidings.cursor = None;
@@ -247,13 +191,19 @@ impl Tidings {
 
     /// When there is something to do, besides the rounds.
     pub(crate) fn next_due(&self) -> Option<Instant> {
-        let overdue = self.overdue.first().map(|(at, _)| *at);
-        [overdue, self.throttle.due(), self.cases.next_due(), self.table.next_due()].into_iter().flatten().min()
+        [self.throttle.due(), self.cases.next_due(), self.table.next_due()].into_iter().flatten().min()
     }
 
     /// The node of this hash, this one too.
     pub(crate) fn id_of<'a>(&'a self, knowledge: &'a Knowledge, hash: NodeHash) -> Option<&'a NodeId> {
         if hash == self.own { Some(&knowledge.config.node_id) } else { self.table.id_of(hash) }
+    }
+
+    /// The counter of the last message that a run of a node has sent here; `None`: it has sent none.
+    pub(crate) fn last_counter(&self, knowledge: &Knowledge, hash: NodeHash, run: Run) -> Option<u64> {
+        let peer = knowledge.members.get(self.table.id_of(hash)?)?;
+        let counter = peer.pulse.heartbeat();
+        (peer.run() == Some(run) && counter > 0).then_some(counter)
     }
 
     /// The node that is dialled for this purpose, if it is known which.
@@ -268,7 +218,18 @@ impl Tidings {
 
     // ---- the table ----
 
-    fn touch_own(&mut self, knowledge: &Knowledge) {
+    /// Brings the table up to date with what is known: with this node's own state, and with all members that may have changed.
+    /// `is_news`: whoever is a member now and was none before has taken another's place, and others are told of it.
+    pub(crate) fn follow(&mut self, knowledge: &mut Knowledge, at: Moment, is_news: bool) {
+        self.follow_own(knowledge, at);
+        for id in knowledge.members.take_changed() {
+            if self.look_at(knowledge, at, &id) && is_news {
+                self.spread(at, hash_of(&knowledge.cluster_id, &id), true, false);
+            }
+        }
+    }
+
+    fn count_own(&mut self, knowledge: &Knowledge) {
         let state = knowledge.own.state();
         let counted = Counted {
             run: knowledge.run,
@@ -287,45 +248,56 @@ impl Tidings {
         self.table.remove(self.own);
         self.rumours.remove(self.own);
         self.own = hash_of(&knowledge.cluster_id, &knowledge.config.node_id);
-        self.touch_own(knowledge);
-        self.rumours.add(self.own, true, false);
-        self.throttle.hurry(at.now);
+        self.count_own(knowledge);
+        self.spread(at, self.own, true, false);
     }
 
-    /// Something may have changed about a node.
-    fn touch(&mut self, knowledge: &Knowledge, at: Moment, hash: NodeHash, id: &NodeId) {
+    /// Something may have changed about a node. True: it is a member, and was none when it was last looked at.
+    fn look_at(&mut self, knowledge: &Knowledge, at: Moment, id: &NodeId) -> bool {
+        let hash = hash_of(&knowledge.cluster_id, id);
+        let was_known = self.table.id_of(hash).is_some();
         match knowledge.members.get(id) {
             Some(peer) => {
-                // What was said of another run under the same id says nothing of the one that has taken its place.
-                let was_judged = self.cases.accusation(hash.0).is_some_and(Accusation::is_decided);
-                if was_judged && peer.liveness() == Liveness::Live {
-                    self.cases.forget(hash.0);
-                }
-                let counted = self.counted(at, hash, peer);
+                self.obituaries.remove(&hash);
+                self.follow_account(knowledge, at, hash, peer, None);
+                let counted = self.counted(at, peer);
                 self.table.put(hash, id, counted);
                 if peer.liveness() != Liveness::Live || peer.heard_version <= peer.complete_version {
                     self.lacking.remove(&hash);
                 }
+                !was_known
             }
             None => {
+                let is_told = was_known && !self.cases.is_lone(hash.0);
                 self.lacking.remove(&hash);
                 self.without_room.remove(&hash);
                 self.table.remove(hash);
                 self.cases.forget(hash.0);
-                self.in_vain.remove(&hash);
-                self.rumours.remove(hash);
+                self.one_way.forget(hash);
+                if let Some(former) = knowledge.members.former(id).filter(|_| is_told) {
+                    self.tell_of_replaced(at, hash, id, former);
+                }
+                // That its place is taken is told on.
+                if !self.obituaries.contains_key(&hash) {
+                    self.rumours.remove(hash);
+                }
+                false
             }
         }
     }
 
-    /// The node is in the table from now on, and is told of, if it was not: it has taken the place of another of its name.
-    fn admit(&mut self, knowledge: &Knowledge, at: Moment, id: &NodeId) {
-        let hash = hash_of(&knowledge.cluster_id, id);
-        if self.table.id_of(hash).is_none() {
-            self.touch(knowledge, at, hash, id);
-            self.rumours.add(hash, true, false);
-            self.throttle.hurry(at.now);
+    /// What `invariants` holds against the table.
+    pub(crate) fn check(&self, knowledge: &Knowledge) -> Result<(), &'static str> {
+        let is_known = |id: &NodeId| *id == knowledge.config.node_id || knowledge.members.get(id).is_some();
+        if !self.table.ids().all(is_known) {
+            return Err("it has a node that is no member");
         }
+        // What a live member counts for does not depend on the time.
+        let at = Moment { now: Instant::ZERO, active: Instant::ZERO };
+        let is_up_to_date =
+            |(id, peer): (&NodeId, &Peer)| self.table.has(hash_of(&knowledge.cluster_id, id), self.counted(at, peer));
+        let mut live = knowledge.members.with_liveness(Liveness::Live);
+        if live.all(is_up_to_date) { Ok(()) } else { Err("it says of a live member what is not so") }
     }
 
     /// Whether a node was last heard of before this process was stopped for so long that it may have ended since.
@@ -334,19 +306,17 @@ impl Tidings {
     }
 
     /// What a node counts for; `None`: nothing, and it is not told of.
-    fn counted(&self, at: Moment, hash: NodeHash, peer: &Peer) -> Option<Counted> {
+    fn counted(&self, at: Moment, peer: &Peer) -> Option<Counted> {
         let silence = match peer.liveness() {
             Liveness::Live | Liveness::Suspect if self.is_out_of_date(peer) => return None,
             Liveness::Live | Liveness::Suspect => None,
             // That it has left stands among its key-values, and all who have them count it no more.
             Liveness::Left => return None,
             Liveness::Dead => {
-                Some(self.cases.accusation(hash.0)?.start.silence(at.now)).filter(|silence| *silence < FADE)
+                let accusation = peer.account().standing().filter(|_| peer.was_live())?;
+                Some(Some(accusation.silent_since.silence(at.now)).filter(|silence| *silence < FADE)?)
             }
         };
-        if silence.is_none() && peer.liveness() == Liveness::Dead {
-            return None;
-        }
         Some(Counted {
             run: peer.run()?,
             incarnation: peer.incarnation,
@@ -370,17 +340,15 @@ impl Tidings {
         let id = self.table.id_of(hash)?;
         let peer = knowledge.members.get(id)?;
         let seen_ms = millis(peer.silence(at.now));
-        let accusation = self.cases.accusation(hash.0).filter(|accusation| !accusation.is_lone);
-        let status = match (accusation, peer.liveness()) {
+        let accusation = peer.account().standing().filter(|_| peer.was_live() && !self.cases.is_lone(hash.0));
+        let ages = accusation.map(|accusation| {
+            (millis(accusation.silent_since.silence(at.now)), millis(accusation.failed_at.silence(at.now)))
+        });
+        let status = match (ages, peer.liveness()) {
             (_, Liveness::Left) => Status::Left { seen_ms },
-            (Some(accusation), _) => {
-                let (silent_ms, failed_ms) =
-                    (millis(accusation.start.silence(at.now)), millis(accusation.failed.silence(at.now)));
-                match accusation.is_decided() {
-                    true => Status::Dead { silent_ms, failed_ms },
-                    false => Status::Suspect { silent_ms, failed_ms },
-                }
-            }
+            (Some((_, failed_ms)), _) if peer.account().is_replaced() => Status::Replaced { silent_ms: failed_ms },
+            (Some((silent_ms, failed_ms)), Liveness::Dead) => Status::Dead { silent_ms, failed_ms },
+            (Some((silent_ms, failed_ms)), _) => Status::Suspect { silent_ms, failed_ms },
             (None, Liveness::Dead) => return None,
             (None, _) if self.is_out_of_date(peer) => return None,
             (None, _) => Status::Live { seen_ms },
@@ -415,9 +383,10 @@ impl Tidings {
         if let Some(Obituary { id, .. }) = self.obituaries.get(&hash) {
             return self.namesake_of(knowledge, at, id);
         }
-        let accused = self.cases.accusation(hash.0).and_then(|_| self.table.id_of(hash))?;
+        let accused = self.table.id_of(hash).filter(|_| self.cases.is_suspected(hash.0))?;
+        let is_replaced = knowledge.members.get(accused)?.account().is_replaced();
         let is_later = |node: &Named| matches!(node, Named::Id(id) if id.generation_id() > accused.generation_id());
-        self.namesake_of(knowledge, at, accused).filter(|entry| is_later(&entry.node))
+        self.namesake_of(knowledge, at, accused).filter(|entry| is_replaced || is_later(&entry.node))
     }
 
     fn own_entry(&self, knowledge: &Knowledge, is_in_full: bool) -> Entry {
@@ -434,8 +403,32 @@ impl Tidings {
 
     // ---- news ----
 
+    /// Follows a member's account. `by`: who accuses it now.
+    fn follow_account(
+        &mut self,
+        knowledge: &Knowledge,
+        at: Moment,
+        hash: NodeHash,
+        peer: &Peer,
+        by: Option<Accuser<'_>>,
+    ) {
+        if peer.liveness() == Liveness::Left {
+            return self.cases.forget(hash.0);
+        }
+        let account = (&peer.account(), peer.liveness() == Liveness::Dead);
+        if self.cases.follow(at.now, hash.0, account, by, &knowledge.config) {
+            self.spread(at, hash, false, true);
+        }
+    }
+
+    /// A node is news, and passed on soon: in full, where it is new itself; aged, where an age decides what becomes of it.
+    fn spread(&mut self, at: Moment, hash: NodeHash, is_in_full: bool, is_aged: bool) {
+        self.rumours.add(hash, is_in_full, is_aged);
+        self.throttle.hurry(at.now);
+    }
+
     /// This node's own key-values may have changed.
-    pub(crate) fn own_changed(&mut self, knowledge: &Knowledge, at: Moment) {
+    fn follow_own(&mut self, knowledge: &Knowledge, at: Moment) {
         let state = knowledge.own.state();
         let now = (state.max_version(), state.last_gc_version());
         let (told_to, told_gc) = core::mem::replace(&mut self.told_own, now);
@@ -446,14 +439,15 @@ impl Tidings {
             self.rumours.add(self.own, false, false);
         }
         if now != (told_to, told_gc) {
-            self.touch_own(knowledge);
+            self.count_own(knowledge);
             self.throttle.hurry(at.now);
         }
     }
 
     /// Whether there is something to say that the opening of an exchange cannot carry, and that follows the answer.
     pub(crate) fn has_more(&self, purpose: Purpose) -> bool {
-        let is_followed = !matches!(purpose, Purpose::Probe(_) | Purpose::Relay { .. } | Purpose::Deliver(_));
+        use Purpose::{Deliver, Fetch, Probe, Relay};
+        let is_followed = !matches!(purpose, Probe(_) | Relay { .. } | Deliver(_) | Fetch(_));
         is_followed && (self.rumours.aged() > 0 || self.cases.suspects_len() > 0)
     }
 
@@ -465,3 +459,6 @@ impl Tidings {
         Report { target, outcome }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -4,16 +4,19 @@ use alloc::collections::BTreeSet;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use crate::knowledge::{Knowledge, Moment};
-use crate::reconcile::{Budget, Delta, Known, News, draw, news_of, pack};
+use crate::exchange::Purpose;
+use crate::knowledge::Knowledge;
+use crate::reconcile::{Budget, Delta, Known, News, Packed, draw, news_of, pack, pack_whole};
 use crate::state::LEFT_KEY;
+use crate::time::Moment;
 use crate::wire::aiocluster::size::Sizes;
 use crate::wire::tidings::{Entry, Message, NodeHash, Range, Status, entry_len};
 
 use super::exchange::{ENVELOPE, USUAL, by_hash, says_the_same};
 use super::hear::Heard;
 use super::round::NEVER;
-use super::{Dial, From, Purpose, Tidings};
+use super::short::{SHORT, SHORT_PART, SHORT_PIECE};
+use super::{Dial, From, Tidings};
 
 /// A piece of a table for one who joins, or is far behind.
 const PIECE: usize = 24 << 10;
@@ -67,9 +70,12 @@ impl Tidings {
         }
     }
 
-    /// The version up to which a node's key-values have no room here; `None`: they have, or there are later ones, which may be
-    /// small, or its farewell.
+    /// The version up to which a node's key-values have no room here, or do not arrive; `None`: they have, or there are later
+    /// ones, which may be small, or its farewell.
     pub(super) fn refused_version(&self, knowledge: &Knowledge, at: Moment, hash: NodeHash) -> Option<u64> {
+        if self.is_given_up(at, hash) {
+            return knowledge.members.get(self.table.id_of(hash)?).map(|peer| peer.heard_version);
+        }
         let (_, refused) = *self.without_room.get(&hash).filter(|(until, _)| *until > at.now)?;
         let peer = knowledge.members.get(self.table.id_of(hash)?)?;
         (peer.heard_version.max(peer.complete_version) <= refused).then_some(refused)
@@ -176,7 +182,10 @@ impl Tidings {
     pub(super) fn ask_for_lacking(&mut self, knowledge: &mut Knowledge, at: Moment, message: &mut Message) {
         let mut room = (USUAL - ENVELOPE) / 2;
         let first = knowledge.random.index(self.lacking.len());
-        for hash in self.lacking.iter().skip(first).chain(self.lacking.iter().take(first)) {
+        for hash in self.lacking.keys().skip(first).chain(self.lacking.keys().take(first)) {
+            if self.refused_version(knowledge, at, *hash).is_some() {
+                continue;
+            }
             let entry = self.entry(knowledge, at, *hash, false);
             // What opens an exchange accuses nobody.
             let Some(entry) = entry.filter(|entry| matches!(entry.status, Status::Live { .. })) else { continue };
@@ -191,11 +200,9 @@ impl Tidings {
         }
     }
 
-    /// A node that was asked has not answered in time. Where many messages are lost, a round is too long to wait for the
+    /// A node that was asked has not answered in time, like `open` others whose exchanges are still open. Where many messages are lost, a round is too long to wait for the
     /// next one.
-    pub(super) fn ask_another(&mut self, knowledge: &mut Knowledge) {
-        // Those that failed still hold a connection, or wait for one.
-        let open = self.pending.values().filter(|pending| pending.purpose.asks_for_lacking()).count();
+    pub(crate) fn ask_another(&mut self, knowledge: &mut Knowledge, open: usize) {
         if self.lacking.is_empty() || self.is_isolated || open >= knowledge.config.max_concurrent_gossip / ASKING_PART {
             return;
         }
@@ -250,7 +257,13 @@ impl Tidings {
         let single = config.max_payload_size.saturating_sub(ENVELOPE);
         let of_all = news.len();
         draw(&mut news, room, &Sizes, random);
-        let packed = pack(&news, Budget { usual: room, single: single.max(room) }, &Sizes, random);
+        let mut packed = pack(&news, Budget { usual: room, single: single.max(room) }, &Sizes, random);
+        if packed.len > SHORT && random.chance(1, SHORT_PART) {
+            // What was written in one step arrives in one step.
+            let whole = news.get(random.index(news.len())).and_then(|news| pack_whole(news, SHORT, &Sizes));
+            let (node_deltas, len) = whole.map_or((Vec::new(), 0), |(whole, len)| (vec![whole], len));
+            packed = Packed { delta: Delta { node_deltas }, len, ..packed };
+        }
         stats.deltas_truncated += packed.truncated + (of_all - news.len()) as u64;
         if of_all > 0 {
             self.service.serve(*source, packed.len);
@@ -261,7 +274,10 @@ impl Tidings {
     /// Sends one who joins a piece of the table. Where too much was sent in this round, it is passed on to others.
     pub(super) fn serve(&mut self, knowledge: &mut Knowledge, at: Moment, cursor: NodeHash, message: &mut Message) {
         let served = self.service.for_table(knowledge.source);
-        let piece = PIECE.min(knowledge.config.max_payload_size / 2).min(served);
+        let mut piece = PIECE.min(knowledge.config.max_payload_size / 2).min(served);
+        if knowledge.random.chance(1, SHORT_PART) {
+            piece = piece.min(SHORT_PIECE);
+        }
         let last = NodeHash(u64::MAX);
         let mut room = piece;
         for (hash, _) in self.table.counted(cursor, last) {

@@ -3,15 +3,18 @@
 use alloc::vec::Vec;
 
 use crate::config::Config;
+use crate::exchange::Purpose;
 use crate::id::{Address, NodeId};
-use crate::knowledge::{Knowledge, Moment};
+use crate::knowledge::Knowledge;
 use crate::members::Peer;
 use crate::snapshot::Liveness;
+use crate::time::{LastSeen, Moment};
 use crate::wire::tidings::{NodeHash, hash_of};
 
 use super::exchange::Drawn;
+use super::one_way::Missing;
 use super::table::FADE;
-use super::{Dial, Purpose, Tidings};
+use super::{Dial, Tidings};
 
 /// A seed is tried once in so many rounds, in case the cluster has fallen apart.
 const SEED_ROUNDS: usize = 60;
@@ -22,13 +25,7 @@ const MOST_AT_A_SEED: usize = 16;
 /// So many nodes are looked at in a round, whatever the number of all.
 const SWEEP: usize = 8;
 
-/// ... and so many rows of the table are held against them.
-const AUDIT: usize = 2;
-
-/// Who has answered nothing so often in a row, probes included, and is live, can only dial.
-const VAIN: u8 = 3;
-
-/// Such a node counts in one of so many draws of a round: it has to be found out when it ends, and when it can be dialled.
+/// A live node that cannot be dialled counts in one of so many draws of a round, for some day it can be.
 const SELDOM: usize = 8;
 
 /// ... and in none of those in which somebody is to be told, or asked.
@@ -47,11 +44,33 @@ const MOST_ASKED: usize = 2;
 /// News goes to so many nodes at once.
 const NEWS_TO: usize = 3;
 
+/// If all others knew the same in so many rounds, a node is quiet.
+const QUIET_ROUNDS: u8 = 3;
+
+/// For each exchange of `gossip_count` but the first, one in so many rounds of a quiet node is with a random member.
+const RANDOM_ROUNDS: usize = 4;
+
+/// ... but not in a node's first rounds, in which it measures its links.
+const FIRST_FULL_ROUNDS: u8 = 20;
+
+/// So many nodes are looked at to find the next one that answers, or those that call this one.
+const MOST_LOOKED_AT: usize = 16;
+
 impl Tidings {
-    /// Once a round: ends what is over, and opens exchanges.
-    pub(crate) fn round(&mut self, knowledge: &mut Knowledge, at: Moment, seeds: &[Address], avoided: &[Address]) {
+    /// Once a round: ends what is over, and opens exchanges. True: there is nobody to gossip with, so seeds are to be found
+    /// that answer.
+    pub(crate) fn round(
+        &mut self,
+        knowledge: &mut Knowledge,
+        at: Moment,
+        seeds: &[Address],
+        avoided: &[Address],
+    ) -> bool {
         self.service.begin_round();
+        self.one_way.begin_round();
+        self.agreed = self.agreed.saturating_add(1);
         self.maintain(knowledge, at);
+        self.look_for_missing(knowledge, at);
         let is_any_out_of_date =
             || knowledge.members.with_liveness(Liveness::Live).any(|(_, peer)| self.is_out_of_date(peer));
         if self.stopped_at.is_some() && !is_any_out_of_date() {
@@ -59,31 +78,52 @@ impl Tidings {
         }
         self.obituaries.retain(|_, obituary| obituary.at + FADE > at.now);
         let mut drawn: Vec<NodeHash> = Vec::new();
-        for _ in 0..knowledge.config.gossip_count {
-            let Some((hash, id)) = self.draw_live(knowledge, &drawn, SELDOM) else { break };
+        let is_settled = self.is_settled(knowledge);
+        let next =
+            if is_settled && !self.is_misled(knowledge) { self.next_behind(knowledge, self.own, 0) } else { None };
+        for number in 0..self.exchanges_of_round(knowledge) {
+            let next = next.clone().filter(|_| number == 0);
+            let Some((hash, id)) = next.or_else(|| self.draw_live(knowledge, &drawn, SELDOM)) else { break };
             drawn.push(hash);
-            let to = id.gossip_advertise_addr().clone();
-            self.dials.push_back(Dial { to, purpose: Purpose::Round(hash) });
+            self.dials.push_back(Dial::regular(hash, &id));
         }
         self.try_dead(knowledge);
-        let mut vain = self.in_vain.iter().filter(|(_, times)| **times >= VAIN);
-        let is_alone = drawn.is_empty() && !vain.any(|(hash, _)| self.table.is_live(*hash));
-        let seed = self.seed_to_try(knowledge, seeds, avoided, is_alone);
-        self.dials.extend(seed.map(|to| Dial { to, purpose: Purpose::Try }));
+        let is_alone = drawn.is_empty() && !self.one_way.vain().any(|hash| self.table.is_live(hash));
+        self.fetch_short(knowledge, at);
         if is_alone {
             self.cursor = Some(NodeHash(0));
+        } else {
+            let seed = self.seed_to_try(knowledge, seeds, avoided);
+            let dial = seed.map(|to| Dial { purpose: self.purpose_at_seed(knowledge, &to), to });
+            self.dials.extend(dial);
         }
+        is_alone
     }
 
-    /// A seed, if it is time to try one: always while nobody is known, about once a round in the whole cluster as long as no
-    /// live node is known at the seed's address, for two halves may have formed around two seeds; else seldom.
-    fn seed_to_try(
-        &self,
-        knowledge: &mut Knowledge,
-        seeds: &[Address],
-        avoided: &[Address],
-        is_alone: bool,
-    ) -> Option<Address> {
+    /// Whether this node asks the next member in each round. While many join at once, some member would be asked by one that knows
+    /// few others, again and again.
+    fn is_settled(&self, knowledge: &Knowledge) -> bool {
+        self.agreed >= QUIET_ROUNDS || knowledge.first_rounds >= FIRST_FULL_ROUNDS
+    }
+
+    fn is_quiet(&self, knowledge: &Knowledge) -> bool {
+        self.agreed >= QUIET_ROUNDS && knowledge.first_rounds >= FIRST_FULL_ROUNDS
+    }
+
+    /// How many exchanges this round opens. The first is with the next member, so every member is asked in every round. The
+    /// others are with random ones, so that news comes everywhere; a quiet node needs few of them.
+    fn exchanges_of_round(&self, knowledge: &mut Knowledge) -> usize {
+        let count = knowledge.config.gossip_count;
+        if !self.is_quiet(knowledge) {
+            return count;
+        }
+        let random = count.saturating_sub(1).max(1);
+        1 + random / RANDOM_ROUNDS + usize::from(knowledge.random.chance(random % RANDOM_ROUNDS, RANDOM_ROUNDS))
+    }
+
+    /// A seed, if it is time to try one: about once a round in the whole cluster as long as no live node is known at the
+    /// seed's address, for two halves may have formed around two seeds; else seldom.
+    fn seed_to_try(&self, knowledge: &mut Knowledge, seeds: &[Address], avoided: &[Address]) -> Option<Address> {
         let seeds: Vec<&Address> = seeds.iter().filter(|seed| !avoided.contains(seed)).collect();
         if seeds.is_empty() {
             return None;
@@ -93,7 +133,17 @@ impl Tidings {
         let live = self.table.live().clamp(1, SEED_ROUNDS);
         let is_met = live == SEED_ROUNDS || there().any(|(_, peer)| peer.liveness() == Liveness::Live);
         let one_in = if is_met { SEED_ROUNDS } else { live };
-        (is_alone || knowledge.random.chance(1, one_in)).then(|| seed.clone())
+        knowledge.random.chance(1, one_in).then(|| seed.clone())
+    }
+
+    /// A quiet node asks a seed that is a member like any other, so that datagrams suffice. While others join, the seed may turn
+    /// it away, which must not open a case.
+    fn purpose_at_seed(&self, knowledge: &Knowledge, seed: &Address) -> Purpose {
+        let mut there = knowledge.members.at(seed).take(MOST_AT_A_SEED);
+        match there.find(|(id, peer)| is_wanted(&knowledge.config, id, peer) && peer.has_proved_itself()) {
+            Some((id, _)) if self.is_quiet(knowledge) => Purpose::Round(hash_of(&knowledge.cluster_id, id)),
+            _ => Purpose::Try,
+        }
     }
 
     /// Ends lifetimes and grace periods, and looks at a few nodes.
@@ -103,15 +153,11 @@ impl Tidings {
         let grace = knowledge.config.marked_for_deletion_grace_period;
         knowledge.own.collect(at.now, grace, &mut changes);
         knowledge.emit_own_changes(at, changes);
-        self.own_changed(knowledge, at);
         let from = if self.swept < knowledge.members.len() { self.swept } else { 0 };
         let (members, mut env) = knowledge.members(at);
-        let forgotten = members.refresh_some(&mut env, from, SWEEP);
+        members.refresh_some(&mut env, from, SWEEP);
         self.swept = from.saturating_add(SWEEP);
-        for id in forgotten {
-            let hash = hash_of(&knowledge.cluster_id, &id);
-            self.touch(knowledge, at, hash, &id);
-        }
+        self.follow(knowledge, at, true);
         let mut asked = 0;
         for position in from..from.saturating_add(SWEEP).min(knowledge.members.len()) {
             let Some((id, peer)) = knowledge.members.at_position(position) else { break };
@@ -123,27 +169,21 @@ impl Tidings {
                 self.dials.push_back(Dial { to, purpose: Purpose::Try });
             }
             let id = id.clone();
-            if !knowledge.config.allows_dial(id.gossip_advertise_addr()) {
+            let hash = hash_of(&knowledge.cluster_id, &id);
+            if !knowledge.config.allows_dial(id.gossip_advertise_addr()) || self.one_way.is_vain(hash) {
                 self.look_after_unreachable(knowledge, at, &id);
-            }
-            self.admit(knowledge, at, &id);
-        }
-        for (hash, id) in self.table.some_behind(self.audited, AUDIT) {
-            self.audited = hash;
-            if hash != self.own {
-                self.touch(knowledge, at, hash, &id);
             }
         }
     }
 
-    /// Nobody here may dial this node. If it lives, it dials this one or others now and then: after a long silence these are
-    /// asked about it, and if it lasts as long again, it has ended.
+    /// This node may not, or cannot, dial that one. If it lives, it dials this one or others now and then: after a long silence
+    /// these are asked about it, and if it lasts as long again, it has ended.
     fn look_after_unreachable(&mut self, knowledge: &mut Knowledge, at: Moment, id: &NodeId) {
         // Each member dials each other one in so many rounds on average, and hardly ever waits for so many times as long.
-        const TIMES: usize = 20;
+        const TIMES: usize = 10;
         let Some(peer) = knowledge.members.get(id).filter(|peer| peer.liveness() == Liveness::Live) else { return };
         let silence = peer.silence(at.now);
-        let rounds = (knowledge.members.len() * TIMES).div_ceil(knowledge.config.gossip_count);
+        let rounds = (knowledge.members.len() * TIMES * RANDOM_ROUNDS).div_ceil(knowledge.config.gossip_count);
         let longest = knowledge.config.gossip_interval.saturating_mul(u32::try_from(rounds).unwrap_or(u32::MAX));
         let longest = longest.max(knowledge.config.max_interval() * 2);
         // Others may have told of it only just now, and of few other members so far.
@@ -154,6 +194,58 @@ impl Tidings {
             let target = hash_of(&knowledge.cluster_id, id);
             self.ask_about(knowledge, at, target, None);
         }
+    }
+
+    /// Members that may not be dialled, and called here, do so no more.
+    fn look_for_missing(&mut self, knowledge: &mut Knowledge, at: Moment) {
+        let interval = knowledge.config.gossip_interval;
+        let expected = if self.is_settled(knowledge) { self.expected_callers(knowledge) } else { Vec::new() };
+        self.one_way.expect(at.now, &expected);
+        for Missing { hash, called_at, is_long } in self.one_way.missing(at.now, interval) {
+            let peer = self.table.id_of(hash).and_then(|id| knowledge.members.get(id));
+            let Some(peer) = peer.filter(|peer| peer.liveness() == Liveness::Live) else { continue };
+            let seen = peer.pulse.last_seen();
+            // It called others until its end, but not for whole rounds without calling here.
+            if seen > LastSeen::at(called_at + interval * 2) {
+                self.one_way.excuse(at.now, hash);
+            } else if is_long {
+                self.cases.open_missing(at.now, hash.0, seen.instant(), &knowledge.config);
+            } else {
+                let next = self.next_behind(knowledge, hash, 0);
+                self.ask_about(knowledge, at, hash, next);
+            }
+        }
+    }
+
+    /// The live members that call this node every round, and whose end it would not notice by calling them: the one before it in
+    /// the order of hashes, unless that has answered, and those before it as long as nobody in between can be dialled.
+    fn expected_callers(&self, knowledge: &Knowledge) -> Vec<NodeHash> {
+        let mut expected = Vec::new();
+        for (hash, id) in self.table.some_before(self.own, MOST_LOOKED_AT).take_while(|(hash, _)| *hash != self.own) {
+            let peer =
+                knowledge.members.get(id).filter(|peer| peer.liveness() == Liveness::Live && peer.run().is_some());
+            let Some(peer) = peer else { continue };
+            let is_vain = self.one_way.is_vain(hash);
+            if is_vain || peer.round_trip().is_none() {
+                expected.push(hash);
+            }
+            if !is_vain {
+                break;
+            }
+        }
+        expected
+    }
+
+    /// The first member behind a node in the order of hashes that answers, or one behind that. The node calls the first that
+    /// answers it, and that may be another one.
+    pub(super) fn next_behind(&self, knowledge: &Knowledge, of: NodeHash, skipped: usize) -> Option<Drawn> {
+        let behind = self.table.some_behind(of, MOST_LOOKED_AT).into_iter();
+        let mut answering = behind.filter(|(hash, id)| {
+            let is_other = ![self.own, of].contains(hash) && !self.one_way.is_vain(*hash);
+            let answers = is_other && !self.cases.is_about(hash.0);
+            answers && knowledge.members.get(id).is_some_and(|peer| is_wanted(&knowledge.config, id, peer))
+        });
+        answering.nth(skipped)
     }
 
     /// Passes news on.
@@ -170,12 +262,10 @@ impl Tidings {
 
     /// Does what is due between rounds.
     pub(crate) fn wake(&mut self, knowledge: &mut Knowledge, at: Moment) {
-        self.end_overdue(knowledge, at);
         self.probe(knowledge, at);
         self.judge(knowledge, at);
         while let Some(id) = self.table.next_faded(at.now) {
-            let hash = hash_of(&knowledge.cluster_id, &id);
-            self.touch(knowledge, at, hash, &id);
+            self.look_at(knowledge, at, &id);
         }
         self.deliver(knowledge, at);
         if self.throttle.due().is_some_and(|news_at| news_at <= at.now) {
@@ -196,11 +286,15 @@ impl Tidings {
         }
     }
 
+    /// Whether so few answer that most members may be inventions.
+    fn is_misled(&self, knowledge: &Knowledge) -> bool {
+        self.unanswered >= MOST_UNANSWERED && knowledge.first_rounds > FIRST_ROUNDS
+    }
+
     /// A random live node that is none of these. Whom nobody seems to be able to dial counts in one of `one_in` draws; 0: in
     /// none.
     pub(super) fn draw_live(&self, knowledge: &mut Knowledge, but: &[NodeHash], one_in: usize) -> Option<Drawn> {
-        let is_misled = self.unanswered >= MOST_UNANSWERED && knowledge.first_rounds > FIRST_ROUNDS;
-        let proved = is_misled.then(|| self.draw(knowledge, but, one_in, true));
+        let proved = self.is_misled(knowledge).then(|| self.draw(knowledge, but, one_in, true));
         proved.flatten().or_else(|| self.draw(knowledge, but, one_in, false))
     }
 
@@ -210,9 +304,8 @@ impl Tidings {
         const DRAWS: usize = 24;
         let cluster_id = knowledge.cluster_id.clone();
         let len = knowledge.members.len();
-        let takes_vain = one_in > 0 && !self.in_vain.is_empty() && knowledge.random.chance(1, one_in);
-        let is_vain = |hash: &NodeHash| self.in_vain.get(hash).is_some_and(|times| *times >= VAIN);
-        let is_drawn = |hash: &NodeHash| !but.contains(hash) && (takes_vain || !is_vain(hash));
+        let takes_vain = one_in > 0 && !self.one_way.is_empty() && knowledge.random.chance(1, one_in);
+        let is_drawn = |hash: &NodeHash| !but.contains(hash) && (takes_vain || !self.one_way.is_vain(*hash));
         let is_wanted = |config: &Config, id: &NodeId, peer: &Peer| {
             (!is_proved || peer.has_proved_itself()) && is_wanted(config, id, peer)
         };

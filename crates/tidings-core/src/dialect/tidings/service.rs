@@ -2,7 +2,7 @@
 
 use alloc::collections::BTreeMap;
 
-use crate::members::Source;
+use crate::exchange::Source;
 
 /// The bytes that are sent in one round. Half of them are for key-values alone.
 const A_ROUND: usize = 448 << 10;

@@ -106,6 +106,15 @@ impl Table {
         self.rows.get(&hash).map(|row| &row.id)
     }
 
+    pub(super) fn ids(&self) -> impl Iterator<Item = &NodeId> {
+        self.rows.values().map(|row| &row.id)
+    }
+
+    /// Whether a node counts for just this.
+    pub(super) fn has(&self, hash: NodeHash, counted: Option<Counted>) -> bool {
+        self.rows.get(&hash).is_some_and(|row| row.digest == counted.map_or(0, |counted| digest_of(hash, counted)))
+    }
+
     /// Whether this node counts as live.
     pub(super) fn is_live(&self, hash: NodeHash) -> bool {
         self.rows.get(&hash).is_some_and(Row::is_live)
@@ -121,6 +130,12 @@ impl Table {
     pub(super) fn some_behind(&self, hash: NodeHash, count: usize) -> Vec<(NodeHash, NodeId)> {
         let behind = self.rows.range(hash..).filter(|(other, _)| **other != hash);
         behind.chain(self.rows.range(..=hash)).take(count).map(|(hash, row)| (*hash, row.id.clone())).collect()
+    }
+
+    /// The same before it, the next one first.
+    pub(super) fn some_before(&self, hash: NodeHash, count: usize) -> impl Iterator<Item = (NodeHash, &NodeId)> {
+        let before = self.rows.range(..hash).rev();
+        before.chain(self.rows.range(hash..).rev()).take(count).map(|(hash, row)| (*hash, &row.id))
     }
 
     /// How many live nodes count, this one too.

@@ -3,6 +3,7 @@
 use super::*;
 use crate::evidence::Evidence;
 use crate::exchange::Outcome;
+use crate::snapshot::Contact;
 
 fn evidence() -> Evidence {
     Evidence { silent_for: Duration::from_secs(8), detected_by: id("a", 1), strength: Some(6.1) }
@@ -31,12 +32,12 @@ fn failures_count_up_until_it_answers_and_the_last_one_is_kept() {
 #[test]
 fn what_stands_against_a_node_and_how_it_is_reached_are_two_things() {
     let mut peer = peer();
-    peer.accuse(evidence());
+    peer.aside_mut().evidence = Some(evidence());
     peer.failed(secs(10), Outcome::Refused);
     peer.answered(Duration::ZERO);
     assert_eq!(peer.evidence(), Some(&evidence()));
     peer.failed(secs(11), Outcome::Refused);
-    peer.acquit();
+    peer.clear_aside(|aside| aside.evidence = None);
     let failures = peer.contact(secs(11)).failure.map(|failure| failure.consecutive_failures);
     assert_eq!((peer.evidence(), failures), (None, Some(1)));
 }

@@ -44,7 +44,7 @@ impl World {
 
     fn is_found_dead(&mut self, id: &NodeId) {
         let (members, mut env) = self.env();
-        members.judge(&mut env, id, false, None);
+        members.declare_dead(&mut env, id);
     }
 }
 
@@ -74,7 +74,10 @@ fn by_hearsay_a_run_takes_the_place_of_a_dead_one_only_if_it_was_seen_later_or_i
         world.is_told(&a, run_of(1), 3);
         world.is_told(&other, run_of(2), seen_ago);
         if is_successor {
-            world.env().0.note_successor(&a);
+            let (members, mut env) = world.env();
+            let account = members.get(&a).unwrap().account();
+            let accusation = Some(Accusation::new(0, account.seen, LastSeen::at(env.now)));
+            members.hear_account(&mut env, &a, Account { accusation, replaced: Some(0), ..account }, None);
         }
         world.is_found_dead(&a);
         world.silence(1);

@@ -26,7 +26,7 @@ fn the_first_packet_to_an_address_of_hearsay_tells_of_nobody_else() {
     let node = net.node("a");
     hear_of(node, at, &id("x", 1), 5);
     for (name, told) in [("x", vec!["a", "x"]), ("b", vec!["a", "b", "c", "x"])] {
-        assert!(node.open_exchange(at, address(name), false), "{name}");
+        assert!(node.open_exchange(at, address(name), Purpose::Try), "{name}");
         let mut entries = syn_entries(&node.poll_transmit().unwrap(), node);
         entries.sort();
         assert_eq!(entries, told, "to {name}");
@@ -60,7 +60,7 @@ fn a_former_members_certificate_is_not_demanded_for_ever_and_its_successor_is_le
     }
     assert_eq!(a.live_nodes().len(), 2);
     let dial = |a: &mut Node, second| {
-        assert!(a.open_exchange(at(second), former.gossip_advertise_addr().clone(), false));
+        assert!(a.open_exchange(at(second), former.gossip_advertise_addr().clone(), Purpose::Try));
         a.poll_transmit().unwrap()
     };
     let demanded = Some("former.example".to_string());

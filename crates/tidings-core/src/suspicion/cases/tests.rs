@@ -1,6 +1,7 @@
-//! When a silent node is suspected, declared dead, and acquitted.
+//! When a silent node is suspected and declared dead, and what refutes that.
 
 use super::*;
+use crate::suspicion::Accusation;
 
 const X: u64 = 7;
 
@@ -24,8 +25,43 @@ fn with_case() -> Cases {
     cases
 }
 
+/// What a node does about X, of which it has this account.
+struct Suspect {
+    cases: Cases,
+    account: Account,
+    config: Config,
+}
+
+impl Suspect {
+    fn seen_at(millis: u64) -> Suspect {
+        Suspect {
+            cases: Cases::default(),
+            account: Account { incarnation: 0, seen: lived(millis), accusation: None, replaced: None },
+            config: config(),
+        }
+    }
+
+    /// X is said to have been silent since then, and to have failed to answer. True: that is news.
+    fn is_accused(&mut self, now: u64, (since, failed): (u64, u64), is_lone: bool) -> bool {
+        let accusation = Some(Accusation::new(self.account.incarnation, lived(since), lived(failed)));
+        self.account.merge(Account { accusation, ..self.account });
+        let by = Accuser { id: &crate::testing::id("b", 1), strength: None, is_lone };
+        self.cases.follow(at(now), X, (&self.account, false), Some(by), &self.config)
+    }
+
+    /// X lived then. True: that refutes an accusation.
+    fn is_seen(&mut self, millis: u64) -> bool {
+        self.account.merge(Account { seen: lived(millis), ..self.account });
+        self.cases.follow(at(millis), X, (&self.account, false), None, &self.config)
+    }
+
+    fn is_dead(&mut self, now: u64) -> bool {
+        self.cases.next_verdict(at(now), &self.config, |_| Some(self.account.seen)) == Some(X)
+    }
+}
+
 fn complete(cases: &mut Cases) -> Option<Complete> {
-    cases.complete(at(12_500), X, 10, &config())
+    cases.complete(at(12_500), X, 10, false, &config())
 }
 
 #[test]
@@ -77,89 +113,94 @@ fn failures_of_what_was_sent_before_the_case_began_are_no_evidence() {
 
 #[test]
 fn a_sign_of_life_later_than_the_start_closes_a_case() {
-    let mut cases = with_case();
-    assert_eq!(cases.seen(X, lived(10_000)), Seen::Nothing);
-    assert!(cases.is_about(X));
-    cases.seen(X, lived(10_001));
-    assert!(!cases.is_about(X));
+    let mut suspect = Suspect { cases: with_case(), ..Suspect::seen_at(9_000) };
+    assert!(!suspect.is_seen(10_000) && suspect.cases.is_about(X));
+    assert!(!suspect.is_seen(10_001) && !suspect.cases.is_about(X));
 }
 
 #[test]
 fn whom_nobody_answers_waits_twice_as_long_unless_there_are_only_two() {
     for (live, is_lone) in [(10, true), (2, false)] {
-        let mut cases = Cases::default();
-        cases.open(at(10_500), X, at(10_000), false, &config());
-        (0..12).for_each(|instant| cases.fail(X, at(10_000 + 250 * instant), 0));
-        let complete = cases.complete(at(13_500), X, live, &config()).expect("no other path can be had");
+        let mut suspect = Suspect::seen_at(9_000);
+        suspect.cases.open(at(10_500), X, at(10_000), false, &config());
+        (0..12).for_each(|instant| suspect.cases.fail(X, at(10_000 + 250 * instant), 0));
+        let complete = suspect.cases.complete(at(13_500), X, live, false, &config()).expect("no other path can be had");
         assert_eq!(complete.is_lone, is_lone);
-        let said = (lived(10_000), lived(12_750), is_lone);
-        assert_eq!(cases.accuse(at(13_500), X, said, lived(9_000), &config()), Accused::New);
+        assert_eq!(suspect.is_accused(13_500, (10_000, 12_750), is_lone), !is_lone, "nobody else is told");
         let verdict = if is_lone { 18_000 } else { 15_000 };
-        assert_eq!(cases.next_verdict(at(verdict - 1), &config()), None);
-        assert_eq!(cases.next_verdict(at(verdict), &config()), Some(X));
-        assert_eq!(cases.suspects().count(), 0);
+        assert!(!suspect.is_dead(verdict - 1) && suspect.is_dead(verdict));
+        assert_eq!(suspect.cases.suspects().count(), 0);
     }
 }
 
 #[test]
-fn an_accusation_is_refuted_by_what_is_later_than_its_last_failure_only() {
-    let mut cases = Cases::default();
-    let said = (lived(10_000), lived(12_000), false);
-    assert_eq!(cases.accuse(at(12_500), X, said, lived(12_100), &config()), Accused::Refuted);
-    assert_eq!(cases.accuse(at(12_500), X, said, lived(11_000), &config()), Accused::New);
-    assert_eq!(cases.accusation(X).map(|accusation| accusation.start), Some(lived(11_000)), "it lived until then");
-    assert_eq!(cases.seen(X, lived(11_900)), Seen::Nothing);
-    assert_eq!(cases.accusation(X).map(|accusation| accusation.start), Some(lived(11_900)));
-    assert_eq!(cases.next_verdict(at(15_899), &config()), None);
-    assert_eq!(cases.seen(X, lived(12_100)), Seen::Recovered);
-    assert_eq!(cases.next_verdict(at(99_000), &config()), None);
+fn whom_nobody_answers_waits_no_longer_than_others_once_they_accuse_as_well() {
+    let mut suspect = Suspect::seen_at(9_000);
+    suspect.is_accused(13_500, (10_000, 12_750), true);
+    suspect.is_accused(13_600, (10_000, 12_750), false);
+    assert!(!suspect.is_dead(15_099) && suspect.is_dead(15_100), "time to refute, and no more");
+}
+
+#[test]
+fn the_verdict_waits_for_signs_of_life_and_not_for_later_accusations() {
+    let mut suspect = Suspect::seen_at(11_000);
+    assert!(suspect.is_accused(12_500, (10_000, 12_000), false));
+    assert!(!suspect.is_seen(11_900), "it failed to answer later");
+    for later in 1..=20 {
+        let is_news = suspect.is_accused(12_500 + 100 * later, (10_000 + 100 * later, 12_000 + 100 * later), false);
+        assert!(is_news, "whoever saw it live in between is to hear of that");
+    }
+    assert!(!suspect.is_accused(14_600, (10_000, 14_050), false), "that is the same failure, told by another way");
+    assert!(!suspect.is_dead(15_899) && suspect.is_dead(15_900));
+}
+
+#[test]
+fn a_suspect_that_is_seen_later_than_it_failed_to_answer_is_suspected_no_more() {
+    let mut suspect = Suspect::seen_at(9_000);
+    suspect.is_accused(12_500, (10_000, 12_000), false);
+    assert!(!suspect.is_seen(12_060) && suspect.is_seen(12_061));
+    assert!(!suspect.is_dead(99_000));
 }
 
 #[test]
 fn there_is_no_verdict_at_once_and_none_after_waking() {
-    let mut cases = Cases::default();
-    let said = (lived(10_000), lived(12_000), false);
-    cases.accuse(at(20_000), X, said, lived(9_000), &config());
-    assert_eq!(cases.next_verdict(at(21_499), &config()), None);
-    cases.wake(at(21_400));
-    assert_eq!(cases.next_verdict(at(22_899), &config()), None);
-    assert_eq!(cases.next_verdict(at(22_900), &config()), Some(X));
-    assert_eq!(cases.seen(X, lived(12_061)), Seen::Revived);
+    let mut suspect = Suspect::seen_at(9_000);
+    suspect.is_accused(20_000, (10_000, 12_000), false);
+    assert!(!suspect.is_dead(21_499));
+    suspect.cases.wake(at(21_400));
+    assert!(!suspect.is_dead(22_899) && suspect.is_dead(22_900));
 }
 
 #[test]
 fn an_accusation_that_is_old_when_it_is_heard_leaves_more_time_to_refute_it() {
     for (heard_at, verdict) in [(22_000, 23_500), (22_001, 26_001)] {
-        let mut cases = Cases::default();
-        cases.accuse(at(heard_at), X, (lived(10_000), lived(12_000), false), lived(9_000), &config());
-        assert_eq!(cases.next_verdict(at(verdict - 1), &config()), None);
-        assert_eq!(cases.next_verdict(at(verdict), &config()), Some(X));
+        let mut suspect = Suspect::seen_at(9_000);
+        suspect.is_accused(heard_at, (10_000, 12_000), false);
+        assert!(!suspect.is_dead(verdict - 1) && suspect.is_dead(verdict));
     }
 }
 
 #[test]
 fn who_was_declared_dead_wrongly_is_given_more_time_for_a_while() {
-    let mut cases = Cases::default();
-    let verdict_after = |cases: &mut Cases, secs: u64, lives_after: u64| {
+    let mut suspect = Suspect::seen_at(0);
+    let mut verdict_after = |secs: u64, lives_after: u64| {
         let begin = secs * 1_000;
-        cases.accuse(at(begin), X, (lived(begin), lived(begin), false), lived(0), &config());
-        let verdict = (0..60).find(|secs| cases.next_verdict(at(begin + secs * 1_000), &config()).is_some());
-        let verdict = verdict.expect("nobody refutes it");
-        assert_eq!(cases.seen(X, lived(begin + (verdict + lives_after) * 1_000)), Seen::Revived);
+        suspect.is_accused(begin, (begin, begin), false);
+        let verdict = (0..60).find(|secs| suspect.is_dead(begin + secs * 1_000)).expect("nobody refutes it");
+        assert!(suspect.is_seen(begin + (verdict + lives_after) * 1_000));
         verdict
     };
-    assert_eq!([100, 200, 300, 400, 500].map(|secs| verdict_after(&mut cases, secs, 1)), [4, 8, 12, 16, 16]);
-    assert_eq!(verdict_after(&mut cases, 900, 20), 4, "that is long ago");
-    assert_eq!(verdict_after(&mut cases, 1_000, 1), 4, "it may have been cut off, and was not slow");
+    assert_eq!([100, 200, 300, 400, 500].map(|secs| verdict_after(secs, 1)), [4, 8, 12, 16, 16]);
+    assert_eq!(verdict_after(900, 20), 4, "that is long ago");
+    assert_eq!(verdict_after(1_000, 1), 4, "it may have been cut off, and was not slow");
 }
 
 #[test]
 fn a_refutation_has_time_for_a_round_however_long_rounds_are() {
     let config = Config { gossip_interval: Duration::from_secs(10), ..config() };
-    let mut cases = Cases::default();
-    cases.accuse(at(20_000), X, (lived(10_000), lived(12_000), false), lived(9_000), &config);
-    assert_eq!(cases.next_verdict(at(34_999), &config), None);
-    assert_eq!(cases.next_verdict(at(35_000), &config), Some(X));
+    let mut suspect = Suspect { config, ..Suspect::seen_at(9_000) };
+    suspect.is_accused(20_000, (10_000, 12_000), false);
+    assert!(!suspect.is_dead(34_999) && suspect.is_dead(35_000));
 }
 
 #[test]
@@ -173,14 +214,14 @@ fn the_more_exchanges_fail_the_less_is_one_failure_worth() {
 
 #[test]
 fn that_an_ended_node_does_not_answer_says_nothing_of_the_links() {
-    let mut cases = Cases::default();
-    let quiet = cases.failure_ratio();
-    cases.open(at(10_500), X, at(10_000), true, &config());
-    let doubtful = cases.failure_ratio();
-    cases.accuse(at(12_500), X, (lived(10_000), lived(12_000), false), lived(9_000), &config());
-    assert!(doubtful > quiet && cases.failure_ratio() < (quiet + doubtful) / 2.0);
-    assert_eq!(cases.seen(X, lived(12_100)), Seen::Recovered);
-    assert!(cases.failure_ratio() > (quiet + doubtful) / 2.0, "it lives, so the link was bad");
+    let mut suspect = Suspect::seen_at(9_000);
+    let quiet = suspect.cases.failure_ratio();
+    suspect.cases.open(at(10_500), X, at(10_000), true, &config());
+    let doubtful = suspect.cases.failure_ratio();
+    suspect.is_accused(12_500, (10_000, 12_000), false);
+    assert!(doubtful > quiet && suspect.cases.failure_ratio() < (quiet + doubtful) / 2.0);
+    assert!(suspect.is_seen(12_100));
+    assert!(suspect.cases.failure_ratio() > (quiet + doubtful) / 2.0, "it lives, so the link was bad");
 }
 
 #[test]

@@ -66,13 +66,6 @@ pub(crate) fn decode_known(
             (tag::packet::DEAD_NODE_GRACE_PERIOD_MS, Value::Varint(millis)) => settings.grace_ms = millis,
             (tag::packet::DIALECT_CHANGES, Value::Varint(changes)) => dialect_changes = Some(uint32(changes)),
             (tag::packet::AIOCLUSTER_HEARD_MS, Value::Varint(millis)) => aiocluster_heard_ms = Some(millis),
-            (
-                tag::packet::CLUSTER_ID..=tag::packet::BAD_CLUSTER
-                | tag::packet::PROTOCOL_REVISION..=tag::packet::AIOCLUSTER_HEARD_MS,
-                _,
-            ) => {
-                return Err(DecodeError::NotProtobuf { message: "PacketPb" });
-            }
             _ => {}
         }
         Ok(())
@@ -112,8 +105,6 @@ impl Body {
                     let is_told = |encoded: &[u8]| Some((self.digest.stranger(encoded)?, Subject::Stranger));
                     self.delta.read(delta, limits, &|encoded| is_told(encoded).or_else(|| known(encoded)))?;
                 }
-                (tag::message::DIGEST, _) if has_digest => return Err(DecodeError::NotProtobuf { message: name }),
-                (tag::message::DELTA, _) if has_delta => return Err(DecodeError::NotProtobuf { message: name }),
                 _ => {}
             }
             Ok(())

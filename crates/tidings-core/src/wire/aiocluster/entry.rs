@@ -50,9 +50,6 @@ impl DigestReader {
                     self.read_entry(entry, limits, known)?;
                 }
                 (tag::digest::PARTIAL, Value::Varint(partial)) => self.digest.partial = partial != 0,
-                (tag::digest::NODE_DIGESTS | tag::digest::PARTIAL, _) => {
-                    return Err(DecodeError::NotProtobuf { message: "DigestPb" });
-                }
                 _ => {}
             }
             Ok(())
@@ -129,12 +126,8 @@ impl DeltaReader {
         known: KnownIds<'_>,
     ) -> Result<(), DecodeError> {
         read_fields("DeltaPb", bytes, |tag, value| {
-            match (tag, value) {
-                (tag::delta::NODE_DELTAS, Value::Bytes(node_delta)) => {
-                    self.read_node_delta(node_delta, limits, known)?
-                }
-                (tag::delta::NODE_DELTAS, _) => return Err(DecodeError::NotProtobuf { message: "DeltaPb" }),
-                _ => {}
+            if let (tag::delta::NODE_DELTAS, Value::Bytes(node_delta)) = (tag, value) {
+                self.read_node_delta(node_delta, limits, known)?;
             }
             Ok(())
         })
@@ -224,10 +217,6 @@ fn node_delta_header(
             }
             (tag::node_delta::RUN, Value::Varint(number)) => run = Run::new(uint32(number)),
             (tag::node_delta::KEY_VALUES, Value::Bytes(_)) => key_values += 1,
-            (tag::node_delta::NODE_ID..=tag::node_delta::MAX_VERSION, _)
-            | (tag::node_delta::SENDER_COMPLETE_VERSION..=tag::node_delta::RUN, _) => {
-                return Err(DecodeError::NotProtobuf { message: "NodeDeltaPb" });
-            }
             _ => {}
         }
         Ok(())
@@ -270,10 +259,6 @@ fn node_digest(
             (tag::node_digest::RUN, Value::Varint(value)) => run = Run::new(uint32(value)),
             (tag::node_digest::RELEASED_VERSION, Value::Varint(value)) => released_version = Some(value),
             (tag::node_digest::SILENCE_MS, Value::Varint(value)) => silence_ms = Some(value),
-            (tag::node_digest::NODE_ID..=tag::node_digest::MAX_VERSION, _)
-            | (tag::node_digest::COMPLETE_VERSION..=tag::node_digest::SILENCE_MS, _) => {
-                return Err(DecodeError::NotProtobuf { message: "NodeDigestPb" });
-            }
             _ => {}
         }
         Ok(())
@@ -341,16 +326,12 @@ fn node_id(encoded: &[u8], limits: &DecodeLimits) -> Result<Option<NodeId>, Deco
                     match (tag, value) {
                         (encoded::HOST, Value::Bytes(bytes)) => host = bytes,
                         (encoded::PORT, Value::Varint(number)) => port = uint32(number),
-                        (encoded::HOST | encoded::PORT, _) => {
-                            return Err(DecodeError::NotProtobuf { message: MESSAGE });
-                        }
                         _ => {}
                     }
                     Ok(())
                 })?;
             }
             (encoded::TLS_NAME, Value::Bytes(bytes)) => tls_name = bytes,
-            (encoded::NAME..=encoded::TLS_NAME, _) => return Err(DecodeError::NotProtobuf { message: MESSAGE }),
             _ => {}
         }
         Ok(())
@@ -372,7 +353,6 @@ fn text<'a>(message: &'static str, bytes: &'a [u8]) -> Result<&'a str, DecodeErr
 /// A key-value; `None` when it is wrong.
 fn key_value(bytes: &[u8], limits: &DecodeLimits) -> Result<Option<KeyValueUpdate>, DecodeError> {
     const MESSAGE: &str = "KeyValueUpdatePb";
-    let wrong = || DecodeError::NotProtobuf { message: MESSAGE };
     let (mut key, mut value, mut version, mut status) = ("", "", 0, 0);
     read_fields(MESSAGE, bytes, |tag, field| {
         match (tag, field) {
@@ -380,7 +360,6 @@ fn key_value(bytes: &[u8], limits: &DecodeLimits) -> Result<Option<KeyValueUpdat
             (tag::key_value::VALUE, Value::Bytes(bytes)) => value = text(MESSAGE, bytes)?,
             (tag::key_value::VERSION, Value::Varint(number)) => version = number,
             (tag::key_value::STATUS, Value::Varint(number)) => status = uint32(number),
-            (tag::key_value::KEY..=tag::key_value::STATUS, _) => return Err(wrong()),
             _ => {}
         }
         Ok(())

@@ -301,7 +301,7 @@ pub struct EntryPb {
     /// How long ago it last lived, in milliseconds, rounded up; of a suspect or a dead one, since when it is silent.
     #[prost(uint64, tag = "6")]
     pub seen_ms: u64,
-    /// How long ago it last failed to answer.
+    /// Of a suspect or a dead one: how long ago it last failed to answer.
     #[prost(uint64, tag = "7")]
     pub failed_ms: u64,
     /// The sender's copy of its key-values has no holes up to here.
@@ -320,6 +320,7 @@ pub struct RangePb {
     #[prost(message, repeated, tag = "3")]
     pub entries: ::prost::alloc::vec::Vec<EntryPb>,
 }
+/// With one of the two outcomes.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReportPb {
     #[prost(fixed64, tag = "1")]
@@ -399,6 +400,7 @@ impl KindPb {
         }
     }
 }
+/// A reader takes a number that it does not know for FULL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum RefusalPb {

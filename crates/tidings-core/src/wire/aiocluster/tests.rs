@@ -44,7 +44,7 @@ fn what_is_no_packet_says_why() {
     let cases: [(Vec<u8>, DecodeError); 9] = [
         (vec![0; 101], DecodeError::TooLong { len: 101, limit: 100 }),
         (vec![0xff; 100], DecodeError::NotProtobuf { message: "PacketPb" }),
-        (vec![0x08, 1], DecodeError::NotProtobuf { message: "PacketPb" }),
+        (vec![0x08], DecodeError::NotProtobuf { message: "PacketPb" }),
         (no_utf8, DecodeError::NotProtobuf { message: "PacketPb" }),
         (
             PacketPb { cluster_id: "abcd".into(), ..bad_cluster() }.encode_to_vec(),
@@ -279,35 +279,84 @@ fn fields_that_we_do_not_know_are_ignored_everywhere() {
     assert_eq!((names(&digest), versions(&delta.node_deltas[0])), (vec!["a"], vec![2]));
 }
 
+/// A field of the schema whose value is of another type counts as unknown, as for protobuf's own decoders: the rest of the
+/// message is read as if it were not there.
 #[test]
-fn a_field_of_another_type_than_the_schema_s_is_an_error() {
-    let varint = |tag: u8| vec![tag << 3, 1];
-    let in_digest = |bytes: Vec<u8>| nested(tag::packet::SYN, &nested(tag::message::DIGEST, &bytes));
-    let in_delta = |bytes: Vec<u8>| nested(tag::packet::ACK, &nested(tag::message::DELTA, &bytes));
-    let in_node_delta = |bytes: Vec<u8>| in_delta(nested(tag::delta::NODE_DELTAS, &bytes));
-    let cases = [
-        (varint(1), "PacketPb"),
-        (varint(2), "PacketPb"),
-        (nested(tag::packet::PROTOCOL_REVISION, b"1"), "PacketPb"),
-        (nested(tag::packet::SYN, &varint(2)), "SynPb"),
-        (nested(tag::packet::SYNACK, &varint(3)), "SynAckPb"),
-        (nested(tag::packet::ACK, &varint(3)), "AckPb"),
-        (in_digest(varint(1)), "DigestPb"),
-        (in_digest(nested(tag::digest::PARTIAL, b"1")), "DigestPb"),
-        (in_digest(nested(tag::digest::NODE_DIGESTS, &varint(1))), "NodeDigestPb"),
-        (in_delta(varint(1)), "DeltaPb"),
-        (in_node_delta(varint(1)), "NodeDeltaPb"),
-        (in_node_delta(nested(tag::node_delta::NODE_ID, &varint(1))), "NodeIdPb"),
-        (in_node_delta(nested(tag::node_delta::MAX_VERSION, b"1")), "NodeDeltaPb"),
-        (in_node_delta(nested(tag::node_delta::SENDER_COMPLETE_VERSION, b"1")), "NodeDeltaPb"),
-    ];
-    for (bytes, message) in cases {
-        assert_eq!(decode(&bytes, &wide()), Err(DecodeError::NotProtobuf { message }), "{bytes:?}");
-        assert!(PacketPb::decode(&bytes[..]).is_err(), "prost reads {bytes:?}");
+fn a_field_of_another_type_than_the_schema_s_is_passed_over() {
+    let clean = synack_with(&|_| Vec::new());
+    let expected = decode(&clean, &wide()).unwrap();
+    assert!(matches!(&expected.packet.message, Message::SynAck { digest, delta }
+        if digest.entries.len() == 1 && delta.node_deltas[0].key_values.len() == 1));
+    for foreign in [Foreign::Varint, Foreign::Text, Foreign::Fixed32, Foreign::Fixed64, Foreign::Group] {
+        let bytes = synack_with(&|fields| fields.iter().flat_map(|field| foreign.instead_of(*field)).collect());
+        assert!(bytes.len() > clean.len(), "{foreign:?}");
+        assert_eq!(decode(&bytes, &wide()).as_ref(), Ok(&expected), "{foreign:?}");
     }
-    let key_value = [entry("a").node_id.map(|id| nested(1, &id.encode_to_vec())).unwrap(), nested(4, &varint(1))];
-    let message = "KeyValueUpdatePb";
-    assert_eq!(decode(&in_node_delta(key_value.concat()), &wide()), Err(DecodeError::NotProtobuf { message }));
+}
+
+#[test]
+fn a_packet_whose_only_message_is_of_another_type_has_none() {
+    assert_eq!(decode(&[0x10, 1], &wide()), Err(DecodeError::NoMessage));
+    assert_eq!(decode(&[0x13, 0x14], &wide()), Err(DecodeError::NoMessage));
+    assert_eq!(decode(&nested(tag::packet::SYN, &[0x10, 1]), &wide()), Err(DecodeError::NoSender));
+}
+
+/// A number of the schema, and whether it is a varint there or else bytes.
+type Field = (u32, bool);
+
+/// What may stand where the schema has something else.
+#[derive(Clone, Copy, Debug)]
+enum Foreign {
+    Varint,
+    Text,
+    Fixed32,
+    Fixed64,
+    Group,
+}
+
+impl Foreign {
+    fn instead_of(self, (tag, is_varint): Field) -> Vec<u8> {
+        let key = |wire_type: u32| {
+            let mut key = Vec::new();
+            prost::encoding::encode_varint(u64::from(tag << 3 | wire_type), &mut key);
+            key
+        };
+        match self {
+            Foreign::Varint if is_varint => vec![],
+            Foreign::Varint => [key(0), vec![1]].concat(),
+            Foreign::Text if is_varint => [key(2), vec![1, b'1']].concat(),
+            Foreign::Text => vec![],
+            Foreign::Fixed32 => [key(5), vec![0xff; 4]].concat(),
+            Foreign::Fixed64 => [key(1), vec![0xff; 8]].concat(),
+            Foreign::Group => [key(3), vec![0x08, 1], key(4)].concat(),
+        }
+    }
+}
+
+/// A SynAck of one digest entry and one key-value. Each message in it ends with what `more` makes of the message's fields.
+fn synack_with(more: &dyn Fn(&[Field]) -> Vec<u8>) -> Vec<u8> {
+    let with = |tag, body: &[u8], fields: &[Field]| nested(tag, &[body, &more(fields)].concat());
+    let numbers = |tags: core::ops::RangeInclusive<u32>| tags.map(|tag| (tag, true));
+    let address = nested(encoded::HOST, b"h");
+    let address = with(encoded::GOSSIP_ADVERTISE_ADDR, &[address, vec![0x10, 7]].concat(), &[(1, false), (2, true)]);
+    let id = [nested(encoded::NAME, b"a"), address].concat();
+    let id = |tag| with(tag, &id, &[(1, false), (2, true), (3, false), (4, false)]);
+
+    let entry_fields: Vec<Field> = [(1, false)].into_iter().chain(numbers(2..=4)).chain(numbers(100..=103)).collect();
+    let entry = with(tag::digest::NODE_DIGESTS, &id(tag::node_digest::NODE_ID), &entry_fields);
+    let digest =
+        with(tag::message::DIGEST, &entry, &[(tag::digest::NODE_DIGESTS, false), (tag::digest::PARTIAL, true)]);
+
+    let update = key_value(2).encode_to_vec();
+    let update = with(tag::node_delta::KEY_VALUES, &update, &[(1, false), (2, false), (3, true), (4, true)]);
+    let node_delta = [id(tag::node_delta::NODE_ID), update].concat();
+    let fields = [(1, false), (2, true), (3, true), (4, false), (5, true), (100, true), (101, true)];
+    let node_delta = with(tag::delta::NODE_DELTAS, &node_delta, &fields);
+    let delta = with(tag::message::DELTA, &node_delta, &[(tag::delta::NODE_DELTAS, false)]);
+
+    let message = with(tag::packet::SYNACK, &[digest, delta].concat(), &[(2, false), (3, false)]);
+    let arms = (1..=5).map(|tag| (tag, false));
+    [message, more(&arms.chain(numbers(100..=105)).collect::<Vec<_>>())].concat()
 }
 
 fn wide() -> DecodeLimits {

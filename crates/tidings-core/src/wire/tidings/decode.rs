@@ -7,8 +7,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use crate::id::{NodeId, Run, refused_char};
-use crate::limits::DecodeLimits;
-use crate::messages::MAX_BROADCAST_BYTES;
+use crate::limits::{DecodeLimits, MAX_BROADCAST_BYTES};
 use crate::reconcile::Delta;
 use crate::settings::Settings;
 use crate::wire::DecodeError;
@@ -31,7 +30,8 @@ const MAX_MESSAGES: usize = 256;
 pub struct Decoded {
     /// The packet, without invalid entries.
     pub packet: Packet,
-    /// The number of skipped entries, node deltas and key-values, which were invalid or exceeded a limit.
+    /// The number of skipped entries, node deltas, key-values and other parts, which were invalid, exceeded a limit, or
+    /// occurred twice where only one is expected.
     pub skipped_entries: usize,
 }
 
@@ -59,7 +59,6 @@ pub(crate) fn decode_known(bytes: &[u8], limits: &DecodeLimits, known: KnownIds<
             (tag::TIDINGS, Value::Bytes(body)) => {
                 reader.get_or_insert_with(|| Reader { limits, known, parts: Parts::default() }).read(body)?;
             }
-            (tag::CLUSTER_ID | tag::TIDINGS, _) => return Err(DecodeError::NotProtobuf { message: PACKET }),
             _ => {}
         }
         Ok(())
@@ -71,11 +70,30 @@ pub(crate) fn decode_known(bytes: &[u8], limits: &DecodeLimits, known: KnownIds<
 /// Whether a packet holds a message of this dialect, however wrong the rest of it may be.
 pub(crate) fn holds_message(bytes: &[u8]) -> bool {
     let mut is_found = false;
-    let _ = read_fields(PACKET, bytes, |tag, _| {
-        is_found |= tag == tag::TIDINGS;
+    let _ = read_fields(PACKET, bytes, |tag, value| {
+        is_found |= matches!((tag, value), (tag::TIDINGS, Value::Bytes(_)));
         Ok(())
     });
     is_found
+}
+
+/// Who has written a packet, and which of its messages it is.
+pub(crate) fn signature(bytes: &[u8]) -> Option<(NodeHash, Run, u64)> {
+    let (mut sender, mut run, mut counter) = (None, None, 0);
+    read_fields(PACKET, bytes, |tag, value| match (tag, value) {
+        (tag::TIDINGS, Value::Bytes(body)) => read_fields(MESSAGE, body, |tag, value| {
+            match (tag, value) {
+                (tag::message::SENDER, Value::Fixed64(hash)) => sender = Some(NodeHash(hash)),
+                (tag::message::RUN, Value::Varint(number)) => run = Run::new(uint32(number)),
+                (tag::message::COUNTER, Value::Varint(number)) => counter = number,
+                _ => {}
+            }
+            Ok(())
+        }),
+        _ => Ok(()),
+    })
+    .ok()?;
+    Some((sender?, run?, counter))
 }
 
 const PACKET: &str = "TidingsPacketPb";
@@ -128,8 +146,10 @@ impl Reader<'_> {
     fn field(&mut self, tag: u32, value: Value<'_>) -> Result<(), DecodeError> {
         match (tag, value) {
             (tag::message::OWN, Value::Bytes(body)) => {
-                let own = self.entry(body)?;
-                self.parts.own = own.filter(|own| matches!(own.node, Named::Id(_)));
+                if let Some(own) = self.entry(body)? {
+                    let own = Some(own).filter(|own| matches!(own.node, Named::Id(_)));
+                    self.parts.skipped += put(&mut self.parts.own, own);
+                }
             }
             (tag::message::RUMOURS, Value::Bytes(body)) => {
                 let entry = self.entry(body)?;
@@ -137,12 +157,18 @@ impl Reader<'_> {
             }
             (tag::message::RANGES, Value::Bytes(body)) => self.range(body)?,
             (tag::message::DELTA, Value::Bytes(body)) => self.parts.delta.read(body, self.limits, self.known)?,
-            (tag::message::REPORT, Value::Bytes(body)) => self.parts.report = report(body)?,
+            (tag::message::REPORT, Value::Bytes(body)) => {
+                let report = report(body)?;
+                self.parts.skipped += put(&mut self.parts.report, report);
+            }
             (tag::message::MESSAGES, Value::Bytes(body)) => {
                 let message = user_message(body)?;
                 self.parts.skipped += add(&mut self.parts.messages, Some(message));
             }
-            (tag::message::RECEIPT, Value::Bytes(body)) => self.parts.receipt = Some(receipt(body)?),
+            (tag::message::RECEIPT, Value::Bytes(body)) => {
+                let (receipt, skipped) = receipt(body)?;
+                self.parts.skipped += put(&mut self.parts.receipt, Some(receipt)) + skipped;
+            }
             (tag::message::BROADCASTS, Value::Bytes(body)) => {
                 let broadcast = broadcast(body)?;
                 self.parts.skipped += add(&mut self.parts.broadcasts, broadcast);
@@ -156,12 +182,9 @@ impl Reader<'_> {
         let (mut from, mut to, mut entries) = (NodeHash(0), NodeHash(0), Vec::new());
         read_fields("RangePb", body, |tag, value| {
             match (tag, value) {
-                (tag::range::FROM, Value::Fixed(hash)) => from = NodeHash(hash),
-                (tag::range::TO, Value::Fixed(hash)) => to = NodeHash(hash),
+                (tag::range::FROM, Value::Fixed64(hash)) => from = NodeHash(hash),
+                (tag::range::TO, Value::Fixed64(hash)) => to = NodeHash(hash),
                 (tag::range::ENTRIES, Value::Bytes(body)) => entries.extend(self.entry(body)?),
-                (tag::range::FROM..=tag::range::ENTRIES, _) => {
-                    return Err(DecodeError::NotProtobuf { message: "RangePb" });
-                }
                 _ => {}
             }
             Ok(())
@@ -245,24 +268,25 @@ impl Parts {
             (tag::message::KIND, Value::Varint(kind)) => self.kind = uint32(kind),
             (tag::message::REVISION, Value::Varint(revision)) => self.revision = uint32(revision),
             (tag::message::LOWEST_REVISION, Value::Varint(revision)) => self.lowest_revision = uint32(revision),
-            (tag::message::SENDER, Value::Fixed(hash)) => self.sender = Some(NodeHash(hash)),
+            (tag::message::SENDER, Value::Fixed64(hash)) => self.sender = Some(NodeHash(hash)),
             (tag::message::RUN, Value::Varint(run)) => self.run = Run::new(uint32(run)),
             (tag::message::COUNTER, Value::Varint(counter)) => self.counter = counter,
-            (tag::message::FINGERPRINT, Value::Fixed(fingerprint)) => self.fingerprint = fingerprint,
+            (tag::message::FINGERPRINT, Value::Fixed64(fingerprint)) => self.fingerprint = fingerprint,
             (tag::message::VOID_AFTER_MS, Value::Varint(millis)) => self.void_after_ms = uint32(millis),
             (tag::message::KNOWN, Value::Varint(known)) => self.known = uint32(known),
             (tag::message::SUMS, Value::Bytes(bytes)) if bytes.len() == 4 * BUCKETS => {
-                self.sums = bytes.chunks_exact(4).map(|four| uint32(number(four))).collect();
+                self.sums = bytes.as_chunks().0.iter().copied().map(u32::from_le_bytes).collect();
             }
             (tag::message::SUMS, Value::Bytes(_)) => self.skipped += 1,
             (tag::message::WANTS, Value::Bytes(bytes)) => {
-                let room = MAX_WANTS.saturating_sub(self.wants.len());
-                self.wants.extend(bytes.chunks_exact(8).map(|eight| NodeHash(number(eight))).take(room));
+                let (hashes, skipped) = numbers(bytes, MAX_WANTS);
+                self.wants = hashes.map(NodeHash).collect();
+                self.skipped += skipped;
             }
-            (tag::message::ASK, Value::Fixed(hash)) => self.ask = Some(NodeHash(hash)),
-            (tag::message::CURSOR, Value::Fixed(hash)) => self.cursor = Some(NodeHash(hash)),
+            (tag::message::ASK, Value::Fixed64(hash)) => self.ask = Some(NodeHash(hash)),
+            (tag::message::CURSOR, Value::Fixed64(hash)) => self.cursor = Some(NodeHash(hash)),
             (tag::message::WHO, Value::Varint(who)) => self.who = who != 0,
-            (tag::message::NEXT, Value::Fixed(hash)) => self.next = Some(NodeHash(hash)),
+            (tag::message::NEXT, Value::Fixed64(hash)) => self.next = Some(NodeHash(hash)),
             (tag::message::MORE, Value::Varint(more)) => self.more = more != 0,
             (tag::message::GOSSIP_INTERVAL_MS, Value::Varint(millis)) => {
                 self.settings.gossip_interval_ms = uint32(millis);
@@ -270,17 +294,17 @@ impl Parts {
             (tag::message::SUSPICION_MS, Value::Varint(millis)) => self.settings.suspicion_ms = uint32(millis),
             (tag::message::DEAD_NODE_GRACE_PERIOD_MS, Value::Varint(millis)) => self.settings.grace_ms = millis,
             (tag::message::DIALECT_CHANGES, Value::Varint(changes)) => self.dialect_changes = uint32(changes),
-            (tag::message::KIND..=tag::message::BROADCASTS, _) => {
-                return Err(DecodeError::NotProtobuf { message: MESSAGE });
-            }
             _ => {}
         }
         Ok(())
     }
 }
 
-fn number(bytes: &[u8]) -> u64 {
-    bytes.iter().rev().fold(0, |number, byte| number << 8 | u64::from(*byte))
+/// The numbers of eight bytes each, `most` at most, and how many were left out or cut off.
+fn numbers(bytes: &[u8], most: usize) -> (impl Iterator<Item = u64>, usize) {
+    let (whole, rest) = bytes.as_chunks();
+    let taken = &whole[..whole.len().min(most)];
+    (taken.iter().copied().map(u64::from_le_bytes), whole.len() - taken.len() + usize::from(!rest.is_empty()))
 }
 
 fn entry(body: &[u8], limits: &DecodeLimits, known: KnownIds<'_>) -> Result<Option<Entry>, DecodeError> {
@@ -290,7 +314,7 @@ fn entry(body: &[u8], limits: &DecodeLimits, known: KnownIds<'_>) -> Result<Opti
     read_fields("EntryPb", body, |tag, value| {
         match (tag, value) {
             (tag::entry::NODE_ID, Value::Bytes(bytes)) => add_piece(&mut id, bytes),
-            (tag::entry::HASH, Value::Fixed(value)) => hash = NodeHash(value),
+            (tag::entry::HASH, Value::Fixed64(value)) => hash = NodeHash(value),
             (tag::entry::RUN, Value::Varint(value)) => run = Run::new(uint32(value)),
             (tag::entry::INCARNATION, Value::Varint(value)) => incarnation = value,
             (tag::entry::STATUS, Value::Varint(value)) => status = uint32(value),
@@ -298,9 +322,6 @@ fn entry(body: &[u8], limits: &DecodeLimits, known: KnownIds<'_>) -> Result<Opti
             (tag::entry::FAILED_MS, Value::Varint(value)) => failed_ms = value,
             (tag::entry::MAX_VERSION, Value::Varint(value)) => max_version = value,
             (tag::entry::LAST_GC_VERSION, Value::Varint(value)) => last_gc_version = value,
-            (tag::entry::NODE_ID..=tag::entry::LAST_GC_VERSION, _) => {
-                return Err(DecodeError::NotProtobuf { message: "EntryPb" });
-            }
             _ => {}
         }
         Ok(())
@@ -322,21 +343,19 @@ fn entry(body: &[u8], limits: &DecodeLimits, known: KnownIds<'_>) -> Result<Opti
     Ok(parts.map(|(node, run)| Entry { node, run, incarnation, status, max_version, last_gc_version }))
 }
 
+/// `None`: it has no target, or not one outcome.
 fn report(body: &[u8]) -> Result<Option<Report>, DecodeError> {
-    let (mut target, mut outcome) = (None, None);
+    let (mut target, mut alive, mut failed) = (None, None, None);
     read_fields("ReportPb", body, |tag, value| {
         match (tag, value) {
-            (tag::report::TARGET, Value::Fixed(hash)) => target = Some(NodeHash(hash)),
-            (tag::report::ALIVE_MS, Value::Varint(age_ms)) => outcome = Some(ProbeOutcome::Alive { age_ms }),
-            (tag::report::FAILED_MS, Value::Varint(age_ms)) => outcome = Some(ProbeOutcome::Failed { age_ms }),
-            (tag::report::TARGET..=tag::report::FAILED_MS, _) => {
-                return Err(DecodeError::NotProtobuf { message: "ReportPb" });
-            }
+            (tag::report::TARGET, Value::Fixed64(hash)) => target = Some(NodeHash(hash)),
+            (tag::report::ALIVE_MS, Value::Varint(age_ms)) => alive = Some(ProbeOutcome::Alive { age_ms }),
+            (tag::report::FAILED_MS, Value::Varint(age_ms)) => failed = Some(ProbeOutcome::Failed { age_ms }),
             _ => {}
         }
         Ok(())
     })?;
-    Ok(target.zip(outcome).map(|(target, outcome)| Report { target, outcome }))
+    Ok(target.zip(alive.xor(failed)).map(|(target, outcome)| Report { target, outcome }))
 }
 
 /// Adds what is valid, as long as there are not too many. Gives how many were left out.
@@ -350,16 +369,24 @@ fn add<T>(list: &mut Vec<T>, item: Option<T>) -> usize {
     }
 }
 
+/// Takes a part of which there is only one, if it is valid and the first. Gives how many were left out.
+fn put<T>(place: &mut Option<T>, part: Option<T>) -> usize {
+    match part.filter(|_| place.is_none()) {
+        Some(part) => {
+            *place = Some(part);
+            0
+        }
+        None => 1,
+    }
+}
+
 fn user_message(bytes: &[u8]) -> Result<UserMessage, DecodeError> {
     let mut message = UserMessage { id: 0, body: Bytes::new(), answers: None };
     read_fields("UserMessagePb", bytes, |tag, value| {
         match (tag, value) {
-            (tag::user_message::ID, Value::Fixed(id)) => message.id = id,
+            (tag::user_message::ID, Value::Fixed64(id)) => message.id = id,
             (tag::user_message::BODY, Value::Bytes(body)) => message.body = Bytes::copy_from_slice(body),
-            (tag::user_message::ANSWERS, Value::Fixed(query)) => message.answers = Some(query),
-            (tag::user_message::ID..=tag::user_message::ANSWERS, _) => {
-                return Err(DecodeError::NotProtobuf { message: "UserMessagePb" });
-            }
+            (tag::user_message::ANSWERS, Value::Fixed64(query)) => message.answers = Some(query),
             _ => {}
         }
         Ok(())
@@ -367,28 +394,30 @@ fn user_message(bytes: &[u8]) -> Result<UserMessage, DecodeError> {
     Ok(message)
 }
 
-fn receipt(bytes: &[u8]) -> Result<Receipt, DecodeError> {
+/// A receipt, and how many ids it is without.
+fn receipt(bytes: &[u8]) -> Result<(Receipt, usize), DecodeError> {
     let mut receipt = Receipt { taken: Vec::new(), refusal: None };
+    let mut skipped = 0;
     read_fields("ReceiptPb", bytes, |tag, value| {
         match (tag, value) {
             (tag::receipt::TAKEN, Value::Bytes(ids)) => {
-                receipt.taken = ids.chunks_exact(8).map(number).take(MAX_MESSAGES).collect();
+                let (taken, left_out) = numbers(ids, MAX_MESSAGES);
+                receipt.taken = taken.collect();
+                skipped += left_out;
             }
             (tag::receipt::REFUSAL, Value::Varint(refusal)) => {
                 receipt.refusal = match uint32(refusal) {
                     0 => None,
                     2 => Some(Refusal::Unproven),
+                    // A reason of a later revision: all that is sure is that trying again later may help.
                     _ => Some(Refusal::Full),
                 };
-            }
-            (tag::receipt::TAKEN..=tag::receipt::REFUSAL, _) => {
-                return Err(DecodeError::NotProtobuf { message: "ReceiptPb" });
             }
             _ => {}
         }
         Ok(())
     })?;
-    Ok(receipt)
+    Ok((receipt, skipped))
 }
 
 /// `None`: it is longer than any that is sent.
@@ -397,15 +426,12 @@ fn broadcast(bytes: &[u8]) -> Result<Option<Broadcast>, DecodeError> {
     let mut is_too_long = false;
     read_fields("BroadcastPb", bytes, |tag, value| {
         match (tag, value) {
-            (tag::broadcast::AUTHOR, Value::Fixed(author)) => broadcast.author = NodeHash(author),
-            (tag::broadcast::ID, Value::Fixed(id)) => broadcast.id = id,
+            (tag::broadcast::AUTHOR, Value::Fixed64(author)) => broadcast.author = NodeHash(author),
+            (tag::broadcast::ID, Value::Fixed64(id)) => broadcast.id = id,
             (tag::broadcast::AGE_MS, Value::Varint(age_ms)) => broadcast.age_ms = uint32(age_ms),
             (tag::broadcast::WAIT_MS, Value::Varint(wait_ms)) => broadcast.wait_ms = Some(uint32(wait_ms)),
             (tag::broadcast::BODY, Value::Bytes(body)) if body.len() > MAX_BROADCAST_BYTES => is_too_long = true,
             (tag::broadcast::BODY, Value::Bytes(body)) => broadcast.body = Bytes::copy_from_slice(body),
-            (tag::broadcast::AUTHOR..=tag::broadcast::BODY, _) => {
-                return Err(DecodeError::NotProtobuf { message: "BroadcastPb" });
-            }
             _ => {}
         }
         Ok(())

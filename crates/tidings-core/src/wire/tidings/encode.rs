@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use crate::id::encoded::{put_nested, put_optional, put_string, put_uint, put_varint};
 use crate::wire::aiocluster::encode::Writer;
+use crate::wire::aiocluster::size::delta_len_of;
 use crate::wire::tidings::{
     Broadcast, Entry, Kind, Message, Named, NodeHash, Packet, ProbeOutcome, Range, Receipt, Refusal, Report, Status,
     UserMessage, tag,
@@ -56,9 +57,13 @@ fn message(message: &Message) -> Vec<u8> {
         message.wants.iter().for_each(|hash| out.extend_from_slice(&hash.0.to_le_bytes()));
     }
     if !message.delta.node_deltas.is_empty() {
-        let mut delta = Writer::default();
-        delta.delta_body(&message.delta);
-        nested(&mut out, tag::message::DELTA, &delta.0);
+        let len = delta_len_of(&message.delta);
+        put_nested(&mut out, tag::message::DELTA, len);
+        // With room for the short fields that follow, so that a long delta is not moved.
+        out.reserve(len + 64);
+        let mut writer = Writer(out);
+        writer.delta_body(&message.delta);
+        out = writer.0;
     }
     if let Some(ask) = message.ask {
         put_hash(&mut out, tag::message::ASK, ask);

@@ -21,7 +21,7 @@ mod hash;
 mod tag;
 
 pub use decode::{Decoded, decode};
-pub(crate) use decode::{decode_known, holds_message};
+pub(crate) use decode::{decode_known, holds_message, signature};
 pub use encode::encode;
 pub(crate) use encode::entry_len;
 pub(crate) use hash::Mixer;

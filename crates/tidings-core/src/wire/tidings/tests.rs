@@ -135,6 +135,36 @@ fn no_node_is_in_two_ranges() {
     assert_eq!((decoded.packet.message.ranges, decoded.skipped_entries), (vec![range(5, 9), range(0, 4)], 2));
 }
 
+/// As for protobuf's own decoders, it counts as a field that nobody knows.
+#[test]
+fn a_field_of_another_type_than_the_schema_s_is_passed_over() {
+    let message = Message { messages: vec![UserMessage { id: 1, body: Bytes::new(), answers: None }], ..plain() };
+    let expected = decode(&bytes_of(message.clone()), &wide());
+    assert!(expected.is_ok());
+    let body = TidingsPacketPb::decode(&bytes_of(message)[..]).unwrap().tidings.unwrap().encode_to_vec();
+    let fixed = [4, 7, 16, 18, 20];
+    let nested = [10, 11, 12, 13, 14, 15, 17, 26, 27, 28];
+    let mut read = 0;
+    for tag in 1..=28u32 {
+        let own_type = if fixed.contains(&tag) { 1 } else { 2 * u32::from(nested.contains(&tag)) };
+        let values: [(u32, &[u8]); 5] =
+            [(0, &[7]), (1, &[7; 8]), (2, &[1, 7]), (3, &[0x0b, 0x0c, 0x10, 7]), (5, &[7; 4])];
+        for (wire_type, value) in values.into_iter().filter(|(wire_type, _)| *wire_type != own_type) {
+            let mut body = body.clone();
+            prost::encoding::encode_varint(u64::from(tag << 3 | wire_type), &mut body);
+            body.extend_from_slice(value);
+            if wire_type == 3 {
+                prost::encoding::encode_varint(u64::from(tag << 3 | 4), &mut body);
+            }
+            let mut bytes = Vec::new();
+            prost::encoding::bytes::encode(tag::TIDINGS, &body, &mut bytes);
+            assert_eq!(decode(&bytes, &wide()), expected, "field {tag} with wire type {wire_type}");
+            read += 1;
+        }
+    }
+    assert_eq!(read, 28 * 4);
+}
+
 #[test]
 fn a_node_of_aiocluster_finds_no_message_in_it() {
     let bytes = bytes_of(plain());

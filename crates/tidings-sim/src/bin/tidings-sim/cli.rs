@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
 use tidings_core::Dialect;
-use tidings_sim::{Checks, Fault, FaultKind, Latency, Report, RunOptions, Scenario, Share, Who};
+use tidings_sim::{Checks, Fault, FaultKind, Latency, Report, RunOptions, Scenario, Share, Who, parse_duration};
 
 use crate::say::say;
 
@@ -26,6 +26,8 @@ pub(crate) enum Command {
     Run(Box<RunArgs>),
     /// Run the scenarios of many seeds, and shrink the first one that fails.
     Swarm(SwarmArgs),
+    /// Run the scenarios of seeds that nobody has run before, in both dialects, and shrink each one that fails.
+    Search(SearchArgs),
     /// Run clusters for a long time, and show their size and traffic day by day.
     Life(LifeArgs),
     /// Compare settings of the failure detector: speed of detection against false alarms.
@@ -71,11 +73,11 @@ pub(crate) struct RunArgs {
     pub(crate) writes: Option<f64>,
 
     /// Time between two gossip rounds.
-    #[arg(long, value_parser = humantime::parse_duration)]
+    #[arg(long, value_parser = parse_duration)]
     pub(crate) interval: Option<Duration>,
 
     /// Duration in virtual time.
-    #[arg(long = "for", value_name = "TIME", value_parser = humantime::parse_duration)]
+    #[arg(long = "for", value_name = "TIME", value_parser = parse_duration)]
     pub(crate) duration: Option<Duration>,
 
     /// Nodes that crash, such as 3 or 10%.
@@ -83,10 +85,11 @@ pub(crate) struct RunArgs {
     pub(crate) crash: Option<Share>,
 
     /// Time of the crash.
-    #[arg(long, value_name = "TIME", default_value = "60s", requires = "crash", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "TIME", default_value = "60s", requires = "crash", value_parser = parse_duration)]
     pub(crate) crash_at: Duration,
 
-    /// Dialect of the nodes.
+    /// Dialect of the nodes. By default tidings, or what the scenario's file or --swarm-seed states: without a word,
+    /// aiocluster.
     #[arg(long, value_name = "aiocluster|tidings", value_parser = dialect)]
     pub(crate) dialect: Option<Dialect>,
 
@@ -142,7 +145,7 @@ pub(crate) struct SwarmArgs {
     pub(crate) jobs: Option<usize>,
 
     /// Stop after this time.
-    #[arg(long = "for", value_name = "TIME", value_parser = humantime::parse_duration)]
+    #[arg(long = "for", value_name = "TIME", value_parser = parse_duration)]
     pub(crate) run_for: Option<Duration>,
 
     /// Dialect of the nodes.
@@ -154,6 +157,29 @@ pub(crate) struct SwarmArgs {
     pub(crate) keep_going: bool,
 
     /// Folder for the shrunk scenario of a failed seed.
+    #[arg(long, value_name = "FOLDER", default_value = ".")]
+    pub(crate) save_to: PathBuf,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct SearchArgs {
+    /// Number of seeds, each in every dialect.
+    #[arg(long, default_value_t = 1_000)]
+    pub(crate) seeds: u64,
+
+    /// Number of parallel runs. By default, the number of processors.
+    #[arg(long)]
+    pub(crate) jobs: Option<usize>,
+
+    /// Stop after this time.
+    #[arg(long = "for", value_name = "TIME", value_parser = parse_duration)]
+    pub(crate) run_for: Option<Duration>,
+
+    /// Search only in this dialect.
+    #[arg(long, value_name = "aiocluster|tidings", value_parser = dialect)]
+    pub(crate) dialect: Option<Dialect>,
+
+    /// Folder for the shrunk scenarios of failed seeds.
     #[arg(long, value_name = "FOLDER", default_value = ".")]
     pub(crate) save_to: PathBuf,
 }
@@ -348,7 +374,7 @@ fn scenario(args: &RunArgs) -> Result<Scenario, Box<dyn Error>> {
     let mut scenario = match (&args.scenario, args.swarm_seed) {
         (Some(file), _) => read(file)?,
         (None, Some(seed)) => tidings_sim::swarm::scenario(seed),
-        (None, None) => Scenario::default(),
+        (None, None) => Scenario::default().speaking(Dialect::Tidings),
     };
     if let Some(dialect) = args.dialect {
         scenario = scenario.speaking(dialect);
@@ -380,7 +406,8 @@ fn set<T>(field: &mut T, value: Option<T>) {
 
 fn print(report: &Report) {
     let rounds = |rounds: Option<f64>| rounds.map_or("never".to_string(), |rounds| format!("{rounds:.0} rounds"));
-    say!("{} nodes for {:.0} s, seed {}", report.nodes, report.virtual_s, report.seed);
+    let Report { nodes, virtual_s, seed, dialect, .. } = report;
+    say!("{nodes} nodes for {virtual_s:.0} s, seed {seed}, dialect {dialect}");
     say!("  converged after  {}", rounds(report.rounds_to_converge));
     if report.rounds_to_heal.is_some() {
         say!("  healed after     {}", rounds(report.rounds_to_heal));
@@ -422,6 +449,22 @@ mod tests {
             assert!(parse(&format!("--crash 1 {flags}")).is_ok(), "{flags}");
         }
         assert!(parse("--nodes 3").is_ok());
+    }
+
+    #[test]
+    fn a_run_is_in_the_dialect_of_tidings_unless_a_scenario_states_another() {
+        let file = std::env::temp_dir().join(format!("tidings-sim-{}.toml", std::process::id()));
+        let dialect_of = |flags: &str| scenario(&parse(flags).unwrap()).unwrap().protocol.dialect;
+        assert_eq!(dialect_of("--nodes 3"), Dialect::Tidings);
+        assert_eq!(dialect_of("--dialect aiocluster"), Dialect::Aiocluster);
+        // What was written down keeps its meaning.
+        assert_eq!(dialect_of("--swarm-seed 390"), Dialect::Aiocluster);
+        for (text, dialect) in [("nodes = 3", Dialect::Aiocluster), ("protocol.dialect = 'tidings'", Dialect::Tidings)]
+        {
+            fs::write(&file, text).unwrap();
+            assert_eq!(dialect_of(&format!("--scenario {}", file.display())), dialect, "{text}");
+        }
+        fs::remove_file(file).unwrap();
     }
 
     #[test]

@@ -1,12 +1,15 @@
 //! The `tidings-sim` command.
 
 mod cli;
+mod features;
 mod frontier;
 mod life;
 mod plot;
+mod pool;
 mod replay;
 mod report;
 mod say;
+mod search;
 mod swarm;
 
 use std::process::ExitCode;
@@ -17,6 +20,7 @@ fn main() -> ExitCode {
     let done = match cli::Cli::parse().command {
         cli::Command::Run(args) => cli::run(&args),
         cli::Command::Swarm(args) => swarm::run(&args),
+        cli::Command::Search(args) => search::run(&args),
         cli::Command::Life(args) => life::run(&args),
         cli::Command::Frontier(args) => frontier::run(&args),
         cli::Command::Report(args) => report::run(&args),

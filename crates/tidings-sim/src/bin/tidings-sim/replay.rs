@@ -1,4 +1,5 @@
-//! The command `replay`: replays a node's recording step by step.
+//! The command `replay`: replays a node's recording step by step, or shows what is recorded if only another version can
+//! replay it.
 
 use std::error::Error;
 use std::fs;
@@ -6,17 +7,23 @@ use std::process::ExitCode;
 
 use tidings_core::{Node, invariants};
 use tidings_sim::PacketText;
-use tidings_sim::record::{End, Input, Recording, ReplayedStep, Step};
+use tidings_sim::record::{End, Input, ReadError, Recording, ReplayedStep, Step, Steps};
 
 use crate::cli::ReplayArgs;
 use crate::say::say;
 
 pub(crate) fn run(args: &ReplayArgs) -> Result<ExitCode, Box<dyn Error>> {
     let bytes = fs::read(&args.file).map_err(|error| format!("{}: {error}", args.file.display()))?;
-    let mut recording = Recording::new(&bytes).map_err(|error| format!("{}: {error}", args.file.display()))?;
+    let of_file = |error| format!("{}: {error}", args.file.display());
+    let steps = Steps::new(&bytes).map_err(of_file)?;
+    let first_written_by = steps.first_written_by();
+    let mut recording = match Recording::new(&bytes) {
+        Ok(recording) => recording,
+        Err(error) => return show_recorded(args, steps, &error, bytes.len()),
+    };
     let mut node = recording.start();
     introduce(&node);
-    let shown_from = args.from.unwrap_or(if args.verbose { 0 } else { u64::MAX });
+    let shown_from = shown_from(args);
     let (mut steps, mut last, mut differing) = (0, None, 0_u64);
     loop {
         let step = match recording.next_step() {
@@ -43,6 +50,9 @@ pub(crate) fn run(args: &ReplayArgs) -> Result<ExitCode, Box<dyn Error>> {
             say!("{difference}");
             fed.packets.iter().for_each(|packet| say!("    now sent: {}", PacketText(packet)));
             differing += 1;
+            if let Some(commit) = first_written_by.filter(|_| differing == 1) {
+                say!("another version may have made the recording; commit {commit} was the first to write its format");
+            }
             if !args.keep_going {
                 return Ok(ExitCode::FAILURE);
             }
@@ -57,11 +67,50 @@ pub(crate) fn run(args: &ReplayArgs) -> Result<ExitCode, Box<dyn Error>> {
         0 => say!("{steps} steps{until}: all outputs match the recording"),
         _ => say!("{steps} steps{until}, {differing} of them with different outputs"),
     }
-    if let End::Truncated { at_byte } = recording.end() {
-        let rest = bytes.len() - at_byte;
+    tell_end(recording.end(), bytes.len());
+    Ok(if differing == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// Shows the steps of a recording that this version cannot replay, and how to replay it.
+fn show_recorded(
+    args: &ReplayArgs,
+    mut recording: Steps<'_>,
+    why: &ReadError,
+    len: usize,
+) -> Result<ExitCode, Box<dyn Error>> {
+    say!("{}: {why}", args.file.display());
+    if let Some(commit) = recording.first_written_by() {
+        say!("    git checkout {commit}");
+        say!("    cargo run --release -p tidings-sim -- replay {}", args.file.display());
+    }
+    let (mut steps, mut last) = (0, None);
+    while let Some(step) = recording.next_step()? {
+        if step.number >= shown_from(args) {
+            say!("{}", title(&step));
+            match &step.output {
+                Some(output) => output.to_string().lines().for_each(|line| say!("    {line}")),
+                None => say!("    no outputs recorded"),
+            }
+        }
+        (steps, last) = (step.number, Some(step.at));
+    }
+    let until = last.map_or_else(String::new, |at| format!(" until {at:?}"));
+    let shown = if shown_from(args) == u64::MAX { "; --verbose shows them" } else { "" };
+    say!("{steps} steps{until} are recorded{shown}");
+    tell_end(recording.end(), len);
+    Ok(ExitCode::FAILURE)
+}
+
+/// The first step to show.
+fn shown_from(args: &ReplayArgs) -> u64 {
+    args.from.unwrap_or(if args.verbose { 0 } else { u64::MAX })
+}
+
+fn tell_end(end: End, len: usize) {
+    if let End::Truncated { at_byte } = end {
+        let rest = len - at_byte;
         say!("the recording is truncated: its last {rest} bytes, from byte {at_byte}, are not a complete record");
     }
-    Ok(if differing == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 fn introduce(node: &Node) {

@@ -8,7 +8,7 @@ use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, value_pars
 
 use super::field::{Field, Given};
 use super::settings::Settings;
-use super::table::{SETTINGS, Setting};
+use super::table::Name;
 
 /// What the command line says.
 #[derive(Clone, Debug)]
@@ -18,7 +18,7 @@ pub(crate) struct AgentArgs {
     /// Print the settings and end.
     pub(crate) print_config: bool,
     /// The settings that were given, each with its words.
-    pub(super) given: Vec<(&'static Setting, Vec<String>)>,
+    pub(super) given: Vec<(Name, Vec<String>)>,
 }
 
 /// The settings that nearly everybody needs; the help shows the others only when it is asked for in full.
@@ -36,7 +36,7 @@ impl Args for AgentArgs {
             .long("print-config")
             .action(ArgAction::SetTrue)
             .help("Print all settings in the format of the file, with their sources, and exit");
-        SETTINGS.iter().fold(command.arg(file).arg(print), |command, setting| command.arg(flag(setting)))
+        Name::all().fold(command.arg(file).arg(print), |command, name| command.arg(flag(name)))
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -46,15 +46,15 @@ impl Args for AgentArgs {
 
 impl FromArgMatches for AgentArgs {
     fn from_arg_matches(matches: &ArgMatches) -> Result<AgentArgs, Error> {
-        let given = |setting: &'static Setting| {
-            let from_command_line = matches.value_source(setting.name) == Some(ValueSource::CommandLine);
-            let words = matches.get_many::<String>(setting.name).filter(|_| from_command_line)?;
-            Some((setting, words.cloned().collect()))
+        let given = |name: Name| {
+            let from_command_line = matches.value_source(name.name) == Some(ValueSource::CommandLine);
+            let words = matches.get_many::<String>(name.name).filter(|_| from_command_line)?;
+            Some((name, words.cloned().collect()))
         };
         Ok(AgentArgs {
             config: matches.get_one("config").cloned(),
             print_config: matches.get_flag("print_config"),
-            given: SETTINGS.iter().filter_map(given).collect(),
+            given: Name::all().filter_map(given).collect(),
         })
     }
 
@@ -64,18 +64,19 @@ impl FromArgMatches for AgentArgs {
     }
 }
 
-fn flag(setting: &'static Setting) -> Arg {
+fn flag(name: Name) -> Arg {
+    let setting = name.setting;
     let check = move |word: &str| {
         let words = [word.to_string()];
         setting.field.put(&mut Settings::default(), Given::Words(&words)).map(|()| word.to_string())
     };
-    let default = setting.field.toml(&mut Settings::default());
+    let default = setting.value(&mut Settings::default());
     let about = setting.help.trim_end_matches('.');
     let help = match default {
         Some(value) if !setting.field.is_list() => format!("{about} [default: {}]", value.trim_matches('"')),
         _ => about.to_string(),
     };
-    let arg = Arg::new(setting.name).long(setting.flag()).value_name(setting.placeholder()).help(help);
+    let arg = Arg::new(name.name).long(name.flag()).value_name(setting.placeholder()).help(help);
     let arg = match setting.section() {
         "" => arg,
         section => arg.help_heading(format!("Options of [{section}]")),
@@ -85,5 +86,5 @@ fn flag(setting: &'static Setting) -> Arg {
         Field::Switch(_) => arg.num_args(0..=1).require_equals(true).default_missing_value("true"),
         _ => arg,
     };
-    arg.value_parser(check).hide_short_help(!COMMON.contains(&setting.name))
+    arg.value_parser(check).hide_short_help(!COMMON.contains(&setting.name)).hide(name.is_former())
 }

@@ -11,8 +11,8 @@ use tidings_tokio::SetError;
 pub(crate) enum ConfigError {
     /// The file cannot be read.
     File { path: PathBuf, source: io::Error },
-    /// It is not TOML.
-    Syntax { path: PathBuf, source: Box<toml::de::Error> },
+    /// It is not TOML. `look_alike`: a character in that line that looks like another.
+    Syntax { path: PathBuf, source: Box<toml::de::Error>, look_alike: Option<char> },
     /// It names a setting that there is not.
     Unknown { path: PathBuf, name: String, hint: String },
     /// A value is none that the setting takes. `subject`: the setting, as it was given.
@@ -26,12 +26,18 @@ pub(crate) enum ConfigError {
 impl fmt::Display for ConfigError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            ConfigError::File { path, source } if source.kind() == io::ErrorKind::InvalidData => {
+                write!(f, "{}: {source}", path.display())
+            }
             ConfigError::File { path, source } => {
                 write!(f, "{}: {source}; use a file that this process can read", path.display())
             }
-            ConfigError::Syntax { path, source } => {
-                let text = source.to_string();
-                write!(f, "{}: {}; --print-config shows the correct format", path.display(), text.trim())
+            ConfigError::Syntax { path, source, look_alike } => {
+                write!(f, "{}: {}; ", path.display(), source.to_string().trim())?;
+                if let Some(c) = look_alike {
+                    write!(f, "the line contains U+{:04X}, which only looks like a blank or a quote; ", u32::from(*c))?;
+                }
+                f.write_str("--print-config shows the correct format")
             }
             ConfigError::Unknown { path, name, hint } => {
                 write!(f, "{}: unknown setting {name}; {hint}", path.display())

@@ -8,10 +8,11 @@ use std::time::Duration;
 
 use tidings_tokio::Dialect;
 use tidings_tokio::core::ParseDialRuleError;
-use tidings_tokio::{Address, DialRule};
+use tidings_tokio::{Address, DialRule, Transport};
 use toml::Value;
 
 use super::settings::{LogFormat, Settings};
+use crate::words::{duration, key_value, list, plain};
 
 /// Finds a value of type `T` among the settings.
 type Place<T> = fn(&mut Settings) -> &mut T;
@@ -20,6 +21,8 @@ type Place<T> = fn(&mut Settings) -> &mut T;
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Field {
     Text(Place<String>),
+    /// A text that many nodes must have alike, so that it stays as it is written.
+    Id(Place<String>),
     OptionalText(Place<Option<String>>),
     Address(Place<Address>),
     OptionalAddress(Place<Option<Address>>),
@@ -39,6 +42,7 @@ pub(crate) enum Field {
     Socket(Place<Option<SocketAddr>>),
     LogFormat(Place<LogFormat>),
     Dialect(Place<Option<Dialect>>),
+    Transport(Place<Transport>),
 }
 
 /// A value as it is given: words of a command line or the environment, or a value of a TOML file.
@@ -61,16 +65,17 @@ impl Field {
     /// What to write instead; nothing has changed.
     pub(crate) fn put(&self, settings: &mut Settings, given: Given<'_>) -> Result<(), String> {
         match self {
-            Field::Text(place) => *place(settings) = text(given)?.to_string(),
-            Field::OptionalText(place) => *place(settings) = Some(text(given)?.to_string()),
+            Field::Text(place) => *place(settings) = plain(text(given)?).to_string(),
+            Field::Id(place) => *place(settings) = text(given)?.to_string(),
+            Field::OptionalText(place) => *place(settings) = Some(plain(text(given)?).to_string()),
             Field::Address(place) => *place(settings) = address(text(given)?)?,
             Field::OptionalAddress(place) => *place(settings) = Some(address(text(given)?)?),
             Field::Addresses(place) => {
-                *place(settings) = texts(given)?.into_iter().map(address).collect::<Result<_, _>>()?;
+                *place(settings) = texts(given)?.into_iter().flat_map(list).map(address).collect::<Result<_, _>>()?;
             }
             Field::Rules(place) => {
                 let rule = |text: &str| text.parse().map_err(|error: ParseDialRuleError| error.to_string());
-                *place(settings) = texts(given)?.into_iter().map(rule).collect::<Result<_, _>>()?;
+                *place(settings) = texts(given)?.into_iter().flat_map(list).map(rule).collect::<Result<_, _>>()?;
             }
             Field::Pairs(place) => *place(settings) = pairs(given)?,
             Field::Time(place) => *place(settings) = time(given)?,
@@ -85,6 +90,7 @@ impl Field {
             Field::Socket(place) => *place(settings) = Some(socket(text(given)?)?),
             Field::LogFormat(place) => *place(settings) = log_format(given)?,
             Field::Dialect(place) => *place(settings) = Some(dialect(given)?),
+            Field::Transport(place) => *place(settings) = transport(given)?,
         }
         Ok(())
     }
@@ -92,12 +98,12 @@ impl Field {
     /// The value in TOML; `None`: it has none.
     pub(crate) fn toml(&self, settings: &mut Settings) -> Option<String> {
         Some(match self {
-            Field::Text(place) => Some(place(settings)).filter(|text| !text.is_empty()).map(|text| quoted(text))?,
+            Field::Text(place) | Field::Id(place) => quoted(place(settings)),
             Field::OptionalText(place) => quoted(place(settings).as_deref()?),
             Field::Address(place) => quoted(&place(settings).to_string()),
             Field::OptionalAddress(place) => quoted(&place(settings).as_ref()?.to_string()),
-            Field::Addresses(place) => list(place(settings)),
-            Field::Rules(place) => list(place(settings)),
+            Field::Addresses(place) => strings(place(settings)),
+            Field::Rules(place) => strings(place(settings)),
             Field::Pairs(place) => {
                 let pairs = place(settings).iter().map(|(key, value)| format!("{} = {}", quoted(key), quoted(value)));
                 match pairs.collect::<Vec<_>>().join(", ") {
@@ -107,23 +113,30 @@ impl Field {
             }
             Field::Time(place) => quoted(&humantime::format_duration(*place(settings)).to_string()),
             Field::OptionalTime(place) => quoted(&humantime::format_duration((*place(settings))?).to_string()),
-            Field::Count(place) | Field::Bounded(place, ..) => place(settings).to_string(),
+            Field::Count(place) | Field::Bounded(place, ..) => integer(*place(settings)),
             Field::Number(place) => place(settings).to_string(),
-            Field::OptionalNumber(place) => (*place(settings))?.to_string(),
+            Field::OptionalNumber(place) => integer((*place(settings))?),
             Field::Decimal(place) => format!("{:?}", place(settings)),
             Field::Switch(place) => place(settings).to_string(),
             Field::File(place) => quoted(&place(settings).as_ref()?.display().to_string()),
             Field::Socket(place) => quoted(&(*place(settings))?.to_string()),
             Field::LogFormat(place) => quoted(&place(settings).to_string()),
             Field::Dialect(place) => quoted(&(*place(settings))?.to_string()),
+            Field::Transport(place) => quoted(&place(settings).to_string()),
         })
     }
 }
 
 /// A TOML list of strings.
-fn list(items: &[impl ToString]) -> String {
+fn strings(items: &[impl ToString]) -> String {
     let items: Vec<_> = items.iter().map(|item| quoted(&item.to_string())).collect();
     format!("[{}]", items.join(", "))
+}
+
+/// A TOML integer, or a string where the number is too large for one.
+fn integer(number: impl ToString) -> String {
+    let digits = number.to_string();
+    if digits.parse::<i64>().is_ok() { digits } else { quoted(&digits) }
 }
 
 /// A TOML string.
@@ -151,22 +164,30 @@ fn texts(given: Given<'_>) -> Result<Vec<&str>, String> {
 }
 
 fn address(text: &str) -> Result<Address, String> {
-    text.parse().map_err(|error: tidings_tokio::core::ParseAddressError| error.to_string())
+    plain(text).parse().map_err(|error: tidings_tokio::core::ParseAddressError| error.to_string())
 }
 
+/// Of a key that is given twice, the last value counts, as with every setting.
 fn pairs(given: Given<'_>) -> Result<Vec<(String, String)>, String> {
+    let mut pairs: Vec<(String, String)> = Vec::new();
+    for (key, value) in pairs_in(given)? {
+        match pairs.iter_mut().find(|(known, _)| *known == key) {
+            Some((_, earlier)) => *earlier = value,
+            None => pairs.push((key, value)),
+        }
+    }
+    Ok(pairs)
+}
+
+fn pairs_in(given: Given<'_>) -> Result<Vec<(String, String)>, String> {
     match given {
-        Given::Words(words) => words
-            .iter()
-            .map(|word| {
-                let (key, value) = word.split_once('=').ok_or("write KEY=VALUE, such as role=web")?;
-                Ok((key.to_string(), value.to_string()))
-            })
-            .collect(),
+        Given::Words(words) => words.iter().map(|word| key_value(word)).collect(),
         Given::Toml(value) => {
             let wanted = || r#"write a table of strings, such as { role = "web" }"#.to_string();
-            let pair =
-                |(key, value): (&String, &Value)| Ok((key.clone(), value.as_str().ok_or_else(wanted)?.to_string()));
+            let pair = |(key, value): (&String, &Value)| match &**key {
+                "" => Err("a key must not be empty".to_string()),
+                _ => Ok((key.clone(), value.as_str().ok_or_else(wanted)?.to_string())),
+            };
             value.as_table().ok_or_else(wanted)?.iter().map(pair).collect()
         }
     }
@@ -175,15 +196,31 @@ fn pairs(given: Given<'_>) -> Result<Vec<(String, String)>, String> {
 fn time(given: Given<'_>) -> Result<Duration, String> {
     let wanted = r#"write a time with its unit, such as "200ms", "1s" or "2h""#;
     let text = text(given).map_err(|_| wanted.to_string())?;
-    humantime::parse_duration(text).map_err(|error| format!("{error}; {wanted}"))
+    duration(text).map_err(|error| format!("{error}; {wanted}"))
 }
 
-fn whole<T: TryFrom<i64> + FromStr>(given: Given<'_>) -> Result<T, String> {
-    match given {
-        Given::Words(words) => words.last().and_then(|word| word.parse().ok()),
-        Given::Toml(value) => value.as_integer().and_then(|number| number.try_into().ok()),
+/// One number or keyword, with or without quotes in TOML.
+fn scalar(given: Given<'_>) -> String {
+    match text(given) {
+        Ok(text) => plain(text).to_string(),
+        Err(_) => match given {
+            Given::Words(_) => String::new(),
+            Given::Toml(value) => value.to_string(),
+        },
     }
-    .ok_or_else(|| "write a whole number without a sign".to_string())
+}
+
+fn whole<T: FromStr>(given: Given<'_>) -> Result<T, String> {
+    let text = scalar(given).replace('_', "");
+    text.parse().map_err(|_| {
+        let digits = text.trim_start_matches('-');
+        let advice = match !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit()) {
+            true if digits == text => "the number is too large",
+            true => "write a whole number without a sign",
+            false => "write a whole number in digits, such as 65536",
+        };
+        advice.to_string()
+    })
 }
 
 fn bounded(given: Given<'_>, range: RangeInclusive<usize>) -> Result<usize, String> {
@@ -192,28 +229,21 @@ fn bounded(given: Given<'_>, range: RangeInclusive<usize>) -> Result<usize, Stri
 }
 
 fn decimal(given: Given<'_>) -> Result<f64, String> {
-    match given {
-        Given::Words(words) => words.last().and_then(|word| word.parse().ok()),
-        Given::Toml(Value::Integer(number)) => i32::try_from(*number).ok().map(f64::from),
-        Given::Toml(value) => value.as_float(),
-    }
-    .ok_or_else(|| "write a number, such as 8.0".to_string())
+    let number = scalar(given).replace('_', "").parse().ok();
+    number.filter(|number: &f64| number.is_finite()).ok_or_else(|| "write a number, such as 8.0".to_string())
 }
 
 fn switch(given: Given<'_>) -> Result<bool, String> {
-    match given {
-        Given::Words(words) => words.last().and_then(|word| word.parse().ok()),
-        Given::Toml(value) => value.as_bool(),
-    }
-    .ok_or_else(|| "write true or false".to_string())
+    scalar(given).to_lowercase().parse().map_err(|_| "write true or false".to_string())
 }
 
 fn file(given: Given<'_>) -> Result<PathBuf, String> {
-    let path = text(given)?;
+    let path = plain(text(given)?);
     if path.is_empty() { Err("write the path of a file".to_string()) } else { Ok(path.into()) }
 }
 
 pub(crate) fn socket(text: &str) -> Result<SocketAddr, String> {
+    let text = plain(text);
     match text.strip_prefix("localhost:") {
         Some(port) => port.parse().map(|port| SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), port)).ok(),
         None => text.parse().ok(),
@@ -222,15 +252,24 @@ pub(crate) fn socket(text: &str) -> Result<SocketAddr, String> {
 }
 
 fn dialect(given: Given<'_>) -> Result<Dialect, String> {
-    match text(given)? {
+    match &*scalar(given).to_lowercase() {
         "tidings" => Ok(Dialect::Tidings),
         "aiocluster" => Ok(Dialect::Aiocluster),
         _ => Err("write tidings or aiocluster, or leave it out to allow both".to_string()),
     }
 }
 
+fn transport(given: Given<'_>) -> Result<Transport, String> {
+    match &*scalar(given).to_lowercase() {
+        "auto" => Ok(Transport::Auto),
+        "tcp" => Ok(Transport::Tcp),
+        "udp" => Ok(Transport::Udp),
+        _ => Err("write auto, tcp or udp".to_string()),
+    }
+}
+
 fn log_format(given: Given<'_>) -> Result<LogFormat, String> {
-    match text(given)? {
+    match &*scalar(given).to_lowercase() {
         "text" => Ok(LogFormat::Text),
         "json" => Ok(LogFormat::Json),
         _ => Err("write text or json".to_string()),

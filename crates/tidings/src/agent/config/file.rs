@@ -1,36 +1,51 @@
 //! Reads the settings file.
 
-use std::fs;
 use std::path::Path;
 
 use toml::{Table, Value};
 
 use super::error::ConfigError;
-use super::table::{SETTINGS, Setting};
+use super::table::{Name, SETTINGS};
+use crate::words;
 
 /// Names at least this much alike (1.0: the same) may be meant for one another.
 const ALIKE: f64 = 0.7;
 
-/// Every setting that the file gives.
-pub(super) fn read(path: &Path) -> Result<Vec<(&'static Setting, Value)>, ConfigError> {
-    let text = fs::read_to_string(path).map_err(|source| ConfigError::File { path: path.into(), source })?;
-    let table: Table =
-        text.parse().map_err(|source| ConfigError::Syntax { path: path.into(), source: Box::new(source) })?;
+/// The text of the file.
+pub(super) fn read(path: &Path) -> Result<String, ConfigError> {
+    words::read(path).map_err(|source| ConfigError::File { path: path.into(), source })
+}
+
+/// Every setting that the text of the file gives, those by former names first.
+pub(super) fn settings(path: &Path, text: &str) -> Result<Vec<(Name, Value)>, ConfigError> {
+    let table: Table = text.parse().map_err(|source: toml::de::Error| {
+        let look_alike = source.span().and_then(|span| words::look_alike(line_at(text, span.start)));
+        ConfigError::Syntax { path: path.into(), source: Box::new(source), look_alike }
+    })?;
     let mut found = Vec::new();
     collect("", table, &mut found).map_err(|name| ConfigError::Unknown {
         path: path.into(),
         hint: hint(&name),
         name,
     })?;
+    found.sort_by_key(|(name, _)| !name.is_former());
     Ok(found)
 }
 
+/// The line that holds the byte at `at`.
+fn line_at(text: &str, at: usize) -> &str {
+    let (before, after) = text.split_at_checked(at).unwrap_or((text, ""));
+    let begin = before.rfind('\n').map_or(0, |end| end + 1);
+    let end = after.find('\n').map_or(text.len(), |length| before.len() + length);
+    &text[begin..end]
+}
+
 /// Adds what is in a section to `found`; fails with the name of something that there is not.
-fn collect(section: &str, table: Table, found: &mut Vec<(&'static Setting, Value)>) -> Result<(), String> {
+fn collect(section: &str, table: Table, found: &mut Vec<(Name, Value)>) -> Result<(), String> {
     for (key, value) in table {
         let name = if section.is_empty() { key } else { format!("{section}.{key}") };
-        match (SETTINGS.iter().find(|setting| setting.name == name), value) {
-            (Some(setting), value) => found.push((setting, value)),
+        match (Name::all().find(|known| known.name == name), value) {
+            (Some(name), value) => found.push((name, value)),
             (None, Value::Table(inner)) if is_section(&name) => collect(&name, inner, found)?,
             (None, _) => return Err(name),
         }

@@ -2,6 +2,7 @@
 //! defaults.
 
 mod args;
+pub(crate) mod environment;
 mod error;
 mod field;
 mod file;
@@ -11,30 +12,22 @@ mod table;
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::mem::discriminant;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 pub(crate) use self::args::AgentArgs;
+pub(crate) use self::environment::Environment;
 pub(crate) use self::error::ConfigError;
-use self::field::Given;
 pub(crate) use self::field::socket;
+use self::field::{Field, Given};
 pub(crate) use self::print::print;
 pub(crate) use self::settings::{HttpSettings, LogFormat, LogSettings, Settings};
-use self::table::{SETTINGS, Setting};
-
-/// What else has a meaning; the last is for the commands that call an agent.
-const OTHER_ENV: [&str; 3] = [TOKEN_ENV, CONFIG_ENV, "TIDINGS_API"];
-
-/// Variables at least this much alike (1.0: the same) are one meant for the other.
-const SLIP: f64 = 0.85;
+use self::table::{Name, SETTINGS};
+use super::log;
+use crate::words::plain;
 
 const LONGEST_HTTP_TIMEOUT: Duration = Duration::from_secs(86_400);
-
-/// The variable that names the file.
-const CONFIG_ENV: &str = "TIDINGS_CONFIG";
-
-/// The variable that holds the API's token itself.
-pub(crate) const TOKEN_ENV: &str = "TIDINGS_HTTP_TOKEN";
 
 /// Where a value comes from.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -69,45 +62,89 @@ impl fmt::Display for Origin {
 pub(crate) struct Loaded {
     pub(crate) settings: Settings,
     origins: BTreeMap<&'static str, Origin>,
+    /// What was taken in one way and may have been meant in another, each in a sentence for the log.
+    pub(crate) doubts: Vec<String>,
+    /// The former names that were used, each with its source.
+    former: Vec<(Name, Origin)>,
 }
 
 impl Loaded {
-    /// Reads the file, if one is named, and puts environment and flags above it. `env` gives a variable of the
-    /// environment.
-    pub(crate) fn from(args: &AgentArgs, env: impl Fn(&str) -> Option<String>) -> Result<Loaded, ConfigError> {
+    /// Reads the file, if one is named, and puts environment and flags above it.
+    pub(crate) fn from(args: &AgentArgs, environment: &Environment) -> Result<Loaded, ConfigError> {
         let mut loaded = Loaded::default();
-        let path = args.config.clone().or_else(|| Some(env(CONFIG_ENV)?.into()));
+        let path = match &args.config {
+            Some(path) => Some(path.clone()),
+            None => environment.get(environment::CONFIG)?.map(|path| plain(path).into()),
+        };
         if let Some(path) = path.filter(|path| !path.as_os_str().is_empty()) {
-            loaded.read_file(&path)?;
+            loaded.read_text(&path, &file::read(&path)?)?;
         }
-        for setting in SETTINGS {
-            let variable = setting.env();
-            // A variable that is set to nothing is a template that was not filled in.
-            if let Some(text) = env(&variable).filter(|text| !text.is_empty()) {
-                let words: Vec<String> = match setting.field.is_list() {
-                    true => text.split(',').map(|word| word.trim().to_string()).collect(),
-                    false => vec![text],
+        loaded.take_rust_log(environment)?;
+        for name in Name::all() {
+            let variable = name.env();
+            if let Some(text) = environment.get(&variable)? {
+                let words = match name.setting.field {
+                    Field::Pairs(_) => parts(text),
+                    _ => vec![text.to_string()],
                 };
-                loaded.put(setting, Given::Words(&words), Origin::Environment(variable))?;
+                loaded.put(name, Given::Words(&words), Origin::Environment(variable))?;
             }
         }
-        for (setting, words) in &args.given {
-            loaded.put(setting, Given::Words(words), Origin::Flag(setting.flag()))?;
+        for (name, words) in &args.given {
+            loaded.put(*name, Given::Words(words), Origin::Flag(name.flag()))?;
         }
+        let slip = |(variable, meant)| {
+            format!("the variable {variable} is not a setting and has no effect; did you mean {meant}?")
+        };
+        loaded.doubts.extend(environment.slips().map(slip));
+        loaded.doubt_ends();
         Ok(loaded)
     }
 
-    /// Variables that are none of ours and look like a slip of the pen, each with what may have been meant. They are no
-    /// errors: Kubernetes makes variables of its own for a service that is named tidings.
-    pub(crate) fn slips(variables: impl Iterator<Item = String>) -> Vec<(String, String)> {
-        let known: Vec<String> = SETTINGS.iter().map(Setting::env).chain(OTHER_ENV.map(str::to_string)).collect();
-        let meant = |variable: &String| {
-            let likeness = |candidate: &String| strsim::normalized_levenshtein(candidate, variable);
-            let nearest = known.iter().max_by(|a, b| likeness(a).total_cmp(&likeness(b)))?;
-            (likeness(nearest) >= SLIP && nearest != variable).then(|| nearest.clone())
+    /// Takes what `RUST_LOG` says of this program. It is set for others, too.
+    fn take_rust_log(&mut self, environment: &Environment) -> Result<(), ConfigError> {
+        const RUST_LOG: &str = "RUST_LOG";
+        let filter = match environment.get(RUST_LOG) {
+            Ok(Some(filter)) => filter,
+            Ok(None) => return Ok(()),
+            Err(error) => {
+                self.doubts.push(format!("{error}; it has no effect"));
+                return Ok(());
+            }
         };
-        let ours = variables.filter(|variable| variable.starts_with("TIDINGS_"));
-        ours.filter_map(|variable| Some((variable.clone(), meant(&variable)?))).collect()
+        match (log::own_part(plain(filter)), Name::all().find(|name| name.name == "log.filter")) {
+            (own, Some(name)) if !own.is_empty() => {
+                self.put(name, Given::Words(&[own]), Origin::Environment(RUST_LOG.to_string()))
+            }
+            _ => {
+                let doubt = format!(
+                    "{RUST_LOG} is {filter:?}, which names no level and no target of tidings, and has no effect"
+                );
+                self.doubts.push(doubt);
+                Ok(())
+            }
+        }
+    }
+
+    /// Doubts texts that stay as they are given although they begin or end with a blank or stand in quotes.
+    fn doubt_ends(&mut self) {
+        let is_odd = |text: &str| plain(text) != text;
+        let cluster_id = &self.settings.protocol.cluster_id;
+        let doubt = |subject: String, text: &str| {
+            format!("{subject} is {text:?}; are the blanks or quotes at its ends part of it?")
+        };
+        let mut doubts = Vec::new();
+        if is_odd(cluster_id) {
+            doubts.push(doubt(self.subject("cluster_id"), cluster_id));
+        }
+        // In a file, the quotes around a value show where it ends.
+        if !matches!(self.origin("key_values"), Some(Origin::File(_))) {
+            let odd = self.settings.key_values.iter().filter(|(_, value)| is_odd(value));
+            doubts.extend(
+                odd.map(|(key, value)| doubt(format!("{}: the value of {key:?}", self.subject("key_values")), value)),
+            );
+        }
+        self.doubts.extend(doubts);
     }
 
     /// Where a setting comes from; `None`: it is the default.
@@ -120,13 +157,40 @@ impl Loaded {
         matches!(self.origin(name), Some(Origin::Flag(_)))
     }
 
+    /// Lets the settings be checked on another machine than they are for: many nodes may share them, each with a name of
+    /// its own. Takes out the files that are not here, and gives their settings' names and paths.
+    pub(crate) fn be_a_template(&mut self) -> Vec<(&'static str, PathBuf)> {
+        if self.lacks_a_name() {
+            self.settings.name = "any".to_string();
+        }
+        let settings = &mut self.settings;
+        let absent = SETTINGS.iter().filter_map(|setting| match setting.field {
+            Field::File(place) => Some((setting.name, place(settings).clone().filter(|file| !file.exists())?)),
+            _ => None,
+        });
+        let absent: Vec<_> = absent.collect();
+        for (name, _) in &absent {
+            match *name {
+                "http.token_file" => settings.http.token_file = None,
+                "key_file" => settings.key_file = None,
+                // Of the three for TLS, one that is not named is missing on every machine.
+                _ => settings.tls.without_files(),
+            }
+        }
+        absent
+    }
+
+    fn lacks_a_name(&self) -> bool {
+        self.settings.name.is_empty() && self.origin("name").is_none()
+    }
+
     /// What no setting says by itself.
     ///
     /// # Errors
     ///
     /// A setting is missing, or does not go with the others.
     pub(crate) fn check(&self, has_token: bool) -> Result<(), ConfigError> {
-        if self.settings.name.is_empty() && self.origin("name").is_none() {
+        if self.lacks_a_name() {
             let advice =
                 "every node needs a unique name; set it with --name, TIDINGS_NAME, or name in the file".to_string();
             return Err(ConfigError::Missing { name: "name", advice });
@@ -168,22 +232,62 @@ impl Loaded {
         self.origin(name).map_or_else(|| name.to_string(), |origin| origin.subject(name))
     }
 
-    fn read_file(&mut self, path: &Path) -> Result<(), ConfigError> {
-        for (setting, value) in file::read(path)? {
-            self.put(setting, Given::Toml(&value), Origin::File(path.to_path_buf()))?;
+    /// Takes the settings from the text of the file at `path`.
+    pub(crate) fn read_text(&mut self, path: &Path, text: &str) -> Result<(), ConfigError> {
+        for (name, value) in file::settings(path, text)? {
+            self.put(name, Given::Toml(&value), Origin::File(path.to_path_buf()))?;
         }
         Ok(())
     }
 
-    fn put(&mut self, setting: &'static Setting, given: Given<'_>, origin: Origin) -> Result<(), ConfigError> {
+    fn put(&mut self, name: Name, given: Given<'_>, origin: Origin) -> Result<(), ConfigError> {
+        let setting = name.setting;
+        let least = self.given_beside(name, &origin);
         setting.field.put(&mut self.settings, given).map_err(|advice| ConfigError::Value {
-            subject: origin.subject(setting.name),
+            subject: origin.subject(name.name),
             value: shown(given),
             advice,
         })?;
+        if let (Some(least), Field::Time(place)) = (least, setting.field) {
+            let time = place(&mut self.settings);
+            *time = least.max(*time);
+        }
+        if name.is_former() {
+            self.doubts.push(deprecation(name, &origin));
+            self.former.push((name, origin.clone()));
+        }
         self.origins.insert(setting.name, origin);
         Ok(())
     }
+
+    /// The time that another former name of the same setting has given in the same source.
+    fn given_beside(&mut self, name: Name, origin: &Origin) -> Option<Duration> {
+        let is_beside = |(other, from): &(Name, Origin)| {
+            other.setting.name == name.setting.name && discriminant(from) == discriminant(origin)
+        };
+        match name.setting.field {
+            Field::Time(place) if name.is_former() && self.former.iter().any(is_beside) => {
+                Some(*place(&mut self.settings))
+            }
+            _ => None,
+        }
+    }
+}
+
+/// What to write instead of a former name, as it was given.
+fn deprecation(name: Name, origin: &Origin) -> String {
+    let present = Name { name: name.setting.name, setting: name.setting };
+    let present = match origin {
+        Origin::File(_) => present.name.to_string(),
+        Origin::Environment(_) => present.env(),
+        Origin::Flag(_) => format!("--{}", present.flag()),
+    };
+    format!("{} is a former name, and still works; write {present} instead", origin.subject(name.name))
+}
+
+/// The pairs of a variable, which commas separate.
+fn parts(text: &str) -> Vec<String> {
+    plain(text).split(',').map(str::trim).filter(|part| !part.is_empty()).map(str::to_string).collect()
 }
 
 /// A value for an error's text, cut where it is long.

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use super::table::SETTINGS;
-use super::{Loaded, TOKEN_ENV};
+use super::{Loaded, environment};
 
 /// Each setting with what it is for, its value, and where that comes from if it is no default. What has no value is
 /// shown as a comment.
@@ -17,14 +17,16 @@ pub(crate) fn print(loaded: &Loaded, token_in_env: bool) -> String {
             let _ = write!(text, "\n[{section}]\n");
         }
         let _ = writeln!(text, "\n# {}", setting.help);
-        let _ = match setting.field.toml(&mut settings) {
+        let _ = match setting.value(&mut settings) {
             Some(value) => write!(text, "{} = {value}", setting.key()),
             None => write!(text, "#{} = {}", setting.key(), setting.example),
         };
         if let Some(origin) = loaded.origin(setting.name) {
+            // A comment ends with its line, and a path may hold a line break.
+            let origin: String = origin.to_string().chars().map(|c| if c.is_control() { '?' } else { c }).collect();
             let _ = write!(text, "  # from {origin}");
         } else if setting.name == "http.token_file" && token_in_env {
-            let _ = write!(text, "  # not used: the token is in {TOKEN_ENV}");
+            let _ = write!(text, "  # not used: the token is in {}", environment::TOKEN);
         }
         text.push('\n');
     }

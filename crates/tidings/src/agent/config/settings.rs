@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use tidings_tokio::{Address, Config, NodeId};
+use tidings_tokio::{Address, Config, NodeId, Transport};
 
 use crate::agent::http::server::Patience;
 
@@ -17,6 +17,10 @@ pub(crate) struct Settings {
     pub(crate) advertise: Option<Address>,
     pub(crate) generation: Option<u64>,
     pub(crate) seeds: Vec<Address>,
+    pub(crate) transport: Transport,
+    pub(crate) max_datagram_bytes: usize,
+    /// `None`: the cluster has no key.
+    pub(crate) key_file: Option<PathBuf>,
     pub(crate) key_values: Vec<(String, String)>,
     /// The protocol's; of its `node_id` and `seeds` nothing is used.
     pub(crate) protocol: Config,
@@ -44,6 +48,13 @@ impl TlsSettings {
     /// Whether connections are to be encrypted.
     pub(crate) fn is_on(&self) -> bool {
         self.certificates.is_some()
+    }
+
+    /// Without TLS, if that has all of its files.
+    pub(crate) fn without_files(&mut self) {
+        if let TlsSettings { certificates: Some(_), key: Some(_), authorities: Some(_), .. } = self {
+            (self.certificates, self.key, self.authorities) = (None, None, None);
+        }
     }
 }
 
@@ -99,6 +110,9 @@ impl Default for Settings {
             advertise: None,
             generation: None,
             seeds: Vec::new(),
+            transport: Transport::Auto,
+            max_datagram_bytes: 1_200,
+            key_file: None,
             key_values: Vec::new(),
             protocol: Config::new(NodeId::new("", 0, listen.clone())),
             listen,

@@ -2,9 +2,11 @@
 //! environment variables, the file and the help are generated from it.
 
 use super::field::Field::{
-    self, Address, Addresses, Bounded, Count, Decimal, File, Number, OptionalAddress, OptionalNumber, OptionalText,
+    self, Address, Addresses, Bounded, Count, Decimal, File, Id, Number, OptionalAddress, OptionalNumber, OptionalText,
     OptionalTime, Pairs, Rules, Socket, Switch, Text, Time,
 };
+
+use super::settings::Settings;
 
 /// One setting.
 #[derive(Debug)]
@@ -18,20 +20,55 @@ pub(crate) struct Setting {
     pub(crate) field: Field,
 }
 
-/// Where a name differs from what the rules of `flag` and `env` make of it.
+/// Where a flag differs from what the rule makes of the name.
 const FLAGS: [(&str, &str); 3] = [("seeds", "seed"), ("key_values", "set"), ("http.listen", "http")];
-const ENVS: [(&str, &str); 1] = [("log.filter", "RUST_LOG")];
 
-impl Setting {
+/// Former names of settings, each with the present one. They still work. Where two became one, the longer time counts.
+const FORMER: [(&str, &str); 4] = [
+    ("read_timeout", "packet_timeout"),
+    ("write_timeout", "packet_timeout"),
+    ("inbound_timeout", "exchange_timeout"),
+    ("tls.server_only", "tls.server_auth_only"),
+];
+
+/// A name by which a setting can be given.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Name {
+    pub(crate) name: &'static str,
+    pub(crate) setting: &'static Setting,
+}
+
+impl Name {
+    /// All of them, former names first, so that a present one wins over them.
+    pub(crate) fn all() -> impl Iterator<Item = Name> {
+        let of = |name: &str| SETTINGS.iter().find(move |setting| setting.name == name);
+        let former = FORMER.iter().filter_map(move |(name, now)| Some(Name { name, setting: of(now)? }));
+        former.chain(SETTINGS.iter().map(|setting| Name { name: setting.name, setting }))
+    }
+
+    pub(crate) fn is_former(&self) -> bool {
+        self.name != self.setting.name
+    }
+
     /// The flag, without its dashes.
     pub(crate) fn flag(&self) -> String {
-        renamed(&FLAGS, self.name).map_or_else(|| self.name.replace(['.', '_'], "-"), str::to_string)
+        let other = FLAGS.iter().find(|(name, _)| *name == self.name);
+        other.map_or_else(|| self.name.replace(['.', '_'], "-"), |(_, flag)| flag.to_string())
     }
 
     /// The environment's variable.
     pub(crate) fn env(&self) -> String {
-        renamed(&ENVS, self.name)
-            .map_or_else(|| format!("TIDINGS_{}", self.name.replace('.', "_").to_uppercase()), str::to_string)
+        format!("TIDINGS_{}", self.name.replace('.', "_").to_uppercase())
+    }
+}
+
+impl Setting {
+    /// Its value in TOML; `None`: it has none.
+    pub(crate) fn value(&self, settings: &mut Settings) -> Option<String> {
+        let value = self.field.toml(settings)?;
+        // An empty text is one, but not an empty name.
+        let is_none = matches!(self.field, Text(_)) && !self.example.is_empty() && value == r#""""#;
+        (!is_none).then_some(value)
     }
 
     /// The section of the file that it stands in; empty for the top.
@@ -47,7 +84,7 @@ impl Setting {
     /// What stands for the value in the help.
     pub(crate) fn placeholder(&self) -> &'static str {
         match self.field {
-            Text(_) | OptionalText(_) => "TEXT",
+            Text(_) | Id(_) | OptionalText(_) => "TEXT",
             Address(_) | OptionalAddress(_) | Addresses(_) => "HOST:PORT",
             Rules(_) => "NETWORK",
             Pairs(_) => "KEY=VALUE",
@@ -58,12 +95,9 @@ impl Setting {
             Socket(_) => "IP:PORT",
             Field::LogFormat(_) => "text|json",
             Field::Dialect(_) => "tidings|aiocluster",
+            Field::Transport(_) => "auto|tcp|udp",
         }
     }
-}
-
-fn renamed(names: &'static [(&str, &str)], name: &str) -> Option<&'static str> {
-    names.iter().find(|(from, _)| *from == name).map(|(_, to)| *to)
 }
 
 const fn row(name: &'static str, help: &'static str, field: Field) -> Setting {
@@ -84,16 +118,20 @@ pub(crate) const SETTINGS: &[Setting] = &[
         r#""node1.example:7000""#, OptionalAddress(|s| &mut s.advertise)),
     row("seeds", "Nodes to contact first. A host name may resolve to many nodes, as with a Kubernetes headless service.",
         Addresses(|s| &mut s.seeds)),
+    row("transport", "What carries gossip. auto: UDP for short packets, where it gets through, and TCP for all else. tcp: only TCP. udp: as auto, and the port must be free for UDP.",
+        Field::Transport(|s| &mut s.transport)),
     row("dial_allowed", "Networks and ports that this node may dial, including seeds, such as 10.0.0.0/8:7000. Empty allows all.",
         Rules(|s| &mut s.protocol.dial_allowed)),
     row("cluster_id", "The cluster's id. Nodes with different ids never exchange data.",
-        Text(|s| &mut s.protocol.cluster_id)),
+        Id(|s| &mut s.protocol.cluster_id)),
     without_default("dialect", "Fixes the dialect. By default, the cluster speaks tidings, and switches to aiocluster while a Python node is live.",
         r#""tidings""#, Field::Dialect(|s| &mut s.protocol.dialect)),
     without_default("generation", "A number that must be higher at every start. By default, the wall clock in nanoseconds.",
         "1", OptionalNumber(|s| &mut s.generation)),
     row("strict_node_names", "Over TLS, require each node's name to equal its tls.name. Use the same value on all nodes.",
         Switch(|s| &mut s.protocol.strict_node_names)),
+    without_default("key_file", "File with the cluster's key, which all members need: see 'tidings keygen'. It encrypts gossip and keeps everybody else out.",
+        r#""/etc/tidings/key""#, File(|s| &mut s.key_file)),
     row("key_values", "This node's initial key-values.", Pairs(|s| &mut s.key_values)),
     row("gossip_interval", "Time between two gossip rounds, 1ms to 1h.", Time(|s| &mut s.protocol.gossip_interval)),
     row("gossip_count", "Number of live nodes to contact in each round, 1 to 64.", Count(|s| &mut s.protocol.gossip_count)),
@@ -101,6 +139,8 @@ pub(crate) const SETTINGS: &[Setting] = &[
         Time(|s| &mut s.protocol.marked_for_deletion_grace_period)),
     row("max_payload_size", "Maximum size of a packet in bytes, 4096 to 16 MiB (512 with dialect = aiocluster). Use the same value on all nodes.",
         Count(|s| &mut s.protocol.max_payload_size)),
+    row("max_datagram_bytes", "Maximum size of a packet over UDP in bytes, 256 to 65507, without the headers of IP and UDP. Longer ones go over TCP.",
+        Count(|s| &mut s.max_datagram_bytes)),
     row("max_concurrent_gossip", "Maximum number of exchanges that this node opens at the same time, 1 to 4096.",
         Count(|s| &mut s.protocol.max_concurrent_gossip)),
     row("connect_timeout", "Time limit for reaching a peer: name resolution, connection and TLS handshake.",

@@ -20,8 +20,8 @@ fn args(words: &[&str]) -> Result<AgentArgs, String> {
 }
 
 fn load(words: &[&str], env: &[(&str, &str)]) -> Result<Loaded, String> {
-    let env = |name: &str| env.iter().find(|(known, _)| *known == name).map(|(_, value)| value.to_string());
-    Loaded::from(&args(words)?, env).map_err(|error| error.to_string())
+    let environment = env.iter().map(|(name, value)| (name.to_string(), value.into())).collect();
+    Loaded::from(&args(words)?, &environment).map_err(|error| error.to_string())
 }
 
 /// A file in the tests' own folder; removed at the end.
@@ -116,23 +116,55 @@ fn flags_win_over_the_environment_and_that_over_the_file() {
 }
 
 #[test]
+fn former_names_still_work_and_are_told_of() {
+    let file = TemporaryFile::new("former", "write_timeout = '2s'\nread_timeout = '5s'\n[tls]\nserver_only = true");
+    let loaded = load(&["--config", file.path()], &[("TIDINGS_INBOUND_TIMEOUT", "20s")]).unwrap();
+    let times = |loaded: &Loaded| {
+        let timeouts = &loaded.settings.protocol.exchange_timeouts;
+        (timeouts.packet.as_secs(), timeouts.total.as_secs())
+    };
+    assert_eq!(times(&loaded), (5, 20), "the longer of the two that became one");
+    assert!(loaded.settings.tls.server_auth_only);
+    let mut told = loaded.doubts.clone();
+    told.sort();
+    let is_former = "is a former name, and still works";
+    let expected = [
+        format!("{}: read_timeout {is_former}; write packet_timeout instead", file.path()),
+        format!("{}: tls.server_only {is_former}; write tls.server_auth_only instead", file.path()),
+        format!("{}: write_timeout {is_former}; write packet_timeout instead", file.path()),
+        format!("TIDINGS_INBOUND_TIMEOUT {is_former}; write TIDINGS_EXCHANGE_TIMEOUT instead"),
+    ];
+    assert_eq!(told, expected);
+
+    // What wins over the file wins over its former names, and a present name over a former one beside it.
+    let flags = ["--config", file.path(), "--read-timeout", "1s", "--tls-server-only=false"];
+    let loaded = load(&flags, &[]).unwrap();
+    assert_eq!((times(&loaded).0, loaded.settings.tls.server_auth_only), (1, false));
+    let loaded = load(&["--packet-timeout", "1s", "--write-timeout", "4s"], &[]).unwrap();
+    assert_eq!(times(&loaded).0, 1);
+    let error = load(&["--write-timeout", "soon"], &[]).map(drop).unwrap_err();
+    assert!(error.contains("--write-timeout"), "{error}");
+}
+
+#[test]
 fn every_setting_has_a_flag_and_a_variable_of_its_own() {
-    let mut names: Vec<String> = SETTINGS.iter().flat_map(|setting| [setting.flag(), setting.env()]).collect();
+    let mut names: Vec<String> = Name::all().flat_map(|name| [name.flag(), name.env()]).collect();
     let count = names.len();
     names.sort_unstable();
     names.dedup();
     assert_eq!(names.len(), count);
-    assert!(!names.iter().any(|name| [TOKEN_ENV, CONFIG_ENV].contains(&name.as_str())));
-    for setting in SETTINGS {
+    assert!(!names.iter().any(|name| [environment::TOKEN, environment::CONFIG].contains(&name.as_str())));
+    for name in Name::all() {
+        let setting = name.setting;
         // The value that it has, or could have, is taken by flag and variable.
-        let value = setting.field.toml(&mut Settings::default()).unwrap_or(setting.example.to_string());
+        let value = setting.value(&mut Settings::default()).unwrap_or(setting.example.to_string());
         if setting.field.is_list() {
             continue;
         }
         let value = value.trim_matches('"');
-        let by_flag = load(&[&format!("--{}={value}", setting.flag())], &[]).unwrap();
-        let by_variable = load(&[], &[(&setting.env(), value)]).unwrap();
-        assert_eq!(format!("{:?}", by_flag.settings), format!("{:?}", by_variable.settings), "{}", setting.name);
+        let by_flag = load(&[&format!("--{}={value}", name.flag())], &[]).unwrap();
+        let by_variable = load(&[], &[(&name.env(), value)]).unwrap();
+        assert_eq!(format!("{:?}", by_flag.settings), format!("{:?}", by_variable.settings), "{}", name.name);
     }
 }
 
@@ -157,6 +189,13 @@ fn each_error_of_a_file_names_file_setting_value_and_way_out() {
         ("[http]\nlisten = 8000", &["http.listen is 8000", "text in quotes"]),
         ("[log]\nformat = 'xml'", &["log.format is \"xml\"", "text or json"]),
         ("http = 3", &["http", "settings in http are listen"]),
+        ("gossip_count = 'three'", &["gossip_count is \"three\"", "in digits"]),
+        ("gossip_count = 99999999999999999999", &["line 1"]),
+        ("resolve_interval = '5M'", &["resolve_interval is \"5M\"", "write m for minutes"]),
+        ("key_values = { '' = 'x' }", &["key_values is", "must not be empty"]),
+        ("detection.threshold = nan", &["detection.threshold is nan", "write a number"]),
+        ("name\u{a0}= 'a'", &["line 1", "U+00A0"]),
+        ("name = “a”", &["line 1", "U+201C"]),
         ("name = 'a", &["line 1", "--print-config"]),
         ("name = 'a'\nname = 'b'", &["duplicate key", "--print-config"]),
     ];
@@ -165,18 +204,28 @@ fn each_error_of_a_file_names_file_setting_value_and_way_out() {
         let error = load(&["--config", file.path()], &[]).map(drop).expect_err(text);
         assert!(error.contains(file.path()) && words.iter().all(|word| error.contains(word)), "{text:?}: {error}");
     }
+    for (text, cause) in [(&b"\n\nname = 'caf\xe9'"[..], "line 3 is not UTF-8"), (b"n\0a\0", "NUL")] {
+        let file = TemporaryFile::new("encoded", "");
+        fs::write(file.path(), text).unwrap();
+        let error = load(&["--config", file.path()], &[]).map(drop).unwrap_err();
+        assert!(error.contains(cause) && error.ends_with("save the file as UTF-8"), "{error}");
+    }
     let error = load(&["--config", "/none.toml"], &[]).map(drop).unwrap_err();
     assert!(error.contains("/none.toml") && error.contains("use a file"), "{error}");
 }
 
 #[test]
 fn each_error_of_flags_and_variables_names_them() {
-    let flags: [(&[&str], &str, &str); 6] = [
+    let flags: [(&[&str], &str, &str); 10] = [
         (&["--seed", "here"], "--seed", "write host:port"),
         (&["--set", "role"], "--set", "write KEY=VALUE"),
         (&["--http", "8000"], "--http", "127.0.0.1:8000"),
         (&["--gossip-interval", "1"], "--gossip-interval", "with its unit"),
         (&["--gossip-count=-1"], "--gossip-count", "whole number"),
+        (&["--set", "=web"], "--set", "must not be empty"),
+        (&["--seed", ""], "--seed", "write host:port"),
+        (&["--gossip-interval", "1M"], "--gossip-interval", "write m for minutes"),
+        (&["--event-buffer", "99999999999999999999"], "--event-buffer", "too large"),
         (&["--log-format", "xml"], "--log-format", "text or json"),
     ];
     for (words, flag, way_out) in flags {
@@ -216,22 +265,137 @@ fn a_list_given_by_flags_is_in_order() {
     assert_eq!(loaded.settings.protocol.dial_allowed.len(), 2);
 }
 
+/// One text as shells, lists of arguments, files of variables and editors hand it over.
 #[test]
-fn a_slip_in_a_variable_is_noticed_and_what_is_meant_for_others_is_not() {
-    let slips = |names: &[&str]| Loaded::slips(names.iter().map(|name| name.to_string()));
-    let meant = |slip: &str, meant: &str| vec![(slip.to_string(), meant.to_string())];
-    assert_eq!(slips(&["TIDINGS_GOSIP_INTERVAL"]), meant("TIDINGS_GOSIP_INTERVAL", "TIDINGS_GOSSIP_INTERVAL"));
-    assert_eq!(slips(&["TIDINGS_HTTP_TOKENS"]), meant("TIDINGS_HTTP_TOKENS", "TIDINGS_HTTP_TOKEN"));
-    let fine = ["TIDINGS_NAME", "TIDINGS_HTTP_TOKEN", "TIDINGS_API", "TIDINGS_CONFIG", "GOSSIP_INTERVAL"];
-    assert_eq!(slips(&fine), []);
-    let kubernetes = ["TIDINGS_PORT", "TIDINGS_SERVICE_HOST", "TIDINGS_SERVICE_PORT", "TIDINGS_PORT_7000_TCP_ADDR"];
-    assert_eq!(slips(&kubernetes), []);
+fn a_setting_is_the_same_however_it_was_written() {
+    let same = |words: &[&str], env: &[(&str, &str)], text: &str| {
+        let file = TemporaryFile::new("written", text);
+        let loaded = load(&[words, &["--config", file.path()]].concat(), env).unwrap();
+        assert_eq!(loaded.doubts, [""; 0], "{words:?} {env:?} {text:?}");
+        format!("{:?}", loaded.settings)
+    };
+    let expected = same(
+        &[],
+        &[],
+        "name = 'web-1'\nseeds = ['a:1', 'b:2']\ngossip_count = 5\nkey_values.role = 'web'\ndetection.threshold = 8.5\n\
+         listen = '127.0.0.1:7001'\nmax_payload_size = 65000\ntls.server_auth_only = true\nresolve_interval = '5m'\n\
+         dial_allowed = ['10.0.0.0/8', '::/0']\nhttp.listen = '127.0.0.1:8000'\nlog.format = 'json'\ntls.key = '/k'",
+    );
+    let words = [
+        "--name= web-1",
+        "--seed=a:1,b:2",
+        "--gossip-count=\"5\"",
+        "--set=role = web",
+        "--detection-threshold= 8.5",
+        "--listen=127.0.0.1:7001 ",
+        "--max-payload-size=65_000",
+        "--tls-server-auth-only=True",
+        "--resolve-interval= 5m",
+        "--dial-allowed=10.0.0.0/8 ::/0",
+        "--http=localhost:8000\n",
+        "--log-format=JSON",
+        "--tls-key='/k'",
+    ];
+    assert_eq!(same(&words, &[], ""), expected);
+    let variables = [
+        ("TIDINGS_NAME", "\"web-1\""),
+        ("TIDINGS_SEEDS", "\"a:1, b:2\""),
+        ("TIDINGS_GOSSIP_COUNT", "'5'"),
+        ("TIDINGS_KEY_VALUES", "\"role = web\""),
+        ("TIDINGS_DETECTION_THRESHOLD", "8.5\r"),
+        ("TIDINGS_LISTEN", " 127.0.0.1:7001"),
+        ("TIDINGS_MAX_PAYLOAD_SIZE", "65000 "),
+        ("TIDINGS_TLS_SERVER_AUTH_ONLY", "TRUE"),
+        ("TIDINGS_RESOLVE_INTERVAL", "'5m'"),
+        ("TIDINGS_DIAL_ALLOWED", "10.0.0.0/8\n::/0\n"),
+        ("TIDINGS_HTTP_LISTEN", "\"localhost:8000\""),
+        ("TIDINGS_LOG_FORMAT", "\"json\""),
+        ("TIDINGS_TLS_KEY", "\"/k\""),
+        ("TIDINGS_ADVERTISE", "\"\""),
+    ];
+    assert_eq!(same(&[], &variables, ""), expected);
+    let file = "\u{feff}name = ' web-1'\r\nseeds = ['a:1 ', ' b:2']\r\ngossip_count = '5'\r\nkey_values.role = 'web'\r\n\
+                detection.threshold = '8.5'\r\nlisten = ' 127.0.0.1:7001'\r\nmax_payload_size = 65_000\r\n\
+                tls.server_auth_only = 'true'\r\nresolve_interval = ' 5m'\r\ndial_allowed = ['10.0.0.0/8', ' ::/0']\r\n\
+                http.listen = ' localhost:8000 '\r\nlog.format = 'JSON'\r\ntls.key = ' /k'\r\n";
+    assert_eq!(same(&[], &[], file), expected);
 }
 
 #[test]
-fn the_readme_lists_every_setting() {
+fn what_may_have_been_meant_otherwise_is_told() {
+    let doubts = |words: &[&str], env: &[(&str, &str)]| load(words, env).unwrap().doubts.join("; ");
+    for (words, env, told) in [
+        (&["--cluster-id", "prod "][..], &[][..], &["--cluster-id", "\"prod \""][..]),
+        (&["--set", "role=\"web\""], &[], &["--set", "\"role\"", "quotes"]),
+        (&[], &[("TIDINGS_SET", "role=web")], &["TIDINGS_SET", "TIDINGS_KEY_VALUES"]),
+        (&[], &[("RUST_LOG", "my_service=debug")], &["RUST_LOG", "my_service", "no effect"]),
+    ] {
+        let doubts = doubts(words, env);
+        assert!(told.iter().all(|word| doubts.contains(word)), "{words:?} {env:?}: {doubts}");
+    }
+    // Both are sure of themselves.
+    assert_eq!(doubts(&["--set", "conf={\"a\": 1}"], &[("RUST_LOG", "info,my_service=debug")]), "");
+}
+
+#[test]
+fn rust_log_is_for_other_programs_too() {
+    let filter = |words: &[&str], env: &[(&str, &str)]| load(words, env).unwrap().settings.log.filter;
+    let rust_log = |text| ("RUST_LOG", text);
+    assert_eq!(filter(&[], &[rust_log("my_service")]), "info");
+    assert_eq!(filter(&[], &[rust_log("my_service=debug,tidings_driver=debug,warn")]), "tidings_driver=debug,warn");
+    assert_eq!(filter(&[], &[rust_log("warn"), ("TIDINGS_LOG_FILTER", "debug")]), "debug");
+    assert_eq!(filter(&["--log-filter", "error"], &[rust_log("warn")]), "error");
+}
+
+#[cfg(unix)]
+#[test]
+fn a_variable_that_is_no_text_is_named_and_its_value_is_not_shown() {
+    use std::os::unix::ffi::OsStringExt;
+    for name in ["TIDINGS_HTTP_TOKEN", "TIDINGS_NAME", "TIDINGS_CONFIG"] {
+        let value = std::ffi::OsString::from_vec(b"caf\xe9-caf\xe9-caf\xe9-".to_vec());
+        let environment: Environment = [(name.to_string(), value)].into_iter().collect();
+        let error = environment.get(name).unwrap_err().to_string();
+        assert!(error.starts_with(&format!("{name} is not UTF-8")) && !error.contains("caf"), "{error}");
+    }
+}
+
+#[test]
+fn what_is_printed_is_toml_whatever_was_given() {
+    let large = u64::MAX.to_string();
+    let words = [
+        "--set",
+        "k=1",
+        "--set",
+        "l=2",
+        "--set",
+        "k=3",
+        "--generation",
+        &large,
+        "--limits-max-nodes",
+        &large,
+        "--cluster-id",
+        "",
+        "--log-filter",
+        "",
+    ];
+    let strange = TemporaryFile::new("line\nbreak", "gossip_count = 4");
+    let first = load(&[&words[..], &["--config", strange.path()]].concat(), &[]).unwrap();
+    assert_eq!(first.settings.key_values, [("k".into(), "3".into()), ("l".into(), "2".into())], "the last one counts");
+    let file = TemporaryFile::new("reprinted", &print(&first, false));
+    let second = load(&["--config", file.path()], &[]).unwrap();
+    assert_eq!(format!("{:?}", first.settings), format!("{:?}", second.settings));
+}
+
+/// All others are in agent.toml, and their flags and variables follow a rule.
+#[test]
+fn the_readme_lists_former_names_and_flags_of_another_name() {
     let readme = include_str!("../../../README.md");
-    for setting in SETTINGS {
-        assert!(readme.contains(&format!("| `{}` | `--{}` |", setting.name, setting.flag())), "{}", setting.name);
+    for name in Name::all() {
+        let row = match (name.is_former(), name.flag()) {
+            (true, _) => format!("| `{}` | `{}` |", name.name, name.setting.name),
+            (false, flag) if flag != name.name.replace(['.', '_'], "-") => format!("| `{}` | `--{flag} ", name.name),
+            _ => continue,
+        };
+        assert!(readme.contains(&row), "{row}");
     }
 }

@@ -278,37 +278,36 @@ fn describe<'a>(
     own: &'a NodeId,
     at_ms: u64,
 ) -> Option<(&'static str, &'a NodeId, Option<&'a Arc<str>>, Value)> {
-    let member = |name, node| Some((name, node, None, member_json(node, at_ms)));
-    let silence = |name, node, evidence: &Evidence| {
+    let member = |node| Some((node, None, member_json(node, at_ms)));
+    let silence = |node, evidence: &Evidence| {
         let mut data = member_json(node, at_ms);
         data["silent_for"] = seconds(evidence.silent_for).into();
         data["detected_by"] = evidence.detected_by.name().into();
-        Some((name, node, None, data))
+        Some((node, None, data))
     };
-    match kind {
-        EventKind::NodeJoined { node } => member("member-live", node),
-        EventKind::NodeDied { node, evidence } => silence("member-dead", node, evidence),
-        EventKind::NodeLeft { node } => member("member-left", node),
-        EventKind::NodeForgotten { node } => member("member-forgotten", node),
-        EventKind::NodeRecovered { node } => member("member-recovered", node),
-        EventKind::NodeSuspected { node, evidence } => silence("member-suspected", node, evidence),
+    let (node, key, data) = match kind {
+        EventKind::NodeJoined { node }
+        | EventKind::NodeLeft { node }
+        | EventKind::NodeForgotten { node }
+        | EventKind::NodeRecovered { node } => member(node),
+        EventKind::NodeDied { node, evidence } | EventKind::NodeSuspected { node, evidence } => silence(node, evidence),
         EventKind::NodeConflict { node, other } => {
             let mut data = member_json(node, at_ms);
             data["other"] = json!({
                 "generation_id": other.generation_id(), "address": other.gossip_advertise_addr().to_string(),
             });
-            Some(("name-conflict", node, None, data))
+            Some((node, None, data))
         }
         EventKind::NodeRestarted { old, new } => {
             let mut data = member_json(new, at_ms);
             data["previous_generation_id"] = old.generation_id().into();
-            Some(("member-restarted", new, None, data))
+            Some((new, None, data))
         }
         EventKind::NodeMoved { old, new } => {
             let mut data = member_json(new, at_ms);
             data["previous_generation_id"] = old.generation_id().into();
             data["previous_address"] = old.gossip_advertise_addr().to_string().into();
-            Some(("member-moved", new, None, data))
+            Some((new, None, data))
         }
         EventKind::NameRefused { node, other } => {
             let mut data = member_json(node, at_ms);
@@ -316,28 +315,25 @@ fn describe<'a>(
                 "generation_id": other.generation_id(), "address": other.gossip_advertise_addr().to_string(),
                 "tls_name": other.tls_name(),
             });
-            Some(("name-refused", node, None, data))
+            Some((node, None, data))
         }
         EventKind::Isolated { reachable, known } | EventKind::Reconnected { reachable, known } => {
-            let name = if matches!(kind, EventKind::Isolated { .. }) { "isolated" } else { "reconnected" };
-            let data = json!({"name": own.name(), "reachable": reachable, "known": known, "at_ms": at_ms});
-            Some((name, own, None, data))
+            Some((own, None, json!({"name": own.name(), "reachable": reachable, "known": known, "at_ms": at_ms})))
         }
         EventKind::DialectChanged { dialect } => {
-            let data = json!({"name": own.name(), "dialect": dialect.to_string(), "at_ms": at_ms});
-            Some(("dialect-changed", own, None, data))
+            Some((own, None, json!({"name": own.name(), "dialect": dialect.to_string(), "at_ms": at_ms})))
         }
         EventKind::KeyChanged { node, key, old, new } => {
-            let name = if new.is_readable() { "key-changed" } else { "key-deleted" };
             let new = ValueJson::of(new);
             let data = json!({
                 "name": node.name(), "generation_id": node.generation_id(), "key": &**key, "value": new.value, "version": new.version, "status": new.status,
                 "previous": old.as_ref().map(ValueJson::of), "at_ms": at_ms,
             });
-            Some((name, node, Some(key), data))
+            Some((node, Some(key), data))
         }
         _ => None,
-    }
+    }?;
+    Some((kind.code(), node, key, data))
 }
 
 fn member_json(node: &NodeId, at_ms: u64) -> Value {

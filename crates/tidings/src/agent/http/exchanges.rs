@@ -28,10 +28,18 @@ struct ExchangeJson<'a> {
     address: String,
     direction: &'static str,
     outcome: &'static str,
+    failure: Option<FailureJson>,
     ended_ms_ago: u128,
     duration_ms: f64,
     sent: u64,
     received: u64,
+}
+
+/// Why it failed.
+#[derive(Serialize)]
+struct FailureJson {
+    code: &'static str,
+    reason: String,
 }
 
 pub(crate) async fn exchanges(
@@ -56,6 +64,7 @@ pub(crate) async fn exchanges(
                 address: exchange.address.to_string(),
                 direction: direction(exchange.direction),
                 outcome: outcome(exchange),
+                failure: exchange.failure.map(|why| FailureJson { code: why.code(), reason: why.to_string() }),
                 ended_ms_ago: now.saturating_duration_since(exchange.ended).as_millis(),
                 duration_ms: (exchange.duration.as_secs_f64() * 1e6).round() / 1e3,
                 sent: exchange.bytes_sent,
@@ -81,6 +90,7 @@ fn outcome(exchange: &RecentExchange) -> &'static str {
         ExchangeOutcome::Skipped => "skipped",
         ExchangeOutcome::TimedOut => "timed-out",
         ExchangeOutcome::TlsRefused => "tls-refused",
+        ExchangeOutcome::KeyRefused => "key-refused",
         ExchangeOutcome::Cancelled => "cancelled",
         _ => "failed",
     }

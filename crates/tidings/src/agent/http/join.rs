@@ -11,6 +11,7 @@ use tidings_tokio::JoinError;
 
 use super::api::ClusterApi;
 use super::problem::Problem;
+use crate::words::plain;
 
 /// Dials the address in the body once, and returns the node that answered.
 pub(crate) async fn join(
@@ -19,7 +20,7 @@ pub(crate) async fn join(
 ) -> Result<Response, Problem> {
     let body = body?;
     let text = String::from_utf8_lossy(&body);
-    match api.cluster.join([text.trim()]).await {
+    match api.cluster.join([plain(&text)]).await {
         Ok(peer) => Ok(Json(json!({"joined": peer.name()})).into_response()),
         Err(JoinError::Address(error)) => {
             let detail = format!("{text:?} is not an address: {error}; write host:port, such as 10.0.0.1:7000");

@@ -1,10 +1,11 @@
 //! The cluster as JSON. The names and structures here are part of the HTTP API's contract.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Serialize;
-use tidings_tokio::{Liveness, Member, NodeId, NodeState, Seed, SeedState, ValueStatus, VersionedValue};
+use tidings_tokio::{DialFailure, Liveness, Member, NodeId, NodeState, Seed, SeedState, ValueStatus, VersionedValue};
 
 use super::choice::Choice;
 use super::view::View;
@@ -21,6 +22,8 @@ pub(crate) struct MembersJson<'a, K> {
     sequence: u64,
     /// What is wrong with this view as a whole.
     warnings: &'a [Warning],
+    /// What is wrong with the network or the settings.
+    notices: &'a [Warning],
     seeds: Vec<SeedJson<'a>>,
     members: Vec<MemberJson<'a, K>>,
 }
@@ -32,7 +35,8 @@ struct SeedJson<'a> {
     state: &'static str,
     /// How many seconds ago another node last answered there. Null: never.
     answered: Option<f64>,
-    /// Why the last dial came to nothing.
+    failure: Option<FailureJson<'a>>,
+    /// The same as the failure's: a former name.
     reason: Option<&'a str>,
 }
 
@@ -53,7 +57,7 @@ struct MemberJson<'a, K> {
     heard_from: Option<&'a str>,
     /// In seconds, how soon it last answered.
     round_trip: Option<f64>,
-    failure: Option<FailureJson>,
+    failure: Option<FailureJson<'a>>,
     /// In seconds, by every account there is. Null for this node itself.
     silent_for: Option<f64>,
     /// Seven hexadecimal digits. Null while it is unknown.
@@ -82,8 +86,9 @@ struct EvidenceJson<'a> {
 
 /// Why dialling it comes to nothing.
 #[derive(Serialize)]
-struct FailureJson {
-    reason: String,
+struct FailureJson<'a> {
+    code: &'static str,
+    reason: Cow<'a, str>,
     /// In seconds.
     ago: f64,
     consecutive_failures: u32,
@@ -152,11 +157,7 @@ fn describe<'a, K>(
         }),
         heard_from: member.contact.heard_from.as_ref().map(NodeId::name),
         round_trip: member.contact.round_trip.map(|time| time.as_secs_f64()),
-        failure: member.contact.failure.map(|failure| FailureJson {
-            reason: failure.outcome.to_string(),
-            ago: seconds(failure.ago),
-            consecutive_failures: failure.consecutive_failures,
-        }),
+        failure: member.contact.failure.map(|failure| FailureJson::of(failure, failure.outcome.to_string().into())),
         silent_for: member.silent_for.map(seconds),
         run: member.run.map(|run| run.to_string()),
         phi: member.phi,
@@ -171,8 +172,16 @@ fn describe<'a, K>(
         self_name: snapshot.self_id.name(),
         sequence: snapshot.sequence,
         warnings: &view.warnings,
+        notices: &view.notices,
         seeds: view.seeds.iter().map(SeedJson::of).collect(),
         members: snapshot.members.iter().map(member).collect(),
+    }
+}
+
+impl<'a> FailureJson<'a> {
+    fn of(failure: DialFailure, reason: Cow<'a, str>) -> FailureJson<'a> {
+        let DialFailure { outcome, ago, consecutive_failures, .. } = failure;
+        FailureJson { code: outcome.code(), reason, ago: seconds(ago), consecutive_failures }
     }
 }
 
@@ -185,6 +194,7 @@ impl SeedJson<'_> {
             _ => ("untried", None),
         };
         let answered = seed.answered.map(|at| seconds(at.elapsed()));
-        SeedJson { address: seed.address.to_string(), state, answered, reason }
+        let failure = seed.failure.map(|failure| FailureJson::of(failure, reason.unwrap_or_default().into()));
+        SeedJson { address: seed.address.to_string(), state, answered, failure, reason }
     }
 }

@@ -13,7 +13,7 @@ use serde::Deserialize;
 use tidings_tokio::{Lifetime, VersionedValue};
 
 use super::api::ClusterApi;
-use super::json::ValueJson;
+use super::json::{self, ValueJson};
 use super::problem::Problem;
 
 /// The longest lifetime of a key, in seconds: a year.
@@ -35,6 +35,10 @@ pub(crate) async fn set(
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Response, Problem> {
     let key = key_of(key)?;
+    if key.trim().is_empty() {
+        let detail = "the key is empty; name it in the path, as in PUT /v1/keys/role";
+        return Err(Problem::new(StatusCode::BAD_REQUEST, "bad-key", detail).field("key"));
+    }
     let Query(Parameters { ttl_s }) = parameters?;
     let lifetime = ttl_s.map_or(Ok(Lifetime::Forever), |seconds| lifetime(&seconds))?;
     let body = body?;
@@ -45,6 +49,23 @@ pub(crate) async fn set(
     not_leaving(&api)?;
     api.cluster.set_with(&key, value, lifetime)?;
     held(&api, &key)
+}
+
+/// All keys of this node.
+pub(crate) async fn all(State(api): State<ClusterApi>) -> Response {
+    let own = api.cluster.node_state(&api.cluster.id()).unwrap_or_default();
+    Json(json::keys(&own)).into_response()
+}
+
+pub(crate) async fn get(State(api): State<ClusterApi>, key: KeyPath) -> Result<Response, Problem> {
+    let key = key_of(key)?;
+    match api.cluster.get_versioned(&key).filter(VersionedValue::is_readable) {
+        Some(held) => Ok(Json(ValueJson::of(&held)).into_response()),
+        None => {
+            let detail = format!("this node has no key {key:?}");
+            Err(Problem::new(StatusCode::NOT_FOUND, "unknown-key", detail).hint("GET /v1/keys lists its keys"))
+        }
+    }
 }
 
 pub(crate) async fn delete(State(api): State<ClusterApi>, key: KeyPath) -> Result<Response, Problem> {

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::SystemTime;
 
 use axum::extract::{MatchedPath, Request, State};
-use axum::http::{Method, StatusCode, header};
+use axum::http::{HeaderMap, Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use prometheus_client::collector::Collector;
@@ -19,14 +19,16 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::{Registry, Unit};
 use tidings_tokio::core::PacketCounts;
-use tidings_tokio::{Cluster, ClusterStats, Dialect, Liveness, Member, NodeState, OutcomeCounts, ValueStatus};
+use tidings_tokio::{
+    Cluster, ClusterStats, Dialect, Encryption, Liveness, Member, NodeState, OutcomeCounts, ValueStatus,
+};
 use tracing::debug;
 
 use super::Problem;
 use super::api::ClusterApi;
+use super::exposition::Format;
 use crate::agent::lines_lost;
 
-const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 /// Of so many members phi is told, those that are suspected most: a cluster may be large.
 const MEMBERS_WITH_PHI: usize = 20;
 /// And only of those that have been what they are for so many rounds, or have answered and are suspected: who invents members
@@ -56,19 +58,23 @@ pub(crate) async fn count(State(requests): State<Requests>, request: Request, ne
     response
 }
 
-pub(crate) async fn metrics(State(api): State<ClusterApi>) -> Result<Response, Problem> {
+pub(crate) async fn metrics(State(api): State<ClusterApi>, headers: HeaderMap) -> Result<Response, Problem> {
+    let format = Format::asked_for(&headers);
     let mut registry = Registry::with_prefix("tidings");
     let id = api.cluster.id().name().to_string();
     let cluster_id = api.cluster.snapshot().cluster_id.to_string();
     registry.register("build", "The program's version", Info::new([("version", env!("CARGO_PKG_VERSION"))]));
-    let transport = if api.cluster.is_encrypted() { "tls" } else { "tcp" }.to_string();
+    let transport = if api.cluster.encryption() == Encryption::Tls { "tls" } else { "tcp" }.to_string();
     let node = [("node", id), ("cluster_id", cluster_id), ("transport", transport)];
     registry.register("node", "This node", Info::new(node));
     registry.register("http_requests", "HTTP requests answered", api.requests.clone());
     registry.register_collector(Box::new(Scrape::of(&api)));
     let mut text = String::new();
     match encode(&mut text, &registry) {
-        Ok(()) => Ok(([(header::CONTENT_TYPE, CONTENT_TYPE)], text).into_response()),
+        Ok(()) => {
+            let headers = [(header::CONTENT_TYPE, format.content_type()), (header::VARY, "accept")];
+            Ok((headers, format.of(text)).into_response())
+        }
         Err(fmt::Error) => {
             let detail = "the metrics cannot be written as text; this is a defect, please report it";
             Err(Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "defect", detail))
@@ -189,6 +195,20 @@ impl Scrape {
         let bytes = [("sent", driver.bytes_sent), ("received", driver.bytes_received)];
         let bytes = bytes.map(|(direction, count)| ([("direction", direction)], count));
         out.counters("bytes", "Bytes of gossip, including length prefixes", bytes)?;
+        let datagrams = [("sent", driver.datagrams_sent), ("received", core.datagrams_received)];
+        let datagrams = datagrams.map(|(direction, count)| ([("direction", direction)], count));
+        out.counters("datagrams", "UDP datagrams sent, and received from members", datagrams)?;
+        let failed = [
+            ("refused", driver.datagrams_refused),
+            ("unsent", driver.datagrams_unsent),
+            ("unanswered", core.datagrams_unanswered),
+        ];
+        let failed = failed.map(|(reason, count)| ([("reason", reason)], count));
+        let help = "Datagrams received without the cluster's key, not sent, or answered only over TCP";
+        out.counters("datagrams_failed", help, failed)?;
+        let handshakes = [("full", driver.tls_full_handshakes), ("resumed", driver.tls_resumed_handshakes)];
+        let handshakes = handshakes.map(|(kind, count)| ([("kind", kind)], count));
+        out.counters("tls_handshakes", "TLS handshakes, full or resumed", handshakes)?;
         let sent = packets("sent", &core.packets_sent);
         let received = packets("received", &core.packets_received);
         out.counters("packets", "Packets sent, and valid packets received", sent.into_iter().chain(received))?;
@@ -287,7 +307,7 @@ impl Scrape {
     }
 }
 
-fn outcomes(direction: &'static str, counts: &OutcomeCounts) -> [([(&'static str, &'static str); 2], u64); 8] {
+fn outcomes(direction: &'static str, counts: &OutcomeCounts) -> [([(&'static str, &'static str); 2], u64); 9] {
     [
         ("completed", counts.completed),
         ("rejected", counts.rejected),
@@ -296,6 +316,7 @@ fn outcomes(direction: &'static str, counts: &OutcomeCounts) -> [([(&'static str
         ("timed-out", counts.timed_out),
         ("failed", counts.failed),
         ("tls-refused", counts.tls_refused),
+        ("key-refused", counts.key_refused),
         ("cancelled", counts.cancelled),
     ]
     .map(|(outcome, count)| ([("direction", direction), ("outcome", outcome)], count))

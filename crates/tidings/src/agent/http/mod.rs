@@ -8,6 +8,7 @@ pub(crate) mod api;
 mod choice;
 mod events;
 mod exchanges;
+mod exposition;
 mod join;
 mod json;
 mod keys;
@@ -22,6 +23,8 @@ mod token;
 mod view;
 mod views;
 mod warnings;
+
+use std::time::Duration;
 
 use axum::extract::rejection::PathRejection;
 use axum::extract::{DefaultBodyLimit, Path, RawQuery, State};
@@ -40,6 +43,7 @@ pub(crate) use self::problem::Problem;
 pub(crate) use self::token::Token;
 use self::view::View;
 pub(crate) use self::views::{PORT_KEY, Views};
+pub(crate) use self::warnings::open_to_all;
 use crate::members::named;
 
 /// The largest body that is read, in bytes. What the node takes is a little less: key and value have to fit a packet.
@@ -47,7 +51,7 @@ const MAX_BODY_BYTES: usize = 65_507;
 
 /// Everything under `/v1`, `/healthz`, `/readyz` and `/metrics`.
 pub(crate) fn router(api: ClusterApi) -> Router {
-    let own_key = put(keys::set).delete(keys::delete);
+    let own_key = put(keys::set).get(keys::get).delete(keys::delete);
     Router::new()
         .route("/v1/members", get(members))
         .route("/v1/state", get(state))
@@ -55,6 +59,7 @@ pub(crate) fn router(api: ClusterApi) -> Router {
         .route("/v1/nodes/{name}/keys/", get(node_key))
         .route("/v1/nodes/{name}/keys/{*key}", get(node_key))
         .route("/v1/nodes/{name}/forget", post(forget))
+        .route("/v1/keys", get(keys::all))
         .route("/v1/keys/", own_key.clone())
         .route("/v1/keys/{*key}", own_key)
         .route("/v1/events", get(stream::events))
@@ -64,6 +69,7 @@ pub(crate) fn router(api: ClusterApi) -> Router {
         .route("/v1/views", get(views::views))
         .route("/v1/join", post(join::join))
         .route("/v1/leave", post(leave))
+        .route("/v1/reload", post(reload))
         .route("/v1/openapi.json", get(openapi))
         .route("/healthz", get(health))
         .route("/readyz", get(ready))
@@ -153,6 +159,14 @@ async fn leave(State(api): State<ClusterApi>) -> Result<Response, Problem> {
     Err(Problem::new(StatusCode::CONFLICT, "cannot-leave", detail))
 }
 
+/// Reads the files with keys and certificates again, and waits for what comes of it.
+async fn reload(State(api): State<ClusterApi>) -> Result<Response, Problem> {
+    match crate::agent::reload(api.cluster.clone()).await {
+        Ok(()) => Ok(Json(json!({})).into_response()),
+        Err(reason) => Err(Problem::new(StatusCode::CONFLICT, "not-reloaded", reason)),
+    }
+}
+
 async fn health(State(api): State<ClusterApi>) -> Response {
     if api.is_leaving() { Problem::leaving().into_response() } else { "ok".into_response() }
 }
@@ -169,7 +183,19 @@ async fn ready(State(api): State<ClusterApi>) -> Response {
     if !seeds.is_empty() && api.cluster.stats().core.exchanges_completed == 0 {
         return Problem::not_ready().into_response();
     }
+    if lacks_values_since_its_start(&api) {
+        return Problem::incomplete().into_response();
+    }
     "ok".into_response()
+}
+
+/// Whether key-values of a member have never arrived since this node joined. If that begins later, the node stays in service,
+/// and a warning tells of it.
+fn lacks_values_since_its_start(api: &ClusterApi) -> bool {
+    const UNDER_WAY: Duration = Duration::from_secs(10);
+    const JOINING: Duration = Duration::from_secs(30);
+    let missing_for = api.cluster.missing_key_values().map_or(Duration::ZERO, |(_, missing_for)| missing_for);
+    missing_for >= UNDER_WAY && missing_for + JOINING >= api.started.elapsed()
 }
 
 pub(crate) async fn unknown_path() -> Problem {

@@ -52,6 +52,12 @@ impl Problem {
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not-ready", detail)
     }
 
+    /// It is said without a token, so it does not name the member.
+    pub(crate) fn incomplete() -> Problem {
+        let detail = "key-values of a member have not arrived since this node joined; `tidings members` of this agent says whose";
+        Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not-ready", detail)
+    }
+
     pub(crate) fn leaving() -> Problem {
         let detail = "this node is leaving the cluster, so changes would not spread; use another node";
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, "leaving", detail)

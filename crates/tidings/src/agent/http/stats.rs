@@ -7,7 +7,7 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use serde_json::{Value, json};
 use tidings_tokio::core::{PacketCounts, RejectedCounts};
-use tidings_tokio::{DriverStats, EventStats, OutcomeCounts, SettingsRange, Stats};
+use tidings_tokio::{DriverStats, Encryption, EventStats, OutcomeCounts, SettingsRange, Stats};
 
 use super::api::ClusterApi;
 
@@ -19,7 +19,8 @@ pub(crate) async fn stats(State(api): State<ClusterApi>) -> Response {
     Json(json!({
         "version": env!("CARGO_PKG_VERSION"),
         "dialect": api.cluster.dialect().to_string(),
-        "transport": if api.cluster.is_encrypted() { "tls" } else { "tcp" },
+        "transport": if api.cluster.encryption() == Encryption::Tls { "tls" } else { "tcp" },
+        "encryption": api.cluster.encryption().to_string(),
         "uptime_ms": uptime_ms,
         "gossip_interval_ms": interval_ms,
         "phi_threshold": config.failure_detector.phi_threshold,
@@ -82,6 +83,8 @@ fn core(stats: &Stats) -> Value {
         "confirmation_micros": stats.confirmation_micros,
         "probes": stats.probes,
         "accusations": stats.accusations,
+        "datagrams_received": stats.datagrams_received,
+        "datagrams_unanswered": stats.datagrams_unanswered,
         "broadcasts_dropped": stats.broadcasts_dropped,
         "pauses": stats.pauses,
         "events": stats.events,
@@ -119,7 +122,13 @@ fn driver(stats: &DriverStats) -> Value {
         "frames_rejected": stats.frames_rejected,
         "packets_rejected": stats.packets_rejected,
         "tls_refused": stats.tls_refused,
+        "key_refused": stats.key_refused,
+        "tls_full_handshakes": stats.tls_full_handshakes,
+        "tls_resumed_handshakes": stats.tls_resumed_handshakes,
         "cancelled": stats.cancelled,
+        "datagrams_sent": stats.datagrams_sent,
+        "datagrams_unsent": stats.datagrams_unsent,
+        "datagrams_refused": stats.datagrams_refused,
         "bytes_received": stats.bytes_received,
         "bytes_sent": stats.bytes_sent,
         "exchanges_open": stats.exchanges_open,
@@ -140,6 +149,7 @@ fn outcomes(counts: &OutcomeCounts) -> Value {
         "timed_out": counts.timed_out,
         "failed": counts.failed,
         "tls_refused": counts.tls_refused,
+        "key_refused": counts.key_refused,
         "cancelled": counts.cancelled,
     })
 }

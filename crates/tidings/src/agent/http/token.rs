@@ -7,6 +7,8 @@ use hmac::{Hmac, Mac};
 use sha2::Sha256;
 use subtle::ConstantTimeEq;
 
+use crate::words::plain;
+
 /// The shortest token that is taken, in bytes.
 const SHORTEST: usize = 16;
 /// The longest.
@@ -20,13 +22,13 @@ const PROOF: &str = "Tidings-Proof";
 pub(crate) struct Token(Vec<u8>);
 
 impl Token {
-    /// Takes the token without the spaces and line ends around it.
+    /// Takes the token without the blanks and quotes around it.
     ///
     /// # Errors
     ///
     /// What a token has to be like.
     pub(crate) fn new(text: &str) -> Result<Token, String> {
-        let text = text.trim();
+        let text = plain(text);
         if !(SHORTEST..=LONGEST).contains(&text.len()) || !text.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err(format!(
                 "a token has {SHORTEST} to {LONGEST} printable ASCII characters and no spaces, and this one has {} bytes; \
@@ -40,7 +42,9 @@ impl Token {
     /// Whether a request shows this token; `None`: it shows none. Takes the same time for all of one length.
     pub(crate) fn is_shown(&self, headers: &HeaderMap) -> Option<bool> {
         let (scheme, shown) = split(headers.get(header::AUTHORIZATION)?)?;
-        scheme.eq_ignore_ascii_case(b"bearer").then(|| shown.trim_ascii().ct_eq(&self.0).into())
+        // A caller that reads the same file of variables as this agent may have kept its quotes.
+        let shown = str::from_utf8(shown).map_or(shown, |shown| plain(shown).as_bytes());
+        scheme.eq_ignore_ascii_case(b"bearer").then(|| shown.ct_eq(&self.0).into())
     }
 
     /// The `authorization` header that proves to the agent `name` that the caller knows the token. If somebody else
@@ -90,6 +94,7 @@ mod tests {
     fn the_whole_token_alone_opens() {
         assert_eq!(shown("Bearer 0123456789abcdef"), Some(true));
         assert_eq!(shown("bearer  0123456789abcdef "), Some(true));
+        assert_eq!(shown("Bearer \"0123456789abcdef\""), Some(true));
         for wrong in ["Bearer 0123456789abcdeF", "Bearer 0123456789abcde", "Bearer 0123456789abcdef0", "Bearer "] {
             assert_eq!(shown(wrong), Some(false), "{wrong:?}");
         }
@@ -111,7 +116,9 @@ mod tests {
 
     #[test]
     fn a_token_is_long_enough_and_fits_a_header() {
-        assert!(Token::new(" 0123456789abcdef\n").is_ok());
+        for good in [" 0123456789abcdef\n", "\u{feff}0123456789abcdef", "\"0123456789abcdef\""] {
+            assert_eq!(Token::new(good).unwrap().0, SECRET.as_bytes(), "{good:?}");
+        }
         for bad in ["", "0123456789abcde", "0123456789 abcdef", "0123456789abcdeü"] {
             assert!(Token::new(bad).unwrap_err().contains("openssl"), "{bad:?}");
         }

@@ -3,20 +3,21 @@
 use tidings_tokio::{Liveness, Member, Seed, Snapshot};
 
 use super::api::ClusterApi;
-use super::warnings::{Warning, warnings};
+use super::warnings::{Warning, notices, warnings};
 
 /// The cluster as one node sees it, with what is wrong and why.
 pub(crate) struct View {
     pub(crate) snapshot: Snapshot,
     pub(crate) seeds: Vec<Seed>,
     pub(crate) warnings: Vec<Warning>,
+    pub(crate) notices: Vec<Warning>,
 }
 
 impl View {
     pub(crate) fn of(api: &ClusterApi) -> View {
         let (snapshot, seeds) = (api.cluster.snapshot(), api.cluster.seeds());
         let warnings = warnings(api, &snapshot, &seeds);
-        View { snapshot, seeds, warnings }
+        View { snapshot, seeds, warnings, notices: notices(api) }
     }
 
     /// Why a member is in its state, or what else is wrong with it, in a few words. `None`: there is nothing to say.

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
-use tidings_tokio::{Liveness, Seed, SeedState, SettingsRange, Snapshot};
+use tidings_tokio::{Cluster, Liveness, Seed, SeedState, SettingsRange, Snapshot};
 
 use super::api::ClusterApi;
 use super::json::seconds;
@@ -35,6 +35,12 @@ pub(crate) fn warnings(api: &ClusterApi, snapshot: &Snapshot, seeds: &[Seed]) ->
     found.extend(silent_seeds(seeds, is_alone, Instant::now()));
     found.extend(snapshot.settings_range().and_then(differing_settings));
     found
+}
+
+/// What is wrong with the network or the settings, though the view may be right. Programs of the first version know no other
+/// codes among the warnings than those above.
+pub(crate) fn notices(api: &ClusterApi) -> Vec<Warning> {
+    missing_values(api).into_iter().chain(open_to_all(&api.cluster)).collect()
 }
 
 fn conflicts(api: &ClusterApi) -> Vec<Warning> {
@@ -94,6 +100,29 @@ fn silent_seeds(seeds: &[Seed], is_alone: bool, now: Instant) -> Option<Warning>
         text: format!("{what}; {}{more}", reasons.join("; ")),
         since: Some(seconds(now.saturating_duration_since(since))),
         advice: "check the address, the node there and the firewall, or try another address with 'tidings join HOST:PORT'",
+    })
+}
+
+/// News is under way for moments, and where much is lost for some seconds.
+fn missing_values(api: &ClusterApi) -> Option<Warning> {
+    const UNDER_WAY: Duration = Duration::from_secs(15);
+    let (owner, missing_for) = api.cluster.missing_key_values().filter(|(_, time)| *time >= UNDER_WAY)?;
+    Some(Warning {
+        code: "key-values-missing",
+        text: format!("key-values of {} do not arrive: long messages may not get through to this node", owner.name()),
+        since: Some(seconds(missing_for)),
+        advice: "compare the MTU of its interfaces with that of the path, and see /v1/exchanges for what fails",
+    })
+}
+
+/// On loopback, only this machine's own programs can join.
+pub(crate) fn open_to_all(cluster: &Cluster) -> Option<Warning> {
+    let address = cluster.local_addr();
+    (cluster.is_open() && !address.ip().to_canonical().is_loopback()).then(|| Warning {
+        code: "open-to-all",
+        text: format!("whoever reaches {address} can join this cluster, and read and write in it"),
+        since: None,
+        advice: "give all members a key_file, which 'tidings keygen' makes, or certificates",
     })
 }
 

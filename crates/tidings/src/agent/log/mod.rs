@@ -6,6 +6,7 @@ mod line;
 mod writer;
 
 use std::convert::Infallible;
+use std::ffi::OsString;
 use std::io::{self, IsTerminal};
 use std::time::Duration;
 
@@ -28,16 +29,31 @@ const SUMMARY_EVERY: Duration = Duration::from_secs(10);
 /// How long the last lines may hold up the end.
 const LAST_LINES: Duration = Duration::from_millis(500);
 
+fn directives(filter: &str) -> impl Iterator<Item = &str> {
+    filter.split(',').map(str::trim)
+}
+
+/// Whether a directive is a level, or is about spans or targets of this program, whose own crates alone write to the log.
+fn is_own(directive: &str) -> bool {
+    directive.starts_with('[') || directive.starts_with("tidings") || directive.parse::<LevelFilter>().is_ok()
+}
+
+/// What of a filter for many programs concerns this one.
+pub(super) fn own_part(filter: &str) -> String {
+    directives(filter).filter(|directive| !directive.is_empty() && is_own(directive)).collect::<Vec<_>>().join(",")
+}
+
 /// Refuses a word that is neither a level nor a target of ours: it would turn off all other targets.
 fn filter_of(text: &str) -> Result<EnvFilter, String> {
-    let is_known = |part: &str| {
-        part.contains('=') || part.trim().starts_with("tidings") || part.trim().parse::<LevelFilter>().is_ok()
-    };
-    // Fields of spans may hold commas.
-    match text.split(',').find(|part| !text.contains('[') && !is_known(part)) {
-        Some(part) => Err(format!("{part:?} is no level")),
-        None => EnvFilter::try_new(text).map_err(|error| error.to_string()),
+    match directives(text).find(|directive| !directive.contains(['=', '[']) && !is_own(directive)) {
+        Some(directive) => Err(format!("{directive:?} is no level")),
+        None => EnvFilter::try_new(directives(text).collect::<Vec<_>>().join(",")).map_err(|error| error.to_string()),
     }
+}
+
+/// Whether lines may be coloured: on a terminal that can, unless the user wants none (<https://no-color.org>).
+fn has_colours(is_terminal: bool, env: impl Fn(&str) -> Option<OsString>) -> bool {
+    is_terminal && env("NO_COLOR").is_none_or(|value| value.is_empty()) && env("TERM").is_none_or(|term| term != "dumb")
 }
 
 /// The running log.
@@ -55,7 +71,9 @@ impl Log {
         let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(move || writer.clone());
         match settings.format {
             LogFormat::Text => {
-                let lines = lines.with_ansi(io::stderr().is_terminal()).event_format(Line);
+                let lines = lines
+                    .with_ansi(has_colours(io::stderr().is_terminal(), |name| std::env::var_os(name)))
+                    .event_format(Line);
                 lines.finish().with(log.limit.clone()).init();
             }
             LogFormat::Json => lines.json().finish().with(log.limit.clone()).init(),
@@ -82,5 +100,43 @@ impl Log {
     pub(super) fn finish(&self) {
         self.limit.sum_up();
         self.writer.drain(LAST_LINES);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn of_a_filter_for_many_programs_the_own_part_counts() {
+        for (filter, own) in [
+            ("my_service", ""),
+            ("my_service=debug,hyper=info", ""),
+            ("my_service[request{id=1,path=2}]=trace", ""),
+            ("info,my_service=debug", "info"),
+            ("WARN, tidings_driver=debug", "WARN,tidings_driver=debug"),
+            ("info/a pattern", ""),
+            ("[node{name=a}]=debug,sqlx=off", "[node{name=a}]=debug"),
+        ] {
+            assert_eq!(own_part(filter), own, "{filter}");
+            assert!(filter_of(own).is_ok(), "{own}");
+        }
+        assert!(filter_of("info, tidings_driver=debug").is_ok());
+        for slip in ["debg", "info,my_service", "tidings=loud"] {
+            assert!(filter_of(slip).is_err(), "{slip}");
+        }
+    }
+
+    #[test]
+    fn colours_are_for_terminals_of_users_who_want_them() {
+        let with = |is_terminal, variable: Option<(&str, &str)>| {
+            let value = |name: &str| variable.filter(|(set, _)| *set == name).map(|(_, value)| value.into());
+            has_colours(is_terminal, value)
+        };
+        assert!(with(true, None) && with(true, Some(("NO_COLOR", ""))) && with(true, Some(("TERM", "xterm"))));
+        for variable in [("NO_COLOR", "1"), ("NO_COLOR", "0"), ("NO_COLOR", "false"), ("TERM", "dumb")] {
+            assert!(!with(true, Some(variable)), "{variable:?}");
+        }
+        assert!(!with(false, None));
     }
 }

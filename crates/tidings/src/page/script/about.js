@@ -1,11 +1,12 @@
 // At the foot of the page: which program this is, what it speaks, and whom it began with.
 
+const ENCRYPTION = { none: "TCP, not encrypted: anybody who reaches a member can join", key: "TCP, encrypted with the cluster's key", tls: "TLS" };
 const SEED_SAID = { untried: "not dialled yet", reachable: "answers", self: "this node" };
 
 function showAbout({ stats, seeds }) {
   tell(byId("about-version"), `tidings ${stats.version}`);
   tell(byId("about-dialect"), stats.dialect);
-  tell(byId("about-transport"), stats.transport === "tls" ? "TLS" : "TCP, not encrypted");
+  tell(byId("about-transport"), ENCRYPTION[stats.encryption] ?? stats.encryption);
   const said = seeds.map(({ address, state, reason }) => `${brief(address, 80)} (${state === "unreachable" ? brief(reason ?? "", 120) : SEED_SAID[state] ?? state})`);
   tell(byId("about-seeds"), said.join(", ") || "none");
 }

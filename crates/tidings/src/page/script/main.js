@@ -52,7 +52,7 @@ const hears = {
     showHead(seen);
     if (!page.foremost.has(page.chosen)) choose(seen.self);
     members.show(sorted, shared);
-    troubles.show(sorted, seen.warnings);
+    troubles.show(sorted, seen.warnings, seen.notices);
     showAbout(seen);
     picture.show(sorted, shared);
     picture.exchanged(exchangesOf(seen), page.session.pace);

@@ -20,14 +20,15 @@ class Troubles {
     this.list = byId("troubles-list");
   }
 
-  show(members, warnings) {
+  /** Notices come last, with those warnings that can wait. */
+  show(members, warnings, notices) {
     const inTrouble = members.filter((member) => gravity(member) < 3).sort(byTrouble);
     const named = inTrouble.slice(0, MOST_NAMED);
     const isGrave = ({ code }) => code !== "settings-differ";
     const entries = [...warnings.filter(isGrave).map(warningSaid), ...named.map((member) => this.#memberSaid(member))];
     const more = inTrouble.length - named.length;
     if (more > 0) entries.push({ mark: "none", said: [`and ${count(more)} more; the table lists them first`] });
-    entries.push(...warnings.filter((warning) => !isGrave(warning)).map(warningSaid));
+    entries.push(...[...notices, ...warnings.filter((warning) => !isGrave(warning))].map(warningSaid));
     byId("troubles").hidden = entries.length === 0;
     while (this.list.children.length > entries.length) this.list.lastElementChild.remove();
     entries.forEach((entry, i) => this.#entry(i, entry));

@@ -17,6 +17,9 @@ fn what_is_wrong_is_told_with_the_way_out() {
     agent.call("PUT", "/v1/keys/bad%zz", b"x").is_problem(400, "bad-path", "%25");
     agent.call("GET", "/v1/nodes/bad%f/keys", b"").is_problem(400, "bad-path", "percent-encoded");
     agent.call("GET", "/v1/events?member=%c3", b"").is_problem(400, "bad-path", "percent-encoded");
+    for path in ["/v1/keys/", "/v1/keys/%20"] {
+        agent.call("PUT", path, b"x").is_problem(400, "bad-key", "the key is empty");
+    }
     agent.call("PUT", "/v1/keys/big", &[b'x'; 65_507]).is_problem(413, "value-too-large", "shorten the value");
     agent.call("PUT", "/v1/keys/big", &[b'x'; 65_508]).is_problem(413, "value-too-large", "one gossip packet");
     agent.call("PUT", "/v1/keys/tidings.left", b"x").is_problem(400, "reserved-key", "choose another");

@@ -8,10 +8,11 @@ use crate::support::eventually;
 /// A sample's labels, and its value.
 type Samples = Vec<(BTreeMap<String, String>, f64)>;
 
-/// The samples by name; fails where the text is not OpenMetrics.
+/// The samples by name; fails where the text is not OpenMetrics, or does not explain a metric: it is their only reference.
 fn parse(text: &str) -> BTreeMap<String, Samples> {
     let mut samples: BTreeMap<String, Samples> = BTreeMap::new();
     let mut types: BTreeMap<&str, &str> = BTreeMap::new();
+    let mut explained = BTreeSet::new();
     let mut seen = BTreeSet::new();
     let mut current = "";
     let body = text.strip_suffix("# EOF\n").expect("it ends with # EOF");
@@ -19,7 +20,7 @@ fn parse(text: &str) -> BTreeMap<String, Samples> {
         if let Some(rest) = line.strip_prefix("# ") {
             let [keyword, family, text] = rest.splitn(3, ' ').collect::<Vec<_>>()[..] else { panic!("{line:?}") };
             match keyword {
-                "HELP" => assert!(!text.is_empty(), "{line:?}"),
+                "HELP" => assert!(!text.is_empty() && explained.insert(family), "{line:?}"),
                 "TYPE" => assert!(types.insert(family, text).is_none(), "a family comes once: {line:?}"),
                 "UNIT" => assert!(family.ends_with(&format!("_{text}")), "{line:?}"),
                 _ => panic!("{line:?}"),
@@ -38,6 +39,7 @@ fn parse(text: &str) -> BTreeMap<String, Samples> {
             other => panic!("{other}"),
         };
         assert_eq!(suffix, expected, "{line:?}");
+        assert!(explained.contains(current), "{line:?} has no HELP");
         let value: f64 = value.parse().unwrap();
         assert!(value >= 0.0, "{line:?}");
         samples.entry(name.to_string()).or_default().push((labels_of(labels), value));
@@ -71,6 +73,26 @@ fn labels_of(text: &str) -> BTreeMap<String, String> {
     labels
 }
 
+/// Fails unless everything that the first released version measured is in `text`: families with their types, and series
+/// with their labels. Values that are words of a fixed list are the same too.
+fn holds_the_released(text: &str) {
+    const WORDS: [&str; 6] = ["direction", "outcome", "kind", "reason", "state", "transport"];
+    let released = include_str!("../../released/metrics.txt");
+    for family in released.lines().filter(|line| line.starts_with("# TYPE ")) {
+        assert!(text.lines().any(|line| line == family), "{family}");
+    }
+    let (released, today) = (parse(released), parse(text));
+    for (name, series) in released.iter().flat_map(|(name, series)| series.iter().map(move |(it, _)| (name, it))) {
+        let is_same = |today: &BTreeMap<String, String>| {
+            series.iter().all(|(label, value)| match today.get(label) {
+                Some(today) => !WORDS.contains(&label.as_str()) || today == value,
+                None => false,
+            })
+        };
+        assert!(today.get(name).is_some_and(|it| it.iter().any(|(it, _)| is_same(it))), "{name}{series:?}");
+    }
+}
+
 fn value(samples: &BTreeMap<String, Samples>, name: &str, labels: &[(&str, &str)]) -> f64 {
     let found = samples.get(name).unwrap_or_else(|| panic!("no {name}")).iter();
     let mut matching =
@@ -80,10 +102,36 @@ fn value(samples: &BTreeMap<String, Samples>, name: &str, labels: &[(&str, &str)
     value
 }
 
-fn scrape(agent: &Agent) -> BTreeMap<String, Samples> {
-    let answer = agent.call("GET", "/metrics", b"");
+fn open_metrics(agent: &Agent) -> String {
+    let answer = agent.call_with("GET", "/metrics", b"", &[("accept", "application/openmetrics-text;version=1.0.0")]);
     assert_eq!(answer.content_type, "application/openmetrics-text; version=1.0.0; charset=utf-8");
-    parse(answer.json.as_str().unwrap())
+    answer.json.as_str().unwrap().to_string()
+}
+
+fn scrape(agent: &Agent) -> BTreeMap<String, Samples> {
+    parse(&open_metrics(agent))
+}
+
+/// As older scrapers read it, which know no OpenMetrics: the samples are the same, and each is under a family of its name.
+#[test]
+fn who_does_not_ask_for_openmetrics_gets_the_older_format() {
+    let agent = Agent::start("one", &[]);
+    let samples_of = |text: &str| -> BTreeSet<String> {
+        let samples = text.lines().filter(|line| !line.starts_with('#'));
+        samples.map(|line| line.rsplit_once(' ').unwrap().0.to_string()).collect()
+    };
+    let open_metrics = open_metrics(&agent);
+    let answer = agent.call("GET", "/metrics", b"");
+    assert_eq!(answer.content_type, "text/plain; version=0.0.4; charset=utf-8");
+    let text = answer.json.as_str().unwrap();
+    let more = samples_of(text);
+    assert!(more.is_superset(&samples_of(&open_metrics)), "{text}");
+    let families: BTreeSet<&str> = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")).collect();
+    for sample in more {
+        let name = sample.split('{').next().unwrap();
+        let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
+        assert!(families.contains(&*format!("{name} {kind}")), "{name}: {families:?}");
+    }
 }
 
 #[test]
@@ -96,6 +144,7 @@ fn what_is_counted_is_told_as_openmetrics() {
         let samples = scrape(&two);
         samples.get("tidings_member_phi").is_some_and(|members| !members.is_empty()).then_some(samples)
     });
+    holds_the_released(&open_metrics(&two));
     value(&samples, "tidings_member_phi", &[("member", hostile)]);
     assert_eq!(value(&samples, "tidings_build_info", &[("version", env!("CARGO_PKG_VERSION"))]), 1.0);
     assert_eq!(value(&samples, "tidings_node_info", &[("node", "two"), ("cluster_id", "measured")]), 1.0);
@@ -126,12 +175,6 @@ fn what_is_counted_is_told_as_openmetrics() {
         assert_eq!(value(&samples, never.0, never.1), 0.0, "{never:?}");
     }
     assert!(value(&samples, "tidings_member_phi_max", &[]) >= 0.0);
-
-    let readme = include_str!("../../../README.md");
-    let documented: BTreeSet<&str> =
-        readme.lines().filter_map(|line| line.strip_prefix("| `tidings_")?.split('`').next()).collect();
-    let told: BTreeSet<&str> = samples.keys().map(|name| name.trim_start_matches("tidings_")).collect();
-    assert_eq!(documented, told, "the README's table");
 }
 
 #[test]

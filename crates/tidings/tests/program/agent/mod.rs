@@ -2,6 +2,7 @@
 
 mod errors;
 mod events;
+mod key;
 mod limits;
 mod log;
 mod metrics;
@@ -19,7 +20,8 @@ use rustix::process::Signal;
 use serde_json::json;
 
 use crate::support::{eventually, field, run};
-use process::{Agent, head};
+pub(crate) use process::Agent;
+use process::head;
 
 #[test]
 fn a_key_set_at_one_agent_is_read_at_the_other() {
@@ -40,6 +42,10 @@ fn a_key_set_at_one_agent_is_read_at_the_other() {
     assert_eq!(keys["role"]["value"], "web");
     assert_eq!(keys["zone"]["value"], "a=b");
     assert_eq!(two.get("/v1/nodes/one/keys/a/b%20c"), set.json["a/b c"]);
+    // Its own keys a program reads without knowing the agent's name.
+    assert_eq!(one.get("/v1/keys/a/b%20c"), set.json["a/b c"]);
+    assert_eq!(one.get("/v1/keys"), keys);
+    two.call("GET", "/v1/keys/a/b%20c", b"").is_problem(404, "unknown-key", "this node has no key");
 
     let deleted = one.call("DELETE", "/v1/keys/a/b%20c", b"");
     assert_eq!(deleted.status, 200);
@@ -51,6 +57,7 @@ fn a_key_set_at_one_agent_is_read_at_the_other() {
     });
     assert_eq!(keys.as_object().unwrap().len(), 2, "{keys}");
     two.call("GET", "/v1/nodes/one/keys/a/b%20c", b"").is_problem(404, "unknown-key", "a/b c");
+    one.call("GET", "/v1/keys/a/b%20c", b"").is_problem(404, "unknown-key", "a/b c");
 }
 
 #[test]
@@ -125,16 +132,6 @@ fn what_has_stopped_is_so_for_longer_and_longer_until_it_is_forgotten() {
     assert_eq!((answer.status, &answer.json), (200, &json!({})));
     assert_eq!(one.get("/v1/members")["members"].as_array().unwrap().len(), 1);
     forget("two").is_problem(404, "unknown-node", "\"two\"");
-}
-
-#[test]
-fn the_empty_key_is_a_key() {
-    let agent = Agent::start("one", &[]);
-    assert_eq!(agent.call("PUT", "/v1/keys/", b"x").status, 200);
-    assert_eq!(agent.get("/v1/nodes/one/keys")[""]["value"], "x");
-    assert_eq!(agent.get("/v1/nodes/one/keys/")["value"], "x");
-    assert_eq!(agent.call("DELETE", "/v1/keys/", b"").status, 200);
-    assert_eq!(agent.get("/v1/nodes/one/keys"), json!({}));
 }
 
 #[test]

@@ -27,7 +27,10 @@ impl Agent {
 
     /// As `run` starts it.
     pub(crate) fn start_by(name: &str, more: &[&str], run: impl FnOnce(&[&str]) -> Running) -> Agent {
-        let mut args = vec!["agent", "--name", name, "--listen", "127.0.0.1:0"];
+        let mut args = vec!["agent", "--name", name];
+        if !more.contains(&"--listen") {
+            args.extend(["--listen", "127.0.0.1:0"]);
+        }
         if !more.contains(&"--http") {
             args.extend(["--http", "127.0.0.1:0"]);
         }

@@ -52,6 +52,22 @@ fn the_service_manager_hears_of_start_life_and_end() {
     assert!(agent.process.wait().0.success());
 }
 
+/// Service managers in containers have names without a file, which begin with a zero byte, written as `@`.
+#[cfg(target_os = "linux")]
+#[test]
+fn a_service_manager_may_have_a_name_without_a_file() {
+    use std::os::linux::net::SocketAddrExt;
+    use std::os::unix::net::SocketAddr;
+
+    let name = format!("tidings-notify-{}", std::process::id());
+    let socket = UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(&name).unwrap()).unwrap();
+    socket.set_read_timeout(Some(DEADLINE)).unwrap();
+    let _agent = Agent::start_with("one", &[], &[("NOTIFY_SOCKET", &format!("@{name}"))]);
+    let mut message = [0; 64];
+    let length = socket.recv(&mut message).unwrap();
+    assert_eq!(&message[..length], b"READY=1\n");
+}
+
 #[test]
 fn an_agent_that_does_not_start_is_not_ready() {
     let manager = Manager::new("taken");

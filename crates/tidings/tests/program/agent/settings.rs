@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::Agent;
-use crate::support::{eventually, field, run};
+use crate::support::{command, eventually, field, run};
 
 #[test]
 fn an_agent_runs_from_a_file_alone_and_flags_win() {
@@ -87,4 +87,102 @@ fn a_port_can_be_seen_by_everybody_who_asks_for_it() {
     assert_eq!(address, format!("localhost:{port}"));
     let other = Agent::start("two", &["--seed", address]);
     eventually("the other", || (other.get("/v1/members")["members"].as_array()?.len() == 2).then_some(()));
+}
+
+#[test]
+fn settings_are_checked_without_a_start() {
+    let authority = tidings_conformance::certificates::Authority::new("agents");
+    let files = tidings_conformance::certificates::Files::new(&authority.certify(&["node1.example"]), &[&authority]);
+    let [certificates, key] = ["certificates.pem", "key.pem"].map(|name| files.path(name).display().to_string());
+    // This port is taken, which only a start finds out.
+    let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let taken = taken.local_addr().unwrap().to_string();
+    let good = ["agent", "--name", "a", "--listen", &taken];
+    let cases: [(&[&str], &[&str]); 8] = [
+        (&["--gossip-count", "300"], &["--gossip-count is 300: allowed: 1 to 64"]),
+        (&["--gossip-interval", "0s"], &["--gossip-interval is 0ns: allowed: 1ms"]),
+        (&["--http", "0.0.0.0:8000"], &["--http is 0.0.0.0:8000", "--http-token-file"]),
+        (&["--http-token-file", "/"], &["/: ", "can read"]),
+        (&["--advertise", "0.0.0.0:7000"], &["0.0.0.0:7000", "advertise"]),
+        (&["--set", "tidings.left=1"], &["--set: key \"tidings.left\""]),
+        (&["--log-filter", "inof"], &["log.filter", "is no level"]),
+        (
+            &["--tls-certificates", &certificates, "--tls-key", &key, "--tls-authorities", &key, "--tls-name", "a"],
+            &["holds no certificate"],
+        ),
+    ];
+    for (words, told) in cases {
+        let (code, out, err) = run(&[&good[..], words, &["--print-config"]].concat());
+        assert_eq!(code, Some(2), "{words:?}: {err}");
+        assert!(told.iter().all(|word| err.contains(word)), "{words:?}: {err}");
+        assert!(out.contains("name = \"a\"  # from --name\n"), "it is printed all the same: {out}");
+    }
+    let (code, _, err) = run(&[&good[..], &["--http", &taken, "--print-config"]].concat());
+    assert_eq!((code, err.as_str()), (Some(0), ""));
+    // The settings may be those of another machine.
+    let elsewhere = ["--http", "0.0.0.0:8000", "--http-token-file", "/none/token", "--print-config"];
+    let (code, _, err) = run(&[&good[..], &elsewhere].concat());
+    assert!(code == Some(0) && err.contains("there is no /none/token on this machine"), "{err}");
+    // What is to be the file of many nodes has no name yet.
+    let (code, _, err) = run(&["agent", "--print-config"]);
+    assert_eq!((code, err.as_str()), (Some(0), ""));
+}
+
+#[test]
+fn variables_without_effect_are_told_and_those_of_kubernetes_are_not() {
+    let variables = [
+        ("TIDINGS_HTTP", "127.0.0.1:0"),
+        ("TIDINGS_HTTP_PORT", "tcp://10.0.0.1:80"),
+        ("TIDINGS_PORT_7001_TCP_ADDR", "10.0.0.1"),
+        ("TIDINGS_SERVICE_HOST", "10.0.0.1"),
+        ("RUST_LOG", "my_service"),
+    ];
+    let mut agent = Agent::start_with("one", &[], &variables);
+    agent.process.signal(rustix::process::Signal::TERM);
+    assert!(agent.process.wait().0.success());
+    let log = agent.process.log();
+    assert!(log.contains("did you mean TIDINGS_HTTP_LISTEN?") && log.contains("RUST_LOG"), "{log}");
+    assert!(!log.contains("_PORT") && !log.contains("_SERVICE"), "{log}");
+}
+
+#[test]
+fn a_former_name_works_and_the_log_says_so_once() {
+    let mut agent = Agent::start_with("one", &["--inbound-timeout", "7s"], &[("TIDINGS_WRITE_TIMEOUT", "4s")]);
+    agent.process.signal(rustix::process::Signal::TERM);
+    agent.process.wait();
+    let log = agent.process.log();
+    for (former, present) in
+        [("--inbound-timeout", "--exchange-timeout"), ("TIDINGS_WRITE_TIMEOUT", "TIDINGS_PACKET_TIMEOUT")]
+    {
+        let told = log.lines().filter(|line| line.contains("WARN") && line.contains(former) && line.contains(present));
+        assert_eq!(told.count(), 1, "{log}");
+    }
+}
+
+#[test]
+#[cfg(feature = "tls")]
+fn a_file_of_the_first_released_version_means_what_it_meant() {
+    use tidings_conformance::certificates::{Authority, Files};
+    use toml::{Table, Value};
+
+    // Each setting has a value that is not its default.
+    const SETTINGS: &str = include_str!("../../released/agent.toml");
+    fn check(place: &str, old: &Value, new: Option<&Value>) {
+        match old {
+            Value::Table(old) => old.iter().for_each(|(key, old)| {
+                check(&format!("{place}.{key}"), old, new.and_then(|new| new.get(key)));
+            }),
+            _ => assert_eq!(Some(old), new, "{place}"),
+        }
+    }
+
+    let authority = Authority::new("agents");
+    let files = Files::new(&authority.certify(&["node1.example"]), &[&authority]);
+    fs::write(files.path("agent.toml"), SETTINGS).unwrap();
+    fs::write(files.path("token"), "a-token-of-some-length\n").unwrap();
+    let mut command = command(&["agent", "--config", "agent.toml", "--print-config"], &[]);
+    let output = command.current_dir(files.path("")).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let printed: Table = str::from_utf8(&output.stdout).unwrap().parse().unwrap();
+    check("agent", &Value::Table(SETTINGS.parse().unwrap()), Some(&Value::Table(printed)));
 }

@@ -1,101 +1,230 @@
 //! The OpenAPI document, as a judge of every answer.
 
-use std::collections::HashMap;
-use std::sync::{Arc, LazyLock, Mutex, OnceLock};
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, LazyLock, Mutex};
 
 use boon::{Compiler, SchemaIndex, Schemas};
 use serde_json::{Value, json};
 
-const DOCUMENT: &str = include_str!("../../../src/agent/openapi.json");
+/// Today's document.
+static TODAY: LazyLock<Document> =
+    LazyLock::new(|| Document::of(serde_json::from_str(include_str!("../../../src/agent/openapi.json")).unwrap()));
+/// That of the first released version, as its agent served it. What has been added since is no fault.
+static RELEASED: LazyLock<Document> = LazyLock::new(|| {
+    let mut document = serde_json::from_str(include_str!("../../released/openapi.json")).unwrap();
+    allow_more(&mut document);
+    Document::of(document)
+});
 
 pub(crate) fn document() -> &'static Value {
-    static PARSED: OnceLock<Value> = OnceLock::new();
-    PARSED.get_or_init(|| serde_json::from_str(DOCUMENT).unwrap())
+    &TODAY.json
 }
 
-/// Fails unless the document says that this request may be answered so.
+fn allow_more(schema: &mut Value) {
+    match schema {
+        Value::Object(fields) => {
+            fields.retain(|name, value| name != "additionalProperties" || *value != false);
+            fields.values_mut().for_each(allow_more);
+        }
+        Value::Array(items) => items.iter_mut().for_each(allow_more),
+        _ => {}
+    }
+}
+
+/// Fails unless today's document says that this request may be answered so, and the released one, where it knows of such
+/// an answer, says so too.
 pub(crate) fn check(method: &str, path: &str, status: u16, content_type: &str, body: &Value) {
     let path = path.split('?').next().unwrap_or_default();
-    let responses = template(path).map(|template| &document()["paths"][template][method.to_lowercase()]["responses"]);
-    let response = match responses {
-        // No such path, or not with this method: nothing but that can be told.
-        None | Some(Value::Null) => {
-            assert!(matches!(status, 400 | 401 | 404 | 405 | 421), "{method} {path}: {status}");
-            &document()["components"]["responses"]["Unknown"]
-        }
-        Some(responses) => resolved(&responses[status.to_string()]),
-    };
-    let media = &response["content"][content_type];
-    assert!(media.is_object(), "{method} {path}: {status} with {content_type} is not documented: {body}");
-    matches(&media["schema"], body);
+    let schema = TODAY.schema(method, path, status, content_type);
+    let schema =
+        schema.unwrap_or_else(|| panic!("{method} {path}: {status} with {content_type} is not documented: {body}"));
+    TODAY.matches(schema, body);
+    if let Some(schema) = RELEASED.schema(method, path, status, content_type) {
+        RELEASED.matches(schema, body);
+    }
 }
 
 /// Fails unless `value` is as the schema of this name says.
 pub(crate) fn is_a(name: &str, value: &Value) {
-    matches(&json!({"$ref": format!("#/components/schemas/{name}")}), value);
+    TODAY.matches(&json!({"$ref": format!("#/components/schemas/{name}")}), value);
 }
 
-fn matches(schema: &Value, value: &Value) {
-    let compiled = compiled(schema);
-    if let Err(error) = compiled.0.validate(value, compiled.1) {
-        panic!("{error:#}: {value}");
+/// Fails unless the data of an event of this kind is as both documents say.
+pub(crate) fn is_event(kind: &str, data: &Value) {
+    let schema = |document: &Document| {
+        let name = document.events().get(kind)?.clone();
+        Some(json!({"$ref": format!("#/components/schemas/{name}")}))
+    };
+    TODAY.matches(&schema(&TODAY).unwrap_or_else(|| panic!("the event {kind} is not documented")), data);
+    if let Some(schema) = schema(&RELEASED) {
+        RELEASED.matches(&schema, data);
     }
 }
 
 /// A schema, and those that it refers to.
 type Compiled = (Schemas, SchemaIndex);
 
-/// Each schema is compiled once: that takes longer than to look at an answer.
-fn compiled(schema: &Value) -> Arc<Compiled> {
-    static COMPILED: LazyLock<Mutex<HashMap<String, Arc<Compiled>>>> = LazyLock::new(Mutex::default);
-    let mut compiled = COMPILED.lock().unwrap();
-    Arc::clone(compiled.entry(schema.to_string()).or_insert_with(|| Arc::new(compile(schema.clone()))))
+struct Document {
+    json: Value,
+    /// Each schema is compiled once: that takes longer than to look at an answer.
+    compiled: Mutex<HashMap<String, Arc<Compiled>>>,
 }
 
-fn compile(mut schema: Value) -> Compiled {
-    const NAME: &str = "schema.json";
-    schema["components"] = document()["components"].clone();
-    let (mut compiler, mut schemas) = (Compiler::new(), Schemas::new());
-    compiler.add_resource(NAME, schema).unwrap();
-    let index = compiler.compile(NAME, &mut schemas).unwrap();
-    (schemas, index)
-}
+impl Document {
+    fn of(json: Value) -> Document {
+        Document { json, compiled: Mutex::default() }
+    }
 
-fn resolved(response: &'static Value) -> &'static Value {
-    match response["$ref"].as_str() {
-        Some(reference) => document().pointer(reference.trim_start_matches('#')).unwrap(),
-        None => response,
+    /// What an answer has to be like. A path that is not there may be answered in any of the usual ways.
+    fn schema(&self, method: &str, path: &str, status: u16, content_type: &str) -> Option<&Value> {
+        let responses = self.template(path).map(|it| &self.json["paths"][it][method.to_lowercase()]["responses"]);
+        let response = match responses {
+            None | Some(Value::Null) if matches!(status, 400 | 401 | 404 | 405 | 421) => {
+                &self.json["components"]["responses"]["Unknown"]
+            }
+            responses => self.resolved(responses?.get(status.to_string())?),
+        };
+        response["content"].get(content_type).map(|media| &media["schema"])
+    }
+
+    /// The path in the document that a path is one of.
+    fn template(&self, path: &str) -> Option<&str> {
+        let is_one_of = |template: &str| {
+            let (mut wanted, mut given) = (template.split('/'), path.split('/'));
+            loop {
+                match (wanted.next(), given.next()) {
+                    // A key may hold slashes.
+                    (Some("{key}"), Some(_)) | (None, None) => return true,
+                    (Some(wanted), Some(given)) if wanted == given || wanted == "{name}" => {}
+                    _ => return false,
+                }
+            }
+        };
+        self.json["paths"].as_object().unwrap().keys().map(String::as_str).find(|template| is_one_of(template))
+    }
+
+    fn resolved<'a>(&'a self, part: &'a Value) -> &'a Value {
+        match part["$ref"].as_str() {
+            Some(reference) => self.json.pointer(reference.trim_start_matches('#')).unwrap(),
+            None => part,
+        }
+    }
+
+    /// The kinds of events, each with the name of its schema, from the text that lists them: "`a`, `b` (SchemaOfBoth)".
+    fn events(&self) -> BTreeMap<&str, String> {
+        let text = self.json["paths"]["/v1/events"]["get"]["responses"]["200"]["description"].as_str().unwrap();
+        let mut events = BTreeMap::new();
+        for group in text.split(')') {
+            let Some((kinds, schema)) = group.split_once(" (") else { continue };
+            events.extend(kinds.split('`').skip(1).step_by(2).map(|kind| (kind, schema.to_string())));
+        }
+        events
+    }
+
+    fn matches(&self, schema: &Value, value: &Value) {
+        let (schemas, index) = &*self.compiled(schema);
+        if let Err(error) = schemas.validate(value, *index) {
+            panic!("{error:#}: {value}");
+        }
+    }
+
+    fn compiled(&self, schema: &Value) -> Arc<Compiled> {
+        let mut compiled = self.compiled.lock().unwrap();
+        Arc::clone(compiled.entry(schema.to_string()).or_insert_with(|| Arc::new(self.compile(schema.clone()))))
+    }
+
+    fn compile(&self, mut schema: Value) -> Compiled {
+        const NAME: &str = "schema.json";
+        schema["components"] = self.json["components"].clone();
+        let (mut compiler, mut schemas) = (Compiler::new(), Schemas::new());
+        compiler.add_resource(NAME, schema).unwrap();
+        let index = compiler.compile(NAME, &mut schemas).unwrap();
+        (schemas, index)
     }
 }
 
-/// The path in the document that a path is one of.
-fn template(path: &str) -> Option<&'static str> {
-    let paths = document()["paths"].as_object().unwrap();
-    let is_one_of = |template: &str| {
-        let (mut wanted, mut given) = (template.split('/'), path.split('/'));
-        loop {
-            match (wanted.next(), given.next()) {
-                // A key may hold slashes.
-                (Some("{key}"), Some(_)) | (None, None) => return true,
-                (Some(wanted), Some(given)) if wanted == given || wanted == "{name}" => {}
-                _ => return false,
+/// What `today` lacks of `released`, or has otherwise; also parameters that it asks for and the released one did not.
+fn lost(place: &str, released: &Value, today: &Value, found: &mut Vec<String>) {
+    match (released, today) {
+        (Value::Object(released), Value::Object(today)) => {
+            for (name, released) in released.iter().filter(|(name, _)| !is_prose(name)) {
+                let place = format!("{place}/{name}");
+                match today.get(name) {
+                    // One that may be null now surprises who reads it.
+                    Some(today) if name == "type" && released.is_array() && released != today => {
+                        found.push(format!("{place} was {released}, and is {today}"));
+                    }
+                    Some(today) => lost(&place, released, today, found),
+                    None => found.push(format!("{place} is gone")),
+                }
             }
         }
-    };
-    paths.keys().map(String::as_str).find(|template| is_one_of(template))
+        (Value::Array(released), Value::Array(today)) => {
+            for (index, released) in released.iter().enumerate() {
+                let is_there = today.iter().any(|today| {
+                    let mut found = Vec::new();
+                    lost("", released, today, &mut found);
+                    found.is_empty()
+                });
+                if !is_there {
+                    found.push(format!("{place}/{index} is gone or has changed: {released}"));
+                }
+            }
+            let is_new = |it: &&Value| it["required"] == true && !released.iter().any(|old| old["name"] == it["name"]);
+            found.extend(today.iter().filter(is_new).map(|it| format!("{place}: {it} is required now")));
+        }
+        _ if released == today => {}
+        _ => found.push(format!("{place} was {released}, and is {today}")),
+    }
+}
+
+fn is_prose(name: &str) -> bool {
+    matches!(name, "description" | "summary" | "info")
+}
+
+#[test]
+fn whatever_the_released_document_has_is_still_there() {
+    let mut found = Vec::new();
+    lost("", &RELEASED.json, &TODAY.json, &mut found);
+    assert!(found.is_empty(), "{found:#?}");
+    let (released, today) = (RELEASED.events(), TODAY.events());
+    assert!(released.len() > 14, "{released:?}");
+    for (kind, schema) in released {
+        assert_eq!(today.get(kind), Some(&schema), "{kind}");
+    }
+}
+
+#[test]
+fn what_a_document_lacks_is_found() {
+    let released = json!({"paths": {"/a": {"get": {"parameters": [{"name": "q"}]}, "put": {}}}, "enum": ["a", "b"]});
+    let cases = [
+        (json!({"paths": {"/a": {"get": {"parameters": [{"name": "q"}]}, "put": {}}}, "enum": ["b", "c", "a"]}), 0),
+        (json!({"paths": {"/a": {"get": {"parameters": [{"name": "q"}]}}}, "enum": ["a", "b"]}), 1),
+        (json!({"paths": {"/a": {"get": {"parameters": []}, "put": {}}}, "enum": ["a"]}), 2),
+        (
+            json!({"paths": {"/a": {"get": {"parameters": [{"name": "q"}, {"name": "r", "required": true}]}, "put": {}}},
+                "enum": ["a", "b"]}),
+            1,
+        ),
+    ];
+    for (today, count) in cases {
+        let mut found = Vec::new();
+        lost("", &released, &today, &mut found);
+        assert_eq!(found.len(), count, "{found:?}");
+    }
 }
 
 #[test]
 fn the_document_is_sound() {
-    for name in document()["components"]["schemas"].as_object().unwrap().keys() {
-        compile(json!({"$ref": format!("#/components/schemas/{name}")}));
+    for name in TODAY.json["components"]["schemas"].as_object().unwrap().keys() {
+        TODAY.compile(json!({"$ref": format!("#/components/schemas/{name}")}));
     }
-    let paths = document()["paths"].as_object().unwrap();
+    let paths = TODAY.json["paths"].as_object().unwrap();
     let mut ids = Vec::new();
     for operation in paths.values().flat_map(|path| path.as_object().unwrap().values()) {
         ids.push(operation["operationId"].as_str().unwrap());
         for response in operation["responses"].as_object().unwrap().values() {
-            assert!(resolved(response)["content"].is_object(), "{response}");
+            assert!(TODAY.resolved(response)["content"].is_object(), "{response}");
         }
     }
     let readme = include_str!("../../../README.md");

@@ -63,22 +63,7 @@ impl Stream {
         loop {
             let frame = self.frame()?;
             let Some(event) = &frame.event else { continue };
-            specification::is_a(
-                match event.as_str() {
-                    "member-live" | "member-left" | "member-forgotten" | "member-recovered" => "MemberEvent",
-                    "member-suspected" | "member-dead" => "SilenceEvent",
-                    "name-conflict" => "ConflictEvent",
-                    "member-restarted" => "RestartEvent",
-                    "member-moved" => "MovedEvent",
-                    "name-refused" => "RefusedEvent",
-                    "isolated" | "reconnected" => "ReachEvent",
-                    "dialect-changed" => "DialectEvent",
-                    "key-changed" | "key-deleted" => "KeyEvent",
-                    "lagged" => "LaggedEvent",
-                    other => panic!("{other}"),
-                },
-                &frame.data,
-            );
+            specification::is_event(event, &frame.data);
             assert!(frame.id.is_some(), "{frame:?}");
             return Some(frame);
         }

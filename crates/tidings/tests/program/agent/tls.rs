@@ -4,7 +4,7 @@
 use std::fs;
 
 use rustix::process::Signal;
-use tidings_conformance::certificates::{Authority, Files};
+use tidings_conformance::certificates::{Authority, Files, Identity};
 
 use super::Agent;
 use super::stream::Stream;
@@ -70,8 +70,8 @@ fn who_takes_the_name_of_another_is_refused_and_told_of_until_that_is_forgotten(
 
     two.process.signal(Signal::TERM);
     two.process.wait();
-    one.waits_for("two", "left");
-    assert_eq!(one.call("POST", "/v1/nodes/two/forget", b"").status, 200);
+    // It is forgotten once it has left, or is dead: on a busy machine, a goodbye may come too late.
+    eventually("end of two", || (one.call("POST", "/v1/nodes/two/forget", b"").status == 200).then_some(()));
     let taken = one.waits_for("two", "live");
     assert_eq!(taken["generation_id"].to_string(), field(&evil.ready, "generation_id"));
 }
@@ -144,33 +144,88 @@ fn what_tls_lacks_is_named() {
 #[test]
 fn a_certificate_that_no_peer_would_take_is_refused_at_the_start() {
     let authority = Authority::new("agents");
-    let files = Files::new(&authority.certify(&[]), &[&authority]);
     let agent = ["agent", "--name", "one", "--listen", "127.0.0.1:0"];
-    let (code, _, err) = run(&[&agent[..], &flags(&paths(&files), "node1.example")].concat());
-    assert_eq!(code, Some(2), "{err}");
-    assert!(err.contains("no subject alternative name") && err.contains("good for server and client"), "{err}");
+    for (identity, words) in [
+        (authority.certify(&[]), &["no subject alternative name", "good for server and client"][..]),
+        (authority.certify_until_2020(&["node1.example"]), &["expired at 2020-12-31T00:00:00Z", "renew it"]),
+    ] {
+        let files = Files::new(&identity, &[&authority]);
+        let (code, _, err) = run(&[&agent[..], &flags(&paths(&files), "node1.example")].concat());
+        assert_eq!(code, Some(2), "{err}");
+        assert!(words.iter().all(|word| err.contains(word)), "{words:?}: {err}");
+    }
+}
+
+/// A renewal that went wrong must not take a node out of its cluster, and whoever asked for it must learn of it.
+#[test]
+fn a_bad_renewal_fails_and_the_node_stays_in_its_cluster() {
+    let (authority, other) = (Authority::new("agents"), Authority::new("others"));
+    let names = ["node1.example", "127.0.0.1"];
+    let files = Files::new(&authority.certify(&names), &[&authority]);
+    let others = Files::new(&authority.certify(&["node2.example", "127.0.0.1"]), &[&authority]);
+    let (own, other_own) = (paths(&files), paths(&others));
+    let mut one = Agent::start("one", &flags(&own, "node1.example"));
+    let two = Agent::joining("two", &one, &flags(&other_own, "node2.example"));
+    one.waits_for("two", "live");
+    two.waits_for("one", "live");
+    let reload = || run(&["reload", "--api", &one.http()]);
+    let renew = |identity: &Identity| {
+        fs::write(&own[0], &identity.certificate).unwrap();
+        fs::write(&own[1], &identity.key).unwrap();
+    };
+
+    for (identity, reason) in [
+        (authority.certify_until_2020(&names), "expired at 2020"),
+        (other.certify(&names), "none of them has issued it"),
+    ] {
+        renew(&identity);
+        let (code, out, err) = reload();
+        assert_eq!((code, &*out), (Some(1), ""), "{err}");
+        assert!(err.contains(reason) && err.contains("goes on with what it had"), "{err}");
+        one.call("POST", "/v1/reload", b"").is_problem(409, "not-reloaded", reason);
+        one.process.signal(Signal::HUP);
+    }
+    // News needs new connections, which show the certificate in use.
+    one.set("after", "all");
+    eventually("news from it", || (two.get("/v1/nodes/one/keys")["after"]["value"] == "all").then_some(()));
+    assert_eq!(two.get("/v1/stats")["driver"]["tls_refused"], 0);
+
+    renew(&authority.certify(&names));
+    let (code, out, err) = reload();
+    assert_eq!(code, Some(0), "{err}");
+    assert!(out.contains("new connections use them"), "{out}");
+    one.process.signal(Signal::TERM);
+    assert!(one.process.wait().0.success());
+    let log = one.process.log();
+    assert!(log.matches("the node goes on with what it had").count() >= 4, "{log}");
+}
+
+#[test]
+fn an_agent_without_tls_says_that_there_is_nothing_to_read_again() {
+    let agent = Agent::start("one", &[]);
+    let (code, _, err) = run(&["reload", "--api", &agent.http()]);
+    assert_eq!(code, Some(1), "{err}");
+    assert!(err.contains("neither TLS nor a key file") && err.contains("restart it"), "{err}");
+    assert_eq!(agent.get("/v1/members")["members"][0]["state"], "live");
 }
 
 #[test]
 fn the_end_of_a_certificate_is_told_and_who_speaks_tls_to_whom() {
     let authority = Authority::new("agents");
-    let files = Files::new(&authority.certify_until_2020(&["node1.example", "127.0.0.1"]), &[&authority]);
+    let files = Files::new(&authority.certify(&["node1.example", "127.0.0.1"]), &[&authority]);
     let mut plain = Agent::start("plain", &[]);
     assert_eq!(plain.metric("tidings_certificate_expiry_timestamp_seconds"), 0.0);
-    let mut expired = Agent::joining("expired", &plain, &flags(&paths(&files), "node1.example"));
-    // The last day of 2020.
-    assert_eq!(expired.metric("tidings_certificate_expiry_timestamp_seconds"), 1_609_372_800.0);
+    let mut secure = Agent::joining("secure", &plain, &flags(&paths(&files), "node1.example"));
+    // The first day of 4096.
+    assert_eq!(secure.metric("tidings_certificate_expiry_timestamp_seconds"), 67_090_118_400.0);
     eventually("both refusals", || {
         let refused = |agent: &Agent, count: &str| agent.get("/v1/stats")["driver"][count].as_u64();
-        (refused(&plain, "frames_rejected")? >= 1 && refused(&expired, "tls_refused")? >= 1).then_some(())
+        (refused(&plain, "frames_rejected")? >= 1 && refused(&secure, "tls_refused")? >= 1).then_some(())
     });
-    for (agent, words) in [
-        (&mut plain, &["it speaks TLS, and this node does not"][..]),
-        (&mut expired, &["this node's certificate has expired", "does it speak TLS?"]),
-    ] {
+    for (agent, words) in [(&mut plain, "it speaks TLS, and this node does not"), (&mut secure, "does it speak TLS?")] {
         agent.process.signal(Signal::TERM);
         agent.process.wait();
         let log = agent.process.log();
-        assert!(words.iter().all(|word| log.contains(word)), "{words:?}: {log}");
+        assert!(log.contains(words), "{words:?}: {log}");
     }
 }

@@ -72,6 +72,42 @@ fn a_key_goes_from_one_agent_to_the_other_and_back_by_commands_alone() {
 }
 
 #[test]
+fn keys_and_pairs_are_taken_as_people_write_them() {
+    let one = Agent::start("one", &["--set", "role = web", "--set=-k=dashed"]);
+    let behind_dashes =
+        |command: &str, words: &[&str]| tidings(&[&[command, "--api", &one.api, "--"], words].concat()).done();
+    assert_eq!(behind_dashes("get", &["one", "role"]), "web\n");
+    assert_eq!(behind_dashes("get", &["-k"]), "dashed\n");
+    assert_eq!(behind_dashes("get", &["one", "-k"]), "dashed\n");
+    behind_dashes("set", &["-l", "-1"]);
+    assert_eq!(behind_dashes("get", &["-l"]), "-1\n");
+    for (pair, value) in [("role=db", "db"), ("role = cache", "cache"), ("role=a=b", "a=b"), ("role=", "")] {
+        one.run(&["set", pair]).done();
+        assert_eq!(one.run(&["get", "role"]).done(), format!("{value}\n"), "{pair}");
+    }
+    one.run(&["set", "a=b", "c"]).done();
+    assert_eq!(one.run(&["get", "a=b"]).done(), "c\n", "two words are a key and a value");
+    one.run(&["set", "role"]).failed(2, &["KEY=VALUE", "KEY VALUE"]);
+    one.run(&["set", "=x"]).failed(2, &["must not be empty"]);
+    one.run(&["set", "", "x"]).failed(1, &["400 bad-key", "the key is empty"]);
+}
+
+#[test]
+fn the_ports_of_gossip_and_http_are_told_apart() {
+    let mut one = Agent::start("one", &[]);
+    let gossip = field(&one.ready, "address").to_string();
+    let port = gossip.rsplit_once(':').unwrap().1;
+    tidings(&["members", "--api", &gossip]).failed(3, &["--http", &format!("{port} is its gossip port")]);
+    let http = one.api.strip_prefix("http://").unwrap().to_string();
+    one.run(&["join", &http]).failed(1, &[&http, "it speaks HTTP"]);
+    one.run(&["leave"]).done();
+    one.process.wait();
+    // Once for the call of the gossip port, and once for the answer of the other.
+    let log = one.process.log();
+    assert!(log.matches("it speaks HTTP, and this is gossip").count() >= 2, "{log}");
+}
+
+#[test]
 fn members_and_keys_are_tables_with_a_line_each() {
     let one = Agent::start("one", &["--cluster-id", "tables", "--set", "a=1", "--set", "b=two words"]);
     let members = one.run(&["members"]).done();
@@ -94,6 +130,20 @@ fn members_and_keys_are_tables_with_a_line_each() {
     assert_eq!(one.run(&["keys", "one"]).done(), rows.replace("live ", "-    "));
     assert_eq!(one.run(&["key", "b"]).done(), "NODE  STATE  VALUE\none   live   two words\n");
     assert_eq!(one.json(&["key", "b"]), json!({"one": "two words"}));
+}
+
+#[test]
+fn former_commands_do_the_same_and_say_what_to_write() {
+    let one = Agent::start("one", &["--set", "a=1"]);
+    for (former, present, advice) in
+        [(&["state", "one"][..], &["keys", "one"][..], "write 'keys'"), (&["members", "--all"], &["members"], "--all")]
+    {
+        let (former, present) = (one.run(former), one.run(present));
+        let first_words = |out: &str| out.lines().last().map(|line| line[..5].to_owned());
+        assert_eq!((former.code, first_words(&former.out)), (present.code, first_words(&present.out)));
+        assert!(former.err.contains(advice) && former.err.lines().count() == 1, "{}", former.err);
+        assert_eq!(present.err, "");
+    }
 }
 
 #[test]
@@ -134,7 +184,7 @@ fn an_agent_is_told_whom_to_join_and_says_who_does_not_answer() {
 
     let nobody = "127.0.0.1:1";
     let lone = Agent::start("lone", &["--seed", nobody]);
-    lone.run(&["join", nobody]).failed(1, &["no member of this cluster answered", nobody, "cannot connect"]);
+    lone.run(&["join", nobody]).failed(1, &["no member of this cluster answered", nobody, "connection refused"]);
     let warning = eventually("a warning", || {
         let members = lone.run(&["members"]).done();
         members.lines().nth(1).filter(|line| line.starts_with("! ")).map(ToString::to_string)

@@ -8,6 +8,7 @@ use anyhow::{Context as _, Result, bail};
 use serde_json::Value;
 use tidings_program::{Program, Running};
 
+use crate::linux::encryption::{Encryption, Secrets};
 use crate::linux::interrupt;
 
 const HTTP_TIMEOUT: Duration = Duration::from_secs(30);
@@ -30,7 +31,7 @@ pub(super) struct Agent {
 
 impl Agent {
     /// Starts the agent of this number.
-    pub(super) fn start(program: &Program, number: u8, seed: Option<&str>) -> Result<Agent> {
+    pub(super) fn start(program: &Program, number: u8, seed: Option<&str>, secrets: &mut Secrets) -> Result<Agent> {
         let host = host(number);
         let (name, gossip, http) = (format!("agent-{number}"), format!("{host}:7000"), format!("{host}:8000"));
         let mut command = Command::new(program.path());
@@ -38,13 +39,14 @@ impl Agent {
         command.args(seed.iter().flat_map(|seed| ["--seed", seed]));
         command
             .args((0..KEYS).flat_map(|key| ["--set".into(), format!("key-{key}=a value of the usual length, {key}")]));
+        command.args(secrets.flags(&name, &host));
         command.env_remove("RUST_LOG").process_group(0);
         let process = Running::start(&mut command, "event=ready").with_context(|| name.clone())?;
         Ok(Agent { process, name, http, gossip })
     }
 
-    pub(super) fn process_id(&self) -> u32 {
-        self.process.child().id()
+    pub(super) fn process(&self) -> &Running {
+        &self.process
     }
 
     pub(super) fn get(&self, path: &str) -> Result<Value> {
@@ -101,19 +103,21 @@ impl Agent {
 pub(super) struct Flock<'a> {
     program: &'a Program,
     agents: Vec<Agent>,
+    secrets: Secrets,
 }
 
 impl<'a> Flock<'a> {
     /// Starts them, and waits until each takes all for live.
-    pub(super) fn start(program: &'a Program, count: u8) -> Result<Flock<'a>> {
-        let seed = Agent::start(program, 0, None)?;
+    pub(super) fn start(program: &'a Program, count: u8, encryption: Encryption) -> Result<Flock<'a>> {
+        let mut secrets = Secrets::new(encryption, program)?;
+        let seed = Agent::start(program, 0, None, &mut secrets)?;
         let gossip = seed.gossip.clone();
         let mut agents = vec![seed];
         for number in 1..count {
             interrupt::check()?;
-            agents.push(Agent::start(program, number, Some(&gossip))?);
+            agents.push(Agent::start(program, number, Some(&gossip), &mut secrets)?);
         }
-        let flock = Flock { program, agents };
+        let flock = Flock { program, agents, secrets };
         flock.is_whole()?;
         Ok(flock)
     }
@@ -145,7 +149,8 @@ impl<'a> Flock<'a> {
         });
         let took = took.collect::<Result<Vec<_>>>()?;
         let seed = self.agents.first().context("nobody is left")?.gossip.clone();
-        self.agents.insert(at, Agent::start(self.program, u8::try_from(at)?, Some(&seed))?);
+        let agent = Agent::start(self.program, u8::try_from(at)?, Some(&seed), &mut self.secrets)?;
+        self.agents.insert(at, agent);
         self.is_whole()?;
         Ok(took)
     }

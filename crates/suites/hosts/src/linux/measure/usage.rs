@@ -3,7 +3,7 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 
 use super::flock::Agent;
 use crate::linux::interrupt;
@@ -28,24 +28,67 @@ struct Reading {
     cpu: Duration,
 }
 
-/// Over this time, in which nobody asks the agents anything.
-pub(super) fn over<'a>(time: Duration, agents: impl IntoIterator<Item = &'a Agent>) -> Result<Vec<Usage>> {
+/// What goes over the wire a second, with the headers of IP and TCP.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct Wire {
+    pub(super) bytes: f64,
+    pub(super) packets: f64,
+    /// Connections that ended in a reset.
+    pub(super) resets: f64,
+}
+
+/// Over this time, in which nobody asks the agents anything. Also what all of them put on the wire: all that this network
+/// namespace sends on loopback.
+pub(super) fn over<'a>(time: Duration, agents: impl IntoIterator<Item = &'a Agent>) -> Result<(Vec<Usage>, Wire)> {
     let agents: Vec<&Agent> = agents.into_iter().collect();
     let before = agents.iter().map(|agent| read(agent)).collect::<Result<Vec<_>>>()?;
+    let (begin, on_wire) = (Instant::now(), Wire::sent()?);
     interrupt::sleep(time)?;
-    agents.iter().zip(before).map(|(agent, before)| since(agent, &before)).collect()
+    let on_wire = Wire::sent()?.since(on_wire, begin.elapsed().as_secs_f64());
+    let usage = agents.iter().zip(before).map(|(agent, before)| since(agent, &before)).collect::<Result<_>>()?;
+    Ok((usage, on_wire))
+}
+
+impl Wire {
+    /// All that went over the loopback interface so far.
+    fn sent() -> Result<Wire> {
+        let interfaces = fs::read_to_string("/proc/self/net/dev").context("cannot read what interfaces have sent")?;
+        let line =
+            interfaces.lines().find_map(|line| line.trim().strip_prefix("lo:")).context("no loopback interface")?;
+        // Eight numbers of what was received come first.
+        let sent = |place: usize| line.split_whitespace().nth(8 + place)?.parse().ok();
+        Ok(Wire {
+            bytes: sent(0).context("no number of bytes sent")?,
+            packets: sent(1).context("no number of packets sent")?,
+            resets: resets("/proc/self/net/snmp")?,
+        })
+    }
+
+    /// What came after `before`, for each of these seconds.
+    fn since(self, before: Wire, seconds: f64) -> Wire {
+        Wire {
+            bytes: (self.bytes - before.bytes) / seconds,
+            packets: (self.packets - before.packets) / seconds,
+            resets: (self.resets - before.resets) / seconds,
+        }
+    }
+
+    /// The share of one of `count` agents.
+    pub(super) fn of_one(self, count: u8) -> Wire {
+        self.since(Wire { bytes: 0.0, packets: 0.0, resets: 0.0 }, f64::from(count))
+    }
 }
 
 fn since(agent: &Agent, before: &Reading) -> Result<Usage> {
     // The processor's time first: the answer to the question after it costs some.
-    let (cpu, at) = (cpu(agent.process_id())?, Instant::now());
+    let (cpu, at) = (agent.process().cpu_time()?, Instant::now());
     let after = read(agent)?;
     let seconds = after.at.duration_since(before.at).as_secs_f64();
     Ok(Usage {
         sent: (after.sent - before.sent) / seconds,
         received: (after.received - before.received) / seconds,
         cpu: cpu.saturating_sub(before.cpu).as_secs_f64() / at.duration_since(before.at).as_secs_f64(),
-        memory: memory(agent.process_id())?,
+        memory: agent.process().memory()?,
     })
 }
 
@@ -53,26 +96,14 @@ fn read(agent: &Agent) -> Result<Reading> {
     let stats = agent.get("/v1/stats")?;
     let bytes = |name: &str| stats["driver"][name].as_f64().with_context(|| format!("no {name} in {stats}"));
     let (sent, received) = (bytes("bytes_sent")?, bytes("bytes_received")?);
-    Ok(Reading { sent, received, cpu: cpu(agent.process_id())?, at: Instant::now() })
+    Ok(Reading { sent, received, cpu: agent.process().cpu_time()?, at: Instant::now() })
 }
 
-/// The time that all threads have run, to the nanosecond: ticks of 10 ms are too coarse for what idles.
-fn cpu(process: u32) -> Result<Duration> {
-    let threads = fs::read_dir(format!("/proc/{process}/task")).context("the agent has ended")?;
-    let mut ran = 0;
-    for thread in threads {
-        let path = thread?.path().join("schedstat");
-        let text = fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?;
-        ran +=
-            text.split(' ').next().and_then(|time| time.parse::<u64>().ok()).context("a schedstat without a time")?;
-    }
-    ensure!(ran > 0, "this kernel does not count how long threads run; it needs CONFIG_SCHED_INFO");
-    Ok(Duration::from_nanos(ran))
-}
-
-fn memory(process: u32) -> Result<f64> {
-    let status = fs::read_to_string(format!("/proc/{process}/status")).context("the agent has ended")?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).context("no VmRSS")?;
-    let kib: f64 = line.split_whitespace().next().and_then(|text| text.parse().ok()).context("no number in VmRSS")?;
-    Ok(kib * 1024.0)
+/// How many resets a network namespace has sent, from the file of its counters: a line with names, and one with numbers.
+pub(crate) fn resets(path: &str) -> Result<f64> {
+    let counters = fs::read_to_string(path).with_context(|| format!("cannot read {path}"))?;
+    let mut tcp = counters.lines().filter(|line| line.starts_with("Tcp:")).map(str::split_whitespace);
+    let (names, numbers) = tcp.next().zip(tcp.next()).context("no counters of TCP")?;
+    let resets = names.zip(numbers).find(|(name, _)| *name == "OutRsts").context("resets are not counted")?;
+    resets.1.parse().context("no number of resets")
 }

@@ -1,6 +1,7 @@
 //! The scenarios: each one a story of a cluster on several hosts, told by a function of its own.
 
 mod addresses;
+mod certificates;
 mod cuts;
 mod forming;
 mod leaving;
@@ -15,6 +16,7 @@ use anyhow::{Result, ensure};
 use tidings_program::Program;
 
 use crate::linux::cluster::{Cluster, Setup};
+use crate::linux::encryption::Encryption;
 use crate::linux::interrupt;
 use crate::linux::network::Addressing;
 use crate::linux::report::{Report, Row};
@@ -66,6 +68,12 @@ pub(crate) const ALL: &[Scenario] = &[
         play: addresses::ipv6_only,
     },
     Scenario {
+        name: "narrow-path",
+        about: "with a key, over IPv6 with an MTU of 1,280 bytes: values of any length arrive, and no datagram is fragmented",
+        setup: || Setup { hosts: 3, addressing: Addressing::Ipv6, ..with_key() },
+        play: poor_links::narrow_path,
+    },
+    Scenario {
         name: "leaving",
         about: "an agent that is sent SIGTERM is seen as left on all hosts, never as dead, and comes back",
         setup: Setup::default,
@@ -91,9 +99,27 @@ pub(crate) const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "packet-loss",
-        about: "30 % of all packets are lost for 60 s: nobody is declared dead, and news arrive",
-        setup: Setup::default,
+        about: "with a key, 30 % of all packets are lost for 60 s: nobody is declared dead, and news arrive",
+        setup: with_key,
         play: poor_links::packet_loss,
+    },
+    Scenario {
+        name: "long-packets",
+        about: "long packets from and to a host vanish: what is short arrives, and the host's agent says what does not",
+        setup: || Setup { hosts: 3, ..slow::usual_interval() },
+        play: poor_links::long_packets,
+    },
+    Scenario {
+        name: "only-tcp",
+        about: "with a key, UDP is dropped between 2 and 3 hosts: nobody is suspected for it, news arrive, and a crash is seen in time",
+        setup: with_key,
+        play: poor_links::only_tcp,
+    },
+    Scenario {
+        name: "certificates",
+        about: "with certificates, sessions are resumed, and connections end without a reset",
+        setup: || Setup { hosts: 3, encryption: Encryption::Tls, ..Setup::default() },
+        play: certificates::in_order,
     },
     Scenario {
         name: "blackhole",
@@ -120,6 +146,10 @@ pub(crate) const ALL: &[Scenario] = &[
         play: simulated::as_simulated,
     },
 ];
+
+fn with_key() -> Setup {
+    Setup { encryption: Encryption::Key, ..Setup::default() }
+}
 
 /// Plays the scenarios of these names, or all where there are none, and reports. A failed one is no error here.
 pub(crate) fn run(program: &Program, names: &[String]) -> Result<Report> {

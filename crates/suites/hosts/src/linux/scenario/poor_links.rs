@@ -1,12 +1,14 @@
 //! Networks that work badly.
 
+use std::fs;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 
+use crate::linux::agent::{metric, notices, unready};
 use crate::linux::cluster::{Cluster, SOON};
 use crate::linux::fault::Rule;
-use crate::linux::view::Liveness;
+use crate::linux::view::{Liveness, View};
 
 const LOSS_PERCENT: u8 = 30;
 const LOSS_TIME: Duration = Duration::from_secs(60);
@@ -56,6 +58,107 @@ pub(super) fn blackhole(cluster: &mut Cluster<'_>) -> Result<()> {
 
     cluster.heal()?;
     cluster.everyone_is_live()
+}
+
+/// So long does it take until an agent has given up datagrams with each of the others.
+const WITHOUT_UDP: Duration = Duration::from_secs(30);
+
+pub(super) fn only_tcp(cluster: &mut Cluster<'_>) -> Result<()> {
+    cluster.everyone_is_live()?;
+    let (some, others) = (["host-1", "host-2"], ["host-3", "host-4", "host-5"]);
+    let rule = Rule::OnlyTcp { between: &some, and: &others };
+    cluster.break_network("UDP between host-1, host-2 and the others vanishes", &[rule])?;
+    let everyone = cluster.others(&[]);
+    let live = everyone.len();
+    cluster.hold("everyone is live at everyone", WITHOUT_UDP, |view| view.names(Liveness::Live).len() == live)?;
+    cluster.set("host-1", "over", "tcp")?;
+    cluster.reads(&everyone, "host-1", "over", "tcp")?;
+    cluster.nobody_was_declared_dead()?;
+    let unanswered = metric(cluster.host("host-1")?, "tidings_datagrams_failed_total{reason=\"unanswered\"}")?;
+    ensure!(unanswered > 0.0, "host-1 counts no datagram that was not answered");
+    let deadline = cluster.unplug("host-5")?;
+    cluster.holds_dead(&cluster.others(&["host-5"]), &["host-5"], deadline)?;
+    cluster.plug_in("host-5")?;
+    let drops = cluster.heal()?;
+    ensure!(drops.dropped > 0, "no datagram was dropped: {drops}");
+    cluster.everyone_is_live()
+}
+
+/// The smallest MTU that IPv6 allows.
+const NARROWEST: u16 = 1_280;
+
+pub(super) fn narrow_path(cluster: &mut Cluster<'_>) -> Result<()> {
+    cluster.everyone_is_live()?;
+    let everyone = cluster.others(&[]);
+    for name in &everyone {
+        cluster.host(name)?.namespace().ip(&format!("link set eth0 mtu {NARROWEST}\n"))?;
+    }
+    // Around the length at which a connection takes the place of a datagram, and far beyond.
+    for length in (900..=1_300).step_by(40).chain([20_000]) {
+        let value = "v".repeat(length);
+        cluster.set("host-1", "long", &value)?;
+        let what = format!("{length} bytes are everywhere");
+        cluster.until(&what, &everyone, SOON, |view| view.reads("host-1", "long", &value))?;
+    }
+    for name in &everyone {
+        let host = cluster.host(name)?;
+        let received = metric(host, "tidings_datagrams_total{direction=\"received\"}")?;
+        ensure!(received > 0.0, "{name} has received no datagram");
+        let counters = host.namespace().enter(|| Ok(fs::read_to_string("/proc/thread-self/net/snmp6")?))?;
+        let fragments = counters.lines().find_map(|line| line.strip_prefix("Ip6FragCreates")).map(str::trim);
+        ensure!(fragments == Some("0"), "{name} has sent fragments: {fragments:?}");
+    }
+    cluster.nobody_was_declared_dead()
+}
+
+/// More than the short messages of agents, and less than a full segment of TCP.
+const LONGEST_PACKET: u16 = 1_400;
+/// An agent that has been up for so long stays ready whatever then fails to arrive.
+const JOINING: Duration = Duration::from_secs(40);
+/// For a warning that waits to see whether news is merely under way.
+const WARNED: Duration = Duration::from_secs(90);
+
+pub(super) fn long_packets(cluster: &mut Cluster<'_>) -> Result<()> {
+    const PROBLEM: &str = "key-values of host-1 do not arrive";
+    cluster.everyone_is_live()?;
+    cluster.live_together_for(JOINING)?;
+    let vanish = |cluster: &mut Cluster<'_>| {
+        let rule = Rule::Long { host: "host-3", bytes: LONGEST_PACKET };
+        cluster.break_network("long packets from and to host-3 vanish", &[rule])
+    };
+    vanish(cluster)?;
+    cluster.set("host-1", "long", &"v".repeat(5_000))?;
+    cluster.set("host-1", "short", "value")?;
+    // Exchanges hang meanwhile, each until its deadline.
+    let is_there = |view: &View| view.reads("host-1", "short", "value");
+    cluster.until("the short value at both others", &["host-2", "host-3"], WARNED, is_there)?;
+    let is_warned_of = |host: &_| {
+        let found = notices(host)?;
+        Ok(found.iter().any(|(code, text)| code == "key-values-missing" && text.starts_with(PROBLEM)))
+    };
+    cluster.says("whose key-values are missing", "host-3", WARNED, is_warned_of)?;
+    cluster.says("so in its log", "host-3", WARNED, |_| cluster.log_has("host-3", PROBLEM))?;
+    cluster.says("that it is ready all the same", "host-3", SOON, |host| Ok(unready(host)?.is_none()))?;
+    ensure!(!is_warned_of(cluster.host("host-2")?)?, "host-2 lacks nothing");
+
+    // Who has never been complete must not be put into service.
+    cluster.heal()?;
+    cluster.leave("host-3")?;
+    vanish(cluster)?;
+    cluster.start_agent("host-3")?;
+    cluster.tell("host-3 is started again");
+    cluster.says("that it is not ready", "host-3", WARNED, |host| {
+        Ok(unready(host)?.is_some_and(|why| why.contains("key-values of a member have not arrived")))
+    })?;
+    cluster.says("whose key-values are missing", "host-3", WARNED, is_warned_of)?;
+
+    cluster.heal()?;
+    // They are asked for now and then only.
+    cluster.says("nothing of it any more", "host-3", WARNED, |host| {
+        Ok(!is_warned_of(host)? && unready(host)?.is_none())
+    })?;
+    cluster.until("the long value", &["host-3"], SOON, |view| view.reads("host-1", "long", &"v".repeat(5_000)))?;
+    cluster.nobody_was_declared_dead()
 }
 
 /// How long it takes for so many values to go from one host to another, each set when the one before has come.

@@ -22,7 +22,7 @@ const VICTIM: &str = "host-20";
 
 /// What is lost, in percent, and by which factor hosts and simulator may differ. The simulator loses messages; TCP sends lost
 /// packets again, and is late instead. So more exchanges fail in the simulator, and nodes say more about it: three times the
-/// bytes (docs/simulation.md has the figures).
+/// bytes (docs/benchmarks.md has the figures).
 const LOSSES: [(u8, f64); 2] = [(0, 2.0), (30, 4.5)];
 
 pub(super) fn twenty_hosts() -> Setup {

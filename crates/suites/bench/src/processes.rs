@@ -1,0 +1,82 @@
+//! `wire`: real processes of several systems, one cluster after the other.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use clap::Args;
+use tidings_bench::wire::{HEADER, Inside, Member, Plan, Setup};
+
+#[derive(Args, Debug)]
+pub(crate) struct WireArgs {
+    /// Which systems.
+    #[arg(
+        long,
+        value_delimiter = ',',
+        default_value = "tidings,tidings-key,tidings-tcp,tidings-tls,chitchat,chitchat-v1,foca,kinship"
+    )]
+    systems: Vec<Setup>,
+
+    /// How many nodes, each of these.
+    #[arg(long, value_delimiter = ',', default_value = "10,40", value_parser = clap::value_parser!(u16).range(2..=1000))]
+    nodes: Vec<u16>,
+
+    /// How long a cluster lives before it is measured.
+    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = humantime::parse_duration)]
+    warm_up: Duration,
+
+    /// For how long it is measured while nothing happens.
+    #[arg(long = "for", value_name = "TIME", default_value = "30s", value_parser = humantime::parse_duration)]
+    quiet: Duration,
+
+    /// So many nodes are then killed, one after the other.
+    #[arg(long, value_name = "NUMBER", default_value_t = 3)]
+    kills: u16,
+}
+
+/// Runs all of them, and prints the table as they come. One that fails does not keep the others from running.
+pub(crate) fn run(args: &WireArgs) -> anyhow::Result<()> {
+    let plans = plans(args)?;
+    Plan::check_machine()?;
+    let mut failures = Vec::new();
+    println!("{HEADER}");
+    for plan in plans {
+        let cluster = format!("{} nodes of {}", plan.nodes, plan.setup);
+        match plan.run() {
+            Ok(measured) => {
+                println!("{}", measured.row(&plan));
+                if measured.mistakes > 0 {
+                    eprintln!("{cluster}: a running node was declared dead {} times", measured.mistakes);
+                }
+            }
+            Err(error) => failures.push(format!("{cluster}: {error:#}")),
+        }
+    }
+    ensure!(failures.is_empty(), "{}", failures.join("; "));
+    Ok(())
+}
+
+fn plans(args: &WireArgs) -> anyhow::Result<Vec<Plan>> {
+    let WireArgs { warm_up, quiet, kills, .. } = *args;
+    ensure!(!quiet.is_zero(), "--for is 0s; allowed: more");
+    let mut plans = Vec::new();
+    for &nodes in &args.nodes {
+        // Somebody has to be left to see the last death.
+        ensure!(kills < nodes, "--kills is {kills}, allowed for {nodes} nodes: up to {}", nodes - 1);
+        let (nodes, kills) = (nodes.into(), kills.into());
+        plans.extend(args.systems.iter().map(|&setup| Plan { setup, nodes, warm_up, quiet, kills }));
+    }
+    Ok(plans)
+}
+
+/// Runs one cluster in this network namespace, and prints the result for [`Plan::run`].
+pub(crate) fn cluster(inside: &str) -> anyhow::Result<()> {
+    let inside: Inside = serde_json::from_str(inside).context("this is no command for users; see `wire`")?;
+    println!("{}", serde_json::to_string(&inside.run()?)?);
+    Ok(())
+}
+
+/// Runs one node.
+pub(crate) fn member(member: &str) -> anyhow::Result<()> {
+    let member: Member = serde_json::from_str(member).context("this is no command for users; see `wire`")?;
+    match member.run()? {}
+}

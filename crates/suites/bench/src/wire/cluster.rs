@@ -1,0 +1,125 @@
+//! A cluster of processes in this process's own network namespace: started, left alone, and killed one by one.
+
+use std::thread;
+use std::time::{Duration, Instant, SystemTime};
+
+use anyhow::{Context as _, Result, ensure};
+use tidings_program::Running;
+
+use super::counters::{Traffic, time_wait};
+use super::member::Start;
+use super::report::{DIED, Death, knows};
+use super::{Measured, Plan, median};
+
+/// How long the nodes may take to find each other.
+const FORMING: Duration = Duration::from_secs(120);
+/// How long they may take to find out that one is dead.
+const DYING: Duration = Duration::from_secs(90);
+/// What a node's silence did to the others' probes has died away after this.
+const BETWEEN_KILLS: Duration = Duration::from_secs(5);
+
+/// The processes that run, by the index of their nodes.
+struct Cluster {
+    members: Vec<Running>,
+    mistakes: usize,
+}
+
+pub(super) fn run(plan: &Plan) -> Result<Measured> {
+    let start = Start::new(plan)?;
+    let members = (0..plan.nodes).map(|index| start.member(index)).collect::<Result<_>>()?;
+    let mut cluster = Cluster { members, mistakes: 0 };
+    cluster.form()?;
+    // Whatever files they needed, they have read.
+    drop(start);
+
+    thread::sleep(plan.warm_up);
+    let cpu_before = cluster.each(Running::cpu_time)?;
+    let (began, before) = (Instant::now(), Traffic::read()?);
+    thread::sleep(plan.quiet);
+    let (after, seconds) = (Traffic::read()?, began.elapsed().as_secs_f64());
+    let mut cpu = cluster.each(Running::cpu_time)?;
+    for (after, before) in cpu.iter_mut().zip(cpu_before) {
+        *after = after.saturating_sub(before).div_f64(seconds);
+    }
+    cpu.sort_unstable();
+    let mut memory = cluster.each(Running::memory)?;
+    memory.sort_by(f64::total_cmp);
+    let time_wait = time_wait()?;
+    cluster.count_mistakes();
+
+    let (mut detection, mut unseen) = (Vec::new(), 0);
+    for kill in 0..plan.kills {
+        if kill > 0 {
+            thread::sleep(BETWEEN_KILLS);
+        }
+        let seen = cluster.kill_last()?;
+        unseen += seen.iter().filter(|took| took.is_none()).count();
+        detection.extend(seen.into_iter().flatten());
+    }
+    detection.sort_unstable();
+
+    let node_seconds = seconds * plan.nodes as f64;
+    Ok(Measured {
+        bytes: (after.bytes - before.bytes) as f64 / node_seconds,
+        packets: (after.packets - before.packets) as f64 / node_seconds,
+        cpu: median(&cpu).unwrap_or_default(),
+        memory: median(&memory).unwrap_or_default(),
+        time_wait: f64::from(time_wait) / plan.nodes as f64,
+        detection,
+        unseen,
+        mistakes: cluster.mistakes,
+    })
+}
+
+impl Cluster {
+    /// Waits until each takes all others for live.
+    fn form(&self) -> Result<()> {
+        let (whole, end) = (knows(self.members.len() - 1), Instant::now() + FORMING);
+        for (index, member) in self.members.iter().enumerate() {
+            let left = end.saturating_duration_since(Instant::now());
+            member.line_with(&whole, left).with_context(|| {
+                format!("node {index} has not found all others; its log:\n{}", member.log().join("\n"))
+            })?;
+        }
+        Ok(())
+    }
+
+    fn each<T>(&self, read: impl Fn(&Running) -> Result<T>) -> Result<Vec<T>> {
+        self.members.iter().map(read).collect()
+    }
+
+    /// Reads what deaths they have told of so far. Nobody has been killed since the last look.
+    fn count_mistakes(&mut self) {
+        for member in &self.members {
+            while member.line_with(DIED, Duration::ZERO).is_ok() {
+                self.mistakes += 1;
+            }
+        }
+    }
+
+    /// Kills the last one. Gives how long each of the others took to find out; `None`: it did not.
+    fn kill_last(&mut self) -> Result<Vec<Option<Duration>>> {
+        self.count_mistakes();
+        let victim = self.members.pop().context("nobody is left to be killed")?;
+        let (killed, end) = (SystemTime::now(), Instant::now() + DYING);
+        // SIGKILL.
+        drop(victim);
+        let subject = self.members.len();
+        let mut seen = Vec::new();
+        for (index, member) in self.members.iter_mut().enumerate() {
+            let took = loop {
+                let Ok(line) = member.line_with(DIED, end.saturating_duration_since(Instant::now())) else {
+                    break None;
+                };
+                let death = Death::parse(&line)?;
+                if death.subject == subject {
+                    break Some(death.at.duration_since(killed).unwrap_or_default());
+                }
+                self.mistakes += 1;
+            };
+            ensure!(member.ended()?.is_none(), "node {index} has ended; its log:\n{}", member.log().join("\n"));
+            seen.push(took);
+        }
+        Ok(seen)
+    }
+}

@@ -1,0 +1,71 @@
+//! What the kernel counts in this process's network namespace.
+
+use std::fs;
+
+use anyhow::{Context as _, Result};
+
+/// What has gone over the loopback interface.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Traffic {
+    pub(super) bytes: u64,
+    pub(super) packets: u64,
+}
+
+impl Traffic {
+    /// So far.
+    pub(super) fn read() -> Result<Traffic> {
+        let path = "/proc/self/net/dev";
+        let text = fs::read_to_string(path).with_context(|| format!("cannot read {path}"))?;
+        Traffic::parse(&text).with_context(|| format!("no loopback interface in {path}:\n{text}"))
+    }
+
+    /// Two lines of headings, then one for each interface: its name, eight numbers of what was received, eight of what was
+    /// sent. Each begins with bytes and packets.
+    fn parse(text: &str) -> Option<Traffic> {
+        let numbers = text.lines().find_map(|line| line.trim().strip_prefix("lo:"))?;
+        let mut sent = numbers.split_whitespace().skip(8).map(str::parse);
+        Some(Traffic { bytes: sent.next()?.ok()?, packets: sent.next()?.ok()? })
+    }
+}
+
+/// How many sockets are in TIME_WAIT.
+pub(super) fn time_wait() -> Result<u32> {
+    let path = "/proc/self/net/sockstat";
+    let text = fs::read_to_string(path).with_context(|| format!("cannot read {path}"))?;
+    parse_time_wait(&text).with_context(|| format!("no number of sockets in TIME_WAIT in {path}:\n{text}"))
+}
+
+fn parse_time_wait(text: &str) -> Option<u32> {
+    let mut words = text.lines().find_map(|line| line.strip_prefix("TCP:"))?.split_whitespace();
+    words.find(|word| *word == "tw")?;
+    words.next()?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DEV: &str = "\
+Inter-|   Receive                                                |  Transmit
+ face |bytes    packets errs drop fifo frame compressed multicast|bytes    packets errs drop fifo colls carrier compressed
+  eth0: 4803871862  228952    0    0    0     0          0         0 15226771  155611    0    0    0     0       0          0
+    lo:    1000       9    0    0    0     0          0         0     1200      10    0    0    0     0       0          0
+";
+
+    #[test]
+    fn traffic_is_what_loopback_has_sent() {
+        assert_eq!(Traffic::parse(DEV), Some(Traffic { bytes: 1200, packets: 10 }));
+        // The kernel writes no space before a long number.
+        assert_eq!(Traffic::parse("lo:1 2 0 0 0 0 0 0 3 4 0"), Some(Traffic { bytes: 3, packets: 4 }));
+        for other in ["", "eth0: 1 2 0 0 0 0 0 0 3 4 0", "lo: 1 2 0 0 0 0 0 0 3", "lo: 1 2 0 0 0 0 0 0 a b"] {
+            assert_eq!(Traffic::parse(other), None, "{other}");
+        }
+    }
+
+    #[test]
+    fn sockets_in_time_wait_are_those_of_tcp() {
+        let text = "sockets: used 4\nTCP: inuse 3 orphan 0 tw 188 alloc 1 mem 347\nUDP: inuse 0 mem 0\n";
+        assert_eq!(parse_time_wait(text), Some(188));
+        assert_eq!(parse_time_wait("sockets: used 4\nTCP: inuse 3\nUDP: inuse 0 tw 1"), None);
+    }
+}

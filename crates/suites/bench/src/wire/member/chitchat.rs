@@ -1,0 +1,26 @@
+//! chitchat, with its own server and transport.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use anyhow::{Result, bail};
+use chitchat::transport::UdpTransport;
+use chitchat::{ProtocolVersion, spawn_chitchat};
+
+use super::Member;
+use crate::system::chitchat::{config, index_of_id};
+use crate::wire::report::Report;
+
+pub(super) async fn run(member: &Member, version: ProtocolVersion) -> Result<Infallible> {
+    let config = config(member.index, Duration::from_secs(1), version);
+    let node = spawn_chitchat(config, member.key_values(), &UdpTransport).await?;
+    let mut watcher = node.chitchat().lock().await.live_nodes_watcher();
+    let mut report = Report::ready(member.index, [])?;
+    loop {
+        let live = watcher.borrow_and_update().keys().filter_map(index_of_id).collect();
+        report.tell_live(&live)?;
+        if watcher.changed().await.is_err() {
+            bail!("chitchat has stopped")
+        }
+    }
+}

@@ -1,0 +1,48 @@
+//! What encrypts the connections of the nodes of a cluster. It protects test values in a namespace that nobody reaches.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, Result};
+use tidings_conformance::certificates::{Authority, Files};
+use tidings_tokio::Tls;
+
+/// What all nodes of kinship share; those of tidings have it in a file.
+pub(super) const KEY: [u8; 32] = *b"wire: this key protects nothing!";
+/// All nodes have the same certificate, for all of their names.
+const DOMAIN: &str = "nodes.example";
+
+/// Files that nodes need while they start. Dropping this removes them.
+#[derive(Debug)]
+pub(super) struct Secrets(Files);
+
+impl Secrets {
+    pub(super) fn new() -> Result<Secrets> {
+        let authority = Authority::new("wire");
+        let files = Files::new(&authority.certify(&[&format!("*.{DOMAIN}")]), &[&authority]);
+        let path = key_file(&files.path(""));
+        let digits: String = KEY.iter().map(|byte| format!("{byte:02x}")).collect();
+        fs::write(&path, digits).with_context(|| format!("cannot write {}", path.display()))?;
+        #[cfg(unix)]
+        fs::set_permissions(&path, std::os::unix::fs::PermissionsExt::from_mode(0o600))?;
+        Ok(Secrets(files))
+    }
+
+    /// Where they are.
+    pub(super) fn folder(&self) -> PathBuf {
+        self.0.path("")
+    }
+}
+
+pub(super) fn key_file(folder: &Path) -> PathBuf {
+    folder.join("cluster.key")
+}
+
+/// The certificate, and the name by which others know the node `name`.
+pub(super) fn tls(folder: &Path, name: &str) -> (Tls, String) {
+    let [certificates, key, authorities] =
+        ["certificates.pem", "key.pem", "authorities.pem"].map(|name| folder.join(name));
+    // Seeds are known by their addresses alone, which the certificate does not have.
+    let tls = Tls::from_pem_files(certificates, key, authorities).default_server_name(format!("seed.{DOMAIN}"));
+    (tls, format!("{name}.{DOMAIN}"))
+}

@@ -1,0 +1,100 @@
+//! What a node's process tells the one that started it: a line on its standard output for each change.
+
+use std::collections::BTreeSet;
+use std::io::{self, Write as _};
+use std::time::{Duration, SystemTime};
+
+use anyhow::{Context as _, Result};
+use tidings_program::field_of;
+
+use crate::system::Change;
+
+/// The word of the first line, from when on the node runs.
+pub(super) const READY: &str = "event=ready";
+/// The word of a line that tells of a death.
+pub(super) const DIED: &str = "event=died";
+
+/// Whom the node takes for live, itself left out, with a line for each change.
+#[derive(Debug)]
+pub(super) struct Report {
+    own: usize,
+    live: BTreeSet<usize>,
+}
+
+/// A line that tells of a death.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Death {
+    /// Whose.
+    pub(super) subject: usize,
+    /// When the node found it out.
+    pub(super) at: SystemTime,
+}
+
+impl Report {
+    /// Says that the node `own` runs, and who is live already.
+    pub(super) fn ready(own: usize, live: impl IntoIterator<Item = usize>) -> Result<Report> {
+        writeln!(io::stdout(), "{READY}")?;
+        let mut report = Report { own, live: BTreeSet::new() };
+        live.into_iter().try_for_each(|subject| report.tell(subject, Change::Joined))?;
+        Ok(report)
+    }
+
+    /// Tells of a change, unless it is known already.
+    pub(super) fn tell(&mut self, subject: usize, change: Change) -> Result<()> {
+        if let Some(line) = self.line(subject, change, SystemTime::now()) {
+            writeln!(io::stdout(), "{line}")?;
+        }
+        Ok(())
+    }
+
+    /// Tells of all that has changed since: these are live now.
+    pub(super) fn tell_live(&mut self, live: &BTreeSet<usize>) -> Result<()> {
+        let gone: Vec<usize> = self.live.difference(live).copied().collect();
+        gone.into_iter().try_for_each(|subject| self.tell(subject, Change::Died))?;
+        live.iter().try_for_each(|subject| self.tell(*subject, Change::Joined))
+    }
+
+    fn line(&mut self, subject: usize, change: Change, at: SystemTime) -> Option<String> {
+        let (event, is_news) = match change {
+            Change::Joined => ("event=joined", subject != self.own && self.live.insert(subject)),
+            Change::Died => (DIED, self.live.remove(&subject)),
+        };
+        let at = at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_micros();
+        is_news.then(|| format!("{event} member={subject} {} at={at}", knows(self.live.len())))
+    }
+}
+
+/// The word of a line after which the node takes so many others for live.
+pub(super) fn knows(others: usize) -> String {
+    format!("live={others}")
+}
+
+impl Death {
+    /// Reads a line with the word [`DIED`].
+    pub(super) fn parse(line: &str) -> Result<Death> {
+        let number = |name| field_of(line, name)?.parse::<u64>().ok();
+        let read = || {
+            let at = SystemTime::UNIX_EPOCH + Duration::from_micros(number("at")?);
+            Some(Death { subject: usize::try_from(number("member")?).ok()?, at })
+        };
+        read().with_context(|| format!("no death in {line:?}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_death_is_told_once_and_read_back() {
+        let at = SystemTime::UNIX_EPOCH + Duration::from_micros(1_767_168_000_123_456);
+        let mut report = Report { own: 0, live: BTreeSet::from([3, 7]) };
+        let line = report.line(7, Change::Died, at).unwrap();
+        assert!(line.split(' ').any(|word| word == DIED) && line.split(' ').any(|word| word == knows(1)), "{line}");
+        assert_eq!(Death::parse(&line).unwrap(), Death { subject: 7, at });
+        assert_eq!(report.line(7, Change::Died, at), None);
+        assert!(report.line(7, Change::Joined, at).is_some_and(|line| line.contains(&knows(2))));
+        assert_eq!(report.line(0, Change::Joined, at), None);
+        assert!(Death::parse("event=died member=x at=1").is_err());
+    }
+}

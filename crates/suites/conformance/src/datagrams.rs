@@ -1,0 +1,215 @@
+//! Datagrams: they take the place of connections where they get through, and nothing is lost where they do not.
+
+use std::collections::VecDeque;
+use std::future::Future;
+use std::io;
+use std::marker::PhantomData;
+use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
+use std::sync::{Mutex, PoisonError};
+use std::task::{Context, Poll, ready};
+use std::time::{Duration, Instant, SystemTime};
+
+use futures_lite::future::zip;
+use tidings_driver::{Cluster, DatagramSocket, Runtime, StartError, Transport};
+
+use crate::key::{KeyFile, OLD};
+use crate::peer::ANY_PORT;
+use crate::wait::until;
+use crate::{node, sees, start, value_at};
+
+/// Three members, each with one of these transports, that see each other.
+async fn members<R: Runtime>(file: &KeyFile, transports: [Transport; 3]) -> [Cluster<R>; 3] {
+    let member = |name, transport| node::<R>(name).key_file(file.path()).transport(transport);
+    let n1 = start(member("n1", transports[0])).await;
+    let seed = n1.local_addr().to_string();
+    let n2 = start(member("n2", transports[1]).seed(&seed)).await;
+    let n3 = start(member("n3", transports[2]).seed(&seed)).await;
+    let members = [n1, n2, n3];
+    until::<R>("all see all", || members.iter().all(|a| members.iter().all(|b| sees(a, b)))).await;
+    members
+}
+
+/// A new value arrives everywhere.
+async fn news_travels<R: Runtime>(members: &[Cluster<R>]) {
+    for author in members {
+        author.set("news", author.name()).expect("a short value");
+        let arrived = || members.iter().all(|node| value_at(node, author, "news").as_deref() == Some(author.name()));
+        until::<R>("news arrives", arrived).await;
+    }
+}
+
+/// What is short needs no connection.
+pub async fn datagrams_carry_gossip<R: Runtime>() {
+    let members = members::<R>(&KeyFile::new(&[OLD]), [Transport::Udp; 3]).await;
+    news_travels(&members).await;
+    some_come(&members).await;
+    for stats in members.each_ref().map(Cluster::stats) {
+        assert_eq!((stats.driver.datagrams_refused, stats.core.rejected.total()), (0, 0), "{stats:?}");
+        assert_eq!(stats.events.died, 0, "{stats:?}");
+    }
+}
+
+/// Where the machine is too busy to answer in time, connections take their place soon.
+async fn some_come<R: Runtime>(members: &[Cluster<R>]) {
+    until::<R>("datagrams come", || members.iter().all(|node| node.stats().core.datagrams_received >= 8)).await;
+}
+
+/// Nodes may differ in what they use.
+pub async fn a_node_without_datagrams_is_a_full_member<R: Runtime>() {
+    let transports = [Transport::Auto, Transport::Tcp, Transport::Auto];
+    let members = members::<R>(&KeyFile::new(&[OLD]), transports).await;
+    news_travels(&members).await;
+    let [n1, n2, _] = members.each_ref().map(Cluster::stats);
+    assert_eq!((n2.driver.datagrams_sent, n2.core.datagrams_received), (0, 0), "{n2:?}");
+    assert!(n1.driver.datagrams_sent > 0, "{n1:?}");
+    assert_eq!(n1.events.died + n2.events.died, 0);
+}
+
+/// A port that the system chooses is free for both, and is free again at the end.
+pub async fn one_port_serves_both<R: Runtime>() {
+    let node = start(node::<R>("one").transport(Transport::Udp)).await;
+    let taken = UdpSocket::bind(node.local_addr()).expect_err("the node has it");
+    assert_eq!(taken.kind(), io::ErrorKind::AddrInUse);
+    node.shutdown().await;
+    UdpSocket::bind(node.local_addr()).expect("a free port");
+}
+
+/// Somebody else has the UDP port. The node goes without, unless it must not.
+pub async fn a_taken_udp_port_is_done_without<R: Runtime>() {
+    let held = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).expect("a free port");
+    let address = held.local_addr().expect("its address");
+    let error = node::<R>("strict").listen(address).transport(Transport::Udp).start().await.expect_err("no port");
+    assert!(matches!(error, StartError::Datagrams { .. }), "{error:?}");
+    let text = error.to_string();
+    assert!(text.contains(&address.to_string()) && text.contains("set transport to auto or tcp"), "{text}");
+
+    let lenient = start(node::<R>("lenient").listen(address)).await;
+    let other = start(node::<R>("other").seed(address)).await;
+    until::<R>("they meet", || sees(&lenient, &other) && sees(&other, &lenient)).await;
+    news_travels(&[lenient.clone(), other]).await;
+    assert_eq!(lenient.stats().driver.datagrams_sent, 0);
+}
+
+/// Bytes from anybody, as fast as they come, take a bounded share of the node's time, and its gossip goes on.
+pub async fn a_flood_of_datagrams_is_held_back<R: Runtime>() {
+    const PER_SECOND: u128 = 10_000;
+    let file = KeyFile::new(&[OLD]);
+    let victim = start(node::<R>("victim").key_file(file.path()).transport(Transport::Udp)).await;
+    let (address, begin) = (victim.local_addr(), R::now());
+    let socket = R::bind_datagrams(ANY_PORT).await.expect("a free port");
+    let flood = async {
+        for _ in 0..1_000 {
+            (0..100).for_each(|_| drop(socket.send(&[7; 1_200], address)));
+            R::sleep(Duration::from_millis(1)).await;
+        }
+    };
+    let gossip = async {
+        let friend = start(node::<R>("friend").key_file(file.path()).seed(address)).await;
+        until::<R>("they meet", || sees(&victim, &friend) && sees(&friend, &victim)).await;
+        news_travels(&[victim.clone(), friend]).await;
+    };
+    zip(flood, gossip).await;
+    let refused = u128::from(victim.stats().driver.datagrams_refused);
+    let most = PER_SECOND * R::now().duration_since(begin).as_millis() / 1_000 + 200;
+    assert!((1..=most).contains(&refused), "{refused}, and at most {most}");
+}
+
+/// Whoever sends recorded datagrams again achieves nothing.
+pub async fn datagrams_that_come_again_change_nothing<R: Runtime>() {
+    let file = KeyFile::new(&[OLD]);
+    let members = members::<Replayed<R>>(&file, [Transport::Udp; 3]).await;
+    news_travels(&members).await;
+    some_come(&members).await;
+    let accepted: u64 = members.iter().map(|node| node.stats().core.exchanges_accepted).sum();
+    let stats = members.each_ref().map(Cluster::stats);
+    let opened: u64 = stats.iter().map(|stats| stats.core.exchanges_opened).sum();
+    // Who does not answer a datagram in time is asked again, over a connection.
+    assert!(accepted <= 2 * opened, "{accepted} of {opened}");
+    for stats in stats {
+        assert_eq!((stats.core.rejected.total(), stats.events.died, stats.events.conflicts), (0, 0, 0), "{stats:?}");
+    }
+}
+
+/// So often each datagram arrives again.
+const AGAIN: usize = 9;
+
+/// `R`, on which each datagram arrives again after the next one.
+struct Replayed<R>(PhantomData<fn() -> R>);
+
+struct ReplayedSocket {
+    socket: Box<dyn DatagramSocket>,
+    earlier: Mutex<VecDeque<(Vec<u8>, SocketAddr)>>,
+}
+
+impl DatagramSocket for ReplayedSocket {
+    fn poll_receive(&self, context: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<(usize, SocketAddr)>> {
+        let mut earlier = self.earlier.lock().unwrap_or_else(PoisonError::into_inner);
+        if earlier.len() > AGAIN
+            && let Some((datagram, from)) = earlier.pop_front()
+        {
+            buffer[..datagram.len()].copy_from_slice(&datagram);
+            return Poll::Ready(Ok((datagram.len(), from)));
+        }
+        let (length, from) = ready!(self.socket.poll_receive(context, buffer))?;
+        earlier.extend(std::iter::repeat_n((buffer[..length].to_vec(), from), AGAIN));
+        Poll::Ready(Ok((length, from)))
+    }
+
+    fn send(&self, datagram: &[u8], to: SocketAddr) -> io::Result<()> {
+        self.socket.send(datagram, to)
+    }
+}
+
+impl<R: Runtime> Runtime for Replayed<R> {
+    type Listener = R::Listener;
+    type Stream = R::Stream;
+
+    fn bind(address: SocketAddr) -> impl Future<Output = io::Result<Self::Listener>> + Send {
+        R::bind(address)
+    }
+
+    fn local_addr(listener: &Self::Listener) -> io::Result<SocketAddr> {
+        R::local_addr(listener)
+    }
+
+    fn accept(listener: &Self::Listener) -> impl Future<Output = io::Result<(Self::Stream, SocketAddr)>> + Send {
+        R::accept(listener)
+    }
+
+    fn connect(address: SocketAddr) -> impl Future<Output = io::Result<Self::Stream>> + Send {
+        R::connect(address)
+    }
+
+    async fn bind_datagrams(address: SocketAddr) -> io::Result<Box<dyn DatagramSocket>> {
+        let socket = R::bind_datagrams(address).await?;
+        Ok(Box::new(ReplayedSocket { socket, earlier: Mutex::default() }))
+    }
+
+    fn resolve(host: &str, port: u16) -> impl Future<Output = io::Result<Vec<SocketAddr>>> + Send {
+        R::resolve(host, port)
+    }
+
+    fn sleep_until(deadline: Instant) -> impl Future<Output = ()> + Send {
+        R::sleep_until(deadline)
+    }
+
+    fn spawn(task: impl Future<Output = ()> + Send + 'static) {
+        R::spawn(task);
+    }
+
+    fn now() -> Instant {
+        R::now()
+    }
+
+    fn suspended() -> Duration {
+        R::suspended()
+    }
+
+    fn wall_clock() -> SystemTime {
+        R::wall_clock()
+    }
+
+    fn random_seed() -> io::Result<[u8; 32]> {
+        R::random_seed()
+    }
+}

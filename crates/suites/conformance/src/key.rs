@@ -1,0 +1,243 @@
+//! A cluster with a key: it forms, keeps strangers out, and changes its key while it runs.
+
+use std::cell::RefCell;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::{env, fs, process};
+
+use tidings_driver::{Builder, Cluster, KeyError, Runtime, StartError};
+
+use crate::peer::{ANY_PORT, Peer, framed, syn};
+use crate::wait::{soon, until};
+use crate::{node, sees, start, value_at};
+
+/// A key.
+pub const OLD: &str = "1f0e1d0c1b0a190817061504130211000f0e0d0c0b0a09080706050403020100";
+const NEW: &str = "a3d5f7092b4d6f8193b5d7f91b3d5f7193b5d7f91b3d5f7193b5d7f91b3d5f71";
+
+/// The key files by which a cluster gets its first key, and then another one.
+pub const STEPS: [&[&str]; 6] = [&["plaintext", OLD], &[OLD, "plaintext"], &[OLD], &[OLD, NEW], &[NEW, OLD], &[NEW]];
+
+thread_local! {
+    /// The key of all nodes of the scenario that runs on this thread.
+    pub(crate) static COMMON: RefCell<Option<KeyFile>> = const { RefCell::new(None) };
+}
+
+/// Runs a scenario so that all its nodes have a key and a UDP port.
+pub fn with_key(scenario: impl FnOnce()) {
+    COMMON.set(Some(KeyFile::new(&[OLD])));
+    scenario();
+    COMMON.set(None);
+}
+
+/// A key file, which is removed at the end.
+#[derive(Debug)]
+pub struct KeyFile(PathBuf);
+
+impl KeyFile {
+    /// A new one with these lines.
+    #[must_use]
+    pub fn new(lines: &[&str]) -> KeyFile {
+        static COUNT: AtomicUsize = AtomicUsize::new(0);
+        let count = COUNT.fetch_add(1, Ordering::Relaxed);
+        let file = KeyFile(env::temp_dir().join(format!("tidings-key-{}-{count}", process::id())));
+        file.write(lines);
+        file
+    }
+
+    /// Replaces its lines.
+    pub fn write(&self, lines: &[&str]) {
+        fs::write(&self.0, lines.join("\n")).expect("a file for keys");
+        self.allow(0o600);
+    }
+
+    #[cfg(unix)]
+    fn allow(&self, mode: u32) {
+        use std::os::unix::fs::PermissionsExt;
+        fs::set_permissions(&self.0, fs::Permissions::from_mode(mode)).expect("a mode");
+    }
+
+    #[cfg(not(unix))]
+    fn allow(&self, _: u32) {}
+
+    /// Where it is.
+    #[must_use]
+    pub fn path(&self) -> &Path {
+        &self.0
+    }
+}
+
+impl Drop for KeyFile {
+    fn drop(&mut self) {
+        let _ = fs::remove_file(&self.0);
+    }
+}
+
+/// A cluster of three, each with these lines in a key file of its own.
+async fn cluster<R: Runtime>(lines: &[&str]) -> [(Cluster<R>, KeyFile); 3] {
+    let mut seed = None;
+    let mut members = Vec::new();
+    for name in ["n1", "n2", "n3"] {
+        let file = KeyFile::new(lines);
+        let builder = node::<R>(name).key_file(file.path()).seeds(seed.clone());
+        let member = start(builder).await;
+        seed.get_or_insert_with(|| member.local_addr().to_string());
+        members.push((member, file));
+    }
+    let members: [_; 3] = members.try_into().expect("three members");
+    all_see_all(&members).await;
+    members
+}
+
+async fn all_see_all<R: Runtime>(members: &[(Cluster<R>, KeyFile); 3]) {
+    until::<R>("all see all", || members.iter().all(|(a, _)| members.iter().all(|(b, _)| sees(a, b)))).await;
+}
+
+fn refused<R: Runtime>(node: &Cluster<R>) -> u64 {
+    let stats = node.stats().driver;
+    stats.key_refused + stats.failed + stats.frames_rejected + stats.packets_rejected
+}
+
+/// Values of every length arrive, also those that need several encrypted messages.
+pub async fn a_cluster_with_a_key_forms<R: Runtime>() {
+    let members = cluster::<R>(&[OLD]).await;
+    let [(n1, _), (n2, _), (n3, _)] = &members;
+    assert!(n1.is_encrypted());
+    let large = "x".repeat(60_000);
+    for (key, value) in [("empty", ""), ("short", "1"), ("large", &large), ("another", &large)] {
+        n3.set(key, value).expect("a value that fits a packet");
+    }
+    for key in ["empty", "short", "large", "another"] {
+        until::<R>(key, || [n1, n2].iter().all(|node| value_at(node, n3, key) == value_at(n3, n3, key))).await;
+    }
+    for (node, _) in &members {
+        assert_eq!(node.stats().driver.key_refused, 0, "{:?}", node.stats());
+        assert!(value_at(n1, node, "cluster.key").is_some_and(|ids| ids.len() == 8 && !OLD.contains(&ids)));
+    }
+}
+
+/// Without the key, with another one, or with another cluster's id: nobody gets in or learns anything, and both sides are
+/// told why.
+pub async fn strangers_stay_out<R: Runtime>() {
+    let file = KeyFile::new(&[OLD]);
+    let other = KeyFile::new(&[NEW]);
+    let member = || node::<R>("member").key_file(file.path());
+    let strangers: [&dyn Fn() -> Builder<R>; 3] =
+        [&|| node("stranger"), &|| node("stranger").key_file(other.path()), &|| {
+            node("stranger").key_file(file.path()).cluster_id("another")
+        }];
+    for stranger in strangers {
+        let dialled = start(member()).await;
+        let dialler = start(stranger().seed(dialled.local_addr().to_string())).await;
+        until::<R>("the dialler is refused", || refused(&dialled) >= 2).await;
+        let failed = || dialler.stats().driver.failed + dialler.stats().driver.key_refused;
+        until::<R>("it notices", || failed() >= 2).await;
+        let seeking = start(member().seed(dialler.local_addr().to_string())).await;
+        until::<R>("nobody is let in", || refused(&seeking) >= 2).await;
+        for (one, two) in [(&dialled, &dialler), (&dialler, &dialled), (&seeking, &dialler), (&dialler, &seeking)] {
+            assert!(one.node_state(&two.id()).is_none(), "{} knows {}", one.id(), two.id());
+        }
+        let friend = start(node::<R>("friend").key_file(file.path()).seed(dialled.local_addr().to_string())).await;
+        until::<R>("who has the key gets in", || sees(&dialled, &friend) && sees(&friend, &dialled)).await;
+    }
+}
+
+/// Bytes that an honest node would never send.
+pub async fn bytes_without_the_key_are_refused<R: Runtime>() {
+    let file = KeyFile::new(&[OLD]);
+    let victim = start(node::<R>("victim").key_file(file.path())).await;
+    let syn = framed(&syn(&crate::cluster_id()));
+    let greeting = [b"tdk1".as_slice(), &[7; 48]].concat();
+    let other_greeting = [b"tdk9".as_slice(), &[7; 48]].concat();
+    for (count, bytes) in
+        [&syn[..], b"GET / HTTP/1.1\r\n\r\n", &greeting, &other_greeting, &greeting[..20]].iter().enumerate()
+    {
+        let mut peer = Peer::<R>::dial(victim.local_addr()).await;
+        // The node may have closed the connection already.
+        let _ = peer.send(bytes).await;
+        drop(peer);
+        let counted = || victim.stats().driver.key_refused + victim.stats().driver.failed;
+        until::<R>("it is counted", || counted() > count as u64).await;
+    }
+    assert_eq!(victim.stats().core.packets_received.total(), 0);
+    until::<R>("no exchange stays open", || victim.stats().driver.exchanges_open == 0).await;
+}
+
+/// A listener that keeps what comes reads no word of it.
+pub async fn traffic_is_encrypted<R: Runtime>() {
+    let file = KeyFile::new(&[OLD]);
+    let listener = R::bind(ANY_PORT).await.expect("a free port");
+    let address = R::local_addr(&listener).expect("its address");
+    let _node = start(node::<R>("secretive").key_file(file.path()).seed(address.to_string())).await;
+    let (stream, _) = soon::<R, _>("the node dials", R::accept(&listener)).await.expect("a connection");
+    let hello = Peer::<R>::new(stream).bytes(52).await.expect("a handshake");
+    assert_eq!(&hello[..4], b"tdk1");
+    assert!(!hello.windows(9).any(|part| part == b"secretive"));
+}
+
+/// A cluster gets its first key, and then another one. Each step is made on one node after the other, while keys are written;
+/// nobody is lost, and a step that comes too early is refused.
+pub async fn the_key_changes_in_mid_traffic<R: Runtime>() {
+    let members = cluster::<R>(STEPS[0]).await;
+    let [(n1, first), (n2, _), (n3, _)] = &members;
+    assert!(!n1.is_encrypted());
+    let mut events = n1.subscribe();
+
+    // Two steps at once would cut the others off.
+    first.write(STEPS[2]);
+    match n1.reload_key() {
+        Err(KeyError::CutsOff { mut members }) => {
+            members.sort();
+            assert_eq!(members, ["n2", "n3"]);
+        }
+        other => panic!("{other:?}"),
+    }
+    for (number, step) in STEPS.iter().enumerate().skip(1) {
+        for (member, file) in &members {
+            file.write(step);
+            member.reload_key().unwrap_or_else(|error| panic!("step {number}: {error}"));
+            assert_eq!(member.is_encrypted(), step[0] != "plaintext");
+            n2.set("step", number.to_string()).expect("a short value");
+            let arrived = || [n1, n3].iter().all(|node| value_at(node, n2, "step") == Some(number.to_string()));
+            until::<R>("news arrives", arrived).await;
+            let ids = || value_at(member, member, "cluster.key");
+            until::<R>("all know", || members.iter().all(|(node, _)| value_at(node, member, "cluster.key") == ids()))
+                .await;
+        }
+    }
+    while let Some(Ok(event)) = events.try_next() {
+        assert!(!matches!(event.kind, tidings_driver::core::EventKind::NodeDied { .. }), "{event:?}");
+    }
+}
+
+/// Each error names the file and what to do, and no error shows a key.
+pub async fn a_bad_key_file_is_refused_with_a_reason<R: Runtime>() {
+    let refusal = async |file: &KeyFile| match node::<R>("refused").key_file(file.path()).start().await {
+        Err(StartError::Key(error)) => error.to_string(),
+        other => panic!("{other:?}"),
+    };
+    let broken = KeyFile::new(&[OLD, &NEW[1..]]);
+    let text = refusal(&broken).await;
+    assert!(text.contains("line 2") && text.contains("64 hexadecimal") && !text.contains(&NEW[2..12]), "{text}");
+    assert!(refusal(&KeyFile::new(&["# none"])).await.contains("holds no key"));
+    let missing = KeyFile::new(&[OLD]);
+    fs::remove_file(missing.path()).expect("the file");
+    assert!(refusal(&missing).await.contains("check that this process can read it"));
+    #[cfg(unix)]
+    {
+        let public = KeyFile::new(&[OLD]);
+        public.allow(0o644);
+        assert!(refusal(&public).await.contains("chmod 640"));
+        public.allow(0o440);
+        start(node::<R>("started").key_file(public.path())).await;
+    }
+
+    // A file that has become bad leaves the keys as they are.
+    let file = KeyFile::new(&[OLD]);
+    let running = start(node::<R>("running").key_file(file.path())).await;
+    file.write(&["oops"]);
+    assert!(matches!(running.reload_key(), Err(KeyError::Line { line: 1, .. })));
+    assert!(running.is_encrypted());
+    let plain = start(node::<R>("plain")).await;
+    assert!(matches!(plain.reload_key(), Err(KeyError::NotConfigured)));
+}

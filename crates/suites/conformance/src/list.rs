@@ -1,0 +1,241 @@
+//! The list of all scenarios, and the tests that a runtime makes of it.
+
+/// Makes a test of each scenario, `MODULE::SCENARIO`. Takes the names of the runtime, and of a function that runs a future
+/// on it. Both must be in scope.
+///
+/// Some scenarios run once more with a key and UDP, as `with_key::SCENARIO`.
+#[macro_export]
+macro_rules! tests {
+    ($runtime:ident, $block_on:ident) => {
+        $crate::scenarios! { all $runtime $block_on }
+        $crate::tests_with_key! { $runtime $block_on
+            forming::three_nodes_form_from_one_seed
+            forming::keys_set_changed_and_deleted_are_seen
+            addresses::host_names_are_resolved
+            messages::a_message_is_acknowledged_and_read
+            seeds::three_nodes_form_over_ipv6
+            joining::a_running_node_joins_others
+            writing::keys_written_together_arrive_together
+        }
+    };
+}
+
+/// As [`tests`](crate::tests), without the scenarios that need sockets or threads of the system's own.
+#[macro_export]
+macro_rules! simulated_tests {
+    ($runtime:ident, $block_on:ident) => {
+        $crate::scenarios! { simulated $runtime $block_on }
+    };
+}
+
+/// Every scenario, by module. Those in brackets need sockets or threads of the system's own.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! scenarios {
+    ($which:ident $runtime:ident $block_on:ident) => {
+        $crate::make_tests! { $which $runtime $block_on
+            forming:
+                three_nodes_form_from_one_seed
+                keys_set_changed_and_deleted_are_seen
+                keys_are_published_again
+                a_lifetime_ends_on_time
+                [
+                    a_restarted_node_supersedes_its_former_run
+                ];
+            addresses:
+                listening_and_advertised_address_may_differ
+                host_names_are_resolved
+                all_addresses_of_a_host_are_tried
+                the_advertised_address_changes_while_the_node_runs
+                the_identity_is_the_builders
+                bad_settings_are_refused_with_a_reason
+                [
+                    port_zero_is_reported
+                    bad_addresses_are_refused_with_a_reason
+                ];
+            events:
+                a_prefix_selects_key_changes
+                a_slow_subscriber_is_told_what_it_lost
+                the_watch_follows_the_live_nodes
+                a_predicate_narrows_the_watch
+                the_end_waits_for_no_subscriber_and_takes_nothing_from_it
+                [
+                    between_snapshot_and_events_there_is_no_gap
+                ];
+            history:
+                both_sides_remember_an_exchange
+                exchanges_that_fail_are_remembered_as_such
+                [];
+            hostile:
+                a_silent_peer_is_timed_out
+                a_peer_that_stalls_is_timed_out
+                a_frame_that_never_ends_is_timed_out
+                an_inbound_exchange_has_a_deadline_as_a_whole
+                a_connection_closed_at_once_is_counted
+                a_refused_dial_is_counted
+                a_length_of_4_gib_is_rejected
+                a_length_past_the_limit_is_rejected
+                an_empty_frame_is_rejected
+                bytes_after_a_packet_are_rejected
+                bytes_after_the_last_packet_are_rejected
+                a_peer_that_does_not_read_is_timed_out
+                random_bytes_are_rejected
+                a_truncated_packet_is_rejected
+                an_ack_that_comes_first_is_rejected
+                a_packet_of_another_cluster_is_rejected
+                clusters_with_different_ids_stay_apart
+                bad_answers_are_rejected
+                [
+                    a_dialled_peer_that_is_silent_is_timed_out
+                ];
+            limits:
+                inbound_exchanges_are_capped
+                honest_exchanges_succeed_beside_silent_connections
+                accepting_survives_a_lack_of_file_descriptors
+                [
+                    outbound_exchanges_are_capped
+                    rounds_go_on_while_peers_hang
+                ];
+            messages:
+                a_message_is_acknowledged_and_read
+                all_others_are_told_and_asked
+                what_cannot_be_sent_is_refused_with_a_reason
+                [];
+            key:
+                a_cluster_with_a_key_forms
+                strangers_stay_out
+                bytes_without_the_key_are_refused
+                traffic_is_encrypted
+                the_key_changes_in_mid_traffic
+                a_bad_key_file_is_refused_with_a_reason
+                [];
+            datagrams:
+                datagrams_carry_gossip
+                a_node_without_datagrams_is_a_full_member
+                datagrams_that_come_again_change_nothing
+                a_flood_of_datagrams_is_held_back
+                [
+                    one_port_serves_both
+                    a_taken_udp_port_is_done_without
+                ];
+            lifecycle:
+                a_node_that_leaves_is_seen_as_left
+                leaving_does_not_wait_for_a_round
+                leaving_over_tls_counts_at_once
+                leaving_alone_tells_nobody
+                a_shutdown_frees_the_port
+                a_shutdown_finishes_open_exchanges
+                a_shutdown_ends_with_the_deadlines_of_exchanges
+                dropping_the_last_handle_stops_the_node
+                leaving_has_a_deadline
+                [
+                    a_dropped_node_is_followed_by_the_next_at_its_port
+                ];
+            names:
+                a_member_does_not_get_the_name_of_another
+                a_forgotten_name_is_free
+                names_must_be_tls_names_where_that_is_set
+                [
+                    a_renewed_certificate_keeps_the_name
+                ];
+            seeds:
+                a_name_of_all_nodes_makes_a_cluster
+                a_name_that_is_only_this_node_is_kept
+                a_name_is_not_resolved_at_each_dial
+                a_name_that_fails_is_resolved_again_at_once
+                a_name_outlives_its_resolver
+                seeds_can_be_replaced_at_run_time
+                three_nodes_form_over_ipv6
+                [
+                    what_may_not_be_dialled_is_not_dialled_whatever_its_name
+                    each_address_of_a_name_has_its_turn
+                    a_name_is_resolved_again_after_its_interval
+                ];
+            tls:
+                a_cluster_with_certificates_on_both_sides_forms
+                a_cluster_with_certificates_on_one_side_forms
+                certificates_change_in_mid_traffic
+                a_bad_file_changes_nothing
+                bad_tls_settings_are_refused_with_a_reason
+                [];
+            tls_refused:
+                a_peer_without_a_certificate_is_refused
+                a_peer_of_another_authority_is_refused
+                a_peer_whose_certificate_has_expired_is_refused
+                a_member_that_speaks_as_another_is_refused
+                a_member_in_the_place_of_another_is_refused
+                a_server_that_speaks_as_another_is_refused
+                a_plain_text_peer_is_refused
+                a_tls_peer_at_a_plain_node_is_refused
+                who_is_refused_is_told
+                [
+                    silence_instead_of_tls_is_timed_out
+                ];
+            recording:
+                a_recorded_run_comes_out_the_same
+                a_recording_is_on_disk_while_the_node_runs
+                a_full_recording_is_begun_anew
+                the_recording_of_an_earlier_run_is_kept
+                names_of_peers_are_recorded_and_keys_are_not
+                a_recording_that_fails_leaves_the_node_running
+                a_recording_that_can_not_be_begun_is_refused
+                [];
+            hooks:
+                [
+                    hooks_are_called_in_order_to_the_end
+                    a_slow_hook_holds_up_nobody
+                ];
+            joining:
+                a_running_node_joins_others
+                joining_in_vain_says_why
+                a_node_finds_its_cluster_by_whom_it_remembers
+                a_damaged_file_of_members_stops_nobody
+                [];
+            waiting:
+                [
+                    a_wait_ends_when_it_is_so
+                    a_wait_in_vain_says_what_there_was
+                    watches_follow_members_and_keys
+                ];
+            writing:
+                [
+                    whatever_can_be_printed_is_a_value
+                    keys_written_together_arrive_together
+                    a_key_that_was_written_meanwhile_is_left_alone
+                    what_is_written_after_the_end_is_refused
+                ];
+        }
+    };
+}
+
+#[doc(hidden)]
+#[macro_export]
+macro_rules! make_tests {
+    (all $runtime:ident $block_on:ident $($module:ident: $($any:ident)* [$($system:ident)*];)+) => {
+        $crate::make_tests! { $runtime $block_on $($module: $($any)* $($system)*;)+ }
+    };
+    (simulated $runtime:ident $block_on:ident $($module:ident: $($any:ident)* [$($system:ident)*];)+) => {
+        $crate::make_tests! { $runtime $block_on $($module: $($any)*;)+ }
+    };
+    ($runtime:ident $block_on:ident $($module:ident: $($scenario:ident)*;)+) => {
+        $(mod $module {
+            $(#[test]
+            fn $scenario() {
+                super::$block_on($crate::$module::$scenario::<super::$runtime>());
+            })*
+        })+
+    };
+}
+
+#[doc(hidden)]
+#[macro_export]
+macro_rules! tests_with_key {
+    ($runtime:ident $block_on:ident $($module:ident::$scenario:ident)+) => {
+        mod with_key {
+            $(#[test]
+            fn $scenario() {
+                $crate::key::with_key(|| super::$block_on($crate::$module::$scenario::<super::$runtime>()));
+            })+
+        }
+    };
+}

@@ -1,0 +1,151 @@
+//! Our reader against the one that prost derives from the schema.
+
+use std::fmt::Debug;
+use std::sync::Arc;
+
+use prost::Message;
+use tidings_core::wire::{DecodeError, aiocluster, tidings};
+use tidings_core::{Address, DecodeLimits, NodeId, Run, Settings};
+
+use crate::generated::packet_pb::Msg;
+use crate::generated::{
+    AckPb, DeltaPb, DigestPb, EntryPb, PacketPb, RefusalPb, StatusPb, SynAckPb, SynPb, TidingsPacketPb,
+    VersionStatusEnumPb,
+};
+use crate::soup::soup;
+
+const WIDE: fn() -> DecodeLimits = || DecodeLimits { max_packet_bytes: usize::MAX, ..DecodeLimits::default() };
+
+/// What we take from these bytes is what prost takes from them, and what is no protobuf for us is none for prost. So it is
+/// with a valid message that goes on with the fields that the bytes describe.
+///
+/// # Panics
+///
+/// When that does not hold.
+pub fn against_prost(data: &[u8]) {
+    for data in [data, &[valid(), soup(data)].concat()] {
+        let ours = aiocluster::decode(data, &WIDE());
+        let ours = ours.map(|decoded| (aiocluster::encode(&decoded.packet), decoded.skipped_entries));
+        compare(data, ours.as_ref().map(|(bytes, skipped)| (&**bytes, *skipped)), plain_packet);
+        let ours = tidings::decode(data, &WIDE());
+        let ours = ours.map(|decoded| (tidings::encode(&decoded.packet), decoded.skipped_entries));
+        compare(data, ours.as_ref().map(|(bytes, skipped)| (&**bytes, *skipped)), plain_tidings);
+    }
+}
+
+/// A packet of both dialects. Protobuf merges what follows into it.
+fn valid() -> Vec<u8> {
+    let run = Run::new(7).expect("a run");
+    let node_id = NodeId::new("a", 1, Address::new("h", 1));
+    let entry = aiocluster::NodeDigest {
+        node_id,
+        heartbeat: 1,
+        last_gc_version: 0,
+        max_version: 0,
+        complete_version: None,
+        run: None,
+        released_version: None,
+        silence_ms: None,
+    };
+    let digest = aiocluster::Digest { entries: vec![entry], partial: false };
+    let packet = aiocluster::Packet {
+        cluster_id: Arc::default(),
+        protocol_revision: 1,
+        settings: Settings::default(),
+        dialect: None,
+        message: aiocluster::Message::Syn { digest },
+    };
+    let message = tidings::Message::new(tidings::Kind::Open, tidings::NodeHash(1), run, 1);
+    let message = tidings::Packet { cluster_id: Arc::default(), message };
+    [aiocluster::encode(&packet), tidings::encode(&message)].concat()
+}
+
+/// `ours`: what we have read, written again, and how many parts we left out. `plain` writes what prost has read as we would
+/// write the same.
+fn compare<T: Message + Default + PartialEq + Debug>(
+    data: &[u8],
+    ours: Result<(&[u8], usize), &DecodeError>,
+    plain: impl FnOnce(&mut T),
+) {
+    let prosts = T::decode(data);
+    match ours {
+        Ok((bytes, skipped)) => {
+            let ours = T::decode(bytes).expect("prost reads what we write");
+            match prosts {
+                // Prost also reads what we leave out.
+                Ok(_) if skipped > 0 => {}
+                Ok(mut prosts) => {
+                    plain(&mut prosts);
+                    assert_eq!(ours, prosts);
+                }
+                // Where protobuf's own decoders skip a field of another type, as we do, prost gives up. It also checks
+                // text that a later one replaces.
+                Err(error) => {
+                    let error = error.to_string();
+                    assert!(["invalid wire type", "not UTF-8"].iter().any(|known| error.contains(known)), "{error}");
+                }
+            }
+        }
+        Err(DecodeError::NotProtobuf { message }) => assert!(prosts.is_err(), "{message}: prost reads {prosts:?}"),
+        Err(_) => {}
+    }
+}
+
+fn plain_packet(packet: &mut PacketPb) {
+    // Only who speaks both dialects says how long ago it heard of a node that does not.
+    packet.aiocluster_heard_ms = packet.aiocluster_heard_ms.filter(|_| packet.dialect_changes.is_some());
+    let (digest, delta) = match &mut packet.msg {
+        Some(Msg::Syn(SynPb { digest })) => (digest.as_mut(), None),
+        Some(Msg::Synack(SynAckPb { digest, delta })) => (digest.as_mut(), Some(delta)),
+        Some(Msg::Ack(AckPb { delta })) => (None, Some(delta)),
+        _ => (None, None),
+    };
+    if let Some(DigestPb { node_digests, .. }) = digest {
+        node_digests.iter_mut().for_each(|entry| plain_run(&mut entry.run));
+    }
+    if let Some(delta) = delta {
+        // We write a delta that was left out as an empty one.
+        plain_delta(delta.get_or_insert_default());
+    }
+}
+
+fn plain_tidings(packet: &mut TidingsPacketPb) {
+    let Some(message) = &mut packet.tidings else { return };
+    let ranges = message.ranges.iter_mut().flat_map(|range| &mut range.entries);
+    message.own.iter_mut().chain(&mut message.rumours).chain(ranges).for_each(plain_entry);
+    // And here an empty one is left out.
+    message.delta.iter_mut().for_each(plain_delta);
+    message.delta.take_if(|delta| delta.node_deltas.is_empty());
+    if let Some(receipt) = &mut message.receipt
+        && RefusalPb::try_from(receipt.refusal).is_err()
+    {
+        receipt.refusal = RefusalPb::Full.into();
+    }
+}
+
+fn plain_entry(entry: &mut EntryPb) {
+    entry.node_id.take_if(|id| *id == Default::default());
+    if entry.node_id.is_some() {
+        // It follows from the id.
+        entry.hash = 0;
+    }
+    if !matches!(entry.status(), StatusPb::Suspect | StatusPb::Dead) {
+        entry.failed_ms = 0;
+    }
+}
+
+fn plain_delta(delta: &mut DeltaPb) {
+    for node_delta in &mut delta.node_deltas {
+        plain_run(&mut node_delta.run);
+        for update in &mut node_delta.key_values {
+            if update.status() == VersionStatusEnumPb::Deleted {
+                update.value.clear();
+            }
+        }
+    }
+}
+
+/// A number that no run has says nothing.
+fn plain_run(run: &mut u32) {
+    *run = Run::new(*run).map_or(0, Run::number);
+}

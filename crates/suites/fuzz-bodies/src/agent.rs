@@ -1,0 +1,141 @@
+//! What an agent reads: its settings, requests, and the events of another agent.
+//!
+//! These are the agent's own sources. Its crate is a program, so it has no library that others could call.
+
+#[path = "../../../tidings/src/agent/config/mod.rs"]
+pub(crate) mod config;
+#[path = "../../../tidings/src/agent/http/mod.rs"]
+pub(crate) mod http;
+#[path = "../../../tidings/src/agent/reload.rs"]
+mod reload;
+#[path = "../../../tidings/src/commands/sse.rs"]
+mod sse;
+
+use std::path::Path;
+use std::sync::LazyLock;
+
+use axum::Router;
+use axum::extract::Request;
+use axum::middleware::{self, Next};
+use axum::response::{IntoResponse, Response};
+use hyper::server::conn::http1;
+use hyper_util::rt::TokioIo;
+use hyper_util::service::TowerToHyperService;
+use tidings_tokio::Cluster;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
+use tokio::runtime::{self, Runtime};
+
+use self::config::{Loaded, Settings, print};
+use self::http::{ClusterApi, Views};
+
+/// In place of the agent's log. There is none here, nor a variable `RUST_LOG`.
+mod log {
+    pub(crate) fn lines_lost() -> u64 {
+        0
+    }
+
+    pub(super) fn own_part(_: &str) -> String {
+        String::new()
+    }
+}
+
+pub(crate) use self::log::lines_lost;
+use self::reload::reload;
+
+/// Settings that are taken are printed as a file that gives the same settings.
+///
+/// # Panics
+///
+/// When that does not hold.
+pub fn agent_settings(data: &[u8]) {
+    let Ok(text) = str::from_utf8(data) else { return };
+    let path = Path::new("agent.toml");
+    let mut loaded = Loaded::default();
+    if let Err(error) = loaded.read_text(path, text) {
+        assert!(!error.to_string().is_empty());
+        return;
+    }
+    let printed = print(&loaded, false);
+    let mut again = Loaded::default();
+    again.read_text(path, &printed).unwrap_or_else(|error| panic!("{error}\n{printed}"));
+    assert_eq!(format!("{:?}", again.settings), format!("{:?}", loaded.settings), "{printed}");
+}
+
+/// However a stream of events is cut, it gives the same events, and then the same place to go on from.
+///
+/// The first byte says into how long pieces it is cut.
+///
+/// # Panics
+///
+/// When that does not hold.
+pub fn agent_events(data: &[u8]) {
+    let Some((piece, stream)) = data.split_first() else { return };
+    let read = |piece: usize| {
+        let mut parser = sse::Parser::default();
+        let mut events = Vec::new();
+        for piece in stream.chunks(piece) {
+            match parser.take(piece) {
+                Ok(some) => events.extend(some),
+                // What came before in the same piece is lost with it.
+                Err(sse::NotEvents) => return None,
+            }
+        }
+        Some((events, parser.last_id().map(str::to_owned)))
+    };
+    let whole = read(usize::MAX);
+    assert_eq!(read(1), whole);
+    assert_eq!(read(usize::from(*piece).max(1)), whole);
+}
+
+/// An agent that is alone, and a runtime for it.
+static AGENT: LazyLock<(Runtime, Cluster)> = LazyLock::new(|| {
+    let runtime = runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let cluster = runtime.block_on(Cluster::builder("fuzz").listen("127.0.0.1:0").start()).expect("a free port");
+    (runtime, cluster)
+});
+
+/// Whatever a caller sends, the agent answers without an error of its own, and goes on.
+///
+/// The bytes are those of a connection. Of the routes only `/v1/join` is left out, which would dial any address.
+///
+/// # Panics
+///
+/// When that does not hold.
+pub fn agent_http(data: &[u8]) {
+    let (runtime, cluster) = &*AGENT;
+    let answers = runtime.block_on(async {
+        let api = ClusterApi::new(cluster.clone(), 2, None, Views::new(None));
+        let app = http::access::for_this_machine(http::router(api.clone()));
+        let answers = converse(http::counted(app, &api).layer(middleware::from_fn(without_joining)), data).await;
+        // The next input finds it as this one did.
+        let snapshot = cluster.snapshot();
+        for (key, _) in snapshot.get(&snapshot.self_id).into_iter().flat_map(|own| own.state.iter()) {
+            let _ = cluster.delete(key);
+        }
+        answers
+    });
+    let text = String::from_utf8_lossy(&answers);
+    assert!(!text.starts_with("HTTP/1.1 500"), "{text}");
+}
+
+async fn without_joining(request: Request, next: Next) -> Response {
+    if request.uri().path().contains("join") { ().into_response() } else { next.run(request).await }
+}
+
+/// What a server answers to these bytes, after which the caller says no more.
+async fn converse(app: Router, data: &[u8]) -> Vec<u8> {
+    let (caller, server) = duplex(64 << 10);
+    let (mut answers, mut requests) = tokio::io::split(caller);
+    let serve = http1::Builder::new().serve_connection(TokioIo::new(server), TowerToHyperService::new(app));
+    let write = async {
+        // The server may close before it has read everything.
+        let _ = requests.write_all(data).await;
+        let _ = requests.shutdown().await;
+    };
+    let mut answer = Vec::new();
+    let read = async {
+        let _ = answers.read_to_end(&mut answer).await;
+    };
+    let (_, (), ()) = tokio::join!(serve, write, read);
+    answer
+}

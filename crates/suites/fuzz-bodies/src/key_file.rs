@@ -1,0 +1,64 @@
+//! A node that starts with any bytes as its key file.
+
+use std::time::Duration;
+
+use tidings_driver::StartError;
+use tidings_sim::runtime::{Cluster, Sim};
+
+use crate::secret_file::{KEY, OTHER_KEY, SecretFile};
+
+/// A longer text may be too long a file in UTF-16.
+const MOST_BYTES: usize = 8_000;
+
+/// A file is refused without showing a key, or each of its lines counts. It means the same as Windows would save it.
+///
+/// # Panics
+///
+/// When that does not hold.
+pub fn key_file(data: &[u8]) {
+    let ids = published_ids(data);
+    let Ok(text) = str::from_utf8(data) else { return };
+    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    if text.len() <= MOST_BYTES {
+        assert_eq!(published_ids(&as_on_windows(text)), ids);
+    }
+    let Some(ids) = ids else { return };
+    let lines: Vec<_> = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
+    assert_eq!(lines.len(), ids.len());
+    assert!(ids.len() <= 8 && ids.iter().any(|id| id != "plaintext"), "{ids:?}");
+    for (line, id) in lines.into_iter().zip(ids) {
+        let is_key = line.len() == 64 && line.bytes().all(|byte| byte.is_ascii_hexdigit());
+        assert!(if id == "plaintext" { line == id } else { is_key }, "{line:?} is taken for {id}");
+    }
+}
+
+/// The ids of the keys that a node accepts with this file; `None`: it does not start.
+fn published_ids(content: &[u8]) -> Option<Vec<String>> {
+    let file = SecretFile::new(content);
+    let mut sim = Sim::new(1);
+    match sim.block_on(Duration::from_secs(60), Cluster::builder("fuzz").key_file(file.path()).start()) {
+        Ok(node) => Some(node.get("cluster.key").expect("the ids").split(' ').map(str::to_owned).collect()),
+        Err(StartError::Key(error)) => {
+            let said = error.to_string().replace(&file.path().display().to_string(), "");
+            assert!(said.split(|letter: char| !letter.is_ascii_hexdigit()).all(|digits| digits.len() < 8), "{said}");
+            None
+        }
+        Err(error) => panic!("{error}"),
+    }
+}
+
+fn as_on_windows(text: &str) -> Vec<u8> {
+    format!("\u{feff}{}", text.replace('\n', "\r\n")).encode_utf16().flat_map(u16::to_le_bytes).collect()
+}
+
+pub(crate) fn seeds() -> Vec<(&'static str, Vec<u8>)> {
+    vec![
+        ("one", KEY.into()),
+        ("changing", format!("\u{feff}# the new one\n  {OTHER_KEY}\r\n\n{KEY}\nplaintext\n").into()),
+        ("repeated", format!("{KEY}\n{}", KEY.to_uppercase()).into()),
+        ("too_short", KEY[1..].into()),
+        ("too_many", (0..9).flat_map(|first| format!("{first}{}\n", &KEY[1..]).into_bytes()).collect()),
+        ("no_key", "plaintext\n".into()),
+        ("utf16", as_on_windows(&format!("plaintext\n{KEY}\n"))),
+    ]
+}

@@ -1,0 +1,46 @@
+//! What happens to the cluster between two rests.
+
+use anyhow::{Context as _, Result};
+
+use super::cluster::Cluster;
+use super::wait::Attempt;
+use crate::linux::view::Liveness;
+
+/// The load goes on until so many watchers have received events.
+const WATCHERS: usize = 200;
+
+/// A crash, a departure, a restart, a pause and a change of the key, under writes and watchers.
+pub(super) fn play(cluster: &mut Cluster<'_>, number: usize) -> Result<()> {
+    let enough = cluster.watchers().served() + WATCHERS;
+    churn(cluster).context("replacing members")?;
+    pause(cluster, number).context("pausing a member")?;
+    cluster.change_key().context("changing the key")?;
+    cluster.work_until(|cluster| {
+        Ok(Attempt::done_if(cluster.watchers().served() >= enough, || "too few watchers have received events".into()))
+    })
+}
+
+fn churn(cluster: &mut Cluster<'_>) -> Result<()> {
+    // SIGKILL, for good.
+    drop(cluster.take_visitor());
+    cluster.add_newcomer()?;
+
+    // SIGKILL, and back under the same name.
+    let number = cluster.take_visitor().number();
+    cluster.add(number)?;
+
+    cluster.take_visitor().leave()?;
+    cluster.add_newcomer()
+}
+
+/// Stops one resident until another has declared it dead.
+fn pause(cluster: &mut Cluster<'_>, turn: usize) -> Result<()> {
+    let [paused, witness] = [turn, turn + 1].map(|turn| turn % cluster.residents().len());
+    let name = cluster.residents()[paused].name();
+    cluster.pause(paused, |cluster| {
+        cluster.work_until(|cluster| {
+            let view = cluster.residents()[witness].view()?;
+            Ok(Attempt::done_if(!view.holds(&name, Liveness::Live), || format!("{name} is live for {}", view.name)))
+        })
+    })
+}

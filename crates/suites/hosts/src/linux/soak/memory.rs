@@ -1,0 +1,53 @@
+//! Whether resident memory is flat.
+
+use anyhow::{Result, ensure};
+
+use super::history::{Sample, highest, median, thirds};
+
+/// An allocator keeps the pages of its busiest moment, so a process without a leak still gains a few.
+const TOLERANCE: f64 = 0.03;
+
+/// The largest share by which an agent grew from the second third of the run to the last; an error if that is too much.
+/// The first third is left for buffers to fill.
+pub(super) fn judge(samples: &[Sample]) -> Result<f64> {
+    let [_, second, last] = thirds(samples);
+    let level = |third: &[Sample], agent: usize| median(third.iter().map(|sample| sample.readings[agent].megabytes));
+    let agents = samples.first().map_or(0, |sample| sample.readings.len());
+    let growth = highest((0..agents).map(|agent| level(last, agent) / level(second, agent) - 1.0));
+    ensure!(growth <= TOLERANCE, "an agent's memory grew by {:.1} % from the second third to the last", growth * 100.0);
+    Ok(growth)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::super::history::Reading;
+    use super::*;
+
+    /// An hour of three agents, of which one has so many megabytes in each minute.
+    fn hour(of_one: fn(f64) -> f64) -> Vec<Sample> {
+        let reading = |megabytes| Reading { megabytes, ..Reading::default() };
+        let sample = |minute: u32| Sample {
+            at: Duration::from_secs(60) * minute,
+            readings: [10.0, of_one(minute.into()), 10.0].map(reading).to_vec(),
+        };
+        (0..60).map(sample).collect()
+    }
+
+    #[test]
+    fn filling_buffers_and_a_short_peak_are_flat() {
+        assert_eq!(judge(&hour(|minute| 5.0 + minute.min(15.0))).unwrap(), 0.0);
+        assert_eq!(judge(&hour(|minute| if minute == 55.0 { 30.0 } else { 10.0 })).unwrap(), 0.0);
+    }
+
+    #[test]
+    fn one_agent_that_gains_a_megabyte_an_hour_fails() {
+        assert!(judge(&hour(|minute| 10.0 + minute / 60.0)).is_err());
+    }
+
+    #[test]
+    fn a_run_without_samples_fails() {
+        assert!(judge(&[]).is_err());
+    }
+}

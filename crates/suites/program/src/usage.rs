@@ -1,0 +1,66 @@
+//! What a process takes, as Linux counts it.
+
+use std::fs;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+
+use crate::process::Running;
+
+impl Running {
+    /// The time that all of its threads have run, to the nanosecond: ticks of 10 ms are too coarse for what idles.
+    pub fn cpu_time(&self) -> Result<Duration> {
+        let threads = fs::read_dir(format!("/proc/{}/task", self.child().id())).context("the process has ended")?;
+        let mut ran = 0;
+        for thread in threads {
+            let path = thread?.path().join("schedstat");
+            // That thread has ended meanwhile.
+            let Ok(text) = fs::read_to_string(&path) else { continue };
+            let time = text.split(' ').next().and_then(|time| time.parse::<u64>().ok());
+            ran += time.with_context(|| format!("no time in {}: {text:?}", path.display()))?;
+        }
+        ensure!(ran > 0, "this kernel does not count how long threads run; it needs CONFIG_SCHED_INFO");
+        Ok(Duration::from_nanos(ran))
+    }
+
+    /// Its resident memory in bytes.
+    pub fn memory(&self) -> Result<f64> {
+        Ok(f64::from(self.status("VmRSS:")?) * 1024.0)
+    }
+
+    /// How many threads it has.
+    pub fn threads(&self) -> Result<u32> {
+        self.status("Threads:")
+    }
+
+    /// What each of its file descriptors refers to: a path, or a word such as `socket:[4711]`.
+    pub fn descriptors(&self) -> Result<Vec<String>> {
+        let open = fs::read_dir(format!("/proc/{}/fd", self.child().id())).context("the process has ended")?;
+        // One that cannot be read was closed meanwhile.
+        let targets = open.filter_map(|descriptor| fs::read_link(descriptor.ok()?.path()).ok());
+        Ok(targets.map(|target| target.display().to_string()).collect())
+    }
+
+    fn status(&self, label: &str) -> Result<u32> {
+        let path = format!("/proc/{}/status", self.child().id());
+        let status = fs::read_to_string(path).context("the process has ended")?;
+        let number = status.lines().find_map(|line| line.strip_prefix(label)?.split_whitespace().next()?.parse().ok());
+        number.with_context(|| format!("the status of the process has no {label}"))
+    }
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::process::Command;
+
+    use super::*;
+
+    #[test]
+    fn a_busy_process_takes_time_and_memory() {
+        let script = "i=0; while [ $i -lt 20000 ]; do i=$((i+1)); done; echo event=ready; sleep 60";
+        let running = Running::start(Command::new("sh").args(["-c", script]), "event=ready").unwrap();
+        let (time, memory) = (running.cpu_time().unwrap(), running.memory().unwrap());
+        assert!(time > Duration::from_millis(1), "{time:?}");
+        assert!((1e5..1e8).contains(&memory), "{memory}");
+    }
+}

@@ -1,0 +1,47 @@
+//! A runtime of the user's, with no more than the first released version required.
+
+use std::io;
+use std::net::SocketAddr;
+use std::time::Instant;
+
+use tidings_driver::Runtime;
+use tidings_tokio::Tokio;
+
+struct Own;
+
+impl Runtime for Own {
+    type Listener = <Tokio as Runtime>::Listener;
+    type Stream = <Tokio as Runtime>::Stream;
+
+    fn bind(address: SocketAddr) -> impl Future<Output = io::Result<Self::Listener>> + Send {
+        Tokio::bind(address)
+    }
+
+    fn local_addr(listener: &Self::Listener) -> io::Result<SocketAddr> {
+        Tokio::local_addr(listener)
+    }
+
+    fn accept(listener: &Self::Listener) -> impl Future<Output = io::Result<(Self::Stream, SocketAddr)>> + Send {
+        Tokio::accept(listener)
+    }
+
+    fn connect(address: SocketAddr) -> impl Future<Output = io::Result<Self::Stream>> + Send {
+        Tokio::connect(address)
+    }
+
+    fn resolve(host: &str, port: u16) -> impl Future<Output = io::Result<Vec<SocketAddr>>> + Send {
+        Tokio::resolve(host, port)
+    }
+
+    fn sleep_until(deadline: Instant) -> impl Future<Output = ()> + Send {
+        Tokio::sleep_until(deadline)
+    }
+
+    fn spawn(task: impl Future<Output = ()> + Send + 'static) {
+        Tokio::spawn(task);
+    }
+}
+
+fn a_node_runs_on_it(builder: tidings_driver::Builder<Own>) {
+    drop(builder.start());
+}

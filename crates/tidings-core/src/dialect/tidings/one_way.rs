@@ -1,0 +1,250 @@
+//! Members that are live and cannot be dialled, and what a node does that is one of them.
+//!
+//! That such a member does not answer says nothing. That it stops calling does: each round, every node calls the next member
+//! behind it in the order of hashes that answers, so that one misses it.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use crate::time::Instant;
+use crate::wire::tidings::NodeHash;
+
+/// A live node that has failed to answer so often in a row cannot be dialled.
+const VAIN: u8 = 3;
+
+/// If nobody has answered for so many rounds, and others call, this node can dial nobody.
+const UNHEEDED: u8 = 6;
+
+/// A node that has called so often, and in every round, is missed when it stops.
+const OFTEN: u8 = 8;
+
+/// Any other that is to do so is missed after so many rounds, and after twice as many each time that it lives and calls others.
+const FIRST_PATIENCE: u32 = 4;
+const MOST_DOUBLINGS: u32 = 10;
+
+/// It is missed after a silence of the mean between its calls, plus so many times their deviation. Shorter silences than
+/// `LEAST` rounds are none.
+const DEVIATIONS: u32 = 12;
+const LEAST: u32 = 3;
+
+/// Weights of the last call in the mean and in the deviation, as one part in so many.
+const WEIGHT: u32 = 8;
+
+/// What is known of the links that work in one direction.
+#[derive(Clone, Debug, Default)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(super) struct OneWay {
+    /// The live nodes that have not answered of late.
+    callers: BTreeMap<NodeHash, Caller>,
+    /// When a member last called.
+    called_at: Option<Instant>,
+    /// How many rounds began since this node was last answered.
+    unheeded: u8,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+struct Caller {
+    /// How many regular exchanges it has not answered.
+    vain: u8,
+    /// How often it has called since, when it last did, and how long it has taken between.
+    calls: u8,
+    called_at: Instant,
+    mean: Duration,
+    deviation: Duration,
+    /// It is to call this node every round, whether it answers or not.
+    is_expected: bool,
+    /// How often it was missed, and lived.
+    excuses: u32,
+}
+
+impl Caller {
+    fn called(&mut self, now: Instant, interval: Duration) {
+        let gap = now.saturating_duration_since(self.called_at);
+        // Several calls of one round are one.
+        if gap * 2 < interval {
+            return;
+        }
+        (self.calls, self.called_at) = (self.calls.saturating_add(1), now);
+        if self.calls <= 2 {
+            (self.mean, self.deviation) = (gap.min(interval * 2), interval / 2);
+            return;
+        }
+        let off = gap.abs_diff(self.mean);
+        self.mean = (self.mean * (WEIGHT - 1) + gap) / WEIGHT;
+        self.deviation = (self.deviation * (WEIGHT - 1) + off) / WEIGHT;
+    }
+
+    /// Whether it calls in every round, and not now and then.
+    fn is_regular(&self, interval: Duration) -> bool {
+        self.calls >= OFTEN && self.mean <= interval * 3 / 2
+    }
+
+    /// After so long a silence, it is missed.
+    fn patience(&self, interval: Duration) -> Duration {
+        if self.is_regular(interval) {
+            (self.mean + self.deviation * DEVIATIONS).max(interval * LEAST)
+        } else {
+            interval * FIRST_PATIENCE * (1 << self.excuses.min(MOST_DOUBLINGS))
+        }
+    }
+}
+
+impl OneWay {
+    pub(super) fn begin_round(&mut self) {
+        self.unheeded = self.unheeded.saturating_add(1);
+    }
+
+    /// These members are to call this node every round from now on, and no others.
+    pub(super) fn expect(&mut self, now: Instant, callers: &[NodeHash]) {
+        self.callers.retain(|hash, caller| {
+            caller.is_expected &= callers.contains(hash);
+            caller.is_expected || caller.vain > 0
+        });
+        for hash in callers {
+            let caller = self.callers.entry(*hash).or_default();
+            if !core::mem::replace(&mut caller.is_expected, true) {
+                caller.called_at = caller.called_at.max(now);
+            }
+        }
+    }
+
+    /// A member has opened an exchange here.
+    pub(super) fn called(&mut self, now: Instant, by: NodeHash, interval: Duration) {
+        self.called_at = Some(now);
+        if let Some(caller) = self.callers.get_mut(&by) {
+            caller.called(now, interval);
+        }
+    }
+
+    /// A node has answered.
+    pub(super) fn answered(&mut self, by: NodeHash) {
+        self.unheeded = 0;
+        self.callers.remove(&by);
+    }
+
+    /// A live node has not answered a regular exchange.
+    pub(super) fn missed(&mut self, hash: NodeHash) {
+        let caller = self.callers.entry(hash).or_default();
+        caller.vain = caller.vain.saturating_add(1);
+    }
+
+    /// A node lives, and has answered none of many probes. Gives how many regular exchanges it had not answered.
+    pub(super) fn cannot_dial(&mut self, hash: NodeHash) -> u8 {
+        core::mem::replace(&mut self.callers.entry(hash).or_default().vain, VAIN)
+    }
+
+    pub(super) fn forget(&mut self, hash: NodeHash) {
+        self.callers.remove(&hash);
+    }
+
+    /// Whether there are any nodes that may not be dialled.
+    pub(super) fn is_empty(&self) -> bool {
+        self.callers.is_empty()
+    }
+
+    /// Whether this node cannot dial that one, though it lives.
+    pub(super) fn is_vain(&self, hash: NodeHash) -> bool {
+        self.callers.get(&hash).is_some_and(|caller| caller.vain >= VAIN)
+    }
+
+    /// Those that this node cannot dial.
+    pub(super) fn vain(&self) -> impl Iterator<Item = NodeHash> {
+        self.callers.iter().filter(|(_, caller)| caller.vain >= VAIN).map(|(hash, _)| *hash)
+    }
+
+    /// Whether a member has called of late: then this node is not cut off, whoever fails to answer it.
+    pub(super) fn is_called(&self, now: Instant, interval: Duration) -> bool {
+        self.called_at.is_some_and(|at| now.saturating_duration_since(at) <= interval * LEAST)
+    }
+
+    /// Whether this node can be dialled, and can dial nobody.
+    pub(super) fn is_unheeded(&self, now: Instant, interval: Duration) -> bool {
+        self.unheeded >= UNHEEDED && self.is_called(now, interval)
+    }
+
+    /// The nodes that can only dial and have not called for longer than chance explains. Whoever can dial nobody expects calls
+    /// only of those that call in every round: it does not know whom the others can dial.
+    pub(super) fn missing(&self, now: Instant, interval: Duration) -> Vec<Missing> {
+        let is_unheeded = self.is_unheeded(now, interval);
+        let callers = self.callers.iter().filter(|(_, caller)| !is_unheeded || caller.is_regular(interval));
+        let missing = callers.filter_map(|(hash, caller)| {
+            let (patience, silence) = (caller.patience(interval), now.saturating_duration_since(caller.called_at));
+            let is_missing = silence > patience;
+            let is_long = caller.is_regular(interval) || silence > patience * 3 / 2;
+            (is_missing && (caller.is_expected || caller.vain >= VAIN && caller.is_regular(interval)))
+                .then_some(Missing { hash: *hash, called_at: caller.called_at, is_long })
+        });
+        missing.collect()
+    }
+
+    /// A missing node lives, and calls others.
+    pub(super) fn excuse(&mut self, now: Instant, hash: NodeHash) {
+        if let Some(caller) = self.callers.get_mut(&hash) {
+            (caller.calls, caller.called_at, caller.excuses) = (0, now, caller.excuses.saturating_add(1));
+        }
+    }
+}
+
+/// A node that called, and does so no more.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Missing {
+    pub(super) hash: NodeHash,
+    pub(super) called_at: Instant,
+    /// So long that it has probably ended. Before that, others may know more.
+    pub(super) is_long: bool,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::secs;
+
+    const SECOND: Duration = Duration::from_secs(1);
+    const OTHER: NodeHash = NodeHash(7);
+
+    /// After how many seconds of silence a node is missed that has called at these.
+    fn missed_after(links: &mut OneWay, calls: impl Iterator<Item = u64>) -> Option<u64> {
+        let mut last = 0;
+        for second in calls {
+            links.called(secs(second), OTHER, SECOND);
+            last = second;
+        }
+        (1..60).find(|silence| !links.missing(secs(last + silence), SECOND).is_empty())
+    }
+
+    #[test]
+    fn only_a_node_that_cannot_be_dialled_is_missed_and_sooner_the_more_regularly_it_calls() {
+        let mut links = OneWay::default();
+        assert_eq!(missed_after(&mut links, 1..=40), None, "it can be dialled");
+        links.cannot_dial(OTHER);
+        assert_eq!(missed_after(&mut links, 101..=140), Some(4));
+        links.excuse(secs(200), OTHER);
+        assert_eq!(links.missing(secs(300), SECOND), [], "it calls others");
+        links.expect(secs(200), &[OTHER]);
+        assert_eq!((links.missing(secs(208), SECOND).len(), links.missing(secs(209), SECOND).len()), (0, 1));
+        let is_long = |second| links.missing(secs(second), SECOND).iter().any(|missing| missing.is_long);
+        assert_eq!((is_long(212), is_long(213)), (false, true));
+        links.excuse(secs(213), OTHER);
+        assert_eq!((links.missing(secs(229), SECOND).len(), links.missing(secs(230), SECOND).len()), (0, 1));
+        links.expect(secs(300), &[]);
+        let irregular = (300..400).filter(|second| [0, 1, 5, 6].contains(&(second % 12)));
+        assert_eq!(missed_after(&mut links, irregular), None, "it may call others most of the time");
+        links.answered(OTHER);
+        assert!(links.is_empty() && !links.is_vain(OTHER));
+    }
+
+    #[test]
+    fn a_node_finds_out_in_which_direction_its_links_work() {
+        let mut links = OneWay::default();
+        (0..UNHEEDED).for_each(|_| links.begin_round());
+        assert!(!links.is_unheeded(secs(5), SECOND), "nobody calls it");
+        links.called(secs(5), OTHER, SECOND);
+        assert!(links.is_unheeded(secs(8), SECOND), "nobody answers it");
+        assert!(!links.is_unheeded(secs(9), SECOND), "nor does anybody call any more");
+        links.called(secs(9), OTHER, SECOND);
+        links.answered(OTHER);
+        assert!(!links.is_unheeded(secs(9), SECOND));
+    }
+}

@@ -1,0 +1,108 @@
+//! Gets short messages through where long ones do not arrive: on a path whose MTU is smaller than both ends assume.
+//!
+//! Nobody can tell such a path from one that loses packets. So some answers are short whatever there is to send, and a
+//! node asks a member itself for its short key-values if nothing else of them arrives.
+
+use alloc::vec;
+use core::time::Duration;
+
+use crate::exchange::Purpose;
+use crate::id::NodeId;
+use crate::knowledge::Knowledge;
+use crate::reconcile::Delta;
+use crate::time::{Instant, Moment};
+use crate::wire::tidings::{Entry, Message, Named, NodeHash, Status};
+
+use super::{Dial, Tidings};
+
+/// One of so many answers that would be long is short.
+pub(super) const SHORT_PART: usize = 6;
+
+/// The key-values of a short answer, and the entries of a short piece of a table. With all else in it, a message stays
+/// below 1,200 bytes.
+pub(super) const SHORT: usize = 500;
+pub(super) const SHORT_PIECE: usize = 900;
+
+/// The same if the answer holds nothing else.
+const SHORT_ALONE: usize = 900;
+
+/// What a message adds to a single key and its value, at most. Ids may be long.
+const AROUND: usize = 200;
+
+/// After so many rounds without any key-value of a member that has newer ones, that member is asked itself.
+const PATIENCE: u32 = 3;
+
+/// After this time, a member's key-values are asked for only in the first part of each period. Whoever has them would
+/// otherwise send them with every exchange.
+const GIVEN_UP_AFTER: Duration = Duration::from_secs(20);
+const PERIOD: u64 = 60;
+const TRIED_FOR: u64 = 10;
+
+/// A live node has written more than this node has of it.
+#[derive(Clone, Copy, Debug)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(super) struct Lacking {
+    /// Nothing of it has come since then.
+    pub(super) since: Instant,
+    /// That node has said so itself. Of what others say, nothing is left once a peer lacks as much.
+    pub(super) is_sure: bool,
+}
+
+impl Tidings {
+    /// Asks one of the members whose key-values do not arrive, if it has any that were not held back by a longer one.
+    pub(super) fn fetch_short(&mut self, knowledge: &mut Knowledge, at: Moment) {
+        let patience = knowledge.config.gossip_interval * PATIENCE;
+        let has_more = |hash: &NodeHash| {
+            let peer = self.table.id_of(*hash).and_then(|id| knowledge.members.get(id));
+            peer.is_some_and(|peer| peer.heard_version > peer.state.last_held())
+        };
+        let waiting =
+            || self.lacking.iter().filter(|(_, lacking)| lacking.since + patience <= at.now).map(|(hash, _)| *hash);
+        let count = waiting().count();
+        if count == 0 {
+            return;
+        }
+        let first = knowledge.random.index(count);
+        let chosen = waiting().skip(first).chain(waiting().take(first)).find(has_more);
+        if let Some((hash, id)) = chosen.and_then(|hash| Some((hash, self.table.id_of(hash)?))) {
+            let to = id.gossip_advertise_addr().clone();
+            self.dials.push_back(Dial { to, purpose: Purpose::Fetch(hash) });
+        }
+    }
+
+    /// Asks `owner`, which is dialled, for its key-values above all that are held here.
+    pub(super) fn ask_for_short(&self, knowledge: &Knowledge, at: Moment, owner: NodeHash, message: &mut Message) {
+        message.wants = vec![owner];
+        let held = self.table.id_of(owner).and_then(|id| knowledge.members.get(id)).map(|peer| peer.state.last_held());
+        // What opens an exchange accuses nobody.
+        let entry = self.entry(knowledge, at, owner, false);
+        let entry = entry.filter(|entry| matches!(entry.status, Status::Live { .. })).zip(held);
+        message.rumours.extend(entry.map(|(entry, held)| Entry { max_version: held, ..entry }));
+    }
+
+    /// This node's own key-values above those that the sender holds, from the first on that is short.
+    pub(super) fn short_own(&self, knowledge: &mut Knowledge, message: &Message) -> Delta {
+        let is_own = |entry: &&Entry| matches!(entry.node, Named::Hash(hash) if hash == self.own);
+        let held = message.rumours.iter().find(is_own).map_or(0, |entry| entry.max_version);
+        let state = knowledge.own.state();
+        let long = state
+            .news(held, state.max_version())
+            .take_while(|entry| entry.key.len() + entry.value.value.len() + AROUND > SHORT_ALONE);
+        let from = long.last().map_or(held, |entry| entry.value.version);
+        self.keys_above(knowledge, self.own, from, SHORT_ALONE).unwrap_or_default().0
+    }
+
+    /// Whether a member's key-values have not arrived for so long that nobody is to send them now.
+    pub(super) fn is_given_up(&self, at: Moment, hash: NodeHash) -> bool {
+        self.lacking.get(&hash).is_some_and(|lacking| {
+            let waited = at.now.saturating_duration_since(lacking.since);
+            waited >= GIVEN_UP_AFTER && waited.as_secs() % PERIOD >= TRIED_FOR
+        })
+    }
+
+    /// The live member of whose newer key-values nothing has arrived for longest, and since when.
+    pub(crate) fn missing(&self, at: Moment) -> Option<(&NodeId, Duration)> {
+        let (hash, lacking) = self.lacking.iter().min_by_key(|(_, lacking)| lacking.since)?;
+        Some((self.table.id_of(*hash)?, at.now.saturating_duration_since(lacking.since)))
+    }
+}

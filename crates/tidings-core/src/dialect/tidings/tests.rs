@@ -1,0 +1,228 @@
+//! Nodes that know each other pass on accounts of one more: late, and in any order.
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use super::*;
+use crate::config::{Config, Dialect};
+use crate::limits::DecodeLimits;
+use crate::members::{Report, Word};
+use crate::rng::Random;
+use crate::suspicion::{Account, Accusation};
+use crate::testing::{id, random, secs};
+use crate::wire::tidings::decode;
+
+const NODES: usize = 5;
+const LONGEST_TRANSIT: Duration = Duration::from_millis(400);
+
+struct Party {
+    id: NodeId,
+    knowledge: Knowledge,
+    tidings: Tidings,
+}
+
+/// A message under way.
+struct Letter {
+    arrives_at: Instant,
+    from: usize,
+    to: usize,
+    packet: bytes::Bytes,
+    /// Why the exchange was opened, and whether more was announced; `None` in what opens it, and after the answer.
+    answers: Option<(Purpose, bool)>,
+    opens: bool,
+    is_to_dialler: bool,
+    /// When each side first spoke: the dialler, then the other.
+    asked_at: [Instant; 2],
+    is_reply_read: bool,
+}
+
+struct World {
+    parties: Vec<Party>,
+    now: Instant,
+    letters: Vec<Letter>,
+    random: Random,
+    /// When news was last passed on.
+    news_at: Instant,
+}
+
+impl World {
+    fn new(seed: u64) -> World {
+        let now = secs(1_000);
+        let party = |number: usize| {
+            let config = Config { dialect: Some(Dialect::Tidings), ..crate::testing::config(NAMES[number]) };
+            let id = config.node_id.clone();
+            let mut knowledge = Knowledge::new(config, random(seed * 10 + number as u64));
+            let tidings = *crate::dialect::tidings_of(&mut knowledge).expect("its own dialect");
+            Party { id, knowledge, tidings }
+        };
+        let mut parties: Vec<Party> = (0..NODES).map(party).collect();
+        let mut known: Vec<(NodeId, Run)> = parties.iter().map(|of| (of.id.clone(), of.knowledge.run)).collect();
+        known.push((id("x", 1), Run::FIRST));
+        let at = Moment { now, active: now };
+        for Party { id: own, knowledge, tidings } in &mut parties {
+            for (id, run) in known.iter().filter(|(id, _)| id != own) {
+                let report = Report {
+                    id,
+                    run: Some(*run),
+                    word: Word::Own(Proof::Address),
+                    written: now,
+                    silence: Some(Duration::ZERO),
+                    allowance: Duration::ZERO,
+                    lives: Some(true),
+                    heartbeat: 1,
+                    max_version: 0,
+                    complete_version: 0,
+                    last_gc_version: 0,
+                    released_version: None,
+                };
+                let (members, mut env) = knowledge.members(at);
+                members.hear_of_stranger(&mut env, &report);
+            }
+            tidings.follow(knowledge, at, false);
+        }
+        World { parties, now, letters: Vec::new(), random: random(seed), news_at: now }
+    }
+
+    fn transit(&mut self) -> Duration {
+        Duration::from_millis(self.random.below(u64::try_from(LONGEST_TRANSIT.as_millis()).unwrap()))
+    }
+
+    /// A node finds out something about X: that it lives, refutes, is silent or was replaced.
+    fn find_out(&mut self, incarnation: &mut u64) {
+        let (now, hash) = (LastSeen::at(self.now), hash_of("default-cluster", &id("x", 1)));
+        let (finder, what) = (self.random.index(NODES), self.random.index(6));
+        let failed_at = LastSeen::at(self.now - self.transit());
+        let silent_since = LastSeen::at(failed_at.instant() - self.transit() * 5);
+        let Party { id: own, knowledge, tidings } = &mut self.parties[finder];
+        let known = knowledge.members.get(&id("x", 1)).expect("it is known").account();
+        let accusation = Some(Accusation::new(known.incarnation, silent_since, failed_at));
+        let told = match what {
+            0 => Account { seen: now, ..known },
+            1 => {
+                *incarnation += 1;
+                Account { incarnation: *incarnation, seen: now, ..known }
+            }
+            2 => Account { accusation, replaced: Some(known.incarnation), ..known },
+            _ => Account { accusation, ..known },
+        };
+        let by = Accuser { id: own, strength: None, is_lone: false };
+        let at = Moment { now: self.now, active: self.now };
+        tidings.hear_account(knowledge, at, (hash, &id("x", 1)), told, (what > 1).then_some(by));
+    }
+
+    fn pass(&mut self, time: Duration) {
+        let end = self.now + time;
+        while self.now < end {
+            self.now += Duration::from_millis(50);
+            let at = Moment { now: self.now, active: self.now };
+            let is_round = self.now.as_nanos().is_multiple_of(1_000_000_000);
+            for number in 0..NODES {
+                let Party { knowledge, tidings, .. } = &mut self.parties[number];
+                if is_round {
+                    tidings.round(knowledge, at, &[], &[]);
+                }
+                tidings.wake(knowledge, at);
+                while let Some(Dial { to, purpose }) = self.parties[number].tidings.next_dial() {
+                    self.dial(at, number, &to, purpose);
+                }
+            }
+            let now = self.now;
+            let arrived: Vec<Letter> = self.letters.extract_if(.., |letter| letter.arrives_at <= now).collect();
+            arrived.into_iter().for_each(|letter| self.read(at, letter));
+        }
+    }
+
+    fn dial(&mut self, at: Moment, from: usize, to: &Address, purpose: Purpose) {
+        // Whoever dials X finds out nothing.
+        let Some(to) = self.parties.iter().position(|party| party.id.gossip_advertise_addr() == to) else { return };
+        if matches!(purpose, Purpose::News(_)) {
+            self.news_at = at.now;
+        }
+        let Party { knowledge, tidings, .. } = &mut self.parties[from];
+        let is_announced = tidings.has_more(purpose);
+        let packet = tidings.open(knowledge, at, purpose, true, LONGEST_TRANSIT);
+        let arrives_at = at.now + self.transit();
+        let (answers, asked_at) = (Some((purpose, is_announced)), [at.now; 2]);
+        let letter = Letter {
+            arrives_at,
+            from,
+            to,
+            packet,
+            answers,
+            opens: true,
+            is_to_dialler: false,
+            asked_at,
+            is_reply_read: true,
+        };
+        self.letters.push(letter);
+    }
+
+    fn read(&mut self, at: Moment, letter: Letter) {
+        let message = decode(&letter.packet, &DecodeLimits::default()).expect("a message").packet.message;
+        let Letter { from, to, answers, opens, is_to_dialler, mut asked_at, .. } = letter;
+        let sender = self.parties[from].id.clone();
+        if opens {
+            asked_at[1] = at.now;
+        }
+        let lived = asked_at[usize::from(!is_to_dialler)];
+        let transit = if opens { LONGEST_TRANSIT } else { Duration::ZERO };
+        let proof = if is_to_dialler { Proof::Address } else { Proof::Presence };
+        let from_sender = From { id: &sender, hash: message.sender, proof, lived, slack: Duration::ZERO, transit };
+        let Party { knowledge, tidings, .. } = &mut self.parties[to];
+        let Step { message: reply, reads_on } = match (opens, is_to_dialler) {
+            (true, _) => tidings.answer(knowledge, at, from_sender, &message),
+            (false, false) => tidings.reply(knowledge, at, from_sender, &message),
+            (false, true) => {
+                let (purpose, is_announced) = answers.unzip();
+                tidings.go_on(knowledge, at, from_sender, &message, (purpose, is_announced.unwrap_or(false)))
+            }
+        };
+        let Some(reply) = reply.filter(|_| letter.is_reply_read) else { return };
+        let packet = tidings.packet(knowledge, reply);
+        let arrives_at = at.now + self.transit();
+        self.letters.push(Letter {
+            arrives_at,
+            from: to,
+            to: from,
+            packet,
+            answers: answers.filter(|_| opens),
+            opens: false,
+            is_to_dialler: !is_to_dialler,
+            asked_at,
+            is_reply_read: reads_on,
+        });
+    }
+
+    /// What each node knows of X, with its fingerprint.
+    fn views(&self) -> Vec<(Liveness, u64, u64)> {
+        let view = |Party { knowledge, tidings, .. }: &Party| {
+            let peer = knowledge.members.get(&id("x", 1)).expect("it is known");
+            (peer.shown(), peer.incarnation, tidings.table.fingerprint())
+        };
+        self.parties.iter().map(view).collect()
+    }
+}
+
+const NAMES: [&str; NODES] = ["a", "b", "c", "d", "e"];
+
+#[test]
+fn whatever_nodes_find_out_about_another_one_all_of_them_end_with_the_same_and_have_no_more_news() {
+    let mut ends = Vec::new();
+    for seed in 0..24 {
+        let mut world = World::new(seed);
+        world.pass(Duration::from_secs(5));
+        let mut incarnation = 0;
+        for _ in 0..12 {
+            world.find_out(&mut incarnation);
+            let pause = world.transit() * 3;
+            world.pass(pause);
+        }
+        world.pass(Duration::from_secs(20));
+        let views = world.views();
+        assert!(views.iter().all(|view| *view == views[0]), "seed {seed}: {views:?}");
+        ends.push(views[0].0);
+        world.pass(Duration::from_secs(20));
+        assert!(world.news_at + Duration::from_secs(15) < world.now, "seed {seed}: there is still news");
+    }
+    assert!(ends.contains(&Liveness::Live) && ends.contains(&Liveness::Dead), "{ends:?}");
+}

@@ -1,0 +1,75 @@
+//! Forgets nodes.
+
+use core::fmt;
+
+use crate::event::EventKind;
+use crate::id::NodeId;
+use crate::members::{Env, Members};
+use crate::snapshot::Liveness;
+
+/// Why a node was not forgotten. Nothing has changed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ForgetError {
+    /// The node is live, or is this node itself. It would come back at once, so stop it first.
+    Live {
+        /// The node.
+        node: NodeId,
+    },
+    /// The node is unknown, or already forgotten.
+    Unknown {
+        /// The node.
+        node: NodeId,
+    },
+}
+
+impl fmt::Display for ForgetError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            ForgetError::Live { node } => write!(f, "{node} is live and would come back at once; stop it first"),
+            ForgetError::Unknown { node } => write!(f, "{node} is unknown or already forgotten"),
+        }
+    }
+}
+
+impl core::error::Error for ForgetError {}
+
+impl Members {
+    /// An operator knows that a node will not come back: forgets it, and whose its name is. The name may outlast what is
+    /// known of the node.
+    pub(crate) fn forget_for_good(&mut self, env: &mut Env<'_>, id: &NodeId) -> Result<(), ForgetError> {
+        if let Some((holder, _)) = self.holder_of(id).and_then(|position| self.peers.at(position))
+            && self.is_live(holder)
+        {
+            return Err(ForgetError::Live { node: holder.clone() });
+        }
+        let was_bound = self.bindings.release(id.name());
+        let peer = self.get(id);
+        let is_known = peer.is_some();
+        let has_left = peer.filter(|peer| peer.liveness == Liveness::Left);
+        let farewell_over = has_left.map(|peer| peer.since + env.config.longest_farewell());
+        self.forget(env, id);
+        self.forgotten.note_end(id, farewell_over.map_or(env.now, |over| over.max(env.now)));
+        if is_known || was_bound { Ok(()) } else { Err(ForgetError::Unknown { node: id.clone() }) }
+    }
+
+    pub(super) fn forget(&mut self, env: &mut Env<'_>, id: &NodeId) {
+        env.stats.work.visit(1);
+        let Some(position) = self.peers.position(id) else { return };
+        let Some((_, peer)) = self.peers.swap_remove(position) else { return };
+        self.state_bytes -= peer.state.bytes();
+        self.conflicts.remove(id);
+        self.ending.cancel(id);
+        self.addresses.remove(id.gossip_advertise_addr(), position);
+        self.unproven.swap_removed(position, self.peers.len());
+        self.listed.swap_removed(position, self.peers.len());
+        if let Some((moved, _)) = self.peers.at(position) {
+            self.addresses.remove(moved.gossip_advertise_addr(), self.peers.len());
+            self.addresses.insert(moved.gossip_advertise_addr(), position);
+        }
+        self.forgotten.remember(env, id.clone(), &peer);
+        if peer.announced || peer.keys_reported {
+            env.emit(EventKind::NodeForgotten { node: id.clone() });
+        }
+    }
+}

@@ -1,0 +1,203 @@
+//! Exchanges in datagrams: what two nodes say each other in short, without a connection.
+//!
+//! The node takes part in such an exchange as in any other. If a question goes unanswered, or a packet is too long, the
+//! exchange moves to a connection.
+
+use core::net::SocketAddr;
+use core::time::Duration;
+
+use super::{Node, patience};
+use crate::datagrams::{Carried, Datagram, Moved};
+use crate::exchange::{ExchangeId, Next, Outcome, Patience, Purpose, Rejected, Reply, Transmit, Via};
+use crate::id::Address;
+use crate::identity::PeerIdentity;
+use crate::members::Peer;
+use crate::time::{Instant, Moment};
+use crate::wire::datagram::{self, Addressee, Body};
+use crate::wire::tidings::{NodeHash, hash_of, signature};
+
+/// A question is asked over a connection after so long, or after a usual round trip and a quarter.
+const PATIENCE: Duration = Duration::from_millis(100);
+
+impl Node {
+    /// Says that the caller sends and receives datagrams of up to `max_bytes` from now on, or none if that is 0. Until
+    /// then, [`Node::poll_datagram`] returns nothing.
+    ///
+    /// Datagrams prove nothing about a peer's identity, so don't use them in a cluster with TLS.
+    pub fn set_max_datagram_bytes(&mut self, now: Instant, max_bytes: usize) {
+        self.moment(now);
+        self.datagrams.set_max_bytes(max_bytes);
+    }
+
+    /// Returns the next datagram to send. Drain it after every input and command. Datagrams may get lost, so ignore
+    /// errors.
+    pub fn poll_datagram(&mut self) -> Option<Datagram> {
+        self.datagrams.next()
+    }
+
+    /// Returns the next exchange that datagrams have carried to its end, for logs and statistics. If this is not drained,
+    /// the oldest are dropped.
+    pub fn poll_carried(&mut self) -> Option<Carried> {
+        self.datagrams.next_ended()
+    }
+
+    /// Handles a datagram that came from `from`. Returns why the packet in it was rejected, if it was. Log this.
+    pub fn handle_datagram(&mut self, now: Instant, from: SocketAddr, datagram: &[u8]) -> Option<Rejected> {
+        let at = self.moment(now);
+        self.knowledge.stats.datagrams_received += 1;
+        if !self.datagrams.is_used() {
+            return None;
+        }
+        let Some((number, body)) = datagram::decode(datagram) else {
+            self.knowledge.stats.rejected.malformed += 1;
+            return None;
+        };
+        let (via, packet) = match body {
+            Body::Question { to, packet } => (self.accept_question(at, from, number, to, packet)?, packet),
+            Body::More(packet) => (Via::Accepted(self.datagrams.accepted(number, from.ip())?), packet),
+            Body::Answer(packet) => (Via::Dialled(self.datagrams.answered(number)?), packet),
+            Body::Connect => {
+                let exchange = self.datagrams.answered(number)?;
+                self.resume(at, exchange, b"");
+                return None;
+            }
+            Body::Prove(token) => {
+                self.datagrams.prove(number, token);
+                return None;
+            }
+            Body::Resume(_) | Body::End => {
+                self.knowledge.stats.rejected.malformed += 1;
+                return None;
+            }
+        };
+        let exchange = via.exchange();
+        self.datagrams.received(exchange, datagram.len());
+        let Reply { packet, next, rejected } = self.handle_packet(now, via, packet, &PeerIdentity::Plaintext);
+        if let Some(packet) = packet
+            && !self.datagrams.go_on(exchange, &packet, next)
+        {
+            if let Via::Dialled(exchange) = via {
+                self.resume(at, exchange, &packet);
+            }
+        } else if next == Next::Close {
+            let outcome = if rejected.is_some() { Outcome::Rejected } else { Outcome::Done };
+            self.handle_closed(now, exchange, outcome);
+        }
+        rejected
+    }
+
+    /// Opens an exchange that a peer asks for, if the peer is at the address that it writes from, and does not say again what
+    /// it has said before.
+    fn accept_question(
+        &mut self,
+        at: Moment,
+        from: SocketAddr,
+        number: u32,
+        to: Addressee,
+        packet: &[u8],
+    ) -> Option<Via> {
+        let Some((sender, run, counter)) = signature(packet) else {
+            self.knowledge.stats.rejected.malformed += 1;
+            return None;
+        };
+        let last = self.tidings.as_ref()?.last_counter(&self.knowledge, sender, run);
+        if last.is_some_and(|last| counter <= last) || self.datagrams.accepted(number, from.ip()).is_some() {
+            return None;
+        }
+        let is_fresh = match to {
+            Addressee::Token(token) => self.datagrams.is_proved(from.ip(), Some(token)),
+            // The counter rules out a replay only if this node has seen one, and the question was not for another node.
+            Addressee::Hash(_) => {
+                let own = hash_of(&self.knowledge.cluster_id, self.id());
+                last.is_some() && to == own.into() && self.datagrams.is_proved(from.ip(), None)
+            }
+        };
+        if !is_fresh {
+            self.datagrams.challenge(at.now, from, number);
+            return None;
+        }
+        let exchange = self.accept(at.now, from.ip().to_canonical())?;
+        self.datagrams.accept(at.now, exchange, from, number);
+        Some(Via::Accepted(exchange))
+    }
+
+    /// How long a node is given to answer a datagram; `None`: it is asked over a connection.
+    pub(super) fn datagram_patience(
+        &self,
+        now: Instant,
+        to: &Address,
+        purpose: Purpose,
+        peer: Option<&Peer>,
+    ) -> Option<Duration> {
+        let may_be_asked = purpose.is_brief() && self.datagrams.may_reach(now, to);
+        let usual = peer.and_then(Peer::round_trip).unwrap_or_default() * 5 / 4;
+        may_be_asked.then(|| usual.max(PATIENCE))
+    }
+
+    /// Sends what opens an exchange. `datagram`: if it may be one, whom it is for and how long it is waited for.
+    pub(super) fn open(&mut self, at: Moment, transmit: Transmit, datagram: Option<(NodeHash, Duration)>) {
+        let exchange = transmit.exchange;
+        let unsent = match datagram {
+            Some((reader, wait)) => self.datagrams.ask(at.now, transmit, reader, at.now + wait).err(),
+            None => Some(transmit),
+        };
+        match unsent {
+            Some(transmit) => self.transmits.push_back(transmit),
+            None => drop(self.exchanges.connected(patience(&self.knowledge.config, at), exchange)),
+        }
+    }
+
+    /// Questions in datagrams that are still unanswered are asked over connections.
+    pub(super) fn ask_the_silent(&mut self, at: Moment) {
+        while let Some(exchange) = self.datagrams.next_silent(at.now) {
+            if let Some(Moved { number, transmit }) = self.datagrams.give_up(exchange) {
+                let to = transmit.to.clone();
+                let connection = self.connect(at, exchange, transmit, false);
+                connection.into_iter().for_each(|exchange| self.datagrams.redial(exchange, number, to.clone()));
+            }
+        }
+    }
+
+    /// Goes on with an exchange over a connection, with this packet, or to get the answer.
+    fn resume(&mut self, at: Moment, exchange: ExchangeId, packet: &[u8]) {
+        if let Some(Moved { number, transmit }) = self.datagrams.give_up(exchange) {
+            let is_answered = packet.is_empty();
+            let packet = datagram::encode(number, &Body::Resume(packet));
+            self.connect(at, exchange, Transmit { packet, ..transmit }, is_answered);
+        }
+    }
+
+    /// Opens a connection for an exchange that datagrams have carried. It has the id that this gives from now on.
+    fn connect(
+        &mut self,
+        at: Moment,
+        exchange: ExchangeId,
+        transmit: Transmit,
+        is_answered: bool,
+    ) -> Option<ExchangeId> {
+        let timeouts = self.message_timeouts(self.exchanges.is_patient(exchange));
+        let timeouts = timeouts.as_ref().unwrap_or(&self.knowledge.config.exchange_timeouts);
+        let patience = Patience { now: at.now, active: at.active, timeouts };
+        let exchange = self.exchanges.redial(patience, exchange, is_answered)?;
+        self.transmits.push_back(Transmit { exchange, connect_timeout: timeouts.connect, ..transmit });
+        Some(exchange)
+    }
+
+    /// Handles what a connection carries for an exchange that datagrams have begun.
+    pub(super) fn take_resumed(&mut self, now: Instant, via: Via, packet: &[u8], peer: &PeerIdentity) -> Option<Reply> {
+        let (number, body) = datagram::decode(packet).filter(|_| self.datagrams.is_used())?;
+        let rest = match (via, body) {
+            (Via::Accepted(_), Body::Resume(rest)) => rest,
+            (Via::Dialled(_), Body::End) => return Some(Reply { packet: None, next: Next::Close, rejected: None }),
+            _ => return None,
+        };
+        let (begun, held) = self.datagrams.hand_over(number)?;
+        self.exchanges.take_over(via.exchange(), begun);
+        if rest.is_empty() {
+            return held.map(|(packet, next)| Reply { packet: Some(packet), next, rejected: None });
+        }
+        let reply = self.handle_packet(now, via, rest, peer);
+        let end = || datagram::encode(number, &Body::End);
+        Some(Reply { packet: reply.packet.or_else(|| Some(end())), ..reply })
+    }
+}

@@ -1,0 +1,89 @@
+//! Why a recording cannot be read.
+
+use core::fmt;
+
+use super::file::{FIRST_WRITTEN_BY, FORMAT};
+
+/// Why a recording cannot be read, or not completely.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ReadError {
+    /// The data does not start like a recording.
+    NotARecording,
+    /// The recording has another format than [`FORMAT`], so another version has to replay it. The message names the commit.
+    /// If the format is older, [`Steps`](super::Steps) reads the inputs and outputs.
+    UnsupportedFormat {
+        /// The format of the recording.
+        format: u32,
+    },
+    /// The recording ends before its checkpoint does, so there is no state to start from.
+    NoCheckpoint,
+    /// The checkpoint does not match this version's node, although the format's number is the same, so another version
+    /// has to replay the recording. [`Steps`](super::Steps) reads the inputs and outputs.
+    IncompatibleCheckpoint,
+    /// The checkpoint describes a state that no node can have.
+    InvalidCheckpoint {
+        /// The condition that is violated.
+        what: &'static str,
+    },
+    /// A record is damaged. All earlier steps could be read.
+    Damaged {
+        /// The step of the record, or 0 for the checkpoint.
+        step: u64,
+        /// Where the record starts.
+        at_byte: usize,
+        /// What is wrong.
+        why: &'static str,
+    },
+}
+
+impl fmt::Display for ReadError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            ReadError::NotARecording => f.write_str("this is not a recording of a node"),
+            ReadError::UnsupportedFormat { format } => {
+                write!(f, "the recording has format {format}, and this version replays format {FORMAT}; ")?;
+                ReplayedBy(*format).fmt(f)
+            }
+            ReadError::NoCheckpoint => f.write_str(
+                "the recording ends before its checkpoint does, so it cannot be replayed; there may be an older \
+                 recording next to it",
+            ),
+            ReadError::IncompatibleCheckpoint => {
+                f.write_str("the recording starts with a state that this version cannot take over; ")?;
+                ReplayedBy(FORMAT).fmt(f)
+            }
+            ReadError::InvalidCheckpoint { what } => {
+                write!(f, "the recording starts with a state that no node of this version can have, as {what}; ")?;
+                ReplayedBy(FORMAT).fmt(f)
+            }
+            ReadError::Damaged { step, at_byte, why } => {
+                write!(
+                    f,
+                    "step {step}: the record at byte {at_byte} is damaged ({why}); the steps before it can be replayed"
+                )
+            }
+        }
+    }
+}
+
+impl core::error::Error for ReadError {}
+
+/// Says who can replay a recording of this format.
+struct ReplayedBy(u32);
+
+impl fmt::Display for ReplayedBy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match first_written_by(self.0) {
+            Some(commit) => {
+                write!(f, "commit {commit} of tidings replays it, while its inputs and outputs can be read here")
+            }
+            None => f.write_str("replay it with the version of tidings-core that made it"),
+        }
+    }
+}
+
+/// The commit that first wrote this format, if it is one of a release.
+pub(super) fn first_written_by(format: u32) -> Option<&'static str> {
+    FIRST_WRITTEN_BY.iter().find(|(number, _)| *number == format).map(|(_, commit)| *commit)
+}

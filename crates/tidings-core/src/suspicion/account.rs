@@ -1,0 +1,148 @@
+//! What nodes tell each other about one run of a node.
+
+use core::time::Duration;
+
+use crate::id::NodeId;
+use crate::time::LastSeen;
+
+/// Instants that are told as ages come out earlier by the time in transit. Those that differ by less than this are one.
+const SLACK: Duration = Duration::from_millis(60);
+
+/// What is known of one run of a node. Nodes merge what they tell each other, so all of them end with the same account, in
+/// whatever order and however often they hear its parts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Account {
+    /// The number of the node's last refutation. Only the node itself raises it.
+    pub(crate) incarnation: u64,
+    /// When the node was last known to live.
+    pub(crate) seen: LastSeen,
+    /// The latest accusation, whether it stands or not.
+    pub(crate) accusation: Option<Accusation>,
+    /// The highest incarnation of which somebody has said that another run has taken the node's name.
+    pub(crate) replaced: Option<u64>,
+}
+
+/// A node was silent, and did not answer probes. The order of the fields is the order of accusations.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(crate) struct Accusation {
+    /// The accused node's incarnation. A higher one refutes this.
+    incarnation: u64,
+    /// When it last failed to answer. A later sign of life refutes this.
+    pub(crate) failed_at: LastSeen,
+    pub(crate) silent_since: LastSeen,
+}
+
+/// Who accuses a node.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Accuser<'a> {
+    pub(crate) id: &'a NodeId,
+    /// How strong the evidence is, if it is this node's own.
+    pub(crate) strength: Option<f64>,
+    /// It is this node, which nobody answers. Others are not told of the accusation.
+    pub(crate) is_lone: bool,
+}
+
+impl Account {
+    pub(crate) fn merge(&mut self, told: Account) {
+        self.incarnation = self.incarnation.max(told.incarnation);
+        self.seen = self.seen.max(told.seen);
+        self.accusation = self.accusation.max(told.accusation);
+        self.replaced = self.replaced.max(told.replaced);
+    }
+
+    /// Whether another run is said to have taken the node's name, and the node has not refuted that.
+    pub(crate) fn is_replaced(&self) -> bool {
+        self.replaced >= Some(self.incarnation) && self.standing().is_some()
+    }
+
+    /// The accusation, unless the node has refuted it.
+    pub(crate) fn standing(&self) -> Option<Accusation> {
+        let accusation = self.accusation.filter(|accusation| accusation.incarnation >= self.incarnation)?;
+        let is_refuted = self.seen.is_later_than(accusation.failed_at);
+        (!is_refuted).then(|| Accusation { silent_since: accusation.silent_since.max(self.seen), ..accusation })
+    }
+}
+
+impl Accusation {
+    pub(crate) fn new(incarnation: u64, silent_since: LastSeen, failed_at: LastSeen) -> Accusation {
+        Accusation { incarnation, failed_at: failed_at.max(silent_since), silent_since }
+    }
+}
+
+impl LastSeen {
+    /// Whether this is not just the same instant, told by another way.
+    pub(crate) fn is_later_than(self, other: LastSeen) -> bool {
+        self > other.plus(SLACK)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::time::Instant;
+    use proptest::prelude::*;
+
+    /// Few instants, some of them within the slack of each other, so that most accounts have something to do with each other.
+    fn instant() -> impl Strategy<Value = LastSeen> {
+        (0..6_u64, 0..3_u64).prop_map(|(second, step)| LastSeen::at(Instant::from_millis(1_000 * second + 50 * step)))
+    }
+
+    fn account() -> impl Strategy<Value = Account> {
+        let accusation = (0..3_u64, instant(), instant());
+        let accusation =
+            accusation.prop_map(|(incarnation, since, failed)| Accusation::new(incarnation, since, failed));
+        let all = (0..3_u64, instant(), proptest::option::of(accusation), proptest::option::of(0..3_u64));
+        all.prop_map(|(incarnation, seen, accusation, replaced)| {
+            // Nobody accuses a node with an incarnation that it has not reached.
+            let incarnation = accusation.map_or(incarnation, |of: Accusation| of.incarnation.max(incarnation));
+            Account { incarnation, seen, accusation, replaced }
+        })
+    }
+
+    fn merged(a: Account, b: Account) -> Account {
+        let mut merged = a;
+        merged.merge(b);
+        merged
+    }
+
+    /// An account without an accusation that was refuted.
+    fn cleared(account: Account) -> Account {
+        Account { accusation: account.accusation.filter(|_| account.standing().is_some()), ..account }
+    }
+
+    proptest! {
+        #[test]
+        fn the_order_and_number_of_accounts_do_not_matter(a in account(), b in account(), c in account()) {
+            prop_assert_eq!(merged(a, b), merged(b, a));
+            prop_assert_eq!(merged(merged(a, b), c), merged(a, merged(b, c)));
+            prop_assert_eq!(merged(merged(a, b), b), merged(a, b));
+            // Whoever forgets what was refuted knows as much as all others.
+            prop_assert_eq!(cleared(merged(cleared(a), b)), cleared(merged(a, b)));
+        }
+    }
+
+    fn at(millis: u64) -> LastSeen {
+        LastSeen::at(Instant::from_millis(millis))
+    }
+
+    #[test]
+    fn a_sign_of_life_after_the_last_failure_refutes_and_an_earlier_one_shortens_the_silence() {
+        let accusation = Some(Accusation::new(3, at(10_000), at(12_000)));
+        let accused = Account { incarnation: 3, seen: at(9_000), accusation, replaced: None };
+        assert_eq!(accused.standing(), accusation);
+        let seen = |seen| Account { seen, ..accused }.standing().map(|accusation| accusation.silent_since);
+        assert_eq!([11_000, 12_060, 12_061].map(|millis| seen(at(millis))), [Some(at(11_000)), Some(at(12_060)), None]);
+        assert_eq!(Account { incarnation: 4, ..accused }.standing(), None);
+    }
+
+    #[test]
+    fn that_a_run_was_replaced_is_known_whoever_finds_it_gone_afterwards() {
+        let accusation = |failed_at| Some(Accusation::new(0, at(10_000), at(failed_at)));
+        let known = Account { incarnation: 0, seen: at(9_000), accusation: accusation(10_000), replaced: Some(0) };
+        let found_gone = Account { accusation: accusation(14_000), replaced: None, ..known };
+        assert!(merged(known, found_gone).is_replaced() && merged(found_gone, known).is_replaced());
+        let refuted = Account { incarnation: 1, accusation: None, replaced: None, ..known };
+        assert!(!merged(known, refuted).is_replaced());
+    }
+}

@@ -1,0 +1,271 @@
+//! Exchanges in datagrams, between nodes whose network is a function call.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use tidings_core::{
+    Address, Config, Datagram, Dialect, Instant, Lifetime, Next, Node, NodeId, Outcome, PeerIdentity, Recipient,
+    Transmit, Via,
+};
+
+const MAX_BYTES: usize = 1_160;
+
+/// What a network does with a datagram on its way from one node to another.
+type Fate = fn(usize, &Datagram) -> bool;
+
+struct Net {
+    now: Instant,
+    nodes: Vec<Node>,
+    /// Whether a datagram arrives.
+    arrives: Fate,
+    /// Connections so far, and what datagrams have carried: who sent it, and where it went.
+    connections: usize,
+    datagrams: Vec<(usize, SocketAddr, Datagram)>,
+}
+
+fn socket(index: usize) -> SocketAddr {
+    format!("10.0.0.{}:7000", index + 1).parse().expect("an address")
+}
+
+fn config(index: usize) -> Config {
+    let mut config = Config::new(NodeId::new(format!("node{index}"), 1, Address::from(socket(index))));
+    config.dialect = Some(Dialect::Tidings);
+    config.seeds = vec![Address::from(socket(0))];
+    config
+}
+
+impl Net {
+    /// Nodes that use datagrams, where `uses` says so, and know each other.
+    fn new(count: usize, uses: fn(usize) -> bool) -> Net {
+        let node = |index| {
+            let seed = [u8::try_from(index + 1).expect("few nodes"); 32];
+            let mut node = Node::new(config(index), Instant::ZERO, seed).expect("a valid config");
+            if uses(index) {
+                node.set_max_datagram_bytes(Instant::ZERO, MAX_BYTES);
+            }
+            node
+        };
+        let nodes = (0..count).map(node).collect();
+        let mut net = Net { now: Instant::ZERO, nodes, arrives: |_, _| true, connections: 0, datagrams: Vec::new() };
+        net.run(Duration::from_secs(20));
+        assert!(net.nodes.iter().all(|node| node.live_nodes().len() == count));
+        net.forget();
+        net
+    }
+
+    fn forget(&mut self) {
+        self.connections = 0;
+        self.datagrams.clear();
+    }
+
+    fn run(&mut self, time: Duration) {
+        let end = self.now + time;
+        loop {
+            let due = self.nodes.iter().enumerate().filter_map(|(index, node)| Some((node.poll_timeout()?, index)));
+            let Some((deadline, index)) = due.min().filter(|(deadline, _)| *deadline <= end) else { break };
+            self.now = self.now.max(deadline);
+            self.nodes[index].handle_timeout(self.now);
+            self.carry();
+        }
+        self.now = end;
+    }
+
+    /// Carries all that any node has to send.
+    fn carry(&mut self) {
+        loop {
+            let datagram = |(index, node): (usize, &mut Node)| Some((index, node.poll_datagram()?));
+            if let Some((from, datagram)) = self.nodes.iter_mut().enumerate().find_map(datagram) {
+                self.post(from, datagram);
+                continue;
+            }
+            let transmit = |(index, node): (usize, &mut Node)| Some((index, node.poll_transmit()?));
+            let Some((from, transmit)) = self.nodes.iter_mut().enumerate().find_map(transmit) else { break };
+            self.connect(from, transmit);
+        }
+    }
+
+    fn post(&mut self, from: usize, datagram: Datagram) {
+        let to = match &datagram.to {
+            Recipient::Node(address) => address.to_socket_addr().expect("an IP address"),
+            Recipient::Source(source) => *source,
+        };
+        self.datagrams.push((from, to, datagram.clone()));
+        let is_lost = !(self.arrives)(from, &datagram);
+        if let Some(to) = (0..self.nodes.len()).find(|index| socket(*index) == to && !is_lost) {
+            assert_eq!(self.nodes[to].handle_datagram(self.now, socket(from), &datagram.payload), None);
+        }
+    }
+
+    fn connect(&mut self, dialler: usize, Transmit { exchange, to, mut packet, .. }: Transmit) {
+        self.connections += 1;
+        let now = self.now;
+        let acceptor = (0..self.nodes.len()).find(|index| Address::from(socket(*index)) == to).expect("a node");
+        let accepted = self.nodes[acceptor].accept(now, socket(dialler).ip()).expect("a free place");
+        assert!(self.nodes[dialler].handle_connected(now, exchange));
+        for (index, via) in [(acceptor, Via::Accepted(accepted)), (dialler, Via::Dialled(exchange))].into_iter().cycle()
+        {
+            let reply = self.nodes[index].handle_packet(now, via, &packet, &PeerIdentity::Plaintext);
+            assert_eq!(reply.rejected, None);
+            match (reply.packet, reply.next) {
+                (Some(answer), _) => packet = answer,
+                (None, Next::Read) => unreachable!("a side that reads on has said something"),
+                (None, Next::Close) => break,
+            }
+        }
+        self.nodes[dialler].handle_closed(now, exchange, Outcome::Done);
+        self.nodes[acceptor].handle_closed(now, accepted, Outcome::Done);
+    }
+
+    fn get(&self, index: usize, owner: usize, key: &str) -> Option<&str> {
+        self.nodes[index].node_state(self.nodes[owner].id())?.get(key)
+    }
+}
+
+#[test]
+fn a_quiet_cluster_needs_no_connections_and_short_news_neither() {
+    let mut net = Net::new(4, |_| true);
+    net.run(Duration::from_secs(300));
+    assert_eq!(net.connections, 0);
+    assert!(net.datagrams.len() > 100, "{}", net.datagrams.len());
+    let longest = net.datagrams.iter().map(|(_, _, datagram)| datagram.payload.len()).max();
+    assert!(longest < Some(120), "{longest:?}");
+
+    net.forget();
+    net.nodes[1].set(net.now, "port", "8080", Lifetime::Forever).expect("a valid key");
+    net.run(Duration::from_secs(5));
+    assert!((0..4).all(|index| net.get(index, 1, "port") == Some("8080")));
+    assert!(net.connections <= 2, "{}", net.connections);
+    let carried = std::iter::from_fn(|| net.nodes[1].poll_carried()).last().expect("some were carried");
+    assert_eq!(carried.outcome, Outcome::Done);
+    assert!(carried.peer.is_some() && carried.sent > 0 && carried.received > 0, "{carried:?}");
+}
+
+#[test]
+fn a_quiet_node_sends_at_most_350_bytes_a_second_with_headers_and_encryption() {
+    const NODES: usize = 10;
+    const SECONDS: usize = 300;
+    // IPv4, UDP, nonce and tag.
+    const OVERHEAD: usize = 20 + 8 + 24 + 16;
+    let mut net = Net::new(NODES, |_| true);
+    net.run(Duration::from_secs(SECONDS as u64));
+    let bytes: usize = net.datagrams.iter().map(|(_, _, datagram)| OVERHEAD + datagram.payload.len()).sum();
+    assert_eq!(net.connections, 0);
+    assert!(bytes <= 350 * NODES * SECONDS, "{} bytes a second", bytes / NODES / SECONDS);
+}
+
+#[test]
+fn what_is_too_long_for_a_datagram_comes_over_a_connection() {
+    let mut net = Net::new(3, |_| true);
+    let long = "x".repeat(20_000);
+    net.nodes[2].set(net.now, "long", &long, Lifetime::Forever).expect("a valid key");
+    net.run(Duration::from_secs(10));
+    assert!((0..3).all(|index| net.get(index, 2, "long") == Some(&long)));
+    assert!(net.connections > 0);
+    assert!(net.datagrams.iter().all(|(_, _, datagram)| datagram.payload.len() <= MAX_BYTES));
+    assert!(net.nodes.iter().all(|node| node.stats().datagrams_unanswered == 0));
+}
+
+#[test]
+fn where_only_connections_pass_nobody_is_suspected_and_datagrams_become_rare() {
+    let mut net = Net::new(3, |_| true);
+    net.arrives = |_, _| false;
+    net.run(Duration::from_secs(600));
+    assert!(net.nodes.iter().all(|node| node.live_nodes().len() == 3 && node.stats().accusations == 0));
+    assert!(net.nodes.iter().all(|node| node.stats().datagrams_unanswered > 0));
+    assert!(net.connections > 1_000, "{}", net.connections);
+    // Four in a row for each pair, and then one after 1, 2, 4 and 8 minutes.
+    assert!(net.datagrams.len() <= 6 * 8, "{}", net.datagrams.len());
+    net.forget();
+    net.arrives = |_, _| true;
+    net.run(Duration::from_secs(3_600));
+    net.forget();
+    net.run(Duration::from_secs(60));
+    assert!(net.connections <= 6, "{}: they find out when datagrams pass again", net.connections);
+}
+
+#[test]
+fn a_node_that_knows_no_datagrams_stays_a_member() {
+    let mut net = Net::new(3, |index| index != 1);
+    net.run(Duration::from_secs(120));
+    assert!(net.nodes.iter().all(|node| node.live_nodes().len() == 3 && node.stats().accusations == 0));
+    assert!(net.datagrams.iter().all(|(from, ..)| *from != 1), "it sends none");
+}
+
+#[test]
+fn a_datagram_that_is_played_again_changes_nothing_and_is_not_answered() {
+    let mut net = Net::new(3, |_| true);
+    net.run(Duration::from_secs(10));
+    for (from, to, datagram) in net.datagrams.clone() {
+        let Some(to) = (0..3).find(|index| socket(*index) == to) else { continue };
+        let before = format!("{:?}", net.nodes[to].snapshot(net.now));
+        net.nodes[to].handle_datagram(net.now, socket(from), &datagram.payload);
+        assert_eq!(format!("{:?}", net.nodes[to].snapshot(net.now)), before);
+        assert_eq!((net.nodes[to].poll_datagram(), net.nodes[to].poll_transmit()), (None, None));
+    }
+}
+
+#[test]
+fn a_datagram_that_is_played_to_another_member_is_no_sign_of_life() {
+    let mut net = Net::new(8, |_| true);
+    net.run(Duration::from_secs(10));
+    for (from, to, datagram) in net.datagrams.clone() {
+        for other in (0..8).filter(|other| socket(*other) != to && *other != from) {
+            let node = &mut net.nodes[other];
+            let before = format!("{:?}", node.snapshot(net.now));
+            node.handle_datagram(net.now, socket(from), &datagram.payload);
+            assert!(format!("{:?}", node.snapshot(net.now)) == before, "{other} believes what {from} sent to {to}");
+        }
+    }
+}
+
+#[test]
+fn a_machine_that_goes_back_to_a_snapshot_is_still_heard() {
+    let mut net = Net::new(3, |_| true);
+    let snapshot = net.nodes[1].clone();
+    net.run(Duration::from_secs(120));
+    net.nodes[1] = snapshot;
+    net.nodes[1].set(net.now, "restored", "yes", Lifetime::Forever).expect("a valid key");
+    net.run(Duration::from_secs(30));
+    assert!(net.nodes.iter().all(|node| node.live_nodes().len() == 3 && node.stats().accusations == 0));
+    assert!((0..3).all(|index| net.get(index, 1, "restored") == Some("yes")));
+}
+
+/// What a holder of the key, or anybody in a cluster without one, can send.
+#[test]
+fn nonsense_is_counted_gets_no_answer_and_leaves_nothing_behind() {
+    // Whatever answers no open exchange may merely be late.
+    const ANSWERS: [u8; 4] = [0x17, 0x1f, 0x27, 0x2f];
+    let mut net = Net::new(3, |_| true);
+    let node = &mut net.nodes[0];
+    let size = |node: &Node| format!("{node:?}").matches(',').count();
+    let (before, mut malformed) = (size(node), 0);
+    for number in 0..10_000_u16 {
+        let [high, kind] = number.to_be_bytes();
+        let datagram = [&[kind, high][..], &[0xff; 100]].concat();
+        node.handle_datagram(net.now, SocketAddr::from(([10, 1, high, kind], 7000)), &datagram);
+        malformed += u64::from(!ANSWERS.contains(&kind));
+    }
+    assert_eq!(node.stats().rejected.malformed, malformed);
+    assert_eq!((node.poll_datagram(), node.poll_transmit()), (None, None));
+    assert!(size(node) <= before, "{} fields and entries, after {before}", size(node));
+}
+
+#[test]
+fn who_writes_from_an_unproved_address_gets_no_more_than_it_has_sent() {
+    let mut net = Net::new(3, |_| true);
+    // Somebody holds a question back, so that it is new to its reader, and sends it from another's address.
+    net.arrives = |_, _| false;
+    net.run(Duration::from_secs(1));
+    let victim: SocketAddr = "10.9.9.9:53".parse().expect("an address");
+    let mut challenges = 0;
+    for (_, to, datagram) in net.datagrams.clone() {
+        let Some(to) = (0..3).find(|index| socket(*index) == to) else { continue };
+        net.nodes[to].handle_datagram(net.now, victim, &datagram.payload);
+        while let Some(answer) = net.nodes[to].poll_datagram() {
+            assert!(answer.payload.len() < datagram.payload.len());
+            assert_eq!(answer.to, Recipient::Source(victim));
+            challenges += 1;
+        }
+    }
+    assert!(challenges > 0);
+}

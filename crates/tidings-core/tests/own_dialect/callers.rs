@@ -1,0 +1,79 @@
+//! Members that call and cannot be dialled, strangers, and what users send each other.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use tidings_core::MessageKind;
+use tidings_core::wire::tidings::{Broadcast, Kind, Message, Refusal, UserMessage};
+
+use crate::peers::*;
+
+/// Lets so many seconds pass, in each of which the second peer calls.
+fn pass_with_calls(world: &mut World, seconds: u64) {
+    for _ in 0..seconds {
+        world.call(1);
+        world.pass(Duration::from_secs(1));
+    }
+}
+
+#[test]
+fn a_member_that_only_calls_is_live_until_its_calls_stop() {
+    let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("caller", 1), 2)]);
+    let caller = world.peers[1].id.clone();
+    world.peers[1].is_silent = true;
+    pass_with_calls(&mut world, 120);
+    assert!(world.node.is_live(&caller));
+    let stopped = world.now;
+    while world.node.is_live(&caller) {
+        world.pass(Duration::from_secs(1));
+        assert!(world.now < stopped + Duration::from_secs(60), "it is still live");
+    }
+    let after = world.now.saturating_duration_since(stopped);
+    assert!(after >= Duration::from_secs(4), "{after:?}");
+}
+
+fn user_message(id: u64) -> UserMessage {
+    UserMessage { id, body: Bytes::from_static(b"hello"), answers: None }
+}
+
+#[test]
+fn messages_are_taken_only_from_whoever_has_proved_who_it_is() {
+    let mut world = World::new(vec![Peer::new(id("a", 1), 1)]);
+    let opening = Message { messages: vec![user_message(1)], ..world.peers[0].message(Kind::Open) };
+    let receipt = world.exchange(opening).receipt.expect("a receipt");
+    assert_eq!((receipt.taken, receipt.refusal), (vec![1], None));
+    assert_eq!(world.node.receive(world.now).map(|message| message.from), Some(world.peers[0].id.clone()));
+
+    let mut stranger = Peer::new(id("stranger", 1), 9);
+    let opening = Message { messages: vec![user_message(2)], ..stranger.message(Kind::Open) };
+    let receipt = world.exchange(opening).receipt.expect("a receipt");
+    assert_eq!((receipt.taken, receipt.refusal), (vec![], Some(Refusal::Unproven)));
+    assert!(world.node.receive(world.now).is_none());
+}
+
+#[test]
+fn an_answer_reaches_whoever_has_asked_and_says_what_it_answers() {
+    let mut world = World::new(vec![Peer::new(id("a", 1), 1)]);
+    let author = world.peers[0].hash();
+    let query = Broadcast { author, id: 77, age_ms: 0, wait_ms: Some(5_000), body: Bytes::from_static(b"who?") };
+    let opening = Message { broadcasts: vec![query], ..world.peers[0].message(Kind::Open) };
+    world.exchange(opening);
+    let query = world.node.receive(world.now).expect("the query");
+    assert!(matches!(query.kind, MessageKind::Query { until, .. } if until > world.now));
+    world.node.answer(world.now, &query, b"me").expect("there is room for an answer");
+    world.pass(Duration::from_secs(2));
+    let answers = world.peers[0].heard.iter().flat_map(|message| &message.messages);
+    let answers: Vec<_> = answers.map(|message| (message.answers, &message.body[..])).collect();
+    assert_eq!(answers.first(), Some(&(Some(77), &b"me"[..])));
+}
+
+#[test]
+fn every_opening_says_for_how_long_it_holds_and_the_longest_packet_is_counted() {
+    let mut world = World::new(vec![Peer::new(id("a", 1), 1)]);
+    world.pass(Duration::from_secs(10));
+    let heard = &world.peers[0].heard;
+    assert!(heard.iter().filter(|message| message.kind == Kind::Open).all(|message| message.void_after_ms > 0));
+    let longest = heard.iter().map(|message| packed(message.clone()).len() as u64).max().expect("it was dialled");
+    // Here each of them names its cluster; a node does so only where it introduces itself.
+    assert!(world.node.stats().max_packet_bytes_sent + 20 >= longest, "{longest}");
+}

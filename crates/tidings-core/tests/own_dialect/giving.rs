@@ -1,0 +1,88 @@
+//! What a node gives to those who ask, and what it counts.
+
+use std::net::{IpAddr, Ipv4Addr};
+use std::time::Duration;
+
+use bytes::Bytes;
+use tidings_core::wire::tidings::{Broadcast, Kind, Message, Named, hash_of};
+use tidings_core::{Lifetime, Outcome, Via};
+
+use crate::peers::*;
+
+/// Asks for all of the node's key-values, from this host. Gives the length of what it gets.
+fn ask_for_all(world: &mut World, host: u8) -> usize {
+    let opening =
+        Message { known: 2, wants: vec![hash_of(CLUSTER, world.node.id())], ..world.peers[0].message(Kind::Open) };
+    let from = IpAddr::V4(Ipv4Addr::new(10, 0, 0, host));
+    let exchange = world.node.accept(world.now, from).expect("there is room for an exchange");
+    let answer = world.give(Via::Accepted(exchange), opening).expect("an answer");
+    world.node.handle_closed(world.now, exchange, Outcome::Done);
+    let updates = answer.delta.node_deltas.iter().flat_map(|delta| &delta.key_values);
+    updates.map(|update| update.value.len()).sum()
+}
+
+/// Else a single host that asks without end would take all that the node can send.
+#[test]
+fn who_asks_again_and_again_gets_only_so_much_in_a_round_and_leaves_the_most_to_others() {
+    let mut world = World::new(vec![Peer::new(id("a", 1), 1)]);
+    for number in 0..100 {
+        let value = "v".repeat(10_000);
+        world.node.set(world.now, &format!("key{number}"), &value, Lifetime::Forever).expect("room for a key");
+    }
+    let ask = |world: &mut World, host, times| (0..times).map(|_| ask_for_all(world, host)).sum::<usize>();
+    // Its own news is over by then.
+    world.pass(Duration::from_secs(90));
+    for _ in 0..3 {
+        let alone = ask(&mut world, 1, 40);
+        assert!((200_000..=500_000).contains(&alone), "{alone} bytes");
+        world.pass(Duration::from_secs(1));
+    }
+    // There is some for everybody again.
+    let (first, second) = (ask(&mut world, 1, 5), ask(&mut world, 2, 5));
+    assert!(first > 20_000 && second > 20_000, "{first} and {second} bytes");
+    // The node has seen by now that several ask.
+    world.pass(Duration::from_secs(1));
+    let (greedy, modest) = (ask(&mut world, 1, 40), ask(&mut world, 2, 5));
+    assert!(greedy <= 200_000 && modest > 20_000, "{greedy} and {modest} bytes");
+}
+
+#[test]
+fn every_question_whether_somebody_lives_is_counted_once() {
+    let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 1), Peer::new(id("c", 1), 1)]);
+    world.peers[0].is_silent = true;
+    let before = world.node.stats().probes;
+    world.pass(Duration::from_secs(10));
+    let heard = world.peers.iter().flat_map(|peer| &peer.heard);
+    let asked = heard.filter(|message| message.kind == Kind::Probe || message.ask.is_some()).count() as u64;
+    assert!(asked > 5, "{asked}");
+    assert_eq!(world.node.stats().probes - before, asked);
+}
+
+#[test]
+fn broadcasts_that_find_no_room_are_counted_and_those_before_them_are_there() {
+    let mut world =
+        World::with(vec![Peer::new(id("a", 1), 1)], |config| config.limits.max_queued_message_bytes = 4_000);
+    let author = world.peers[0].hash();
+    for number in 1..=10 {
+        let body = Bytes::from(vec![7; 500]);
+        let broadcast = Broadcast { author, id: number, age_ms: 0, wait_ms: None, body };
+        let opening = Message { broadcasts: vec![broadcast], ..world.peers[0].message(Kind::Open) };
+        world.exchange(opening);
+    }
+    let received = std::iter::from_fn(|| world.node.receive(world.now)).count() as u64;
+    assert!((1..10).contains(&received), "{received}");
+    assert_eq!(world.node.stats().broadcasts_dropped, 10 - received);
+}
+
+#[test]
+fn a_node_says_who_it_is_whenever_it_is_asked() {
+    let mut world = World::new(vec![Peer::new(id("a", 1), 1)]);
+    let node = world.node.id().clone();
+    let exchange = world.node.accept(world.now, LOCALHOST).expect("there is room for an exchange");
+    let opening = Message { more: true, ..world.peers[0].message(Kind::Open) };
+    world.give(Via::Accepted(exchange), opening);
+    let question = Message { who: true, ..world.peers[0].message(Kind::More) };
+    let answer = world.give(Via::Accepted(exchange), question).expect("an answer");
+    let own = answer.own.expect("it introduces itself");
+    assert_eq!(own.node, Named::Id(node));
+}

@@ -1,0 +1,173 @@
+//! Members come and go: what a node keeps of them, and what it forgets.
+
+use std::time::Duration;
+
+use tidings_core::wire::tidings::{Kind, Message, Named, hash_of};
+use tidings_core::{
+    Address, CertificateNames, Config, Dialect, EventKind, NodeId, Outcome, PeerIdentity, Settings, Via,
+};
+
+use crate::peers::*;
+
+/// Else two nodes that know the same would compare their tables for ever.
+#[test]
+fn a_member_that_came_and_was_forgotten_leaves_the_fingerprint_as_it_was() {
+    let mut world = World::new(vec![Peer::new(id("a", 1), 1)]);
+    let before = world.call(0).fingerprint;
+    world.peers.push(Peer::new(id("guest", 1), 2));
+    let guest = world.peers[1].id.clone();
+    world.call(1);
+    world.pass(Duration::from_secs(5));
+    assert_ne!(world.call(0).fingerprint, before);
+    world.peers[1].is_silent = true;
+    world.pass(Duration::from_secs(20));
+    world.node.forget(world.now, &guest).expect("it is dead");
+    assert_eq!(world.call(0).fingerprint, before);
+}
+
+/// Those that ended lately may come back, and are told of.
+#[test]
+fn where_all_places_are_taken_those_make_room_that_ended_longest_ago() {
+    for ended in [[5, 2], [2, 5]] {
+        let peers = (0..8).map(|number| Peer::new(id(&format!("peer{number}"), 1), number + 1)).collect();
+        let mut world = World::with(peers, |config| config.limits.max_nodes = 9);
+        for peer in ended {
+            world.peers[peer].is_silent = true;
+            world.pass(Duration::from_secs(100));
+        }
+        let is_known = |world: &World| ended.map(|peer| world.node.node_state(&world.peers[peer].id).is_some());
+        assert_eq!(is_known(&world), [true, true]);
+        world.peers.push(Peer::new(id("newcomer", 1), 9));
+        let came = world.now;
+        while is_known(&world) == [true, true] {
+            world.call(8);
+            world.pass(Duration::from_secs(1));
+            assert!(world.now < came + Duration::from_secs(60), "nobody makes room");
+        }
+        assert_eq!(is_known(&world), [false, true]);
+        assert!(world.node.is_live(&world.peers[8].id));
+    }
+}
+
+#[test]
+fn a_member_has_the_settings_that_it_told_last() {
+    let settings = |seconds| {
+        let mut config = Config::new(id("any", 1));
+        config.gossip_interval = Duration::from_secs(seconds);
+        Settings::of(&config, Dialect::Tidings)
+    };
+    let mut world = World::new(vec![Peer::new(id("a", 1), 1)]);
+    let mut callers = ["b", "c"].map(|name| Peer::new(id(name, 1), 2));
+    for told in [[1, 1], [1, 2], [3, 2]] {
+        for (caller, seconds) in callers.iter_mut().zip(told) {
+            let opening = Message { settings: settings(seconds), ..caller.message(Kind::Open) };
+            world.exchange(opening);
+        }
+        let snapshot = world.node.snapshot(world.now);
+        let held = callers.each_ref().map(|caller| snapshot.get(&caller.id).and_then(|member| member.settings));
+        assert_eq!(held, told.map(|seconds| Some(settings(seconds))));
+    }
+}
+
+/// It goes on answering for a while, and others tell of that.
+#[test]
+fn who_has_left_and_is_forgotten_does_not_come_back_by_what_others_say() {
+    let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 2)]);
+    let (leaving, run) = (world.peers[1].id.clone(), world.peers[1].run);
+    world.peers[1].farewell = Some(world.peers[1].farewell());
+    while !world.node.left_nodes().contains(&leaving) {
+        world.pass(Duration::from_millis(100));
+    }
+    world.node.forget(world.now, &leaving).expect("it has left");
+    world.pass(Duration::from_secs(1));
+    world.peers[0].says = vec![entry(&leaving, run, 0, LIVE)];
+    world.call(0);
+    assert!(!world.node.is_live(&leaving), "{:?}", world.events());
+}
+
+#[test]
+fn who_has_left_and_is_forgotten_does_not_come_back_by_a_late_packet_of_its_own() {
+    let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 2)]);
+    let leaving = world.peers[1].id.clone();
+    world.peers[1].farewell = Some(world.peers[1].farewell());
+    while !world.node.left_nodes().contains(&leaving) {
+        world.pass(Duration::from_millis(100));
+    }
+    world.node.forget(world.now, &leaving).expect("it has left");
+    world.call(1);
+    assert!(world.node.node_state(&leaving).is_none(), "{:?}", world.events());
+}
+
+#[test]
+fn who_leaves_says_so_to_everybody_who_asks_whether_it_lives() {
+    let mut world = World::new(vec![Peer::new(id("a", 1), 1)]);
+    let node = world.node.id().clone();
+    world.node.set(world.now, "key", "value", tidings_core::Lifetime::Forever).expect("room for a key");
+    let told = |world: &mut World| {
+        let probe = world.peers[0].message(Kind::Probe);
+        let deltas = world.exchange(probe).delta.node_deltas;
+        assert!(deltas.iter().all(|delta| delta.node_id == node));
+        let updates = deltas.into_iter().flat_map(|delta| delta.key_values);
+        updates.map(|update| update.key.to_string()).collect::<Vec<_>>()
+    };
+    assert_eq!(told(&mut world), [""; 0]);
+    world.node.leave(world.now);
+    assert_eq!(told(&mut world), ["tidings.left"]);
+}
+
+#[test]
+fn a_stranger_is_asked_who_it_is_and_told_in_full_who_asks() {
+    let mut world = World::new(vec![Peer::new(id("a", 1), 1)]);
+    let mut stranger = Peer::new(id("stranger", 1), 2);
+    let exchange = world.node.accept(world.now, LOCALHOST).expect("there is room for an exchange");
+    let opening = Message { own: None, ..stranger.message(Kind::Open) };
+    let answer = world.give(Via::Accepted(exchange), opening).expect("an answer");
+    world.node.handle_closed(world.now, exchange, Outcome::Done);
+    assert!(answer.who);
+    assert_eq!(answer.own.map(|own| own.node), Some(Named::Id(world.node.id().clone())));
+    assert_eq!(answer.sender, hash_of(CLUSTER, world.node.id()));
+}
+
+/// Each of them would go on taking the other's place.
+#[test]
+fn of_two_processes_under_one_name_one_counts_until_it_ends() {
+    let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 2)]);
+    let other = NodeId::new("b", 1, Address::new("elsewhere", 7000));
+    world.peers.push(Peer::new(other.clone(), 3));
+    let live = |world: &mut World, peers: &[usize]| {
+        for _ in 0..60 {
+            peers.iter().for_each(|peer| drop(world.call(*peer)));
+            world.pass(Duration::from_secs(1));
+        }
+        world.events()
+    };
+    let told = live(&mut world, &[0, 1, 2]);
+    let conflicts = told.iter().filter(|event| matches!(event, EventKind::NodeConflict { .. })).count();
+    assert_eq!((conflicts, told.len()), (1, 1), "{told:?}");
+    assert!(world.node.is_live(&world.peers[1].id) && !world.node.is_live(&other));
+    world.peers[1].is_silent = true;
+    let told = live(&mut world, &[0, 2]);
+    assert!(world.node.is_live(&other), "{told:?}");
+}
+
+#[test]
+fn a_name_belongs_to_the_certificate_that_has_spoken_for_it() {
+    let mut world = World::new(vec![Peer::new(id("a", 1), 1)]);
+    let address = Address::new("b", 7000);
+    let mut owner = Peer::new(NodeId::with_tls_name("b", 1, address, Some("b.example".into())), 2);
+    let mut other = Peer::new(id("b", 2), 3);
+    let names = CertificateNames::new(vec!["b.example".into()], Vec::new());
+    let certificate = PeerIdentity::OptionalCertificate(names.into());
+    let mut call = |peer: &mut Peer, identity: &PeerIdentity| {
+        let exchange = world.node.accept(world.now, LOCALHOST).expect("there is room for an exchange");
+        let packet = packed(peer.message(Kind::Open));
+        world.node.handle_packet(world.now, Via::Accepted(exchange), &packet, identity);
+        world.node.handle_closed(world.now, exchange, Outcome::Done);
+        let refused = world.events().iter().filter(|event| matches!(event, EventKind::NameRefused { .. })).count();
+        (world.node.stats().names_refused, refused)
+    };
+    assert_eq!(call(&mut owner, &certificate), (0, 0));
+    assert_eq!(call(&mut other, &PeerIdentity::Anonymous), (1, 1));
+    assert_eq!(call(&mut other, &PeerIdentity::Anonymous), (2, 0), "it is told once");
+    assert!(world.node.is_live(&owner.id) && !world.node.is_live(&other.id));
+}

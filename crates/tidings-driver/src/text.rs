@@ -1,0 +1,58 @@
+//! Text files as editors and Windows save them.
+
+use std::fs;
+use std::io::{Error, ErrorKind, Result};
+use std::path::Path;
+
+/// Reads a text file. The content is that of the file, without a byte order mark. UTF-16, which begins with one, is
+/// converted to UTF-8.
+///
+/// # Errors
+///
+/// The file cannot be read, or is no UTF-16 although it begins like it.
+pub fn read_text(path: impl AsRef<Path>) -> Result<Vec<u8>> {
+    let bytes = fs::read(path)?;
+    match &*bytes {
+        [0xEF, 0xBB, 0xBF, text @ ..] => Ok(text.to_vec()),
+        [0xFF, 0xFE, text @ ..] => from_utf16(text, u16::from_le_bytes),
+        [0xFE, 0xFF, text @ ..] => from_utf16(text, u16::from_be_bytes),
+        _ => Ok(bytes),
+    }
+}
+
+fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<Vec<u8>> {
+    let units: Vec<u16> = bytes.chunks(2).map(|pair| unit([pair[0], *pair.get(1).unwrap_or(&0)])).collect();
+    match String::from_utf16(&units) {
+        Ok(text) if bytes.len().is_multiple_of(2) => Ok(text.into_bytes()),
+        _ => Err(Error::new(ErrorKind::InvalidData, "it begins as UTF-16 and is not; save it as UTF-8")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_text_is_the_same_however_it_was_saved() {
+        let path = std::env::temp_dir().join(format!("tidings-text-{}", std::process::id()));
+        let read = |bytes: &[u8]| {
+            fs::write(&path, bytes).unwrap();
+            read_text(&path)
+        };
+        let text = "naïve\r\n𝄞";
+        let utf16 = |unit: fn(u16) -> [u8; 2]| {
+            "\u{feff}".encode_utf16().chain(text.encode_utf16()).flat_map(unit).collect::<Vec<_>>()
+        };
+        for saved in
+            [text.into(), format!("\u{feff}{text}").into_bytes(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)]
+        {
+            assert_eq!(read(&saved).unwrap(), text.as_bytes(), "{saved:?}");
+        }
+        // Nothing is said of other encodings: a comment in a certificate's file may have any.
+        assert_eq!(read(b"na\xefve").unwrap(), b"na\xefve");
+        for broken in [&b"\xff\xfea"[..], b"\xff\xfe\x00\xd8"] {
+            assert!(read(broken).unwrap_err().to_string().contains("save it as UTF-8"), "{broken:?}");
+        }
+        fs::remove_file(path).unwrap();
+    }
+}

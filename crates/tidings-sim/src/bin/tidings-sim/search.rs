@@ -1,0 +1,102 @@
+//! The command `search`: runs seeds that no run had before, and shrinks each failure.
+
+use std::error::Error;
+use std::hash::{BuildHasher, RandomState};
+use std::ops::ControlFlow;
+use std::panic;
+use std::process::ExitCode;
+
+use tidings_core::Dialect;
+use tidings_sim::{Scenario, swarm};
+
+use crate::cli::SearchArgs;
+use crate::features::Tally;
+use crate::pool::Pool;
+use crate::say::say;
+use crate::swarm::{Outcome, check_folder, command, outcome, shrink};
+
+/// Seeds are below this, so that they stay readable. It is so high that nobody comes upon the same ones twice.
+const SEEDS: u64 = 1_000_000_000_000;
+
+pub(crate) fn run(args: &SearchArgs) -> Result<ExitCode, Box<dyn Error>> {
+    let from = RandomState::new().hash_one("seed") % SEEDS;
+    search(args, from, &|seed, dialect| swarm::scenario(seed).speaking(dialect))
+}
+
+fn search(
+    args: &SearchArgs,
+    from: u64,
+    scenario: &(dyn Fn(u64, Dialect) -> Scenario + Sync),
+) -> Result<ExitCode, Box<dyn Error>> {
+    check_folder(&args.save_to)?;
+    let dialects = args.dialect.map_or(vec![Dialect::Tidings, Dialect::Aiocluster], |dialect| vec![dialect]);
+    let pool = Pool::new(args.seeds.saturating_mul(dialects.len() as u64), args.jobs, args.run_for);
+    // The violation says what the panic said.
+    panic::set_hook(Box::new(|_| ()));
+    let seeds = from..from.saturating_add(args.seeds);
+    let tasks = seeds.flat_map(|seed| dialects.iter().map(move |dialect| (seed, *dialect)));
+    let work = |(seed, dialect)| {
+        let scenario = scenario(seed, dialect);
+        let Outcome { failure, .. } = outcome(&scenario);
+        let smallest = failure.is_some().then(|| shrink(&scenario)).flatten();
+        (scenario, failure, smallest)
+    };
+    let mut tally = Tally::new(&dialects);
+    let mut saved = Ok(());
+    pool.run(tasks, work, |(scenario, failure, smallest)| {
+        let (seed, dialect) = (scenario.seed, scenario.protocol.dialect);
+        tally.add(&scenario, failure.is_some());
+        let Some(why) = failure else { return ControlFlow::Continue(()) };
+        pool.bar.suspend(|| {
+            say!("{}: {why}\n  {}", scenario.name, command(seed, dialect));
+            let file = args.save_to.join(format!("swarm-{seed}-{dialect}.toml"));
+            saved = smallest.map_or(Ok(()), |smallest| smallest.save(&file));
+        });
+        if saved.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    });
+    saved?;
+    say!("{tally}");
+    Ok(if tally.failed() == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::time::Duration;
+
+    use tidings_sim::{Fault, FaultKind, Who};
+
+    use super::*;
+
+    #[test]
+    fn each_failure_is_shrunk_and_saved() {
+        let folder = std::env::temp_dir().join(format!("tidings-sim-search-{}", std::process::id()));
+        fs::create_dir_all(&folder).unwrap();
+        let args = SearchArgs {
+            seeds: 2,
+            jobs: Some(1),
+            run_for: None,
+            dialect: Some(Dialect::Aiocluster),
+            save_to: folder.clone(),
+        };
+        let fault = |who, kind| {
+            let (at, who) = (Duration::from_secs(1), Who::Nodes(vec![who]));
+            Fault { at, who, stagger: Duration::ZERO, times: 0, every: Duration::ZERO, kind }
+        };
+        // Where nobody can dial the first node, the others never find each other.
+        let fails = |seed, dialect| {
+            let pause = fault(1, FaultKind::Pause { duration: Duration::from_secs(1) });
+            let wall = Fault { at: Duration::from_millis(1), ..fault(0, FaultKind::Undialable {}) };
+            let faults = if seed == 8 { vec![pause, wall] } else { vec![pause] };
+            let duration = Duration::from_secs(5);
+            Scenario { seed, nodes: 4, heal: true, duration, faults, ..Scenario::default() }.speaking(dialect)
+        };
+        let code = search(&args, 7, &fails).unwrap();
+        let files: Vec<_> = fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().path()).collect();
+        assert_eq!(files, [folder.join("swarm-8-aiocluster.toml")]);
+        let small: Scenario = toml::from_str(&fs::read_to_string(&files[0]).unwrap()).unwrap();
+        assert!(small.nodes < 4 && small.faults.len() == 1, "{small:?}");
+        assert_eq!(code, ExitCode::FAILURE);
+        fs::remove_dir_all(folder).unwrap();
+    }
+}

@@ -1,0 +1,114 @@
+//! Datagrams between hosts.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tidings_core::{Datagram, PeerIdentity, Recipient, invariants};
+
+use super::World;
+use crate::host::Program;
+use crate::link::Delivery;
+use crate::queue::SimEvent;
+use crate::trace::{Note, header_len};
+
+/// What would be under way for longer is lost: nobody holds back datagrams for so long.
+const LONGEST_WAY: Duration = Duration::from_secs(1);
+
+/// A datagram on its way to a node.
+#[derive(Clone, Debug)]
+pub(crate) struct Post {
+    from: usize,
+    pub(crate) node: usize,
+    /// The run of the process at that node: a later one never sees it.
+    run: u64,
+    payload: Bytes,
+    is_copy: bool,
+}
+
+impl World {
+    /// Lets nodes that are added from now on send datagrams of up to `max_bytes`, or none if that is 0. By default, none.
+    ///
+    /// Nodes in [`Dialect::Tidings`](tidings_core::Dialect) then hardly need connections. Hosts with a certificate send no
+    /// datagrams.
+    pub fn set_max_datagram_bytes(&mut self, max_bytes: usize) {
+        self.max_datagram_bytes = max_bytes;
+    }
+
+    /// Lets the node that has just started on a host use datagrams.
+    pub(super) fn open_for_datagrams(&mut self, index: usize) {
+        let (max_bytes, now) = (self.max_datagram_bytes, self.local_now(index));
+        if max_bytes > 0
+            && let Some(node) = self.hosts[index].node_mut()
+        {
+            node.set_max_datagram_bytes(now, max_bytes);
+        }
+    }
+
+    pub(super) fn post(&mut self, from: usize, Datagram { to, payload, .. }: Datagram) {
+        let to = match to {
+            Recipient::Node(address) => self.listeners.at(&address, &mut self.random),
+            // Each host sends from a port that is its index.
+            Recipient::Source(source) => Some(usize::from(source.port())),
+        };
+        let Some(to) = to.filter(|to| *to < self.hosts.len()) else { return };
+        if [from, to].iter().any(|host| self.hosts[*host].identity != PeerIdentity::Plaintext) {
+            return;
+        }
+        let payload = self.dress(from, payload);
+        self.count_sent(from, payload.len());
+        let fate = match self.network.carries_datagrams(from, to) {
+            true => self.network.carry(self.hosts[from].passes(self.now), from, to, payload.len()),
+            false => Delivery::Lost,
+        };
+        self.trace.note(self.now, from, Note::Posted { to, payload: &payload, lost: fate == Delivery::Lost });
+        let Delivery::Arrives { at, again } = fate else { return };
+        for (at, is_copy) in [(Some(at), false), (again, true)] {
+            let at = at.map(|at| self.hosts[to].passes(at)).filter(|at| *at <= self.now + LONGEST_WAY);
+            let Some(at) = at else { continue };
+            let post = Post { from, node: to, run: self.hosts[to].run, payload: payload.clone(), is_copy };
+            self.queue.push(at, SimEvent::Datagram(post));
+        }
+    }
+
+    /// The packet in a datagram as the host sends it: with what it lies, and what it adds.
+    fn dress(&mut self, from: usize, payload: Bytes) -> Bytes {
+        let header = header_len(&payload);
+        let host = &mut self.hosts[from];
+        if payload.len() <= header || (host.adds.is_empty() && host.forged.is_none()) {
+            return payload;
+        }
+        let packet = host.forge(payload.slice(header..));
+        Bytes::from([&payload[..header], &packet, &host.adds].concat())
+    }
+
+    pub(super) fn receive_datagram(&mut self, post: &Post) -> Option<()> {
+        let Post { from, node, run, ref payload, is_copy } = *post;
+        let source = SocketAddr::new(self.hosts[from].ip, u16::try_from(from).ok()?);
+        let host = &mut self.hosts[node];
+        let Program::Node(recorder) = &mut host.program else { return None };
+        if host.run != run {
+            return None;
+        }
+        self.trace.note(self.now, node, Note::Delivered { from, payload, is_copy });
+        let now = host.clock.read(self.now);
+        let before = recorder.stats().work;
+        let rejected = recorder.handle_datagram(now, source, payload);
+        // An answer is as long as a datagram at most.
+        if let Err(dear) = invariants::work(before, recorder, payload.len() + self.max_datagram_bytes) {
+            self.too_dear.get_or_insert(dear);
+        }
+        if let Some(reason) = &rejected {
+            self.trace.note(self.now, node, Note::Rejected { reason });
+        }
+        Some(())
+    }
+
+    pub(super) fn count_sent(&mut self, from: usize, bytes: usize) {
+        let bytes = bytes as u64;
+        self.hosts[from].bytes_sent += bytes;
+        self.traffic.packets += 1;
+        self.traffic.bytes += bytes;
+        self.traffic.max_packet_bytes = self.traffic.max_packet_bytes.max(bytes);
+    }
+}

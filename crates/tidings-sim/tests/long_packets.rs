@@ -1,0 +1,105 @@
+//! A path that drops long packets: what is short arrives all the same, and it is shown that something is missing.
+
+use std::time::Duration;
+
+use crate::common::*;
+use tidings_core::{Dialect, Lifetime};
+use tidings_sim::{LinkConfig, World, address};
+
+/// Longer packets than this one do not get through: each is more than a segment of TCP.
+const LONGEST: usize = 1_400;
+
+fn add(world: &mut World, index: usize) {
+    let mut config = config(index, 1);
+    config.dialect = Some(Dialect::Tidings);
+    config.seeds = vec![address(0), address(1)];
+    assert_eq!(world.add(config).expect("a valid config"), index);
+}
+
+fn cluster_of(nodes: usize) -> World {
+    let mut world = World::new(1, LinkConfig::default());
+    (0..nodes).for_each(|index| add(&mut world, index));
+    world.run_until(secs(10));
+    world
+}
+
+fn shows(world: &World, index: usize, owner: usize, key: &str) -> Option<usize> {
+    value(world, index, &id(owner, 1), key).map(|value| value.len())
+}
+
+/// The owner whose key-values are missing at a node, and for how many seconds.
+fn missing(world: &World, index: usize) -> Option<(String, u64)> {
+    let (owner, missing_for) = world.node(index)?.missing_key_values(world.local_now(index))?;
+    Some((owner.name().to_string(), missing_for.as_secs()))
+}
+
+#[test]
+fn a_value_that_does_not_pass_holds_back_no_later_ones_and_is_shown_as_missing() {
+    let mut world = cluster_of(5);
+    world.network().set_longest_packet(4, Some(LONGEST));
+    set(&mut world, 0, "long", &"v".repeat(5_000));
+    set(&mut world, 0, "short", "first");
+    let took = time_until(&mut world, Duration::from_secs(60), |world| shows(world, 4, 0, "short").is_some());
+    assert!(took.is_some_and(|took| took <= Duration::from_secs(8)), "{took:?}");
+    assert_eq!((shows(&world, 3, 0, "long"), shows(&world, 4, 0, "long")), (Some(5_000), None));
+    // What changes later comes as well, and so does a deletion.
+    for round in 0..3 {
+        set(&mut world, 0, "short", &format!("again {round}"));
+        world.delete(0, &format!("key {}", round - 1));
+        set(&mut world, 0, &format!("key {round}"), "");
+        let expected = Some(format!("again {round}"));
+        let is_there = |world: &World| {
+            let has = |key: i32| value(world, 4, &id(0, 1), &format!("key {key}")).is_some();
+            value(world, 4, &id(0, 1), "short") == expected && has(round) && !has(round - 1)
+        };
+        let took = time_until(&mut world, Duration::from_secs(60), is_there);
+        assert!(took.is_some_and(|took| took <= Duration::from_secs(12)), "{round}: {took:?}");
+    }
+    world.run_until(secs(120));
+    assert!(missing(&world, 4).is_some_and(|(owner, secs)| owner == "node0" && secs > 20), "{:?}", missing(&world, 4));
+    assert!((0..4).all(|index| missing(&world, index).is_none()));
+    world.network().heal();
+    let took = time_until(&mut world, Duration::from_secs(120), |world| shows(world, 4, 0, "long") == Some(5_000));
+    assert!(took.is_some_and(|took| took <= Duration::from_secs(61)), "{took:?}");
+    world.run_until(world.now() + Duration::from_secs(5));
+    assert_eq!((missing(&world, 4), wrong_values(&world, &[0, 1, 2, 3, 4])), (None, None));
+}
+
+#[test]
+fn a_newcomer_behind_such_a_path_gets_what_is_short_of_everybody() {
+    const NODES: usize = 30;
+    let mut world = cluster_of(NODES);
+    for owner in 0..NODES {
+        (0..8).for_each(|key| set(&mut world, owner, &format!("key {key}"), "some value"));
+    }
+    set(&mut world, 3, "long", &"v".repeat(20_000));
+    set(&mut world, 3, "short", "behind it");
+    world.run_until(secs(20));
+    add(&mut world, NODES);
+    world.network().set_longest_packet(NODES, Some(LONGEST));
+    let has_all = |world: &World| {
+        let all = (0..NODES).all(|owner| (0..8).all(|key| shows(world, NODES, owner, &format!("key {key}")).is_some()));
+        all && shows(world, NODES, 3, "short").is_some()
+    };
+    let took = time_until(&mut world, Duration::from_secs(200), has_all);
+    assert!(took.is_some_and(|took| took <= Duration::from_secs(60)), "{took:?}");
+    assert_eq!(missing(&world, NODES).map(|(owner, _)| owner).as_deref(), Some("node3"));
+    assert!(agree(&world, &(0..=NODES).collect::<Vec<_>>()));
+}
+
+#[test]
+fn what_a_member_behind_such_a_path_writes_comes_to_the_others() {
+    let mut world = cluster_of(6);
+    world.network().set_longest_packet(5, Some(LONGEST));
+    set(&mut world, 5, "long", &"v".repeat(3_000));
+    set(&mut world, 5, "short", "value");
+    let all_have = |world: &World| (0..5).all(|index| shows(world, index, 5, "short").is_some());
+    let took = time_until(&mut world, Duration::from_secs(60), all_have);
+    assert!(took.is_some_and(|took| took <= Duration::from_secs(45)), "{took:?}");
+    assert!((0..5).all(|index| missing(&world, index).is_some_and(|(owner, _)| owner == "node5")));
+    let is_set = world.set(5, "long", "short now", Lifetime::Forever);
+    assert!(matches!(is_set, Some(Ok(_))));
+    let took =
+        time_until(&mut world, Duration::from_secs(90), |world| wrong_values(world, &[0, 1, 2, 3, 4, 5]).is_none());
+    assert!(took.is_some(), "nothing is missing any more");
+}

@@ -1,0 +1,175 @@
+//! Members that can dial and not be dialled, and one that can be dialled and dials in vain.
+
+use std::time::Duration;
+
+use crate::common::*;
+use tidings_core::{Dialect, EventKind, Outcome};
+use tidings_sim::{LinkConfig, World, address};
+
+/// What becomes of a connection to a member that cannot be dialled.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Dials {
+    /// Nobody listens at the port that it advertises.
+    Refused,
+    /// A firewall drops what comes in.
+    Dropped,
+}
+
+/// A cluster whose last `walled` nodes can only dial, once everybody has found that out.
+fn cluster_with(seed: u64, nodes: usize, walled: usize, dials: Dials) -> World {
+    let mut world = walled_cluster(seed, nodes, walled, dials);
+    world.run_until(secs(60));
+    world.take_events();
+    world
+}
+
+/// The same at its start.
+fn walled_cluster(seed: u64, nodes: usize, walled: usize, dials: Dials) -> World {
+    let mut world = World::new(seed, LinkConfig::default());
+    for index in 0..nodes {
+        let mut config = config(index, 1);
+        config.dialect = Some(Dialect::Tidings);
+        config.seeds = vec![address(0)];
+        world.add(config).expect("a valid config");
+    }
+    // Connections to a host that is gone hang.
+    let mut nowhere = config(nodes, 1);
+    nowhere.seeds.clear();
+    let nowhere = world.add(nowhere).expect("a valid config");
+    world.power_off(nowhere);
+    for index in nodes - walled..nodes {
+        world.route(address(index), if dials == Dials::Refused { &[] } else { std::slice::from_ref(&nowhere) });
+    }
+    world
+}
+
+fn alarms(world: &mut World) -> Vec<String> {
+    let is_alarm = |kind: &EventKind| {
+        matches!(
+            kind,
+            EventKind::NodeSuspected { .. }
+                | EventKind::NodeDied { .. }
+                | EventKind::Isolated { .. }
+                | EventKind::NodeJoined { .. }
+        )
+    };
+    let news = world.take_events().into_iter().filter(|(_, event)| is_alarm(&event.kind));
+    news.map(|(index, event)| format!("node {index}: {}", event.kind)).collect()
+}
+
+/// Whether this node shows that one as live, with a lasting reason why it does not reach it, once it has tried often enough.
+fn shows_reason(world: &World, index: usize, walled: usize, outcome: Outcome) -> bool {
+    let id = id(walled, 1);
+    let snapshot = world.node(index).map(|node| node.snapshot(world.local_now(index)));
+    snapshot.as_ref().and_then(|snapshot| snapshot.get(&id)).is_some_and(|member| {
+        let failure = member.contact.failure;
+        let is_shown = member.is_out_of_reach() && failure.is_some_and(|failure| failure.outcome == outcome);
+        let has_tried = failure.is_some_and(|failure| failure.consecutive_failures > 2);
+        member.is_live() && member.evidence.is_none() && (is_shown || (world.len() > 10 && !has_tried))
+    })
+}
+
+#[test]
+fn members_that_cannot_be_dialled_are_live_and_calm_with_one_lasting_reason() {
+    for (nodes, walled) in [(2, 1), (3, 1), (3, 2), (5, 1), (10, 2), (40, 4)] {
+        for dials in [Dials::Refused, Dials::Dropped] {
+            let mut world = cluster_with(1, nodes, walled, dials);
+            // In a larger cluster, it takes longer until those that cannot be dialled are known.
+            world.run_until(secs(if nodes > 10 { 600 } else { 90 }));
+            let tried = world.node(0).map_or(0, |node| node.stats().exchanges_failed);
+            assert!(tried > 2, "{nodes} nodes, {walled} {dials:?}: {tried}");
+            world.take_events();
+            let outcome = if dials == Dials::Refused { Outcome::Refused } else { Outcome::TimedOut };
+            for _ in 0..120 {
+                world.run_until(world.now() + Duration::from_secs(1));
+                for index in 0..nodes - walled {
+                    let is_shown = (nodes - walled..nodes).all(|walled| shows_reason(&world, index, walled, outcome));
+                    let shown = || {
+                        let snapshot = world.node(index).map(|node| node.snapshot(world.local_now(index)));
+                        let of = |walled| snapshot.as_ref().and_then(|snapshot| snapshot.get(&id(walled, 1)).cloned());
+                        let members = (nodes - walled..nodes).filter_map(of);
+                        members.map(|member| (member.liveness, member.evidence, member.contact)).collect::<Vec<_>>()
+                    };
+                    assert!(is_shown, "{nodes} nodes, {walled} {dials:?}: node {index} shows {:?}", shown());
+                }
+            }
+            let alarms = alarms(&mut world);
+            assert!(alarms.is_empty(), "{nodes} nodes, {walled} {dials:?}: {alarms:?}");
+        }
+    }
+}
+
+#[test]
+fn the_crash_of_one_that_cannot_be_dialled_is_seen_in_time() {
+    let mut took = Vec::new();
+    for (nodes, walled) in [(2, 1), (3, 2), (4, 3), (10, 1), (10, 3), (40, 2)] {
+        for seed in 1..=5 {
+            let mut world = cluster_with(seed, nodes, walled, Dials::Dropped);
+            world.crash(nodes - 1);
+            let others: Vec<usize> = (0..nodes - 1).collect();
+            let all_see = time_until(&mut world, Duration::from_secs(60), |world| agree(world, &others));
+            took.push((all_see, nodes, walled, seed));
+        }
+    }
+    took.sort();
+    assert!(took.iter().all(|(took, ..)| took.is_some_and(|took| took <= Duration::from_secs(10))), "{took:?}");
+}
+
+/// Before others have learnt how regularly it calls.
+#[test]
+fn the_early_crash_of_one_that_cannot_be_dialled_is_seen_in_time_too() {
+    let mut took = Vec::new();
+    for (nodes, dials) in [(2, Dials::Refused), (2, Dials::Dropped), (3, Dials::Dropped), (10, Dials::Dropped)] {
+        for crash_after in 2..=12 {
+            let mut world = walled_cluster(crash_after, nodes, 1, dials);
+            world.run_until(secs(crash_after));
+            world.crash(nodes - 1);
+            let others: Vec<usize> = (0..nodes - 1).collect();
+            let all_see = time_until(&mut world, Duration::from_secs(60), |world| agree(world, &others));
+            took.push((all_see, nodes, dials, crash_after));
+        }
+    }
+    took.sort_by_key(|(took, ..)| *took);
+    assert!(took.iter().all(|(took, ..)| took.is_some_and(|took| took <= Duration::from_secs(12))), "{took:?}");
+}
+
+/// What it writes reaches everybody as soon as if it could be dialled, and the other way round.
+#[test]
+fn a_member_that_cannot_be_dialled_tells_and_hears_news_soon() {
+    let mut world = cluster_with(4, 10, 1, Dials::Dropped);
+    set(&mut world, 9, "role", "walled");
+    set(&mut world, 0, "role", "open");
+    let shows = |world: &World, index, of, role: &str| value(world, index, &id(of, 1), "role").as_deref() == Some(role);
+    let took = time_until(&mut world, Duration::from_secs(9), |world| {
+        (0..9).all(|index| shows(world, index, 9, "walled")) && shows(world, 9, 0, "open")
+    });
+    assert!(took.is_some_and(|took| took <= Duration::from_secs(2)), "{took:?}");
+}
+
+/// A firewall lets it answer, and drops whatever it opens itself.
+#[test]
+fn a_node_that_can_dial_nobody_lives_by_its_callers() {
+    for nodes in [2, 3, 10] {
+        let mut world = World::new(2, LinkConfig::default());
+        for index in 0..nodes {
+            let mut config = config(index, 1);
+            config.dialect = Some(Dialect::Tidings);
+            config.seeds = (0..nodes).map(address).collect();
+            world.add(config).expect("a valid config");
+        }
+        world.network().set_walled_in(0, true);
+        world.run_until(secs(60));
+        world.take_events();
+        world.run_until(secs(180));
+        let alarms = alarms(&mut world);
+        assert!(alarms.is_empty(), "{nodes} nodes: {alarms:?}");
+        let all: Vec<usize> = (0..nodes).collect();
+        assert!(agree(&world, &all), "{nodes} nodes");
+        set(&mut world, 0, "role", "walled in");
+        world.crash(nodes - 1);
+        let others: Vec<usize> = (0..nodes - 1).collect();
+        let took = time_until(&mut world, Duration::from_secs(60), |world| agree(world, &others));
+        assert!(took.is_some_and(|took| took <= Duration::from_secs(8)), "{nodes} nodes: {took:?}");
+        assert!((0..nodes - 1).all(|index| value(&world, index, &id(0, 1), "role").is_some()), "{nodes} nodes");
+    }
+}

@@ -1,0 +1,56 @@
+//! Tasks that are delayed at random, and the driver's conformance suite among them.
+//!
+//! A task then finds several things due at once, or finds that another has acted in the meantime. `DELAY_SEED=N` tries
+//! other delays.
+
+use std::env;
+use std::time::Duration;
+
+use tidings_sim::runtime::{Runtime, Sim, Simulated};
+
+use super::conformance::play;
+use super::{MINUTE, SECOND};
+
+#[test]
+fn a_share_of_the_wake_ups_is_late_by_at_most_the_longest_delay() {
+    let mut sim = Sim::new(1);
+    sim.set_task_delay(0.25, SECOND);
+    let late = sim.block_on(60 * MINUTE, async {
+        let mut late = 0;
+        for _ in 0..1_000 {
+            let due = Simulated::now() + SECOND;
+            Simulated::sleep_until(due).await;
+            assert!(Simulated::now() <= due + SECOND);
+            late += usize::from(Simulated::now() > due);
+        }
+        late
+    });
+    assert!((200..300).contains(&late), "{late}");
+}
+
+fn delayed(probability: f64, longest: Duration, scenario: impl Future<Output = ()> + 'static) {
+    let mut sim = Sim::new(env::var("DELAY_SEED").map_or(1, |seed| seed.parse().expect("DELAY_SEED is a number")));
+    sim.set_task_delay(probability, longest);
+    play(sim, scenario);
+}
+
+mod often {
+    use super::{Duration, Simulated, delayed};
+
+    fn block_on(scenario: impl Future<Output = ()> + 'static) {
+        delayed(0.5, Duration::from_millis(5), scenario);
+    }
+
+    tidings_conformance::simulated_tests!(Simulated, block_on);
+}
+
+/// Up to a whole gossip interval of the scenarios' nodes.
+mod long {
+    use super::{Duration, Simulated, delayed};
+
+    fn block_on(scenario: impl Future<Output = ()> + 'static) {
+        delayed(0.05, Duration::from_millis(50), scenario);
+    }
+
+    tidings_conformance::simulated_tests!(Simulated, block_on);
+}

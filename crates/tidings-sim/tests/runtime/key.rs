@@ -1,0 +1,70 @@
+//! A change of the cluster's key on a network that loses packets.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::future::pending;
+use std::rc::Rc;
+
+use tidings_conformance::key::{KeyFile, STEPS};
+use tidings_driver::StartError;
+use tidings_sim::runtime::{Cluster, Sim};
+
+use super::{MINUTE, SECOND};
+
+/// A node for each key file, each on a host of its own.
+fn start(sim: &mut Sim, files: &[KeyFile]) -> Vec<Cluster> {
+    let started = Rc::new(RefCell::new(BTreeMap::new()));
+    for (index, file) in files.iter().enumerate() {
+        let (started, path) = (started.clone(), file.path().to_owned());
+        sim.host(&format!("n{index}"), move || {
+            let builder = Cluster::builder(format!("n{index}")).listen(format!("n{index}:7000"));
+            let (builder, started) = (builder.seed("n0:7000").key_file(&path), started.clone());
+            async move {
+                let node = builder.start().await?;
+                started.borrow_mut().insert(index, node);
+                pending::<Result<(), StartError>>().await
+            }
+        });
+    }
+    sim.run_until(MINUTE, || started.borrow().len() == files.len());
+    started.take().into_values().collect()
+}
+
+/// Whether every node has every owner's value of this key.
+fn agree_on(nodes: &[Cluster], key: &str) -> bool {
+    let copy = |at: &Cluster, owner: &Cluster| at.node_state(&owner.id())?.get(key).map(str::to_owned);
+    nodes.iter().all(|owner| nodes.iter().all(|node| copy(node, owner).as_deref() == owner.get(key).as_deref()))
+}
+
+#[test]
+fn the_key_changes_under_a_writer_while_a_tenth_of_all_packets_is_lost() {
+    for seed in 1..=2 {
+        let mut sim = Sim::new(seed);
+        sim.set_loss(0.1);
+        let files = [STEPS[0]; 6].map(KeyFile::new);
+        let nodes = start(&mut sim, &files);
+        let mut written = Vec::new();
+        for step in &STEPS[1..] {
+            sim.run_until(MINUTE, || agree_on(&nodes, "cluster.key"));
+            for (node, file) in nodes.iter().zip(&files) {
+                // One value for a datagram and one for a connection are under way at each reload.
+                for (writer, length) in [(node, 10), (&nodes[0], 2_000)] {
+                    let key = format!("key-{}", written.len());
+                    writer.set(&*key, "v".repeat(length)).expect("a value that fits a packet");
+                    written.push(key);
+                }
+                sim.run_for(SECOND / 10);
+                file.write(step);
+                node.reload_key().expect("all have made the step before");
+                sim.run_for(2 * SECOND);
+            }
+        }
+        sim.run_for(30 * SECOND);
+        assert_eq!(written.iter().find(|key| !agree_on(&nodes, key)), None, "seed {seed}");
+        for node in &nodes {
+            let stats = node.stats();
+            assert!(node.is_encrypted() && stats.core.datagrams_unanswered > 0, "seed {seed}: {stats:?}");
+            assert_eq!((node.live_nodes().len(), stats.events.died), (nodes.len(), 0), "seed {seed}");
+        }
+    }
+}

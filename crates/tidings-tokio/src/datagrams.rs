@@ -1,0 +1,30 @@
+//! Adapts tokio's UDP socket to the driver's trait.
+
+use std::io;
+use std::net::SocketAddr;
+use std::task::{Context, Poll, ready};
+
+use tidings_driver::DatagramSocket;
+use tokio::io::ReadBuf;
+use tokio::net::UdpSocket;
+
+struct Socket(UdpSocket);
+
+pub(crate) async fn bind(address: SocketAddr) -> io::Result<Box<dyn DatagramSocket>> {
+    let socket = UdpSocket::bind(address).await?;
+    // Until tokio has seen that the socket is ready, it sends nothing without waiting.
+    socket.writable().await?;
+    Ok(Box::new(Socket(socket)))
+}
+
+impl DatagramSocket for Socket {
+    fn poll_receive(&self, context: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<(usize, SocketAddr)>> {
+        let mut buffer = ReadBuf::new(buffer);
+        let from = ready!(self.0.poll_recv_from(context, &mut buffer))?;
+        Poll::Ready(Ok((buffer.filled().len(), from)))
+    }
+
+    fn send(&self, datagram: &[u8], to: SocketAddr) -> io::Result<()> {
+        self.0.try_send_to(datagram, to).map(drop)
+    }
+}

@@ -1,0 +1,26 @@
+//! `tidings agent --print-config`: shows the settings, and checks them as a start does.
+
+use std::process::ExitCode;
+
+use tracing::warn;
+
+use super::config::{self, Loaded};
+use super::log::Log;
+use super::{AgentError, start, token, write_out};
+
+/// Prints the settings whatever they are worth, and fails if an agent would not start with them.
+pub(super) fn print_and_check(mut loaded: Loaded, token_in_env: Option<&str>) -> Result<ExitCode, AgentError> {
+    write_out(&config::print(&loaded, token_in_env.is_some())).map_err(AgentError::Output)?;
+    let absent = loaded.be_a_template();
+    let has_token =
+        token(&loaded, token_in_env)?.is_some() || absent.iter().any(|(name, _)| *name == "http.token_file");
+    loaded.check(has_token)?;
+    let log = Log::start(&loaded.settings.log)?;
+    loaded.doubts.iter().for_each(|doubt| warn!("{doubt}"));
+    for (name, path) in absent {
+        warn!("{name}: there is no {} on this machine, so that it was not checked", path.display());
+    }
+    let checked = start::check(&loaded);
+    log.finish();
+    checked.map(|()| ExitCode::SUCCESS)
+}

@@ -1,0 +1,170 @@
+//! The variables of the environment: those that are settings, and those that were meant to be.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+
+use super::error::ConfigError;
+use super::table::Name;
+use crate::words::plain;
+
+/// The variable that names the file.
+pub(super) const CONFIG: &str = "TIDINGS_CONFIG";
+/// The variable that holds the API's token itself.
+pub(crate) const TOKEN: &str = "TIDINGS_HTTP_TOKEN";
+/// What else has a meaning; the last is for the commands that call an agent.
+const OTHERS: [&str; 3] = [TOKEN, CONFIG, "TIDINGS_API"];
+
+const PREFIX: &str = "TIDINGS_";
+/// Names at least this much alike (1.0: the same) differ by a slip of the pen.
+const SLIP: f64 = 0.85;
+/// And at least this share of the words of one are those of the other where something else is said with them.
+const KINDRED: f64 = 0.3;
+/// What other programs call the same.
+const WORDS: [(&str, &str); 8] = [
+    ("ADDR", "LISTEN"),
+    ("ADDRESS", "LISTEN"),
+    ("BIND", "LISTEN"),
+    ("PORT", "LISTEN"),
+    ("LEVEL", "FILTER"),
+    ("CERT", "CERTIFICATES"),
+    ("CA", "AUTHORITIES"),
+    ("LABELS", "VALUES"),
+];
+
+/// Variables with their values.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Environment(BTreeMap<String, OsString>);
+
+impl Environment {
+    /// The variables of this process.
+    pub(crate) fn of_process() -> Environment {
+        std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value))).collect()
+    }
+
+    /// A variable's text as it is. One that is set to nothing is a template that was not filled in, and counts as not set.
+    pub(crate) fn get(&self, name: &str) -> Result<Option<&str>, ConfigError> {
+        let Some(value) = self.0.get(name) else { return Ok(None) };
+        match value.to_str() {
+            Some(text) => Ok(Some(text).filter(|text| !plain(text).is_empty())),
+            // Its value may be a secret.
+            None => Err(ConfigError::Value {
+                subject: name.to_string(),
+                value: "not UTF-8".to_string(),
+                advice: "save what sets it as UTF-8".to_string(),
+            }),
+        }
+    }
+
+    /// Variables that have no effect although somebody seems to have meant a setting, each with the right name.
+    pub(super) fn slips(&self) -> impl Iterator<Item = (&str, String)> {
+        let is_ours = |name: &str| name.get(..PREFIX.len()).is_some_and(|prefix| prefix.eq_ignore_ascii_case(PREFIX));
+        let candidates = self.0.iter().filter(move |(name, value)| is_ours(name) && !is_of_kubernetes(name, value));
+        candidates.filter_map(|(name, _)| Some((&**name, meant(name)?)))
+    }
+}
+
+impl FromIterator<(String, OsString)> for Environment {
+    fn from_iter<I: IntoIterator<Item = (String, OsString)>>(variables: I) -> Environment {
+        Environment(variables.into_iter().collect())
+    }
+}
+
+/// Whether Kubernetes has made this variable for a service whose name begins with "tidings", as it does for each service
+/// of a namespace: `TIDINGS_SERVICE_HOST`, `TIDINGS_HTTP_PORT=tcp://10.0.0.1:80`, `TIDINGS_PORT_7000_TCP_ADDR`.
+fn is_of_kubernetes(name: &str, value: &OsString) -> bool {
+    let is_link = value.to_str().is_some_and(|value| value.contains("://"));
+    let words: Vec<_> = name.split('_').collect();
+    words.windows(2).any(|pair| matches!(pair, ["SERVICE", "HOST" | "PORT"]))
+        || words
+            .windows(3)
+            .any(|three| matches!(three, ["PORT", port, "TCP" | "UDP" | "SCTP"] if port.parse::<u16>().is_ok()))
+        || (is_link && name.ends_with("_PORT"))
+}
+
+/// The variable that was meant by one that is none; `None`: it is one, or resembles none.
+fn meant(name: &str) -> Option<String> {
+    let known = || Name::all().map(|name| name.env()).chain(OTHERS.map(str::to_string));
+    if known().any(|known| known == name) {
+        return None;
+    }
+    let name = name.to_uppercase();
+    // Somebody has turned the flag into a variable.
+    let by_flag = |setting: &Name| format!("{PREFIX}{}", setting.flag().replace('-', "_").to_uppercase()) == name;
+    if let Some(setting) = Name::all().find(by_flag) {
+        return Some(setting.env());
+    }
+    let alike = |known: &String| strsim::normalized_levenshtein(known, &name);
+    let kindred = |known: &String| shared(known, &name) + strsim::jaro_winkler(known, &name) / 100.0;
+    let best = |measure: &dyn Fn(&String) -> f64, least| {
+        let nearest = known().max_by(|a, b| measure(a).total_cmp(&measure(b)));
+        nearest.filter(|nearest| measure(nearest) >= least)
+    };
+    best(&alike, SLIP).or_else(|| best(&kindred, KINDRED))
+}
+
+/// Which share of the words of both names is in each of them.
+fn shared(known: &str, name: &str) -> f64 {
+    let words = |name: &str| -> Vec<String> {
+        let words = name.split('_').skip(1).filter(|word| !word.is_empty());
+        words
+            .map(|word| WORDS.iter().find(|(other, _)| *other == word).map_or(word, |(_, ours)| ours).to_string())
+            .collect()
+    };
+    let (known, name) = (words(known), words(name));
+    let both = known.iter().filter(|word| name.contains(word)).count();
+    both as f64 / (known.len() + name.len() - both).max(1) as f64
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn slips(variables: &[(&str, &str)]) -> Vec<(String, String)> {
+        let environment: Environment = variables.iter().map(|(name, value)| (name.to_string(), value.into())).collect();
+        environment.slips().map(|(name, meant)| (name.to_string(), meant)).collect()
+    }
+
+    #[test]
+    fn what_was_meant_by_a_variable_that_is_none_is_told() {
+        for (name, meant) in [
+            ("TIDINGS_HTTP", "TIDINGS_HTTP_LISTEN"),
+            ("TIDINGS_SET", "TIDINGS_KEY_VALUES"),
+            ("TIDINGS_SEED", "TIDINGS_SEEDS"),
+            ("TIDINGS_LOG", "TIDINGS_LOG_FILTER"),
+            ("TIDINGS_LOG_LEVEL", "TIDINGS_LOG_FILTER"),
+            ("TIDINGS_NODE_NAME", "TIDINGS_NAME"),
+            ("TIDINGS_CLUSTER", "TIDINGS_CLUSTER_ID"),
+            ("TIDINGS_TOKEN", "TIDINGS_HTTP_TOKEN"),
+            ("TIDINGS_HTTP_TOKENS", "TIDINGS_HTTP_TOKEN"),
+            ("TIDINGS_HTTP_PORT", "TIDINGS_HTTP_LISTEN"),
+            ("TIDINGS_PORT", "TIDINGS_LISTEN"),
+            ("TIDINGS_TLS_CERT", "TIDINGS_TLS_CERTIFICATES"),
+            ("TIDINGS_GOSIP_INTERVAL", "TIDINGS_GOSSIP_INTERVAL"),
+            ("tidings_name", "TIDINGS_NAME"),
+        ] {
+            assert_eq!(slips(&[(name, "7000")]), [(name.to_string(), meant.to_string())]);
+        }
+    }
+
+    #[test]
+    fn settings_and_the_variables_of_others_are_no_slips() {
+        let ours = ["TIDINGS_NAME", "TIDINGS_HTTP_TOKEN", "TIDINGS_API", "TIDINGS_CONFIG", "TIDINGS_LOG_FILTER"];
+        let others = ["TIDINGS_VERSION", "TIDINGS_IMAGE", "TIDINGS_REPLICAS", "GOSSIP_INTERVAL", "RUST_LOG", "TIDING"];
+        for name in ours.into_iter().chain(others) {
+            assert_eq!(slips(&[(name, "1")]), []);
+        }
+        let kubernetes = [
+            ("TIDINGS_SERVICE_HOST", "10.0.0.1"),
+            ("TIDINGS_SERVICE_PORT", "7000"),
+            ("TIDINGS_SERVICE_PORT_HTTP", "80"),
+            ("TIDINGS_PORT", "tcp://10.0.0.1:7000"),
+            ("TIDINGS_PORT_7000_TCP", "tcp://10.0.0.1:7000"),
+            ("TIDINGS_PORT_7000_TCP_ADDR", "10.0.0.1"),
+            // Of a service that is named tidings-http.
+            ("TIDINGS_HTTP_SERVICE_HOST", "10.0.0.1"),
+            ("TIDINGS_HTTP_PORT", "tcp://10.0.0.1:80"),
+            ("TIDINGS_HTTP_PORT_80_TCP_PROTO", "tcp"),
+        ];
+        assert_eq!(slips(&kubernetes), []);
+    }
+}

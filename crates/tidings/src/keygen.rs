@@ -1,0 +1,39 @@
+//! `tidings keygen`: a new key for a cluster.
+
+use std::error::Error;
+use std::fmt::Write as _;
+use std::fs::{File, OpenOptions};
+use std::io::{self, Write};
+use std::path::Path;
+
+/// Writes a random key to a new file that only its owner can read, or prints it. `if_missing`: a file that exists is kept.
+pub(crate) fn keygen(path: Option<&Path>, if_missing: bool) -> Result<(), Box<dyn Error>> {
+    let mut secret = [0; 32];
+    getrandom::fill(&mut secret)?;
+    let mut line = String::with_capacity(65);
+    for byte in secret {
+        write!(line, "{byte:02x}")?;
+    }
+    line.push('\n');
+    let Some(path) = path else { return Ok(io::stdout().write_all(line.as_bytes())?) };
+    let written = create(path).and_then(|mut file| file.write_all(line.as_bytes()));
+    let is_kept = |error: &io::Error| if_missing && error.kind() == io::ErrorKind::AlreadyExists;
+    if written.as_ref().is_err_and(is_kept) {
+        return Ok(());
+    }
+    written.map_err(|error| match error.kind() {
+        io::ErrorKind::AlreadyExists => {
+            format!("{} exists, and its keys may be in use; choose another file", path.display())
+        }
+        _ => format!("cannot write a key to {}: {error}", path.display()),
+    })?;
+    Ok(())
+}
+
+fn create(path: &Path) -> io::Result<File> {
+    let mut options = OpenOptions::new();
+    options.write(true).create_new(true);
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    options.open(path)
+}

@@ -1,0 +1,108 @@
+"""Calls a program's hooks, one at a time and in order, without holding up anything else."""
+
+import asyncio
+import logging
+from collections import deque
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+from typing import Any, TypeAlias
+
+from tidings._types import NodeId, VersionedValue
+
+__all__ = ("HookStats",)
+
+NodeEventCallback: TypeAlias = Callable[[NodeId], Awaitable[None]]
+KeyChangeCallback: TypeAlias = Callable[[NodeId, str, VersionedValue | None, VersionedValue], Awaitable[None]]
+
+_logger = logging.getLogger("tidings")
+
+
+@dataclass(frozen=True, slots=True)
+class HookStats:
+    """What became of the events for which there were hooks."""
+
+    enqueued: int
+    processed: int
+    dropped: int
+    """Those that did not fit the queue, or came while the event loop was blocked for long, or were left at the end."""
+    errors: int
+    """Exceptions that hooks have raised."""
+    queue_size: int
+
+
+class HookQueue:
+    """Events that wait for hooks. When it is full, new ones are dropped."""
+
+    def __init__(self, maxsize: int) -> None:
+        self._maxsize = maxsize
+        self._waiting: deque[tuple[tuple[Callable[..., Awaitable[None]], ...], tuple[Any, ...]]] = deque()
+        self._news = asyncio.Event()
+        self._idle = asyncio.Event()
+        self._idle.set()
+        self._worker: asyncio.Task[None] | None = None
+        self._enqueued = self._processed = self._dropped = self._errors = 0
+
+    def stats(self) -> HookStats:
+        return HookStats(self._enqueued, self._processed, self._dropped, self._errors, len(self._waiting))
+
+    def put(self, hooks: tuple[Callable[..., Awaitable[None]], ...], *arguments: object) -> None:
+        """Has `hooks` called, if there are any."""
+        if not hooks:
+            return
+        if len(self._waiting) >= self._maxsize:
+            self._dropped += 1
+            return
+        self._enqueued += 1
+        self._waiting.append((hooks, arguments))
+        self._news.set()
+        self._idle.clear()
+
+    def lost(self, events: int) -> None:
+        """Counts events that did not get here."""
+        self._dropped += events
+
+    def start(self) -> None:
+        self._worker = asyncio.create_task(self._work(), name="tidings-hooks")
+
+    async def _work(self) -> None:
+        while True:
+            while self._waiting:
+                hooks, arguments = self._waiting.popleft()
+                try:
+                    for hook in hooks:
+                        await self._call(hook, arguments)
+                finally:
+                    self._processed += 1
+            self._idle.set()
+            self._news.clear()
+            await self._news.wait()
+
+    async def _call(self, hook: Callable[..., Awaitable[None]], arguments: tuple[object, ...]) -> None:
+        try:
+            await hook(*arguments)
+        except Exception:
+            self._failed(hook)
+        except asyncio.CancelledError:
+            # Something that the hook awaited was cancelled, unless it was this task.
+            task = asyncio.current_task()
+            if task is None or task.cancelling():
+                raise
+            self._failed(hook)
+
+    def _failed(self, hook: Callable[..., Awaitable[None]]) -> None:
+        self._errors += 1
+        _logger.exception("the hook %s failed; it is called again for the next event", hook)
+
+    async def stop(self, drain: bool, timeout: float) -> None:
+        """Waits until all hooks were called, if `drain` says so and it takes no longer; cancels what is left."""
+        if self._worker is None:
+            return
+        if drain:
+            try:
+                await asyncio.wait_for(self._idle.wait(), timeout)
+            except TimeoutError:
+                _logger.warning("hooks did not end within %g s; %d events are dropped", timeout, len(self._waiting))
+        self._worker.cancel()
+        await asyncio.wait([self._worker])
+        self._dropped += len(self._waiting)
+        self._waiting.clear()

@@ -1,0 +1,138 @@
+//! Errors of the library as exceptions of the package, with the same texts.
+
+use std::fmt::Display;
+
+use pyo3::prelude::*;
+use tidings_tokio::{
+    ConfigError, ForgetError, JoinError, KeyError, Lagged, MessageError, SetError, StartError, TlsError, WaitError,
+    WriteError,
+};
+
+/// An exception that is made once there is an interpreter to make it.
+#[derive(Debug)]
+pub(crate) struct Error {
+    /// Its name in `tidings._errors`.
+    class: &'static str,
+    text: String,
+    /// A number that it has beside its text, and that number's name.
+    number: Option<(&'static str, i64)>,
+}
+
+impl Error {
+    fn new(class: &'static str, text: impl Display) -> Error {
+        Error { class, text: text.to_string(), number: None }
+    }
+
+    pub(crate) fn setting(text: impl Display) -> Error {
+        Error::new("SettingError", text)
+    }
+
+    pub(crate) fn lagged(lagged: Lagged) -> Error {
+        Error { number: i64::try_from(lagged.0).ok().map(|lost| ("lost", lost)), ..Error::new("LaggedError", lagged) }
+    }
+
+    pub(crate) fn stopped() -> Error {
+        Error::new("StoppedError", "the node has left or is shut down; start it again first")
+    }
+}
+
+impl From<Error> for PyErr {
+    fn from(Error { class, text, number }: Error) -> PyErr {
+        Python::attach(|py| {
+            let error = py.import("tidings._errors").and_then(|errors| errors.getattr(class)?.call1((text,)));
+            match error {
+                Ok(error) => match number.map_or(Ok(()), |(name, number)| error.setattr(name, number)) {
+                    Ok(()) => PyErr::from_value(error),
+                    Err(error) => error,
+                },
+                Err(error) => error,
+            }
+        })
+    }
+}
+
+impl From<StartError> for Error {
+    fn from(error: StartError) -> Error {
+        match &error {
+            StartError::Listen { source, .. } | StartError::Resolve { source, .. } => {
+                let number = source.raw_os_error().map(|errno| ("errno", errno.into()));
+                Error { number, ..Error::new("ListenError", &error) }
+            }
+            StartError::Runtime(_) | StartError::Random(_) | StartError::Hooks(_) | StartError::Clock => {
+                Error::new("StartError", error)
+            }
+            _ => Error::setting(error),
+        }
+    }
+}
+
+impl From<WriteError> for Error {
+    fn from(error: WriteError) -> Error {
+        match error {
+            WriteError::Stopped => Error::new("StoppedError", error),
+            WriteError::Refused(error) => error.into(),
+            _ => Error::new("WriteError", error),
+        }
+    }
+}
+
+impl From<SetError> for Error {
+    fn from(error: SetError) -> Error {
+        match error {
+            SetError::VersionMismatch { .. } => Error::new("VersionError", error),
+            _ => Error::new("WriteError", error),
+        }
+    }
+}
+
+impl From<WaitError> for Error {
+    fn from(error: WaitError) -> Error {
+        match error {
+            WaitError::Stopped { .. } => Error::new("StoppedError", error),
+            _ => Error::new("WaitError", error),
+        }
+    }
+}
+
+impl From<JoinError> for Error {
+    fn from(error: JoinError) -> Error {
+        match error {
+            JoinError::Stopped => Error::new("StoppedError", error),
+            JoinError::Address(_) => Error::setting(error),
+            _ => Error::new("JoinError", error),
+        }
+    }
+}
+
+impl From<MessageError> for Error {
+    fn from(error: MessageError) -> Error {
+        match error {
+            MessageError::Stopped => Error::new("StoppedError", error),
+            _ => Error::new("MessageError", error),
+        }
+    }
+}
+
+impl From<ConfigError> for Error {
+    fn from(error: ConfigError) -> Error {
+        Error::setting(error)
+    }
+}
+
+impl From<ForgetError> for Error {
+    fn from(error: ForgetError) -> Error {
+        Error::new("ForgetError", error)
+    }
+}
+
+impl From<TlsError> for Error {
+    fn from(error: TlsError) -> Error {
+        Error::setting(error)
+    }
+}
+
+impl From<KeyError> for Error {
+    fn from(error: KeyError) -> Error {
+        Error::setting(error)
+    }
+}

@@ -1,0 +1,365 @@
+//! A member that runs.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use futures_lite::{StreamExt, stream};
+use pyo3::prelude::*;
+use pyo3::types::PyDict;
+use pythonize::pythonize;
+use tidings_tokio::{Batch, Cluster, Lifetime, Message, NodeId, SeedState};
+
+use crate::background::{Background, Owned};
+use crate::convert::{self, GivenId, Zero};
+use crate::error::Error;
+use crate::feed::{Events, Feed, Item};
+use crate::settings::{self, Settings, duration};
+
+/// Its calls that take time return futures of asyncio.
+#[pyclass(frozen, weakref, module = "tidings._native")]
+pub(crate) struct Running(Owned<Inner>);
+
+struct Inner {
+    cluster: Cluster,
+    zero: Zero,
+    background: Arc<Background>,
+}
+
+/// A message as the library gave it, with which a query is answered.
+#[pyclass(frozen)]
+struct Received(Message);
+
+impl Running {
+    /// Does something that takes no time.
+    fn with<T: Send>(&self, py: Python<'_>, act: impl FnOnce(&Cluster) -> T + Send) -> PyResult<T> {
+        let Inner { cluster, background, .. } = self.0.get()?;
+        Ok(background.run(py, || act(cluster)))
+    }
+
+    /// The same for what may fail.
+    fn attempt<T: Send, E: Send>(
+        &self,
+        py: Python<'_>,
+        act: impl FnOnce(&Cluster) -> Result<T, E> + Send,
+    ) -> PyResult<T>
+    where
+        Error: From<E>,
+    {
+        Ok(self.with(py, act)?.map_err(Error::from)?)
+    }
+
+    fn zero(&self) -> PyResult<Zero> {
+        Ok(self.0.get()?.zero)
+    }
+}
+
+#[pymethods]
+impl Running {
+    /// A future: a member with these settings.
+    #[staticmethod]
+    fn start<'py>(
+        py: Python<'py>,
+        settings: &Bound<'py, PyDict>,
+        preset: &str,
+        protocol: &Bound<'py, PyDict>,
+        log_level: u8,
+    ) -> PyResult<Bound<'py, PyAny>> {
+        let builder = settings::read::<Settings>(settings)?.builder(settings::protocol(py, preset, protocol)?)?;
+        let background = Arc::new(Background::start(log_level)?);
+        let started = Arc::clone(&background);
+        let start = async { builder.start().await.map_err(Error::from) };
+        background.future(py, start, move |py, cluster| {
+            let zero = Zero::new(cluster.now());
+            let running = Running(Owned::new(Inner { cluster, zero, background: started }));
+            Ok(Bound::new(py, running)?.into_any())
+        })
+    }
+
+    fn id<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        convert::node_id(py, &self.with(py, Cluster::id)?)
+    }
+
+    fn local_addr(&self, py: Python<'_>) -> PyResult<(String, u16)> {
+        let address = self.with(py, Cluster::local_addr)?;
+        Ok((address.ip().to_string(), address.port()))
+    }
+
+    fn is_running(&self, py: Python<'_>) -> PyResult<bool> {
+        self.with(py, Cluster::is_running)
+    }
+
+    fn set(&self, py: Python<'_>, key: &str, value: &str) -> PyResult<u64> {
+        self.attempt(py, |cluster| cluster.set(key, value))
+    }
+
+    fn set_for(&self, py: Python<'_>, key: &str, value: &str, lifetime: f64) -> PyResult<u64> {
+        let lifetime = Lifetime::For(duration("lifetime", lifetime)?);
+        self.attempt(py, |cluster| cluster.set_with(key, value, lifetime))
+    }
+
+    fn set_for_grace_period(&self, py: Python<'_>, key: &str, value: &str) -> PyResult<u64> {
+        self.attempt(py, |cluster| cluster.set_with(key, value, Lifetime::GracePeriod))
+    }
+
+    /// Sets and deletes (`None`) keys in one step, if others have the versions that are expected.
+    fn write(
+        &self,
+        py: Python<'_>,
+        changes: Vec<(String, Option<String>)>,
+        expected: Vec<(String, Option<u64>)>,
+    ) -> PyResult<u64> {
+        let batch = expected.into_iter().fold(Batch::new(), |batch, (key, version)| batch.if_version(key, version));
+        let batch = changes.into_iter().fold(batch, |batch, (key, value)| match value {
+            Some(value) => batch.set(key, value),
+            None => batch.delete(key),
+        });
+        self.attempt(py, |cluster| cluster.write(batch))
+    }
+
+    fn delete(&self, py: Python<'_>, key: &str) -> PyResult<Option<u64>> {
+        self.attempt(py, |cluster| cluster.delete(key))
+    }
+
+    fn delete_after_ttl(&self, py: Python<'_>, key: &str) -> PyResult<Option<u64>> {
+        self.attempt(py, |cluster| cluster.delete_after_ttl(key))
+    }
+
+    fn republish(&self, py: Python<'_>) -> PyResult<usize> {
+        self.attempt(py, Cluster::republish)
+    }
+
+    fn get(&self, py: Python<'_>, key: &str) -> PyResult<Option<String>> {
+        self.with(py, |cluster| cluster.get(key).map(|value| value.to_string()))
+    }
+
+    fn get_versioned<'py>(&self, py: Python<'py>, key: &str) -> PyResult<Option<Bound<'py, PyAny>>> {
+        let held = self.with(py, |cluster| cluster.get_versioned(key))?;
+        held.map(|held| convert::value(py, self.zero()?, &held)).transpose()
+    }
+
+    fn snapshot<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        convert::snapshot(py, self.zero()?, &self.with(py, Cluster::snapshot)?)
+    }
+
+    fn member<'py>(&self, py: Python<'py>, name: &str) -> PyResult<Option<Bound<'py, PyAny>>> {
+        let member = self.with(py, |cluster| cluster.member(name))?;
+        member.map(|member| convert::member(py, self.zero()?, &member)).transpose()
+    }
+
+    fn live_nodes<'py>(&self, py: Python<'py>) -> PyResult<Vec<Bound<'py, PyAny>>> {
+        convert::node_ids(py, &self.with(py, Cluster::live_nodes)?)
+    }
+
+    fn dead_nodes<'py>(&self, py: Python<'py>) -> PyResult<Vec<Bound<'py, PyAny>>> {
+        convert::node_ids(py, &self.with(py, Cluster::dead_nodes)?)
+    }
+
+    fn left_nodes<'py>(&self, py: Python<'py>) -> PyResult<Vec<Bound<'py, PyAny>>> {
+        convert::node_ids(py, &self.with(py, Cluster::left_nodes)?)
+    }
+
+    fn dialect(&self, py: Python<'_>) -> PyResult<String> {
+        self.with(py, |cluster| cluster.dialect().to_string())
+    }
+
+    fn reachable_ratio(&self, py: Python<'_>) -> PyResult<f64> {
+        self.with(py, Cluster::reachable_ratio)
+    }
+
+    fn stats<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        Ok(pythonize(py, &self.with(py, Cluster::stats)?)?)
+    }
+
+    /// Each seed's address, its state in a word, and why it could not be reached.
+    fn seeds(&self, py: Python<'_>) -> PyResult<Vec<(String, &'static str, Option<String>)>> {
+        let seeds = self.with(py, Cluster::seeds)?;
+        let described = seeds.into_iter().map(|seed| {
+            let (state, reason) = match seed.state {
+                SeedState::Reachable => ("reachable", None),
+                SeedState::ThisNode => ("this-node", None),
+                SeedState::Unreachable { reason, .. } => ("unreachable", Some(reason)),
+                _ => ("untried", None),
+            };
+            (seed.address.to_string(), state, reason)
+        });
+        Ok(described.collect())
+    }
+
+    fn set_seeds(&self, py: Python<'_>, seeds: Vec<String>) -> PyResult<()> {
+        self.attempt(py, |cluster| cluster.set_seeds(seeds))
+    }
+
+    fn set_advertise_addr<'py>(&self, py: Python<'py>, address: &str) -> PyResult<Bound<'py, PyAny>> {
+        convert::node_id(py, &self.attempt(py, |cluster| cluster.set_advertise_addr(address))?)
+    }
+
+    fn forget(&self, py: Python<'_>, id: GivenId) -> PyResult<()> {
+        self.attempt(py, |cluster| cluster.forget(&id.into()))
+    }
+
+    fn encryption(&self, py: Python<'_>) -> PyResult<String> {
+        self.with(py, |cluster| cluster.encryption().to_string())
+    }
+
+    fn certificate_expiry(&self, py: Python<'_>) -> PyResult<Option<SystemTime>> {
+        self.with(py, Cluster::certificate_expiry)
+    }
+
+    /// A future, since files are read.
+    fn reload_tls<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        let Inner { cluster, background, .. } = self.0.get()?;
+        let cluster = cluster.clone();
+        background.future(py, async move { Ok(cluster.reload_tls()?) }, none)
+    }
+
+    fn reload_key<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        let Inner { cluster, background, .. } = self.0.get()?;
+        let cluster = cluster.clone();
+        background.future(py, async move { Ok(cluster.reload_key()?) }, none)
+    }
+
+    /// The address of a member that answered.
+    fn join<'py>(&self, py: Python<'py>, addresses: Vec<String>) -> PyResult<Bound<'py, PyAny>> {
+        let Inner { cluster, background, .. } = self.0.get()?;
+        let cluster = cluster.clone();
+        let join = async move { Ok(cluster.join(addresses).await?) };
+        background.future(py, join, |py, peer| convert::node_id(py, &peer))
+    }
+
+    fn wait_for_members<'py>(&self, py: Python<'py>, count: usize, timeout: f64) -> PyResult<Bound<'py, PyAny>> {
+        let Inner { cluster, background, .. } = self.0.get()?;
+        let (cluster, timeout) = (cluster.clone(), duration("timeout", timeout)?);
+        let wait = async move { Ok(cluster.wait_for_members(count, timeout).await?) };
+        background.future(py, wait, |py, live| Ok(convert::node_ids(py, &live)?.into_pyobject(py)?.into_any()))
+    }
+
+    fn wait_for_key<'py>(
+        &self,
+        py: Python<'py>,
+        key: String,
+        name: Option<String>,
+        timeout: f64,
+    ) -> PyResult<Bound<'py, PyAny>> {
+        let Inner { cluster, background, .. } = self.0.get()?;
+        let (cluster, timeout) = (cluster.clone(), duration("timeout", timeout)?);
+        let wait = async move { Ok(cluster.wait_for_key(name.as_deref(), &key, timeout).await?) };
+        background.future(py, wait, |py, (node, value)| {
+            Ok((convert::node_id(py, &node)?, &*value).into_pyobject(py)?.into_any())
+        })
+    }
+
+    /// The state now, and the events after it.
+    fn subscribe<'py>(&self, py: Python<'py>, prefix: String) -> PyResult<(Bound<'py, PyAny>, Feed)> {
+        let Inner { zero, background, .. } = self.0.get()?;
+        let events = self.with(py, |cluster| cluster.subscribe_prefix(prefix))?;
+        let snapshot = convert::snapshot(py, *zero, events.snapshot())?;
+        Ok((snapshot, Feed::new(Events(events, *zero), background)))
+    }
+
+    /// The live members with their key-values, whenever they change.
+    fn watch_members(&self, py: Python<'_>) -> PyResult<Feed> {
+        let Inner { zero, background, .. } = self.0.get()?;
+        let zero = *zero;
+        let watch = self.with(py, |cluster| cluster.watch_members(|_| true))?;
+        let items = watch
+            .map(move |members| -> Item { Box::new(move |py| Ok(convert::members(py, zero, &members)?.into_any())) });
+        Ok(Feed::new(items, background))
+    }
+
+    /// The values of a key at the live members, whenever they change.
+    fn watch_key(&self, py: Python<'_>, key: String) -> PyResult<Feed> {
+        let watch = self.with(py, |cluster| cluster.watch_key(key))?;
+        let items = watch.map(|values: BTreeMap<NodeId, Arc<str>>| -> Item {
+            Box::new(move |py| {
+                let all = PyDict::new(py);
+                for (id, value) in &values {
+                    all.set_item(convert::node_id(py, id)?, &**value)?;
+                }
+                Ok(all.into_any())
+            })
+        });
+        Ok(Feed::new(items, &self.0.get()?.background))
+    }
+
+    fn send<'py>(&self, py: Python<'py>, to: GivenId, body: Vec<u8>) -> PyResult<Bound<'py, PyAny>> {
+        let Inner { cluster, background, .. } = self.0.get()?;
+        let (cluster, to) = (cluster.clone(), NodeId::from(to));
+        background.future(py, async move { Ok(cluster.send(&to, body).await?) }, none)
+    }
+
+    fn broadcast(&self, py: Python<'_>, body: &[u8]) -> PyResult<()> {
+        self.attempt(py, |cluster| cluster.broadcast(body))
+    }
+
+    /// The answers to a query.
+    fn query(&self, py: Python<'_>, body: &[u8], timeout: f64) -> PyResult<Feed> {
+        let timeout = duration("timeout", timeout)?;
+        let answers = self.attempt(py, |cluster| cluster.query(body, timeout))?;
+        let items = stream::unfold(answers, |mut answers| async {
+            let answer = answers.next().await?;
+            let item: Item = Box::new(move |py| convert::answer(py, &answer.from, &answer.body));
+            Some((item, answers))
+        });
+        Ok(Feed::new(Box::pin(items), &self.0.get()?.background))
+    }
+
+    /// The messages to this member.
+    fn messages(&self) -> PyResult<Feed> {
+        let Inner { cluster, background, .. } = self.0.get()?;
+        let items = stream::unfold(cluster.clone(), |cluster| async {
+            let message = cluster.receive().await?;
+            let item: Item = Box::new(move |py| {
+                let received = Bound::new(py, Received(message.clone()))?.into_any();
+                convert::message(py, &message, received)
+            });
+            Some((item, cluster))
+        });
+        Ok(Feed::new(Box::pin(items), background))
+    }
+
+    fn answer(&self, py: Python<'_>, query: &Bound<'_, Received>, body: &[u8]) -> PyResult<()> {
+        let query = &query.get().0;
+        self.attempt(py, |cluster| cluster.answer(query, body))
+    }
+
+    /// Says goodbye and stops. How many members were told, and whether it gave up on others.
+    fn leave<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        let Inner { cluster, background, .. } = self.0.get()?;
+        let cluster = cluster.clone();
+        background.future(py, async move { Ok(cluster.leave().await) }, |py, report| {
+            Ok((report.notified, report.timed_out).into_pyobject(py)?.into_any())
+        })
+    }
+
+    fn shutdown<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        let Inner { cluster, background, .. } = self.0.get()?;
+        let cluster = cluster.clone();
+        background.future(
+            py,
+            async move {
+                cluster.shutdown().await;
+                Ok(())
+            },
+            none,
+        )
+    }
+
+    /// Ends the threads soon. In a fork there are none.
+    fn stop(&self) {
+        if let Ok(inner) = self.0.get() {
+            inner.background.stop();
+        }
+    }
+
+    /// The same, and waits for it: for the end of the interpreter.
+    fn end(&self, py: Python<'_>) {
+        if let Ok(inner) = self.0.get() {
+            inner.background.end(py);
+        }
+    }
+}
+
+fn none(py: Python<'_>, (): ()) -> PyResult<Bound<'_, PyAny>> {
+    Ok(py.None().into_bound(py))
+}

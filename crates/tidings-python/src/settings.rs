@@ -1,0 +1,140 @@
+//! Settings as Python gives them: a dictionary, with times in seconds.
+
+use std::mem;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use pyo3::prelude::*;
+use pyo3::types::PyDict;
+use pythonize::{Depythonizer, depythonize, pythonize};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use tidings_tokio::{Address, Builder, Cluster, Config, Tls};
+
+use crate::error::Error;
+
+/// All that a member is started with, named as the library's builder names it.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Settings {
+    pub(crate) name: String,
+    pub(crate) generation: Option<u64>,
+    listen: Option<Address>,
+    pub(crate) advertise: Option<Address>,
+    #[serde(default)]
+    seeds: Vec<Address>,
+    #[serde(default)]
+    key_values: Vec<(String, String)>,
+    pub(crate) tls_name: Option<String>,
+    tls: Option<TlsFiles>,
+    key_file: Option<PathBuf>,
+    remember_members: Option<PathBuf>,
+    resolve_interval: Option<f64>,
+    leave_timeout: Option<f64>,
+    shutdown_timeout: Option<f64>,
+    event_buffer: Option<usize>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct TlsFiles {
+    certificates: PathBuf,
+    key: PathBuf,
+    authorities: PathBuf,
+    default_server_name: Option<String>,
+    server_auth_only: bool,
+}
+
+/// Reads `given`. The error names what is wrong in it.
+pub(crate) fn read<T: DeserializeOwned>(given: &Bound<'_, PyAny>) -> PyResult<T> {
+    let mut reader = Depythonizer::from_object(given);
+    serde_path_to_error::deserialize(&mut reader).map_err(|error| {
+        let path = error.path().to_string();
+        let reason = error.inner().to_string();
+        let reason = reason.strip_prefix("unexpected type: ").unwrap_or(&reason);
+        Error::setting(if path == "." { reason.to_owned() } else { format!("{path}: {reason}") }).into()
+    })
+}
+
+/// The protocol's settings: those of a preset, and what is `given` instead.
+pub(crate) fn protocol(py: Python<'_>, preset: &str, given: &Bound<'_, PyDict>) -> PyResult<Config> {
+    let default: Config = depythonize(&PyDict::new(py))?;
+    let preset = match preset {
+        "lan" => default.lan(),
+        "local" => default.local(),
+        "wan" => default.wan(),
+        other => {
+            return Err(Error::setting(format!("preset is {other:?}; allowed: \"local\", \"lan\", \"wan\"")).into());
+        }
+    };
+    for name in ["node_id", "seeds"] {
+        if given.contains(name)? {
+            let text =
+                format!("protocol has {name:?}, which it cannot set; use the arguments name, advertise and seeds");
+            return Err(Error::setting(text).into());
+        }
+    }
+    let all = pythonize(py, &preset)?.cast_into::<PyDict>()?;
+    // It has none yet, and that cannot be read.
+    all.del_item("node_id")?;
+    merge(&all, given)?;
+    read(&all)
+}
+
+fn merge(into: &Bound<'_, PyDict>, from: &Bound<'_, PyDict>) -> PyResult<()> {
+    for (name, value) in from {
+        match (into.get_item(&name)?, value.cast::<PyDict>()) {
+            (Some(group), Ok(value)) if group.is_instance_of::<PyDict>() => merge(group.cast::<PyDict>()?, value)?,
+            _ => into.set_item(name, value)?,
+        }
+    }
+    Ok(())
+}
+
+impl Settings {
+    pub(crate) fn builder(self, protocol: Config) -> Result<Builder, Error> {
+        let time = |name, seconds: Option<f64>| seconds.map(|seconds| duration(name, seconds)).transpose();
+        let builder = Cluster::builder(self.name).seeds(self.seeds).key_values(self.key_values).config(move |config| {
+            let seeds = mem::take(&mut config.seeds);
+            *config = Config { seeds, ..protocol };
+        });
+        let builder = set(builder, self.generation, Builder::generation);
+        let builder = set(builder, self.listen, Builder::listen);
+        let builder = set(builder, self.advertise, Builder::advertise);
+        let builder = set(builder, self.tls_name, Builder::tls_name);
+        let builder = set(builder, self.tls.map(Tls::from), Builder::tls);
+        let builder = set(builder, self.key_file, Builder::key_file);
+        let builder = set(builder, self.remember_members, Builder::remember_members);
+        let builder = set(builder, time("resolve_interval", self.resolve_interval)?, Builder::resolve_interval);
+        let builder = set(builder, time("leave_timeout", self.leave_timeout)?, Builder::leave_timeout);
+        let builder = set(builder, time("shutdown_timeout", self.shutdown_timeout)?, Builder::shutdown_timeout);
+        Ok(set(builder, self.event_buffer, Builder::event_buffer))
+    }
+}
+
+/// Calls a setter if there is a value for it.
+fn set<T>(builder: Builder, value: Option<T>, setter: impl FnOnce(Builder, T) -> Builder) -> Builder {
+    match value {
+        Some(value) => setter(builder, value),
+        None => builder,
+    }
+}
+
+impl From<TlsFiles> for Tls {
+    fn from(files: TlsFiles) -> Tls {
+        let mut tls = Tls::from_pem_files(files.certificates, files.key, files.authorities);
+        if let Some(name) = files.default_server_name {
+            tls = tls.default_server_name(name);
+        }
+        if files.server_auth_only { tls.server_auth_only() } else { tls }
+    }
+}
+
+/// `seconds` as a duration; an infinite number of them is the longest there is.
+pub(crate) fn duration(name: &str, seconds: f64) -> Result<Duration, Error> {
+    if seconds == f64::INFINITY {
+        return Ok(Duration::MAX);
+    }
+    Duration::try_from_secs_f64(seconds)
+        .map_err(|_| Error::setting(format!("{name} is {seconds}; allowed: a number of seconds, 0 or more")))
+}

@@ -1,0 +1,78 @@
+"""Clusters on this machine, for all tests."""
+
+import asyncio
+import itertools
+import random
+import socket
+from collections.abc import Awaitable, Callable, Coroutine
+from contextlib import suppress
+from functools import wraps
+from pathlib import Path
+from typing import Any, ParamSpec
+
+import pytest
+import trustme
+
+P = ParamSpec("P")
+
+# Only a test that fails waits for so long.
+PATIENCE = 60.0
+
+
+def in_loop(test: Callable[P, Coroutine[Any, Any, None]]) -> Callable[P, None]:
+    """Runs an async test in an event loop of its own."""
+
+    @wraps(test)
+    def run(*arguments: P.args, **keywords: P.kwargs) -> None:
+        asyncio.run(test(*arguments, **keywords))
+
+    return run
+
+
+async def until(condition: Callable[[], object], what: str = "") -> None:
+    """Waits until the condition holds."""
+    try:
+        async with asyncio.timeout(PATIENCE):
+            while not condition():
+                await asyncio.sleep(0.02)
+    except TimeoutError:
+        raise AssertionError(f"{what or condition} did not happen") from None
+
+
+async def patiently(awaitable: Awaitable[object]) -> None:
+    await asyncio.wait_for(awaitable, PATIENCE)
+
+
+# Below those from which the system gives outgoing connections theirs.
+_ports = itertools.count(random.randrange(12_000, 30_000))
+
+
+def free_port() -> int:
+    """A port that nobody has, and that no connection will get."""
+    for port in _ports:
+        with suppress(OSError), socket.create_server(("127.0.0.1", port)):
+            return port
+    raise AssertionError("there are no ports")
+
+
+class Authority:
+    """Issues certificates, as PEM files in a folder."""
+
+    def __init__(self, folder: Path) -> None:
+        self._authority = trustme.CA()
+        self._folder = folder
+        self.certificate = folder / "authority.pem"
+        self._authority.cert_pem.write_to_path(self.certificate)
+
+    def issue(self, name: str) -> tuple[Path, Path]:
+        """A certificate for this host name, and its key."""
+        issued = self._authority.issue_cert(name)
+        certificate, key = self._folder / f"{name}.pem", self._folder / f"{name}.key"
+        certificate.write_bytes(b"".join(blob.bytes() for blob in issued.cert_chain_pems))
+        issued.private_key_pem.write_to_path(key)
+        return certificate, key
+
+
+@pytest.fixture
+def authority(tmp_path: Path) -> Authority:
+    return Authority(tmp_path)

@@ -1,0 +1,332 @@
+"""What programs for aiocluster rely on. Each test runs with the real library, and with this one in its place."""
+
+import asyncio
+import dataclasses
+import errno
+import importlib
+import logging
+import ssl
+from collections.abc import Iterator
+from contextlib import AsyncExitStack
+from datetime import timedelta
+from functools import partial
+from typing import Any
+
+import pytest
+from conftest import Authority, free_port, in_loop, patiently, until
+from nodes import LIBRARIES, Heard, Library, value_at
+from tidings import Cluster
+
+
+@pytest.fixture(params=LIBRARIES)
+def library(request: pytest.FixtureRequest) -> Library:
+    return Library(request.param)
+
+
+@pytest.fixture(params=LIBRARIES)
+def other(request: pytest.FixtureRequest) -> Library:
+    """That of a second node."""
+    return Library(request.param)
+
+
+def knows_all(cluster: Any, names: list[str]) -> bool:
+    """Whether all are live, and their keys `is` have come."""
+    live = sorted(node.name for node in cluster.live_nodes())
+    return live == names and all(value_at(cluster, name, "is") == name for name in names)
+
+
+def rust_knows_all(cluster: Cluster, names: list[str]) -> bool:
+    return [(member.name, member.get("is")) for member in cluster.snapshot().live()] == [(n, n) for n in names]
+
+
+# Settings and values.
+
+
+@pytest.mark.parametrize("name", ["Config", "NodeId", "FailureDetectorConfig", "ClusterSnapshot"])
+def test_settings_have_the_same_names_order_and_defaults(name: str) -> None:
+    def fields(library: str) -> list[tuple[str, object]]:
+        found = dataclasses.fields(getattr(importlib.import_module(library), name))
+        return [(field.name, field.default) for field in found]
+
+    def values(found: list[tuple[str, object]]) -> list[tuple[str, str]]:
+        return [(field, repr(default).replace("_MISSING_TYPE", "")) for field, default in found]
+
+    real, ours = values(fields("aiocluster")), values(fields("tidings.aiocluster"))
+    assert ours[: len(real)] == real
+    assert [field for field, _ in ours[len(real) :]] == (["tls"] if name == "Config" else [])
+
+
+def test_public_names_and_calls_are_there(library: Library) -> None:
+    real = importlib.import_module("aiocluster")
+    assert set(real.__all__) <= set(library.module.__all__)
+    calls = {name for name in dir(real.Cluster) if not name.startswith("_")}
+    assert calls <= set(dir(library.module.Cluster))
+    for module, names in {
+        "entities": ["Config", "NodeId", "VersionedValue", "VersionStatusEnum"],
+        "server": ["Cluster", "ClusterSnapshot", "HookStats"],
+        "state": ["NodeState"],
+    }.items():
+        found = importlib.import_module(f"{library.module.__name__}.{module}")
+        assert all(hasattr(found, name) for name in names)
+
+
+@in_loop
+async def test_own_keys_before_and_after_the_start(library: Library) -> None:
+    cluster = library.module.Cluster(library.config("a"), initial_key_values={"one": "1", "two": "2"})
+
+    def check() -> None:
+        assert (cluster.get("one"), cluster.get("none")) == ("1", None)
+        before = cluster.get_versioned("one").version
+        cluster.set("one", "1")
+        assert cluster.get_versioned("one").version == before
+        cluster.set("one", "uno")
+        assert cluster.get("one") == "uno"
+        assert cluster.get_versioned("one").version > before
+        cluster.set("one", "1")
+        cluster.delete("two")
+        assert cluster.get("two") is None
+        assert cluster.get_versioned("two").is_deleted()
+        cluster.delete("none")
+        assert cluster.get_versioned("none") is None
+        cluster.set("two", "2")
+        assert cluster.self_node_state().get("two").value == "2"
+        assert cluster.snapshot().node_states[cluster.self_node_id].get("one").value == "1"
+
+    check()
+    version = cluster.get_versioned("two").version
+    await cluster.start()
+    assert cluster.get_versioned("two").version == version
+    check()
+    assert cluster.live_nodes() == [cluster.self_node_id]
+    assert list(cluster.dead_nodes()) == []
+    assert cluster.snapshot().live_nodes == []
+    await cluster.close()
+    assert cluster.get("one") == "1"
+    cluster.set("three", "3")
+
+
+def test_an_empty_queue_for_hooks_is_refused(library: Library) -> None:
+    with pytest.raises(ValueError, match="hook_queue_maxsize"):
+        library.cluster("a", hook_queue_maxsize=0)
+
+
+# Starting and closing.
+
+
+@in_loop
+async def test_starting_and_closing_twice_or_in_the_wrong_order(library: Library) -> None:
+    cluster = library.cluster("a")
+    await cluster.close()
+    async with cluster as same:
+        assert same is cluster
+        await cluster.start()
+    await cluster.close()
+    await cluster.shutdown()
+    # The port is free again.
+    host, port = cluster.self_node_id.gossip_advertise_addr
+    server = await asyncio.start_server(lambda _reader, writer: writer.close(), host, port)
+    server.close()
+
+
+@in_loop
+async def test_localhost_is_an_address_of_ipv4(library: Library) -> None:
+    config = library.config("a")
+    node_id = dataclasses.replace(config.node_id, gossip_advertise_addr=("localhost", free_port()))
+    async with library.module.Cluster(dataclasses.replace(config, node_id=node_id)) as cluster:
+        assert cluster.self_node_id == node_id
+        _, writer = await asyncio.open_connection("127.0.0.1", node_id.gossip_advertise_addr[1])
+        writer.close()
+
+
+@in_loop
+async def test_a_port_that_is_taken(library: Library) -> None:
+    config = library.config("a")
+    server = await asyncio.start_server(lambda _r, w: w.close(), *config.node_id.gossip_advertise_addr)
+    async with server:
+        with pytest.raises(OSError) as error:
+            await library.module.Cluster(config).start()
+        assert error.value.errno == errno.EADDRINUSE
+
+
+# Several nodes.
+
+
+@in_loop
+async def test_nodes_of_both_libraries_meet_and_miss_each_other(library: Library, other: Library) -> None:
+    def quick(each: Library) -> dict[str, Any]:
+        return {"failure_detector": each.module.FailureDetectorConfig(initial_interval=timedelta(seconds=0.3))}
+
+    # A busy machine may keep one silent for so long that it is missed before its end, too.
+    first = library.cluster("first", **quick(library))
+    second = other.cluster("second", first, **quick(other))
+    heard, heard_there = Heard(first), Heard(second)
+    async with first:
+        async with second:
+            second.set("colour", "green")
+            await until(lambda: heard.joined and heard_there.joined, "joining")
+            assert {*heard.joined, *heard_there.joined} == {"first", "second"}
+            await until(lambda: value_at(first, "second", "colour") == "green", "the key's arrival")
+            await until(lambda: [node.name for node in first.live_nodes()] == ["first", "second"])
+            await until(lambda: [node.name for node in first.snapshot().live_nodes] == ["second"])
+            first.set("size", "1")
+            first.set("size", "2")
+            await until(lambda: value_at(second, "first", "size") == "2", "the other key's arrival")
+            first.delete("size")
+            await until(lambda: value_at(second, "first", "size") is None, "the deletion's arrival")
+        await until(lambda: "second" in heard.left and first.dead_nodes(), "the end")
+        assert [node.name for node in first.dead_nodes()] == ["second"]
+    assert ("second", "colour", None, "green") in heard.changed
+    own = [change[1:] for change in heard.changed if change[0] == "first"]
+    # The real library forgets to tell of deletions.
+    assert own == [("size", None, "1"), ("size", "1", "2")] + ([] if library.is_real else [("size", "2", "")])
+    assert ("first", "size", "2") in [(node, key, new) for node, key, _, new in heard_there.changed]
+
+
+@in_loop
+async def test_one_cluster_of_aiocluster_of_this_package_and_of_rust() -> None:
+    real, ours = Library("aiocluster"), Library("tidings.aiocluster")
+    first = real.cluster("real1")
+    nodes = [first, real.cluster("real2", first), ours.cluster("ours1", first), ours.cluster("ours2", first)]
+    seed = "{}:{}".format(*first.self_node_id.gossip_advertise_addr)
+    rust = [Cluster(name, seeds=[seed], key_values={"is": name}, preset="local") for name in ("rust1", "rust2")]
+    async with AsyncExitStack() as running:
+        for node in [*nodes, *rust]:
+            await running.enter_async_context(node)
+        for node in nodes:
+            node.set("is", node.self_node_id.name)
+        names = sorted(["real1", "real2", "ours1", "ours2", "rust1", "rust2"])
+        for node in nodes:
+            await until(partial(knows_all, node, names), "joining")
+        for member in rust:
+            await until(partial(rust_knows_all, member, names), "joining")
+
+
+@in_loop
+async def test_certificates_on_both_sides(library: Library, other: Library, authority: Authority) -> None:
+    def settings(each: Library, name: str) -> dict[str, Any]:
+        certificate, key = authority.issue(name)
+        if not each.is_real:
+            return {"tls": each.module.Tls(certificate, key, authority.certificate)}
+        server = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=authority.certificate)
+        server.verify_mode = ssl.CERT_REQUIRED
+        client = ssl.create_default_context(cafile=authority.certificate)
+        for context in (server, client):
+            context.load_cert_chain(certificate, key)
+        return {"tls_server_context": server, "tls_client_context": client}
+
+    def node(each: Library, name: str, *seeds: Any) -> Any:
+        config = each.config(name, *seeds, tls_server_hostname="first.test", **settings(each, f"{name}.test"))
+        node_id = dataclasses.replace(config.node_id, tls_name=f"{name}.test")
+        return each.module.Cluster(dataclasses.replace(config, node_id=node_id))
+
+    first = node(library, "first")
+    second = node(other, "second", first)
+    async with first, second:
+        second.set("colour", "green")
+        await until(lambda: len(first.live_nodes()) == len(second.live_nodes()) == 2, "joining")
+        await until(lambda: value_at(first, "second", "colour") == "green", "the key's arrival")
+
+
+# Hooks.
+
+
+@in_loop
+async def test_an_error_in_a_hook_is_counted_and_stops_nothing(
+    library: Library, caplog: pytest.LogCaptureFixture
+) -> None:
+    cluster = library.cluster("a")
+
+    async def fail(*_: object) -> None:
+        raise RuntimeError("on purpose")
+
+    cluster.on_key_change(fail)
+    heard = Heard(cluster)
+    async with cluster:
+        cluster.set("one", "1")
+        cluster.set("two", "2")
+        await until(lambda: len(heard.changed) == 2)
+        await until(lambda: cluster.hook_stats().processed == 2)
+    stats = cluster.hook_stats()
+    assert (stats.enqueued, stats.processed, stats.dropped, stats.errors, stats.queue_size) == (2, 2, 0, 2, 0)
+    assert [record.levelno for record in caplog.records if "on purpose" in str(record.exc_info)] == [logging.ERROR] * 2
+
+
+@pytest.fixture
+def gate() -> Iterator[asyncio.Event]:
+    yield asyncio.Event()
+
+
+@in_loop
+async def test_a_full_queue_drops_the_newest(library: Library, gate: asyncio.Event) -> None:
+    cluster = library.cluster("a", hook_queue_maxsize=2)
+    keys = []
+
+    async def wait(_node: object, key: str, _old: object, _new: object) -> None:
+        keys.append(key)
+        await gate.wait()
+
+    cluster.set("unheard", "0")
+    cluster.on_key_change(wait)
+    async with cluster:
+        cluster.set("0", "")
+        await until(lambda: keys == ["0"])
+        for key in ("1", "2", "3", "4"):
+            cluster.set(key, "")
+        stats = cluster.hook_stats()
+        assert (stats.enqueued, stats.processed, stats.dropped, stats.queue_size) == (3, 0, 2, 2)
+        gate.set()
+    assert keys == ["0", "1", "2"]
+    assert cluster.hook_stats().processed == 3
+
+
+@in_loop
+async def test_closing_waits_for_hooks(library: Library) -> None:
+    cluster = library.cluster("a")
+    done = []
+
+    async def work(_node: object, key: str, *_: object) -> None:
+        await asyncio.sleep(0.05)
+        done.append(key)
+
+    cluster.on_key_change(work)
+    async with cluster:
+        for key in ("1", "2", "3"):
+            cluster.set(key, "")
+    assert done == ["1", "2", "3"]
+    assert cluster.hook_stats().dropped == 0
+
+
+@pytest.mark.parametrize("settings", [{"drain_hooks_on_shutdown": False}, {"hook_shutdown_timeout": 0.2}])
+@in_loop
+async def test_closing_cancels_hooks(library: Library, settings: dict[str, Any]) -> None:
+    cluster = library.cluster("a", **settings)
+    ended = []
+
+    async def hang(_node: object, key: str, *_: object) -> None:
+        try:
+            await asyncio.Event().wait()
+        finally:
+            ended.append(key)
+
+    cluster.on_key_change(hang)
+    await cluster.start()
+    cluster.set("1", "")
+    cluster.set("2", "")
+    await until(lambda: cluster.hook_stats().queue_size == 1)
+    await patiently(cluster.close())
+    assert ended == ["1"]
+    assert cluster.hook_stats().dropped == 1
+
+
+@in_loop
+async def test_hooks_may_use_the_cluster(library: Library) -> None:
+    cluster = library.cluster("a")
+
+    async def copy(_node: object, key: str, _old: object, new: Any) -> None:
+        if key == "source":
+            cluster.set("copy", new.value)
+
+    cluster.on_key_change(copy)
+    async with cluster:
+        cluster.set("source", "text")
+        await until(lambda: cluster.get("copy") == "text")

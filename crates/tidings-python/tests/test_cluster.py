@@ -1,0 +1,252 @@
+"""The package's own interface."""
+
+import asyncio
+import secrets
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import Any
+
+import pytest
+from conftest import PATIENCE, Authority, in_loop, patiently, until
+from tidings import (
+    Cluster,
+    JoinError,
+    LaggedError,
+    ListenError,
+    MessageError,
+    SettingError,
+    StoppedError,
+    Tls,
+    VersionError,
+    WaitError,
+    WriteError,
+)
+
+
+@asynccontextmanager
+async def pair(**settings: Any) -> AsyncIterator[tuple[Cluster, Cluster]]:
+    async with (
+        Cluster("one", preset="local", **settings) as one,
+        Cluster("two", preset="local", seeds=[one.address], **settings) as two,
+    ):
+        await one.wait_for_members(2, PATIENCE)
+        await two.wait_for_members(2, PATIENCE)
+        yield one, two
+
+
+@in_loop
+async def test_members_and_keys() -> None:
+    async with pair(key_values={"role": "web"}) as (one, two):
+        assert [node.name for node in one.live_nodes()] == ["one", "two"]
+        two.set("port", "8080")
+        assert await one.wait_for_key("port", "two", PATIENCE) == (two.id, "8080")
+        member = one.member("two")
+        assert member is not None
+        assert member.is_live and member.address == two.address and member.silent_for is not None
+        assert (member.failure, member.evidence, one.dialect) == (None, None, "tidings")
+        assert (member["role"], member.get("port"), member.get("none"), "none" in member) == (
+            "web",
+            "8080",
+            None,
+            False,
+        )
+        assert member.key_values() == {"role": "web", "port": "8080"}
+        held = member.state.key_values["port"]
+        assert abs(datetime.now(UTC) - held.status_change_ts) < timedelta(minutes=5)
+        snapshot = one.snapshot()
+        assert [member.name for member in snapshot.live()] == ["one", "two"]
+        two.delete("port")
+        await one.wait_for(lambda now: (it := now.member("two")) is not None and it.get("port") is None, PATIENCE)
+        assert (found := snapshot.member("two")) is not None
+        assert found.get("port") == "8080"
+        assert "two" in repr(two)
+
+
+@in_loop
+async def test_writing() -> None:
+    async with Cluster("one") as one:
+        version = one.set("count", "1")
+        assert one.write({"count": "2", "more": "yes"}, expected={"count": version}) > version
+        with pytest.raises(VersionError, match="count"):
+            one.write({"count": "3"}, expected={"count": version})
+        assert one.get("count") == "2"
+        one.set_json("list", [1, "zwei"])
+        assert one.get("list") == '[1,"zwei"]'
+        one.set("brief", "x", lifetime=timedelta(milliseconds=50))
+        await until(lambda: one.get("brief") is None)
+        with pytest.raises(WriteError, match="tidings"):
+            one.set("tidings.mine", "x")
+        with pytest.raises(TypeError, match=r"'port' is 8080"):
+            one.set("port", 8080)  # type: ignore[arg-type]
+
+
+@in_loop
+async def test_events_begin_where_the_snapshot_ends() -> None:
+    async with Cluster("one", preset="local") as one:
+        events = one.events(prefix="colour")
+        assert [member.name for member in events.snapshot.members] == ["one"]
+        async with Cluster("two", preset="local", seeds=[one.address]) as two:
+            await one.wait_for_members(2, PATIENCE)
+            two.set("size", "1")
+            two.set("colour", "green")
+            await one.wait_for_key("colour", timeout=PATIENCE)
+            two.delete("colour")
+        seen = []
+        async with asyncio.timeout(PATIENCE):
+            async for event in events:
+                seen.append((event.kind, event.node and event.node.name, event.key, event.value))
+                if event.kind == "member-left":
+                    assert str(event) == "two left"
+                    break
+        assert seen == [
+            ("member-live", "two", None, None),
+            ("key-changed", "two", "colour", "green"),
+            ("key-deleted", "two", "colour", None),
+            ("member-left", "two", None, None),
+        ]
+        assert [node.name for node in one.left_nodes()] == ["two"]
+
+
+@in_loop
+async def test_a_slow_reader_is_told_what_it_lost() -> None:
+    async with Cluster("one", event_buffer=10) as one:
+        events = one.events()
+        for count in range(30):
+            one.set("count", str(count))
+        with pytest.raises(LaggedError, match="20 events were lost") as error:
+            await anext(events)
+        assert error.value.lost == 20
+        assert (await anext(events)).value == "20"
+    left = [event.value async for event in events if event.key == "count"]
+    assert left == [str(count) for count in range(21, 30)]
+
+
+@in_loop
+async def test_nothing_is_lost_by_giving_up() -> None:
+    async with Cluster("one") as one:
+        events = one.events()
+        for count in range(200):
+            with pytest.raises(TimeoutError):
+                await asyncio.wait_for(anext(events), 0)
+            reader = asyncio.create_task(anext(events))
+            await asyncio.sleep(0)
+            one.set("count", str(count))
+            if count % 2:
+                await asyncio.sleep(0.001)
+            if reader.cancel():
+                await asyncio.wait([reader])
+            value = (await anext(events)).value if reader.cancelled() else reader.result().value
+            assert value == str(count)
+
+
+@in_loop
+async def test_watches_show_the_latest() -> None:
+    async with pair() as (one, two):
+        web = one.watch_members(lambda member: member.get("role") == "web")
+        roles, live = one.watch_key("role"), one.watch_live_nodes()
+        assert await anext(web) == ()
+        assert await anext(roles) == {}
+        assert [node.name for node in await anext(live)] == ["one", "two"]
+        two.set("other", "x")
+        two.set("role", "web")
+        async with asyncio.timeout(PATIENCE):
+            assert [member.name for member in await anext(web)] == ["two"]
+            assert await anext(roles) == {two.id: "web"}
+            await two.leave()
+            assert [node.name for node in await anext(live)] == ["one"]
+            assert await anext(web) == ()
+        await one.leave()
+        assert [change async for change in roles][-1:] in ([], [{}])
+
+
+@in_loop
+async def test_messages() -> None:
+    async with pair() as (one, two):
+
+        async def serve() -> None:
+            async for message in two.messages():
+                seen.add((message.kind, message.sender.name, message.text))
+                if message.kind == "query":
+                    two.answer(message, "I do")
+
+        seen: set[tuple[str, str, str]] = set()
+        service = asyncio.create_task(serve())
+        await patiently(one.send(two.id, "to you"))
+        # These may get lost, above all where the machine is busy.
+        async with asyncio.timeout(PATIENCE):
+            while ("broadcast", "one", "to all") not in seen:
+                one.broadcast(b"to all")
+                await asyncio.sleep(1)
+            answers: list[tuple[str, str]] = []
+            while not answers:
+                answers = [(answer.sender.name, answer.text) async for answer in one.query("who has it?", timeout=1)]
+        assert answers == [("two", "I do")]
+        assert seen == {("direct", "one", "to you"), ("broadcast", "one", "to all"), ("query", "one", "who has it?")}
+        with pytest.raises(MessageError, match="1200"):
+            one.broadcast("x" * 2_000)
+        await two.leave()
+        await patiently(service)
+
+
+@in_loop
+async def test_errors_say_what_to_do() -> None:
+    with pytest.raises(SettingError, match="seeds"):
+        Cluster("one", seeds="10.0.0.7:7000")
+    with pytest.raises(SettingError, match=r"gossip_interval is 0ns; allowed: 1ms to 3600s"):
+        await Cluster("one", gossip_interval=0).start()
+    with pytest.raises(SettingError, match=r"unknown field `gossip_cuont`, expected one of .*`gossip_count`"):
+        await Cluster("one", protocol={"gossip_cuont": 3}).start()
+    with pytest.raises(SettingError, match=r"detection.suspicion_time: .*"):
+        await Cluster("one", protocol={"detection": {"suspicion_time": "long"}}).start()
+    with pytest.raises(SettingError, match=r"listen: .*nowhere"):
+        await Cluster("one", listen="nowhere").start()
+    with pytest.raises(StoppedError, match="async with"):
+        Cluster("one").get("key")
+    async with Cluster("one") as one:
+        with pytest.raises(ListenError, match="free port"):
+            await Cluster("two", listen=one.address).start()
+        with pytest.raises(JoinError, match="no member"):
+            await one.join(one.address)
+        with pytest.raises(WaitError, match=r"timed out after .* waiting for 2 live members; members: one \(live\)"):
+            await one.wait_for_members(2, timeout=0.01)
+        with pytest.raises(WaitError, match=r"members: one \(live\)"):
+            await one.wait_for(lambda _: False, timeout=0.01)
+    with pytest.raises(StoppedError, match="start it again"):
+        one.set("key", "value")
+    former = one.id
+    async with one:
+        one.set("key", "value")
+        assert one.id.generation_id > former.generation_id
+
+
+@in_loop
+async def test_a_key_keeps_others_out(tmp_path: Path) -> None:
+    key, wrong = tmp_path / "key", tmp_path / "wrong"
+    for path in (key, wrong):
+        path.write_text(secrets.token_hex(32))
+        path.chmod(0o600)
+    async with pair(key_file=key) as (one, _):
+        assert one.encryption == "key"
+        async with Cluster("three", seeds=[one.address], key_file=wrong) as three:
+            with pytest.raises(JoinError):
+                await three.join(one.address)
+        await one.reload_key()
+        assert one.certificate_expiry is None
+
+
+@in_loop
+async def test_tls(authority: Authority) -> None:
+    def files(name: str) -> Tls:
+        return Tls(*authority.issue(f"{name}.test"), authority.certificate, default_server_name="one.test")
+
+    async with Cluster("one", preset="local", tls=files("one"), tls_name="one.test") as one:
+        async with Cluster("two", preset="local", seeds=[one.address], tls=files("two"), tls_name="two.test") as two:
+            await one.wait_for_members(2, PATIENCE)
+            assert two.encryption == "tls"
+            assert two.certificate_expiry is not None
+            await two.reload_tls()
+        assert [seed.state for seed in two.seeds()] == ["reachable"]
+    with pytest.raises(SettingError, match=r"nothing\.pem"):
+        await Cluster("three", tls=Tls("nothing.pem", "nothing.key", "nothing.pem"), tls_name="x").start()

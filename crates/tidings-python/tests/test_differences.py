@@ -1,0 +1,107 @@
+"""Where this package differs from aiocluster on purpose: it loses nothing, and says what is wrong."""
+
+import asyncio
+import dataclasses
+import ssl
+import threading
+import time
+from collections.abc import Callable
+from typing import Any
+
+import pytest
+from conftest import in_loop, until
+from nodes import LIBRARIES, Heard, Library, value_at
+
+
+@pytest.mark.parametrize("name", LIBRARIES)
+@in_loop
+async def test_keys_with_a_grace_period_can_be_read(name: str) -> None:
+    library = Library(name)
+    cluster = library.cluster("a")
+    for _ in ("before the start", "after it"):
+        cluster.set_with_ttl("one", "1")
+        assert cluster.get("one") == (None if library.is_real else "1")
+        first = cluster.get_versioned("one").version
+        cluster.set_with_ttl("one", "1")
+        assert (cluster.get_versioned("one").version > first) is not library.is_real
+        cluster.set("two", "2")
+        cluster.delete_after_ttl("two")
+        assert cluster.get("two") == (None if library.is_real else "2")
+        await cluster.start()
+    await cluster.close()
+
+
+@in_loop
+async def test_no_key_is_lost_however_many_there_are() -> None:
+    ours = Library("tidings.aiocluster")
+    pairs = {f"key-{number}": "x" * 50 for number in range(3_000)}
+    first = ours.module.Cluster(ours.config("first"), initial_key_values=pairs)
+    second = ours.cluster("second", first)
+    heard = Heard(second)
+    async with first, second:
+        await until(lambda: len(heard.changed) == len(pairs), "the keys' arrival")
+        [state] = [state for node, state in second.snapshot().node_states.items() if node.name == "first"]
+        assert {key: held.value for key, held in state.key_values.items()} == pairs
+        # A snapshot stays as it is.
+        first.delete("key-0")
+        await until(lambda: value_at(second, "first", "key-0") is None)
+        assert state.get("key-0").value == "x" * 50
+
+
+@in_loop
+async def test_hooks_know_who_is_there_after_a_blocked_event_loop() -> None:
+    ours = Library("tidings.aiocluster")
+    first = ours.cluster("first", hook_queue_maxsize=1_000)
+    second, third = ours.cluster("second", first), ours.cluster("third", first)
+    heard = Heard(first)
+    done = threading.Event()
+
+    async def run_third() -> None:
+        async with third:
+            await asyncio.to_thread(done.wait)
+
+    def told() -> int:
+        stats = first.hook_stats()
+        enqueued: int = stats.enqueued
+        return enqueued + int(stats.dropped)
+
+    def block(condition: Callable[[], object]) -> None:
+        while not condition():
+            time.sleep(0.05)
+
+    async with first, second:
+        await until(lambda: heard.joined == ["second"], "joining")
+        before = told()
+        # The event loop is blocked while a node joins, and until more has happened than is kept.
+        second.set("first", "")
+        block(lambda: value_at(first, "second", "first") is not None)
+        thread = threading.Thread(target=asyncio.run, args=(run_third(),))
+        thread.start()
+        block(lambda: len(first.live_nodes()) == 3)
+        for key in range(1_100):
+            second.set(str(key), "")
+        block(lambda: value_at(first, "second", "1099") is not None)
+        try:
+            # All is called or counted. The joining was lost and found out, so it counts twice.
+            await until(lambda: told() - before == 1_103, "the rest")
+            assert heard.joined == ["second", "third"]
+            assert first.hook_stats().dropped > 0
+        finally:
+            done.set()
+            thread.join()
+
+
+@pytest.mark.parametrize(
+    ("settings", "message"),
+    [
+        ({"gossip_interval": 0}, "gossip_interval is 0ns; allowed: 1ms to 3600s"),
+        ({"connect_timeout": 0}, "connect_timeout is 0ns; allowed"),
+        ({"seed_nodes": [("host", 70_000)]}, r"seed_nodes\[0\]: \"host:70000\" is not an address"),
+        ({"tls_client_context": ssl.create_default_context()}, r"name their files instead: Config\(..., tls=Tls\("),
+    ],
+)
+def test_settings_are_checked_at_once(settings: dict[str, Any], message: str) -> None:
+    ours = Library("tidings.aiocluster")
+    config = dataclasses.replace(ours.config("a"), **settings)
+    with pytest.raises(ValueError, match=message):
+        ours.module.Cluster(config)

@@ -1,0 +1,30 @@
+"""The Python that the package's pages show."""
+
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+from conftest import PATIENCE
+
+PACKAGE = Path(__file__).parent.parent
+PAGES = [PACKAGE / "README.md", PACKAGE.parent.parent / "docs" / "python.md"]
+
+
+def run(*arguments: str | Path) -> str:
+    result = subprocess.run(
+        [sys.executable, *arguments], capture_output=True, text=True, timeout=PATIENCE, check=False, cwd=PACKAGE
+    )
+    assert result.returncode == 0, result.stdout + result.stderr
+    return result.stdout
+
+
+def test_the_programs_of_pages(tmp_path: Path) -> None:
+    programs = []
+    for page in PAGES:
+        for number, text in enumerate(re.findall("```python\n(.*?)```", page.read_text(), re.DOTALL)):
+            programs.append(tmp_path / f"{page.stem.lower()}_{number}.py")
+            programs[-1].write_text(text)
+    assert len(programs) >= len(PAGES)
+    run("-m", "mypy", *programs)
+    assert run(tmp_path / "python_0.py") == "db-1 serves the database at 10.0.0.5:5432\n"

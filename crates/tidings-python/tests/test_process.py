@@ -1,0 +1,159 @@
+"""What a member does to the process that it lives in."""
+
+import asyncio
+import ctypes
+import gc
+import os
+import signal
+import subprocess
+import sys
+import time
+from contextlib import suppress
+from pathlib import Path
+
+from conftest import PATIENCE, free_port, in_loop, until
+from tidings import Cluster, aiocluster
+
+
+def threads() -> list[str]:
+    """The names of this package's threads."""
+    names = []
+    for thread in Path("/proc/self/task").iterdir():
+        with suppress(FileNotFoundError, ProcessLookupError):
+            names.append((thread / "comm").read_text().strip())
+    return [name for name in names if name.startswith("tidings")]
+
+
+def wait_for_no_threads() -> None:
+    end = time.monotonic() + PATIENCE
+    while found := threads():
+        assert time.monotonic() < end, found
+        time.sleep(0.01)
+
+
+def test_no_thread_is_left() -> None:
+    async def leave() -> None:
+        async with Cluster("one"):
+            assert threads()
+
+    async def drop() -> None:
+        await Cluster("one").start()
+        gc.collect()
+        await until(lambda: not threads(), "the end of a dropped cluster's threads")
+
+    kept: list[object] = []
+
+    async def forget() -> None:
+        kept.append(await Cluster("one").start())
+
+    async def forget_in_aiocluster() -> None:
+        node = aiocluster.NodeId("one", gossip_advertise_addr=("127.0.0.1", free_port()))
+        cluster = aiocluster.Cluster(aiocluster.Config(node))
+        kept.append(cluster)
+        await cluster.start()
+
+    for program in (leave, drop, forget, forget_in_aiocluster):
+        asyncio.run(program())
+        wait_for_no_threads()
+
+
+@in_loop
+async def test_gossip_goes_on_while_python_is_busy() -> None:
+    async with Cluster("one", preset="local") as one:
+        events = one.events()
+        for seconds in (0.8, 1.6, 3.2, 6.4, 12.8):
+            one.set("brief", "", lifetime=0.1)
+            assert (await anext(events)).kind == "key-changed"
+            # Python is to hear of its end, too.
+            reader = asyncio.ensure_future(anext(events))
+            await asyncio.sleep(0)
+            before = one.stats()["core"]["rounds"]
+            # This keeps the interpreter's lock.
+            ctypes.PyDLL(None).usleep(int(seconds * 1e6))
+            rounds = one.stats()["core"]["rounds"] - before
+            assert (await reader).kind == "key-deleted"
+            # It takes more than one try only where others leave too little of the processor.
+            if rounds >= 3:
+                return
+        raise AssertionError("no gossip while Python is busy")
+
+
+def run(program: str) -> subprocess.CompletedProcess[str]:
+    return subprocess.run(
+        [sys.executable, "-c", program], capture_output=True, text=True, timeout=PATIENCE, check=False
+    )
+
+
+def test_a_fork_is_told_to_start_its_own() -> None:
+    result = run("""
+import asyncio, os, tidings
+
+async def main():
+    async with tidings.Cluster("one") as one:
+        if (child := os.fork()) == 0:
+            try:
+                one.get("key")
+            except RuntimeError as error:
+                print(error, flush=True)
+            del one
+            os._exit(7)
+        print(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]))
+    if (child := os.fork()) == 0:
+        os._exit(asyncio.run(in_child()))
+    print(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]))
+
+async def in_child():
+    async with tidings.Cluster("child") as mine:
+        mine.set("key", "value")
+        return 3
+
+asyncio.run(main())
+""")
+    assert "started before the process was forked" in result.stdout, result.stderr
+    assert result.stdout.split()[-2:] == ["7", "3"], result
+
+
+def test_the_interpreter_ends_with_a_cluster_that_runs() -> None:
+    result = run("""
+import asyncio, logging, tidings
+logging.basicConfig(level=logging.DEBUG)
+loop = asyncio.new_event_loop()
+one = loop.run_until_complete(tidings.Cluster("one", preset="local").start())
+two = loop.run_until_complete(tidings.Cluster("two", preset="local", seeds=[one.address]).start())
+loop.run_until_complete(one.wait_for_members(2, 60))
+print("done")
+""")
+    assert (result.returncode, result.stdout) == (0, "done\n"), result.stderr
+    assert "DEBUG:tidings:" in result.stderr
+
+
+def test_ctrl_c_says_goodbye() -> None:
+    program = """
+import asyncio, signal, sys, tidings
+
+# Whoever is started in the background ignores it.
+signal.signal(signal.SIGINT, signal.default_int_handler)
+
+async def main():
+    async with tidings.Cluster("two", preset="local", seeds=[sys.argv[1]]) as two:
+        two.set("is", "inside")
+        await asyncio.Event().wait()
+
+asyncio.run(main())
+"""
+
+    async def watch() -> None:
+        async with Cluster("one", preset="local") as one:
+            host, port = one.address
+            child = subprocess.Popen(  # noqa: ASYNC220
+                [sys.executable, "-c", program, f"{host}:{port}"], stderr=subprocess.PIPE
+            )
+            await one.wait_for_key("is", "two", PATIENCE)
+            os.kill(child.pid, signal.SIGINT)
+            await until(lambda: child.poll() is not None)
+            _, errors = child.communicate()
+            assert child.returncode == -signal.SIGINT
+            assert b"KeyboardInterrupt" in errors
+            await until(lambda: [node.name for node in one.left_nodes()] == ["two"], "the goodbye")
+
+    asyncio.run(watch())

@@ -90,7 +90,8 @@ pub struct Transmit {
     pub connect_timeout: Duration,
 }
 
-/// A request to close the connection of an exchange that exceeded a deadline.
+/// A request to close the connection of an exchange that exceeded a deadline, or one that is no longer
+/// [kept](crate::Node::is_kept).
 ///
 /// The exchange has already ended. The node rejects any further packets on it and ignores `handle_closed` for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -376,6 +377,11 @@ impl Exchanges {
         self.open.values().filter(|exchange| exchange.wait != Wait::Over).filter_map(|exchange| exchange.purpose)
     }
 
+    /// What an open exchange was dialled for.
+    pub(crate) fn purpose(&self, id: ExchangeId) -> Option<Purpose> {
+        self.open.get(&id)?.purpose
+    }
+
     /// Whether a late answer is taken all the same: it shows how slow the links are.
     pub(crate) fn is_patient(&self, id: ExchangeId) -> bool {
         let exchange = self.open.get(&id).filter(|exchange| exchange.wait != Wait::Over);
@@ -500,6 +506,11 @@ impl Exchanges {
             let after = due.saturating_duration_since(since);
             self.aborts.push_back(Abort { exchange: id, deadline, after, peer: exchange.peer.clone() });
         }
+    }
+
+    /// The same for a connection that has outlived its exchange.
+    pub(crate) fn abort_idle(&mut self, exchange: ExchangeId, after: Duration) {
+        self.aborts.push_back(Abort { exchange, deadline: Deadline::Total, after, peer: None });
     }
 
     pub(crate) fn next_abort(&mut self) -> Option<Abort> {

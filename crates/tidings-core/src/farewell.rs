@@ -48,6 +48,7 @@ pub(crate) struct Farewell {
     dial_allowed: Vec<DialRule>,
     /// How many are told where many stay.
     enough: usize,
+    first: Option<Address>,
     notified: BTreeSet<NodeId>,
     tried: BTreeSet<Address>,
     pending: usize,
@@ -60,11 +61,17 @@ impl Farewell {
             version,
             dial_allowed: config.dial_allowed.clone(),
             enough: config.gossip_count.max(MIN_TOLD),
+            first: None,
             notified: BTreeSet::new(),
             tried: BTreeSet::new(),
             pending: 0,
             deadline: now + config.longest_farewell(),
         }
+    }
+
+    /// Tells this member before the others: it would take the end of the process for a crash at once.
+    pub(crate) fn first_to(self, watcher: Option<NodeId>) -> Farewell {
+        Farewell { first: watcher.map(|id| id.gossip_advertise_addr().clone()), ..self }
     }
 
     /// The version at which this node said that it leaves.
@@ -98,6 +105,7 @@ impl Farewell {
         let mut targets: Vec<Address> = untold.map(|id| id.gossip_advertise_addr().clone()).collect();
         targets.retain(|address| !self.tried.contains(address));
         random.choose(&mut targets, missing);
+        targets.sort_by_key(|address| Some(address) != self.first.as_ref());
         targets.truncate(missing);
         self.tried.extend(targets.iter().cloned());
         self.pending += targets.len();

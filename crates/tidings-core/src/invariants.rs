@@ -86,7 +86,7 @@ pub fn check(node: &Node) -> Result<(), Violation> {
     bounded("forgotten nodes", knowledge.members.forgotten_len(), limits.max_forgotten_nodes)?;
     bounded("accepted exchanges", node.exchanges().accepted(), limits.max_accepted_exchanges)?;
     bounded("dialled exchanges", node.exchanges().dialled(), knowledge.config.max_dialled())?;
-    let open = limits.max_accepted_exchanges + knowledge.config.max_dialled();
+    let open = limits.max_accepted_exchanges + knowledge.config.max_dialled() + crate::kept::MOST;
     bounded("connections to be cut", node.exchanges().aborts().len(), open)?;
     for (_, peer) in knowledge.members.iter() {
         // A farewell comes on top.

@@ -43,6 +43,8 @@ pub(crate) struct Knowledge {
     pub(crate) events: EventQueue,
     /// How many rounds it has had, up to some.
     pub(crate) first_rounds: u8,
+    /// See [`Node::detect_refusals`](crate::Node::detect_refusals).
+    pub(crate) detects_refusals: bool,
     /// They decide nothing, so a checkpoint goes without.
     #[cfg_attr(feature = "record", serde(skip))]
     pub(crate) stats: Stats,
@@ -76,6 +78,7 @@ impl Knowledge {
             speaker: None,
             events: EventQueue::new(&config.limits),
             first_rounds: 0,
+            detects_refusals: false,
             stats: Stats::default(),
             confirmation: Confirmation::default(),
             random,

@@ -23,6 +23,8 @@
 //! - **Datagrams** are optional. After [`set_max_datagram_bytes`](Node::set_max_datagram_bytes), also drain
 //!   [`poll_datagram`](Node::poll_datagram), and pass what arrives to [`handle_datagram`](Node::handle_datagram). Most
 //!   exchanges then need no connection.
+//! - **Killed processes** are found sooner after [`detect_refusals`](Node::detect_refusals), which keeps a few
+//!   connections open.
 //! - **Determinism**: the same config, seed and inputs produce the same outputs, byte for byte.
 //!
 //! # A whole run loop
@@ -138,6 +140,7 @@ mod farewell;
 mod id;
 mod identity;
 pub mod invariants;
+mod kept;
 mod knowledge;
 mod limits;
 mod members;

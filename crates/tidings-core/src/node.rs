@@ -21,6 +21,7 @@ use crate::exchange::{
 use crate::farewell::Farewell;
 use crate::id::{Address, NodeId, Run};
 use crate::identity::PeerIdentity;
+use crate::kept::Kept;
 use crate::knowledge::Knowledge;
 use crate::members::ForgetError;
 use crate::reach::Reach;
@@ -46,6 +47,7 @@ pub struct Node {
     tidings: Option<Box<Tidings>>,
     exchanges: Exchanges,
     datagrams: Datagrams,
+    kept: Kept,
     transmits: VecDeque<Transmit>,
     seeds: Vec<Address>,
     seed_search: SeedSearch,
@@ -87,6 +89,7 @@ impl Node {
             exchanges: Exchanges::default(),
             // Of its own, so that a node without datagrams draws what it always drew.
             datagrams: Datagrams::new(now, Random::from_seed(seed.map(|byte| !byte))),
+            kept: Kept::default(),
             transmits: VecDeque::new(),
             seeds,
             seed_search: SeedSearch::default(),
@@ -168,8 +171,13 @@ impl Node {
             let is_unheard = self.datagrams.answered_over_connection(at.now, via.exchange());
             self.knowledge.stats.datagrams_unanswered += u64::from(is_unheard);
         }
+        let is_kept = self.is_kept(via.exchange());
+        if is_kept {
+            self.close(via.exchange(), Outcome::Done);
+        }
         self.follow_and_dial();
         match taken {
+            Ok((packet, _)) if is_kept => Reply { packet, next: Next::Read, rejected: None },
             Ok((packet, next)) => Reply { packet, next, rejected: None },
             Err((packet, rejected)) => {
                 self.count_rejected(&rejected);
@@ -181,8 +189,12 @@ impl Node {
     /// Reports that an exchange has ended, because its connection is closed or was never established. Call this
     /// exactly once per exchange. After an [`Abort`] it has no effect.
     pub fn handle_closed(&mut self, now: Instant, exchange: ExchangeId, outcome: Outcome) {
-        self.moment(now);
+        let at = self.moment(now);
         self.close(exchange, outcome);
+        let watched = self.kept.remove(exchange).filter(|_| outcome != Outcome::Cancelled);
+        if let Some((tidings, member)) = self.tidings.as_mut().zip(watched) {
+            tidings.hung_up(&mut self.knowledge, at, member);
+        }
         self.follow_and_dial();
     }
 
@@ -198,6 +210,7 @@ impl Node {
         }
         if at.now >= self.next_round {
             self.run_round(at);
+            self.renew_kept(at);
             self.look_at_reach();
         } else {
             self.knowledge.refresh_due(at);
@@ -482,6 +495,7 @@ mod aiocluster;
 mod datagrams;
 mod dial;
 mod farewell;
+mod kept;
 mod messages;
 mod read;
 mod round;

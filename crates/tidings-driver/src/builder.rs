@@ -94,6 +94,7 @@ pub struct Builder<R> {
     resolve_interval: Duration,
     transport: Transport,
     max_datagram_bytes: usize,
+    detects_refusals: bool,
     event_buffer: usize,
     predicate: Option<LivenessPredicate>,
     tls_name: Option<String>,
@@ -122,6 +123,7 @@ impl<R: Runtime> Builder<R> {
             resolve_interval: DEFAULT_RESOLVE_INTERVAL,
             transport: Transport::default(),
             max_datagram_bytes: DEFAULT_DATAGRAM_BYTES,
+            detects_refusals: true,
             event_buffer: DEFAULT_EVENT_BUFFER,
             predicate: None,
             tls_name: None,
@@ -296,6 +298,13 @@ impl<R: Runtime> Builder<R> {
         self
     }
 
+    /// Sets whether a killed process is declared dead sooner than a silent host: with default settings after about 2 s
+    /// instead of 4 s. For that, the node keeps an idle connection to one member, and accepts one from another. Default: on.
+    pub fn detect_refusals(mut self, is_on: bool) -> Self {
+        self.detects_refusals = is_on;
+        self
+    }
+
     /// Limits the time to reach a peer: resolving its host, connecting, and the TLS handshake. Tidings nodes may give up
     /// sooner: see [`ExchangeTimeouts`](tidings_core::ExchangeTimeouts). Default: 3 s.
     pub fn connect_timeout(self, timeout: Duration) -> Self {
@@ -397,6 +406,7 @@ impl<R: Runtime> Builder<R> {
         let (node, protection, seed) = self.node(advertised, seeds, tls, clock)?;
 
         let mut node = record::machine(node);
+        node.detect_refusals(clock.now(), self.detects_refusals);
         if let Some(overhead) = protection.datagram_overhead().filter(|_| datagrams.is_some()) {
             node.set_max_datagram_bytes(clock.now(), self.max_datagram_bytes - overhead);
         }

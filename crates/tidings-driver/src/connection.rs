@@ -214,6 +214,11 @@ impl<'a> Connection<'a> {
         Some(self.stream).filter(|_| self.shared.protection.has_goodbyes())
     }
 
+    /// Returns the stream, which carries no more packets.
+    pub(crate) fn into_stream(self) -> Stream {
+        self.stream
+    }
+
     /// Receives the peer's next packet. Any data after it is an error, because the peers take turns.
     pub(crate) async fn receive(&mut self) -> Result<Bytes, Failure> {
         let packet = loop {

@@ -34,9 +34,11 @@ pub(crate) fn dial<R: Runtime>(shared: &Arc<Shared>, Dial { transmit, cut }: Dia
             shared.names.distrust(&transmit.to);
         }
         // How long the peer takes from here on says nothing of its health.
-        open.close(end);
-        if let Some(stream) = left {
-            future::or(shared.cancelled.wait(), linger::<R>(stream)).await;
+        let kept = open.close(end);
+        match (left, kept) {
+            (Some(stream), Some(kept)) => kept.hold::<R>(stream).await,
+            (Some(stream), None) => future::or(shared.cancelled.wait(), linger::<R>(stream)).await,
+            (None, _) => {}
         }
     };
     R::spawn(task.instrument(span));
@@ -57,19 +59,21 @@ pub(crate) fn accept<R: Runtime>(shared: &Arc<Shared>, stream: R::Stream, peer: 
     let task = async move {
         let mut left = None;
         let end = unless_cut(&open, accepted::<R>(&open, stream, &mut left)).await;
-        if let Some(stream) = left {
+        if let Some(stream) = left.take_if(|_| !open.is_kept.load(Ordering::Relaxed)) {
             // Once the core has ended the exchange, its place is free, and the connection must not stay.
             let ended = async {
                 open.cut.wait().await;
             };
             future::or(open.shared.cancelled.wait(), future::or(ended, linger::<R>(stream))).await;
         }
-        open.close(end);
+        if let Some((kept, stream)) = open.close(end).zip(left) {
+            kept.hold::<R>(stream).await;
+        }
     };
     R::spawn(task.instrument(span));
 }
 
-/// A stream on which the peer still has something to read or to say is put in `left`.
+/// A stream on which the peer still has something to read or to say, or that the node keeps, is put in `left`.
 async fn dialled<R: Runtime>(
     open: &Open,
     transmit: &Transmit,
@@ -140,7 +144,8 @@ async fn converse(
     let (shared, peer) = (&*open.shared, &open.address);
     loop {
         let packet = connection.receive().await?;
-        let reply = shared.with_node(|node, now| node.handle_packet(now, via, &packet, identity));
+        let (reply, is_kept) = shared
+            .with_node(|node, now| (node.handle_packet(now, via, &packet, identity), node.is_kept(open.exchange)));
         if let Some(reason) = &reply.rejected {
             shared.counters.packets_rejected.increment();
             match reason {
@@ -152,6 +157,11 @@ async fn converse(
         }
         if let Some(packet) = &reply.packet {
             connection.send(packet).await?;
+        }
+        if is_kept {
+            open.is_kept.store(true, Ordering::Relaxed);
+            *left = Some(connection.into_stream());
+            return Ok(None);
         }
         if reply.next == Next::Close {
             *left = connection.finish().await;
@@ -202,6 +212,32 @@ async fn unless_cut<T>(open: &Open, exchange: impl Future<Output = Result<T, Fai
     future::or(cancelled, future::or(aborted, async { Some(exchange.await) })).await
 }
 
+/// A connection that stays open after its exchange.
+struct Kept {
+    shared: Arc<Shared>,
+    exchange: ExchangeId,
+    cut: Arc<Cut>,
+}
+
+impl Kept {
+    /// Holds the stream until the peer closes it, the node has no more use for it, or the node stops.
+    async fn hold<R: Runtime>(self, mut stream: Stream) {
+        let held = async {
+            // A peer that sends anything ends it, too.
+            let ended = async { drop(stream.read(&mut [0]).await) };
+            let released = async {
+                self.cut.wait().await;
+            };
+            future::or(released, ended).await;
+            self.shared.close(self.exchange, Outcome::Done);
+            if self.shared.protection.has_goodbyes() {
+                linger::<R>(stream).await;
+            }
+        };
+        future::or(self.shared.cancelled.wait(), held).await;
+    }
+}
+
 /// An exchange that the node counts as open. It reports its end to the node exactly once, even if its task is
 /// dropped.
 struct Open {
@@ -210,6 +246,8 @@ struct Open {
     cut: Arc<Cut>,
     /// The connection to the dialled peer is established.
     is_connected: AtomicBool,
+    /// The connection outlives the exchange, and [`Kept`] reports its end.
+    is_kept: AtomicBool,
     direction: Direction,
     /// The address that was dialled, or from which the peer connected.
     address: Address,
@@ -229,6 +267,7 @@ impl Open {
             exchange,
             cut,
             is_connected: AtomicBool::new(direction == Direction::Accepted),
+            is_kept: AtomicBool::new(false),
             direction,
             address,
             opened: shared.clock.system_now(),
@@ -259,7 +298,7 @@ impl Open {
     }
 
     /// Records and logs the result. `None` means that the exchange was cancelled.
-    fn close(mut self, end: Option<Result<Option<Rejected>, Failure>>) {
+    fn close(mut self, end: Option<Result<Option<Rejected>, Failure>>) -> Option<Kept> {
         self.outcome = match &end {
             Some(Ok(None)) => (ExchangeOutcome::Completed, Outcome::Done),
             Some(Ok(Some(_))) => (ExchangeOutcome::Rejected, Outcome::Rejected),
@@ -290,6 +329,8 @@ impl Open {
             Some(Err(reason)) => debug!(%peer, %reason, "exchange failed"),
             None => debug!(%peer, "exchange cancelled"),
         }
+        let kept = || Kept { shared: Arc::clone(&self.shared), exchange: self.exchange, cut: Arc::clone(&self.cut) };
+        self.is_kept.load(Ordering::Relaxed).then(kept)
     }
 
     /// Logs that a live member cannot be reached. One that has crashed is dead before that.
@@ -347,7 +388,10 @@ impl Open {
 impl Drop for Open {
     fn drop(&mut self) {
         let (outcome, reason) = self.outcome;
-        let peer = self.shared.close(self.exchange, reason);
+        let peer = match self.is_kept.load(Ordering::Relaxed) {
+            true => self.shared.read(|node, _| node.exchange_peer(self.exchange).cloned()),
+            false => self.shared.close(self.exchange, reason),
+        };
         if self.direction == Direction::Dialled && reason != Outcome::Done {
             self.note_member();
         }

@@ -145,7 +145,13 @@ pub(crate) fn snapshot<'py>(py: Python<'py>, zero: Zero, snapshot: &Snapshot) ->
 
 fn evidence<'py>(py: Python<'py>, evidence: &Evidence) -> PyResult<Bound<'py, PyAny>> {
     let by = node_id(py, &evidence.detected_by)?;
-    class(py, "Evidence")?.call1((evidence.to_string(), evidence.silent_for, by, evidence.strength))
+    class(py, "Evidence")?.call1((
+        evidence.to_string(),
+        evidence.silent_for,
+        by,
+        evidence.strength,
+        evidence.port_refuses,
+    ))
 }
 
 pub(crate) fn event<'py>(py: Python<'py>, zero: Zero, event: &Event) -> PyResult<Bound<'py, PyAny>> {

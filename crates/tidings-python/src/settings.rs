@@ -28,6 +28,7 @@ pub(crate) struct Settings {
     pub(crate) tls_name: Option<String>,
     tls: Option<TlsFiles>,
     key_file: Option<PathBuf>,
+    detect_refusals: Option<bool>,
     remember_members: Option<PathBuf>,
     resolve_interval: Option<f64>,
     leave_timeout: Option<f64>,
@@ -104,6 +105,7 @@ impl Settings {
         let builder = set(builder, self.tls_name, Builder::tls_name);
         let builder = set(builder, self.tls.map(Tls::from), Builder::tls);
         let builder = set(builder, self.key_file, Builder::key_file);
+        let builder = set(builder, self.detect_refusals, Builder::detect_refusals);
         let builder = set(builder, self.remember_members, Builder::remember_members);
         let builder = set(builder, time("resolve_interval", self.resolve_interval)?, Builder::resolve_interval);
         let builder = set(builder, time("leave_timeout", self.leave_timeout)?, Builder::leave_timeout);

@@ -136,6 +136,7 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 
 async def main():
     async with tidings.Cluster("two", preset="local", seeds=[sys.argv[1]]) as two:
+        await two.wait_for_members(2, 60)
         two.set("is", "inside")
         await asyncio.Event().wait()
 

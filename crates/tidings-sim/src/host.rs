@@ -27,6 +27,18 @@ pub enum Process {
     Gone,
 }
 
+/// What turns connections to a running process away; see [`World::set_refuser`](crate::World::set_refuser).
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Refuser {
+    /// Refuses all connections, and lets datagrams pass: a proxy or a mesh, or a full backlog on Windows.
+    Proxy,
+    /// Ignores all connections, and lets datagrams pass: a full backlog on Linux.
+    FullBacklog,
+    /// Refuses the connections of these hosts, and drops their datagrams: a firewall, or a NAT without hairpinning.
+    Firewall(Vec<usize>),
+}
+
 /// What runs on a host.
 #[derive(Debug)]
 pub(crate) enum Program {
@@ -70,6 +82,7 @@ pub(crate) struct Host {
     pub(crate) timers_late_by: Duration,
     /// What stands behind each packet that it sends.
     pub(crate) adds: Bytes,
+    pub(crate) refuser: Option<Refuser>,
 }
 
 impl Host {
@@ -93,7 +106,13 @@ impl Host {
             delay: Duration::ZERO,
             timers_late_by: Duration::ZERO,
             adds: Bytes::new(),
+            refuser: None,
         }
+    }
+
+    /// Whether a firewall keeps that host out.
+    pub(crate) fn is_walled_from(&self, host: usize) -> bool {
+        matches!(&self.refuser, Some(Refuser::Firewall(hosts)) if hosts.contains(&host))
     }
 
     pub(crate) fn is_running(&self) -> bool {

@@ -6,6 +6,7 @@ use tidings_core::Instant;
 
 use crate::fault::{Fault, FaultKind, Generation};
 use crate::forgery::Forgery;
+use crate::host::Refuser;
 use crate::random::Random;
 use crate::world::Listens;
 
@@ -26,6 +27,8 @@ pub(crate) enum Action {
     Leave(usize),
     Move(usize),
     Undialable(usize),
+    Refuse(usize, Option<Refuser>),
+    BreakConnections(usize),
     Pause(usize),
     Resume(usize),
     Stall(usize, Duration),
@@ -60,6 +63,8 @@ impl Action {
             | Action::Leave(node)
             | Action::Move(node)
             | Action::Undialable(node)
+            | Action::Refuse(node, _)
+            | Action::BreakConnections(node)
             | Action::Pause(node)
             | Action::Resume(node)
             | Action::Stall(node, _)

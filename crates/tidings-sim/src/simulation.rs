@@ -4,6 +4,7 @@ mod days;
 mod guests;
 mod machines;
 mod post;
+mod refusals;
 mod users;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -134,6 +135,7 @@ impl<'a> Simulation<'a> {
         let mut random = Random::from_seed(scenario.seed);
         let mut world = World::new(random.below(u64::MAX), scenario.link);
         open_for_datagrams(&mut world, scenario);
+        world.detect_refusals(true);
         let checker = Checker::new(scenario, random.fork());
         let mut faults = random.fork();
         let mut measure = Measure::default();
@@ -149,6 +151,7 @@ impl<'a> Simulation<'a> {
             }
             plan.extend(actions);
         }
+        plan.extend(refusals::plan(scenario));
         plan.sort_by_key(|(at, _)| *at);
         for (at, action) in &mut plan {
             *at = (*at).max(scenario.starts_at(action.needs().min(scenario.nodes - 1)));

@@ -6,6 +6,7 @@ mod introduce;
 mod listeners;
 mod machine;
 mod record;
+mod refusal;
 mod user;
 
 use std::fmt;
@@ -78,6 +79,7 @@ pub struct World {
     /// The first packet that cost more than it may.
     too_dear: Option<invariants::Violation>,
     max_datagram_bytes: usize,
+    detects_refusals: bool,
 }
 
 /// The address of the node with this index.
@@ -110,6 +112,7 @@ impl World {
             responses: Vec::new(),
             too_dear: None,
             max_datagram_bytes: 0,
+            detects_refusals: false,
         }
     }
 

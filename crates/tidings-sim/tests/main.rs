@@ -20,6 +20,7 @@ mod messages;
 mod moves;
 mod one_way;
 mod presets;
+mod refusals;
 mod regressions;
 mod released;
 mod replay;

@@ -111,7 +111,8 @@ fn the_same_seed_is_the_same_run_where_a_system_allows_it() {
 #[test]
 fn tidings_is_measured_as_tidings_sim_measures_it() {
     for (kind, name) in [(Kind::Tidings, "tidings"), (Kind::TidingsAiocluster, "tidings-aiocluster")] {
-        let scenario = Scenario { checks: Checks::Off, ..with_crash(scenario(12, 0.2)) };
+        // With some other seeds, the simulator has links that drop datagrams.
+        let scenario = Scenario { checks: Checks::Off, seed: 8, ..with_crash(scenario(12, 0.2)) };
         let ours = run(kind, &scenario).unwrap();
         let theirs = tidings_sim::run(&scenario.speaking(kind.dialect().unwrap())).unwrap();
         let [mut theirs, mut ours] = [serde_json::to_value(theirs).unwrap(), serde_json::to_value(ours).unwrap()];

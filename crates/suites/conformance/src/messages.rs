@@ -5,7 +5,7 @@ use std::time::Duration;
 use tidings_driver::Runtime;
 use tidings_driver::core::{Dialect, MessageError, MessageKind, NodeId};
 
-use crate::wait::{PATIENCE, soon};
+use crate::wait::{PATIENCE, soon, until};
 use crate::{node, pair, start, started};
 
 /// A message is acknowledged once it can be read there, however long it is.
@@ -22,10 +22,15 @@ pub async fn a_message_is_acknowledged_and_read<R: Runtime>() {
 
 /// All others get what is sent to all, and their answers come back until the time is over.
 pub async fn all_others_are_told_and_asked<R: Runtime>() {
-    let (first, second) = pair::<R>().await;
-    let third = start(node::<R>("third").seed(first.local_addr())).await;
+    // A broadcast is passed on only so often, and taken only from members that have proved who they are.
+    let node = |name| node::<R>(name).gossip_interval(Duration::from_millis(500));
+    let first = start(node("first")).await;
+    let second = start(node("second").seed(first.local_addr())).await;
+    let third = start(node("third").seed(first.local_addr())).await;
     for node in [&first, &second, &third] {
         node.wait_for_members(3, PATIENCE).await.expect("they see each other");
+        let answered = || node.snapshot().members.iter().filter(|member| member.contact.round_trip.is_some()).count();
+        until::<R>("both others have answered", || answered() == 2).await;
     }
     first.broadcast("to all").expect("it is short");
     for node in [&second, &third] {

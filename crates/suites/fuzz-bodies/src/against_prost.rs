@@ -110,6 +110,8 @@ fn plain_packet(packet: &mut PacketPb) {
 }
 
 fn plain_tidings(packet: &mut TidingsPacketPb) {
+    // A node reads this from the bytes, and any are valid.
+    packet.refusing.clear();
     let Some(message) = &mut packet.tidings else { return };
     let ranges = message.ranges.iter_mut().flat_map(|range| &mut range.entries);
     message.own.iter_mut().chain(&mut message.rumours).chain(ranges).for_each(plain_entry);

@@ -22,6 +22,8 @@ pub(crate) enum Purpose {
     Relay { target: NodeHash, asked_by: NodeHash },
     /// To ask another, who is dialled, to find out whether a case lives.
     Ask { helper: NodeHash, target: NodeHash },
+    /// To keep a connection to the member that this node watches.
+    Keep(NodeHash),
     /// To bring what the user sends to this node.
     Deliver(NodeHash),
     /// To ask a node itself for its short key-values, for longer messages do not arrive here.
@@ -44,7 +46,11 @@ impl Purpose {
     /// The node that is dialled, where it was chosen and not its address.
     pub(crate) fn dialled(self) -> Option<NodeHash> {
         match self {
-            Purpose::Round(hash) | Purpose::News(hash) | Purpose::Probe(hash) | Purpose::Fetch(hash) => Some(hash),
+            Purpose::Round(hash)
+            | Purpose::News(hash)
+            | Purpose::Probe(hash)
+            | Purpose::Fetch(hash)
+            | Purpose::Keep(hash) => Some(hash),
             Purpose::Relay { target, .. } => Some(target),
             Purpose::Ask { helper, .. } => Some(helper),
             _ => None,
@@ -53,7 +59,10 @@ impl Purpose {
 
     /// Whether both sides say so little, nearly always, that datagrams can carry it.
     pub(crate) fn is_brief(self) -> bool {
-        matches!(self, Purpose::Round(_) | Purpose::News(_) | Purpose::Ask { .. } | Purpose::Report { .. })
+        matches!(
+            self,
+            Purpose::Round(_) | Purpose::News(_) | Purpose::Probe(_) | Purpose::Ask { .. } | Purpose::Report { .. }
+        )
     }
 
     /// Whether a late answer is taken all the same.

@@ -37,6 +37,16 @@ impl Peer {
         *failure = Some(Failure { outcome, at: now, consecutive_failures: before.saturating_add(1) });
     }
 
+    /// Whether the last dial failed.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.aside().is_some_and(|aside| aside.failure.is_some())
+    }
+
+    /// When its port refused the last dial, if it did.
+    pub(crate) fn refused_at(&self) -> Option<Instant> {
+        self.aside()?.failure.filter(|failure| failure.outcome == Outcome::Refused).map(|failure| failure.at)
+    }
+
     /// It is live from now on: that it did not answer before says nothing.
     pub(super) fn forget_failure(&mut self) {
         self.clear_aside(|aside| aside.failure = None);

@@ -68,7 +68,7 @@ impl World {
     /// Another node says that this one has been silent for four seconds.
     fn is_accused(&mut self, id: &NodeId) {
         let silent_since = LastSeen::at(self.now - Duration::from_secs(4));
-        let by = Accuser { id: &crate::testing::id("b", 1), strength: None, is_lone: false };
+        let by = Accuser { id: &crate::testing::id("b", 1), strength: None, is_lone: false, port_refuses: false };
         let (members, mut env) = self.env();
         let Some(account) = members.get(id).map(Peer::account) else { return };
         let accusation = Some(Accusation::new(account.incarnation, silent_since, LastSeen::at(env.now)));

@@ -19,12 +19,20 @@ impl Members {
         self.change(env, position, |id, peer, env| {
             let was_accused = peer.account().standing().is_some();
             peer.merge(env, told);
+            if was_accused && by.is_some_and(|by| by.port_refuses) {
+                peer.aside_mut().evidence.iter_mut().for_each(|evidence| evidence.port_refuses = true);
+            }
             // Where another run has taken its name, users hear of that once it is known here, or this one is found dead.
             let account = peer.account();
             let accusation = account.standing().filter(|_| !was_accused && !account.is_replaced());
             let Some((accusation, by)) = accusation.zip(by) else { return };
             let silent_for = accusation.silent_since.silence(env.now);
-            let evidence = Evidence { silent_for, detected_by: by.id.clone(), strength: by.strength };
+            let evidence = Evidence {
+                silent_for,
+                detected_by: by.id.clone(),
+                strength: by.strength,
+                port_refuses: by.port_refuses,
+            };
             let was_live = peer.shown() == Liveness::Live;
             peer.aside_mut().evidence = Some(evidence.clone());
             if was_live {

@@ -152,7 +152,9 @@ impl Node {
         while let Some(exchange) = self.datagrams.next_silent(at.now) {
             if let Some(Moved { number, transmit }) = self.datagrams.give_up(exchange) {
                 let to = transmit.to.clone();
-                let connection = self.connect(at, exchange, transmit, false);
+                // Probes come in batches, and one that another has overtaken is ignored. That says nothing of the path.
+                let is_probe = matches!(self.exchanges.purpose(exchange), Some(Purpose::Probe(_)));
+                let connection = self.connect(at, exchange, transmit, false).filter(|_| !is_probe);
                 connection.into_iter().for_each(|exchange| self.datagrams.redial(exchange, number, to.clone()));
             }
         }

@@ -18,7 +18,8 @@ impl Node {
             return;
         }
         let version = self.knowledge.own.mark_left(at.now);
-        self.farewell = Some(Farewell::new(at.now, version, &self.knowledge.config));
+        let watcher = self.tidings.as_ref().and_then(|tidings| tidings.watcher(&self.knowledge));
+        self.farewell = Some(Farewell::new(at.now, version, &self.knowledge.config).first_to(watcher));
         self.follow_and_dial();
         self.dial_for_farewell(at);
         self.finish_farewell();

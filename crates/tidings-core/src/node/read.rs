@@ -162,7 +162,7 @@ impl Node {
     /// [`Node::handle_closed`].
     #[must_use]
     pub fn exchange_peer(&self, exchange: ExchangeId) -> Option<&NodeId> {
-        self.exchanges.peer(exchange)
+        self.exchanges.peer(exchange).or_else(|| self.kept.peer(exchange))
     }
 
     fn as_member(&self, now: Instant) -> Member {

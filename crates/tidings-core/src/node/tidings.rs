@@ -19,7 +19,7 @@ use crate::members::{self, Word};
 use crate::snapshot::Liveness;
 use crate::time::Moment;
 use crate::wire::DecodeError;
-use crate::wire::tidings::{Kind, Message, Named, decode_known, hash_of};
+use crate::wire::tidings::{Kind, Message, Named, Refusing, decode_known, hash_of};
 
 pub(super) type Taken = Result<(Option<Bytes>, Next), (Option<Bytes>, Rejected)>;
 
@@ -190,7 +190,7 @@ impl Node {
             self.exchanges.wait_for(via, stage);
             return Ok((asked, Next::Read));
         };
-        self.take_message_of(at, via, stage, &id, &message, peer)
+        self.take_message_of(at, via, stage, &id, (&message, Refusing::of(packet)), peer)
     }
 
     fn take_message_of(
@@ -199,7 +199,7 @@ impl Node {
         via: Via,
         stage: Stage,
         id: &NodeId,
-        message: &Message,
+        (message, refusing): (&Message, Refusing<'_>),
         peer: &PeerIdentity,
     ) -> Taken {
         let is_certified = self.identify(at, id, peer).map_err(|rejected| (None, rejected))?;
@@ -225,7 +225,7 @@ impl Node {
         let proof = self.admit(to.as_ref(), id, is_certified).map_err(|rejected| (None, rejected))?;
         to.iter().for_each(|to| self.dials.answered_again(to));
         self.introduce(via, id);
-        let from = From { id, hash, proof, lived, slack, transit };
+        let from = From { id, hash, proof, lived, slack, transit, refusing };
         let claimant = Claimant { id, proof: from.proof, written: from.lived, transit: from.transit };
         let claim = DialectClaim { changes: message.dialect_changes, aiocluster_heard_ms: None };
         if self.hear_claim(at, claimant, Some(claim)) {
@@ -244,7 +244,9 @@ impl Node {
             Via::Accepted(_) => tidings.reply(knowledge, at, from, message),
             Via::Dialled(_) => tidings.go_on(knowledge, at, from, message, (answered, is_announced)),
         };
-        let answer = answer.map(|answer| tidings.packet(knowledge, answer));
+        let is_kept = !reads_on && self.keep(via, id, message, answered);
+        let answer = answer.map(|answer| Message { more: answer.more || is_kept, ..answer }).zip(self.tidings.as_mut());
+        let answer = answer.map(|(answer, tidings)| tidings.packet(&mut self.knowledge, answer));
         if !message.messages.is_empty() || !message.broadcasts.is_empty() {
             self.let_prove_itself(at, via, id);
         }

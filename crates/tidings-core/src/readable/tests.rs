@@ -70,7 +70,7 @@ fn settings_that_a_file_leaves_out_have_their_defaults_and_unknown_ones_are_refu
 #[test]
 fn events_read_back_and_are_named_as_they_name_themselves() {
     let (node, other) = (id("a", 1), id("a", 2));
-    let evidence = Evidence { silent_for: Duration::from_millis(8_200), detected_by: one(), strength: Some(6.5) };
+    let evidence = Evidence::new(Duration::from_millis(8_200), one(), Some(6.5));
     let new =
         VersionedValue { value: Arc::from("v"), version: 3, status: ValueStatus::DeleteAfterTtl, changed_at: secs(4) };
     let kinds = [
@@ -116,7 +116,7 @@ fn elsewhere_values_are_their_parts() {
     assert_eq!(bytes(&address), bytes(&("h", 300_u16)));
     assert_eq!(bytes(&id("a", 5)), bytes(&("a", 5_u64, Address::new("a", 7000), None::<String>)));
     assert_eq!(bytes(&Instant::from_nanos(900)), bytes(&900_u64));
-    let evidence = Evidence { silent_for: Duration::new(2, 7), detected_by: id("a", 1), strength: None };
+    let evidence = Evidence::new(Duration::new(2, 7), id("a", 1), None);
     assert_eq!(bytes(&evidence), bytes(&(2_u64, 7_u32, id("a", 1), None::<f64>)));
     let config = config("a");
     let encoded = bytes(&config);

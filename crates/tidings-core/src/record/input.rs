@@ -147,6 +147,11 @@ pub enum Input<'a> {
         #[serde(serialize_with = "as_bytes")]
         datagram: &'a [u8],
     },
+    /// [`Node::detect_refusals`].
+    DetectRefusals {
+        /// Whether it does.
+        is_on: bool,
+    },
 }
 
 fn as_bytes<S: Serializer>(bytes: &&[u8], serializer: S) -> Result<S::Ok, S::Error> {
@@ -186,6 +191,7 @@ impl Input<'_> {
             Input::EndQuery { query } => Answer::from(&node.end_query(now, *query)),
             Input::SetMaxDatagramBytes { bytes } => Answer::from(&node.set_max_datagram_bytes(now, *bytes)),
             Input::Datagram { from, datagram } => Answer::from(&node.handle_datagram(now, *from, datagram)),
+            Input::DetectRefusals { is_on } => Answer::from(&node.detect_refusals(now, *is_on)),
         };
         (answer, None)
     }
@@ -225,6 +231,7 @@ impl fmt::Display for Input<'_> {
             Input::Receive => f.write_str("take a message out of the inbox"),
             Input::SetMaxDatagramBytes { bytes } => write!(f, "use datagrams of up to {bytes} bytes"),
             Input::Datagram { from, datagram } => write!(f, "a datagram of {} bytes comes from {from}", datagram.len()),
+            Input::DetectRefusals { is_on } => write!(f, "detect refusals: {is_on}"),
             Input::EndQuery { .. } => f.write_str("wait for no more answers to a query"),
         }
     }

@@ -39,6 +39,7 @@
 
 mod error;
 mod file;
+mod format_2;
 mod input;
 mod output;
 mod recording;
@@ -297,6 +298,11 @@ impl Recorder {
     /// See [`Node::set_max_datagram_bytes`].
     pub fn set_max_datagram_bytes(&mut self, now: Instant, bytes: usize) {
         self.step(now, || Input::SetMaxDatagramBytes { bytes }, |node| node.set_max_datagram_bytes(now, bytes));
+    }
+
+    /// See [`Node::detect_refusals`].
+    pub fn detect_refusals(&mut self, now: Instant, is_on: bool) {
+        self.step(now, || Input::DetectRefusals { is_on }, |node| node.detect_refusals(now, is_on));
     }
 
     /// See [`Node::handle_datagram`].

@@ -113,6 +113,7 @@ impl Net {
         first.end_query(now, query);
         assert_eq!(first.receive(now), None);
         first.set_max_datagram_bytes(now, 1_200);
+        first.detect_refusals(now, true);
         assert_eq!(first.handle_datagram(now, (LOCALHOST, 7_000).into(), b"no datagram of ours"), None);
         first.set_seeds(alloc::vec![id("c", 1).gossip_advertise_addr().clone(), Address::new("nobody", 1)]).unwrap();
         self.run(12);
@@ -205,7 +206,7 @@ fn each_input_and_output_is_read_as_it_was() {
         net.take(&mut bytes);
 
         let mut recording = Recording::new(&bytes).unwrap();
-        let mut kinds = [false; 23];
+        let mut kinds = [false; 24];
         while let Some(step) = recording.next_step().unwrap() {
             kinds[match &step.input {
                 Input::Accept { from } => {
@@ -276,6 +277,10 @@ fn each_input_and_output_is_read_as_it_was() {
                     assert_eq!((*from, *datagram), ((LOCALHOST, 7_000).into(), &b"no datagram of ours"[..]));
                     22
                 }
+                Input::DetectRefusals { is_on } => {
+                    assert!(is_on);
+                    23
+                }
                 Input::Write { batch } => {
                     assert_eq!(batch.len(), 2);
                     assert!(matches!(step.output.as_ref().unwrap().answer, Answer::Version(Ok(Some(_)))));
@@ -289,7 +294,7 @@ fn each_input_and_output_is_read_as_it_was() {
             }] = true;
             assert!(step.output.is_some());
         }
-        assert_eq!(kinds, [true; 23]);
+        assert_eq!(kinds, [true; 24]);
     }
 }
 

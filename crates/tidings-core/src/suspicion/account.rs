@@ -41,6 +41,8 @@ pub(crate) struct Accuser<'a> {
     pub(crate) strength: Option<f64>,
     /// It is this node, which nobody answers. Others are not told of the accusation.
     pub(crate) is_lone: bool,
+    /// The accused node's port refuses connections.
+    pub(crate) port_refuses: bool,
 }
 
 impl Account {

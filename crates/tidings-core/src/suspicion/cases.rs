@@ -323,6 +323,12 @@ impl Cases {
         Some(Complete { start, failed_at, evidence, is_lone: is_lone && live > 2 && !(case.is_missing && is_called) })
     }
 
+    /// What is known of a case so far, for an accuser with other evidence.
+    pub(crate) fn so_far(&self, who: u64) -> Option<Complete> {
+        let Case { start, failed_at, evidence, .. } = *self.open.get(&who)?;
+        Some(Complete { start, failed_at, evidence, is_lone: false })
+    }
+
     /// Ends a case, whatever came of it. True: its failure counts in the share of those that fail.
     pub(crate) fn close(&mut self, who: u64) -> bool {
         let Some(case) = self.open.remove(&who) else { return false };
@@ -421,10 +427,24 @@ impl Cases {
                 self.verdicts.set(who, later);
                 continue;
             }
-            self.suspicions.get_mut(&who).into_iter().for_each(|suspicion| suspicion.decided = Some(due));
+            self.decide(who, due);
             return Some(who);
         }
         None
+    }
+
+    /// Whether a suspect may be declared dead before its time: the accusation is fresh, and nothing calls for patience.
+    pub(crate) fn may_hurry(&self, now: Instant, who: u64, config: &Config) -> bool {
+        self.suspicions.get(&who).is_some_and(|suspicion| {
+            let is_fresh = suspicion.failed_at.silence(now) < config.detection.suspicion_time;
+            is_fresh && suspicion.decided.is_none() && self.patience(now, who, suspicion.is_lone) == 1
+        })
+    }
+
+    /// A suspect is dead from then on.
+    pub(crate) fn decide(&mut self, who: u64, at: Instant) {
+        self.verdicts.cancel(&who);
+        self.suspicions.get_mut(&who).into_iter().for_each(|suspicion| suspicion.decided = Some(at));
     }
 
     /// The next case whose batch of probes is due.
@@ -473,7 +493,7 @@ fn instant_of(sent: Instant) -> u64 {
 
 /// From an accusation to the verdict: rumours of a refutation miss a node now and then, so a regular exchange of its own has to
 /// lie between.
-fn time_to_refute(config: &Config) -> Duration {
+pub(crate) fn time_to_refute(config: &Config) -> Duration {
     FLOOR.max(config.gossip_interval * 3 / 2)
 }
 

@@ -11,7 +11,7 @@ mod window;
 
 pub(crate) use account::{Account, Accusation, Accuser};
 pub(crate) use attention::Attention;
-pub(crate) use cases::Cases;
+pub(crate) use cases::{BATCH, Cases, time_to_refute};
 pub(crate) use clock::ActiveClock;
 pub(crate) use coverage::DigestCoverage;
 pub(crate) use health::LocalHealth;

@@ -78,6 +78,7 @@ mod tests {
                 getrandom::fill(&mut random)?;
                 Ok(random)
             },
+            reloading: std::sync::Mutex::default(),
             current: RwLock::new(Keys::new(keys.split(' ').map(entry).collect()).into()),
         }
     }

@@ -15,7 +15,7 @@ mod sealed;
 
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 use futures_io::{AsyncRead, AsyncWrite};
 use futures_lite::io::BufReader;
@@ -57,6 +57,8 @@ pub(crate) struct Keyring {
     cluster_id: String,
     random: RandomSeed,
     current: RwLock<Arc<Keys>>,
+    /// Held during a reload, so that the keys in use are those that were published last.
+    reloading: Mutex<()>,
 }
 
 /// [`Runtime::random_seed`](crate::Runtime::random_seed).
@@ -66,7 +68,7 @@ impl Keyring {
     /// Reads the key file.
     pub(crate) fn new(path: PathBuf, cluster_id: String, random: RandomSeed) -> Result<Keyring, KeyError> {
         let current = RwLock::new(Arc::new(file::read(&path)?));
-        Ok(Keyring { path, cluster_id, random, current })
+        Ok(Keyring { path, cluster_id, random, current, reloading: Mutex::default() })
     }
 
     /// What the node publishes of its keys.
@@ -87,6 +89,7 @@ impl Keyring {
     /// Reads the file again, for new connections, and publishes the ids of the keys. After an error, the old keys stay in
     /// use.
     pub(crate) fn reload(&self, shared: &Shared) -> Result<(), KeyError> {
+        let _alone = self.reloading.lock().unwrap_or_else(PoisonError::into_inner);
         let keys = file::read(&self.path)?;
         let members = shared.read(|node, _| {
             let others = node.live_nodes().into_iter().filter(|id| id != node.id());

@@ -121,6 +121,7 @@ class Evidence:
     silent_for: timedelta
     detected_by: NodeId
     strength: float | None
+    port_refuses: bool
 
     def __str__(self) -> str:
         return self.text

@@ -76,6 +76,8 @@ impl Simulation<'_> {
                     self.world.route(id.gossip_advertise_addr().clone(), &[]);
                 }
             }
+            Action::Refuse(index, refuser) => self.world.set_refuser(index, refuser),
+            Action::BreakConnections(index) => self.world.break_connections(index),
             Action::Pause(index) => self.world.pause(index),
             Action::Resume(index) => self.world.resume(index),
             Action::Stall(index, duration) => {

@@ -35,17 +35,8 @@ impl World {
         self.max_datagram_bytes = max_bytes;
     }
 
-    /// Lets the node that has just started on a host use datagrams.
-    pub(super) fn open_for_datagrams(&mut self, index: usize) {
-        let (max_bytes, now) = (self.max_datagram_bytes, self.local_now(index));
-        if max_bytes > 0
-            && let Some(node) = self.hosts[index].node_mut()
-        {
-            node.set_max_datagram_bytes(now, max_bytes);
-        }
-    }
-
     pub(super) fn post(&mut self, from: usize, Datagram { to, payload, .. }: Datagram) {
+        let is_answer = matches!(to, Recipient::Source(_));
         let to = match to {
             Recipient::Node(address) => self.listeners.at(&address, &mut self.random),
             // Each host sends from a port that is its index.
@@ -57,7 +48,8 @@ impl World {
         }
         let payload = self.dress(from, payload);
         self.count_sent(from, payload.len());
-        let fate = match self.network.carries_datagrams(from, to) {
+        let is_let_in = is_answer || !self.hosts[to].is_walled_from(from);
+        let fate = match is_let_in && self.network.carries_datagrams(from, to) {
             true => self.network.carry(self.hosts[from].passes(self.now), from, to, payload.len()),
             false => Delivery::Lost,
         };

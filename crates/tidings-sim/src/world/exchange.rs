@@ -7,7 +7,7 @@ use tidings_core::{ExchangeId, Next, Outcome, PeerIdentity, Via, invariants};
 
 use super::World;
 use crate::connection::{ConnectionId, Dial, Side};
-use crate::host::{Process, Program};
+use crate::host::{Process, Program, Refuser};
 use crate::link::Delivery;
 use crate::queue::{Arrival, Copy, SimEvent};
 use crate::trace::Note;
@@ -32,7 +32,11 @@ impl World {
         let is_answered = match self.hosts[to].process {
             Process::Gone => return None,
             Process::Crashed => false,
-            Process::Running | Process::Paused => true,
+            Process::Running | Process::Paused => match self.hosts[to].refuser {
+                Some(Refuser::FullBacklog) => return None,
+                Some(Refuser::Proxy) => false,
+                _ => !self.hosts[to].is_walled_from(from),
+            },
         };
         if is_answered {
             connection.end_mut(Side::Acceptor).is_open = true;
@@ -104,9 +108,9 @@ impl World {
     fn send_packet(&mut self, id: ConnectionId, side: Side, packet: Bytes) {
         let Some(connection) = self.connections.get_mut(id) else { return };
         let (from, to) = (connection.end(side).node, connection.end(side.other()).node);
+        let packet = self.hosts[from].forge(packet);
         let adds = &self.hosts[from].adds;
         let packet = if adds.is_empty() { packet } else { Bytes::from([&packet[..], &adds[..]].concat()) };
-        let packet = self.hosts[from].forge(packet);
         self.count_sent(from, packet.len());
         let Some(connection) = self.connections.get_mut(id) else { return };
         let end = connection.end_mut(side);

@@ -42,9 +42,21 @@ impl World {
         self.listeners.add(address, index, listens);
         let program = Program::Node(Box::new(Recorder::new(node)));
         self.hosts.push(Host::new(self.now, program, advertised.unwrap_or_else(|| ip(index))));
-        self.open_for_datagrams(index);
+        self.equip(index);
         self.drain(index);
         Ok(index)
+    }
+
+    /// Tells the node that has just started on a host what it may use.
+    fn equip(&mut self, index: usize) {
+        let now = self.local_now(index);
+        let Some(node) = self.hosts[index].node_mut() else { return };
+        if self.max_datagram_bytes > 0 {
+            node.set_max_datagram_bytes(now, self.max_datagram_bytes);
+        }
+        if self.detects_refusals {
+            node.detect_refusals(now, true);
+        }
     }
 
     /// Starts a stranger on a new host at the address in its id, and returns its index.
@@ -162,7 +174,7 @@ impl World {
         host.run += 1;
         host.clock = Clock::started_at(self.now);
         self.trace.note(self.now, index, Note::Started { generation });
-        self.open_for_datagrams(index);
+        self.equip(index);
         self.drain(index);
         Ok(())
     }
@@ -239,8 +251,8 @@ impl World {
         }
     }
 
-    /// Ends all cuts, partitions, stalls, delays, pauses and lies, and corrects the speed of all clocks. Crashed processes
-    /// stay down.
+    /// Ends all cuts, partitions, stalls, delays, pauses, refusals and lies, and corrects the speed of all clocks.
+    /// Crashed processes stay down.
     pub fn heal(&mut self, links: LinkConfig) {
         self.network.configure(links);
         self.network.heal();
@@ -249,6 +261,7 @@ impl World {
             self.hosts[index].delay = Duration::ZERO;
             self.hosts[index].timers_late_by = Duration::ZERO;
             self.hosts[index].forged = None;
+            self.hosts[index].refuser = None;
             self.skew_clock(index, 0);
             self.resume(index);
         }

@@ -28,6 +28,7 @@ fn builder(settings: &Settings) -> Builder {
         .key_values(settings.key_values.iter().cloned())
         .transport(settings.transport)
         .max_datagram_bytes(settings.max_datagram_bytes)
+        .detect_refusals(settings.detects_refusals)
         .resolve_interval(settings.resolve_interval)
         .leave_timeout(settings.leave_timeout)
         .shutdown_timeout(settings.shutdown_timeout)

@@ -133,6 +133,9 @@ fn for_people(event: &Event) -> Result<String, serde_json::Error> {
     if let (Some(silent_for), Some(by)) = (data.silent_for, &data.detected_by) {
         line.push_str(&format!("; silent for {silent_for:.1} s, reported by {}", visible(by)));
     }
+    if data.port_refuses == Some(true) {
+        line.push_str("; its port refuses connections");
+    }
     if let Some(refused) = &data.refused {
         line.push_str(&format!("; refused to {}", visible(&refused.address)));
         line.push_str(
@@ -179,6 +182,7 @@ struct Data {
     other: Option<Other>,
     silent_for: Option<f64>,
     detected_by: Option<String>,
+    port_refuses: Option<bool>,
 }
 
 /// Who went by the name of another.

@@ -7,8 +7,8 @@ use tidings_sim::{Random, Scenario, Traffic, Workload, World};
 use super::{Change, GENERATION, News, System, Values, index_of_id};
 use crate::links::Deliveries;
 
-/// The drivers' default.
-const MAX_DATAGRAM_BYTES: usize = 1_200;
+/// As in the simulator: what fits 1,200 bytes when it is encrypted.
+const MAX_DATAGRAM_BYTES: usize = 1_160;
 
 #[derive(Debug)]
 pub(super) struct Tidings {
@@ -22,6 +22,7 @@ impl Tidings {
     pub(super) fn new(scenario: Scenario, mut random: Random) -> Tidings {
         let mut world = World::new(random.below(u64::MAX), scenario.link);
         world.set_max_datagram_bytes(MAX_DATAGRAM_BYTES);
+        world.detect_refusals(true);
         Tidings { scenario, world, values: Values::default(), news: Vec::new() }
     }
 

@@ -10,9 +10,10 @@ use crate::members::Peer;
 use crate::snapshot::Liveness;
 use crate::suspicion::{Account, Accusation, Accuser};
 use crate::time::{Instant, LastSeen, Moment};
-use crate::wire::tidings::{NodeHash, Report};
+use crate::wire::tidings::{NodeHash, ProbeOutcome, Report};
 
 use super::exchange::Drawn;
+use super::refusals::Refusals;
 use super::round::NEVER;
 use super::{Dial, From, Tidings, Undelivered};
 
@@ -22,6 +23,9 @@ const MANY_OF: usize = 8;
 
 /// The budget of probes is for so long.
 const BUDGET_PERIOD: Duration = Duration::from_secs(1);
+
+/// A case of refusals lasts for two rounds, but has to be complete before it is given up.
+const LONGEST_REFUSED: Duration = Duration::from_secs(10);
 
 /// More of them are not kept.
 const MOST_UNDELIVERED: usize = 64;
@@ -83,6 +87,9 @@ impl Tidings {
                 return;
             }
         }
+        if let (Purpose::Probe(hash) | Purpose::Keep(hash), Some(Outcome::Refused)) = (purpose, outcome) {
+            self.refused(knowledge, at, hash, sent);
+        }
         if matches!(purpose, Purpose::Round(_) | Purpose::News(_)) {
             self.unanswered = self.unanswered.saturating_add(1);
         }
@@ -138,8 +145,15 @@ impl Tidings {
 
     /// A node did not answer what was sent to it then, and is a case unless it was seen since. `is_counted`: this was one of the
     /// exchanges that measure the links.
-    fn open_case(&mut self, knowledge: &mut Knowledge, at: Moment, hash: NodeHash, sent: Instant, is_counted: bool) {
-        let peer = self.table.id_of(hash).and_then(|id| knowledge.members.get(id));
+    pub(super) fn open_case(
+        &mut self,
+        knowledge: &mut Knowledge,
+        at: Moment,
+        hash: NodeHash,
+        sent: Instant,
+        is_counted: bool,
+    ) {
+        let peer = self.peer(knowledge, hash);
         let Some(seen) = peer.map(|peer| peer.pulse.last_seen()) else { return };
         // Whoever can dial nobody learns from its callers who has ended.
         if self.one_way.is_unheeded(at.now, knowledge.config.gossip_interval) {
@@ -180,7 +194,7 @@ impl Tidings {
     pub(crate) fn reach(&self, knowledge: &Knowledge, then: Instant) -> (usize, usize) {
         let live = self.known_live(knowledge).saturating_sub(1);
         let was_live = |who: &u64| {
-            let peer = self.table.id_of(NodeHash(*who)).and_then(|id| knowledge.members.get(id));
+            let peer = self.peer(knowledge, NodeHash(*who));
             peer.is_some_and(|peer| peer.was_live() && peer.liveness() == Liveness::Dead && peer.since() >= then)
         };
         let lost = self.cases.dead().filter(was_live).count();
@@ -196,6 +210,7 @@ impl Tidings {
     /// This process was stopped from then until now.
     pub(crate) fn woke(&mut self, knowledge: &Knowledge, at: Moment, stopped_at: Instant) {
         self.cases.wake(at.now);
+        self.refusals = Refusals::default();
         if at.now >= stopped_at + knowledge.config.failure_detector.dead_node_grace_period {
             self.stopped_at = Some(stopped_at);
             for (id, _) in knowledge.members.iter() {
@@ -209,7 +224,13 @@ impl Tidings {
         let live = self.known_live(knowledge);
         let is_called = self.one_way.is_called(at.now, knowledge.config.gossip_interval);
         let complete = self.cases.complete(at.now, hash.0, live, is_called, &knowledge.config);
-        let Some(complete) = complete else { return };
+        let port_refuses = self.is_refused_by(knowledge, hash);
+        // Refusals take no time, so they add up before a member that lives has had its turn to call.
+        let least =
+            if port_refuses { (knowledge.config.gossip_interval * 2).min(LONGEST_REFUSED) } else { Duration::ZERO };
+        let complete = complete.filter(|complete| complete.failed_at >= complete.start + least);
+        let verdict_at = self.early_verdict_at(knowledge, at, hash);
+        let Some(complete) = verdict_at.and_then(|_| self.cases.so_far(hash.0)).or(complete) else { return };
         self.is_isolated |= complete.is_lone && !is_called;
         knowledge.stats.accusations += 1;
         let Some(id) = self.table.id_of(hash).cloned() else { return };
@@ -218,16 +239,17 @@ impl Tidings {
         let silent_since = self.silent_since(knowledge, hash, complete.start);
         let failed_at = LastSeen::at(complete.failed_at);
         let accusation = Some(Accusation::new(known.incarnation, silent_since, failed_at));
-        let by = Accuser { id: &own, strength: Some(complete.evidence), is_lone: complete.is_lone };
+        let by = Accuser { id: &own, strength: Some(complete.evidence), is_lone: complete.is_lone, port_refuses };
         self.hear_account(knowledge, at, (hash, &id), Account { accusation, ..known }, Some(by));
         self.cases.close(hash.0);
+        verdict_at.into_iter().for_each(|due| self.await_call(hash, due));
     }
 
     /// Since when a node is silent that did not answer what was sent then. If this node heard from it a round before, since
     /// that: whoever has heard from it later says so. A longer time ago, it may have called many others since.
     fn silent_since(&self, knowledge: &Knowledge, hash: NodeHash, sent: Instant) -> LastSeen {
         let round = knowledge.config.gossip_interval * 3 / 2;
-        let seen = self.table.id_of(hash).and_then(|id| knowledge.members.get(id)).map(|peer| peer.pulse.last_seen());
+        let seen = self.peer(knowledge, hash).map(|peer| peer.pulse.last_seen());
         let seen = seen.filter(|seen| seen.plus(round) >= LastSeen::at(sent));
         LastSeen::at(sent).min(seen.unwrap_or(LastSeen::at(sent)))
     }
@@ -258,6 +280,7 @@ impl Tidings {
                 };
                 self.ask_about(knowledge, at, hash, helper);
             }
+            self.ask_to_confirm(knowledge, at, hash);
         }
     }
 
@@ -332,19 +355,21 @@ impl Tidings {
         knowledge: &mut Knowledge,
         at: Moment,
         from: From<'_>,
-        target: NodeHash,
-        is_alive: bool,
-        age_ms: u64,
+        Report { target, outcome }: Report,
+        has_dialled: bool,
     ) {
         let Some(id) = self.table.id_of(target).cloned() else { return };
-        let when = from.instant(age_ms);
-        if is_alive {
-            self.cases.answered(at.now, from.hash.0);
-            return self.hear_alive(knowledge, at, (target, &id), when);
-        }
-        // It failed when it was sent, and that was not later than this node hears of it.
         self.cases.answered(at.now, from.hash.0);
-        let sent = LastSeen::at(at.now).instant() - Duration::from_millis(age_ms);
+        let sent = match outcome {
+            ProbeOutcome::Alive { age_ms } => {
+                return self.hear_alive(knowledge, at, (target, &id), from.instant(age_ms));
+            }
+            // It failed when it was sent, and that was not later than this node hears of it.
+            ProbeOutcome::Failed { age_ms } => LastSeen::at(at.now).instant() - Duration::from_millis(age_ms),
+        };
+        if has_dialled && from.refusing.contains(target) {
+            self.refusals.confirm(target, from.hash, sent);
+        }
         self.cases.fail(target.0, sent, from.hash.0);
         self.look_into(knowledge, at, target);
     }

@@ -17,7 +17,7 @@ use crate::settings::Settings;
 use crate::state::LEFT_KEY;
 use crate::time::Moment;
 use crate::wire::aiocluster::size::{Sizes, delta_len_of};
-use crate::wire::tidings::{Entry, Kind, Message, Named, NodeHash, Packet, ProbeOutcome, encode, entry_len};
+use crate::wire::tidings::{Entry, Kind, Message, Named, NodeHash, Packet, encode_with, entry_len};
 
 use super::hear::Heard;
 use super::messages::longest_message;
@@ -63,10 +63,11 @@ impl Tidings {
         let tells_settings = is_introduced || message.counter.is_multiple_of(TELLS_SETTINGS);
         let settings = if tells_settings { knowledge.settings } else { Settings::default() };
         let mut packet = Packet { cluster_id, message: Message { settings, ..message } };
-        let mut bytes = encode(&packet);
+        let refusing = self.refusing(knowledge, &packet.message);
+        let mut bytes = encode_with(&packet, &refusing);
         // Lists are made to fit, each by itself; a large value may leave no room for the others.
         while bytes.len() > knowledge.config.max_payload_size && shorten(&mut packet.message) {
-            bytes = encode(&packet);
+            bytes = encode_with(&packet, &refusing);
         }
         let stats = &mut knowledge.stats;
         stats.bytes_sent += bytes.len() as u64;
@@ -84,7 +85,7 @@ impl Tidings {
         void_after: Duration,
     ) -> Bytes {
         let kind = match purpose {
-            Purpose::Probe(_) | Purpose::Relay { .. } => Kind::Probe,
+            Purpose::Probe(_) | Purpose::Relay { .. } | Purpose::Keep(_) => Kind::Probe,
             _ => Kind::Open,
         };
         if matches!(purpose, Purpose::Probe(_) | Purpose::Relay { .. } | Purpose::Ask { .. }) {
@@ -101,6 +102,7 @@ impl Tidings {
             Purpose::Report { target, is_alive, at: then, .. } => {
                 message.report = Some(Tidings::report_of(target, is_alive, then, at.now));
             }
+            Purpose::Keep(_) => message.more = true,
             Purpose::Fetch(owner) => self.ask_for_short(knowledge, at, owner, &mut message),
             // The goodbye is the last of the own key-values. The others would leave no room for it.
             Purpose::Farewell { version } => self.rumours.add_keys(self.own, version.saturating_sub(1)),
@@ -245,6 +247,7 @@ impl Tidings {
         self.note_agreement(message);
         if knowledge.members.is_live(from.id) {
             self.one_way.called(at.now, from.hash, knowledge.config.gossip_interval);
+            self.refusals.called(at.now, from.hash);
             self.is_isolated = false;
         }
         if message.kind == Kind::Open {
@@ -293,7 +296,10 @@ impl Tidings {
             let differs = message.fingerprint != answer.fingerprint;
             self.tell_news(knowledge, at, &mut answer, &message.rumours, (true, most), |_| differs);
         }
-        let reads_on = message.more || !answer.sums.is_empty() || answer.next.is_some();
+        // An opening message may be a second old. If its sender cannot be dialled, only a reply shows that it lives now.
+        let is_unreached = knowledge.members.get(from.id).is_some_and(|peer| peer.has_failed());
+        answer.more = knowledge.detects_refusals && (is_unreached || self.cases.is_about(from.hash.0));
+        let reads_on = message.more || answer.more || !answer.sums.is_empty() || answer.next.is_some();
         Step { message: Some(answer), reads_on }
     }
 
@@ -356,7 +362,8 @@ impl Tidings {
             self.give(knowledge, at, message, &mut more);
             return Step { message: Some(more), reads_on: false };
         }
-        if was_announced && message.kind == Kind::Answer {
+        let is_wanted = message.more && !matches!(answered, Some(Purpose::Keep(_)));
+        if (was_announced || is_wanted) && message.kind == Kind::Answer {
             let is_brief = matches!(answered, Some(Purpose::Ask { .. } | Purpose::Report { .. }));
             let most = room_for_news(is_brief);
             self.tell_news(knowledge, at, &mut more, &message.rumours, (true, most), |_| false);
@@ -402,7 +409,8 @@ impl Tidings {
         if message.fingerprint == self.table.fingerprint() {
             // Whoever said that there is more may have lied. Where it is true, somebody's table differs.
             self.lacking.retain(|_, lacking| lacking.is_sure);
-            let is_dead = |hash: NodeHash| self.cases.is_dead(hash.0);
+            // An early verdict has to reach those who wait for it, however many know it already.
+            let is_dead = |hash: NodeHash| self.cases.is_dead(hash.0) && !self.refusals.is_urgent();
             self.rumours.known_elsewhere(at.now, rumours::times(self.table.live()), is_dead);
             knowledge.own_is_confirmed(at, knowledge.own.state().max_version());
         }
@@ -415,12 +423,8 @@ impl Tidings {
         if let Some(target) = message.ask {
             heard.report = self.relay(knowledge, at, target, from.hash);
         }
-        if let Some(report) = &message.report {
-            let age_ms = match report.outcome {
-                ProbeOutcome::Alive { age_ms } | ProbeOutcome::Failed { age_ms } => age_ms,
-            };
-            let is_alive = matches!(report.outcome, ProbeOutcome::Alive { .. });
-            self.hear_report_of_probe(knowledge, at, from, report.target, is_alive, age_ms);
+        if let Some(report) = message.report {
+            self.hear_report_of_probe(knowledge, at, from, report, message.kind == Kind::Open);
         }
         heard.receipt = self.hear_messages(knowledge, at, from, message);
         self.follow(knowledge, at, true);

@@ -185,7 +185,9 @@ impl Tidings {
             self.spread(at, hash, false, true);
         }
         self.follow_account(knowledge, at, hash, peer, by);
-        if unanswered >= UNANSWERED && !self.cases.is_about(hash.0) {
+        let refused_at = peer.refused_at().filter(|_| knowledge.detects_refusals && !self.one_way.is_vain(hash));
+        let was_refused = refused_at.is_some_and(|then| peer.pulse.last_seen() > LastSeen::at(then));
+        if (unanswered >= UNANSWERED || was_refused) && !self.cases.is_about(hash.0) {
             // It lives, and cannot be dialled, or could not until now.
             let failures = self.one_way.cannot_dial(hash);
             self.discount(knowledge, id, failures);
@@ -287,9 +289,11 @@ impl Tidings {
             Status::Replaced { silent_ms } => Account { replaced: Some(incarnation), ..accused(silent_ms, silent_ms) },
             Status::Left { .. } => Account { incarnation, ..known },
         };
-        let by =
-            (told.accusation != known.accusation).then_some(Accuser { id: from.id, strength: None, is_lone: false });
-        self.hear_account(knowledge, at, (hash, &id), told, by);
+        let by = Accuser { id: from.id, strength: None, is_lone: false, port_refuses: from.refusing.contains(hash) };
+        self.hear_account(knowledge, at, (hash, &id), told, (told.accusation != known.accusation).then_some(by));
+        if by.port_refuses && incarnation >= known.incarnation {
+            self.hear_of_refusal(knowledge, at, (hash, &id), entry.status);
+        }
         let is_behind = knowledge.members.get(&id).is_some_and(|peer| peer.complete_version < entry.max_version);
         if is_behind && !is_news && self.refused_version(knowledge, at, hash).is_none() {
             heard.wants.push(hash);
@@ -357,7 +361,8 @@ impl Tidings {
             let Some((before, peer)) = before.zip(knowledge.members.get(id)) else { continue };
             let has_advanced = peer.complete_version > before;
             let hash = hash_of(&knowledge.cluster_id, id);
-            if has_advanced && is_news && !asked_for.contains(&hash) {
+            // A farewell is news however it came: whoever misses it finds the member dead.
+            if has_advanced && (peer.is_leaving() || is_news && !asked_for.contains(&hash)) {
                 self.rumours.add_keys(hash, before);
                 self.throttle.hurry(at.now);
             }

@@ -22,6 +22,7 @@ mod messages;
 mod one_way;
 mod pace;
 mod reconcile;
+mod refusals;
 mod round;
 mod rumours;
 mod service;
@@ -40,11 +41,12 @@ use crate::members::Peer;
 use crate::snapshot::Liveness;
 use crate::suspicion::{Accuser, Cases};
 use crate::time::{Instant, LastSeen, Moment};
-use crate::wire::tidings::{Entry, Named, NodeHash, Report, Status, hash_of};
+use crate::wire::tidings::{Entry, Named, NodeHash, Refusing, Report, Status, hash_of};
 
 pub(crate) use exchange::Step;
 use one_way::OneWay;
 use pace::Pace;
+use refusals::Refusals;
 use rumours::Rumours;
 use service::Service;
 use short::Lacking;
@@ -63,6 +65,7 @@ pub(crate) struct Tidings {
     table: Table,
     rumours: Rumours,
     cases: Cases,
+    refusals: Refusals,
     pace: Pace,
     /// The own key-values up to this version, and the tombstones up to that one, were told.
     told_own: (u64, u64),
@@ -144,6 +147,8 @@ pub(crate) struct From<'a> {
     pub(crate) slack: Duration,
     /// What it says was so at `lived` or later, but for this.
     pub(crate) transit: Duration,
+    /// Whose ports refuse connections, by what it says.
+    pub(crate) refusing: Refusing<'a>,
 }
 
 impl From<'_> {
@@ -191,7 +196,10 @@ impl Tidings {
 
     /// When there is something to do, besides the rounds.
     pub(crate) fn next_due(&self) -> Option<Instant> {
-        [self.throttle.due(), self.cases.next_due(), self.table.next_due()].into_iter().flatten().min()
+        [self.throttle.due(), self.cases.next_due(), self.refusals.next_due(), self.table.next_due()]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// The node of this hash, this one too.
@@ -199,9 +207,14 @@ impl Tidings {
         if hash == self.own { Some(&knowledge.config.node_id) } else { self.table.id_of(hash) }
     }
 
+    /// The member of this hash.
+    fn peer<'a>(&self, knowledge: &'a Knowledge, hash: NodeHash) -> Option<&'a Peer> {
+        knowledge.members.get(self.table.id_of(hash)?)
+    }
+
     /// The counter of the last message that a run of a node has sent here; `None`: it has sent none.
     pub(crate) fn last_counter(&self, knowledge: &Knowledge, hash: NodeHash, run: Run) -> Option<u64> {
-        let peer = knowledge.members.get(self.table.id_of(hash)?)?;
+        let peer = self.peer(knowledge, hash)?;
         let counter = peer.pulse.heartbeat();
         (peer.run() == Some(run) && counter > 0).then_some(counter)
     }
@@ -274,6 +287,7 @@ impl Tidings {
                 self.table.remove(hash);
                 self.cases.forget(hash.0);
                 self.one_way.forget(hash);
+                self.refusals.forget(hash);
                 if let Some(former) = knowledge.members.former(id).filter(|_| is_told) {
                     self.tell_of_replaced(at, hash, id, former);
                 }
@@ -342,7 +356,9 @@ impl Tidings {
         let seen_ms = millis(peer.silence(at.now));
         let accusation = peer.account().standing().filter(|_| peer.was_live() && !self.cases.is_lone(hash.0));
         let ages = accusation.map(|accusation| {
-            (millis(accusation.silent_since.silence(at.now)), millis(accusation.failed_at.silence(at.now)))
+            // A silence that began after the failure would make a newer accusation of it, which a refutation misses.
+            let silent_since = accusation.silent_since.min(accusation.failed_at);
+            (millis(silent_since.silence(at.now)), millis(accusation.failed_at.silence(at.now)))
         });
         let status = match (ages, peer.liveness()) {
             (_, Liveness::Left) => Status::Left { seen_ms },
@@ -412,12 +428,14 @@ impl Tidings {
         peer: &Peer,
         by: Option<Accuser<'_>>,
     ) {
-        if peer.liveness() == Liveness::Left {
-            return self.cases.forget(hash.0);
-        }
         let account = (&peer.account(), peer.liveness() == Liveness::Dead);
-        if self.cases.follow(at.now, hash.0, account, by, &knowledge.config) {
+        if peer.liveness() == Liveness::Left {
+            self.cases.forget(hash.0);
+        } else if self.cases.follow(at.now, hash.0, account, by, &knowledge.config) {
             self.spread(at, hash, false, true);
+        }
+        if !self.cases.is_suspected(hash.0) {
+            self.refusals.forget(hash);
         }
     }
 
@@ -446,8 +464,8 @@ impl Tidings {
 
     /// Whether there is something to say that the opening of an exchange cannot carry, and that follows the answer.
     pub(crate) fn has_more(&self, purpose: Purpose) -> bool {
-        use Purpose::{Deliver, Fetch, Probe, Relay};
-        let is_followed = !matches!(purpose, Probe(_) | Relay { .. } | Deliver(_) | Fetch(_));
+        use Purpose::{Deliver, Fetch, Keep, Probe, Relay};
+        let is_followed = !matches!(purpose, Probe(_) | Relay { .. } | Deliver(_) | Fetch(_) | Keep(_));
         is_followed && (self.rumours.aged() > 0 || self.cases.suspects_len() > 0)
     }
 

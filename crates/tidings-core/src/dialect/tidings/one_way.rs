@@ -149,6 +149,11 @@ impl OneWay {
         self.callers.get(&hash).is_some_and(|caller| caller.vain >= VAIN)
     }
 
+    /// Whether this node cannot dial that one, and is called by it in each round.
+    pub(super) fn is_awaited(&self, hash: NodeHash) -> bool {
+        self.callers.get(&hash).is_some_and(|caller| caller.vain >= VAIN && caller.is_expected && caller.calls > 0)
+    }
+
     /// Those that this node cannot dial.
     pub(super) fn vain(&self) -> impl Iterator<Item = NodeHash> {
         self.callers.iter().filter(|(_, caller)| caller.vain >= VAIN).map(|(hash, _)| *hash)

@@ -68,6 +68,7 @@ impl Tidings {
     ) -> bool {
         self.service.begin_round();
         self.one_way.begin_round();
+        self.refusals.expire(at.now, knowledge.config.detection.suspicion_time);
         self.agreed = self.agreed.saturating_add(1);
         self.maintain(knowledge, at);
         self.look_for_missing(knowledge, at);
@@ -102,7 +103,7 @@ impl Tidings {
 
     /// Whether this node asks the next member in each round. While many join at once, some member would be asked by one that knows
     /// few others, again and again.
-    fn is_settled(&self, knowledge: &Knowledge) -> bool {
+    pub(crate) fn is_settled(&self, knowledge: &Knowledge) -> bool {
         self.agreed >= QUIET_ROUNDS || knowledge.first_rounds >= FIRST_FULL_ROUNDS
     }
 
@@ -202,7 +203,7 @@ impl Tidings {
         let expected = if self.is_settled(knowledge) { self.expected_callers(knowledge) } else { Vec::new() };
         self.one_way.expect(at.now, &expected);
         for Missing { hash, called_at, is_long } in self.one_way.missing(at.now, interval) {
-            let peer = self.table.id_of(hash).and_then(|id| knowledge.members.get(id));
+            let peer = self.peer(knowledge, hash);
             let Some(peer) = peer.filter(|peer| peer.liveness() == Liveness::Live) else { continue };
             let seen = peer.pulse.last_seen();
             // It called others until its end, but not for whole rounds without calling here.
@@ -248,12 +249,27 @@ impl Tidings {
         answering.nth(skipped)
     }
 
+    /// The member that this node calls in each round, and that keeps a connection to it.
+    pub(crate) fn watcher(&self, knowledge: &Knowledge) -> Option<NodeId> {
+        self.next_behind(knowledge, self.own, 0).filter(|_| knowledge.detects_refusals).map(|(_, id)| id)
+    }
+
+    /// The member whose watcher this node is.
+    pub(crate) fn watched(&self, knowledge: &Knowledge) -> Option<Drawn> {
+        let mut before = self.table.some_before(self.own, MOST_LOOKED_AT).take_while(|_| knowledge.detects_refusals);
+        let is_live = |id| knowledge.members.get(id).is_some_and(|peer| is_wanted(&knowledge.config, id, peer));
+        before.find(|(_, id)| is_live(id)).map(|(hash, id)| (hash, id.clone()))
+    }
+
     /// Passes news on.
     fn tell_at_once(&mut self, knowledge: &mut Knowledge, at: Moment) {
         self.throttle.told(at.now);
         let mut drawn: Vec<NodeHash> = Vec::new();
-        for _ in 0..NEWS_TO {
-            let Some((hash, id)) = self.draw_live(knowledge, &drawn, NEVER) else { break };
+        // Random draws miss a node in twenty, which then waits for its next round. The next member is never missed.
+        let is_urgent = self.refusals.is_urgent();
+        let mut next = if is_urgent { self.next_behind(knowledge, self.own, 0) } else { None };
+        for _ in 0..NEWS_TO + usize::from(is_urgent) {
+            let Some((hash, id)) = next.take().or_else(|| self.draw_live(knowledge, &drawn, NEVER)) else { break };
             drawn.push(hash);
             let to = id.gossip_advertise_addr().clone();
             self.dials.push_back(Dial { to, purpose: Purpose::News(hash) });
@@ -264,6 +280,7 @@ impl Tidings {
     pub(crate) fn wake(&mut self, knowledge: &mut Knowledge, at: Moment) {
         self.probe(knowledge, at);
         self.judge(knowledge, at);
+        self.judge_refusing(knowledge, at);
         while let Some(id) = self.table.next_faded(at.now) {
             self.look_at(knowledge, at, &id);
         }

@@ -105,7 +105,7 @@ impl World {
             2 => Account { accusation, replaced: Some(known.incarnation), ..known },
             _ => Account { accusation, ..known },
         };
-        let by = Accuser { id: own, strength: None, is_lone: false };
+        let by = Accuser { id: own, strength: None, is_lone: false, port_refuses: false };
         let at = Moment { now: self.now, active: self.now };
         tidings.hear_account(knowledge, at, (hash, &id("x", 1)), told, (what > 1).then_some(by));
     }
@@ -167,7 +167,15 @@ impl World {
         let lived = asked_at[usize::from(!is_to_dialler)];
         let transit = if opens { LONGEST_TRANSIT } else { Duration::ZERO };
         let proof = if is_to_dialler { Proof::Address } else { Proof::Presence };
-        let from_sender = From { id: &sender, hash: message.sender, proof, lived, slack: Duration::ZERO, transit };
+        let from_sender = From {
+            id: &sender,
+            hash: message.sender,
+            proof,
+            lived,
+            slack: Duration::ZERO,
+            transit,
+            refusing: Refusing::default(),
+        };
         let Party { knowledge, tidings, .. } = &mut self.parties[to];
         let Step { message: reply, reads_on } = match (opens, is_to_dialler) {
             (true, _) => tidings.answer(knowledge, at, from_sender, &message),

@@ -6,7 +6,7 @@ use crate::exchange::Outcome;
 use crate::snapshot::Contact;
 
 fn evidence() -> Evidence {
-    Evidence { silent_for: Duration::from_secs(8), detected_by: id("a", 1), strength: Some(6.1) }
+    Evidence::new(Duration::from_secs(8), id("a", 1), Some(6.1))
 }
 
 fn peer() -> Peer {

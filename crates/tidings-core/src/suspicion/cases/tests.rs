@@ -45,7 +45,7 @@ impl Suspect {
     fn is_accused(&mut self, now: u64, (since, failed): (u64, u64), is_lone: bool) -> bool {
         let accusation = Some(Accusation::new(self.account.incarnation, lived(since), lived(failed)));
         self.account.merge(Account { accusation, ..self.account });
-        let by = Accuser { id: &crate::testing::id("b", 1), strength: None, is_lone };
+        let by = Accuser { id: &crate::testing::id("b", 1), strength: None, is_lone, port_refuses: false };
         self.cases.follow(at(now), X, (&self.account, false), Some(by), &self.config)
     }
 

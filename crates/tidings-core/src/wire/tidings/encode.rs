@@ -8,17 +8,23 @@ use crate::id::encoded::{put_nested, put_optional, put_string, put_uint, put_var
 use crate::wire::aiocluster::encode::Writer;
 use crate::wire::aiocluster::size::delta_len_of;
 use crate::wire::tidings::{
-    Broadcast, Entry, Kind, Message, Named, NodeHash, Packet, ProbeOutcome, Range, Receipt, Refusal, Report, Status,
-    UserMessage, tag,
+    Broadcast, Entry, Kind, Message, Named, NodeHash, Packet, ProbeOutcome, Range, Receipt, Refusal, Refusing, Report,
+    Status, UserMessage, tag,
 };
 
 /// Encodes a packet, without the length prefix used on streams.
 #[must_use]
 pub fn encode(packet: &Packet) -> Bytes {
+    encode_with(packet, &[])
+}
+
+/// The same, with the nodes whose ports refuse connections.
+pub(crate) fn encode_with(packet: &Packet, refusing: &[NodeHash]) -> Bytes {
     let body = message(&packet.message);
-    let mut out = Vec::with_capacity(body.len() + packet.cluster_id.len() + 12);
+    let mut out = Vec::with_capacity(body.len() + packet.cluster_id.len() + 16 + 8 * refusing.len());
     put_string(&mut out, tag::CLUSTER_ID, packet.cluster_id.as_bytes());
     nested(&mut out, tag::TIDINGS, &body);
+    Refusing::put(&mut out, refusing);
     Bytes::from(out)
 }
 

@@ -18,14 +18,16 @@ use crate::settings::Settings;
 mod decode;
 mod encode;
 mod hash;
+mod refusing;
 mod tag;
 
 pub use decode::{Decoded, decode};
 pub(crate) use decode::{decode_known, holds_message, signature};
 pub use encode::encode;
-pub(crate) use encode::entry_len;
+pub(crate) use encode::{encode_with, entry_len};
 pub(crate) use hash::Mixer;
 pub use hash::{NodeHash, hash_of};
+pub(crate) use refusing::Refusing;
 
 /// The revision of this dialect's rules that is followed here.
 pub(crate) const REVISION: u32 = 1;
@@ -101,7 +103,8 @@ pub struct Message {
     pub cursor: Option<NodeHash>,
     /// The sender's table continues after this hash.
     pub next: Option<NodeHash>,
-    /// Whether the sender has more to send after the answer.
+    /// Whether the sender has more to send after the answer. In an answer: whether it wants a reply. In a probe and its
+    /// answer: whether it keeps the connection open.
     pub more: bool,
     /// The sender's settings. Included when it introduces itself, and occasionally.
     pub settings: Settings,

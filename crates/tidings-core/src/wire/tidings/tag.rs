@@ -2,6 +2,7 @@
 
 pub(super) const CLUSTER_ID: u32 = 1;
 pub(super) const TIDINGS: u32 = 110;
+pub(super) const REFUSING: u32 = 111;
 
 pub(super) mod message {
     pub(crate) const KIND: u32 = 1;

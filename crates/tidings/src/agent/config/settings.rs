@@ -19,6 +19,7 @@ pub(crate) struct Settings {
     pub(crate) seeds: Vec<Address>,
     pub(crate) transport: Transport,
     pub(crate) max_datagram_bytes: usize,
+    pub(crate) detects_refusals: bool,
     /// `None`: the cluster has no key.
     pub(crate) key_file: Option<PathBuf>,
     pub(crate) key_values: Vec<(String, String)>,
@@ -112,6 +113,7 @@ impl Default for Settings {
             seeds: Vec::new(),
             transport: Transport::Auto,
             max_datagram_bytes: 1_200,
+            detects_refusals: true,
             key_file: None,
             key_values: Vec::new(),
             protocol: Config::new(NodeId::new("", 0, listen.clone())),

@@ -283,6 +283,7 @@ fn describe<'a>(
         let mut data = member_json(node, at_ms);
         data["silent_for"] = seconds(evidence.silent_for).into();
         data["detected_by"] = evidence.detected_by.name().into();
+        data["port_refuses"] = evidence.port_refuses.into();
         Some((node, None, data))
     };
     let (node, key, data) = match kind {

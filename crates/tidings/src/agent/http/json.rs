@@ -82,6 +82,7 @@ struct EvidenceJson<'a> {
     detected_by: &'a str,
     /// Null where another node found it out.
     strength: Option<f64>,
+    port_refuses: bool,
 }
 
 /// Why dialling it comes to nothing.
@@ -154,6 +155,7 @@ fn describe<'a, K>(
             silent_for: seconds(evidence.silent_for),
             detected_by: evidence.detected_by.name(),
             strength: evidence.strength,
+            port_refuses: evidence.port_refuses,
         }),
         heard_from: member.contact.heard_from.as_ref().map(NodeId::name),
         round_trip: member.contact.round_trip.map(|time| time.as_secs_f64()),

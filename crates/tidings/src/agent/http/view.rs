@@ -1,6 +1,6 @@
 //! A snapshot of the cluster with explanations, as shown to users.
 
-use tidings_tokio::{Liveness, Member, Seed, Snapshot};
+use tidings_tokio::{Liveness, Member, Outcome, Seed, Snapshot};
 
 use super::api::ClusterApi;
 use super::warnings::{Warning, notices, warnings};
@@ -25,6 +25,7 @@ impl View {
         let failure = member.contact.failure;
         let teller =
             member.evidence.as_ref().map(|evidence| &evidence.detected_by).filter(|by| **by != self.snapshot.self_id);
+        let port_refuses = member.evidence.as_ref().is_some_and(|evidence| evidence.port_refuses);
         match member.liveness {
             _ if member.id == self.snapshot.self_id => None,
             Liveness::Live => {
@@ -33,6 +34,13 @@ impl View {
             }
             Liveness::Left => Some("said goodbye".to_string()),
             Liveness::Suspect | Liveness::Dead => Some(match (failure, teller) {
+                // Scripts look for the outcome of this agent's own dial, so that stays at the beginning.
+                (Some(failure), _) if port_refuses && failure.outcome == Outcome::Refused => {
+                    format!("{}: its port refuses connections", failure.outcome)
+                }
+                (None, Some(teller)) if port_refuses => {
+                    format!("its port refuses connections, reported by {}", teller.name())
+                }
                 (Some(failure), _) => failure.outcome.to_string(),
                 (None, Some(teller)) => format!("silent, reported by {}", teller.name()),
                 (None, None) => "silent".to_string(),

@@ -1,22 +1,22 @@
 //! Agents on loopback, each at an address of its own.
 
+use std::io::{BufRead as _, BufReader};
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, id};
+use std::sync::mpsc::Sender;
+use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
-use serde_json::Value;
 use tidings_program::{Program, Running};
 
 use crate::linux::encryption::{Encryption, Secrets};
 use crate::linux::interrupt;
 
 const HTTP_TIMEOUT: Duration = Duration::from_secs(30);
-/// For a cluster to form, and for a death to be seen.
+/// For a cluster to form.
 const SOON: Duration = Duration::from_secs(120);
 const BETWEEN_LOOKS: Duration = Duration::from_millis(500);
-/// Before this nobody is asked about a death: the question would take processor time from who is to find it out.
-const SOONEST: Duration = Duration::from_secs(8);
 /// So many key-values each, of about 50 bytes.
 pub(super) const KEYS: usize = 10;
 
@@ -47,11 +47,6 @@ impl Agent {
 
     pub(super) fn process(&self) -> &Running {
         &self.process
-    }
-
-    pub(super) fn get(&self, path: &str) -> Result<Value> {
-        let text = self.text(path)?;
-        serde_json::from_str(&text).with_context(|| format!("{} answers {text}", self.name))
     }
 
     fn text(&self, path: &str) -> Result<String> {
@@ -89,13 +84,24 @@ impl Agent {
         }
     }
 
-    /// For how long it has taken that member for dead; `None`: it does not.
-    fn dead_for(&self, name: &str) -> Result<Option<Duration>> {
-        let seen = self.get("/v1/members")?;
-        let member = seen["members"].as_array().into_iter().flatten().find(|member| member["name"] == name);
-        let dead = member.filter(|member| member["state"] == "dead").and_then(|member| member["since"].as_f64());
-        Ok(dead.map(Duration::from_secs_f64))
+    /// Sends its events from now on, until it ends.
+    pub(super) fn follow(&self, to: Sender<Told>) -> Result<()> {
+        let response =
+            ureq::get(format!("http://{}/v1/events", self.http)).call().with_context(|| self.name.clone())?;
+        let lines = BufReader::new(response.into_body().into_reader()).lines().map_while(Result::ok);
+        thread::spawn(move || {
+            let mut codes = lines.filter_map(|line| Some(line.strip_prefix("event:")?.trim().to_owned()));
+            codes.try_for_each(|code| to.send(Told { code, at: Instant::now() }))
+        });
+        Ok(())
     }
+}
+
+/// An event, and when it arrived.
+#[derive(Debug)]
+pub(super) struct Told {
+    pub(super) code: String,
+    pub(super) at: Instant,
 }
 
 /// A cluster of agents. The first one is the others' seed.
@@ -126,33 +132,15 @@ impl<'a> Flock<'a> {
         &self.agents
     }
 
-    /// Kills the last agent but `nth`, gives how long each of the others took to declare it dead, and starts it again.
-    pub(super) fn kill(&mut self, nth: usize) -> Result<Vec<Duration>> {
-        let at = self.agents.len() - 1 - nth % (self.agents.len() - 1);
-        let victim = self.agents.remove(at);
-        let name = victim.name.clone();
-        // SIGKILL.
-        drop(victim);
-        let killed = Instant::now();
-        interrupt::sleep(SOONEST)?;
-        let took = self.agents.iter().map(|agent| {
-            loop {
-                let asked = Instant::now();
-                if let Some(since) = agent.dead_for(&name)? {
-                    return Ok((asked - killed).saturating_sub(since));
-                }
-                if killed.elapsed() > SOON {
-                    bail!("{} has not declared {name} dead within {SOON:?}", agent.name);
-                }
-                interrupt::sleep(BETWEEN_LOOKS)?;
-            }
-        });
-        let took = took.collect::<Result<Vec<_>>>()?;
+    /// Kills an agent with SIGKILL, starts it again after `down`, and waits until the cluster is whole.
+    pub(super) fn restart(&mut self, number: u8, down: Duration) -> Result<&Agent> {
+        let at = usize::from(number);
+        drop(self.agents.remove(at));
+        interrupt::sleep(down)?;
         let seed = self.agents.first().context("nobody is left")?.gossip.clone();
-        let agent = Agent::start(self.program, u8::try_from(at)?, Some(&seed), &mut self.secrets)?;
-        self.agents.insert(at, agent);
+        self.agents.insert(at, Agent::start(self.program, number, Some(&seed), &mut self.secrets)?);
         self.is_whole()?;
-        Ok(took)
+        Ok(&self.agents[at])
     }
 
     fn is_whole(&self) -> Result<()> {

@@ -3,9 +3,10 @@
 
 mod crowd;
 mod flock;
+mod kills;
 mod usage;
 
-use std::fmt::{self, Write as _};
+use std::fmt;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
@@ -20,8 +21,6 @@ use crate::linux::interrupt;
 
 /// How long a cluster lives before it is measured: what it said at its start has died away.
 const SETTLING: Duration = Duration::from_secs(20);
-/// So many agents of each cluster are killed, one after the other.
-const KILLS: usize = 3;
 /// How long one agent may take to learn all members of a crowd.
 const JOINING: Duration = Duration::from_secs(300);
 
@@ -31,6 +30,9 @@ pub(crate) struct Measurement {
     /// Clusters of so many agents
     #[arg(long, value_name = "N,N", value_delimiter = ',', value_parser = clap::value_parser!(u8).range(2..=100))]
     agents: Vec<u8>,
+    /// Kill and restart agents in clusters of so many
+    #[arg(long, value_name = "N,N", value_delimiter = ',', value_parser = clap::value_parser!(u8).range(2..=100))]
+    kills: Vec<u8>,
     /// What encrypts the connections of these clusters
     #[arg(long, value_name = "WITH,WITH", value_delimiter = ',', default_value = "none")]
     encryption: Vec<Encryption>,
@@ -42,9 +44,7 @@ pub(crate) struct Measurement {
     seconds: u16,
 }
 
-/// The results, as a table in Markdown.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Table(Vec<Row>);
+const HEAD: &str = "| cluster | sent | received | on the wire | CPU | memory |\n|---|---|---|---|---|---|";
 
 #[derive(Clone, Debug)]
 struct Row {
@@ -53,42 +53,40 @@ struct Row {
     usage: Vec<Usage>,
     /// What each puts on the wire; `None`: others send there, too.
     on_wire: Option<Wire>,
-    /// How long after the death of another each agent declared it dead, in order.
-    detection: Vec<Duration>,
 }
 
-/// Measures one after the other.
-pub(crate) fn measure(program: &Program, wanted: &Measurement) -> Result<Table> {
-    ensure!(!wanted.agents.is_empty() || wanted.crowd.is_some(), "nothing is to be measured; give --agents or --crowd");
+/// Measures one after the other, and returns tables in Markdown.
+pub(crate) fn measure(program: &Program, wanted: &Measurement) -> Result<String> {
     let time = Duration::from_secs(wanted.seconds.into());
-    let mut table = Table::default();
-    for &count in &wanted.agents {
-        for &encryption in &wanted.encryption {
-            table.0.push(flock(program, count, encryption, time).with_context(|| format!("{count} agents"))?);
+    let (mut quiet, mut killed) = (Vec::new(), Vec::new());
+    for &encryption in &wanted.encryption {
+        for &count in &wanted.agents {
+            quiet.push(flock(program, count, encryption, time).with_context(|| format!("{count} agents"))?.to_string());
+        }
+        for &count in &wanted.kills {
+            killed.push(kills::row(program, count, encryption).with_context(|| format!("{count} agents"))?);
         }
     }
     if let Some(count) = wanted.crowd {
-        table.0.push(among(program, count, time).with_context(|| format!("one agent among {count} members"))?);
+        quiet
+            .push(among(program, count, time).with_context(|| format!("one agent among {count} members"))?.to_string());
     }
-    Ok(table)
+    let tables = [(HEAD, quiet), (kills::HEAD, killed)].into_iter().filter(|(_, rows)| !rows.is_empty());
+    let tables: Vec<_> = tables.map(|(head, rows)| format!("{head}\n{}", rows.join("\n"))).collect();
+    ensure!(!tables.is_empty(), "nothing is to be measured; give --agents, --kills or --crowd");
+    Ok(tables.join("\n\n"))
 }
 
 fn flock(program: &Program, count: u8, encryption: Encryption, time: Duration) -> Result<Row> {
-    let mut flock = Flock::start(program, count, encryption)?;
+    let flock = Flock::start(program, count, encryption)?;
     interrupt::sleep(SETTLING)?;
     let (usage, on_wire) = usage::over(time, flock.agents())?;
-    let mut detection = Vec::new();
-    for victim in 0..KILLS {
-        detection.extend(flock.kill(victim)?);
-        interrupt::sleep(SETTLING)?;
-    }
-    detection.sort_unstable();
     let cluster = match encryption {
         Encryption::None => format!("{count} agents"),
         Encryption::Key => format!("{count} agents with a key"),
         Encryption::Tls => format!("{count} agents with TLS"),
     };
-    Ok(Row { cluster, usage, on_wire: Some(on_wire.of_one(count)), detection })
+    Ok(Row { cluster, usage, on_wire: Some(on_wire.of_one(count)) })
 }
 
 fn among(program: &Program, count: u16, time: Duration) -> Result<Row> {
@@ -101,16 +99,7 @@ fn among(program: &Program, count: u16, time: Duration) -> Result<Row> {
     let (usage, _) = usage::over(time, [&agent])?;
     // Whoever lost members on the way was not as quiet as it should be.
     agent.waits_for_live(usize::from(count) + 1, Duration::ZERO)?;
-    Ok(Row { cluster: format!("1 agent among {count} members"), usage, on_wire: None, detection: Vec::new() })
-}
-
-impl fmt::Display for Table {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(
-            "| cluster | sent | received | on the wire | CPU | memory | `kill -9` seen, median / last |\n|---|---|---|---|---|---|---|",
-        )?;
-        self.0.iter().try_for_each(|row| write!(f, "\n{row}"))
-    }
+    Ok(Row { cluster: format!("1 agent among {count} members"), usage, on_wire: None })
 }
 
 /// Medians over the agents.
@@ -121,18 +110,13 @@ impl fmt::Display for Row {
             all.sort_by(f64::total_cmp);
             all.get(all.len() / 2).copied().unwrap_or(f64::NAN)
         };
-        let mut seen = String::from("-");
-        if let (Some(middle), Some(last)) = (self.detection.get(self.detection.len() / 2), self.detection.last()) {
-            seen.clear();
-            write!(seen, "{:.1} / {:.1} s", middle.as_secs_f64(), last.as_secs_f64())?;
-        }
         let on_wire = self.on_wire.map_or_else(
             || "-".to_owned(),
             |Wire { bytes, packets, resets }| format!("{bytes:.0} B/s, {packets:.1} packets/s, {resets:.1} resets/s"),
         );
         write!(
             f,
-            "| {} | {:.0} B/s | {:.0} B/s | {on_wire} | {:.2} % of a core | {:.1} MB | {seen} |",
+            "| {} | {:.0} B/s | {:.0} B/s | {on_wire} | {:.2} % of a core | {:.1} MB |",
             self.cluster,
             median(|usage| usage.sent),
             median(|usage| usage.received),
@@ -149,16 +133,14 @@ mod tests {
     #[test]
     fn a_row_has_the_medians_of_all_agents() {
         let usage = |sent| Usage { sent, received: 2.0 * sent, cpu: 0.0125, memory: 16.5e6 };
-        let detection = [3_000, 4_100, 9_000].map(Duration::from_millis).to_vec();
         let row = Row {
             cluster: "3 agents".into(),
             usage: [300.0, 100.0, 200.0].map(usage).to_vec(),
             on_wire: Some(Wire { bytes: 1875.4, packets: 27.0, resets: 0.0 }),
-            detection,
         };
         assert_eq!(
             row.to_string(),
-            "| 3 agents | 200 B/s | 400 B/s | 1875 B/s, 27.0 packets/s, 0.0 resets/s | 1.25 % of a core | 16.5 MB | 4.1 / 9.0 s |"
+            "| 3 agents | 200 B/s | 400 B/s | 1875 B/s, 27.0 packets/s, 0.0 resets/s | 1.25 % of a core | 16.5 MB |"
         );
     }
 }

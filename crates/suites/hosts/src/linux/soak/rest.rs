@@ -11,6 +11,9 @@ use crate::linux::view::{Liveness, View};
 /// Agents publish the ids of their keys under this name.
 const KEY_IDS: &str = "cluster.key";
 
+/// Once a cluster has settled, each agent keeps a connection to one member, and one from another.
+const KEPT: f64 = 2.0;
+
 /// The most that an agent at rest may hold.
 #[derive(Debug)]
 pub(super) struct Rest(Reading);
@@ -23,7 +26,7 @@ impl Rest {
         Ok(Rest(Reading {
             megabytes: f64::INFINITY,
             threads: least(|reading| reading.threads),
-            sockets: least(|reading| reading.sockets),
+            sockets: least(|reading| reading.sockets) + KEPT,
             other_descriptors: least(|reading| reading.other_descriptors),
             members: readings.len() as f64,
             // They are compared one by one.

@@ -1,0 +1,63 @@
+//! Opens, accepts and ends the connections that are kept open.
+
+use super::Node;
+use crate::exchange::{ExchangeId, Purpose, Via};
+use crate::id::NodeId;
+use crate::kept::LIFETIME;
+use crate::time::{Instant, Moment};
+use crate::wire::tidings::{Kind, Message};
+
+impl Node {
+    /// Lets the node find killed processes sooner than silent hosts, in [`Dialect::Tidings`](crate::Dialect). Off until this
+    /// is called.
+    ///
+    /// The node then keeps up to four idle connections: their [`Reply`](crate::Reply) says to read on, and nothing comes for
+    /// minutes. Set no timeout of your own on them, and call [`Node::handle_closed`] as soon as one ends. Report
+    /// [`Outcome::Refused`](crate::Outcome::Refused) only if a host has refused the connection.
+    pub fn detect_refusals(&mut self, now: Instant, is_on: bool) {
+        self.moment(now);
+        self.knowledge.detects_refusals = is_on;
+    }
+
+    /// Whether this exchange is complete, and its connection stays open; see [`Node::detect_refusals`]. A shutdown need not
+    /// wait for it.
+    #[must_use]
+    pub fn is_kept(&self, exchange: ExchangeId) -> bool {
+        self.kept.peer(exchange).is_some()
+    }
+
+    /// Once a round: closes the connections that are of no more use, and dials the watched member if that is due.
+    pub(super) fn renew_kept(&mut self, at: Moment) {
+        let watched = self.tidings.as_ref().and_then(|tidings| tidings.watched(&self.knowledge));
+        let former = self.kept.watch(watched.as_ref().map(|(hash, _)| *hash));
+        for exchange in former.into_iter().chain(core::iter::from_fn(|| self.kept.next_expired(at.now))) {
+            self.exchanges.abort_idle(exchange, LIFETIME);
+        }
+        if let Some((hash, id)) = watched
+            && self.tidings.as_ref().is_some_and(|tidings| tidings.is_settled(&self.knowledge))
+            && self.kept.take_turn(at.now, self.knowledge.config.gossip_interval)
+        {
+            self.dial_message(at, id.gossip_advertise_addr().clone(), Purpose::Keep(hash));
+        }
+    }
+
+    /// Keeps the connection if this message asks for that, or agrees to it. `answered`: what it is the first answer to.
+    pub(super) fn keep(&mut self, via: Via, sender: &NodeId, message: &Message, answered: Option<Purpose>) -> bool {
+        if !(message.more && self.knowledge.detects_refusals && self.knowledge.members.is_live(sender)) {
+            return false;
+        }
+        let replaced = match via {
+            Via::Accepted(exchange) if message.kind == Kind::Probe && !self.datagrams.carry(exchange) => {
+                self.kept.keep_accepted(self.now, exchange, sender.clone())
+            }
+            Via::Dialled(exchange)
+                if answered == Some(Purpose::Keep(message.sender)) && self.kept.watches(message.sender) =>
+            {
+                self.kept.keep_dialled(self.now, exchange, sender.clone())
+            }
+            _ => return false,
+        };
+        replaced.into_iter().for_each(|exchange| self.exchanges.abort_idle(exchange, LIFETIME));
+        true
+    }
+}

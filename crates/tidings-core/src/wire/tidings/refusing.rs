@@ -1,0 +1,39 @@
+//! The list of nodes whose ports refuse connections. It stands beside the message, and older nodes skip it.
+
+use alloc::vec::Vec;
+
+use crate::id::encoded::put_nested;
+use crate::wire::reader::{Value, read_fields};
+use crate::wire::tidings::{NodeHash, tag};
+
+/// A packet names no more nodes than this. Any others are judged by their silence.
+const MOST: usize = 8;
+
+/// The list in one packet.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Refusing<'a>(&'a [u8]);
+
+impl<'a> Refusing<'a> {
+    /// Finds the list in a packet that has been decoded.
+    pub(crate) fn of(packet: &'a [u8]) -> Refusing<'a> {
+        let mut found = Refusing::default();
+        let _ = read_fields("TidingsPacketPb", packet, |tag, value| {
+            if let (tag::REFUSING, Value::Bytes(hashes)) = (tag, value) {
+                found = Refusing(hashes);
+            }
+            Ok(())
+        });
+        found
+    }
+
+    pub(crate) fn contains(self, node: NodeHash) -> bool {
+        self.0.chunks_exact(8).take(MOST).any(|hash| hash == node.0.to_le_bytes())
+    }
+
+    pub(super) fn put(packet: &mut Vec<u8>, nodes: &[NodeHash]) {
+        if !nodes.is_empty() {
+            put_nested(packet, tag::REFUSING, 8 * nodes.len().min(MOST));
+            nodes.iter().take(MOST).for_each(|node| packet.extend_from_slice(&node.0.to_le_bytes()));
+        }
+    }
+}

@@ -1,0 +1,34 @@
+//! Draws refusals by hosts that run. They follow from the seed, as links without datagrams do: a scenario cannot name them.
+
+use std::time::Duration;
+
+use tidings_core::{Dialect, Instant};
+
+use crate::host::Refuser;
+use crate::plan::Action;
+use crate::random::Random;
+use crate::scenario::Scenario;
+
+/// For one seed in four, up to three hosts refuse for a while, if the scenario has poor links and heals at its end.
+pub(super) fn plan(scenario: &Scenario) -> Vec<(Instant, Action)> {
+    let is_drawn = scenario.seed / 16 % 4 == 3 && scenario.heal && !scenario.is_clean();
+    if !is_drawn || scenario.protocol.dialect != Dialect::Tidings {
+        return Vec::new();
+    }
+    let mut random = Random::from_seed(scenario.seed.rotate_left(32));
+    let mut plan = Vec::new();
+    for _ in 0..=random.index(3) {
+        let (host, some) = (random.index(scenario.nodes), 1 + random.index(scenario.nodes));
+        let refuser = match random.index(4) {
+            0 => Refuser::Proxy,
+            1 => Refuser::FullBacklog,
+            2 => Refuser::Firewall((0..scenario.nodes).collect()),
+            _ => Refuser::Firewall(random.sample(scenario.nodes, some)),
+        };
+        let from = Instant::ZERO + random.duration(Duration::ZERO, scenario.duration);
+        plan.push((from, Action::Refuse(host, Some(refuser))));
+        plan.extend(random.chance(0.7).then_some((from, Action::BreakConnections(host))));
+        plan.push((from + random.duration(Duration::ZERO, scenario.duration / 2), Action::Refuse(host, None)));
+    }
+    plan
+}

@@ -1,0 +1,176 @@
+//! A killed process is found sooner than a silent host, and a member that lives is not killed by refusals.
+
+use std::time::Duration;
+
+use crate::common::*;
+use tidings_core::wire::tidings::hash_of;
+use tidings_core::{Address, Config, Dialect, EventKind};
+use tidings_sim::{ForgedStatus, Forgery, LinkConfig, Refuser, World, address};
+
+const VICTIM: usize = 1;
+
+/// A quiet cluster whose nodes have measured their links.
+fn settled(seed: u64, nodes: usize, loss: f64) -> World {
+    settled_with(seed, nodes, loss, |_, _, _| {})
+}
+
+fn settled_with(seed: u64, nodes: usize, loss: f64, change: impl Fn(usize, &mut World, &mut Config)) -> World {
+    let mut world = World::new(seed, LinkConfig { loss, ..LinkConfig::default() });
+    // The others have only connections, as with TLS.
+    world.set_max_datagram_bytes(if seed % 4 == 3 { 0 } else { 1_160 });
+    for index in 0..nodes {
+        let mut config = Config { dialect: Some(Dialect::Tidings), seeds: vec![address(0)], ..config(index, 1) };
+        world.detect_refusals(true);
+        change(index, &mut world, &mut config);
+        world.add(config).expect("a valid config");
+    }
+    world.run_until(secs(60) + Duration::from_millis(seed * 137 % 1_000));
+    world.take_events();
+    world
+}
+
+/// What the nodes tell for so many seconds: after how long, who, and what.
+fn told(world: &mut World, seconds: f64) -> Vec<(f64, usize, EventKind)> {
+    let (from, mut told) = (world.now(), Vec::new());
+    while world.step(from + Duration::from_secs_f64(seconds)).is_some() {
+        let after = world.now().saturating_duration_since(from).as_secs_f64();
+        told.extend(world.take_events().into_iter().map(|(index, event)| (after, index, event.kind)));
+    }
+    told
+}
+
+/// When events of this kind were told, in order.
+fn times(told: &[(f64, usize, EventKind)], code: &str) -> Vec<f64> {
+    told.iter().filter(|(.., kind)| kind.code() == code).map(|(after, ..)| *after).collect()
+}
+
+#[test]
+fn a_killed_process_is_suspect_within_a_second_and_dead_after_two_with_the_reason() {
+    for (nodes, seed) in [2, 3, 10, 40].into_iter().flat_map(|nodes| (0..8).map(move |seed| (nodes, seed))) {
+        let mut world = settled(seed, nodes, 0.0);
+        world.crash(VICTIM);
+        let told = told(&mut world, 3.0);
+        let (suspected, died) = (times(&told, "member-suspected"), times(&told, "member-dead"));
+        let story = format!("{nodes} nodes, seed {seed}: {suspected:.1?}, {died:.1?}");
+        assert_eq!((suspected.len(), died.len()), (nodes - 1, nodes - 1), "{story}");
+        assert!(suspected[0] >= 0.25 && suspected[nodes - 2] <= 1.0, "{story}");
+        assert!(died[0] >= 1.5 && died[died.len() / 2] <= 2.0, "{story}");
+        let reasons = told.iter().filter(|(.., kind)| kind.to_string().contains("its port refuses connections"));
+        assert_eq!(reasons.count(), 2 * (nodes - 1), "{told:?}");
+    }
+}
+
+#[test]
+fn a_paused_process_a_vanished_host_and_a_cluster_without_the_setting_have_the_usual_time() {
+    for (end, is_on) in [(World::pause as fn(&mut World, usize), true), (World::power_off, true), (World::crash, false)]
+    {
+        let mut world = settled_with(1, 10, 0.0, |_, world, _| world.detect_refusals(is_on));
+        end(&mut world, VICTIM);
+        let told = told(&mut world, 7.0);
+        let died = times(&told, "member-dead");
+        // Its silence began up to a round before.
+        assert!(died.len() == 9 && died[0] >= 3.0, "{died:.1?}");
+        assert!(!told.iter().any(|(.., kind)| kind.to_string().contains("refuses")), "{told:?}");
+    }
+}
+
+#[test]
+fn a_process_that_is_back_within_a_second_has_restarted() {
+    let mut world = settled(2, 40, 0.0);
+    for index in 0..40 {
+        world.crash(index);
+        let mut news = told(&mut world, [0.05, 0.3, 0.6, 1.0][index % 4]);
+        world.restart(index, 2).expect("a valid config");
+        news.extend(told(&mut world, 8.0));
+        assert_eq!((times(&news, "member-restarted").len(), times(&news, "member-dead")), (39, vec![]), "node {index}");
+    }
+}
+
+#[test]
+fn a_member_with_long_rounds_has_one_and_a_half_of_them_to_call() {
+    for seed in 0..8 {
+        let slow = |index, _: &mut World, config: &mut Config| config.gossip_interval *= 1 + u32::from(index == VICTIM);
+        let mut world = settled_with(seed, 6, 0.0, slow);
+        world.crash(VICTIM);
+        let died = times(&told(&mut world, 6.0), "member-dead");
+        assert!(died.len() == 5 && died[0] >= 2.5, "seed {seed}: {died:.1?}");
+    }
+}
+
+#[test]
+fn each_node_keeps_one_connection_and_gets_it_back_after_a_reset() {
+    let mut world = settled(0, 5, 0.0);
+    world.break_connections(VICTIM);
+    for _ in 0..10 {
+        assert_eq!((told(&mut world, 111.0), world.connections()), (vec![], 5));
+    }
+    world.crash(VICTIM);
+    assert_eq!(times(&told(&mut world, 2.0), "member-dead").len(), 4);
+}
+
+#[test]
+fn one_liar_cannot_kill_by_saying_refused() {
+    const LIAR: usize = 2;
+    // Field 111, with eight bytes.
+    let refusing = [&[0xfa, 0x06, 8][..], &hash_of(&config(0, 1).cluster_id, &id(VICTIM, 1)).0.to_le_bytes()].concat();
+    for (seed, nodes) in [(0, 3), (1, 10), (3, 10), (2, 150)] {
+        let mut world = settled(seed, nodes, 0.0);
+        world.add_to_packets(LIAR, refusing.clone());
+        let mut news = Vec::new();
+        for _ in 0..10 {
+            world.forge(LIAR, VICTIM, &Forgery::Entry { status: ForgedStatus::Dead, incarnation: 0, version: 0 });
+            news.extend(told(&mut world, 3.0));
+        }
+        assert!(news.iter().any(|(.., kind)| kind.to_string().contains("refuses")), "nobody has heard the lie");
+        assert_eq!(times(&news, "member-dead"), [0.0; 0], "{nodes} nodes");
+    }
+}
+
+/// `REFUSALS=300,20,600` runs it with 300 nodes, 20 seeds and for 600 s.
+#[test]
+fn a_member_that_lives_behind_refusals_is_never_dead_and_suspect_once_at_most() {
+    let sizes = std::env::var("REFUSALS").unwrap_or_else(|_| "10,4,240".to_owned());
+    let sizes: Vec<u32> = sizes.split(',').map(|size| size.parse().expect("REFUSALS holds numbers")).collect();
+    let [nodes, seeds, seconds] = sizes[..] else { panic!("REFUSALS is nodes,seeds,seconds") };
+    let runs = (0..seeds.into()).flat_map(|seed| [0.0, 0.1, 0.3].map(|loss| (seed, loss)));
+    let wrong: Vec<_> =
+        runs.flat_map(|(seed, loss)| refuse_in_turn(seed, nodes as usize, loss, seconds.into())).collect();
+    assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+/// One member after the other loses its connections and is refused in another way. Returns what went wrong.
+fn refuse_in_turn(seed: u64, nodes: usize, loss: f64, seconds: f64) -> Vec<String> {
+    let firewall =
+        |rejects: fn(usize) -> bool| Some(Refuser::Firewall((0..nodes).filter(|host| rejects(*host)).collect()));
+    let ways = [
+        ("a full backlog", Some(Refuser::FullBacklog)),
+        ("a proxy", Some(Refuser::Proxy)),
+        ("a firewall for all", firewall(|_| true)),
+        ("a firewall for some", firewall(|host| host % 2 == 0)),
+        ("a firewall for all but two", firewall(|host| host > 1)),
+        ("a NAT without hairpinning", firewall(|host| (5..10).contains(&host))),
+        ("a port that moved", None),
+    ];
+    let each = seconds / ways.len() as f64;
+    let mut world = settled(seed, nodes, loss);
+    let mut wrong = Vec::new();
+    for (victim, (way, refuser)) in (1..).zip(ways) {
+        if refuser.is_none() {
+            world.set_advertise_addr(victim, Address::new(address(victim).host(), 7_001));
+        }
+        world.set_refuser(victim, refuser);
+        world.break_connections(victim);
+        let news = told(&mut world, each);
+        world.set_refuser(victim, None);
+        let mut suspicions = vec![0; nodes];
+        news.iter()
+            .filter(|(.., kind)| kind.code() == "member-suspected")
+            .for_each(|(_, index, _)| suspicions[*index] += 1);
+        let (mut suspected, died) = (times(&news, "member-suspected"), times(&news, "member-dead"));
+        if suspicions.iter().any(|count| *count > 1) || !died.is_empty() {
+            suspected.dedup_by(|later, first| *later < *first + 1.0);
+            wrong.push(format!("seed {seed}, loss {loss}, {way}: suspect at {suspected:.1?}, dead at {died:.1?}"));
+        }
+    }
+    wrong
+}

@@ -75,6 +75,16 @@ fn a_paused_process_a_vanished_host_and_a_cluster_without_the_setting_have_the_u
 }
 
 #[test]
+fn each_preset_takes_as_long_as_it_says() {
+    for (preset, seconds) in [(Config::local as fn(Config) -> Config, 1.6), (Config::lan, 1.7), (Config::wan, 3.3)] {
+        let mut world = settled_with(1, 5, 0.0, |_, _, config| *config = preset(config.clone()));
+        world.crash(VICTIM);
+        let died = times(&told(&mut world, 5.0), "member-dead");
+        assert!(died.len() == 4 && died.iter().all(|after| (after - seconds).abs() < 0.25), "{seconds}: {died:.2?}");
+    }
+}
+
+#[test]
 fn a_process_that_is_back_within_a_second_has_restarted() {
     let mut world = settled(2, 40, 0.0);
     for index in 0..40 {
@@ -126,6 +136,20 @@ fn one_liar_cannot_kill_by_saying_refused() {
     }
 }
 
+#[test]
+fn a_host_that_vanishes_after_it_was_refused_for_a_while_is_found() {
+    for (seed, open_for) in (0..8).zip([0.0, 3.0, 15.0, 60.0].into_iter().cycle()) {
+        let mut world = settled(seed, 30, 0.0);
+        world.set_refuser(VICTIM, Some(Refuser::Firewall((0..30).collect())));
+        world.break_connections(VICTIM);
+        told(&mut world, 120.0);
+        world.set_refuser(VICTIM, None);
+        told(&mut world, open_for);
+        world.power_off(VICTIM);
+        assert_eq!(times(&told(&mut world, 12.0), "member-dead").len(), 29, "seed {seed}");
+    }
+}
+
 /// `REFUSALS=300,20,600` runs it with 300 nodes, 20 seeds and for 600 s.
 #[test]
 fn a_member_that_lives_behind_refusals_is_never_dead_and_suspect_once_at_most() {
@@ -162,13 +186,10 @@ fn refuse_in_turn(seed: u64, nodes: usize, loss: f64, seconds: f64) -> Vec<Strin
         world.break_connections(victim);
         let news = told(&mut world, each);
         world.set_refuser(victim, None);
-        let mut suspicions = vec![0; nodes];
-        news.iter()
-            .filter(|(.., kind)| kind.code() == "member-suspected")
-            .for_each(|(_, index, _)| suspicions[*index] += 1);
         let (mut suspected, died) = (times(&news, "member-suspected"), times(&news, "member-dead"));
-        if suspicions.iter().any(|count| *count > 1) || !died.is_empty() {
-            suspected.dedup_by(|later, first| *later < *first + 1.0);
+        // One accusation takes this long to reach all, and may cross its refutation on the way.
+        suspected.dedup_by(|later, first| *later < *first + 2.0);
+        if suspected.len() > 1 || !died.is_empty() {
             wrong.push(format!("seed {seed}, loss {loss}, {way}: suspect at {suspected:.1?}, dead at {died:.1?}"));
         }
     }

@@ -47,6 +47,13 @@ impl Peer {
         self.aside()?.failure.filter(|failure| failure.outcome == Outcome::Refused).map(|failure| failure.at)
     }
 
+    /// The same, or when the last of more dials failed than lost packets explain.
+    pub(crate) fn shut_at(&self) -> Option<Instant> {
+        const MANY: u32 = 16;
+        let failure = self.aside()?.failure?;
+        self.refused_at().or((failure.consecutive_failures >= MANY).then_some(failure.at))
+    }
+
     /// It is live from now on: that it did not answer before says nothing.
     pub(super) fn forget_failure(&mut self) {
         self.clear_aside(|aside| aside.failure = None);

@@ -1,4 +1,4 @@
-//! A change of the cluster's key on a network that loses packets.
+//! Clusters with a key.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -34,6 +34,21 @@ fn start(sim: &mut Sim, files: &[KeyFile]) -> Vec<Cluster> {
 fn agree_on(nodes: &[Cluster], key: &str) -> bool {
     let copy = |at: &Cluster, owner: &Cluster| at.node_state(&owner.id())?.get(key).map(str::to_owned);
     nodes.iter().all(|owner| nodes.iter().all(|node| copy(node, owner).as_deref() == owner.get(key).as_deref()))
+}
+
+#[test]
+fn an_encrypted_connection_is_kept_and_tells_of_a_killed_process() {
+    let mut sim = Sim::new(1);
+    let files = [STEPS[STEPS.len() - 1]; 4].map(KeyFile::new);
+    let nodes = start(&mut sim, &files);
+    // It is renewed twice meanwhile.
+    sim.run_for(8 * MINUTE);
+    sim.crash("n3");
+    sim.run_for(2 * SECOND);
+    for node in &nodes[..3] {
+        let killed = node.member("n3").unwrap();
+        assert!(!killed.is_live() && killed.evidence.unwrap().port_refuses);
+    }
 }
 
 #[test]

@@ -185,9 +185,9 @@ impl Tidings {
             self.spread(at, hash, false, true);
         }
         self.follow_account(knowledge, at, hash, peer, by);
-        let refused_at = peer.refused_at().filter(|_| knowledge.detects_refusals && !self.one_way.is_vain(hash));
-        let was_refused = refused_at.is_some_and(|then| peer.pulse.last_seen() > LastSeen::at(then));
-        if (unanswered >= UNANSWERED || was_refused) && !self.cases.is_about(hash.0) {
+        let shut_at = peer.shut_at().filter(|_| knowledge.detects_refusals && !self.one_way.is_vain(hash));
+        let was_shut = shut_at.is_some_and(|then| peer.pulse.last_seen() > LastSeen::at(then));
+        if (unanswered >= UNANSWERED || was_shut) && !self.cases.is_about(hash.0) {
             // It lives, and cannot be dialled, or could not until now.
             let failures = self.one_way.cannot_dial(hash);
             self.discount(knowledge, id, failures);

@@ -55,6 +55,8 @@ struct Caller {
     deviation: Duration,
     /// It is to call this node every round, whether it answers or not.
     is_expected: bool,
+    /// It answers again. Others may not know that yet, and count on this node to miss it.
+    has_reopened: bool,
     /// How often it was missed, and lived.
     excuses: u32,
 }
@@ -121,7 +123,10 @@ impl OneWay {
     /// A node has answered.
     pub(super) fn answered(&mut self, by: NodeHash) {
         self.unheeded = 0;
-        self.callers.remove(&by);
+        let was_shut = |caller: &Caller| caller.is_expected && (caller.vain >= VAIN || caller.has_reopened);
+        if let Some(caller) = self.callers.remove(&by).filter(was_shut) {
+            self.callers.insert(by, Caller { vain: 0, has_reopened: true, ..caller });
+        }
     }
 
     /// A live node has not answered a regular exchange.
@@ -152,6 +157,11 @@ impl OneWay {
     /// Whether this node cannot dial that one, and is called by it in each round.
     pub(super) fn is_awaited(&self, hash: NodeHash) -> bool {
         self.callers.get(&hash).is_some_and(|caller| caller.vain >= VAIN && caller.is_expected && caller.calls > 0)
+    }
+
+    /// Whether a node that is to call this one could not be dialled, and now can.
+    pub(super) fn has_reopened(&self, hash: NodeHash) -> bool {
+        self.callers.get(&hash).is_some_and(|caller| caller.has_reopened)
     }
 
     /// Those that this node cannot dial.

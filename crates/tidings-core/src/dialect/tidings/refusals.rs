@@ -17,7 +17,7 @@ use crate::knowledge::Knowledge;
 use crate::members::Peer;
 use crate::suspicion::{BATCH, time_to_refute};
 use crate::time::{Instant, LastSeen, Moment, Timers};
-use crate::wire::tidings::{Message, Named, NodeHash, ProbeOutcome, Status};
+use crate::wire::tidings::{Message, Named, NodeHash, ProbeOutcome, Status, hash_of};
 
 use super::round::NEVER;
 use super::{Dial, Tidings};
@@ -142,14 +142,18 @@ impl Tidings {
         }
     }
 
-    /// Asks more nodes about a member that refuses: the watcher as many as it still needs, any other node those that the
+    /// Asks more nodes about a case: the watcher as many as it still needs, any other node those that the
     /// member may call.
     pub(super) fn ask_to_confirm(&mut self, knowledge: &mut Knowledge, at: Moment, member: NodeHash) {
         if self.cases.len() > FEW {
             return;
         }
         let Some(hangup) = self.hangup(knowledge, at, member) else {
-            let count = if self.is_refused_by(knowledge, member) { CALLED } else { 0 };
+            let count = if self.is_refused_by(knowledge, member) {
+                CALLED
+            } else {
+                usize::from(knowledge.detects_refusals && self.cases.is_time_for_watchers(member.0))
+            };
             for helper in self.table.some_behind(member, count) {
                 if ![self.own, member].contains(&helper.0) && self.table.is_live(helper.0) {
                     self.ask_about(knowledge, at, member, Some(helper));
@@ -262,10 +266,16 @@ impl Tidings {
     /// those that cannot be dialled and whose calls this node awaits.
     pub(super) fn refusing(&self, knowledge: &Knowledge, message: &Message) -> Vec<NodeHash> {
         let peer = |member: &NodeHash| self.peer(knowledge, *member);
+        let hash = |node: &Named| match node {
+            Named::Hash(hash) => *hash,
+            Named::Id(id) => hash_of(&knowledge.cluster_id, id),
+        };
         let failed = message.report.filter(|report| matches!(report.outcome, ProbeOutcome::Failed { .. }));
         let probed = failed.map(|report| report.target).filter(|of| peer(of).and_then(Peer::refused_at).is_some());
+        // Beside an entry of the same node, it would be read as a word about that entry.
+        let probed = probed.filter(|of| message.rumours.iter().all(|entry| hash(&entry.node) != *of));
         let listed = message.rumours.iter().filter_map(|entry| {
-            let Named::Hash(member) = entry.node else { return None };
+            let member = hash(&entry.node);
             let refuses = match entry.status {
                 Status::Suspect { .. } | Status::Dead { .. } => peer(&member)?.evidence()?.port_refuses,
                 Status::Live { .. } => {

@@ -89,6 +89,7 @@ impl Tidings {
             self.dials.push_back(Dial::regular(hash, &id));
         }
         self.try_dead(knowledge);
+        self.try_next_vain(knowledge);
         let is_alone = drawn.is_empty() && !self.one_way.vain().any(|hash| self.table.is_live(hash));
         self.fetch_short(knowledge, at);
         if is_alone {
@@ -227,7 +228,7 @@ impl Tidings {
                 knowledge.members.get(id).filter(|peer| peer.liveness() == Liveness::Live && peer.run().is_some());
             let Some(peer) = peer else { continue };
             let is_vain = self.one_way.is_vain(hash);
-            if is_vain || peer.round_trip().is_none() {
+            if is_vain || self.one_way.has_reopened(hash) || peer.round_trip().is_none() {
                 expected.push(hash);
             }
             if !is_vain {
@@ -288,6 +289,17 @@ impl Tidings {
         if self.throttle.due().is_some_and(|news_at| news_at <= at.now) {
             self.tell_at_once(knowledge, at);
         }
+    }
+
+    /// Now and then, the member right behind this node if it cannot be dialled: once it can, it is to be asked in each round.
+    fn try_next_vain(&mut self, knowledge: &mut Knowledge) {
+        if self.one_way.vain().next().is_none() || !knowledge.random.chance(1, SELDOM) {
+            return;
+        }
+        let next =
+            self.table.some_behind(self.own, MOST_LOOKED_AT).into_iter().find(|(hash, _)| self.table.is_live(*hash));
+        let vain = next.filter(|(hash, _)| self.one_way.is_vain(*hash));
+        self.dials.extend(vain.map(|(hash, id)| Dial::regular(hash, &id)));
     }
 
     /// One of the dead, in case it is back: the more of them there are, the more often.

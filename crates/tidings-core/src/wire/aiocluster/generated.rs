@@ -165,6 +165,10 @@ pub struct TidingsPacketPb {
     pub cluster_id: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "110")]
     pub tidings: ::core::option::Option<TidingsPb>,
+    /// Of the nodes that the message accuses or reports on, those whose ports refuse connections; of the live ones, those
+    /// that the sender cannot dial and whose calls it awaits. Up to eight hashes of eight bytes each, the lowest byte first.
+    #[prost(bytes = "vec", tag = "111")]
+    pub refusing: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TidingsPb {
@@ -224,7 +228,8 @@ pub struct TidingsPb {
     /// The reader's table was sent up to this hash; it goes on behind it. Absent: that is all.
     #[prost(fixed64, optional, tag = "20")]
     pub next: ::core::option::Option<u64>,
-    /// The sender has more to say once it is answered.
+    /// The sender has more to say once it is answered. In an ANSWER: it wants a MORE. In a PROBE and its ANSWER: it keeps
+    /// the connection open.
     #[prost(bool, tag = "21")]
     pub more: bool,
     /// As in PacketPb. Where the sender introduces itself, and now and then.

@@ -37,6 +37,18 @@ fn a_member_is_dead_since_nobody_listens_or_nobody_answers() {
 }
 
 #[test]
+fn that_a_port_refuses_is_told_unless_that_is_turned_off() {
+    for is_on in [true, false] {
+        let one = Agent::start("one", &["--detection-refusals", &is_on.to_string()]);
+        let killed = Agent::joining("killed", &one);
+        one.waits_for("killed", "live");
+        drop(killed);
+        let row = shows(&one, &["killed"], &["dead", "connection refused"]);
+        assert_eq!(row.contains("its port refuses connections"), is_on, "{row}");
+    }
+}
+
+#[test]
 fn a_member_that_cannot_be_dialled_lives_and_that_is_told() {
     let (one, two) = (Agent::start("one", &[]), Agent::start("two", &[]));
     let nobody = "127.0.0.1:1";

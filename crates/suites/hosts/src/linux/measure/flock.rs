@@ -8,6 +8,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
+use serde_json::Value;
 use tidings_program::{Program, Running};
 
 use crate::linux::encryption::{Encryption, Secrets};
@@ -47,6 +48,11 @@ impl Agent {
 
     pub(super) fn process(&self) -> &Running {
         &self.process
+    }
+
+    pub(super) fn get(&self, path: &str) -> Result<Value> {
+        let text = self.text(path)?;
+        serde_json::from_str(&text).with_context(|| format!("{} answers {text}", self.name))
     }
 
     fn text(&self, path: &str) -> Result<String> {

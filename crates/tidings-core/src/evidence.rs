@@ -1,5 +1,8 @@
 //! Why a node is considered dead.
 
+#[cfg(feature = "serde")]
+mod stored;
+
 use core::fmt;
 use core::time::Duration;
 
@@ -7,11 +10,9 @@ use crate::id::NodeId;
 
 /// Why a member is suspected or dead, as of the moment when this was determined.
 #[derive(Clone, Debug, PartialEq)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
 pub struct Evidence {
     /// How long the member had been silent.
-    #[cfg_attr(feature = "serde", serde(with = "crate::readable::seconds"))]
     pub silent_for: Duration,
     /// The node that determined this: this node, or the member that reported it.
     pub detected_by: NodeId,
@@ -19,7 +20,6 @@ pub struct Evidence {
     /// In [`Dialect::Tidings`](crate::Dialect) it is -log10 of the probability that a live node shows such failures.
     pub strength: Option<f64>,
     /// Whether the member's port refuses connections: its host is up, and its process has probably ended.
-    #[cfg_attr(feature = "serde", serde(default))]
     pub port_refuses: bool,
 }
 

@@ -122,3 +122,17 @@ fn elsewhere_values_are_their_parts() {
     let encoded = bytes(&config);
     assert_eq!(postcard::from_bytes::<Config>(&encoded).unwrap(), config);
 }
+
+#[cfg(feature = "record")]
+#[test]
+fn evidence_reads_back_with_and_without_a_refusal() {
+    for (strength, port_refuses) in [None, Some(0.0), Some(6.5)].into_iter().flat_map(|of| [(of, false), (of, true)]) {
+        let evidence = Evidence { port_refuses, ..Evidence::new(Duration::from_secs(2), one(), strength) };
+        let mut buffer = [0; 200];
+        assert_eq!(postcard::from_bytes(postcard::to_slice(&evidence, &mut buffer).unwrap()).as_ref(), Ok(&evidence));
+        let mut json = to_value(&evidence).unwrap();
+        assert_eq!(from_value::<Evidence>(json.clone()).unwrap(), evidence);
+        json.as_object_mut().unwrap().remove("port_refuses").unwrap();
+        assert!(!from_value::<Evidence>(json).unwrap().port_refuses);
+    }
+}

@@ -39,7 +39,6 @@
 
 mod error;
 mod file;
-mod format_2;
 mod input;
 mod output;
 mod recording;

@@ -4,7 +4,7 @@ use super::error::{ReadError, first_written_by};
 use super::file::{FORMAT, Frames, MAGIC, PREAMBLE_LEN, Record};
 use super::input::Input;
 use super::output::Output;
-use super::{format_2, replay, restore};
+use super::{replay, restore};
 use crate::node::Node;
 use crate::time::Instant;
 
@@ -170,8 +170,7 @@ impl<'a> Steps<'a> {
             }
             return Ok(None);
         };
-        let taken = if self.format == 2 { format_2::take_record(payload) } else { postcard::take_from_bytes(payload) };
-        let record = match taken {
+        let record = match postcard::take_from_bytes(payload) {
             Ok((record, [])) => record,
             _ => return Err(self.damaged("the checksum is right, the record is not")),
         };

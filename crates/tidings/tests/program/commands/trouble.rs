@@ -39,7 +39,7 @@ fn a_member_is_dead_since_nobody_listens_or_nobody_answers() {
 #[test]
 fn that_a_port_refuses_is_told_unless_that_is_turned_off() {
     for is_on in [true, false] {
-        let one = Agent::start("one", &["--detection-refusals", &is_on.to_string()]);
+        let one = Agent::start("one", &[&format!("--detection-refusals={is_on}")]);
         let killed = Agent::joining("killed", &one);
         one.waits_for("killed", "live");
         drop(killed);

@@ -85,6 +85,18 @@ fn each_preset_takes_as_long_as_it_says() {
 }
 
 #[test]
+fn members_that_have_ended_do_not_stand_between_a_process_and_its_watcher() {
+    let mut world = settled(0, 80, 0.0);
+    (3..80).for_each(|index| world.crash(index));
+    for victim in 0..3 {
+        told(&mut world, 120.0);
+        world.crash(victim);
+        assert_eq!(times(&told(&mut world, 2.5), "member-dead").len(), 2, "node {victim}");
+        world.restart(victim, 1).expect("a valid config");
+    }
+}
+
+#[test]
 fn a_process_that_is_back_within_a_second_has_restarted() {
     let mut world = settled(2, 40, 0.0);
     for index in 0..40 {

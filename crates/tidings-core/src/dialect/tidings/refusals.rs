@@ -155,7 +155,7 @@ impl Tidings {
                 usize::from(knowledge.detects_refusals && self.cases.is_time_for_watchers(member.0))
             };
             for helper in self.table.some_behind(member, count) {
-                if ![self.own, member].contains(&helper.0) && self.table.is_live(helper.0) {
+                if ![self.own, member].contains(&helper.0) {
                     self.ask_about(knowledge, at, member, Some(helper));
                 }
             }

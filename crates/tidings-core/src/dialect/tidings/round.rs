@@ -296,8 +296,7 @@ impl Tidings {
         if self.one_way.vain().next().is_none() || !knowledge.random.chance(1, SELDOM) {
             return;
         }
-        let next =
-            self.table.some_behind(self.own, MOST_LOOKED_AT).into_iter().find(|(hash, _)| self.table.is_live(*hash));
+        let next = self.table.some_behind(self.own, 1).pop();
         let vain = next.filter(|(hash, _)| self.one_way.is_vain(*hash));
         self.dials.extend(vain.map(|(hash, id)| Dial::regular(hash, &id)));
     }

@@ -44,6 +44,12 @@ impl Row {
     }
 }
 
+/// The live ones among the first of these rows. Where each start has a new name, most rows are of nodes that have ended.
+fn live<'a>(rows: impl Iterator<Item = (&'a NodeHash, &'a Row)>) -> impl Iterator<Item = (NodeHash, &'a NodeId)> {
+    const MOST_ROWS: usize = 2_048;
+    rows.take(MOST_ROWS).filter(|(_, row)| row.is_live()).map(|(hash, row)| (*hash, &row.id))
+}
+
 /// Set in the digest of what counts: 0 stands for what does not.
 const COUNTS: u64 = 1;
 
@@ -126,16 +132,16 @@ impl Table {
         rows.into_iter().flatten().filter(|(_, row)| row.digest != 0).map(|(hash, row)| (*hash, &row.id))
     }
 
-    /// Some nodes behind this hash, and round again from the lowest one, to be looked at.
+    /// Some live nodes behind this hash, and round again from the lowest one, to be looked at.
     pub(super) fn some_behind(&self, hash: NodeHash, count: usize) -> Vec<(NodeHash, NodeId)> {
         let behind = self.rows.range(hash..).filter(|(other, _)| **other != hash);
-        behind.chain(self.rows.range(..=hash)).take(count).map(|(hash, row)| (*hash, row.id.clone())).collect()
+        live(behind.chain(self.rows.range(..=hash))).take(count).map(|(hash, id)| (hash, id.clone())).collect()
     }
 
     /// The same before it, the next one first.
     pub(super) fn some_before(&self, hash: NodeHash, count: usize) -> impl Iterator<Item = (NodeHash, &NodeId)> {
         let before = self.rows.range(..hash).rev();
-        before.chain(self.rows.range(hash..).rev()).take(count).map(|(hash, row)| (*hash, &row.id))
+        live(before.chain(self.rows.range(hash..).rev())).take(count)
     }
 
     /// How many live nodes count, this one too.

@@ -55,8 +55,8 @@ pub(crate) struct Agreement {
     changes: u32,
     /// When a node that speaks aiocluster's dialect alone was last heard of.
     aiocluster_heard: Option<LastSeen>,
-    /// When the cluster last went back to the dialect between nodes of ours, or when this node heard of that.
-    returned_at: Option<Instant>,
+    /// This node does not go back to the tidings dialect before this, unless another node does.
+    stays_until: Instant,
     /// When this node last went back, and when it did before that.
     returns: [Option<Instant>; 2],
     asked_at: Option<Instant>,
@@ -68,7 +68,7 @@ impl Agreement {
             demanded,
             changes: 0,
             aiocluster_heard: None,
-            returned_at: None,
+            stays_until: Instant::ZERO,
             returns: [None; 2],
             asked_at: None,
         }
@@ -139,9 +139,8 @@ impl Agreement {
     fn change_to(&mut self, now: Instant, changes: u32) -> Heard {
         let before = self.dialect();
         self.changes = changes;
-        if changes > 1 {
-            self.returned_at = Some(now);
-        }
+        // Each relay adds the longest transit time to an age, so news of a Python node may seem a minute old at once.
+        self.stays_until = now + if changes > 1 { BETWEEN_RETURNS } else { QUIET };
         // While the dialect changes, nobody is found dead. Whoever invents one return after another is answered with the next
         // change, so that all stay with the dialect that everybody understands.
         let is_return = before == Dialect::Aiocluster && self.dialect() == Dialect::Tidings;
@@ -174,11 +173,10 @@ impl Agreement {
     /// Once a round: goes back to the dialect between nodes of ours when nobody has needed aiocluster's for long enough.
     pub(crate) fn look_back(&mut self, now: Instant) -> Heard {
         let is_quiet = self.aiocluster_heard.is_none_or(|heard| heard.silence(now) >= QUIET);
-        let is_settled = self.returned_at.is_none_or(|at| now >= at + BETWEEN_RETURNS);
-        if !self.is_open() || self.dialect() == Dialect::Tidings || !is_quiet || !is_settled {
+        if !self.is_open() || self.dialect() == Dialect::Tidings || !is_quiet || now < self.stays_until {
             return Heard::Nothing;
         }
-        self.returned_at = Some(now);
+        self.stays_until = now + BETWEEN_RETURNS;
         self.returns = [Some(now), self.returns[0]];
         self.changes = self.changes.wrapping_add(1);
         Heard::Changed
@@ -232,6 +230,15 @@ mod tests {
             }
         }
         assert!(returns.len() > 3 && returns.windows(2).all(|pair| pair[1] - pair[0] >= 300), "{returns:?}");
+    }
+
+    #[test]
+    fn a_change_holds_for_a_minute_however_old_its_news_seems() {
+        let mut agreement = Agreement::new(None);
+        let relayed = DialectClaim { changes: 1, aiocluster_heard_ms: Some(55_000) };
+        assert_eq!(agreement.hear(secs(100), relayed, secs(100), Duration::from_secs(10), true), Heard::Changed);
+        assert_eq!(agreement.look_back(secs(159)), Heard::Nothing);
+        assert_eq!(agreement.look_back(secs(160)), Heard::Changed);
     }
 
     #[test]

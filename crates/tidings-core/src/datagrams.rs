@@ -199,8 +199,8 @@ impl Datagrams {
     }
 
     /// Asks again, with the token that the other side demands. Once: it demands no second one.
-    pub(crate) fn prove(&mut self, number: u32, token: u64) {
-        let Some(exchange) = self.dialled.get(&number).copied() else { return };
+    pub(crate) fn prove(&mut self, number: u32, token: u64, is_fresh: impl Fn(ExchangeId) -> bool) {
+        let Some(exchange) = self.dialled.get(&number).copied().filter(|exchange| is_fresh(*exchange)) else { return };
         if let Some(Open { side: Side::Dialled { has_proved: has_proved @ false, .. }, .. }) =
             self.open.get_mut(&exchange)
         {

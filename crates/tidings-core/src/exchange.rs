@@ -463,10 +463,16 @@ impl Exchanges {
 
     /// What is not sent yet is not to be sent any more: it says of this node what is so no longer.
     pub(crate) fn make_stale(&mut self) {
-        self.open
-            .values_mut()
-            .filter(|exchange| exchange.step == Deadline::Connect)
-            .for_each(|exchange| exchange.stale_after = Instant::ZERO);
+        self.open.values_mut().for_each(|exchange| exchange.stale_after = Instant::ZERO);
+    }
+
+    /// The packet that an exchange has to send may be sent, or sent again, until then.
+    pub(crate) fn keep_fresh(&mut self, id: ExchangeId, until: Instant) {
+        self.open.get_mut(&id).into_iter().for_each(|exchange| exchange.stale_after = until);
+    }
+
+    pub(crate) fn is_fresh(&self, id: ExchangeId, now: Instant) -> bool {
+        self.open.get(&id).is_some_and(|exchange| now <= exchange.stale_after)
     }
 
     /// The next packet, ours or the peer's, has from now on its own time.
@@ -574,10 +580,8 @@ impl Exchanges {
         let exchange = self.remove(id)?;
         self.probes += usize::from(exchange.purpose.is_some_and(Purpose::is_probe));
         let due = patience.due(patience.timeouts.connect, exchange.total_due);
-        let stale_after = patience.now + patience.timeouts.connect;
         let began = (Deadline::Connect, patience.active);
-        let id =
-            self.insert(due, Exchange { step: began.0, step_began_at: began.1, stale_after, is_answered, ..exchange });
+        let id = self.insert(due, Exchange { step: began.0, step_began_at: began.1, is_answered, ..exchange });
         late_at.into_iter().for_each(|late_at| self.late.set(id, late_at));
         Some(id)
     }

@@ -42,6 +42,13 @@ impl Peer {
         self.aside().is_some_and(|aside| aside.failure.is_some())
     }
 
+    /// Whether it has not been seen since the last dial failed.
+    pub(crate) fn is_silent_since_failure(&self) -> bool {
+        self.aside()
+            .and_then(|aside| aside.failure)
+            .is_some_and(|failure| self.pulse.last_seen().instant() <= failure.at)
+    }
+
     /// When its port refused the last dial, if it did.
     pub(crate) fn refused_at(&self) -> Option<Instant> {
         self.aside()?.failure.filter(|failure| failure.outcome == Outcome::Refused).map(|failure| failure.at)

@@ -495,7 +495,8 @@ impl Peer {
     /// How long ago it ended. Where nobody tells of heartbeats, this node may have heard of its last one long before: then
     /// the accusation says since when it was silent.
     pub(super) fn gone_for(&self, now: Instant) -> Duration {
-        let accusation = self.account().standing();
+        // A node that missed a farewell may find the member silent much later.
+        let accusation = self.account().standing().filter(|_| self.liveness != Liveness::Left);
         accusation.map_or(self.pulse.last_seen(), |accusation| accusation.silent_since).silence(now)
     }
 

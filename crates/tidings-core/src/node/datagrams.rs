@@ -62,7 +62,7 @@ impl Node {
                 return None;
             }
             Body::Prove(token) => {
-                self.datagrams.prove(number, token);
+                self.datagrams.prove(number, token, |exchange| self.exchanges.is_fresh(exchange, at.now));
                 return None;
             }
             Body::Resume(_) | Body::End => {
@@ -137,6 +137,8 @@ impl Node {
     /// Sends what opens an exchange. `datagram`: if it may be one, whom it is for and how long it is waited for.
     pub(super) fn open(&mut self, at: Moment, transmit: Transmit, datagram: Option<(NodeHash, Duration)>) {
         let exchange = transmit.exchange;
+        let wait = datagram.map(|(_, wait)| wait).unwrap_or_default();
+        self.exchanges.keep_fresh(exchange, at.now + wait + transmit.connect_timeout);
         let unsent = match datagram {
             Some((reader, wait)) => self.datagrams.ask(at.now, transmit, reader, at.now + wait).err(),
             None => Some(transmit),
@@ -164,6 +166,7 @@ impl Node {
     fn resume(&mut self, at: Moment, exchange: ExchangeId, packet: &[u8]) {
         if let Some(Moved { number, transmit }) = self.datagrams.give_up(exchange) {
             let is_answered = packet.is_empty();
+            self.exchanges.keep_fresh(exchange, at.now + transmit.connect_timeout);
             let packet = datagram::encode(number, &Body::Resume(packet));
             self.connect(at, exchange, Transmit { packet, ..transmit }, is_answered);
         }

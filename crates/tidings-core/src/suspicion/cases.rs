@@ -57,6 +57,9 @@ const LENIENCY: Duration = Duration::from_secs(300);
 /// ... up to so many times the usual.
 const MOST_LENIENCY: u32 = 4;
 
+/// If more exchanges than this fail, the news of a refutation may miss a node.
+const LOSSY: f64 = 0.08;
+
 /// A node that does not answer.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
@@ -107,6 +110,8 @@ pub(crate) struct Cases {
     suspicions: BTreeMap<u64, Suspicion>,
     /// When there is to be a verdict on a suspect.
     verdicts: Timers<u64>,
+    /// When others are asked whether a suspect has refuted.
+    last_calls: Timers<u64>,
     /// When the next probes of a case are due.
     batches: Timers<u64>,
     succeeded: f64,
@@ -123,6 +128,7 @@ impl Default for Cases {
             open: BTreeMap::new(),
             suspicions: BTreeMap::new(),
             verdicts: Timers::default(),
+            last_calls: Timers::default(),
             batches: Timers::default(),
             succeeded: 10.0,
             failed: 0.1,
@@ -378,6 +384,9 @@ impl Cases {
         self.suspicions.insert(who, Suspicion { failed_at, decided, is_lone, is_uncounted });
         if !is_dead {
             self.verdicts.set(who, due);
+            if self.failure_ratio() > LOSSY && self.verdicts.len() <= FEW {
+                self.last_calls.set(who, due - FLOOR / 3);
+            }
         }
         !is_lone
     }
@@ -406,6 +415,7 @@ impl Cases {
         if suspicion.is_uncounted {
             self.exchange_failed();
         }
+        self.last_calls.cancel(&who);
         self.verdicts.cancel(&who);
         true
     }
@@ -447,6 +457,13 @@ impl Cases {
         self.suspicions.get_mut(&who).into_iter().for_each(|suspicion| suspicion.decided = Some(at));
     }
 
+    /// The next suspect whose verdict is near, and how many others to ask about it so that one of them answers.
+    pub(crate) fn next_last_call(&mut self, now: Instant) -> Option<(u64, u32)> {
+        let (_, who) = self.last_calls.pop(now)?;
+        let enough = (1..8).find(|asked| f64::from(*asked) * self.worth() >= 2.0).unwrap_or(8);
+        Some((who, if self.is_dead(who) { 0 } else { enough }))
+    }
+
     /// The next case whose batch of probes is due.
     pub(crate) fn next_batch(&mut self, now: Instant) -> Option<u64> {
         while let Some((_, who)) = self.batches.pop(now) {
@@ -475,7 +492,7 @@ impl Cases {
 
     /// When there is something to do.
     pub(crate) fn next_due(&self) -> Option<Instant> {
-        self.verdicts.next().into_iter().chain(self.batches.next()).min()
+        self.verdicts.next().into_iter().chain(self.batches.next()).chain(self.last_calls.next()).min()
     }
 
     /// Forgets a node.

@@ -81,7 +81,8 @@ impl Simulation<'_> {
         let Some(writer) = running.first().copied().filter(|_| running.iter().copied().all(speaks_this)) else {
             return Ok(());
         };
-        if self.scenario.has_undialable() {
+        // Nobody passes news to a member that it could not dial, until a round finds that it can.
+        if self.scenario.has_undialable() || !super::refusals::plan(self.scenario).is_empty() {
             return Ok(());
         }
         // Whom others believe to be further than it is moves past that first, in steps.

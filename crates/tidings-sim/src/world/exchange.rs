@@ -136,9 +136,11 @@ impl World {
         };
         self.queue.push(at, arrival(Copy::Original));
         if let Some(again) = again {
-            // What a stall has held back comes on its own connection, if that is still there: it may be as old as the stall is
-            // long, and only the network's owner could play it on a new one.
-            let is_held_back = self.hosts[to].stalled_until > again || self.hosts[from].stalled_until > self.now;
+            // What a stall or a narrow link has held back comes on its own connection, if that is still there: it may be
+            // seconds old, and only the network's owner could play it on a new one.
+            let is_held_back = self.hosts[to].stalled_until > again
+                || self.hosts[from].stalled_until > self.now
+                || self.network.is_narrow() && again > self.now + Duration::from_millis(500);
             let copy = if is_syn && self.random.chance(0.5) && !is_held_back { Copy::Anew } else { Copy::Again };
             self.queue.push(self.hosts[to].passes(again), arrival(copy));
         }

@@ -382,6 +382,9 @@ impl Tidings {
 
     /// Declares those dead who have been suspect for long enough.
     pub(super) fn judge(&mut self, knowledge: &mut Knowledge, at: Moment) {
+        while let Some((who, helpers)) = self.cases.next_last_call(at.now) {
+            (0..helpers).for_each(|_| self.ask_about(knowledge, at, NodeHash(who), None));
+        }
         loop {
             let peer = |who| knowledge.members.get(self.table.id_of(NodeHash(who))?);
             let seen = |who| Some(peer(who)?.pulse.last_seen());

@@ -108,8 +108,9 @@ impl Tidings {
         message: &Message,
     ) {
         let says_so = message.delta.node_deltas.iter().any(|delta| delta.node_id == *from.id);
+        let is_twin = knowledge.members.get(from.id).is_some_and(|peer| peer.is_other_run(Some(message.run)));
         // Whoever does not know who asks says nothing else.
-        if probed != from.hash || says_so || message.who || !Word::Own(from.proof).is_proved() {
+        if probed != from.hash || is_twin || says_so || message.who || !Word::Own(from.proof).is_proved() {
             return;
         }
         let (members, mut env) = knowledge.members(at);
@@ -175,7 +176,7 @@ impl Tidings {
         told: Account,
         by: Option<Accuser<'_>>,
     ) {
-        let unanswered = self.cases.unanswered(hash.0);
+        let (unanswered, was_suspected) = (self.cases.unanswered(hash.0), self.cases.is_suspected(hash.0));
         let (members, mut env) = knowledge.members(at);
         members.hear_account(&mut env, id, told, by);
         let Some(peer) = knowledge.members.get(id) else { return };
@@ -186,7 +187,7 @@ impl Tidings {
         }
         self.follow_account(knowledge, at, hash, peer, by);
         let shut_at = peer.shut_at().filter(|_| knowledge.detects_refusals && !self.one_way.is_vain(hash));
-        let was_shut = shut_at.is_some_and(|then| peer.pulse.last_seen() > LastSeen::at(then));
+        let was_shut = shut_at.is_some_and(|then| was_suspected || peer.pulse.last_seen() > LastSeen::at(then));
         if (unanswered >= UNANSWERED || was_shut) && !self.cases.is_about(hash.0) {
             // It lives, and cannot be dialled, or could not until now.
             let failures = self.one_way.cannot_dial(hash);

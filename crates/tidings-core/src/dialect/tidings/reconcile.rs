@@ -73,7 +73,7 @@ impl Tidings {
     /// The version up to which a node's key-values have no room here, or do not arrive; `None`: they have, or there are later
     /// ones, which may be small, or its farewell.
     pub(super) fn refused_version(&self, knowledge: &Knowledge, at: Moment, hash: NodeHash) -> Option<u64> {
-        if self.is_given_up(at, hash) {
+        if self.is_given_up(knowledge, at, hash) {
             return knowledge.members.get(self.table.id_of(hash)?).map(|peer| peer.heard_version);
         }
         let (_, refused) = *self.without_room.get(&hash).filter(|(until, _)| *until > at.now)?;

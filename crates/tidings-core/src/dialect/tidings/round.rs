@@ -172,6 +172,12 @@ impl Tidings {
             }
             let id = id.clone();
             let hash = hash_of(&knowledge.cluster_id, &id);
+            // The first question may have been lost, and the member may never call here.
+            if peer.has_doubtful_farewell()
+                || peer.outlives_farewell(&knowledge.config) && !peer.is_silent_since_failure()
+            {
+                self.probe_once(knowledge, at, hash, &id);
+            }
             if !knowledge.config.allows_dial(id.gossip_advertise_addr()) || self.one_way.is_vain(hash) {
                 self.look_after_unreachable(knowledge, at, &id);
             }

@@ -32,11 +32,11 @@ const AROUND: usize = 200;
 /// After so many rounds without any key-value of a member that has newer ones, that member is asked itself.
 const PATIENCE: u32 = 3;
 
-/// After this time, a member's key-values are asked for only in the first part of each period. Whoever has them would
-/// otherwise send them with every exchange.
-const GIVEN_UP_AFTER: Duration = Duration::from_secs(20);
-const PERIOD: u64 = 60;
-const TRIED_FOR: u64 = 10;
+/// After so many rounds, a member's key-values are asked for only in the first rounds of each period. Peers would
+/// otherwise send them with every exchange. Rounds shorter than a second count as a second.
+const GIVEN_UP_AFTER: u128 = 20;
+const PERIOD: u128 = 60;
+const TRIED_FOR: u128 = 10;
 
 /// A live node has written more than this node has of it.
 #[derive(Clone, Copy, Debug)]
@@ -93,10 +93,11 @@ impl Tidings {
     }
 
     /// Whether a member's key-values have not arrived for so long that nobody is to send them now.
-    pub(super) fn is_given_up(&self, at: Moment, hash: NodeHash) -> bool {
+    pub(super) fn is_given_up(&self, knowledge: &Knowledge, at: Moment, hash: NodeHash) -> bool {
+        let round = knowledge.config.gossip_interval.max(Duration::from_secs(1));
         self.lacking.get(&hash).is_some_and(|lacking| {
-            let waited = at.now.saturating_duration_since(lacking.since);
-            waited >= GIVEN_UP_AFTER && waited.as_secs() % PERIOD >= TRIED_FOR
+            let rounds = at.now.saturating_duration_since(lacking.since).as_nanos() / round.as_nanos();
+            rounds >= GIVEN_UP_AFTER && rounds % PERIOD >= TRIED_FOR
         })
     }
 

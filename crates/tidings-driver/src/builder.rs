@@ -36,7 +36,7 @@ use crate::port::Port;
 use crate::protection::Protection;
 use crate::record::{self, RecordFile};
 use crate::remembered::remember;
-use crate::run::{run, serve};
+use crate::run::{accept, run};
 use crate::runtime::Runtime;
 use crate::shared::{LivenessPredicate, Shared, SharedSettings, Timeouts};
 use crate::tls::Endpoint;
@@ -427,7 +427,7 @@ impl<R: Runtime> Builder<R> {
         };
         let shared = Arc::new(Shared::new(node, clock, settings));
         // Where one of the next steps fails, this is dropped, and ends what the former ones have begun.
-        let port = Arc::new(Port::new(serve::<R>(Arc::clone(&shared), listener, datagrams)));
+        let port = Arc::new(Port::new(accept::<R>(Arc::clone(&shared), listener), datagrams));
         let run = run::<R>(Arc::clone(&shared), Arc::clone(&port));
         if let Some(record) = record {
             record.write_in_background::<R>(&shared)?;

@@ -3,14 +3,16 @@
 use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
-use std::time::Duration;
+use std::task::Poll;
+use std::time::{Duration, Instant};
 
-use futures_lite::future::{or, yield_now};
+use futures_lite::future::yield_now;
 use tidings_core::{Address, Carried, Datagram, Outcome, Recipient, Via};
 use tracing::{debug, warn};
 
 use crate::history::{Direction, ExchangeOutcome, RecentExchange};
-use crate::runtime::{DatagramSocket, Runtime};
+use crate::port::Port;
+use crate::runtime::Runtime;
 use crate::seeds::Dialled;
 use crate::shared::Shared;
 
@@ -23,48 +25,104 @@ const SLICE: Duration = Duration::from_millis(10);
 /// How long to wait after the system fails to receive.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Sends and receives datagrams until the node is stopping, and then frees the port.
-pub(crate) async fn carry<R: Runtime>(shared: &Shared, socket: Box<dyn DatagramSocket>) {
-    or(shared.stopping.wait(), or(send::<R>(shared, &*socket), receive::<R>(shared, &*socket))).await;
+/// The gossip loop's end of the UDP socket. The loop sends and receives by itself: on a runtime with several threads, a
+/// wake-up from another loop would cost more than the exchange.
+pub(crate) struct Carrier<'a> {
+    shared: &'a Shared,
+    port: &'a Port,
+    incoming: Vec<u8>,
+    outgoing: Vec<u8>,
+    /// How many datagrams were received in this slice of time, and when it ends.
+    received: u32,
+    slice_ends: Instant,
+    /// The last datagram was there already, so the task has not waited since the one before.
+    must_yield: bool,
 }
 
-async fn send<R: Runtime>(shared: &Shared, socket: &dyn DatagramSocket) {
-    let mut bytes = Vec::new();
-    loop {
-        // Listening begins before the look, so that no wake-up falls between.
-        let more = shared.datagrams_wait.listen();
-        for Datagram { to, payload, .. } in shared.take_datagrams() {
-            let counters = &shared.counters;
-            match send_one::<R>(shared, socket, &to, &payload, &mut bytes) {
-                Ok(()) => {
-                    counters.datagrams_sent.increment();
-                    counters.bytes_sent.add(payload.len() as u64);
-                }
-                // The core asks again over a connection.
+impl<'a> Carrier<'a> {
+    pub(crate) fn new<R: Runtime>(shared: &'a Shared, port: &'a Port) -> Carrier<'a> {
+        let incoming = port.with_udp(|_| vec![0; BUFFER]).unwrap_or_default();
+        Carrier {
+            shared,
+            port,
+            incoming,
+            outgoing: Vec::new(),
+            received: 0,
+            slice_ends: R::now() + SLICE,
+            must_yield: false,
+        }
+    }
+
+    /// Sends a datagram. If that fails, the core asks again over a connection.
+    pub(crate) fn send<R: Runtime>(&mut self, Datagram { to, payload, .. }: Datagram) {
+        let counters = &self.shared.counters;
+        match self.try_send::<R>(&to, &payload) {
+            Ok(()) => {
+                counters.datagrams_sent.increment();
+                counters.bytes_sent.add(payload.len() as u64);
+            }
+            Err(error) => {
+                counters.datagrams_unsent.increment();
+                debug!(%to, %error, "datagram not sent");
+            }
+        }
+    }
+
+    fn try_send<R: Runtime>(&mut self, to: &Recipient, payload: &[u8]) -> io::Result<()> {
+        let to = match to {
+            Recipient::Node(address) => self.shared.names.known_address::<R>(address),
+            Recipient::Source(address) => Some(*address),
+        };
+        let to = to.ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, "the host name is not resolved yet"))?;
+        self.shared.protection.seal(payload, &mut self.outgoing)?;
+        let sent = self.port.with_udp(|socket| socket.send(&self.outgoing, as_on(self.shared.local_addr, to)));
+        sent.unwrap_or_else(|| Err(io::ErrorKind::NotConnected.into()))
+    }
+
+    /// Waits for a datagram, and returns its length and source; without a socket, forever. Cancelling this loses nothing.
+    pub(crate) async fn receive<R: Runtime>(&mut self) -> (usize, SocketAddr) {
+        loop {
+            if self.received >= MOST {
+                R::sleep_until(self.slice_ends).await;
+                (self.slice_ends, self.received) = (R::now() + SLICE, 0);
+            }
+            // A flood is always ready: other tasks get their turn all the same.
+            if std::mem::take(&mut self.must_yield) {
+                yield_now().await;
+            }
+            let mut polls = 0_u64;
+            let next = poll_fn(|context| {
+                polls += 1;
+                self.port.with_udp(|socket| socket.poll_receive(context, &mut self.incoming)).unwrap_or(Poll::Pending)
+            });
+            let next = next.await;
+            (self.received, self.must_yield) = (self.received + 1, polls == 1);
+            match next {
+                Ok(received) => return received,
+                // Some systems report here that nobody listens where a datagram was sent.
+                Err(error) if error.kind() == io::ErrorKind::ConnectionReset => {}
                 Err(error) => {
-                    counters.datagrams_unsent.increment();
-                    debug!(%to, %error, "datagram not sent");
+                    warn!(%error, "cannot receive datagrams; trying again after a pause");
+                    (self.slice_ends, self.received) = (R::now() + PAUSE, MOST);
                 }
             }
         }
-        more.await;
     }
-}
 
-fn send_one<R: Runtime>(
-    shared: &Shared,
-    socket: &dyn DatagramSocket,
-    to: &Recipient,
-    payload: &[u8],
-    bytes: &mut Vec<u8>,
-) -> io::Result<()> {
-    let to = match to {
-        Recipient::Node(address) => shared.names.known_address::<R>(address),
-        Recipient::Source(address) => Some(*address),
-    };
-    let to = to.ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, "the host name is not resolved yet"))?;
-    shared.protection.seal(payload, bytes)?;
-    socket.send(bytes, as_on(shared.local_addr, to))
+    /// Hands the datagram that was received last to the core, if it is from a member.
+    pub(crate) fn take(&mut self, length: usize, from: SocketAddr) {
+        let shared = self.shared;
+        let Some(payload) = shared.protection.open(&mut self.incoming[..length]) else {
+            shared.counters.datagrams_refused.increment();
+            return;
+        };
+        shared.counters.bytes_received.add(payload.len() as u64);
+        let from = SocketAddr::new(from.ip().to_canonical(), from.port());
+        if let Some(reason) = shared.with_node(|node, now| node.handle_datagram(now, from, payload)) {
+            shared.counters.packets_rejected.increment();
+            debug!(%from, %reason, "packet rejected");
+        }
+    }
 }
 
 /// `to` as a socket that is bound to `local` takes it: one of IPv6 sends to an IPv4 address in its IPv6 form.
@@ -72,44 +130,6 @@ fn as_on(local: SocketAddr, to: SocketAddr) -> SocketAddr {
     match (local, to) {
         (SocketAddr::V6(_), SocketAddr::V4(v4)) => SocketAddr::from((v4.ip().to_ipv6_mapped(), v4.port())),
         _ => to,
-    }
-}
-
-async fn receive<R: Runtime>(shared: &Shared, socket: &dyn DatagramSocket) {
-    let mut buffer = vec![0; BUFFER];
-    let (mut slice_ends, mut received) = (R::now() + SLICE, 0);
-    loop {
-        match poll_fn(|context| socket.poll_receive(context, &mut buffer)).await {
-            Ok((length, from)) => take(shared, from, &mut buffer[..length]),
-            // Some systems report here that nobody listens where a datagram was sent.
-            Err(error) if error.kind() == io::ErrorKind::ConnectionReset => {}
-            Err(error) => {
-                warn!(%error, "cannot receive datagrams; trying again after a pause");
-                R::sleep(PAUSE).await;
-            }
-        }
-        received += 1;
-        if received < MOST {
-            // A flood is always ready: the rounds get their turn all the same.
-            yield_now().await;
-        } else {
-            R::sleep_until(slice_ends).await;
-            (slice_ends, received) = (R::now() + SLICE, 0);
-        }
-    }
-}
-
-/// Hands a datagram to the core, if it is from a member.
-fn take(shared: &Shared, from: SocketAddr, datagram: &mut [u8]) {
-    let Some(payload) = shared.protection.open(datagram) else {
-        shared.counters.datagrams_refused.increment();
-        return;
-    };
-    shared.counters.bytes_received.add(payload.len() as u64);
-    let from = SocketAddr::new(from.ip().to_canonical(), from.port());
-    if let Some(reason) = shared.with_node(|node, now| node.handle_datagram(now, from, payload)) {
-        shared.counters.packets_rejected.increment();
-        debug!(%from, %reason, "packet rejected");
     }
 }
 

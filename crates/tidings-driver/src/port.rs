@@ -5,23 +5,31 @@ use std::pin::Pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::{Poll, ready};
 
-/// The future that accepts connections. It owns the listener, so whoever drops it frees the port.
-type Accepting = Pin<Box<dyn Future<Output = ()> + Send>>;
+use crate::runtime::DatagramSocket;
 
-/// Shared between the node's task, which polls the future, and its handles, the last of which drops it.
-pub(crate) struct Port(Mutex<Option<Accepting>>);
+/// Shared between the node's task, which uses the sockets, and its handles, the last of which drops them.
+pub(crate) struct Port(Mutex<Option<Sockets>>);
+
+struct Sockets {
+    /// The future that accepts connections. It owns the listener.
+    accepting: Pin<Box<dyn Future<Output = ()> + Send>>,
+    udp: Option<Box<dyn DatagramSocket>>,
+}
 
 impl Port {
-    pub(crate) fn new(accepting: impl Future<Output = ()> + Send + 'static) -> Port {
-        Port(Mutex::new(Some(Box::pin(accepting))))
+    pub(crate) fn new(
+        accepting: impl Future<Output = ()> + Send + 'static,
+        udp: Option<Box<dyn DatagramSocket>>,
+    ) -> Port {
+        Port(Mutex::new(Some(Sockets { accepting: Box::pin(accepting), udp })))
     }
 
     /// Accepts connections until the port is free.
     pub(crate) async fn accepting(&self) {
         poll_fn(|context| {
             let mut slot = self.lock();
-            if let Some(accepting) = slot.as_mut() {
-                ready!(accepting.as_mut().poll(context));
+            if let Some(sockets) = slot.as_mut() {
+                ready!(sockets.accepting.as_mut().poll(context));
                 *slot = None;
             }
             Poll::Ready(())
@@ -29,14 +37,19 @@ impl Port {
         .await;
     }
 
+    /// Uses the UDP socket. `None`: there is none, or the port is free. `act` must not wait.
+    pub(crate) fn with_udp<T>(&self, act: impl FnOnce(&dyn DatagramSocket) -> T) -> Option<T> {
+        self.lock().as_ref()?.udp.as_deref().map(act)
+    }
+
     /// Stops listening. Connections that were accepted stay open.
     pub(crate) fn free(&self) {
-        let accepting = self.lock().take();
-        drop(accepting);
+        let sockets = self.lock().take();
+        drop(sockets);
     }
 
     /// A poll does not wait, so neither does anybody here.
-    fn lock(&self) -> MutexGuard<'_, Option<Accepting>> {
+    fn lock(&self) -> MutexGuard<'_, Option<Sockets>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

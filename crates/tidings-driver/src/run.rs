@@ -1,4 +1,4 @@
-//! The node's own task: the gossip loop, the accept loop, the datagrams, and their shutdown.
+//! The node's own task: the gossip loop, the accept loop, and their shutdown.
 
 use std::future::{self, Future};
 use std::io;
@@ -8,13 +8,13 @@ use std::time::Duration;
 use futures_lite::future::{or, yield_now, zip};
 use tracing::{debug, error, info};
 
-use crate::datagrams;
+use crate::datagrams::Carrier;
 use crate::deadline::by;
 use crate::exchange;
 use crate::port::Port;
 use crate::record::Recording;
 use crate::report::ShutdownReport;
-use crate::runtime::{DatagramSocket, Runtime};
+use crate::runtime::Runtime;
 use crate::shared::{Shared, Turn};
 
 /// The minimum sleep of the gossip loop. Timers are no more precise, and rounds are far apart.
@@ -36,12 +36,12 @@ pub(crate) fn run<R: Runtime>(shared: Arc<Shared>, port: Arc<Port>) -> impl Futu
 
 async fn run_to_the_end<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
     info!(listening = %shared.local_addr, "node started");
-    zip(or(shared.stopping.wait(), turns::<R>(shared)), port.accepting()).await;
+    zip(or(shared.stopping.wait(), turns::<R>(shared, port)), port.accepting()).await;
     shared.stop_sending();
 
     let deadline = R::now() + shared.timeouts.shutdown;
     let over = or(shared.idle(), shared.cancelled.wait());
-    let finished = by::<R, _>(deadline, or(over, turns::<R>(shared))).await;
+    let finished = by::<R, _>(deadline, or(over, turns::<R>(shared, port))).await;
     let exchanges_cancelled = shared.open_exchanges();
     if finished.is_none() {
         debug!(exchanges_cancelled, "exchanges did not finish in time");
@@ -69,14 +69,19 @@ async fn flushes<R: Runtime>(shared: &Shared) {
     }
 }
 
-/// Opens exchanges for the node and calls it when its timer is due, forever. It does not wait for exchanges.
-async fn turns<R: Runtime>(shared: &Arc<Shared>) {
+/// Opens the node's connections, carries its datagrams, and calls it when its timer is due, forever. It does not wait for
+/// exchanges.
+async fn turns<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
+    let mut carrier = Carrier::new::<R>(shared, port);
     loop {
         // Listening begins before the turn, so that no wake-up falls between.
         let woken = shared.wake.listen();
-        let Turn { dials, deadline } = shared.turn();
+        let Turn { dials, datagrams, deadline } = shared.turn();
         for dial in dials {
             exchange::dial::<R>(shared, dial);
+        }
+        for datagram in datagrams {
+            carrier.send::<R>(datagram);
         }
         let due = async {
             match deadline {
@@ -84,25 +89,19 @@ async fn turns<R: Runtime>(shared: &Arc<Shared>) {
                 None => future::pending().await,
             }
         };
-        or(woken, due).await;
+        let other = async {
+            or(woken, due).await;
+            None
+        };
+        let received = or(async { Some(carrier.receive::<R>().await) }, other).await;
+        if let Some((length, from)) = received {
+            carrier.take(length, from);
+        }
     }
 }
 
-/// Accepts connections, and carries datagrams if there is a socket for them, until the node is stopping. Then frees the port.
-pub(crate) async fn serve<R: Runtime>(
-    shared: Arc<Shared>,
-    listener: R::Listener,
-    socket: Option<Box<dyn DatagramSocket>>,
-) {
-    let datagrams = async {
-        if let Some(socket) = socket {
-            datagrams::carry::<R>(&shared, socket).await;
-        }
-    };
-    zip(accept::<R>(&shared, listener), datagrams).await;
-}
-
-async fn accept<R: Runtime>(shared: &Arc<Shared>, listener: R::Listener) {
+/// Accepts connections until the node is stopping.
+pub(crate) async fn accept<R: Runtime>(shared: Arc<Shared>, listener: R::Listener) {
     let mut pause = FIRST_PAUSE;
     let stopping = || async {
         shared.stopping.wait().await;
@@ -112,7 +111,7 @@ async fn accept<R: Runtime>(shared: &Arc<Shared>, listener: R::Listener) {
         match accepted {
             Ok((stream, peer)) => {
                 pause = FIRST_PAUSE;
-                exchange::accept::<R>(shared, stream, peer);
+                exchange::accept::<R>(&shared, stream, peer);
                 // A flood of connections is always ready: the rounds get their turn all the same.
                 yield_now().await;
             }

@@ -63,8 +63,6 @@ pub(crate) struct Shared {
     pub(crate) bus: EventBus,
     /// Wakes the gossip loop: there is something to send, or an earlier deadline than it waits for.
     pub(crate) wake: Event,
-    /// A datagram waits to be sent.
-    pub(crate) datagrams_wait: Event,
     /// A message waits in the inbox.
     pub(crate) arrival: Event,
     /// The farewell has begun: nobody hears of what is written from now on.
@@ -141,6 +139,7 @@ pub(crate) struct Dial {
 /// What the gossip loop has to do next.
 pub(crate) struct Turn {
     pub(crate) dials: Vec<Dial>,
+    pub(crate) datagrams: Vec<Datagram>,
     pub(crate) deadline: Option<Instant>,
 }
 
@@ -164,7 +163,6 @@ impl Shared {
             names: settings.names,
             bus: EventBus::new(settings.event_buffer, node.config().limits.max_queued_event_bytes),
             wake: Event::new(),
-            datagrams_wait: Event::new(),
             arrival: Event::new(),
             leaving: Signal::default(),
             stopping: Signal::default(),
@@ -253,7 +251,8 @@ impl Shared {
         let result = act(&mut core, now);
         let news = self.drain(&mut core, now);
         let due = core.node.poll_timeout();
-        let wake = !core.outbox.is_empty() || due.is_some_and(|due| core.armed.is_none_or(|armed| due < armed));
+        let has_output = !core.outbox.is_empty() || !core.datagrams.is_empty();
+        let wake = has_output || due.is_some_and(|due| core.armed.is_none_or(|armed| due < armed));
         drop(core);
 
         if wake {
@@ -286,16 +285,12 @@ impl Shared {
         core.armed = core.node.poll_timeout();
         let turn = Turn {
             dials: std::mem::take(&mut core.outbox),
+            datagrams: std::mem::take(&mut core.datagrams),
             deadline: core.armed.map(|armed| self.clock.system(armed)),
         };
         drop(core);
         self.log(&news);
         turn
-    }
-
-    /// The datagrams to send now.
-    pub(crate) fn take_datagrams(&self) -> Vec<Datagram> {
-        std::mem::take(&mut self.lock().datagrams)
     }
 
     /// From now on nothing is sent: what waits in the outbox, and what comes later, is closed unsent.
@@ -324,7 +319,6 @@ impl Shared {
         while let Some(datagram) = core.node.poll_datagram() {
             if !self.stopping.is_raised() {
                 core.datagrams.push(datagram);
-                self.datagrams_wait.notify(1);
             }
         }
         while let Some(abort) = core.node.poll_abort() {

@@ -6,7 +6,7 @@ use std::io;
 /// Why a connection was refused.
 #[derive(Debug)]
 pub(crate) enum Refusal {
-    /// The peer accepts neither this node's key nor its cluster id.
+    /// The peer does not accept this node's key, or has another cluster id.
     ByPeer,
     /// The peer uses a key that this node does not accept, or another cluster id.
     UnknownKey,
@@ -27,7 +27,9 @@ impl Refusal {
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Refusal::ByPeer => f.write_str("it accepts neither this node's key nor its cluster id; compare both"),
+            Refusal::ByPeer => {
+                f.write_str("it does not accept this node's key, or has another cluster id; compare both")
+            }
             Refusal::UnknownKey => f.write_str("it uses a key that this node does not accept, or another cluster id"),
             Refusal::Plaintext => {
                 f.write_str("it uses no key, and this node demands one; Python nodes cannot join a cluster with a key")

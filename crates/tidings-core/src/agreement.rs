@@ -11,7 +11,7 @@ use crate::config::Dialect;
 use crate::time::Instant;
 use crate::time::LastSeen;
 
-/// The cluster goes back to the dialect between nodes of ours when no node has needed aiocluster's for so long.
+/// The cluster goes back to the tidings dialect when no node has needed aiocluster's for so long.
 const QUIET: Duration = Duration::from_secs(60);
 
 /// ... and not sooner than so long after it last went back.
@@ -170,7 +170,7 @@ impl Agreement {
         Heard::Nothing
     }
 
-    /// Once a round: goes back to the dialect between nodes of ours when nobody has needed aiocluster's for long enough.
+    /// Once a round: goes back to the tidings dialect when nobody has needed aiocluster's for long enough.
     pub(crate) fn look_back(&mut self, now: Instant) -> Heard {
         let is_quiet = self.aiocluster_heard.is_none_or(|heard| heard.silence(now) >= QUIET);
         if !self.is_open() || self.dialect() == Dialect::Tidings || !is_quiet || now < self.stays_until {
@@ -286,6 +286,7 @@ mod tests {
         let mut two = Agreement::new(None);
         let told = one.claim(secs(40)).unwrap();
         assert_eq!(told, DialectClaim { changes: 1, aiocluster_heard_ms: Some(30_000) });
+        two.hear(secs(900), claim(1), secs(900), NO_TRANSIT, true);
         two.hear(secs(1_000), told, secs(1_000), Duration::from_secs(6), true);
         assert_eq!(two.look_back(secs(1_023)), Heard::Nothing);
         assert_eq!(two.look_back(secs(1_024)), Heard::Changed);

@@ -7,6 +7,7 @@ use crate::time::Instant;
 
 /// A change of this node's own key-values.
 #[derive(Clone, Copy, Debug)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 struct Write {
     version: u64,
     at: Instant,
@@ -14,6 +15,7 @@ struct Write {
 
 /// Measures one write at a time. Of several writes in quick succession, it measures the first and then the last.
 #[derive(Clone, Debug, Default)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Confirmation {
     /// The write that no other node has confirmed yet.
     waiting: Option<Write>,

@@ -148,7 +148,7 @@ pub(crate) enum Stage {
     Syn { accepted_at: Instant, may_have_waited: Duration },
     /// Accepted: the Ack to our SynAck, from the node that sent the Syn.
     Ack { from: NodeId, protocol_revision: u32, proof: Proof, asked_at: Instant },
-    /// In the dialect between nodes of ours: the next message of an exchange. `asked_at`: when the last one was sent, or the
+    /// In the tidings dialect: the next message of an exchange. `asked_at`: when the last one was sent, or the
     /// connection was made. `from`: who spoke on it before. `is_announced`: the dialler said that it has more to say.
     ///
     /// `acknowledged`: up to this version the other side has taken our key-values, as far as it is asked for.
@@ -271,20 +271,36 @@ pub(crate) struct Patience<'a> {
     pub(crate) timeouts: &'a ExchangeTimeouts,
 }
 
-impl Patience<'_> {
-    /// When a step that begins now must be over, and takes no longer than `timeout`.
-    fn due(&self, timeout: Duration, total_due: Instant) -> Due {
-        let due = total_due.min(self.active + timeout);
-        Due { usual: due, crowded: due }
+impl Exchange {
+    /// One that begins now, and waits for a packet.
+    fn new(patience: Patience<'_>, stage: Stage) -> Exchange {
+        Exchange {
+            stage,
+            opened_at: patience.active,
+            step: Deadline::Packet,
+            step_began_at: patience.active,
+            total_due: patience.active + patience.timeouts.total,
+            stale_after: Instant::FAR_FUTURE,
+            accepted_from: None,
+            purpose: None,
+            measures_reach: false,
+            sent: patience.now,
+            wait: Wait::Over,
+            unanswered: None,
+            asked_at: patience.now,
+            is_answered: false,
+            peer: None,
+        }
     }
 
-    /// The same for a packet on an exchange that a peer has opened.
+    /// When the step that begins now must be over.
     ///
-    /// While half of the places for those are taken, it has a third of the time. Where many packets get lost, or somebody only
-    /// holds connections open, most exchanges that take longer come to nothing, and keep others out.
-    fn due_of_peer(&self, total_due: Instant) -> Due {
-        let packet = self.timeouts.packet;
-        Due { crowded: total_due.min(self.active + packet / 3), ..self.due(packet, total_due) }
+    /// While half of the places for accepted exchanges are taken, those get a third of the time. If many packets get lost, or a
+    /// peer only holds connections open, most exchanges that take longer fail anyway, and keep others out.
+    fn due(&self, Patience { active, timeouts, .. }: Patience<'_>) -> Due {
+        let usual = if self.step == Deadline::Connect { timeouts.connect } else { timeouts.packet };
+        let crowded = if self.accepted_from.is_some() { usual / 3 } else { usual };
+        Due { usual: self.total_due.min(active + usual), crowded: self.total_due.min(active + crowded) }
     }
 }
 
@@ -297,33 +313,19 @@ impl Exchanges {
         purpose: Purpose,
         measures_reach: bool,
     ) -> ExchangeId {
-        self.probes += usize::from(purpose.is_probe());
-        let total_due = patience.active + patience.timeouts.total;
-        let due = patience.due(patience.timeouts.connect, total_due);
-        self.insert(
-            due,
-            Exchange {
-                unanswered: Some(to.clone()),
-                asked_at: patience.now,
-                is_answered: false,
-                stage: Stage::SynAck { to, asked_at: patience.now },
-                opened_at: patience.active,
-                step: Deadline::Connect,
-                step_began_at: patience.active,
-                total_due,
-                stale_after: patience.now + patience.timeouts.connect,
-                accepted_from: None,
-                purpose: Some(purpose),
-                measures_reach,
-                sent: patience.now,
-                wait: Wait::Over,
-                peer: None,
-            },
-        )
+        let exchange = Exchange {
+            unanswered: Some(to.clone()),
+            step: Deadline::Connect,
+            stale_after: patience.now + patience.timeouts.connect,
+            purpose: Some(purpose),
+            measures_reach,
+            ..Exchange::new(patience, Stage::SynAck { to, asked_at: patience.now })
+        };
+        self.insert(patience, exchange)
     }
 
-    /// The same in the dialect between nodes of ours, for whoever is at `to`. An answer after `late_at` is late.
-    pub(crate) fn dial_message(
+    /// The same in the tidings dialect, for whoever is at `to`. An answer after `late_at` is late.
+    pub(crate) fn dial_tidings(
         &mut self,
         patience: Patience<'_>,
         to: Address,
@@ -406,35 +408,20 @@ impl Exchanges {
         if self.accepted + self.aborts.len() >= places || its_own >= max_per_ip {
             return None;
         }
-        self.accepted += 1;
-        self.accepted_by_ip.insert(caller, its_own + 1);
-        let total_due = patience.active + patience.timeouts.total;
-        Some(self.insert(
-            patience.due_of_peer(total_due),
-            Exchange {
-                unanswered: None,
-                asked_at: patience.now,
-                is_answered: false,
-                stage: Stage::Syn { accepted_at: patience.now, may_have_waited },
-                opened_at: patience.active,
-                step: Deadline::Packet,
-                step_began_at: patience.active,
-                total_due,
-                stale_after: Instant::FAR_FUTURE,
-                accepted_from: Some(from),
-                purpose: None,
-                measures_reach: false,
-                sent: patience.now,
-                wait: Wait::Over,
-                peer: None,
-            },
-        ))
+        let exchange = Exchange::new(patience, Stage::Syn { accepted_at: patience.now, may_have_waited });
+        Some(self.insert(patience, Exchange { accepted_from: Some(from), ..exchange }))
     }
 
-    fn insert(&mut self, due: Due, exchange: Exchange) -> ExchangeId {
+    /// Only this and [`Exchanges::remove`] change the counts.
+    fn insert(&mut self, patience: Patience<'_>, exchange: Exchange) -> ExchangeId {
         self.last_id += 1;
         let id = ExchangeId(self.last_id);
-        self.deadlines.set(id, due);
+        if let Some(ip) = exchange.accepted_from {
+            self.accepted += 1;
+            *self.accepted_by_ip.entry(caller_network(ip)).or_default() += 1;
+        }
+        self.probes += usize::from(exchange.purpose.is_some_and(Purpose::is_probe));
+        self.deadlines.set(id, exchange.due(patience));
         self.open.insert(id, exchange);
         id
     }
@@ -479,11 +466,7 @@ impl Exchanges {
     pub(crate) fn begin_step(&mut self, patience: Patience<'_>, id: ExchangeId) {
         if let Some(exchange) = self.open.get_mut(&id) {
             (exchange.step, exchange.step_began_at) = (Deadline::Packet, patience.active);
-            let due = match exchange.accepted_from {
-                Some(_) => patience.due_of_peer(exchange.total_due),
-                None => patience.due(patience.timeouts.packet, exchange.total_due),
-            };
-            self.deadlines.set(id, due);
+            self.deadlines.set(id, exchange.due(patience));
         }
     }
 
@@ -578,10 +561,8 @@ impl Exchanges {
     pub(crate) fn redial(&mut self, patience: Patience<'_>, id: ExchangeId, is_answered: bool) -> Option<ExchangeId> {
         let late_at = self.late.get(&id);
         let exchange = self.remove(id)?;
-        self.probes += usize::from(exchange.purpose.is_some_and(Purpose::is_probe));
-        let due = patience.due(patience.timeouts.connect, exchange.total_due);
-        let began = (Deadline::Connect, patience.active);
-        let id = self.insert(due, Exchange { step: began.0, step_began_at: began.1, is_answered, ..exchange });
+        let exchange = Exchange { step: Deadline::Connect, step_began_at: patience.active, is_answered, ..exchange };
+        let id = self.insert(patience, exchange);
         late_at.into_iter().for_each(|late_at| self.late.set(id, late_at));
         Some(id)
     }
@@ -631,6 +612,11 @@ impl Exchanges {
         if let Some(exchange) = self.open.get_mut(&via.exchange()) {
             exchange.stage = stage;
         }
+    }
+
+    /// All is said. `acknowledged`: the peer, and the version up to which it holds this node's key-values.
+    pub(crate) fn complete(&mut self, via: Via, acknowledged: Option<(NodeId, u64)>) {
+        self.wait_for(via, Stage::Close { completed: true, acknowledged });
     }
 
     /// The peer has said who it is.

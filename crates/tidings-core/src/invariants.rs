@@ -338,7 +338,7 @@ impl Monitor {
     /// Returns what decreased or came back.
     pub fn observe(&mut self, now: Instant, node: &Node) -> Result<(), Violation> {
         let snapshot = node.snapshot(now);
-        // Between nodes of ours alone no heartbeat of a third node is told, but how long ago it lived.
+        // In the tidings dialect no heartbeat of a third node is told, but how long ago it lived.
         let tells_lives = node.dialect() == Dialect::Tidings;
         self.observe_members(node.id(), &snapshot.members, now, tells_lives)
     }

@@ -48,7 +48,6 @@ pub(crate) struct Knowledge {
     /// They decide nothing, so a checkpoint goes without.
     #[cfg_attr(feature = "record", serde(skip))]
     pub(crate) stats: Stats,
-    #[cfg_attr(feature = "record", serde(skip))]
     pub(crate) confirmation: Confirmation,
     pub(crate) random: Random,
     pub(crate) health: LocalHealth,

@@ -16,7 +16,8 @@ use crate::dials::Dials;
 use crate::error::ConfigError;
 use crate::event::{Event, EventKind};
 use crate::exchange::{
-    Abort, Closed, ExchangeId, Exchanges, Next, Outcome, Patience, Pending, Purpose, Reply, Stage, Transmit, Via,
+    Abort, Closed, ExchangeId, Exchanges, Next, Outcome, Patience, Pending, Purpose, Rejected, Reply, Stage, Transmit,
+    Via,
 };
 use crate::farewell::Farewell;
 use crate::id::{Address, NodeId, Run};
@@ -43,7 +44,7 @@ const MIN_PAUSE: Duration = Duration::from_millis(250);
 pub struct Node {
     knowledge: Knowledge,
     aiocluster: Aiocluster,
-    /// The dialect between nodes of ours, while it is the one that is spoken.
+    /// The tidings dialect, while it is the one that is spoken.
     tidings: Option<Box<Tidings>>,
     exchanges: Exchanges,
     datagrams: Datagrams,
@@ -135,7 +136,7 @@ impl Node {
     #[must_use]
     pub fn handle_connected(&mut self, now: Instant, exchange: ExchangeId) -> bool {
         let at = self.moment(now);
-        let timeouts = self.message_timeouts(self.exchanges.is_patient(exchange));
+        let timeouts = self.tidings_timeouts(self.exchanges.is_patient(exchange));
         let patience = patience(&self.knowledge.config, at);
         let patience = timeouts.as_ref().map_or(patience, |timeouts| Patience { timeouts, ..patience });
         let is_to_be_sent = self.exchanges.connected(patience, exchange);
@@ -161,11 +162,15 @@ impl Node {
             Some(demanded) => demanded == Dialect::Tidings,
             None => holds_message(packet),
         };
-        let taken = match (is_message, &self.tidings) {
-            (true, Some(_)) => self.take_message(at, via, packet, peer),
-            (true, None) => self.take_stray_message(at, via, packet, peer),
-            (false, _) => self.take_packet(at, via, packet, peer),
-        };
+        let stage = self.exchanges.take_stage(via).ok_or((None, Rejected::UnknownExchange));
+        let taken = stage.and_then(|stage| {
+            self.exchanges.begin_step(patience(&self.knowledge.config, at), via.exchange());
+            match (is_message, &self.tidings) {
+                (true, Some(_)) => self.take_tidings(at, via, stage, packet, peer),
+                (true, None) => self.take_stray_tidings(at, via, stage, packet, peer),
+                (false, _) => self.take_aiocluster(at, via, stage, packet, peer),
+            }
+        });
         if taken.is_ok() {
             self.hear_answer(at, via);
             let is_unheard = self.datagrams.answered_over_connection(at.now, via.exchange());
@@ -241,17 +246,20 @@ impl Node {
     /// When to call [`Node::handle_timeout`] next. Currently always `Some`. This changes with every input and command.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
-        let lifetime = self.knowledge.own.next_deadline().unwrap_or(Instant::FAR_FUTURE);
-        let farewell = self.farewell.as_ref().map_or(Instant::FAR_FUTURE, Farewell::deadline);
-        let suspicion = self.knowledge.members.next_due().map_or(Instant::FAR_FUTURE, |due| self.clock.when(due));
-        let exchange = self.exchanges.next_due().map_or(Instant::FAR_FUTURE, |due| self.clock.when(due));
-        let message = self.tidings.as_ref().and_then(|tidings| tidings.next_due()).unwrap_or(Instant::FAR_FUTURE);
-        let sent = self.knowledge.messages.next_due().unwrap_or(Instant::FAR_FUTURE);
-        let answer = self.exchanges.next_late_at().unwrap_or(Instant::FAR_FUTURE);
-        let seed = self.seed_search.due().unwrap_or(Instant::FAR_FUTURE);
-        let silent = self.datagrams.next_silent_at().unwrap_or(Instant::FAR_FUTURE);
-        let message = message.min(answer).min(seed).min(silent);
-        Some(self.next_round.min(lifetime).min(farewell).min(suspicion).min(exchange).min(message).min(sent))
+        let when = |active| self.clock.when(active);
+        let deadlines = [
+            Some(self.next_round),
+            self.knowledge.own.next_deadline(),
+            self.knowledge.members.next_due().map(when),
+            self.knowledge.messages.next_due(),
+            self.exchanges.next_due().map(when),
+            self.exchanges.next_late_at(),
+            self.datagrams.next_silent_at(),
+            self.tidings.as_ref().and_then(|tidings| tidings.next_due()),
+            self.seed_search.due(),
+            self.farewell.as_ref().map(Farewell::deadline),
+        ];
+        deadlines.into_iter().flatten().min()
     }
 
     // ---- commands ----
@@ -405,11 +413,16 @@ impl Node {
             self.knowledge.stats.pauses += 1;
             // Packets may wait in sockets that are read after the timers ran.
             self.exchanges.spare_until(self.clock.at(self.now) + MIN_PAUSE);
-            let at = Moment { now: self.now, active: self.clock.at(self.now) };
+            let at = self.last_moment();
             if let Some(tidings) = &mut self.tidings {
                 tidings.woke(&self.knowledge, at, before);
             }
         }
+        self.last_moment()
+    }
+
+    /// The time of the last input.
+    fn last_moment(&self) -> Moment {
         Moment { now: self.now, active: self.clock.at(self.now) }
     }
 
@@ -430,7 +443,7 @@ impl Node {
         if measures_reach {
             self.knowledge.health.exchange_over(outcome);
         }
-        let at = Moment { now: self.now, active: self.clock.at(self.now) };
+        let at = self.last_moment();
         if let (Some(tidings), Some(pending)) = (&mut self.tidings, pending.filter(|pending| !pending.is_late)) {
             tidings.failed(&mut self.knowledge, at, pending, Some(outcome));
         }
@@ -439,11 +452,7 @@ impl Node {
                 self.knowledge.stats.exchanges_completed += 1;
                 acknowledged
             }
-            Stage::Close { .. }
-            | Stage::SynAck { .. }
-            | Stage::Syn { .. }
-            | Stage::Ack { .. }
-            | Stage::Message { .. } => {
+            _ => {
                 self.knowledge.stats.exchanges_failed += 1;
                 None
             }

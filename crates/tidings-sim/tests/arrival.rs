@@ -100,3 +100,24 @@ fn many_key_values_are_soon_everywhere_though_packets_are_short() {
         assert_eq!(state.map(|state| state.max_version()), Some(100), "node {reader}");
     }
 }
+
+/// With rounds of a minute, only news can bring it.
+#[test]
+fn a_write_reaches_every_member_without_waiting_for_a_round() {
+    let mut world = World::new(1, LinkConfig::default());
+    for index in 0..30 {
+        let mut config = Config::new(NodeId::new(format!("node{index}"), 1, address(index)));
+        (config.seeds, config.dialect) = (vec![address(0)], Some(Dialect::Tidings));
+        config.gossip_interval *= 60;
+        world.add(config).expect("a valid config");
+    }
+    for writer in 0..20 {
+        let written_at = 1_500 + 7 * writer as u64;
+        world.run_until(Instant::from_secs(written_at));
+        world.set(writer, "k", "v", Lifetime::Forever);
+        world.run_until(Instant::from_secs(written_at + 2));
+        let owner = world.node(writer).expect("it runs").id();
+        let lacks = |reader: &usize| world.node(*reader).and_then(|node| node.node_state(owner)?.get("k")).is_none();
+        assert_eq!((0..30).filter(lacks).collect::<Vec<_>>(), [0; 0], "the write of node {writer}");
+    }
+}

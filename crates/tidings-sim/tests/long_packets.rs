@@ -95,7 +95,7 @@ fn what_a_member_behind_such_a_path_writes_comes_to_the_others() {
     set(&mut world, 5, "short", "value");
     let all_have = |world: &World| (0..5).all(|index| shows(world, index, 5, "short").is_some());
     let took = time_until(&mut world, Duration::from_secs(60), all_have);
-    assert!(took.is_some_and(|took| took <= Duration::from_secs(45)), "{took:?}");
+    assert!(took.is_some_and(|took| took <= Duration::from_secs(25)), "{took:?}");
     assert!((0..5).all(|index| missing(&world, index).is_some_and(|(owner, _)| owner == "node5")));
     let is_set = world.set(5, "long", "short now", Lifetime::Forever);
     assert!(matches!(is_set, Some(Ok(_))));

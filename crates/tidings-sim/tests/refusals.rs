@@ -162,6 +162,24 @@ fn a_host_that_vanishes_after_it_was_refused_for_a_while_is_found() {
     }
 }
 
+/// Its new id has another place in the order of hashes, so its regular calls go elsewhere.
+#[test]
+fn a_member_that_moves_to_another_port_tells_its_former_watcher_at_once() {
+    let hash = |index| hash_of(&config(0, 1).cluster_id, &id(index, 1)).0;
+    let others = (0..40).filter(|index| *index != VICTIM);
+    let watcher = others.min_by_key(|index| hash(*index).wrapping_sub(hash(VICTIM))).expect("there are others");
+    for seed in 0..3 {
+        let mut world = settled(seed, 40, 0.0);
+        // The watcher can learn it from nobody else.
+        (0..40).filter(|index| ![VICTIM, watcher].contains(index)).for_each(|index| world.pause(index));
+        world.set_advertise_addr(VICTIM, Address::new(address(VICTIM).host(), 7_001));
+        let accepted = |world: &World| world.node(watcher).map(|node| node.stats().exchanges_accepted);
+        let before = accepted(&world);
+        told(&mut world, 0.1);
+        assert!(accepted(&world) > before, "seed {seed}");
+    }
+}
+
 /// `REFUSALS=300,20,600` runs it with 300 nodes, 20 seeds and for 600 s.
 #[test]
 fn a_member_that_lives_behind_refusals_is_never_dead_and_suspect_once_at_most() {

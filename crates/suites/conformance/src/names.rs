@@ -38,9 +38,13 @@ pub async fn a_member_does_not_get_the_name_of_another<R: Runtime>() {
     let (evil, _evil_files) = named::<R>("n1", "evil.example", &authority);
     let evil = evil.generation(u64::MAX >> 1).key_value("who", "evil").seed(n2.local_addr().to_string());
     let evil = start(evil).await;
-    until::<R>("it is rejected, whoever dials", || n2.stats().core.rejected.wrong_name >= 3).await;
+    // The driver counts a packet a moment after the core.
+    until::<R>("it is rejected, whoever dials, and the driver counts that too", || {
+        let stats = n2.stats();
+        stats.core.rejected.wrong_name >= 3 && stats.driver.packets_rejected == stats.core.rejected.wrong_name
+    })
+    .await;
     let stats = n2.stats();
-    assert_eq!(stats.driver.packets_rejected, stats.core.rejected.wrong_name, "{stats:?}");
     assert!(stats.core.names_refused >= 3, "{stats:?}");
 
     let refused = EventKind::NameRefused { node: n1.id().clone(), other: evil.id().clone() };

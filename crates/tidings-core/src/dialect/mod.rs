@@ -12,7 +12,7 @@ use crate::knowledge::Knowledge;
 pub(crate) mod aiocluster;
 pub(crate) mod tidings;
 
-/// The dialect between nodes of ours, where it is spoken.
+/// The tidings dialect, where it is spoken.
 pub(crate) fn tidings_of(knowledge: &mut Knowledge) -> Option<Box<tidings::Tidings>> {
     let is_spoken = knowledge.agreement.dialect() == config::Dialect::Tidings;
     knowledge.members.note_changes(is_spoken);
@@ -25,7 +25,7 @@ impl Config {
         self.max_concurrent_gossip + self.max_probes()
     }
 
-    /// How many of them may be probes or bring users' messages, which only the dialect between nodes of ours has.
+    /// How many of them may be probes or bring users' messages, which only the tidings dialect has.
     pub(crate) fn max_probes(&self) -> usize {
         if self.speaks_tidings() { 256 } else { 0 }
     }
@@ -39,7 +39,7 @@ impl Config {
         self.check(aiocluster::smallest_payload(self).max(smallest))
     }
 
-    /// Whether this node may speak the dialect between nodes of ours.
+    /// Whether this node may speak the tidings dialect.
     fn speaks_tidings(&self) -> bool {
         self.dialect != Some(config::Dialect::Aiocluster)
     }

@@ -3,6 +3,7 @@
 use core::num::NonZeroU32;
 use core::time::Duration;
 
+use crate::config::Config;
 use crate::evidence::Evidence;
 use crate::exchange::Outcome;
 use crate::members::Peer;
@@ -42,11 +43,13 @@ impl Peer {
         self.aside().is_some_and(|aside| aside.failure.is_some())
     }
 
-    /// Whether it has not been seen since the last dial failed.
-    pub(crate) fn is_silent_since_failure(&self) -> bool {
-        self.aside()
-            .and_then(|aside| aside.failure)
-            .is_some_and(|failure| self.pulse.last_seen().instant() <= failure.at)
+    /// Whether to ask it if its farewell is true: it was live just now, or it has lived on and has not confirmed the farewell.
+    pub(crate) fn is_to_confirm_farewell(&self, config: &Config) -> bool {
+        let is_open = match self.aside().and_then(|aside| aside.failure) {
+            Some(failure) => self.pulse.last_seen().instant() > failure.at,
+            None => !self.is_farewell_sure,
+        };
+        self.has_doubtful_farewell() || is_open && self.outlives_farewell(config)
     }
 
     /// When its port refused the last dial, if it did.

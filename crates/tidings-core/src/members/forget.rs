@@ -57,10 +57,7 @@ impl Members {
         env.stats.work.visit(1);
         let Some(position) = self.peers.position(id) else { return };
         let Some((_, peer)) = self.peers.swap_remove(position) else { return };
-        self.state_bytes -= peer.state.bytes();
-        self.conflicts.remove(id);
-        self.ending.cancel(id);
-        self.addresses.remove(id.gossip_advertise_addr(), position);
+        self.unlist(position, id, &peer);
         self.unproven.swap_removed(position, self.peers.len());
         self.listed.swap_removed(position, self.peers.len());
         if let Some((moved, _)) = self.peers.at(position) {

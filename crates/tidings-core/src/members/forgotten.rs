@@ -13,7 +13,7 @@ use crate::time::{Instant, LastSeen, Timers};
 /// So many heartbeats in a row, each a proof of nothing by itself, bring a forgotten node back.
 pub(super) const BEATS_TO_RETURN: u32 = 3;
 
-/// The forgotten nodes, for as long as there is room for them and one of ours or a Python peer might still tell of them.
+/// The forgotten nodes, for as long as there is room for them and a peer might still tell of them.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Forgotten {
@@ -120,7 +120,7 @@ impl Forgotten {
         self.nodes.insert(id, memory);
     }
 
-    /// Ends the memory of what nobody can tell of any more: our nodes tell of nothing that ended longer ago than one grace
+    /// Ends the memory of what nobody can tell of any more: tidings nodes tell of nothing that ended longer ago than one grace
     /// period, and behind Python relays it takes two. Once a round.
     pub(super) fn expire(&mut self, env: &Env<'_>) {
         let grace = env.config.failure_detector.dead_node_grace_period;

@@ -252,6 +252,24 @@ impl Members {
         Some(result)
     }
 
+    /// Puts another member at `position`, and returns the former one. No third member may have the new one's name.
+    fn replace(&mut self, position: usize, id: NodeId, peer: Peer) -> Option<(NodeId, Peer)> {
+        let (bytes, address) = (peer.state.bytes(), id.gossip_advertise_addr().clone());
+        let (old_id, old) = self.peers.replace(position, id, peer)?;
+        self.unlist(position, &old_id, &old);
+        self.state_bytes += bytes;
+        self.addresses.insert(&address, position);
+        Some((old_id, old))
+    }
+
+    /// Takes a member that has left `position` out of the totals, timers and indexes.
+    fn unlist(&mut self, position: usize, id: &NodeId, peer: &Peer) {
+        self.state_bytes -= peer.state.bytes();
+        self.conflicts.remove(id);
+        self.ending.cancel(id);
+        self.addresses.remove(id.gossip_advertise_addr(), position);
+    }
+
     /// Applies a delta to the state of the peer at `position`, within the limits of that peer and of all together. `None`:
     /// there is none.
     pub(crate) fn apply(

@@ -104,9 +104,9 @@ impl Members {
             true => Peer::moved(env, challenger, &old_id, old),
             false => Peer::succeeding(env, challenger, &old_id, old, self.no_state.clone()),
         };
-        let bytes = successor.state.bytes();
-        let old = core::mem::replace(old, successor);
-        self.state_bytes = self.state_bytes + bytes - old.state.bytes();
+        let is_conflict = self.conflicts.contains(&old_id);
+        let Some((_, old)) = self.replace(position, new_id.clone(), successor) else { return };
+        self.conflicts.extend(is_conflict.then(|| new_id.clone()));
         if let Some(former) = old.former().filter(|former| former.id != old_id) {
             self.forgotten.remember_former(env, former, &new_id);
         }
@@ -115,16 +115,7 @@ impl Members {
             let source = told_by.filter(|_| has_moved).unwrap_or(env.source);
             self.unproven.insert(source, old.spoke, position);
         }
-        if old_id != new_id {
-            self.peers.rename(position, new_id.clone());
-            self.addresses.remove(old_id.gossip_advertise_addr(), position);
-            self.addresses.insert(new_id.gossip_advertise_addr(), position);
-            self.forgotten.remove(&new_id);
-            if self.conflicts.remove(&old_id) {
-                self.conflicts.insert(new_id.clone());
-            }
-            self.ending.cancel(&old_id);
-        }
+        self.forgotten.remove(&new_id);
         match old.liveness {
             _ if has_moved && (old.announced || old.keys_reported) => {
                 // What was said of it was said of its former address.

@@ -29,7 +29,7 @@ use crate::time::{Instant, LastSeen};
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Peer {
-    /// Which process it is; `None`: it is not known to be one of ours.
+    /// Which process it is; `None`: it is not known to be a tidings node.
     run: Option<Run>,
     /// From this node's last question until it answered, in microseconds.
     pub(super) round_trip: Option<NonZeroU32>,
@@ -441,7 +441,7 @@ impl Peer {
         self.run
     }
 
-    /// Whether it is known to be one of ours; a Python peer is not.
+    /// Whether it is known to be a tidings node; a Python peer is not.
     pub(crate) fn is_marked(&self) -> bool {
         self.run.is_some()
     }
@@ -515,11 +515,11 @@ impl Peer {
         }
     }
 
-    /// Whether it is live and has been silent for most of the time that it takes to be dead.
+    /// Whether it is live and has been silent for most of the time that it takes to be dead, or to have its farewell believed.
     pub(crate) fn is_overdue(&self, active: Instant, detector: &Detector) -> bool {
-        const MOST: f64 = 2.0 / 3.0;
+        let most = if self.has_left { 1.0 / 3.0 } else { 2.0 / 3.0 };
         self.liveness == Liveness::Live
-            && self.phi(active, detector).is_some_and(|phi| phi > detector.phi_threshold() * MOST)
+            && self.phi(active, detector).is_some_and(|phi| phi > detector.phi_threshold() * most)
     }
 }
 

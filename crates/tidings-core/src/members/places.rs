@@ -47,27 +47,16 @@ impl Members {
         peer.spoke = spoke;
         self.unproven.insert(env.source, spoke, position);
         if has_room {
-            self.peers.push(id, peer);
-        } else if let Some(old_id) = self.peers.rename(position, id) {
-            let displaced = self.peers.at_mut(position).map(|(_, place)| core::mem::replace(place, peer));
-            self.state_bytes -= displaced.as_ref().map_or(0, |displaced| displaced.state.bytes());
-            let has_returned = |peer: &Peer| peer.aside().is_some_and(|aside| aside.has_returned);
-            let was_known = |peer: &Peer| peer.keys_reported || has_returned(peer) || peer.former().is_some();
-            let displaced = displaced.filter(was_known);
-            if let Some(displaced) = displaced {
-                if self.forgotten.has_room(env) {
-                    self.forgotten.remember(env, old_id.clone(), &displaced);
-                }
-                if displaced.keys_reported {
-                    env.emit(EventKind::NodeForgotten { node: old_id.clone() });
-                }
-            }
-            self.conflicts.remove(&old_id);
-            self.ending.cancel(&old_id);
-            self.addresses.remove(old_id.gossip_advertise_addr(), position);
-        }
-        if let Some((id, _)) = self.peers.at(position) {
             self.addresses.insert(id.gossip_advertise_addr(), position);
+            self.peers.push(id, peer);
+        } else if let Some((old_id, old)) = self.replace(position, id, peer) {
+            let has_returned = old.aside().is_some_and(|aside| aside.has_returned);
+            if (old.keys_reported || has_returned || old.former().is_some()) && self.forgotten.has_room(env) {
+                self.forgotten.remember(env, old_id.clone(), &old);
+            }
+            if old.keys_reported {
+                env.emit(EventKind::NodeForgotten { node: old_id });
+            }
         }
         self.note(env, position);
         Some(position)

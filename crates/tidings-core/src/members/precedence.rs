@@ -12,7 +12,7 @@ use crate::identity::Proof;
 pub(crate) enum Word {
     /// That of the node itself, on an exchange with it.
     Own(Proof),
-    /// That of another node of ours.
+    /// That of another tidings node.
     Relay,
     /// That of a Python peer about another node.
     UnmarkedRelay,
@@ -24,7 +24,7 @@ impl Word {
         matches!(self, Word::Own(Proof::Address | Proof::Certificate))
     }
 
-    /// Whether it counts for more than the heartbeat that it carries: it is one of us, or the node itself.
+    /// Whether it counts for more than the heartbeat that it carries: it is a tidings node, or the node itself.
     pub(crate) fn is_trusted(self) -> bool {
         self != Word::UnmarkedRelay
     }

@@ -104,13 +104,13 @@ impl Table {
         self.peers.insert(ByName(id), peer);
     }
 
-    /// Gives the place at `position` another id, whose name no other peer may have. Gives the former id.
-    pub(super) fn rename(&mut self, position: usize, id: NodeId) -> Option<NodeId> {
-        let is_there = position < self.peers.len();
+    /// Puts another member at `position`, whose name no third one may have. Returns the former one.
+    pub(super) fn replace(&mut self, position: usize, id: NodeId, peer: Peer) -> Option<(NodeId, Peer)> {
         note(&mut self.changed, &id);
-        let ByName(former) = is_there.then(|| self.peers.replace_index(position, ByName(id)))?.ok()?;
-        note(&mut self.changed, &former);
-        Some(former)
+        let old = core::mem::replace(self.peers.get_index_mut(position)?.1, peer);
+        let ByName(old_id) = self.peers.replace_index(position, ByName(id)).ok()?;
+        note(&mut self.changed, &old_id);
+        Some((old_id, old))
     }
 
     /// Takes out a peer. The last one has its position from now on.

@@ -5,8 +5,8 @@ use core::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 
+use super::Node;
 use super::tidings::{Taken, named};
-use super::{Node, patience};
 use crate::agreement::{DialectClaim, Heard};
 use crate::config::Dialect;
 use crate::dialect::aiocluster;
@@ -86,7 +86,7 @@ impl Node {
         self.next_round = self.next_round.min(at.now);
     }
 
-    /// Once a round: goes back to the dialect between nodes of ours when no Python node needs the other one any more.
+    /// Once a round: goes back to the tidings dialect when no Python node needs the other one any more.
     pub(super) fn look_back(&mut self, at: Moment) {
         if aiocluster::unmarked::has_unmarked(&self.knowledge.members) {
             self.knowledge.agreement.hear_aiocluster(at.now);
@@ -104,14 +104,11 @@ impl Node {
         if !may_dial || !self.knowledge.agreement.may_ask(at.now) {
             return;
         }
-        match self.tidings {
-            Some(_) => self.dial_message(at, to, Purpose::Try),
-            None => self.open_exchange(at, to, Purpose::Try),
-        };
+        self.open_exchange(at, to, Purpose::Try);
     }
 
     /// A packet for somebody of whom it is not known what he understands: a Syn, and `message` behind it. A Python node reads
-    /// the one, and a node of ours the other.
+    /// the one, and a tidings node the other.
     pub(super) fn greet(&mut self, at: Moment, to: &Address, message: &Bytes) -> Bytes {
         let syn = self.aiocluster.syn(&mut self.knowledge, at, to, false);
         let mut both = BytesMut::with_capacity(syn.len() + message.len());
@@ -120,11 +117,16 @@ impl Node {
         both.freeze()
     }
 
-    /// A message in the dialect between nodes of ours came, while the cluster speaks aiocluster's. Its sender learns of that,
+    /// A message in the tidings dialect came, while the cluster speaks aiocluster's. Its sender learns of that,
     /// or has a later change to tell of.
-    pub(super) fn take_stray_message(&mut self, at: Moment, via: Via, packet: &[u8], peer: &PeerIdentity) -> Taken {
-        let stage = self.exchanges.take_stage(via).ok_or((None, Rejected::UnknownExchange))?;
-        self.exchanges.begin_step(patience(&self.knowledge.config, at), via.exchange());
+    pub(super) fn take_stray_tidings(
+        &mut self,
+        at: Moment,
+        via: Via,
+        stage: Stage,
+        packet: &[u8],
+        peer: &PeerIdentity,
+    ) -> Taken {
         let known = |encoded: &[u8]| aiocluster::known_id(&self.knowledge.members, encoded);
         let decoded = decode_known(packet, &self.knowledge.config.limits.decode, &known);
         let decoded = decoded.map_err(|error| (None, Rejected::Malformed(error)))?;
@@ -148,7 +150,7 @@ impl Node {
             self.hear_claim(at, from, Some(claim));
         }
         if dialled.is_some() || message.kind == Kind::More {
-            self.exchanges.wait_for(via, Stage::Close { completed: true, acknowledged: None });
+            self.exchanges.complete(via, None);
             return Ok((None, Next::Close));
         }
         // Who is named by a hash alone is asked who it is, if it may know of a later change.
@@ -163,7 +165,7 @@ impl Node {
             self.exchanges.wait_for(via, stage);
             return Ok((Some(answer), Next::Read));
         }
-        self.exchanges.wait_for(via, Stage::Close { completed: true, acknowledged: None });
+        self.exchanges.complete(via, None);
         Ok((Some(answer), Next::Close))
     }
 }

@@ -2,9 +2,9 @@
 
 use core::time::Duration;
 
+use super::Node;
 use super::agreement::Claimant;
 use super::tidings::Taken;
-use super::{Node, patience};
 use crate::dialect::aiocluster::{self, Sender};
 use crate::exchange::Rejected;
 use crate::exchange::{Next, Stage, Via};
@@ -16,14 +16,20 @@ use crate::wire::aiocluster::{Digest, Message, Packet, decode_known};
 impl Node {
     /// Takes one packet in; gives the answer and what the exchange needs next, or why it was rejected and what may be
     /// answered all the same.
-    pub(super) fn take_packet(&mut self, at: Moment, via: Via, packet: &[u8], peer: &PeerIdentity) -> Taken {
-        let stage = match self.exchanges.take_stage(via).ok_or((None, Rejected::UnknownExchange))? {
+    pub(super) fn take_aiocluster(
+        &mut self,
+        at: Moment,
+        via: Via,
+        stage: Stage,
+        packet: &[u8],
+        peer: &PeerIdentity,
+    ) -> Taken {
+        let stage = match stage {
             // Whoever was greeted has answered in this dialect.
             Stage::Message { to: Some(to), asked_at, from: None, .. } => Stage::SynAck { to, asked_at },
             stage => stage,
         };
         self.forget_answer(at, via.exchange());
-        self.exchanges.begin_step(patience(&self.knowledge.config, at), via.exchange());
         let known = |encoded: &[u8]| aiocluster::known_id(&self.knowledge.members, encoded);
         let decoded = decode_known(packet, &self.knowledge.config.limits.decode, &known);
         let (decoded, subjects) = decoded.map_err(|error| (None, Rejected::Malformed(error)))?;
@@ -72,7 +78,7 @@ impl Node {
                 if self.tidings.is_some() && dialect.is_some() {
                     // It is behind: the answer says so, and it comes again.
                     self.exchanges.introduce(via, &from);
-                    self.exchanges.wait_for(via, Stage::Close { completed: true, acknowledged: None });
+                    self.exchanges.complete(via, None);
                     return Ok((Some(self.aiocluster.introduction(&mut self.knowledge, at)), Next::Close));
                 }
                 let sender = Sender { id: &from, protocol_revision, proof, written, transit };
@@ -90,7 +96,7 @@ impl Node {
                 let (written, transit) = (asked_at, Duration::ZERO);
                 self.hear_claim(at, Claimant { id: from, proof, written, transit }, dialect);
                 if self.tidings.is_some() && dialect.is_some() {
-                    self.exchanges.wait_for(via, Stage::Close { completed: true, acknowledged: None });
+                    self.exchanges.complete(via, None);
                     return Ok((None, Next::Close));
                 }
                 let sender = Sender { id: from, protocol_revision, proof, written, transit };
@@ -99,14 +105,14 @@ impl Node {
                     self.aiocluster.answer_syn_ack(&mut self.knowledge, at, &to, (digest, subjects), delta, sender);
                 let acknowledged = told_version.map(|version| (from.clone(), version));
                 self.knowledge.members.hear_settings(from, settings, proof);
-                self.exchanges.wait_for(via, Stage::Close { completed: true, acknowledged });
+                self.exchanges.complete(via, acknowledged);
                 (Some(answer), Next::Close)
             }
             (Stage::Ack { from, protocol_revision, proof, asked_at }, Message::Ack { delta }) => {
                 let transit = Duration::ZERO;
                 let sender = Sender { id: &from, protocol_revision, proof, written: asked_at, transit };
                 self.aiocluster.take_ack(&mut self.knowledge, at, delta, sender);
-                self.exchanges.wait_for(via, Stage::Close { completed: true, acknowledged: None });
+                self.exchanges.complete(via, None);
                 (None, Next::Close)
             }
             _ => return Err(unexpected(got)),

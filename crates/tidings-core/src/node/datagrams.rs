@@ -180,7 +180,7 @@ impl Node {
         transmit: Transmit,
         is_answered: bool,
     ) -> Option<ExchangeId> {
-        let timeouts = self.message_timeouts(self.exchanges.is_patient(exchange));
+        let timeouts = self.tidings_timeouts(self.exchanges.is_patient(exchange));
         let timeouts = timeouts.as_ref().unwrap_or(&self.knowledge.config.exchange_timeouts);
         let patience = Patience { now: at.now, active: at.active, timeouts };
         let exchange = self.exchanges.redial(patience, exchange, is_answered)?;

@@ -42,15 +42,8 @@ impl Node {
         if let Some(exchange) = self.exchanges.dialling(address) {
             return Ok(exchange);
         }
-        if !self.knowledge.config.allows_dial(address) {
-            self.knowledge.stats.dials_refused += 1;
-            return Err(DialError::NotAllowed);
-        }
-        let is_opened = match self.tidings {
-            Some(_) => self.dial_message(at, address.clone(), Purpose::Try),
-            None => self.open_exchange(at, address.clone(), Purpose::Try),
-        };
-        let opened = self.transmits.back().filter(|_| is_opened);
-        opened.map(|transmit| transmit.exchange).ok_or(DialError::Busy)
+        let error = if self.knowledge.config.allows_dial(address) { DialError::Busy } else { DialError::NotAllowed };
+        let is_opened = self.open_exchange(at, address.clone(), Purpose::Try);
+        self.transmits.back().filter(|_| is_opened).map(|transmit| transmit.exchange).ok_or(error)
     }
 }

@@ -32,10 +32,7 @@ impl Node {
         let version = farewell.version();
         for target in targets {
             let purpose = Purpose::Farewell { version };
-            let is_dialled = match self.tidings {
-                Some(_) => self.dial_message(at, target, purpose),
-                None => self.open_exchange(at, target, purpose),
-            };
+            let is_dialled = self.open_exchange(at, target, purpose);
             if !is_dialled && let Some(farewell) = &mut self.farewell {
                 farewell.exchange_over(None, true);
             }
@@ -43,7 +40,7 @@ impl Node {
     }
 
     pub(super) fn go_on_with_farewell(&mut self, acknowledged: Option<(NodeId, u64)>, tells_farewell: bool) {
-        let at = Moment { now: self.now, active: self.clock.at(self.now) };
+        let at = self.last_moment();
         if let Some(farewell) = &mut self.farewell {
             farewell.exchange_over(acknowledged, tells_farewell);
             self.dial_for_farewell(at);

@@ -37,7 +37,7 @@ impl Node {
             && self.tidings.as_ref().is_some_and(|tidings| tidings.is_settled(&self.knowledge))
             && self.kept.take_turn(at.now, self.knowledge.config.gossip_interval)
         {
-            self.dial_message(at, id.gossip_advertise_addr().clone(), Purpose::Keep(hash));
+            self.open_exchange(at, id.gossip_advertise_addr().clone(), Purpose::Keep(hash));
         }
     }
 

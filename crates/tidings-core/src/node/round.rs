@@ -25,27 +25,28 @@ impl Node {
         self.knowledge.own.heartbeat += 1;
         self.knowledge.stats.rounds += 1;
         self.knowledge.first_rounds = self.knowledge.first_rounds.saturating_add(1);
-        if self.tidings.is_some() {
-            return self.run_message_round(at);
-        }
-        self.aiocluster.maintain(&mut self.knowledge, at);
-        self.look_back(at);
-        if self.tidings.is_some() {
-            return self.run_message_round(at);
+        if self.tidings.is_none() {
+            self.aiocluster.maintain(&mut self.knowledge, at);
+            self.look_back(at);
         }
         let mut avoided = self.self_reach.avoided(at.now);
-        let detector = self.knowledge.detector();
-        let Knowledge { members, config, random, stats, .. } = &mut self.knowledge;
-        avoided.push(config.node_id.gossip_advertise_addr().clone());
-        self.dials.begin_round(at.now, |address| members.at(address).next().is_some());
-        let reach = round::Reach { avoided: &avoided, dials: &self.dials, detector };
-        let targets = round::targets(members, &self.seeds, reach, at, config, random, stats);
-        for target in targets {
-            self.open_exchange(at, target, Purpose::Try);
-        }
-        if self.knowledge.members.live_len() == 0 {
-            // One is among the targets.
-            self.begin_seed_search(at, &avoided, 1);
+        avoided.push(self.id().gossip_advertise_addr().clone());
+        self.dials.begin_round(at.now, |address| self.knowledge.members.at(address).next().is_some());
+        if let Some(tidings) = &mut self.tidings {
+            if tidings.round(&mut self.knowledge, at, &self.seeds, &avoided) {
+                self.begin_seed_search(at, &avoided, 0);
+            }
+            self.follow_and_dial();
+        } else {
+            let reach = round::Reach { avoided: &avoided, dials: &self.dials, detector: self.knowledge.detector() };
+            let Knowledge { members, config, random, stats, .. } = &mut self.knowledge;
+            for target in round::targets(members, &self.seeds, reach, at, config, random, stats) {
+                self.open_exchange(at, target, Purpose::Try);
+            }
+            if self.knowledge.members.live_len() == 0 {
+                // One seed is among the targets.
+                self.begin_seed_search(at, &avoided, 1);
+            }
         }
         if let Some(farewell) = &mut self.farewell {
             farewell.try_again();
@@ -54,7 +55,7 @@ impl Node {
     }
 
     /// Nobody is live here, so seeds are dialled until one answers. `dialled`: how many this round has dialled already.
-    pub(super) fn begin_seed_search(&mut self, at: Moment, avoided: &[Address], dialled: usize) {
+    fn begin_seed_search(&mut self, at: Moment, avoided: &[Address], dialled: usize) {
         let mut seeds: Vec<Address> = self.seeds.iter().filter(|seed| !avoided.contains(seed)).cloned().collect();
         let others = seeds.len().saturating_sub(1);
         self.knowledge.random.choose(&mut seeds, others);
@@ -70,10 +71,7 @@ impl Node {
     /// Dials the next seeds, if nobody has answered by now.
     pub(super) fn search_seeds(&mut self, at: Moment) {
         for seed in self.seed_search.next(at.now) {
-            match self.tidings {
-                Some(_) => self.dial_message(at, seed, Purpose::Try),
-                None => self.open_exchange(at, seed, Purpose::Try),
-            };
+            self.open_exchange(at, seed, Purpose::Try);
         }
     }
 
@@ -88,15 +86,26 @@ impl Node {
         }
     }
 
-    /// Opens an exchange in aiocluster's dialect, unless too many are open, or one with this address.
+    /// Opens an exchange in the cluster's dialect. False: `dial_allowed` or a limit prevents that.
     pub(super) fn open_exchange(&mut self, at: Moment, to: Address, purpose: Purpose) -> bool {
-        if self.refuses_dial(&to) {
+        if !self.knowledge.config.allows_dial(&to) {
+            self.knowledge.stats.dials_refused += 1;
             return false;
         }
+        let is_opened = match self.tidings {
+            Some(_) => self.dial_tidings(at, to, purpose),
+            None => self.dial_aiocluster(at, to, purpose),
+        };
+        let stats = &mut self.knowledge.stats;
+        *if is_opened { &mut stats.exchanges_opened } else { &mut stats.exchanges_not_opened } += 1;
+        is_opened
+    }
+
+    /// Opens an exchange in aiocluster's dialect, unless too many are open, or one with this address.
+    fn dial_aiocluster(&mut self, at: Moment, to: Address, purpose: Purpose) -> bool {
         let dialled = self.exchanges.dialled() + self.exchanges.aborts().len();
         let is_full = dialled >= self.knowledge.config.max_concurrent_gossip;
         if is_full || (purpose == Purpose::Try && self.exchanges.is_dialling(&to)) {
-            self.knowledge.stats.exchanges_not_opened += 1;
             return false;
         }
         let is_proven = self.seeds.contains(&to) || self.dials.is_proven(&to);
@@ -111,17 +120,9 @@ impl Node {
         // Where a node that may well be dead does not answer, that says nothing of this one.
         let counts = to_live && !is_overdue;
         let exchange = self.exchanges.dial(patience(&self.knowledge.config, at), to.clone(), purpose, counts);
-        self.knowledge.stats.exchanges_opened += 1;
         let connect_timeout = self.knowledge.config.exchange_timeouts.connect;
         self.transmits.push_back(Transmit { exchange, to, tls_name, packet, connect_timeout });
         true
-    }
-
-    /// Whether this address may not be dialled at all.
-    pub(super) fn refuses_dial(&mut self, to: &Address) -> bool {
-        let is_refused = !self.knowledge.config.allows_dial(to);
-        self.knowledge.stats.dials_refused += u64::from(is_refused);
-        is_refused
     }
 
     /// The node at this address: the live one, where there are several.

@@ -5,12 +5,12 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
+use super::Node;
 use super::agreement::Claimant;
-use super::{Node, patience};
 use crate::agreement::DialectClaim;
 use crate::config::ExchangeTimeouts;
 use crate::dialect::aiocluster;
-use crate::dialect::tidings::{Dial, From, Step};
+use crate::dialect::tidings::{Dial, Sender, Step};
 use crate::exchange::Rejected;
 use crate::exchange::{Next, Patience, Purpose, Stage, Transmit, Via};
 use crate::id::{Address, NodeId};
@@ -25,7 +25,7 @@ pub(super) type Taken = Result<(Option<Bytes>, Next), (Option<Bytes>, Rejected)>
 
 impl Node {
     /// Whether this dialect is spoken; then how long each step of an exchange may take.
-    pub(super) fn message_timeouts(&self, is_patient: bool) -> Option<ExchangeTimeouts> {
+    pub(super) fn tidings_timeouts(&self, is_patient: bool) -> Option<ExchangeTimeouts> {
         const LATE: Duration = Duration::from_secs(2);
         let step = self.tidings.as_ref()?.timeout(&self.knowledge);
         let configured = &self.knowledge.config.exchange_timeouts;
@@ -59,32 +59,15 @@ impl Node {
         }
     }
 
-    pub(super) fn run_message_round(&mut self, at: Moment) {
-        let members = &self.knowledge.members;
-        self.dials.begin_round(at.now, |address| members.at(address).next().is_some());
-        let mut avoided = self.self_reach.avoided(at.now);
-        avoided.push(self.knowledge.config.node_id.gossip_advertise_addr().clone());
-        if let Some(tidings) = &mut self.tidings
-            && tidings.round(&mut self.knowledge, at, &self.seeds, &avoided)
-        {
-            self.begin_seed_search(at, &avoided, 0);
-        }
-        self.follow_and_dial();
-        if let Some(farewell) = &mut self.farewell {
-            farewell.try_again();
-            self.dial_for_farewell(at);
-        }
-    }
-
     /// Has the dialect follow what has changed, and opens the exchanges that it wants. After every input and command that can
     /// change anything.
     pub(super) fn follow_and_dial(&mut self) {
-        let at = Moment { now: self.now, active: self.clock.at(self.now) };
+        let at = self.last_moment();
         if let Some(tidings) = &mut self.tidings {
             tidings.follow(&mut self.knowledge, at, true);
         }
         while let Some(Dial { to, purpose }) = self.tidings.as_mut().and_then(|tidings| tidings.next_dial()) {
-            let is_dialled = self.dial_message(at, to, purpose);
+            let is_dialled = self.open_exchange(at, to, purpose);
             if let Purpose::Deliver(to) = purpose
                 && !is_dialled
             {
@@ -98,10 +81,8 @@ impl Node {
         self.tidings.is_some() && self.peer_at(address).is_some_and(|(_, peer)| peer.has_proved_itself())
     }
 
-    pub(super) fn dial_message(&mut self, at: Moment, to: Address, purpose: Purpose) -> bool {
-        if self.refuses_dial(&to) {
-            return false;
-        }
+    /// Opens an exchange in the tidings dialect, unless too many are open.
+    pub(super) fn dial_tidings(&mut self, at: Moment, to: Address, purpose: Purpose) -> bool {
         let (config, exchanges) = (&self.knowledge.config, &self.exchanges);
         let (dialled, probes) = (exchanges.dialled(), exchanges.probes());
         let is_full = if purpose.is_probe() {
@@ -110,10 +91,9 @@ impl Node {
             dialled - probes >= config.max_concurrent_gossip
         };
         if is_full || dialled + exchanges.aborts().len() >= config.max_dialled() {
-            self.knowledge.stats.exchanges_not_opened += 1;
             return false;
         }
-        let Some(timeouts) = self.message_timeouts(purpose.is_patient()) else { return false };
+        let Some(timeouts) = self.tidings_timeouts(purpose.is_patient()) else { return false };
         let chosen = self.tidings.as_ref().and_then(|tidings| tidings.dialled(&self.knowledge, purpose));
         let peer = chosen.or_else(|| self.peer_at(&to));
         let is_live = peer.is_some_and(|(_, peer)| peer.liveness() == Liveness::Live);
@@ -123,7 +103,7 @@ impl Node {
         let tls_name = self.knowledge.demanded(tls_name, is_live);
         // Who does not know it after all asks.
         let delivers = matches!(purpose, Purpose::Deliver(_));
-        let is_known = !delivers && is_live && self.tidings.as_ref().is_some_and(|tidings| tidings.has_joined());
+        let is_known = !delivers && is_live && self.tidings.as_ref().is_some_and(|tidings| tidings.is_known());
         let void_after = timeouts.connect + timeouts.packet + silent_after.unwrap_or_default();
         let patience = Patience { now: at.now, active: at.active, timeouts: &timeouts };
         let Some(tidings) = &mut self.tidings else { return false };
@@ -136,17 +116,21 @@ impl Node {
         let Some(tidings) = &mut self.tidings else { return false };
         // The connection that follows a datagram in vain needs its time, too: twice as many round trips.
         let late_at = at.now + tidings.timeout(&self.knowledge).max(silent_after.unwrap_or_default() * 8 / 3);
-        let exchange = self.exchanges.dial_message(patience, to.clone(), (purpose, is_announced), late_at);
-        self.knowledge.stats.exchanges_opened += 1;
+        let exchange = self.exchanges.dial_tidings(patience, to.clone(), (purpose, is_announced), late_at);
         let transmit = Transmit { exchange, to, tls_name, packet, connect_timeout: timeouts.connect };
         self.open(at, transmit, reader.zip(silent_after));
         true
     }
 
     /// Takes one message in; gives the answer and what the exchange needs next, or why it was rejected.
-    pub(super) fn take_message(&mut self, at: Moment, via: Via, packet: &[u8], peer: &PeerIdentity) -> Taken {
-        let stage = self.exchanges.take_stage(via).ok_or((None, Rejected::UnknownExchange))?;
-        self.exchanges.begin_step(patience(&self.knowledge.config, at), via.exchange());
+    pub(super) fn take_tidings(
+        &mut self,
+        at: Moment,
+        via: Via,
+        stage: Stage,
+        packet: &[u8],
+        peer: &PeerIdentity,
+    ) -> Taken {
         let known = |encoded: &[u8]| aiocluster::known_id(&self.knowledge.members, encoded);
         let decoded = decode_known(packet, &self.knowledge.config.limits.decode, &known);
         let decoded = decoded.map_err(|error| (None, Rejected::Malformed(error)))?;
@@ -190,10 +174,10 @@ impl Node {
             self.exchanges.wait_for(via, stage);
             return Ok((asked, Next::Read));
         };
-        self.take_message_of(at, via, stage, &id, (&message, Refusing::of(packet)), peer)
+        self.take_tidings_from(at, via, stage, &id, (&message, Refusing::of(packet)), peer)
     }
 
-    fn take_message_of(
+    fn take_tidings_from(
         &mut self,
         at: Moment,
         via: Via,
@@ -225,11 +209,11 @@ impl Node {
         let proof = self.admit(to.as_ref(), id, is_certified).map_err(|rejected| (None, rejected))?;
         to.iter().for_each(|to| self.dials.answered_again(to));
         self.introduce(via, id);
-        let from = From { id, hash, proof, lived, slack, transit, refusing };
+        let from = Sender { id, hash, proof, lived, slack, transit, refusing };
         let claimant = Claimant { id, proof: from.proof, written: from.lived, transit: from.transit };
         let claim = DialectClaim { changes: message.dialect_changes, aiocluster_heard_ms: None };
         if self.hear_claim(at, claimant, Some(claim)) {
-            self.exchanges.wait_for(via, Stage::Close { completed: true, acknowledged: None });
+            self.exchanges.complete(via, None);
             return Ok((None, Next::Close));
         }
         let Some(tidings) = &mut self.tidings else { return Err((None, Rejected::UnknownExchange)) };
@@ -263,7 +247,7 @@ impl Node {
             Next::Read
         } else {
             let acknowledged = acknowledged.map(|version| (id.clone(), version));
-            self.exchanges.wait_for(via, Stage::Close { completed: true, acknowledged });
+            self.exchanges.complete(via, acknowledged);
             Next::Close
         };
         Ok((answer, next))

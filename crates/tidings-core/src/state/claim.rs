@@ -1,7 +1,7 @@
 //! What a sender claims about one node's key-values.
 
 /// What a delta says of one owner, once it is known how far its sender can be trusted. The dialect
-/// finds that out, above all of senders that know nothing of our rules.
+/// finds that out, above all of senders that know nothing of tidings' rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Claim {
     /// The delta holds the sender's key-values above this version.

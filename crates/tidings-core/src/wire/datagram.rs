@@ -74,7 +74,7 @@ pub(crate) fn encode(exchange: u32, body: &Body<'_>) -> Bytes {
     }
 }
 
-/// The number of the exchange, and what is said of it. `None`: it is none of ours.
+/// The number of the exchange, and what is said of it. `None`: it is no tidings datagram.
 pub(crate) fn decode(bytes: &[u8]) -> Option<(u32, Body<'_>)> {
     let (&[kind, a, b, c, d], rest) = bytes.split_first_chunk::<HEADER>()?;
     let token = || rest.split_first_chunk().map(|(token, rest)| (u64::from_le_bytes(*token), rest));

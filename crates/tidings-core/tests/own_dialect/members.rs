@@ -33,8 +33,10 @@ fn where_all_places_are_taken_those_make_room_that_ended_longest_ago() {
         let mut world = World::with(peers, |config| config.limits.max_nodes = 9);
         for peer in ended {
             world.peers[peer].is_silent = true;
-            world.pass(Duration::from_secs(100));
+            // These peers probe for nobody, so only a long silence ends it.
+            world.pass(Duration::from_secs(400));
         }
+        assert_eq!(world.node.dead_nodes().len(), 2);
         let is_known = |world: &World| ended.map(|peer| world.node.node_state(&world.peers[peer].id).is_some());
         assert_eq!(is_known(&world), [true, true]);
         world.peers.push(Peer::new(id("newcomer", 1), 9));

@@ -161,7 +161,7 @@ impl<'a> Page<'a> {
         }
     }
 
-    /// Whether the reader is known, and is no node of ours.
+    /// Whether the reader is known, and is no tidings node.
     fn is_for_python(&self, members: &Members) -> bool {
         match self.reader {
             Reader::At(address) => members.at(address).take(MOST_AT_ONE_ADDRESS).any(|(_, peer)| !peer.is_marked()),

@@ -7,7 +7,7 @@ use crate::identity::Proof;
 use crate::members::Word;
 use crate::time::Instant;
 
-/// The revision of our rules, in every packet of ours. A packet without one comes from an unmarked peer.
+/// The revision of tidings' rules, in every packet of a tidings node. A packet without one comes from an unmarked peer.
 pub(crate) const PROTOCOL_REVISION: u32 = 1;
 
 /// Whose word a packet is.

@@ -43,8 +43,8 @@ pub(crate) fn claim_of(delta: &NodeDelta, sender: Sender<'_>) -> Claim {
 /// What a digest shows as (`max_version`, `complete_version`) of a node.
 ///
 /// An unmarked relay with holes resends the same key-values for ever to whoever shows a version below its own; so it is
-/// shown the highest version heard of, beside which a field of ours carries the complete one. An unmarked owner itself is
-/// shown the complete one, since only it can fill what is missing. One of ours reads both, and moves past a version that
+/// shown the highest version heard of, beside which an extension field carries the complete one. An unmarked owner itself is
+/// shown the complete one, since only it can fill what is missing. A tidings node reads both, and moves past a version that
 /// it never had.
 pub(crate) fn versions_to_show(peer: &Peer, to_owner: impl FnOnce() -> bool) -> (u64, Option<u64>) {
     let complete = peer.complete_version;

@@ -15,7 +15,7 @@ use crate::wire::tidings::{NodeHash, ProbeOutcome, Report};
 use super::exchange::Drawn;
 use super::refusals::Refusals;
 use super::round::NEVER;
-use super::{Dial, From, Tidings, Undelivered};
+use super::{Dial, Sender, Tidings, Undelivered};
 
 /// Where so many members do not answer, and at least one in `MANY_OF`, news that nobody answers opens a case too.
 const MANY: usize = 4;
@@ -114,7 +114,7 @@ impl Tidings {
                 // Where several members next to each other end at once, none of them waits for the next round to be missed.
                 if was_next && self.cases.is_about(hash.0) {
                     let next = self.next_behind(knowledge, self.own, 0);
-                    self.dials.extend(next.map(|(hash, id)| Dial::regular(hash, &id)));
+                    self.dials.extend(next.map(|(hash, id)| Dial::to(&id, Purpose::Round(hash))));
                 }
             }
             // Where many have vanished at once, a round finds too few of them.
@@ -294,15 +294,13 @@ impl Tidings {
     /// Asks `helper`, or any other node, about `target`. The answer says what is known there.
     pub(super) fn ask_about(&mut self, knowledge: &mut Knowledge, at: Moment, target: NodeHash, helper: Option<Drawn>) {
         if let Some((helper, id)) = helper.or_else(|| self.draw_live(knowledge, &[target], NEVER)) {
-            let to = id.gossip_advertise_addr().clone();
-            self.spend(knowledge, at.now, Dial { to, purpose: Purpose::Ask { helper, target } });
+            self.spend(knowledge, at.now, Dial::to(&id, Purpose::Ask { helper, target }));
         }
     }
 
     /// Asks a node whether it lives.
     pub(super) fn probe_once(&mut self, knowledge: &Knowledge, at: Moment, hash: NodeHash, id: &NodeId) {
-        let to = id.gossip_advertise_addr().clone();
-        self.spend(knowledge, at.now, Dial { to, purpose: Purpose::Probe(hash) });
+        self.spend(knowledge, at.now, Dial::to(id, Purpose::Probe(hash)));
     }
 
     /// Opens an exchange if the budget allows it. It is one of each second, so that short rounds do not multiply it.
@@ -336,16 +334,13 @@ impl Tidings {
             // another run has its name. Without this whoever missed that would wait for others' failures for ever.
             return self.has_joined().then(|| Tidings::report_of(target, false, at.now, at.now));
         };
-        let to = id.gossip_advertise_addr().clone();
-        self.spend(knowledge, at.now, Dial { to, purpose: Purpose::Relay { target, asked_by } });
+        self.spend(knowledge, at.now, Dial::to(id, Purpose::Relay { target, asked_by }));
         None
     }
 
     fn report(&mut self, target: NodeHash, asked_by: NodeHash, is_alive: bool, at: Instant) {
         if let Some(id) = self.table.id_of(asked_by) {
-            let to = id.gossip_advertise_addr().clone();
-            let purpose = Purpose::Report { to: asked_by, target, is_alive, at };
-            self.dials.push_back(Dial { to, purpose });
+            self.dials.push_back(Dial::to(id, Purpose::Report { to: asked_by, target, is_alive, at }));
         }
     }
 
@@ -354,7 +349,7 @@ impl Tidings {
         &mut self,
         knowledge: &mut Knowledge,
         at: Moment,
-        from: From<'_>,
+        from: Sender<'_>,
         Report { target, outcome }: Report,
         has_dialled: bool,
     ) {
@@ -374,8 +369,8 @@ impl Tidings {
         self.look_into(knowledge, at, target);
     }
 
-    /// Declares a node dead that nobody has heard of for too long.
-    pub(super) fn take_for_dead(&mut self, knowledge: &mut Knowledge, at: Moment, id: &NodeId) {
+    /// Declares a member dead.
+    pub(super) fn declare_dead(&mut self, knowledge: &mut Knowledge, at: Moment, id: &NodeId) {
         let (members, mut env) = knowledge.members(at);
         members.declare_dead(&mut env, id);
     }
@@ -390,7 +385,7 @@ impl Tidings {
             let seen = |who| Some(peer(who)?.pulse.last_seen());
             let Some(who) = self.cases.next_verdict(at.now, &knowledge.config, seen) else { return };
             if let Some(id) = self.table.id_of(NodeHash(who)).cloned() {
-                self.take_for_dead(knowledge, at, &id);
+                self.declare_dead(knowledge, at, &id);
                 self.follow(knowledge, at, true);
             }
         }

@@ -22,7 +22,7 @@ use crate::wire::tidings::{Entry, Kind, Message, Named, NodeHash, Packet, encode
 use super::hear::Heard;
 use super::messages::longest_message;
 use super::reconcile::range_len;
-use super::{From, Tidings, rumours};
+use super::{Sender, Tidings, rumours};
 
 /// The longest message, but for key-values and those who join.
 pub(super) const USUAL: usize = 1_200;
@@ -39,6 +39,9 @@ const NEWS_KEYS: usize = 480;
 
 /// Beside those that introduce a node, one of so many messages tells of its settings.
 const TELLS_SETTINGS: u64 = 16;
+
+/// A write that nobody has confirmed for a round and so much longer may be too long for the path.
+const UNCONFIRMED: Duration = Duration::from_secs(2);
 
 /// What is to be done with an exchange after a message.
 pub(crate) struct Step {
@@ -201,7 +204,7 @@ impl Tidings {
         }
         self.throttle.spend(at.now, all - room);
         self.service.tell(all - room);
-        told.into_iter().for_each(|hash| self.rumours.count_transmit(at.now, hash, most));
+        told.into_iter().for_each(|hash| self.rumours.count(at.now, hash, 1, most));
         if most_bytes >= USUAL {
             message.broadcasts = knowledge.messages.broadcasts.tell(at.now, most);
         }
@@ -242,7 +245,13 @@ impl Tidings {
     }
 
     /// Takes in a message that opens an exchange, and answers it.
-    pub(crate) fn answer(&mut self, knowledge: &mut Knowledge, at: Moment, from: From<'_>, message: &Message) -> Step {
+    pub(crate) fn answer(
+        &mut self,
+        knowledge: &mut Knowledge,
+        at: Moment,
+        from: Sender<'_>,
+        message: &Message,
+    ) -> Step {
         let heard = self.take(knowledge, at, from, message, (true, &BTreeSet::new(), false));
         self.note_agreement(message);
         if knowledge.members.is_live(from.id) {
@@ -282,6 +291,10 @@ impl Tidings {
             self.serve(knowledge, at, cursor, &mut answer);
         } else if is_regular && message.fingerprint != answer.fingerprint {
             answer.sums = self.table.sums();
+            // Messages with this node's writes may be too long to arrive. This one shows that they exist.
+            if knowledge.confirmation.waits_for(at.now) > Some(knowledge.config.gossip_interval + UNCONFIRMED) {
+                answer.rumours.push(self.own_entry(knowledge, false));
+            }
         }
         if self.service.for_keys(knowledge.source) > 0 {
             answer.delta = self.wanted(knowledge, message);
@@ -314,7 +327,7 @@ impl Tidings {
         &mut self,
         knowledge: &mut Knowledge,
         at: Moment,
-        from: From<'_>,
+        from: Sender<'_>,
         message: &Message,
         (answered, was_announced): (Option<Purpose>, bool),
     ) -> Step {
@@ -373,7 +386,7 @@ impl Tidings {
     }
 
     /// Goes on with an exchange that the other side opened.
-    pub(crate) fn reply(&mut self, knowledge: &mut Knowledge, at: Moment, from: From<'_>, message: &Message) -> Step {
+    pub(crate) fn reply(&mut self, knowledge: &mut Knowledge, at: Moment, from: Sender<'_>, message: &Message) -> Step {
         self.take(knowledge, at, from, message, (false, &BTreeSet::new(), false));
         let mut more = self.blank(knowledge, Kind::More);
         if message.who {
@@ -399,7 +412,7 @@ impl Tidings {
         &mut self,
         knowledge: &mut Knowledge,
         at: Moment,
-        from: From<'_>,
+        from: Sender<'_>,
         message: &Message,
         (is_news, asked_for, may_skip): (bool, &BTreeSet<NodeHash>, bool),
     ) -> Heard {
@@ -411,7 +424,10 @@ impl Tidings {
             self.lacking.retain(|_, lacking| lacking.is_sure);
             // An early verdict has to reach those who wait for it, however many know it already.
             let is_dead = |hash: NodeHash| self.cases.is_dead(hash.0) && !self.refusals.is_urgent();
-            self.rumours.known_elsewhere(at.now, rumours::times(self.table.live()), is_dead);
+            // Until this node has passed its news on, the next member may lack it, whatever others know.
+            if self.throttle.due().is_none() {
+                self.rumours.known_elsewhere(at.now, rumours::times(self.table.live()), is_dead);
+            }
             knowledge.own_is_confirmed(at, knowledge.own.state().max_version());
         }
         // A table in pieces, and what is told behind the answer, was asked for: others ask for themselves.

@@ -15,9 +15,10 @@ use crate::suspicion::{Account, Accusation, Accuser};
 use crate::time::{LastSeen, Moment};
 use crate::wire::tidings::{Entry, Message, Named, NodeHash, Receipt, Report, Status, hash_of};
 
+use super::rumours::Topic;
 use super::short::Lacking;
 use super::table::FADE;
-use super::{From, Obituary, Tidings};
+use super::{Obituary, Sender, Tidings};
 
 /// More runs than this nobody tells of as replaced at a time.
 const MOST_OBITUARIES: usize = 256;
@@ -43,7 +44,7 @@ pub(super) struct Heard {
 
 impl Tidings {
     /// The sender speaks: a sign of life, and what it says of itself.
-    pub(super) fn hear_sender(&mut self, knowledge: &mut Knowledge, at: Moment, from: From<'_>, message: &Message) {
+    pub(super) fn hear_sender(&mut self, knowledge: &mut Knowledge, at: Moment, from: Sender<'_>, message: &Message) {
         let known = knowledge.members.get(from.id);
         let is_same_run = known.is_some_and(|peer| !peer.is_other_run(Some(message.run)));
         let last_counter = known.filter(|_| is_same_run).map_or(0, |peer| peer.pulse.heartbeat());
@@ -80,18 +81,18 @@ impl Tidings {
             return;
         }
         if let Some(own) = &message.own {
-            knowledge.members.hear_incarnation(from.id, own.incarnation, Word::Own(from.proof).is_proved());
-            self.note_lacking(knowledge, at, (from.hash, from.id), Word::Own(from.proof).is_proved());
+            knowledge.members.hear_incarnation(from.id, own.incarnation, from.is_proved());
+            self.note_lacking(knowledge, at, (from.hash, from.id), from.is_proved());
         }
         self.hear_alive(knowledge, at, (from.hash, from.id), from.seen());
         if is_new && knowledge.members.is_live(from.id) {
-            self.spread(at, from.hash, true, false);
+            self.spread(at, from.hash, Topic::Member);
         }
     }
 
     /// A node has opened an exchange long after it has left, by what is known here. Somebody may have forged its farewell, so
     /// it is asked.
-    pub(super) fn doubt_farewell(&mut self, knowledge: &Knowledge, at: Moment, from: From<'_>) {
+    pub(super) fn doubt_farewell(&mut self, knowledge: &Knowledge, at: Moment, from: Sender<'_>) {
         let outlives = |peer: &members::Peer| peer.outlives_farewell(&knowledge.config);
         if knowledge.members.get(from.id).is_some_and(outlives) {
             self.probe_once(knowledge, at, from.hash, from.id);
@@ -104,13 +105,13 @@ impl Tidings {
         knowledge: &mut Knowledge,
         at: Moment,
         probed: NodeHash,
-        from: From<'_>,
+        from: Sender<'_>,
         message: &Message,
     ) {
         let says_so = message.delta.node_deltas.iter().any(|delta| delta.node_id == *from.id);
         let is_twin = knowledge.members.get(from.id).is_some_and(|peer| peer.is_other_run(Some(message.run)));
         // Whoever does not know who asks says nothing else.
-        if probed != from.hash || is_twin || says_so || message.who || !Word::Own(from.proof).is_proved() {
+        if probed != from.hash || is_twin || says_so || message.who || !from.is_proved() {
             return;
         }
         let (members, mut env) = knowledge.members(at);
@@ -149,7 +150,7 @@ impl Tidings {
         if let Some((run, ended_at)) = recent.filter(|_| self.obituaries.len() < MOST_OBITUARIES) {
             let obituary = Obituary { id: id.clone(), run, incarnation: former.incarnation, at: ended_at };
             self.obituaries.insert(hash, obituary);
-            self.spread(at, hash, false, true);
+            self.spread(at, hash, Topic::Silence);
         }
     }
 
@@ -183,7 +184,7 @@ impl Tidings {
         let failed_at = told.accusation.filter(|_| by.is_some()).map(|accusation| accusation.failed_at);
         if failed_at.is_some_and(|failed_at| peer.pulse.last_seen().is_later_than(failed_at)) {
             // Who accuses it is to hear that it has lived since.
-            self.spread(at, hash, false, true);
+            self.spread(at, hash, Topic::Silence);
         }
         self.follow_account(knowledge, at, hash, peer, by);
         let shut_at = peer.shut_at().filter(|_| knowledge.detects_refusals && !self.one_way.is_vain(hash));
@@ -201,7 +202,7 @@ impl Tidings {
         &mut self,
         knowledge: &mut Knowledge,
         at: Moment,
-        from: From<'_>,
+        from: Sender<'_>,
         entry: &Entry,
         is_news: bool,
         heard: &mut Heard,
@@ -216,41 +217,66 @@ impl Tidings {
         if hash == self.own {
             return self.refute(knowledge, at, from, entry, heard);
         }
-        // Of itself it speaks elsewhere. But it may have been accused since, and its key-values it may have nobody to ask for:
-        // one that nobody can dial has to be asked where it dials.
         if hash == from.hash {
-            let is_same_run = knowledge.members.get(&id).is_some_and(|peer| !peer.is_other_run(Some(entry.run)));
-            let is_proved = Word::Own(from.proof).is_proved();
-            if is_same_run && knowledge.members.hear_incarnation(&id, entry.incarnation, is_proved) {
-                let known = knowledge.members.get(&id).map(members::Peer::account);
-                known.into_iter().for_each(|known| self.hear_account(knowledge, at, (hash, &id), known, None));
-                if is_news {
-                    self.spread(at, hash, false, false);
-                }
-            }
-            let (members, mut env) = knowledge.members(at);
-            let position = members.position_of(&id).filter(|_| is_same_run);
-            if let Some(position) = position.filter(|_| is_proved) {
-                members.correct(&mut env, position, entry.max_version);
-            }
-            // Relays tell of it as well, and are believed.
-            let is_collected = position.is_some_and(|of| members.follow_gc(&mut env, of, entry.last_gc_version));
-            if is_collected && is_news {
-                self.spread(at, hash, false, false);
-            }
-            let is_behind = |peer: &members::Peer| peer.complete_version < entry.max_version;
-            if is_same_run && is_proved {
-                let peer = knowledge.members.get_mut(&id);
-                peer.into_iter().for_each(|peer| peer.heard_version = peer.heard_version.max(entry.max_version));
-                self.note_lacking(knowledge, at, (hash, &id), true);
-            }
-            let is_wanted = !is_news && self.refused_version(knowledge, at, hash).is_none();
-            if is_wanted && knowledge.members.get(&id).is_some_and(is_behind) {
-                heard.wants.push(hash);
-            }
+            self.hear_own_entry(knowledge, at, from, entry, is_news);
+        } else if !self.hear_relayed_entry(knowledge, at, from, (hash, &id), (entry, is_news), heard) {
             return;
         }
-        let was_known = knowledge.members.get(&id).is_some();
+        let is_behind = || knowledge.members.get(&id).is_some_and(|peer| peer.complete_version < entry.max_version);
+        if !is_news && is_behind() && self.refused_version(knowledge, at, hash).is_none() {
+            heard.wants.push(hash);
+        }
+    }
+
+    /// Takes in the sender's entry of itself. The message is its sign of life already, but the entry may refute an accusation,
+    /// and a member that nobody can dial shows its versions only where it dials.
+    fn hear_own_entry(
+        &mut self,
+        knowledge: &mut Knowledge,
+        at: Moment,
+        from: Sender<'_>,
+        entry: &Entry,
+        is_news: bool,
+    ) {
+        let Sender { id, hash, .. } = from;
+        if knowledge.members.get(id).is_none_or(|peer| peer.is_other_run(Some(entry.run))) {
+            return;
+        }
+        if knowledge.members.hear_incarnation(id, entry.incarnation, from.is_proved()) {
+            let known = knowledge.members.get(id).map(members::Peer::account);
+            known.into_iter().for_each(|known| self.hear_account(knowledge, at, (hash, id), known, None));
+            if is_news {
+                self.spread(at, hash, Topic::Numbers);
+            }
+        }
+        let (members, mut env) = knowledge.members(at);
+        let Some(position) = members.position_of(id) else { return };
+        if from.is_proved() {
+            members.correct(&mut env, position, entry.max_version);
+        }
+        // This needs no proof: relays are believed about it, too.
+        if members.follow_gc(&mut env, position, entry.last_gc_version) && is_news {
+            self.spread(at, hash, Topic::Numbers);
+        }
+        if from.is_proved()
+            && let Some(peer) = knowledge.members.get_mut(id)
+        {
+            peer.heard_version = peer.heard_version.max(entry.max_version);
+            self.note_lacking(knowledge, at, (hash, id), true);
+        }
+    }
+
+    /// Takes in the sender's entry of a third node. False: that node is no member here.
+    fn hear_relayed_entry(
+        &mut self,
+        knowledge: &mut Knowledge,
+        at: Moment,
+        from: Sender<'_>,
+        (hash, id): (NodeHash, &NodeId),
+        (entry, is_news): (&Entry, bool),
+        heard: &mut Heard,
+    ) -> bool {
+        let was_known = knowledge.members.get(id).is_some();
         // Since when a suspect is silent, it has been so at least: that it lived just before nobody says.
         let seen_ms = match entry.status {
             Status::Live { seen_ms } | Status::Left { seen_ms } => Some(seen_ms),
@@ -258,14 +284,14 @@ impl Tidings {
         };
         // Who is not live and was never known is nothing that anybody has to learn.
         if !was_known && !matches!(entry.status, Status::Live { .. }) {
-            return;
+            return false;
         }
         let lives = (!was_known).then_some(true);
-        let report = members::Report { lives, ..report_of(entry, &id, from, seen_ms) };
+        let report = members::Report { lives, ..report_of(entry, id, from, seen_ms) };
         if !self.hear_report(knowledge, at, hash, &report) {
-            return;
+            return false;
         }
-        let Some(known) = knowledge.members.get(&id).map(members::Peer::account) else { return };
+        let Some(known) = knowledge.members.get(id).map(members::Peer::account) else { return false };
         // However often a message says so, it is one step.
         let may_rise = !heard.raised.contains(&hash);
         let incarnation = members::followed(known.incarnation, entry.incarnation);
@@ -273,7 +299,7 @@ impl Tidings {
         if incarnation > known.incarnation {
             heard.raised.insert(hash);
             if was_known && is_news {
-                self.spread(at, hash, false, false);
+                self.spread(at, hash, Topic::Numbers);
             }
         }
         let accused = |silent_ms, failed_ms| {
@@ -291,18 +317,20 @@ impl Tidings {
             Status::Left { .. } => Account { incarnation, ..known },
         };
         let by = Accuser { id: from.id, strength: None, is_lone: false, port_refuses: from.refusing.contains(hash) };
-        self.hear_account(knowledge, at, (hash, &id), told, (told.accusation != known.accusation).then_some(by));
+        self.hear_account(knowledge, at, (hash, id), told, (told.accusation != known.accusation).then_some(by));
         if by.port_refuses && incarnation >= known.incarnation {
-            self.hear_of_refusal(knowledge, at, (hash, &id), entry.status);
+            self.hear_of_refusal(knowledge, at, (hash, id), entry.status);
         }
-        let is_behind = knowledge.members.get(&id).is_some_and(|peer| peer.complete_version < entry.max_version);
-        if is_behind && !is_news && self.refused_version(knowledge, at, hash).is_none() {
-            heard.wants.push(hash);
+        self.note_lacking(knowledge, at, (hash, id), false);
+        // Its farewell is behind key-values that do not arrive, and meanwhile this node tells newcomers that it lives.
+        let is_overdue = |lacking: &Lacking| lacking.is_overdue(at.now, &knowledge.config);
+        if matches!(entry.status, Status::Left { .. }) && self.lacking.get(&hash).is_some_and(is_overdue) {
+            self.open_case(knowledge, at, hash, at.now, false);
         }
-        self.note_lacking(knowledge, at, (hash, &id), false);
         if !was_known && is_news {
-            self.spread(at, hash, true, false);
+            self.spread(at, hash, Topic::Member);
         }
+        true
     }
 
     /// Something was said of a node: this one may lack key-values of it. `is_sure`: that node has said so itself.
@@ -315,7 +343,7 @@ impl Tidings {
     }
 
     /// Answers what others say of this very node: it lives, and raises its life number so that everybody sees it.
-    fn refute(&mut self, knowledge: &mut Knowledge, at: Moment, from: From<'_>, entry: &Entry, heard: &mut Heard) {
+    fn refute(&mut self, knowledge: &mut Knowledge, at: Moment, from: Sender<'_>, entry: &Entry, heard: &mut Heard) {
         let own_id = knowledge.config.node_id.clone();
         let report = report_of(entry, &own_id, from, Some(0));
         if entry.run != knowledge.run {
@@ -332,7 +360,7 @@ impl Tidings {
             return;
         }
         self.count_own(knowledge);
-        self.spread(at, self.own, false, false);
+        self.spread(at, self.own, Topic::Numbers);
     }
 
     /// Takes in key-values. `is_news`: they are passed on, but for those of nodes in `asked_for`. `may_skip`: the sender was
@@ -341,7 +369,7 @@ impl Tidings {
         &mut self,
         knowledge: &mut Knowledge,
         at: Moment,
-        from: From<'_>,
+        from: Sender<'_>,
         delta: &Delta,
         (is_news, asked_for, may_skip): (bool, &BTreeSet<NodeHash>, bool),
     ) {
@@ -386,7 +414,7 @@ impl Tidings {
 }
 
 /// What `from` says of the node `id`, which it has seen so long ago.
-fn report_of<'a>(entry: &Entry, id: &'a NodeId, from: From<'_>, seen_ms: Option<u64>) -> members::Report<'a> {
+fn report_of<'a>(entry: &Entry, id: &'a NodeId, from: Sender<'_>, seen_ms: Option<u64>) -> members::Report<'a> {
     members::Report {
         id,
         run: Some(entry.run),

@@ -16,7 +16,7 @@ use crate::time::Moment;
 use crate::wire::tidings::{Entry, Message, Named, NodeHash, Receipt, Refusal, Status, entry_len, hash_of};
 
 use super::exchange::ENVELOPE;
-use super::{Dial, From, Tidings};
+use super::{Dial, Sender, Tidings};
 
 /// Nobody waits longer for answers.
 const LONGEST_QUERY: Duration = Duration::from_secs(3_600);
@@ -126,10 +126,7 @@ impl Tidings {
         for hash in knowledge.messages.outbox.take_due(at.now) {
             let id = self.table.id_of(hash).cloned();
             match id.filter(|id| knowledge.members.is_live(id)) {
-                Some(id) => {
-                    let to = id.gossip_advertise_addr().clone();
-                    self.dials.push_back(Dial { to, purpose: Purpose::Deliver(hash) });
-                }
+                Some(id) => self.dials.push_back(Dial::to(&id, Purpose::Deliver(hash))),
                 None => knowledge.messages.give_up(hash),
             }
         }
@@ -140,7 +137,7 @@ impl Tidings {
         &mut self,
         knowledge: &mut Knowledge,
         at: Moment,
-        from: From<'_>,
+        from: Sender<'_>,
         message: &Message,
     ) -> Option<Receipt> {
         if let Some(receipt) = &message.receipt {
@@ -205,7 +202,7 @@ impl Tidings {
 
 /// Whether a sender is a member that has proved who it is: by its certificate, or since it has answered at its address.
 /// Nothing is taken of others, and nothing told on.
-fn is_proven(knowledge: &Knowledge, from: From<'_>) -> bool {
+fn is_proven(knowledge: &Knowledge, from: Sender<'_>) -> bool {
     let Some(peer) = knowledge.members.get(from.id) else { return false };
     knowledge.members.is_live(from.id) && peer.has_proved_itself()
 }

@@ -37,8 +37,9 @@ use crate::exchange::Purpose;
 use crate::id::{Address, NodeId, Run};
 use crate::identity::Proof;
 use crate::knowledge::Knowledge;
-use crate::members::Peer;
+use crate::members::{Peer, Word};
 use crate::snapshot::Liveness;
+use crate::state::LEFT_KEY;
 use crate::suspicion::{Accuser, Cases};
 use crate::time::{Instant, LastSeen, Moment};
 use crate::wire::tidings::{Entry, Named, NodeHash, Refusing, Report, Status, hash_of};
@@ -47,10 +48,10 @@ pub(crate) use exchange::Step;
 use one_way::OneWay;
 use pace::Pace;
 use refusals::Refusals;
-use rumours::Rumours;
+use rumours::{Rumours, Topic};
 use service::Service;
 use short::Lacking;
-use table::{Counted, FADE, Table};
+use table::{Counted, FADE, Life, Table};
 use throttle::Throttle;
 
 /// The least that `max_payload_size` may be: the usual message, a Syn before it where it is not known who is there, and
@@ -96,7 +97,18 @@ pub(crate) struct Tidings {
     stopped_at: Option<Instant>,
     /// The runs whose places others have taken: they are told of as dead for a while.
     obituaries: BTreeMap<NodeHash, Obituary>,
+    moved: Option<Moved>,
     dials: VecDeque<Dial>,
+}
+
+/// This node has a new id, and with it another place in the order of hashes.
+#[derive(Clone, Debug)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+struct Moved {
+    /// The watcher of the former id. Its port may refuse now, so that member has to hear of the new one.
+    watcher: Option<NodeId>,
+    /// Until then, that member is called in each round, and every exchange introduces the new id.
+    until: Instant,
 }
 
 /// A run that ended here because another one of its name answers at its address.
@@ -129,15 +141,14 @@ pub(crate) struct Dial {
 }
 
 impl Dial {
-    /// One of the regular exchanges, by which the links are measured and members are missed.
-    fn regular(hash: NodeHash, id: &NodeId) -> Dial {
-        Dial { to: id.gossip_advertise_addr().clone(), purpose: Purpose::Round(hash) }
+    fn to(member: &NodeId, purpose: Purpose) -> Dial {
+        Dial { to: member.gossip_advertise_addr().clone(), purpose }
     }
 }
 
-/// Whose message it is, and what is known of when it was written.
+/// The sender of a message, and when it wrote the message.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct From<'a> {
+pub(crate) struct Sender<'a> {
     pub(crate) id: &'a NodeId,
     pub(crate) hash: NodeHash,
     /// What speaks for it being that node.
@@ -151,7 +162,12 @@ pub(crate) struct From<'a> {
     pub(crate) refusing: Refusing<'a>,
 }
 
-impl From<'_> {
+impl Sender<'_> {
+    /// Whether it has proved that it is that node.
+    fn is_proved(&self) -> bool {
+        Word::Own(self.proof).is_proved()
+    }
+
     fn seen(&self) -> LastSeen {
         LastSeen::reported(self.lived, self.slack)
     }
@@ -224,8 +240,13 @@ impl Tidings {
         knowledge.members.get_full(self.table.id_of(purpose.dialled()?)?)
     }
 
-    /// Whether the others have had the time to hear of this node.
-    pub(crate) fn has_joined(&self) -> bool {
+    /// Whether the others have had the time to hear of this node's id.
+    pub(crate) fn is_known(&self) -> bool {
+        self.has_joined() && self.moved.is_none()
+    }
+
+    /// Whether this node has fetched the list of members.
+    fn has_joined(&self) -> bool {
         self.cursor.is_none()
     }
 
@@ -237,7 +258,7 @@ impl Tidings {
         self.follow_own(knowledge, at);
         for id in knowledge.members.take_changed() {
             if self.look_at(knowledge, at, &id) && is_news {
-                self.spread(at, hash_of(&knowledge.cluster_id, &id), true, false);
+                self.spread(at, hash_of(&knowledge.cluster_id, &id), Topic::Member);
             }
         }
     }
@@ -247,22 +268,22 @@ impl Tidings {
         let counted = Counted {
             run: knowledge.run,
             incarnation: knowledge.own.incarnation,
-            status: 0,
+            life: if state.get(LEFT_KEY).is_some() { Life::Left } else { Life::Live },
             complete_version: state.max_version(),
             last_gc_version: state.last_gc_version(),
-            fades_at: None,
         };
-        let status = if state.get(crate::state::LEFT_KEY).is_some() { 3 } else { 0 };
-        self.table.put(self.own, &knowledge.config.node_id, Some(Counted { status, ..counted }));
+        self.table.put(self.own, &knowledge.config.node_id, Some(counted));
     }
 
     /// This node has another id from now on, since it advertises another address.
     pub(crate) fn moved(&mut self, knowledge: &Knowledge, at: Moment) {
+        let until = at.now + knowledge.config.detection.suspicion_time;
+        self.moved = Some(Moved { watcher: self.watcher(knowledge), until });
         self.table.remove(self.own);
         self.rumours.remove(self.own);
         self.own = hash_of(&knowledge.cluster_id, &knowledge.config.node_id);
         self.count_own(knowledge);
-        self.spread(at, self.own, true, false);
+        self.spread(at, self.own, Topic::Member);
     }
 
     /// Something may have changed about a node. True: it is a member, and was none when it was last looked at.
@@ -321,23 +342,23 @@ impl Tidings {
 
     /// What a node counts for; `None`: nothing, and it is not told of.
     fn counted(&self, at: Moment, peer: &Peer) -> Option<Counted> {
-        let silence = match peer.liveness() {
+        let life = match peer.liveness() {
             Liveness::Live | Liveness::Suspect if self.is_out_of_date(peer) => return None,
-            Liveness::Live | Liveness::Suspect => None,
+            Liveness::Live | Liveness::Suspect => Life::Live,
             // That it has left stands among its key-values, and all who have them count it no more.
             Liveness::Left => return None,
             Liveness::Dead => {
                 let accusation = peer.account().standing().filter(|_| peer.was_live())?;
-                Some(Some(accusation.silent_since.silence(at.now)).filter(|silence| *silence < FADE)?)
+                let silence = Some(accusation.silent_since.silence(at.now)).filter(|silence| *silence < FADE)?;
+                Life::Dead { fades_at: at.now + (FADE - silence) + Duration::from_millis(1) }
             }
         };
         Some(Counted {
             run: peer.run()?,
             incarnation: peer.incarnation,
-            status: if silence.is_some() { 2 } else { 0 },
+            life,
             complete_version: peer.complete_version,
             last_gc_version: peer.last_gc_version,
-            fades_at: silence.map(|silence| at.now + (FADE - silence) + Duration::from_millis(1)),
         })
     }
 
@@ -432,16 +453,16 @@ impl Tidings {
         if peer.liveness() == Liveness::Left {
             self.cases.forget(hash.0);
         } else if self.cases.follow(at.now, hash.0, account, by, &knowledge.config) {
-            self.spread(at, hash, false, true);
+            self.spread(at, hash, Topic::Silence);
         }
         if !self.cases.is_suspected(hash.0) {
             self.refusals.forget(hash);
         }
     }
 
-    /// A node is news, and passed on soon: in full, where it is new itself; aged, where an age decides what becomes of it.
-    fn spread(&mut self, at: Moment, hash: NodeHash, is_in_full: bool, is_aged: bool) {
-        self.rumours.add(hash, is_in_full, is_aged);
+    /// Passes news of a node on soon.
+    fn spread(&mut self, at: Moment, hash: NodeHash, topic: Topic) {
+        self.rumours.add(hash, topic);
         self.throttle.hurry(at.now);
     }
 
@@ -454,7 +475,7 @@ impl Tidings {
             self.rumours.add_keys(self.own, told_to);
         }
         if now.1 != told_gc {
-            self.rumours.add(self.own, false, false);
+            self.rumours.add(self.own, Topic::Numbers);
         }
         if now != (told_to, told_gc) {
             self.count_own(knowledge);

@@ -16,7 +16,7 @@ use super::exchange::{ENVELOPE, USUAL, by_hash, says_the_same};
 use super::hear::Heard;
 use super::round::NEVER;
 use super::short::{SHORT, SHORT_PART, SHORT_PIECE};
-use super::{Dial, From, Tidings};
+use super::{Dial, Sender, Tidings};
 
 /// A piece of a table for one who joins, or is far behind.
 const PIECE: usize = 24 << 10;
@@ -74,10 +74,10 @@ impl Tidings {
     /// ones, which may be small, or its farewell.
     pub(super) fn refused_version(&self, knowledge: &Knowledge, at: Moment, hash: NodeHash) -> Option<u64> {
         if self.is_given_up(knowledge, at, hash) {
-            return knowledge.members.get(self.table.id_of(hash)?).map(|peer| peer.heard_version);
+            return self.peer(knowledge, hash).map(|peer| peer.heard_version);
         }
         let (_, refused) = *self.without_room.get(&hash).filter(|(until, _)| *until > at.now)?;
-        let peer = knowledge.members.get(self.table.id_of(hash)?)?;
+        let peer = self.peer(knowledge, hash)?;
         (peer.heard_version.max(peer.complete_version) <= refused).then_some(refused)
     }
 
@@ -126,7 +126,7 @@ impl Tidings {
         &mut self,
         knowledge: &mut Knowledge,
         at: Moment,
-        from: From<'_>,
+        from: Sender<'_>,
         message: &Message,
         more: &mut Message,
     ) {
@@ -207,7 +207,7 @@ impl Tidings {
             return;
         }
         if let Some((_, id)) = self.draw_live(knowledge, &[], NEVER) {
-            self.dials.push_back(Dial { to: id.gossip_advertise_addr().clone(), purpose: Purpose::Try });
+            self.dials.push_back(Dial::to(&id, Purpose::Try));
         }
     }
 

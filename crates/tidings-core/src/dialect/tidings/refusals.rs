@@ -20,6 +20,7 @@ use crate::time::{Instant, LastSeen, Moment, Timers};
 use crate::wire::tidings::{Message, Named, NodeHash, ProbeOutcome, Status, hash_of};
 
 use super::round::NEVER;
+use super::rumours::Topic;
 use super::{Dial, Tidings};
 
 /// So many other nodes have to be refused before the watcher accuses, or all that answer.
@@ -154,7 +155,8 @@ impl Tidings {
             } else {
                 usize::from(knowledge.detects_refusals && self.cases.is_time_for_watchers(member.0))
             };
-            for helper in self.table.some_behind(member, count) {
+            let behind: Vec<_> = self.table.some_behind(member, count).map(|(hash, id)| (hash, id.clone())).collect();
+            for helper in behind {
                 if ![self.own, member].contains(&helper.0) {
                     self.ask_about(knowledge, at, member, Some(helper));
                 }
@@ -237,10 +239,7 @@ impl Tidings {
             let Some(id) = self.table.id_of(member).cloned() else { continue };
             let refused_at = knowledge.members.get(&id).and_then(Peer::refused_at);
             match self.refusals.roles.get(&member) {
-                Some(Role::Watcher { .. }) => {
-                    self.dials
-                        .push_back(Dial { to: id.gossip_advertise_addr().clone(), purpose: Purpose::Keep(member) });
-                }
+                Some(Role::Watcher { .. }) => self.dials.push_back(Dial::to(&id, Purpose::Keep(member))),
                 Some(Role::Witness { heard_at }) if refused_at < Some(*heard_at) => {}
                 Some(_) => self.judge_early(knowledge, at, member),
                 None => {}
@@ -256,9 +255,9 @@ impl Tidings {
             && let Some(id) = self.table.id_of(member).cloned()
         {
             self.cases.decide(member.0, at.now);
-            self.take_for_dead(knowledge, at, &id);
+            self.declare_dead(knowledge, at, &id);
             self.follow(knowledge, at, true);
-            self.spread(at, member, false, true);
+            self.spread(at, member, Topic::Silence);
         }
     }
 

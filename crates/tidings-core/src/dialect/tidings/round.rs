@@ -41,14 +41,14 @@ const FIRST_ROUNDS: u8 = 60;
 /// So many of those who lay claim to a name are asked in a round whether they run.
 const MOST_ASKED: usize = 2;
 
-/// News goes to so many nodes at once.
+/// News goes to so many nodes at once, and that of a killed process to one more.
 const NEWS_TO: usize = 3;
 
 /// If all others knew the same in so many rounds, a node is quiet.
 const QUIET_ROUNDS: u8 = 3;
 
 /// For each exchange of `gossip_count` but the first, one in so many rounds of a quiet node is with a random member.
-const RANDOM_ROUNDS: usize = 4;
+const RANDOM_ROUNDS: usize = 5;
 
 /// ... but not in a node's first rounds, in which it measures its links.
 const FIRST_FULL_ROUNDS: u8 = 20;
@@ -78,19 +78,15 @@ impl Tidings {
             self.stopped_at = None;
         }
         self.obituaries.retain(|_, obituary| obituary.at + FADE > at.now);
-        let mut drawn: Vec<NodeHash> = Vec::new();
-        let is_settled = self.is_settled(knowledge);
-        let next =
-            if is_settled && !self.is_misled(knowledge) { self.next_behind(knowledge, self.own, 0) } else { None };
-        for number in 0..self.exchanges_of_round(knowledge) {
-            let next = next.clone().filter(|_| number == 0);
-            let Some((hash, id)) = next.or_else(|| self.draw_live(knowledge, &drawn, SELDOM)) else { break };
-            drawn.push(hash);
-            self.dials.push_back(Dial::regular(hash, &id));
+        let count = self.exchanges_of_round(knowledge);
+        let has_peers = self.dial_next_and_random(knowledge, count, SELDOM, Purpose::Round);
+        self.moved.take_if(|moved| moved.until <= at.now);
+        if let Some(watcher) = self.moved.as_ref().and_then(|moved| moved.watcher.as_ref()) {
+            self.dials.push_back(Dial::to(watcher, Purpose::News(hash_of(&knowledge.cluster_id, watcher))));
         }
         self.try_dead(knowledge);
         self.try_next_vain(knowledge);
-        let is_alone = drawn.is_empty() && !self.one_way.vain().any(|hash| self.table.is_live(hash));
+        let is_alone = !has_peers && !self.one_way.vain().any(|hash| self.table.is_live(hash));
         self.fetch_short(knowledge, at);
         if is_alone {
             self.cursor = Some(NodeHash(0));
@@ -167,15 +163,12 @@ impl Tidings {
             let unproved = peer.challenger().filter(|of| of.is_worth_asking(at.active, max_interval));
             if let Some(challenger) = unproved.filter(|_| asked < MOST_ASKED) {
                 asked += 1;
-                let to = challenger.id().gossip_advertise_addr().clone();
-                self.dials.push_back(Dial { to, purpose: Purpose::Try });
+                self.dials.push_back(Dial::to(challenger.id(), Purpose::Try));
             }
             let id = id.clone();
             let hash = hash_of(&knowledge.cluster_id, &id);
             // The first question may have been lost, and the member may never call here.
-            if peer.has_doubtful_farewell()
-                || peer.outlives_farewell(&knowledge.config) && !peer.is_silent_since_failure()
-            {
+            if peer.is_to_confirm_farewell(&knowledge.config) {
                 self.probe_once(knowledge, at, hash, &id);
             }
             if !knowledge.config.allows_dial(id.gossip_advertise_addr()) || self.one_way.is_vain(hash) {
@@ -197,7 +190,7 @@ impl Tidings {
         // Others may have told of it only just now, and of few other members so far.
         let is_known_for_long = at.active > peer.pulse.first_heard() + longest;
         if silence > longest * 2 && is_known_for_long && !self.cases.is_before_pause(at.now - longest * 2) {
-            self.take_for_dead(knowledge, at, id);
+            self.declare_dead(knowledge, at, id);
         } else if silence > longest {
             let target = hash_of(&knowledge.cluster_id, id);
             self.ask_about(knowledge, at, target, None);
@@ -247,13 +240,12 @@ impl Tidings {
     /// The first member behind a node in the order of hashes that answers, or one behind that. The node calls the first that
     /// answers it, and that may be another one.
     pub(super) fn next_behind(&self, knowledge: &Knowledge, of: NodeHash, skipped: usize) -> Option<Drawn> {
-        let behind = self.table.some_behind(of, MOST_LOOKED_AT).into_iter();
-        let mut answering = behind.filter(|(hash, id)| {
+        let mut answering = self.table.some_behind(of, MOST_LOOKED_AT).filter(|(hash, id)| {
             let is_other = ![self.own, of].contains(hash) && !self.one_way.is_vain(*hash);
             let answers = is_other && !self.cases.is_about(hash.0);
             answers && knowledge.members.get(id).is_some_and(|peer| is_wanted(&knowledge.config, id, peer))
         });
-        answering.nth(skipped)
+        answering.nth(skipped).map(|(hash, id)| (hash, id.clone()))
     }
 
     /// The member that this node calls in each round, and that keeps a connection to it.
@@ -268,19 +260,24 @@ impl Tidings {
         before.find(|(_, id)| is_live(id)).map(|(hash, id)| (hash, id.clone()))
     }
 
-    /// Passes news on.
-    fn tell_at_once(&mut self, knowledge: &mut Knowledge, at: Moment) {
-        self.throttle.told(at.now);
+    /// Opens `count` exchanges: with the next member, and with random ones. Random draws alone would miss one member in twenty;
+    /// this way every member is some node's first choice. `one_in`: as in `draw_live`. False: there is nobody to dial.
+    fn dial_next_and_random(
+        &mut self,
+        knowledge: &mut Knowledge,
+        count: usize,
+        one_in: usize,
+        purpose: fn(NodeHash) -> Purpose,
+    ) -> bool {
+        let trusts_order = self.is_settled(knowledge) && !self.is_misled(knowledge);
+        let mut next = if trusts_order { self.next_behind(knowledge, self.own, 0) } else { None };
         let mut drawn: Vec<NodeHash> = Vec::new();
-        // Random draws miss a node in twenty, which then waits for its next round. The next member is never missed.
-        let is_urgent = self.refusals.is_urgent();
-        let mut next = if is_urgent { self.next_behind(knowledge, self.own, 0) } else { None };
-        for _ in 0..NEWS_TO + usize::from(is_urgent) {
-            let Some((hash, id)) = next.take().or_else(|| self.draw_live(knowledge, &drawn, NEVER)) else { break };
+        for _ in 0..count {
+            let Some((hash, id)) = next.take().or_else(|| self.draw_live(knowledge, &drawn, one_in)) else { break };
             drawn.push(hash);
-            let to = id.gossip_advertise_addr().clone();
-            self.dials.push_back(Dial { to, purpose: Purpose::News(hash) });
+            self.dials.push_back(Dial::to(&id, purpose(hash)));
         }
+        !drawn.is_empty()
     }
 
     /// Does what is due between rounds.
@@ -293,7 +290,9 @@ impl Tidings {
         }
         self.deliver(knowledge, at);
         if self.throttle.due().is_some_and(|news_at| news_at <= at.now) {
-            self.tell_at_once(knowledge, at);
+            self.throttle.told(at.now);
+            let count = NEWS_TO + usize::from(self.refusals.is_urgent());
+            self.dial_next_and_random(knowledge, count, NEVER, Purpose::News);
         }
     }
 
@@ -302,9 +301,9 @@ impl Tidings {
         if self.one_way.vain().next().is_none() || !knowledge.random.chance(1, SELDOM) {
             return;
         }
-        let next = self.table.some_behind(self.own, 1).pop();
+        let next = self.table.some_behind(self.own, 1).next();
         let vain = next.filter(|(hash, _)| self.one_way.is_vain(*hash));
-        self.dials.extend(vain.map(|(hash, id)| Dial::regular(hash, &id)));
+        self.dials.extend(vain.map(|(hash, id)| Dial::to(id, Purpose::Round(hash))));
     }
 
     /// One of the dead, in case it is back: the more of them there are, the more often.
@@ -315,8 +314,7 @@ impl Tidings {
         }
         let hash = dead.get(knowledge.random.index(dead.len())).copied().unwrap_or_default();
         if let Some(id) = self.table.id_of(hash).filter(|id| knowledge.members.get(id).is_some()) {
-            let to = id.gossip_advertise_addr().clone();
-            self.dials.push_back(Dial { to, purpose: Purpose::Try });
+            self.dials.push_back(Dial::to(id, Purpose::Try));
         }
     }
 

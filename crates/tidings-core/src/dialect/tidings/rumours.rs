@@ -1,6 +1,7 @@
-//! News that is being spread, with the number of transmissions left for each.
+//! News that is being spread (a *rumour* for each node), and how often each piece was told.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::vec::Vec;
 use core::time::Duration;
 
 use crate::time::Instant;
@@ -14,8 +15,19 @@ const MAX_RUMOURS: usize = 2_048;
 const MOST_RECENT: usize = 64;
 const RECENT: Duration = Duration::from_secs(60);
 
-/// News of one node. What it is, is read where it stands when it is told, so that it is never out of date.
+/// What is new in a node's entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Topic {
+    /// The member itself. Readers need its full id.
+    Member,
+    /// Its incarnation or its versions.
+    Numbers,
+    /// An accusation, or a sign of life that refutes one. Readers need the exact age.
+    Silence,
+}
+
+/// News of one node. The content is read from the member when the news is told, so it is never out of date.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Rumour {
     /// How often it has been told.
@@ -43,30 +55,35 @@ pub(super) struct Rumours {
 }
 
 impl Rumours {
-    fn begin(&mut self, hash: NodeHash, add: impl FnOnce(&mut Rumour)) {
-        let before = self.of.remove(&hash);
-        if let Some(before) = before {
-            self.order.remove(&(before.transmits, hash));
-            self.aged = self.aged.saturating_sub(usize::from(before.is_aged));
-        } else if self.of.len() >= MAX_RUMOURS
-            && let Some((_, most_sent)) = self.order.last().copied()
-        {
-            self.remove(most_sent);
-        }
-        let new = Rumour { transmits: 0, is_entry: false, is_in_full: false, is_aged: false, keys_from: None };
-        let mut rumour = Rumour { transmits: 0, ..before.unwrap_or(new) };
-        add(&mut rumour);
+    /// Only this and [`Rumours::take`] change the queue.
+    fn put(&mut self, hash: NodeHash, rumour: Rumour) {
         self.aged += usize::from(rumour.is_aged);
-        self.order.insert((0, hash));
+        self.order.insert((rumour.transmits, hash));
         self.of.insert(hash, rumour);
     }
 
-    /// A node is news: in full, where it is new itself; aged, where an age decides what becomes of it.
-    pub(super) fn add(&mut self, hash: NodeHash, is_in_full: bool, is_aged: bool) {
+    fn take(&mut self, hash: NodeHash) -> Option<Rumour> {
+        let rumour = self.of.remove(&hash)?;
+        self.order.remove(&(rumour.transmits, hash));
+        self.aged = self.aged.saturating_sub(usize::from(rumour.is_aged));
+        Some(rumour)
+    }
+
+    fn begin(&mut self, hash: NodeHash, add: impl FnOnce(&mut Rumour)) {
+        let mut rumour = Rumour { transmits: 0, ..self.take(hash).unwrap_or_default() };
+        if let Some(&(_, most_sent)) = self.order.last().filter(|_| self.of.len() >= MAX_RUMOURS) {
+            self.remove(most_sent);
+        }
+        add(&mut rumour);
+        self.put(hash, rumour);
+    }
+
+    /// A node's entry is news.
+    pub(super) fn add(&mut self, hash: NodeHash, topic: Topic) {
         self.begin(hash, |rumour| {
             rumour.is_entry = true;
-            rumour.is_in_full |= is_in_full;
-            rumour.is_aged = is_aged;
+            rumour.is_in_full |= topic == Topic::Member;
+            rumour.is_aged = topic == Topic::Silence;
         });
     }
 
@@ -86,57 +103,32 @@ impl Rumours {
         recent.map(|(_, hash, rumour)| (*hash, *rumour))
     }
 
-    fn retire(&mut self, now: Instant, hash: NodeHash, rumour: Rumour) {
-        if !rumour.is_aged {
+    /// Counts that news was told so many `times` more. After `most` times it is only recent.
+    pub(super) fn count(&mut self, now: Instant, hash: NodeHash, times: u32, most: u32) {
+        let Some(mut rumour) = self.take(hash) else { return };
+        rumour.transmits = rumour.transmits.saturating_add(times);
+        if rumour.transmits < most {
+            self.put(hash, rumour);
+        } else if !rumour.is_aged {
             self.recent.retain(|(_, other, _)| *other != hash);
             self.recent.truncate(MOST_RECENT - 1);
             self.recent.push_front((now, hash, rumour));
         }
     }
 
-    /// It was told once more, of `most` times.
-    pub(super) fn count_transmit(&mut self, now: Instant, hash: NodeHash, most: u32) {
-        let Some(rumour) = self.of.get_mut(&hash) else { return };
-        self.order.remove(&(rumour.transmits, hash));
-        rumour.transmits = rumour.transmits.saturating_add(1);
-        if rumour.transmits >= most {
-            let rumour = *rumour;
-            self.aged = self.aged.saturating_sub(usize::from(rumour.is_aged));
-            self.of.remove(&hash);
-            self.retire(now, hash, rumour);
-        } else {
-            self.order.insert((rumour.transmits, hash));
-        }
-    }
-
-    /// Another node's fingerprint is the same: all news counts as told some more times, but for ages that are in no
-    /// fingerprint. Of the dead it says that they are dead.
+    /// Another node's fingerprint is the same, so all news counts as told some more times. A fingerprint has no ages, so of
+    /// aged news it confirms only deaths.
     pub(super) fn known_elsewhere(&mut self, now: Instant, most: u32, is_dead: impl Fn(NodeHash) -> bool) {
         const TIMES: u32 = 3;
-        if self.of.is_empty() {
-            return;
-        }
-        let of = core::mem::take(&mut self.of);
-        self.order.clear();
-        for (hash, mut rumour) in of {
-            let is_known = !rumour.is_aged || is_dead(hash);
-            rumour.transmits = rumour.transmits.saturating_add(if is_known { TIMES } else { 0 });
-            if !is_known || rumour.transmits < most {
-                self.order.insert((rumour.transmits, hash));
-                self.of.insert(hash, rumour);
-            } else {
-                self.aged = self.aged.saturating_sub(usize::from(rumour.is_aged));
-                self.retire(now, hash, rumour);
-            }
+        let known = self.of.iter().filter(|(hash, rumour)| !rumour.is_aged || is_dead(**hash));
+        for hash in known.map(|(hash, _)| *hash).collect::<Vec<_>>() {
+            self.count(now, hash, TIMES, most);
         }
     }
 
     pub(super) fn remove(&mut self, hash: NodeHash) {
         self.recent.retain(|(_, other, _)| *other != hash);
-        if let Some(rumour) = self.of.remove(&hash) {
-            self.order.remove(&(rumour.transmits, hash));
-            self.aged = self.aged.saturating_sub(usize::from(rumour.is_aged));
-        }
+        self.take(hash);
     }
 
     /// How much of the news is nothing without its age.
@@ -155,17 +147,16 @@ mod tests {
     use super::*;
     use crate::testing::secs;
     use alloc::vec;
-    use alloc::vec::Vec;
 
     #[test]
     fn the_least_told_comes_first_and_ends_after_its_times() {
         let mut rumours = Rumours::default();
-        (0..3).for_each(|number| rumours.add(NodeHash(number), false, false));
-        rumours.count_transmit(secs(1), NodeHash(0), 3);
+        (0..3).for_each(|number| rumours.add(NodeHash(number), Topic::Numbers));
+        rumours.count(secs(1), NodeHash(0), 1, 3);
         let order = |rumours: &Rumours| rumours.iter().map(|(hash, _)| hash.0).collect::<Vec<_>>();
         assert_eq!(order(&rumours), [1, 2, 0]);
-        rumours.count_transmit(secs(1), NodeHash(0), 3);
-        rumours.count_transmit(secs(1), NodeHash(0), 3);
+        rumours.count(secs(1), NodeHash(0), 1, 3);
+        rumours.count(secs(1), NodeHash(0), 1, 3);
         assert_eq!(order(&rumours), [1, 2]);
     }
 
@@ -173,8 +164,8 @@ mod tests {
     fn more_news_of_one_node_begins_anew_and_keeps_what_was_not_told() {
         let mut rumours = Rumours::default();
         rumours.add_keys(NodeHash(1), 5);
-        rumours.count_transmit(secs(1), NodeHash(1), 9);
-        rumours.add(NodeHash(1), true, false);
+        rumours.count(secs(1), NodeHash(1), 1, 9);
+        rumours.add(NodeHash(1), Topic::Member);
         rumours.add_keys(NodeHash(1), 8);
         let (_, rumour) = rumours.iter().next().unwrap();
         let expected = Rumour { transmits: 0, is_entry: true, is_in_full: true, is_aged: false, keys_from: Some(5) };
@@ -184,16 +175,16 @@ mod tests {
     #[test]
     fn what_is_known_elsewhere_too_comes_to_an_end_sooner() {
         let mut rumours = Rumours::default();
-        rumours.add(NodeHash(1), true, false);
-        rumours.add(NodeHash(2), false, true);
-        rumours.add(NodeHash(3), false, true);
+        rumours.add(NodeHash(1), Topic::Member);
+        rumours.add(NodeHash(2), Topic::Silence);
+        rumours.add(NodeHash(3), Topic::Silence);
         let is_dead = |hash| hash == NodeHash(3);
         (0..2).for_each(|_| rumours.known_elsewhere(secs(1), 7, is_dead));
         assert_eq!(rumours.iter().count(), 3);
         rumours.known_elsewhere(secs(1), 7, is_dead);
         assert_eq!(rumours.iter().map(|(hash, _)| hash.0).collect::<Vec<_>>(), [2], "a suspicion is in no fingerprint");
         assert_eq!(rumours.aged(), 1);
-        rumours.count_transmit(secs(1), NodeHash(2), 1);
+        rumours.count(secs(1), NodeHash(2), 1, 1);
         assert_eq!(rumours.aged(), 0);
     }
 
@@ -201,10 +192,10 @@ mod tests {
     fn what_was_passed_on_often_enough_is_kept_for_those_who_missed_it_and_not_for_long() {
         let mut rumours = Rumours::default();
         rumours.add_keys(NodeHash(1), 5);
-        rumours.add(NodeHash(2), false, true);
-        (1..=2).for_each(|number| rumours.count_transmit(secs(9), NodeHash(number), 1));
+        rumours.add(NodeHash(2), Topic::Silence);
+        (1..=2).for_each(|number| rumours.count(secs(9), NodeHash(number), 1, 1));
         rumours.add_keys(NodeHash(1), 6);
-        rumours.count_transmit(secs(10), NodeHash(1), 1);
+        rumours.count(secs(10), NodeHash(1), 1, 1);
         let recent =
             |now| rumours.recent(secs(now)).map(|(hash, rumour)| (hash.0, rumour.keys_from)).collect::<Vec<_>>();
         assert_eq!(
@@ -217,7 +208,7 @@ mod tests {
     #[test]
     fn there_is_no_end_of_news_but_of_rumours() {
         let mut rumours = Rumours::default();
-        (0..20_000).for_each(|number| rumours.add(NodeHash(number), false, false));
+        (0..20_000).for_each(|number| rumours.add(NodeHash(number), Topic::Numbers));
         assert_eq!((rumours.iter().count(), rumours.of.len()), (MAX_RUMOURS, MAX_RUMOURS));
     }
 }

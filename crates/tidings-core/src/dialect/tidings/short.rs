@@ -6,6 +6,7 @@
 use alloc::vec;
 use core::time::Duration;
 
+use crate::config::Config;
 use crate::exchange::Purpose;
 use crate::id::NodeId;
 use crate::knowledge::Knowledge;
@@ -48,32 +49,40 @@ pub(super) struct Lacking {
     pub(super) is_sure: bool,
 }
 
+impl Lacking {
+    /// Whether the key-values should have arrived by now.
+    pub(super) fn is_overdue(&self, now: Instant, config: &Config) -> bool {
+        self.since + config.gossip_interval * PATIENCE <= now
+    }
+}
+
 impl Tidings {
     /// Asks one of the members whose key-values do not arrive, if it has any that were not held back by a longer one.
     pub(super) fn fetch_short(&mut self, knowledge: &mut Knowledge, at: Moment) {
-        let patience = knowledge.config.gossip_interval * PATIENCE;
-        let has_more = |hash: &NodeHash| {
-            let peer = self.table.id_of(*hash).and_then(|id| knowledge.members.get(id));
-            peer.is_some_and(|peer| peer.heard_version > peer.state.last_held())
+        let waiting = || {
+            self.lacking
+                .iter()
+                .filter(|(_, lacking)| lacking.is_overdue(at.now, &knowledge.config))
+                .map(|(hash, _)| *hash)
         };
-        let waiting =
-            || self.lacking.iter().filter(|(_, lacking)| lacking.since + patience <= at.now).map(|(hash, _)| *hash);
         let count = waiting().count();
         if count == 0 {
             return;
         }
         let first = knowledge.random.index(count);
+        let has_more = |hash: &NodeHash| {
+            self.peer(knowledge, *hash).is_some_and(|peer| peer.heard_version > peer.state.last_held())
+        };
         let chosen = waiting().skip(first).chain(waiting().take(first)).find(has_more);
         if let Some((hash, id)) = chosen.and_then(|hash| Some((hash, self.table.id_of(hash)?))) {
-            let to = id.gossip_advertise_addr().clone();
-            self.dials.push_back(Dial { to, purpose: Purpose::Fetch(hash) });
+            self.dials.push_back(Dial::to(id, Purpose::Fetch(hash)));
         }
     }
 
     /// Asks `owner`, which is dialled, for its key-values above all that are held here.
     pub(super) fn ask_for_short(&self, knowledge: &Knowledge, at: Moment, owner: NodeHash, message: &mut Message) {
         message.wants = vec![owner];
-        let held = self.table.id_of(owner).and_then(|id| knowledge.members.get(id)).map(|peer| peer.state.last_held());
+        let held = self.peer(knowledge, owner).map(|peer| peer.state.last_held());
         // What opens an exchange accuses nobody.
         let entry = self.entry(knowledge, at, owner, false);
         let entry = entry.filter(|entry| matches!(entry.status, Status::Live { .. })).zip(held);

@@ -22,12 +22,21 @@ pub(super) const FADE: Duration = Duration::from_secs(25);
 pub(super) struct Counted {
     pub(super) run: Run,
     pub(super) incarnation: u64,
-    /// 0: it lives, 2: it is dead, 3: it has left.
-    pub(super) status: u64,
+    pub(super) life: Life,
     pub(super) complete_version: u64,
     pub(super) last_gc_version: u64,
-    /// When it ceases to count.
-    pub(super) fades_at: Option<Instant>,
+}
+
+/// The states that the fingerprint tells apart. A suspect is live.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Life {
+    Live,
+    /// The member counts until then.
+    Dead {
+        fades_at: Instant,
+    },
+    /// Only this node itself counts after its farewell.
+    Left,
 }
 
 #[derive(Clone, Debug)]
@@ -87,7 +96,7 @@ impl Table {
         let is_live = row.is_live();
         self.live = (self.live + usize::from(is_live)).saturating_sub(usize::from(before & LIVE != 0));
         self.count(hash, before, digest);
-        if let Some(fades_at) = counted.and_then(|counted| counted.fades_at) {
+        if let Some(Counted { life: Life::Dead { fades_at }, .. }) = counted {
             self.fading.insert((fades_at, hash));
         }
     }
@@ -133,9 +142,9 @@ impl Table {
     }
 
     /// Some live nodes behind this hash, and round again from the lowest one, to be looked at.
-    pub(super) fn some_behind(&self, hash: NodeHash, count: usize) -> Vec<(NodeHash, NodeId)> {
-        let behind = self.rows.range(hash..).filter(|(other, _)| **other != hash);
-        live(behind.chain(self.rows.range(..=hash))).take(count).map(|(hash, id)| (hash, id.clone())).collect()
+    pub(super) fn some_behind(&self, hash: NodeHash, count: usize) -> impl Iterator<Item = (NodeHash, &NodeId)> {
+        let behind = self.rows.range(hash..).filter(move |(other, _)| **other != hash);
+        live(behind.chain(self.rows.range(..=hash))).take(count)
     }
 
     /// The same before it, the next one first.
@@ -191,11 +200,15 @@ fn short(sum: u64) -> u32 {
 
 fn digest_of(hash: NodeHash, counted: Counted) -> u64 {
     let mut mixer = Mixer::default();
-    let Counted { run, incarnation, status, complete_version, last_gc_version, .. } = counted;
+    let Counted { run, incarnation, life, complete_version, last_gc_version } = counted;
+    let (status, live) = match life {
+        Life::Live => (0, LIVE),
+        Life::Dead { .. } => (2, 0),
+        Life::Left => (3, 0),
+    };
     for number in [hash.0, run.number().into(), incarnation, status, complete_version, last_gc_version] {
         mixer.number(number);
     }
-    let live = if status == 0 { LIVE } else { 0 };
     mixer.finish() & !LIVE | live | COUNTS
 }
 
@@ -207,7 +220,7 @@ mod tests {
     use alloc::format;
 
     fn counted(incarnation: u64) -> Counted {
-        Counted { run: Run::FIRST, incarnation, status: 0, complete_version: 1, last_gc_version: 0, fades_at: None }
+        Counted { run: Run::FIRST, incarnation, life: Life::Live, complete_version: 1, last_gc_version: 0 }
     }
 
     fn table(lives: impl Iterator<Item = (u32, u64)>) -> Table {
@@ -236,7 +249,7 @@ mod tests {
         for change in [
             Counted { run: Run::new(9).unwrap(), ..counted(1) },
             counted(2),
-            Counted { status: 2, ..counted(1) },
+            Counted { life: Life::Dead { fades_at: secs(30) }, ..counted(1) },
             Counted { complete_version: 2, ..counted(1) },
             Counted { last_gc_version: 1, ..counted(1) },
         ] {
@@ -265,7 +278,7 @@ mod tests {
     fn who_fades_is_looked_at_when_the_time_has_come() {
         let mut table = table((0..3).map(|number| (number, 1)));
         let node = id("n1", 1);
-        let dead = Counted { status: 2, fades_at: Some(secs(30)), ..counted(1) };
+        let dead = Counted { life: Life::Dead { fades_at: secs(30) }, ..counted(1) };
         table.put(hash_of("c", &node), &node, Some(dead));
         assert_eq!((table.next_due(), table.next_faded(secs(29))), (Some(secs(30)), None));
         assert_eq!((table.next_faded(secs(30)), table.next_faded(secs(30))), (Some(node), None));

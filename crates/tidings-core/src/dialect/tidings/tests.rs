@@ -167,7 +167,7 @@ impl World {
         let lived = asked_at[usize::from(!is_to_dialler)];
         let transit = if opens { LONGEST_TRANSIT } else { Duration::ZERO };
         let proof = if is_to_dialler { Proof::Address } else { Proof::Presence };
-        let from_sender = From {
+        let from_sender = Sender {
             id: &sender,
             hash: message.sender,
             proof,

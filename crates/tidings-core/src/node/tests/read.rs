@@ -103,7 +103,7 @@ fn under_its_own_name_a_node_shows_itself_whoever_else_goes_by_it() {
             assert_eq!((&own.id, own.run, own.is_live()), (node.id(), Some(node.run()), true), "{dialect}: {at}");
             assert_eq!(own.get("which"), node.get("which").as_deref(), "{dialect}: {at}");
         }
-        // Between nodes of ours alone nothing leads a node to its namesake, if neither dials the other.
+        // In the tidings dialect nothing leads a node to its namesake, if neither dials the other.
         let is_told = net.events("a").iter().any(|event| event.contains("stop or rename one"));
         assert!(is_told || dialect == Dialect::Tidings);
     }

@@ -7,7 +7,7 @@ pub struct PacketPb {
     /// Two clusters with different ids never exchange state.
     #[prost(string, tag = "1")]
     pub cluster_id: ::prost::alloc::string::String,
-    /// Which revision of our rules the sender follows; 0 or absent: it is not one of us (a Python peer).
+    /// Which revision of tidings' rules the sender follows; 0 or absent: it is not one of us (a Python peer).
     #[prost(uint32, tag = "100")]
     pub protocol_revision: u32,
     /// The sender's own settings, for operators to see; 0 or absent: it does not say. Nothing is decided by them. Only in Syn

@@ -109,7 +109,7 @@ async fn follow(node: &Cluster) -> Result {
             EventKind::NodeJoined { node } => println!("{} joined", node.name()),
             EventKind::NodeLeft { node } => println!("{} left", node.name()),
             EventKind::NodeDied { node, evidence } => println!("{} died: {evidence}", node.name()),
-            // Instead of NodeDied. NodeJoined follows when the new run is live.
+            // The old run still counted as live; else NodeForgotten comes. NodeJoined follows.
             EventKind::NodeRestarted { old, .. } => println!("{} restarted", old.name()),
             // The same run, with another id.
             EventKind::NodeMoved { new, .. } => println!("{} has another address", new.name()),

@@ -135,9 +135,9 @@ pub async fn a_full_recording_is_begun_anew<R: Runtime>() {
     let mut recorded = 0;
     until::<R>("enough is recorded", || {
         let before = std::mem::replace(&mut recorded, first.stats().driver.recorded_bytes);
-        // However slow the machine is, no more than one value comes between two writes to the file.
+        // However slow the machine is, few values come between two writes to the file: each raises the count twice at most.
         if recorded > before {
-            first.set("large", format!("{recorded}{}", "x".repeat(40_000))).expect("a value that fits a packet");
+            first.set("large", format!("{recorded}{}", "x".repeat(10_000))).expect("a value that fits a packet");
         }
         recorded > 4 * MAX_BYTES
     })

@@ -54,6 +54,9 @@ impl fmt::Display for Report {
         }
         let passed = self.rows.iter().filter(|row| row.has_passed).count();
         let seconds: f64 = self.rows.iter().map(|row| row.seconds).sum();
+        for row in self.rows.iter().filter(|row| !row.has_passed) {
+            write!(f, "\nFAILED: {}", row.scenario)?;
+        }
         write!(f, "\n{passed} passed, {} failed, in {seconds:.0} s", self.rows.len() - passed)
     }
 }

@@ -20,10 +20,13 @@ const COUNTED: Duration = Duration::from_secs(20);
 /// The host that vanishes.
 const VICTIM: &str = "host-20";
 
-/// What is lost, in percent, and by which factor hosts and simulator may differ. The simulator loses messages; TCP sends lost
-/// packets again, and is late instead. So more exchanges fail in the simulator, and nodes say more about it: three times the
-/// bytes (docs/benchmarks.md has the figures).
+/// What is lost, in percent, and by which factor the time to see a crash may differ between hosts and simulator.
+///
+/// The simulator loses messages, while TCP sends lost packets again and is late instead. So real hosts see a crash later,
+/// and fewer of their exchanges fail: their traffic lies between the simulated one without loss and that with it.
 const LOSSES: [(u8, f64); 2] = [(0, 2.0), (30, 4.5)];
+/// By this factor, real traffic may lie outside that range.
+const BYTES_FACTOR: f64 = 2.0;
 
 pub(super) fn twenty_hosts() -> Setup {
     Setup { hosts: 20, ..slow::usual_interval() }
@@ -31,6 +34,7 @@ pub(super) fn twenty_hosts() -> Setup {
 
 pub(super) fn as_simulated(cluster: &mut Cluster<'_>) -> Result<()> {
     cluster.everyone_is_live()?;
+    let least_bytes = simulate(0)?.quiet_bytes_per_node_per_s / BYTES_FACTOR;
     for (percent, factor) in LOSSES {
         let loss = Rule::Loss { percent };
         if percent > 0 {
@@ -49,16 +53,14 @@ pub(super) fn as_simulated(cluster: &mut Cluster<'_>) -> Result<()> {
         cluster.heal()?;
         cluster.everyone_is_live()?;
 
-        let simulated = simulate(percent)?;
-        for (what, real, simulated) in [
-            ("bytes a second and node", bytes, simulated.quiet_bytes_per_node_per_s),
-            ("seconds until all see the crash", seen, simulated.detection_s.max),
+        let report = simulate(percent)?;
+        let (traffic, time) = (report.quiet_bytes_per_node_per_s, report.detection_s.max);
+        for (what, real, simulated, allowed) in [
+            ("bytes a second and node", bytes, traffic, least_bytes..=traffic * BYTES_FACTOR),
+            ("seconds until all see the crash", seen, time, time / factor..=time * factor),
         ] {
             cluster.tell(format_args!("{percent} % loss: {real:.1} {what}, {simulated:.1} simulated"));
-            ensure!(
-                (simulated / factor..=simulated * factor).contains(&real),
-                "that is further apart than by a factor of {factor}"
-            );
+            ensure!(allowed.contains(&real), "{real:.1} {what} are not within {allowed:.1?}");
         }
     }
     Ok(())

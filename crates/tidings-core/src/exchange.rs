@@ -1,17 +1,15 @@
 //! The open exchanges, with the message that each one waits for and its deadlines.
 
 mod deadline;
+mod io;
 mod outcome;
 mod purpose;
 mod rejected;
 mod source;
 
 use alloc::collections::{BTreeMap, VecDeque};
-use alloc::string::String;
 use alloc::vec::Vec;
-use bytes::Bytes;
-use core::fmt;
-use core::net::{IpAddr, Ipv6Addr};
+use core::net::IpAddr;
 use core::time::Duration;
 
 use crate::config::ExchangeTimeouts;
@@ -21,122 +19,12 @@ use crate::time::{Instant, Timers};
 use deadline::{Deadlines, Due};
 
 pub use deadline::Deadline;
+pub use io::{Abort, ExchangeId, Next, Reply, Transmit, Via};
 pub use outcome::Outcome;
 pub(crate) use purpose::Purpose;
 pub use rejected::Rejected;
 pub(crate) use source::Source;
-
-/// Identifies an exchange for as long as the node runs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub struct ExchangeId(u64);
-
-#[cfg(feature = "record")]
-impl ExchangeId {
-    /// Which one it is of all exchanges, from 1 on.
-    pub(crate) fn number(self) -> u64 {
-        self.0
-    }
-}
-
-impl fmt::Display for ExchangeId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "exchange {}", self.0)
-    }
-}
-
-/// This node's role in an exchange.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub enum Via {
-    /// This node opened the exchange.
-    Dialled(ExchangeId),
-    /// The peer opened the exchange.
-    Accepted(ExchangeId),
-}
-
-impl fmt::Display for Via {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Via::Dialled(id) => write!(f, "dialled {id}"),
-            Via::Accepted(id) => write!(f, "accepted {id}"),
-        }
-    }
-}
-
-impl Via {
-    /// The exchange, regardless of the role.
-    #[must_use]
-    pub fn exchange(self) -> ExchangeId {
-        let (Via::Dialled(id) | Via::Accepted(id)) = self;
-        id
-    }
-}
-
-/// A request to open an exchange: connect to `to`, send `packet`, and pass the answer to the node with
-/// [`Via::Dialled`].
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub struct Transmit {
-    /// The id of the new exchange.
-    pub exchange: ExchangeId,
-    /// The address to connect to.
-    pub to: Address,
-    /// The name that the peer's certificate must contain, if known.
-    pub tls_name: Option<String>,
-    /// The packet, without the length prefix.
-    pub packet: Bytes,
-    /// How long connecting may take, until [`Node::handle_connected`](crate::Node::handle_connected).
-    pub connect_timeout: Duration,
-}
-
-/// A request to close the connection of an exchange that exceeded a deadline, or one that is no longer
-/// [kept](crate::Node::is_kept).
-///
-/// The exchange has already ended. The node rejects any further packets on it and ignores `handle_closed` for it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-#[non_exhaustive]
-pub struct Abort {
-    /// The exchange.
-    pub exchange: ExchangeId,
-    /// The deadline that passed.
-    pub deadline: Deadline,
-    /// How long the step could take, or the whole exchange.
-    pub after: Duration,
-    /// The peer, if it identified itself.
-    pub peer: Option<NodeId>,
-}
-
-/// What to do after a packet was handled.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Reply {
-    /// A packet to send first, if any.
-    pub packet: Option<Bytes>,
-    /// Whether to read another packet or close the connection.
-    pub next: Next,
-    /// Why the packet was rejected, if it was. Log this.
-    pub rejected: Option<Rejected>,
-}
-
-/// How an exchange continues.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub enum Next {
-    /// Read the peer's next packet.
-    Read,
-    /// Close the connection and call `handle_closed`.
-    Close,
-}
-
-impl fmt::Display for Next {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Next::Read => "read on",
-            Next::Close => "close",
-        })
-    }
-}
+pub use source::caller_network;
 
 /// What an exchange waits for.
 #[derive(Clone, Debug)]
@@ -224,26 +112,6 @@ pub(crate) struct Closed {
     pub(crate) measures_reach: bool,
     pub(crate) unanswered: Option<Address>,
     pub(crate) pending: Option<Pending>,
-}
-
-/// Returns the network that counts as one caller: an IPv4 address itself, or the first address of its IPv6 /64 network.
-///
-/// Per-caller limits use it, because a host with a /64 network can connect from practically unlimited addresses.
-///
-/// ```
-/// use std::net::IpAddr;
-/// use tidings_core::caller_network;
-///
-/// let network = |ip: &str| caller_network(ip.parse::<IpAddr>().unwrap()).to_string();
-/// assert_eq!(network("2001:db8::1:2:3:4"), "2001:db8::");
-/// assert_eq!(network("::ffff:10.0.0.7"), "10.0.0.7");
-/// ```
-#[must_use]
-pub fn caller_network(ip: IpAddr) -> IpAddr {
-    match ip.to_canonical() {
-        IpAddr::V6(ip) => Ipv6Addr::from_bits(ip.to_bits() & !u128::from(u64::MAX)).into(),
-        v4 => v4,
-    }
 }
 
 /// The open exchanges, by id. Each stays until the caller says that it is closed, or a deadline passes.

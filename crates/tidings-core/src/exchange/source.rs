@@ -1,11 +1,29 @@
 //! Identifies the host that a report came from.
 
 use core::hash::{BuildHasher, Hasher};
-use core::net::IpAddr;
+use core::net::{IpAddr, Ipv6Addr};
 
 use foldhash::fast::FixedState;
 
-use crate::exchange::caller_network;
+/// Returns the network that counts as one caller: an IPv4 address itself, or the first address of its IPv6 /64 network.
+///
+/// Per-caller limits use it, because a host with a /64 network can connect from practically unlimited addresses.
+///
+/// ```
+/// use std::net::IpAddr;
+/// use tidings_core::caller_network;
+///
+/// let network = |ip: &str| caller_network(ip.parse::<IpAddr>().unwrap()).to_string();
+/// assert_eq!(network("2001:db8::1:2:3:4"), "2001:db8::");
+/// assert_eq!(network("::ffff:10.0.0.7"), "10.0.0.7");
+/// ```
+#[must_use]
+pub fn caller_network(ip: IpAddr) -> IpAddr {
+    match ip.to_canonical() {
+        IpAddr::V6(ip) => Ipv6Addr::from_bits(ip.to_bits() & !u128::from(u64::MAX)).into(),
+        v4 => v4,
+    }
+}
 
 /// The host that a message comes from, by its IP address: what it says it is counts for nothing here, since one host may
 /// speak as many nodes. An IPv6 network that one host may have for itself counts as one. A number stands for it, which

@@ -1,0 +1,122 @@
+//! The types through which the node and its caller refer to exchanges.
+
+use alloc::string::String;
+use core::fmt;
+use core::time::Duration;
+
+use bytes::Bytes;
+
+use crate::exchange::{Deadline, Rejected};
+use crate::id::{Address, NodeId};
+
+/// Identifies an exchange for as long as the node runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub struct ExchangeId(pub(super) u64);
+
+#[cfg(feature = "record")]
+impl ExchangeId {
+    /// Which one it is of all exchanges, from 1 on.
+    pub(crate) fn number(self) -> u64 {
+        self.0
+    }
+}
+
+impl fmt::Display for ExchangeId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "exchange {}", self.0)
+    }
+}
+
+/// This node's role in an exchange.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub enum Via {
+    /// This node opened the exchange.
+    Dialled(ExchangeId),
+    /// The peer opened the exchange.
+    Accepted(ExchangeId),
+}
+
+impl fmt::Display for Via {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Via::Dialled(id) => write!(f, "dialled {id}"),
+            Via::Accepted(id) => write!(f, "accepted {id}"),
+        }
+    }
+}
+
+impl Via {
+    /// The exchange, regardless of the role.
+    #[must_use]
+    pub fn exchange(self) -> ExchangeId {
+        let (Via::Dialled(id) | Via::Accepted(id)) = self;
+        id
+    }
+}
+
+/// A request to open an exchange: connect to `to`, send `packet`, and pass the answer to the node with
+/// [`Via::Dialled`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub struct Transmit {
+    /// The id of the new exchange.
+    pub exchange: ExchangeId,
+    /// The address to connect to.
+    pub to: Address,
+    /// The name that the peer's certificate must contain, if known.
+    pub tls_name: Option<String>,
+    /// The packet, without the length prefix.
+    pub packet: Bytes,
+    /// How long connecting may take, until [`Node::handle_connected`](crate::Node::handle_connected).
+    pub connect_timeout: Duration,
+}
+
+/// A request to close the connection of an exchange that exceeded a deadline, or one that is no longer
+/// [kept](crate::Node::is_kept).
+///
+/// The exchange has already ended. The node rejects any further packets on it and ignores `handle_closed` for it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub struct Abort {
+    /// The exchange.
+    pub exchange: ExchangeId,
+    /// The deadline that passed.
+    pub deadline: Deadline,
+    /// How long the step could take, or the whole exchange.
+    pub after: Duration,
+    /// The peer, if it identified itself.
+    pub peer: Option<NodeId>,
+}
+
+/// What to do after a packet was handled.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Reply {
+    /// A packet to send first, if any.
+    pub packet: Option<Bytes>,
+    /// Whether to read another packet or close the connection.
+    pub next: Next,
+    /// Why the packet was rejected, if it was. Log this.
+    pub rejected: Option<Rejected>,
+}
+
+/// How an exchange continues.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub enum Next {
+    /// Read the peer's next packet.
+    Read,
+    /// Close the connection and call `handle_closed`.
+    Close,
+}
+
+impl fmt::Display for Next {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Next::Read => "read on",
+            Next::Close => "close",
+        })
+    }
+}

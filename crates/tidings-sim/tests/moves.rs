@@ -152,3 +152,27 @@ fn a_node_that_crashes_is_seen_dead_though_another_member_answers_at_its_address
         assert!(took.is_some_and(|took| took <= Duration::from_secs(20)), "seed {seed}: {took:?}");
     }
 }
+
+/// Nobody else knows the old id any more, so nobody accuses it. Random draws take longer to find it the larger the cluster is.
+#[test]
+fn a_node_that_missed_a_move_and_a_crash_sees_the_death_within_seconds() {
+    for (seed, gossip_count) in [(1, 1), (2, 1), (3, 3), (4, 3)] {
+        let mut world = cluster(seed, 40, |config| config.dialect = None);
+        let mut sleeper = config(40, wall_clock(&world));
+        (sleeper.dialect, sleeper.gossip_count) = (None, gossip_count);
+        world.add(sleeper).expect("a valid config");
+        world.run_until(secs(40));
+        let gone = id_of(&world, 5);
+        assert_eq!(liveness(&world, 40, &gone), Some(Liveness::Live));
+
+        world.pause(40);
+        move_to(&mut world, 5, 500);
+        world.run_until(secs(55));
+        world.crash(5);
+        world.run_until(secs(90));
+        world.resume(40);
+
+        let is_seen = |world: &World| liveness(world, 40, &gone) == Some(Liveness::Dead);
+        assert!(time_until(&mut world, Duration::from_secs(10), is_seen).is_some(), "seed {seed}");
+    }
+}

@@ -5,6 +5,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use crate::exchange::Purpose;
+use crate::id::NodeId;
 use crate::knowledge::Knowledge;
 use crate::reconcile::{Budget, Delta, Known, News, Packed, draw, news_of, pack, pack_whole};
 use crate::state::LEFT_KEY;
@@ -14,8 +15,9 @@ use crate::wire::tidings::{Entry, Message, NodeHash, Range, Status, entry_len};
 
 use super::exchange::{ENVELOPE, USUAL, by_hash, says_the_same};
 use super::hear::Heard;
-use super::round::NEVER;
+use super::round::{NEVER, is_wanted};
 use super::short::{SHORT, SHORT_PART, SHORT_PIECE};
+use super::table::FADE;
 use super::{Dial, Sender, Tidings};
 
 /// A piece of a table for one who joins, or is far behind.
@@ -237,6 +239,22 @@ impl Tidings {
             }
         }
         more.delta = self.wanted(knowledge, message);
+        let unknown = message.wants.iter().copied().filter(|hash| !shown.contains_key(hash));
+        self.doubt(knowledge, at, unknown);
+    }
+
+    /// A peer does not know these members. It may be new, or they may have moved or restarted unnoticed here, and then nobody
+    /// else watches their old ids. So this node dials one of those that have long been silent.
+    fn doubt(&mut self, knowledge: &mut Knowledge, at: Moment, unknown: impl Iterator<Item = NodeHash>) {
+        let silent = unknown.filter(|hash| !self.cases.is_about(hash.0)).filter_map(|hash| {
+            let (id, peer) = self.table.id_of(hash).zip(self.peer(knowledge, hash))?;
+            (peer.silence(at.now) > FADE && is_wanted(&knowledge.config, id, peer)).then_some((hash, id))
+        });
+        let silent: Vec<(NodeHash, &NodeId)> = silent.collect();
+        if !silent.is_empty() {
+            let (hash, id) = silent[knowledge.random.index(silent.len())];
+            self.dials.push_back(Dial::to(id, Purpose::Round(hash)));
+        }
     }
 
     /// The key-values of these nodes above what is known of them, as far as a packet has room, and this round's service.

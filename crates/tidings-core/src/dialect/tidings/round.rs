@@ -361,7 +361,7 @@ impl Tidings {
 }
 
 /// Whether a node is one to gossip with.
-fn is_wanted(config: &Config, id: &NodeId, peer: &Peer) -> bool {
+pub(super) fn is_wanted(config: &Config, id: &NodeId, peer: &Peer) -> bool {
     let speaks_this = peer.run().is_some();
     speaks_this
         && peer.liveness() == Liveness::Live

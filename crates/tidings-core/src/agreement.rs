@@ -11,13 +11,13 @@ use crate::config::Dialect;
 use crate::time::Instant;
 use crate::time::LastSeen;
 
-/// The cluster goes back to the tidings dialect when no node has needed aiocluster's for so long.
+/// The cluster returns to the tidings dialect when no node has needed aiocluster's for this long.
 const QUIET: Duration = Duration::from_secs(60);
 
-/// ... and not sooner than so long after it last went back.
+/// The minimum time between two returns to the tidings dialect.
 const BETWEEN_RETURNS: Duration = Duration::from_secs(300);
 
-/// Nodes that seem to know of a later change are asked themselves, one in this time.
+/// The minimum time between two dials to verify an unproved claim about the dialect.
 const BETWEEN_QUESTIONS: Duration = Duration::from_millis(100);
 
 /// A node's claim about the dialect. Nodes that speak only aiocluster's make none.
@@ -31,18 +31,18 @@ pub struct DialectClaim {
 }
 
 impl DialectClaim {
-    /// The longest one on the wire.
+    /// The claim with the longest encoding.
     pub(crate) const LONGEST: DialectClaim = DialectClaim { changes: u32::MAX, aiocluster_heard_ms: Some(1 << 28) };
 }
 
-/// What became of a claim.
+/// The result of processing a claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Heard {
     /// Nothing is to be done.
     Nothing,
     /// The cluster speaks the other dialect from now on.
     Changed,
-    /// There may have been a change. Its sender has not proved who it is: it is to be asked at its own address.
+    /// The dialect may have changed, but the sender has not proved its identity. It has to be asked at its own address.
     Doubtful,
 }
 
@@ -50,14 +50,14 @@ pub(crate) enum Heard {
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Agreement {
-    /// The one that the config demands; `None`: the one that all understand.
+    /// The dialect that the config demands. With `None`, this node speaks the one that all members understand.
     demanded: Option<Dialect>,
     changes: u32,
-    /// When a node that speaks aiocluster's dialect alone was last heard of.
+    /// When a node that speaks only aiocluster's dialect was last heard of.
     aiocluster_heard: Option<LastSeen>,
-    /// This node does not go back to the tidings dialect before this, unless another node does.
+    /// This node does not return to the tidings dialect before this time, unless another node does.
     stays_until: Instant,
-    /// When this node last went back, and when it did before that.
+    /// The times of this node's last two returns to the tidings dialect, latest first.
     returns: [Option<Instant>; 2],
     asked_at: Option<Instant>,
 }
@@ -74,18 +74,18 @@ impl Agreement {
         }
     }
 
-    /// The dialect that the cluster speaks.
+    /// Returns the dialect that the cluster speaks.
     pub(crate) fn dialect(&self) -> Dialect {
         let agreed = if self.changes.is_multiple_of(2) { Dialect::Tidings } else { Dialect::Aiocluster };
         self.demanded.unwrap_or(agreed)
     }
 
-    /// Whether this node speaks both dialects.
+    /// Returns whether this node speaks both dialects.
     pub(crate) fn is_open(&self) -> bool {
         self.demanded.is_none()
     }
 
-    /// What this node says of the dialect.
+    /// Returns this node's claim about the dialect, or `None` if it speaks only aiocluster's.
     pub(crate) fn claim(&self, now: Instant) -> Option<DialectClaim> {
         match self.demanded {
             Some(Dialect::Aiocluster) => None,
@@ -99,13 +99,13 @@ impl Agreement {
         }
     }
 
-    /// How often the cluster has changed its dialect.
+    /// Returns how often the cluster has changed its dialect.
     pub(crate) fn changes(&self) -> u32 {
         self.changes
     }
 
-    /// Another node makes this claim. It was written at `written`, or up to `transit` before. Only proved claims count: a
-    /// stranger is not to choose the cluster's dialect.
+    /// Handles a peer's claim, written at `written` or up to `transit` before. Only claims from proved senders count,
+    /// so that a stranger cannot choose the cluster's dialect.
     pub(crate) fn hear(
         &mut self,
         now: Instant,
@@ -131,7 +131,7 @@ impl Agreement {
         self.change_to(now, claim.changes)
     }
 
-    /// Whether this many changes are more than are known here.
+    /// Returns whether `changes` is ahead of this node's count.
     pub(crate) fn is_later(&self, changes: u32) -> bool {
         self.is_open() && (1..1 << 31).contains(&changes.wrapping_sub(self.changes))
     }
@@ -141,14 +141,14 @@ impl Agreement {
         self.changes = changes;
         // Each relay adds the longest transit time to an age, so news of a Python node may seem a minute old at once.
         self.stays_until = now + if changes > 1 { BETWEEN_RETURNS } else { QUIET };
-        // While the dialect changes, nobody is found dead. Whoever invents one return after another is answered with the next
-        // change, so that all stay with the dialect that everybody understands.
+        // No death is detected while the dialect changes. So a third return within `BETWEEN_RETURNS`, which may be
+        // forged, is answered with another change. That keeps the cluster on the dialect that all nodes understand.
         let is_return = before == Dialect::Aiocluster && self.dialect() == Dialect::Tidings;
         if is_return && self.returns[1].is_some_and(|at| now < at + BETWEEN_RETURNS) {
             self.changes = self.changes.wrapping_add(1);
         }
         if self.dialect() == Dialect::Aiocluster && self.aiocluster_heard.is_none() {
-            // Whoever needs it is heard of soon.
+            // Assume that news of the node that needs this dialect will arrive soon.
             self.aiocluster_heard = Some(LastSeen::at(now));
         }
         if self.dialect() == before {
@@ -160,7 +160,8 @@ impl Agreement {
         Heard::Changed
     }
 
-    /// A node that speaks aiocluster's dialect alone has proved itself, or beats.
+    /// Handles a sign of life from a node that speaks only aiocluster's dialect: it has proved itself, or is live by
+    /// its heartbeats.
     pub(crate) fn hear_aiocluster(&mut self, now: Instant) -> Heard {
         self.aiocluster_heard = Some(LastSeen::at(now));
         if self.is_open() && self.dialect() == Dialect::Tidings {
@@ -170,7 +171,7 @@ impl Agreement {
         Heard::Nothing
     }
 
-    /// Once a round: goes back to the tidings dialect when nobody has needed aiocluster's for long enough.
+    /// Returns to the tidings dialect if no node has needed aiocluster's for long enough. Called once per round.
     pub(crate) fn look_back(&mut self, now: Instant) -> Heard {
         let is_quiet = self.aiocluster_heard.is_none_or(|heard| heard.silence(now) >= QUIET);
         if !self.is_open() || self.dialect() == Dialect::Tidings || !is_quiet || now < self.stays_until {
@@ -182,7 +183,7 @@ impl Agreement {
         Heard::Changed
     }
 
-    /// Whether somebody may be asked now which dialect is spoken.
+    /// Returns whether a peer may be asked about the dialect now, and if so starts the wait for the next question.
     pub(crate) fn may_ask(&mut self, now: Instant) -> bool {
         let may_ask = self.asked_at.is_none_or(|at| now >= at + BETWEEN_QUESTIONS);
         if may_ask {

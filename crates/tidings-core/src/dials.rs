@@ -7,33 +7,34 @@ use crate::id::Address;
 use crate::rng::Random;
 use crate::time::Instant;
 
-/// The wait doubles so often for an address that has never answered: 64 rounds at most.
+/// How often the backoff doubles for an address that has never answered: up to 64 rounds.
 const MAX_DOUBLINGS: u32 = 6;
 
-/// ... and so often for one that has: 8 rounds at most. Its node may be back at any time.
+/// How often the backoff doubles for an address that has answered: up to 8 rounds. Its node may be back at any time.
 const MAX_DOUBLINGS_ANSWERED: u32 = 3;
 
-/// A live node that has answered is not waited for until it has failed so often in a row: the network may be bad.
+/// The backoff applies to a live node that has answered only after this many failures in a row, because the network may
+/// be lossy.
 const PATIENCE: u32 = 8;
 
-/// So many dials to unproven addresses may fail before they are rationed.
+/// The number of dials to unproven addresses that may fail before such dials are rationed.
 const ALLOWANCE: u32 = 16;
 
-/// ... and one more in so many rounds.
+/// The allowance regains one dial in this many rounds.
 const ROUNDS_PER_DIAL: u64 = 16;
 
-/// Dials that are under way when the allowance is used up count as well, up to so many in all.
+/// The cap on `spent`. Dials that are under way when the allowance runs out still count, up to this total.
 const MOST_SPENT: u32 = 2 * ALLOWANCE;
 
-/// Records of addresses where no node is known are dropped once in so many rounds.
+/// The interval, in rounds, for dropping the records of addresses where no node is known.
 const ROUNDS_BETWEEN_PRUNES: u64 = 64;
 
-/// What dials have shown of the addresses that this node was told of.
+/// The results of dials to the addresses that this node has learned of.
 ///
-/// Anybody may tell a node of members that do not exist, at addresses of a third party. An address is *unproven* until its
-/// node has answered there or has itself dialled this node from that IP address. Dials to unproven addresses that fail are
-/// paid from an allowance; where that is used up, there is one in 16 rounds, whatever is invented. Beside that, each
-/// address that fails has to wait, twice as long each time. Seeds are not held back: the user named them.
+/// Any peer can report members that do not exist, at a third party's addresses. An address is *unproven* until its node
+/// has answered there, or has dialled this node from that IP address. Failed dials to unproven addresses use up an
+/// allowance. After that, one is allowed every 16 rounds, however many members are invented. In addition, each address
+/// that fails backs off, twice as long each time. Seeds are exempt, because the user configured them.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Dials {
@@ -41,7 +42,7 @@ pub(crate) struct Dials {
     /// How much of the allowance is used.
     spent: u32,
     rounds: u64,
-    /// No address waits longer than this.
+    /// The latest time at which any backoff ends.
     longest_wait: Instant,
 }
 
@@ -49,7 +50,7 @@ pub(crate) struct Dials {
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 struct Record {
     has_answered: bool,
-    /// Its node has dialled this one from the IP address that it advertises.
+    /// Whether the node at this address has dialled this node from the IP address that it advertises.
     has_dialled: bool,
     /// Failures in a row.
     failures: u32,
@@ -63,7 +64,8 @@ impl Default for Record {
 }
 
 impl Dials {
-    /// A round begins. `is_known`: whether a node is known at an address; the records of others end.
+    /// Starts a round. `is_known` says whether a node is known at an address; the records of other addresses are
+    /// eventually dropped.
     pub(crate) fn begin_round(&mut self, now: Instant, is_known: impl Fn(&Address) -> bool) {
         self.rounds += 1;
         if self.rounds.is_multiple_of(ROUNDS_PER_DIAL) {
@@ -74,32 +76,34 @@ impl Dials {
         }
     }
 
-    /// Somebody has answered at `address` as a node does.
+    /// Records a valid answer from `address`.
     pub(crate) fn answered(&mut self, address: &Address) {
         let record = self.record(address);
         *record = Record { has_answered: true, failures: 0, not_before: Instant::ZERO, ..*record };
     }
 
-    /// The same, where most that is dialled are members that have proved themselves: nothing is noted of those.
+    /// Records a valid answer only if `address` already has a record. For use where most dials go to members that have
+    /// proved themselves, which need no record.
     pub(crate) fn answered_again(&mut self, address: &Address) {
         if self.records.contains_key(address) {
             self.answered(address);
         }
     }
 
-    /// The node that advertises `address`, and is known, has dialled this one from there.
+    /// Records that the known member that advertises `address` has dialled this node from there.
     pub(crate) fn has_dialled(&mut self, address: &Address) {
         self.record(address).has_dialled = true;
     }
 
-    /// The node at `address` is there, if it is proven that it can be: it may be dialled from `latest` on, whatever has failed.
+    /// Ends the backoff of `address` by `latest`, because its node has shown a sign of life. Has no effect on an
+    /// unproven address.
     pub(crate) fn wait_no_longer(&mut self, address: &Address, latest: Instant) {
         if let Some(record) = self.records.get_mut(address).filter(|record| record.has_answered || record.has_dialled) {
             record.not_before = record.not_before.min(latest);
         }
     }
 
-    /// Nobody has answered at `address`, or not as a node does.
+    /// Records that a dial to `address` got no valid answer, and starts its backoff.
     pub(crate) fn failed(&mut self, now: Instant, address: &Address, interval: Duration, random: &mut Random) {
         if !self.is_proven(address) {
             self.spent = (self.spent + 1).min(MOST_SPENT);
@@ -108,16 +112,16 @@ impl Dials {
         let most = if record.has_answered { MAX_DOUBLINGS_ANSWERED } else { MAX_DOUBLINGS };
         let wait = interval * (1 << record.failures.min(most));
         record.failures = record.failures.saturating_add(1);
-        // Half of it to one and a half: nodes that failed together do not come again together.
+        // Wait 0.5 to 1.5 times as long, so that nodes that failed together do not retry together.
         let jitter = random.below(u64::try_from(wait.as_nanos()).unwrap_or(u64::MAX));
         record.not_before = now + wait / 2 + Duration::from_nanos(jitter);
         let not_before = record.not_before;
         self.longest_wait = self.longest_wait.max(not_before);
     }
 
-    /// Whether `address` is not to be dialled now.
+    /// Returns whether `address` is backing off and must not be dialled now.
     pub(crate) fn is_held_back(&self, now: Instant, address: &Address, is_live: bool) -> bool {
-        // Nearly always nobody waits.
+        // Fast path: usually no address is backing off.
         if now >= self.longest_wait {
             return false;
         }
@@ -127,17 +131,17 @@ impl Dials {
         })
     }
 
-    /// Whether the node at `address` has answered there, or has dialled from there.
+    /// Returns whether the node at `address` has answered there, or has dialled from there.
     pub(crate) fn is_proven(&self, address: &Address) -> bool {
         self.records.get(address).is_some_and(|record| record.has_answered || record.has_dialled)
     }
 
-    /// How many unproven addresses may be dialled now.
+    /// Returns how many unproven addresses may be dialled now.
     pub(crate) fn allowance(&self) -> usize {
         ALLOWANCE.saturating_sub(self.spent) as usize
     }
 
-    /// How often in a row dials to `address` have failed.
+    /// Returns how many dials to `address` have failed in a row.
     #[cfg(test)]
     pub(crate) fn failures(&self, address: &Address) -> u32 {
         self.records.get(address).map_or(0, |record| record.failures)

@@ -14,21 +14,21 @@ use crate::time::Instant;
 /// How many gossip rounds the farewell may take.
 pub(crate) const ROUNDS: u32 = 4;
 
-/// ... and not sooner than after so long.
+/// The minimum time that a farewell is allowed, however short the rounds are.
 const SHORTEST: Duration = Duration::from_secs(4);
 
-/// At least so many nodes are told, if there are as many: one of them may fail before it passes the word on.
+/// The minimum number of members to notify, if there are that many. One of them may fail before it passes the news on.
 const MIN_TOLD: usize = 3;
 
-/// Where no more nodes than this stay, all of them are told: any of them may be about to leave as well.
+/// If at most this many members stay, all are notified, because any of them may be about to leave too.
 const FEW: usize = 4;
 
-/// In one round, so many times as many are tried as have to be told. Where every exchange fails at once, as when the process
-/// is shutting down, the whole cluster would be dialled otherwise.
+/// One round tries at most this many times the number of members to notify. Otherwise, if every exchange fails at once,
+/// as during process shutdown, this node would dial the whole cluster.
 const TRIES: usize = 4;
 
 impl Config {
-    /// How long a farewell may take. Where rounds are quick, an answer may take longer than several of them.
+    /// Returns how long a farewell may take. With short rounds, one answer may take longer than several rounds.
     pub(crate) fn longest_farewell(&self) -> Duration {
         (self.gossip_interval * ROUNDS).max(SHORTEST)
     }
@@ -36,17 +36,17 @@ impl Config {
 
 /// A farewell in progress.
 ///
-/// Only nodes that stay count. When many leave at once, a node first tells others that are about to go, and learns from
-/// their answers that they are: it then goes on to tell nodes that stay, and what it has heard of the others' leaving it
-/// tells with its own.
+/// Only members that stay count. When many nodes leave at once, this node may first notify members that are leaving
+/// too, and learns that from their answers. It then notifies members that stay, and passes on the other farewells with
+/// its own.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Farewell {
-    /// The version at which this node said that it leaves.
+    /// The version of this node's farewell key.
     version: u64,
-    /// Whom this node may dial; see [`Config::dial_allowed`].
+    /// The addresses that this node may dial; see [`Config::dial_allowed`].
     dial_allowed: Vec<DialRule>,
-    /// How many are told where many stay.
+    /// The number of members to notify if many stay.
     enough: usize,
     first: Option<Address>,
     notified: BTreeSet<NodeId>,
@@ -69,12 +69,12 @@ impl Farewell {
         }
     }
 
-    /// Tells this member before the others: it would take the end of the process for a crash at once.
+    /// Notifies the watcher before the other members, because it would take the end of the process for a crash at once.
     pub(crate) fn first_to(self, watcher: Option<NodeId>) -> Farewell {
         Farewell { first: watcher.map(|id| id.gossip_advertise_addr().clone()), ..self }
     }
 
-    /// The version at which this node said that it leaves.
+    /// Returns the version of this node's farewell key.
     pub(crate) fn version(&self) -> u64 {
         self.version
     }
@@ -83,18 +83,19 @@ impl Farewell {
         self.deadline
     }
 
-    /// The exchanges that are open to say goodbye.
+    /// Returns the number of open farewell exchanges.
     #[cfg(feature = "record")]
     pub(crate) fn pending(&self) -> usize {
         self.pending
     }
 
-    /// How many nodes that stay have been told.
+    /// Returns how many of the members that stay have been notified.
     pub(crate) fn notified(&self, members: &Members) -> usize {
         self.candidates(members).iter().filter(|id| self.notified.contains(*id)).count()
     }
 
-    /// Whom to dial now: nodes that stay and were not tried yet, as many as are still to be told.
+    /// Returns the addresses to dial now: members that stay and were not tried yet, as many as still have to be
+    /// notified.
     pub(crate) fn targets(&mut self, members: &Members, random: &mut Random) -> Vec<Address> {
         let tries_left = (self.enough * TRIES).saturating_sub(self.tried.len());
         let missing = self.missing(members).saturating_sub(self.pending).min(tries_left);
@@ -112,42 +113,42 @@ impl Farewell {
         targets
     }
 
-    /// An exchange is over. `told`: a node and the version up to which it now knows this one, whatever the exchange was
-    /// for; `was_pending`: it was opened for the farewell.
+    /// Records the end of an exchange of any purpose. `notified` is the peer and the version of this node that it now
+    /// holds. `was_pending` means that the exchange was opened for the farewell.
     pub(crate) fn exchange_over(&mut self, notified: Option<(NodeId, u64)>, was_pending: bool) {
         self.pending -= usize::from(was_pending).min(self.pending);
-        // An exchange that was under way when this node began to leave told of an older version.
+        // An exchange that was under way when this node began to leave carried an older version.
         let notified = notified.filter(|(_, version)| *version >= self.version);
         self.notified.extend(notified.map(|(node, _)| node));
     }
 
-    /// Starts over with the nodes that could not be reached. Once a round.
+    /// Allows another try at the members that could not be reached. Called once per round.
     pub(crate) fn try_again(&mut self) {
         self.tried.clear();
     }
 
     pub(crate) fn is_over(&self, now: Instant, members: &Members) -> bool {
-        // Where this node may dial nobody, others dial it meanwhile, and hear of it.
+        // If this node may dial no member, it waits, so that members can dial it and learn of the farewell.
         let mut staying = members.with_liveness(Liveness::Live).filter(|(_, peer)| !peer.is_leaving());
         let mut is_waiting = || staying.next().is_some() && self.candidates(members).is_empty();
         now >= self.deadline || (self.missing(members) == 0 && !is_waiting())
     }
 
-    /// How many live nodes should have been told and were not.
+    /// Returns how many live members should have been notified and were not.
     pub(crate) fn missing_live(&self, members: &Members) -> usize {
         let is_live = |id: &&NodeId| members.get(id).is_some_and(|peer| peer.liveness() == Liveness::Live);
         if self.candidates(members).iter().any(is_live) { self.missing(members) } else { 0 }
     }
 
-    /// How many nodes that stay are still to be told.
+    /// Returns how many of the members that stay still have to be notified.
     fn missing(&self, members: &Members) -> usize {
         let stay = self.candidates(members).len();
         let wanted = if stay <= FEW { stay } else { stay.min(self.enough) };
         wanted.saturating_sub(self.notified(members))
     }
 
-    /// Who can be told and stays, as far as is known: the live nodes; where none is, those just heard of, which may have
-    /// seen this node live already.
+    /// Returns the members that may be dialled and are not known to be leaving: the live ones or, if there are none,
+    /// the newly discovered ones, which may already list this node as live.
     fn candidates<'a>(&self, members: &'a Members) -> Vec<&'a NodeId> {
         let stays = |(id, peer): &(&NodeId, &Peer)| {
             !peer.is_leaving() && allows_dial(&self.dial_allowed, id.gossip_advertise_addr())

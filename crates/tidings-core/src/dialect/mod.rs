@@ -12,7 +12,8 @@ use crate::knowledge::Knowledge;
 pub(crate) mod aiocluster;
 pub(crate) mod tidings;
 
-/// The tidings dialect, where it is spoken.
+/// Returns fresh state for the tidings dialect if the cluster speaks it, and turns the tracking of member changes on or
+/// off to match.
 pub(crate) fn tidings_of(knowledge: &mut Knowledge) -> Option<Box<tidings::Tidings>> {
     let is_spoken = knowledge.agreement.dialect() == config::Dialect::Tidings;
     knowledge.members.note_changes(is_spoken);
@@ -20,12 +21,12 @@ pub(crate) fn tidings_of(knowledge: &mut Knowledge) -> Option<Box<tidings::Tidin
 }
 
 impl Config {
-    /// How many exchanges may be open by this node's own dialling.
+    /// Returns how many outgoing exchanges may be open at once.
     pub(crate) fn max_dialled(&self) -> usize {
         self.max_concurrent_gossip + self.max_probes()
     }
 
-    /// How many of them may be probes or bring users' messages, which only the tidings dialect has.
+    /// Returns how many outgoing exchanges may be probes or carry user messages. Only the tidings dialect has these.
     pub(crate) fn max_probes(&self) -> usize {
         if self.speaks_tidings() { 256 } else { 0 }
     }
@@ -39,7 +40,7 @@ impl Config {
         self.check(aiocluster::smallest_payload(self).max(smallest))
     }
 
-    /// Whether this node may speak the tidings dialect.
+    /// Returns whether this node may speak the tidings dialect.
     fn speaks_tidings(&self) -> bool {
         self.dialect != Some(config::Dialect::Aiocluster)
     }

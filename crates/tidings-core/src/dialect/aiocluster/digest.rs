@@ -20,24 +20,24 @@ use crate::wire::aiocluster::{Digest, EncodedDigest, Envelope, FRESH_MS, NodeDig
 
 use super::{Aiocluster, MOST_TO_RELEASE_AT_ONCE, PROTOCOL_REVISION, Sender, unmarked};
 
-/// So many nodes at most are told of in the first packet to an address that nothing but hearsay speaks for.
+/// The most members that the first packet to an unproven address mentions.
 const MOST_AT_FIRST: usize = 4;
 
-/// Whom a digest is for, as far as is known.
+/// The recipient of a digest: a known node, or only an address.
 #[derive(Clone, Copy)]
 pub(super) enum Reader<'a> {
     At(&'a Address),
     Node(&'a NodeId),
 }
 
-/// No entry of a digest is shorter, in bytes: it has a name, a host and a port.
+/// A lower bound on the bytes of a digest entry, which has a name, a host and a port.
 const SHORTEST_ENTRY: usize = 16;
 
-/// Of more nodes that say they are at one address no more are looked at.
+/// The most members to examine among those that advertise one address.
 pub(crate) const MOST_AT_ONE_ADDRESS: usize = 64;
 
-/// The least that `max_payload_size` may be: a digest must hold this node's own entry, and another as long, or nobody is
-/// ever asked about.
+/// Returns the minimum `max_payload_size`. A digest must hold this node's own entry and another of the same length, or
+/// this node could never ask about a member.
 pub(crate) fn smallest_payload(config: &Config) -> usize {
     let message = MessageLen::SynAck { digest: 0, delta: 0 };
     let envelope = Envelope {
@@ -50,7 +50,7 @@ pub(crate) fn smallest_payload(config: &Config) -> usize {
     (envelope + room_for_two(config)).max(512)
 }
 
-/// The bytes of a digest of this node's own entry, as long as it may become, and of another one as long.
+/// Returns the size of a digest with two entries, each as long as this node's own entry can become.
 pub(super) fn room_for_two(config: &Config) -> usize {
     let entry = NodeDigest {
         node_id: config.node_id.clone(),
@@ -65,13 +65,13 @@ pub(super) fn room_for_two(config: &Config) -> usize {
     size::digest_len(2 * size::node_digest_len(&entry), true)
 }
 
-/// A silence as a digest has it: rounded up, and left out where it is short.
+/// Converts a silence to its digest form: rounded up, and omitted if it is short.
 fn silence_ms(silence: Duration) -> Option<u64> {
     let millis = u64::try_from(silence.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX);
     (millis > FRESH_MS).then_some(millis)
 }
 
-/// A forgotten node as it was shown here.
+/// Builds the entry for a forgotten node, with the numbers that a Python relay showed for it.
 fn echo_entry(echo: Echo<'_>) -> NodeDigest {
     NodeDigest {
         node_id: echo.id.clone(),
@@ -85,7 +85,7 @@ fn echo_entry(echo: Echo<'_>) -> NodeDigest {
     }
 }
 
-/// The id that is known by this encoded form, and who that is.
+/// Looks up a known id by its encoded form. Also returns whether it belongs to a member or to this node.
 pub(crate) fn known_id(members: &Members, encoded: &[u8]) -> Option<(NodeId, Subject)> {
     if let Some((position, id)) = members.by_encoded(encoded) {
         return Some((id.clone(), Subject::Peer(position)));
@@ -95,12 +95,12 @@ pub(crate) fn known_id(members: &Members, encoded: &[u8]) -> Option<(NodeId, Sub
 }
 
 impl NodeDigest {
-    /// What its sender holds of the node.
+    /// Returns the versions of the node that the entry's sender holds.
     pub(crate) fn known(&self) -> Known {
         Known { complete_version: self.complete_version(), last_gc_version: self.last_gc_version }
     }
 
-    /// What it says, to be heard by the members.
+    /// Converts the entry to a report for the members.
     pub(crate) fn report(&self, sender: Sender<'_>) -> Report<'_> {
         let word = sender.word_about(&self.node_id);
         let (said, unsaid) = match (word, self.silence_ms) {
@@ -112,7 +112,7 @@ impl NodeDigest {
         let allowance = Duration::from_millis(unsaid) + sender.transit;
         Report {
             id: &self.node_id,
-            // A Python peer knows of no such thing.
+            // Python peers know nothing of run numbers.
             run: self.run.filter(|_| sender.is_marked()),
             word,
             written: sender.written,
@@ -128,7 +128,7 @@ impl NodeDigest {
     }
 }
 
-/// Whether it is about this very process, at an address that it advertised before.
+/// Returns whether an entry is about this process, at an address that it advertised before.
 fn is_former_self(knowledge: &Knowledge, entry: &NodeDigest) -> bool {
     let own = &knowledge.config.node_id;
     entry.run == Some(knowledge.run)
@@ -136,11 +136,12 @@ fn is_former_self(knowledge: &Knowledge, entry: &NodeDigest) -> bool {
         && entry.node_id.generation_id() < own.generation_id()
 }
 
-/// What a digest says of each node, given who reads it and when.
+/// Builds the entries of a digest for one reader at one time.
 struct Page<'a> {
     now: Instant,
     reader: Reader<'a>,
-    /// Behind an address of no known node, a seed's other name say, may be any of them.
+    /// Whether the reader could be any member, because none is known at its address. The address may be a seed's alias,
+    /// for example.
     may_be_anyone: bool,
 }
 
@@ -153,7 +154,7 @@ impl<'a> Page<'a> {
         Page { now: env.now, reader, may_be_anyone }
     }
 
-    /// Whether it is the reader.
+    /// Returns whether `id` is the reader.
     fn is_for(&self, id: &NodeId) -> bool {
         match self.reader {
             Reader::At(address) => id.gossip_advertise_addr() == address,
@@ -161,7 +162,7 @@ impl<'a> Page<'a> {
         }
     }
 
-    /// Whether the reader is known, and is no tidings node.
+    /// Returns whether the reader is known and is not a tidings node.
     fn is_for_python(&self, members: &Members) -> bool {
         match self.reader {
             Reader::At(address) => members.at(address).take(MOST_AT_ONE_ADDRESS).any(|(_, peer)| !peer.is_marked()),
@@ -169,7 +170,7 @@ impl<'a> Page<'a> {
         }
     }
 
-    /// The reader, if it is known, or as many of those at its address as it may well be.
+    /// Returns the reader if it is known, or the members at its address, up to `MOST_AT_ONE_ADDRESS`.
     fn readers<'m>(&self, members: &'m Members) -> impl Iterator<Item = (&'m NodeId, &'m Peer)> {
         let (at, node) = match self.reader {
             Reader::At(address) => (Some(members.at(address)), None),
@@ -178,7 +179,7 @@ impl<'a> Page<'a> {
         at.into_iter().flatten().take(MOST_AT_ONE_ADDRESS).chain(node)
     }
 
-    /// The reader, where others are told of it no more.
+    /// Returns the reader if digests for other peers no longer list it.
     fn readers_beyond<'m>(&self, members: &'m Members) -> impl Iterator<Item = (&'m NodeId, &'m Peer)> {
         let node = match self.reader {
             Reader::At(_) => None,
@@ -190,8 +191,8 @@ impl<'a> Page<'a> {
     fn entry(&self, id: &NodeId, peer: &Peer) -> NodeDigest {
         let (max_version, complete_version) =
             unmarked::versions_to_show(peer, || self.may_be_anyone || self.is_for(id));
-        // Where no heartbeats were told before, each node has another last one of whoever has died: a higher one would be a sign
-        // of life to others.
+        // The tidings dialect relays no heartbeats, so after a switch each node has a different last heartbeat of a
+        // dead member. Send 0, because a peer would take a higher one for a sign of life.
         let has_died = peer.was_live() && peer.liveness() == Liveness::Dead && !self.is_for(id);
         NodeDigest {
             node_id: id.clone(),
@@ -206,7 +207,8 @@ impl<'a> Page<'a> {
     }
 }
 
-/// What is heard of its versions is shown as if it were held, so that nobody sends key-values that count for nothing yet.
+/// Builds a challenger's entry. It shows the highest version heard of as held, so that peers do not send key-values
+/// that do not count yet.
 fn challenger_entry(challenger: &Challenger, at: Moment) -> NodeDigest {
     NodeDigest {
         node_id: challenger.id().clone(),
@@ -235,9 +237,9 @@ impl Aiocluster {
         }
     }
 
-    /// The digest for `reader`, if it fits `room`: this node's own entry, and those of all others that are still told of. A
-    /// reader that has been dead for long is told of itself all the same: if it was started again with its generation, it
-    /// has to know.
+    /// Returns the full digest for `reader`, or `None` if it exceeds `room`. It has this node's own entry and those of
+    /// all listed members. A reader that has long been dead still gets its own entry, which it needs if it restarted
+    /// with the same generation.
     pub(super) fn whole_digest(
         &self,
         knowledge: &mut Knowledge,
@@ -261,7 +263,7 @@ impl Aiocluster {
                 return None;
             }
         }
-        // After the holders of their names.
+        // Challengers must follow the holders of their names.
         for challenger in members.challengers(&env, begin) {
             digest.push(&challenger_entry(challenger, at));
         }
@@ -278,9 +280,9 @@ impl Aiocluster {
         (digest.len() <= room).then_some(digest)
     }
 
-    /// The digest for `reader` where it does not fit `room`: this node's own entry and the reader's, and then the others by
-    /// [`Rank`]. Within a rank chance decides, so that each has its turn. The user is told once, unless a single large value
-    /// has left less than the `usual` room.
+    /// Returns a partial digest for `reader` that fits `room`: this node's own entry, the reader's, and then the others
+    /// by [`Rank`]. The order within a rank is random, so that each member has its turn. Emits `DigestTruncated` once,
+    /// but not when a single large value has left less than the `usual` room.
     pub(super) fn cut_digest(
         &mut self,
         knowledge: &mut Knowledge,
@@ -289,7 +291,7 @@ impl Aiocluster {
         (room, usual): (usize, usize),
     ) -> EncodedDigest {
         let own_entry = self.own_entry(knowledge);
-        // Chance is drawn from a copy while the members are looked at.
+        // Draw from a copy of the generator while the members are borrowed.
         let mut random = knowledge.random.clone();
         let (members, env) = knowledge.members(at);
         let page = Page::new(members, &env, reader);
@@ -330,8 +332,8 @@ impl Aiocluster {
         digest
     }
 
-    /// The digest for an address that nothing but hearsay speaks for: this node's own entry, and those of the nodes that are
-    /// said to be there.
+    /// Returns the digest for an unproven address: this node's own entry, and those of the members that advertise the
+    /// address.
     pub(super) fn first_digest(
         &self,
         knowledge: &mut Knowledge,
@@ -358,7 +360,8 @@ impl Aiocluster {
         }
     }
 
-    /// Takes in a digest: who is about, how their hearts beat, and what the sender holds of this node.
+    /// Processes a digest: the nodes that it lists, their heartbeats, and the version of this node that the sender
+    /// holds.
     pub(super) fn hear(
         &mut self,
         knowledge: &mut Knowledge,
@@ -379,7 +382,7 @@ impl Aiocluster {
             match subject {
                 Subject::Reader => self.refute(knowledge, at, &report),
                 Subject::Peer(position) => members.hear_of_peer(&mut env, position, &report),
-                // What is said of this very process under a former address is said of it.
+                // An entry about a former address of this process is about this node.
                 Subject::Stranger if is_former_self => self.refute(knowledge, at, &report),
                 Subject::Stranger => {
                     if let Some(position) = members.hear_of_stranger(&mut env, &report) {
@@ -388,7 +391,7 @@ impl Aiocluster {
                 }
             }
         }
-        // An answer, and not what anybody sends unasked: a flood of short digests would put off all deaths.
+        // Count only proved senders, not unsolicited packets: a flood of short digests would delay all deaths.
         if sender.proof > Proof::Presence {
             let live = if digest.partial { knowledge.members.live_len() } else { live_told };
             knowledge.coverage.digest_heard(live_told, live);

@@ -37,29 +37,31 @@ use digest::room_for_two;
 pub(crate) use digest::{MOST_AT_ONE_ADDRESS, known_id, smallest_payload};
 pub(crate) use sender::{PROTOCOL_REVISION, Sender};
 
-/// Other clusters' ids that the user has been told of; further ones pass without an event.
+/// The most foreign cluster ids to report to the user. Further ones cause no event.
 const MAX_OTHER_CLUSTERS: usize = 64;
 
-/// Of the nodes that a digest does not tell of, so many are looked at for one delta, and others for the next.
+/// The most members absent from a digest to examine for one delta, beyond the digest's length. The next delta examines
+/// others.
 const MOST_UNTOLD: usize = 1_024;
 
-/// In a larger cluster what unmarked peers may be told is found out once a round, and not with each of their packets.
+/// In a cluster larger than this, the released version is updated once per round, not for each packet from an unmarked
+/// peer.
 const MOST_TO_RELEASE_AT_ONCE: usize = 1_024;
 
-/// What this dialect keeps in mind beside what the node knows.
+/// The state that the aiocluster dialect keeps in addition to `Knowledge`.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Aiocluster {
-    /// The version up to which unmarked peers may be told the own key-values; `None`: no bound.
+    /// The version up to which this node's key-values may be sent to unmarked peers. `None` means no bound.
     released: Option<u64>,
     other_clusters: BTreeSet<Arc<str>>,
     digest_truncation_reported: bool,
-    /// When the own heartbeat was last moved past a claim.
+    /// When this node last moved its heartbeat past a claim.
     stepped_at: Option<Instant>,
 }
 
 impl Aiocluster {
-    /// Tells, once for each id, that there is another cluster about.
+    /// Emits `OtherCluster`, once for each foreign cluster id.
     pub(crate) fn tell_other_cluster(
         &mut self,
         knowledge: &mut Knowledge,
@@ -74,8 +76,8 @@ impl Aiocluster {
         }
     }
 
-    /// The Syn for whoever is at `to`. An address that `is_proven` by nothing but hearsay is not told who else is a member:
-    /// anybody may have invented its node.
+    /// Builds the Syn for the address `to`. Unless the address `is_proven`, the Syn does not list the other members,
+    /// because the node there may be invented.
     pub(crate) fn syn(&mut self, knowledge: &mut Knowledge, at: Moment, to: &Address, is_proven: bool) -> Bytes {
         let room = room(knowledge, MessageLen::Syn { digest: 0 });
         if !is_proven {
@@ -87,7 +89,7 @@ impl Aiocluster {
         packet(knowledge, at, Outgoing::Syn(&digest))
     }
 
-    /// Takes in a Syn and answers it.
+    /// Handles a Syn and returns the SynAck.
     pub(crate) fn answer_syn(
         &mut self,
         knowledge: &mut Knowledge,
@@ -99,8 +101,8 @@ impl Aiocluster {
         self.hear(knowledge, at, digest, &mut subjects, sender);
         let (room, reader) = (room(knowledge, MessageLen::SynAck { digest: 0, delta: 0 }), Reader::Node(sender.id));
         let whole = self.whole_digest(knowledge, at, reader, room);
-        // Where both do not fit, each gets its part. A value that needs more may have all but the own entry: who is never
-        // dialled has nothing but SynAcks.
+        // If digest and delta do not both fit, each gets its share. A larger value may take all the room except this
+        // node's own entry, because a node that is never dialled receives key-values only in SynAcks.
         let delta_part = if sender.is_marked() { room / 2 } else { room / unmarked::DELTA_PART };
         let own_entry = size::node_digest_len(&self.own_entry(knowledge));
         let budget = Budget {
@@ -114,8 +116,8 @@ impl Aiocluster {
         packet(knowledge, at, Outgoing::SynAck(&own_digest, &delta))
     }
 
-    /// Takes in the SynAck that came from `dialled` and answers it. Also the version of this node's own state that the
-    /// peer then holds, if it holds all there is.
+    /// Handles the SynAck from `dialled`. Returns the Ack, and this node's own version if the peer is up to date with
+    /// it after the Ack.
     pub(crate) fn answer_syn_ack(
         &mut self,
         knowledge: &mut Knowledge,
@@ -141,12 +143,12 @@ impl Aiocluster {
         (packet(knowledge, at, Outgoing::Ack(&delta)), is_told_all.then_some(own_version))
     }
 
-    /// Takes in an Ack.
+    /// Handles an Ack.
     pub(crate) fn take_ack(&mut self, knowledge: &mut Knowledge, at: Moment, delta: &Delta, sender: Sender<'_>) {
         apply(knowledge, at, delta, sender);
     }
 
-    /// A SynAck that says who this is and nothing else.
+    /// Builds a SynAck that only introduces this node.
     pub(crate) fn introduction(&mut self, knowledge: &mut Knowledge, at: Moment) -> Bytes {
         let digest = EncodedDigest::new(&self.own_entry(knowledge), 0, 0).into_partial();
         packet(knowledge, at, Outgoing::SynAck(&digest, &Delta::default()))
@@ -156,7 +158,8 @@ impl Aiocluster {
         packet(knowledge, at, Outgoing::BadCluster)
     }
 
-    /// Ends lifetimes and grace periods, looks at every node, forgets. Once a round.
+    /// Expires lifetimes and grace periods, refreshes every member, and forgets those that are due. Called once per
+    /// round.
     pub(crate) fn maintain(&mut self, knowledge: &mut Knowledge, at: Moment) {
         knowledge.expire_lifetimes(at);
         let mut changes = Vec::new();
@@ -184,7 +187,7 @@ impl Aiocluster {
         stats.work.visit(members.len());
     }
 
-    /// What the sender of `digest` lacks, packed into a budget.
+    /// Returns the key-values that the sender of `digest` lacks, packed into `budget`.
     fn delta(
         &self,
         knowledge: &mut Knowledge,
@@ -195,15 +198,16 @@ impl Aiocluster {
         budget: Budget,
     ) -> Packed {
         let Knowledge { config, run, own, members, random, stats, .. } = knowledge;
-        // Nodes absent from an unmarked peer's digest are unknown to it; those absent from a partial one are not asked
-        // about.
+        // A node that is absent from a full digest is unknown to the peer. One that is absent from a partial digest was
+        // just not asked about.
         let of_own = subjects.entry_of_reader(digest);
-        // It knows another process under this node's id, and takes nothing of this one before it knows better.
+        // The reader knows another run under this node's id, and accepts nothing from this run until it learns better.
         let knows_other = of_own.is_some_and(|entry| entry.run.is_some_and(|known| known != *run));
         let known_of_own = of_own.map(NodeDigest::known);
         let released_by = |peer: &Peer| peer.released_version().filter(|_| peer.liveness() == Liveness::Live);
         let is_told_of = |peer: &Peer| !peer.is_scheduled_for_deletion(at.now, config);
-        // Of another run than the one that is known here the reader can take nothing, and shows nothing that matters.
+        // If the reader knows a different run of a member, it cannot use this node's key-values, and its versions are
+        // irrelevant.
         let is_same =
             |id: &NodeId, peer: &Peer, entry: &NodeDigest| entry.node_id == *id && !peer.is_other_run(entry.run);
         let bound = |news, known, released: Option<u64>, is_owner| {
@@ -218,7 +222,7 @@ impl Aiocluster {
             let (id, peer) = members.at_position(subjects.of_entry(number).position()?)?;
             Some((id, peer, Some(entry)))
         });
-        // All have their turn, where they are many.
+        // If there are too many, start at a random member so that each has its turn.
         let most = if digest.partial { 0 } else { digest.entries.len() + MOST_UNTOLD };
         let begin = if members.stateful_len() > most { random.index(members.stateful_len()) } else { 0 };
         let untold = members.stateful_from(begin).take(most).filter(|(position, ..)| !subjects.has_peer(*position));
@@ -232,7 +236,7 @@ impl Aiocluster {
             if known.is_some_and(|known| peer.has_nothing_above(known)) || !is_told_of(peer) {
                 continue;
             }
-            // Its own news the reader knows best.
+            // Never send the reader its own key-values.
             if let Some(of_peer) = news_of(id, peer.run(), &peer.state, known).filter(|_| id != reader.id) {
                 news.extend(bound(of_peer, known, released_by(peer), false));
             }
@@ -245,7 +249,7 @@ impl Aiocluster {
     }
 }
 
-/// Takes in a delta.
+/// Applies a delta.
 fn apply(knowledge: &mut Knowledge, at: Moment, delta: &Delta, sender: Sender<'_>) {
     for node_delta in &delta.node_deltas {
         knowledge.stats.work.visit(1 + node_delta.key_values.len());
@@ -256,8 +260,8 @@ fn apply(knowledge: &mut Knowledge, at: Moment, delta: &Delta, sender: Sender<'_
         let (id, run) = (&node_delta.node_id, node_delta.run);
         let (mut claim, word) = (unmarked::claim_of(node_delta, sender), sender.word_about(id));
         let mut key_values = &*node_delta.key_values;
-        // While the cluster speaks its own dialect, no heartbeat would show that others lie who say that a node leaves. Nodes
-        // that do leave say so in that dialect.
+        // While the cluster speaks the tidings dialect, no heartbeat would expose a forged farewell, so an unproved one
+        // is dropped. A node that really leaves says so in that dialect.
         let is_asked = || knowledge.members.get(id).is_some_and(|peer| peer.pulse.is_by_verdict());
         let farewell = key_values.iter().position(|update| *update.key == *LEFT_KEY);
         if let Some(farewell) = farewell.filter(|_| !word.is_proved() && is_asked()) {
@@ -285,16 +289,16 @@ fn envelope(knowledge: &Knowledge, settings: Settings, dialect: Option<DialectCl
     Envelope { cluster_id: &knowledge.cluster_id, protocol_revision: PROTOCOL_REVISION, settings, dialect }
 }
 
-/// The room that a packet has for its digest and delta: what the envelope leaves, when the lengths in it are as long as
-/// they can be.
+/// Returns the room that a packet has for its digest and delta: what the envelope leaves when its length fields are at
+/// their longest.
 fn room(knowledge: &Knowledge, empty: MessageLen) -> usize {
     let dialect = knowledge.agreement.claim(Instant::ZERO).map(|_| DialectClaim::LONGEST);
     let envelope = size::packet_len_of(envelope(knowledge, knowledge.settings, dialect), empty);
     knowledge.config.max_payload_size.saturating_sub(envelope + size::GROWTH_OF_LENGTHS)
 }
 
-/// The bytes of the largest packet that must be able to carry this key-value of the node itself: a SynAck, whose digest
-/// has the entries of its sender and its reader. A member that nobody can dial hears of it in SynAcks alone.
+/// Returns the size of the largest packet that must be able to carry this key-value of this node: a SynAck whose digest
+/// has the entries of sender and reader. An unreachable member receives key-values only in SynAcks.
 pub(crate) fn packet_len_with(knowledge: &Knowledge, key: &str, value: &str) -> usize {
     let max = u64::MAX >> 1;
     let header = NodeDelta {

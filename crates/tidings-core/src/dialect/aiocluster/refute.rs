@@ -10,21 +10,21 @@ use crate::time::Moment;
 use super::Aiocluster;
 
 impl Aiocluster {
-    /// Answers what a peer says of this very node.
+    /// Handles a peer's report about this node, and refutes it where it is false.
     pub(super) fn refute(&mut self, knowledge: &mut Knowledge, at: Moment, said: &Report<'_>) {
         if said.run.is_some_and(|run| run != knowledge.run) {
             let (members, mut env) = knowledge.members(at);
             return members.hear_of_namesake(&mut env, said);
         }
-        // Nobody else raises this node's heartbeat. A peer that is not one of us and knows a higher one knows an earlier run,
-        // and so may be what it holds of it, even where the versions of both runs agree.
+        // Only this node raises its heartbeat. So a report with a higher heartbeat and no run number is about an
+        // earlier run. The peer's key-values may be from that run too, even if the versions of both runs agree.
         let is_from_earlier_run = said.run.is_none() && said.heartbeat > knowledge.own.heartbeat;
         self.step_past(knowledge, at, said.heartbeat);
 
         knowledge.own_is_held(at, said, is_from_earlier_run);
     }
 
-    /// Moves the own heartbeat past a claim, however far that is, but so slowly that everybody follows.
+    /// Moves this node's heartbeat past a claim, however far ahead, in steps small enough that all peers accept them.
     fn step_past(&mut self, knowledge: &mut Knowledge, at: Moment, claimed: u64) {
         const PAUSE: Duration = Duration::from_secs(1);
         let own = knowledge.own.heartbeat;

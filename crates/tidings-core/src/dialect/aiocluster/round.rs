@@ -13,27 +13,28 @@ use crate::stats::Stats;
 use crate::suspicion::Detector;
 use crate::time::Moment;
 
-/// How many nodes of a cluster ask in one round who lays claim to a name, or of whom others say what cannot be believed.
+/// About this many nodes of the cluster dial a node in question per round, such as a challenger or the subject of
+/// implausible hearsay.
 const ASKED_BY: usize = 10;
 
-/// How many such nodes one round asks.
+/// The most nodes in question that one round dials.
 const MOST_IN_QUESTION: usize = 2;
 
-/// One of so many of a round's live nodes is one that has answered this node lately, if there is one: whoever else is
-/// called live may be an invention.
+/// One in this many of a round's live targets is a member that has answered lately, if there is one. Any other member
+/// listed as live may be invented.
 const ANSWERING_PART: usize = 3;
 
-/// So many of so many times the dead node that is tried is one that was live here, if there is one, and one that has
-/// answered this node, if there is such a one.
+/// The probability, as a fraction, that the dead node to try is one that was live here, if there is one. Among those,
+/// nodes that have answered are preferred.
 const DEAD_ONCE_LIVE: (usize, usize) = (3, 4);
 
-/// A seed is tried once in so many rounds at least, however many nodes are known.
+/// A seed is tried at least once in this many rounds on average, however many nodes are known.
 const SEED_ROUNDS: usize = 60;
 
-/// The addresses one round dials: `gossip_count` random live nodes (any known ones while none is live), now and then a
-/// dead one, in case it is back, and now and then a seed, in case the cluster has fallen apart. Beside these, who is to
-/// be asked itself. No address comes twice, and never one that may not be dialled, or not now. Where the allowance for unproven
-/// addresses is used up, proven ones take their place.
+/// Returns the addresses that one round dials: `gossip_count` random live nodes (any known ones while none is live),
+/// sometimes a dead node in case it is back, sometimes a seed in case the cluster has split, and a few nodes in
+/// question. The result has no duplicates, and no address that is forbidden or backing off. Once the allowance for
+/// unproven addresses is used up, proven ones take their place.
 pub(crate) fn targets(
     members: &Members,
     seeds: &[Address],
@@ -64,7 +65,8 @@ pub(crate) fn targets(
     let dead = addresses_of(false, &|peer| peer.liveness() == Liveness::Dead);
     stats.dials_deferred += held_back.get();
     stats.dials_refused += refused.get();
-    // Of those that were live the ones that answered this node: whoever only beat may have been an invention.
+    // Among formerly live nodes, prefer those that answered this node. One known only from heartbeats may have been
+    // invented.
     let once_live = || {
         let of = |peer: &Peer| peer.liveness() == Liveness::Dead && peer.was_live();
         let answered = addresses_of(false, &|peer| of(peer) && peer.has_proved_itself());
@@ -89,7 +91,7 @@ pub(crate) fn targets(
     random.choose(&mut others, rest);
     others.truncate(rest);
     targets.extend(others);
-    // Where inventions are most of the live, a node that dials few would else talk to nobody for several rounds.
+    // If most live members are invented, a node that dials few would otherwise reach no real peer for several rounds.
     if !targets.iter().any(|target| dials.is_proven(target)) {
         targets.extend(reserve);
     }
@@ -107,7 +109,8 @@ pub(crate) fn targets(
     if may_seed && !seeds.is_empty() && (live.is_empty() || random.chance(seeds.len(), one_in)) {
         targets.push(seeds[random.index(seeds.len())]);
     }
-    // A few of them at a time, so that a node that starts anew in a large cluster is not asked by everybody at once.
+    // Only a few nodes dial each of these, so that a node that restarts in a large cluster is not dialled by all at
+    // once.
     let mut in_question: Vec<&Address> =
         members.in_question(active, detector, config.max_interval()).filter(|to| !avoided.contains(to)).collect();
     in_question.retain(|to| may_dial(to) && !dials.is_held_back(at.now, to, true));
@@ -130,18 +133,18 @@ pub(crate) fn targets(
     targets.into_iter().cloned().collect()
 }
 
-/// What a round goes by beside whom it knows.
+/// The inputs to a round's choice of peers, besides the members.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Reach<'a> {
-    /// Where this node has just reached itself.
+    /// The addresses at which this node has just reached itself.
     pub(crate) avoided: &'a [Address],
-    /// What dials have shown.
+    /// The results of earlier dials.
     pub(crate) dials: &'a Dials,
-    /// Whose silence is long.
+    /// The detector that says which members have been silent for long.
     pub(crate) detector: Detector,
 }
 
-/// Leaves no more unproven addresses than are allowed, where fewer are allowed than are to be taken.
+/// Drops random unproven addresses beyond the allowance, if the allowance is less than `wanted`.
 fn ration(addresses: &mut Vec<&Address>, wanted: usize, dials: &Dials, random: &mut Random) {
     let allowance = dials.allowance();
     if allowance >= wanted {

@@ -10,16 +10,16 @@ use crate::time::Instant;
 /// The revision of tidings' rules, in every packet of a tidings node. A packet without one comes from an unmarked peer.
 pub(crate) const PROTOCOL_REVISION: u32 = 1;
 
-/// Whose word a packet is.
+/// The sender of a packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Sender<'a> {
     pub(crate) id: &'a NodeId,
     pub(crate) protocol_revision: u32,
-    /// What speaks for it being that node.
+    /// The proof of the sender's identity.
     pub(crate) proof: Proof,
-    /// When its packet was written: not sooner than at this instant, but for `transit`.
+    /// The packet was written at `written - transit` or later.
     pub(crate) written: Instant,
-    /// How long before `written` it may have been.
+    /// How long before `written` the packet may have been written.
     pub(crate) transit: Duration,
 }
 
@@ -28,7 +28,7 @@ impl Sender<'_> {
         self.protocol_revision > 0
     }
 
-    /// Whose word about `node` it is.
+    /// Classifies the sender's statements about `node`: its own word, or a marked or unmarked relay's.
     pub(crate) fn word_about(&self, node: &NodeId) -> Word {
         match (self.id == node, self.is_marked()) {
             (true, _) => Word::Own(self.proof),

@@ -18,12 +18,12 @@ use crate::wire::aiocluster::size;
 use super::Sender;
 use crate::wire::aiocluster::Digest;
 
-/// What a delta says, given who sent it.
+/// Returns what a delta can be trusted to claim, given its sender.
 ///
-/// - One of us says where a delta cut short ends, and relays only what has no holes: its word counts as it stands.
-/// - An unmarked owner sends its own key-values in order, but with its full `max_version` even where it was cut short
-///   (defect 1): it is complete only up to the last key-value in it.
-/// - An unmarked relay may have holes: its key-values are taken, its versions are not (defects 1, 3, 20).
+/// - A tidings node says where it cut a delta, and relays only versions without gaps. Its claim is accepted as it is.
+/// - An unmarked owner sends its own key-values in order, but with its full `max_version` even if it cut the delta
+///   (defect 1). The delta is complete only up to its last key-value.
+/// - An unmarked relay may have gaps. Its key-values are accepted, but its versions are not (defects 1, 3, 20).
 pub(crate) fn claim_of(delta: &NodeDelta, sender: Sender<'_>) -> Claim {
     let last_sent = delta.key_values.last().map_or(delta.from_version_excluded, |last| last.version);
     let from = delta.from_version_excluded;
@@ -40,12 +40,12 @@ pub(crate) fn claim_of(delta: &NodeDelta, sender: Sender<'_>) -> Claim {
     Claim { from, complete_to: None, as_of, last_gc: 0, says_if_cut: false }
 }
 
-/// What a digest shows as (`max_version`, `complete_version`) of a node.
+/// Returns the (`max_version`, `complete_version`) that a digest shows for a member.
 ///
-/// An unmarked relay with holes resends the same key-values for ever to whoever shows a version below its own; so it is
-/// shown the highest version heard of, beside which an extension field carries the complete one. An unmarked owner itself is
-/// shown the complete one, since only it can fill what is missing. A tidings node reads both, and moves past a version that
-/// it never had.
+/// An unmarked relay with gaps resends the same key-values for ever to any peer that shows a lower version than its
+/// own. So the digest shows the highest version heard of, and an extension field carries the complete version. An
+/// unmarked owner is shown the complete version, because only the owner can fill the gaps. A tidings owner reads both,
+/// and moves past a version that it never had.
 pub(crate) fn versions_to_show(peer: &Peer, to_owner: impl FnOnce() -> bool) -> (u64, Option<u64>) {
     let complete = peer.complete_version;
     let heard = peer.heard_version.max(complete);
@@ -53,14 +53,16 @@ pub(crate) fn versions_to_show(peer: &Peer, to_owner: impl FnOnce() -> bool) -> 
     if heard == complete || is_for_owner() { (complete, None) } else { (heard, Some(complete)) }
 }
 
-/// What an unmarked owner says by sending nothing of itself in a SynAck.
+/// Returns the claim that an unmarked owner implies by sending none of its own key-values in a SynAck.
 ///
-/// A node whose keys were all collected sends no delta, and a key whose tombstone was missed lives on (defect 5). But it
-/// answers in one go: if its digest shows more collected tombstones than we have seen, and its delta does not start us
-/// again, then it has no live key. (Its own delta comes first, so that nothing crowds it out.)
+/// A node whose keys were all collected sends no delta, so a key whose tombstone was missed lives on (defect 5). But
+/// the owner sends digest and delta together. If its digest shows more collected tombstones than this node has seen,
+/// and its delta does not reset the replica, the owner has no live key. (Its own delta comes first, so nothing crowds
+/// it out.)
 ///
-/// That holds only if it was shown what we hold, as it surely is at its own address. At another, where an earlier run of
-/// it was, it may have been shown what we have heard of ([`versions_to_show`]), and has no more than that.
+/// This holds only if the owner was shown the version that this node holds, which is certain at the owner's own
+/// address. At the address of an earlier run, it may have been shown the highest version heard of
+/// ([`versions_to_show`]), and simply have nothing newer.
 pub(crate) fn claim_of_silence<'a>(
     dialled: &Address,
     digest: &'a Digest,
@@ -79,18 +81,17 @@ pub(crate) fn claim_of_silence<'a>(
     Some((&own.node_id, Claim { from: 0, complete_to: Some(0), as_of, last_gc, says_if_cut: false }))
 }
 
-/// The part of a SynAck that is the delta's where digest and delta do not fit: an eighth, for an unmarked peer resends the
-/// whole state of every node that a digest cut short does not show.
+/// The delta gets an eighth of a SynAck if digest and delta do not both fit. The share is small because an unmarked
+/// peer resends the whole state of every node that a partial digest omits.
 pub(crate) const DELTA_PART: usize = 8;
 
-/// Bounds what an unmarked peer is sent of one node. `None`: nothing.
+/// Limits the key-values of one node that are sent to an unmarked peer. Returns `None` if nothing may be sent.
 ///
-/// - Nothing beyond the released version: see [`version_to_release`].
-/// - It drops every key at or below the `last_gc_version` it is told, live ones too (defect 3). So unless it has to start
-///   again it is told nothing that it does not know.
-/// - When it starts again, it filters what it is sent against its old `max_version` (defect 4) and so loses the keys
-///   below it. The owner gives such keys new versions first (see `OwnState::keep_live_above_gc`), so only the owner may do
-///   it.
+/// - Nothing beyond the released version is sent: see [`version_to_release`].
+/// - The peer drops every key at or below the `last_gc_version` that it receives, live keys too (defect 3). So except
+///   in a reset, it never gets a higher `last_gc_version` than it already knows.
+/// - In a reset, the peer filters the delta against its old `max_version` (defect 4), and loses the keys below it. The
+///   owner gives such keys new versions first (see `OwnState::keep_live_above_gc`), so only the owner may send a reset.
 pub(crate) fn bound_news<'a>(
     mut news: News<'a>,
     known: Option<Known>,
@@ -109,7 +110,7 @@ pub(crate) fn bound_news<'a>(
     (news.up_to > known_version).then_some(news)
 }
 
-/// Whether some unmarked node may hold a copy of this node's state.
+/// Returns whether any live member is unmarked, and so may hold a replica of this node's state.
 pub(crate) fn has_unmarked(members: &Members) -> bool {
     members.iter().any(|(_, peer)| !peer.is_marked() && peer.liveness() == Liveness::Live)
 }
@@ -117,11 +118,12 @@ pub(crate) fn has_unmarked(members: &Members) -> bool {
 /// How many versions an owner lets unmarked peers get ahead of the slowest of them.
 const MAX_VERSIONS_AHEAD: usize = 300;
 
-/// The version up to which unmarked peers may be told the own key-values; `None`: no bound, for there are none.
+/// Returns the version up to which this node's key-values may be sent to unmarked peers, or `None` if there is no such
+/// peer to wait for.
 ///
-/// An unmarked peer that is far behind another gets a delta cut short from it, with the full `max_version` (defect 1),
-/// and a hole for ever. So the owner keeps them together: nothing goes out further than 300 versions, or half a packet,
-/// above the slowest live one, and our relays keep to the same bound.
+/// An unmarked peer that is far behind another gets a truncated delta from it with the full `max_version` (defect 1),
+/// which leaves a permanent gap. So the owner keeps these peers together: it releases at most 300 versions, or half a
+/// packet, beyond the slowest live one. Relays that run tidings respect the same bound.
 pub(crate) fn version_to_release(own: &NodeState, members: &Members, active: Instant, config: &Config) -> Option<u64> {
     let floor = slowest_unmarked(members, active, config)?;
     let mut bytes = 0;
@@ -129,7 +131,7 @@ pub(crate) fn version_to_release(own: &NodeState, members: &Members, active: Ins
     for entry in own.news(floor, own.max_version()).take(MAX_VERSIONS_AHEAD) {
         let value = &entry.value;
         bytes += size::key_value_len(&entry.key, &value.value, value.version, value.status);
-        // The first one always goes, however large.
+        // The first key-value is always released, however large.
         if bytes > config.max_payload_size / 2 && released > floor {
             return Some(released);
         }
@@ -139,10 +141,10 @@ pub(crate) fn version_to_release(own: &NodeState, members: &Members, active: Ins
     Some(if is_all { own.max_version() } else { released })
 }
 
-/// The lowest version of this node that an unmarked live peer said it holds.
+/// Returns the lowest version of this node's state that a live unmarked peer reports holding.
 ///
-/// A peer just heard of counts as live and as holding nothing. One that has not been in touch for long does not count, nor
-/// one that has taken nothing for as long while there was something to take: it would hold up all others.
+/// A newly discovered peer counts as live and as holding nothing. A peer does not count if it has been out of touch for
+/// long, or has been behind without progress for as long, because it would hold up all others.
 fn slowest_unmarked(members: &Members, active: Instant, config: &Config) -> Option<u64> {
     let rounds = u32::try_from(members.len()).unwrap_or(u32::MAX).max(30);
     let patience = config.gossip_interval.saturating_mul(rounds);
@@ -153,7 +155,7 @@ fn slowest_unmarked(members: &Members, active: Instant, config: &Config) -> Opti
             return None;
         }
         match peer.holding() {
-            // It is in touch, but takes nothing: it need not even be a member.
+            // The peer is in touch but accepts nothing. It may not even be a real member.
             Some(held) if held.behind_since.is_some_and(|since| active > since + patience) => None,
             Some(held) => (active <= held.said_at + patience).then_some(held.version),
             None => (active <= first_heard + patience).then_some(0),

@@ -17,26 +17,27 @@ use super::refusals::Refusals;
 use super::round::NEVER;
 use super::{Dial, Sender, Tidings, Undelivered};
 
-/// Where so many members do not answer, and at least one in `MANY_OF`, news that nobody answers opens a case too.
+/// Unanswered news also opens a case once at least `MANY` members, and one in `MANY_OF` of all, do not answer.
 const MANY: usize = 4;
 const MANY_OF: usize = 8;
 
-/// The budget of probes is for so long.
+/// The period that the probe budget applies to.
 const BUDGET_PERIOD: Duration = Duration::from_secs(1);
 
-/// A case of refusals lasts for two rounds, but has to be complete before it is given up.
+/// A case based on refusals lasts at least two rounds. This caps that time, so that the case can complete before it is
+/// given up.
 const LONGEST_REFUSED: Duration = Duration::from_secs(10);
 
-/// More of them are not kept.
+/// The most undelivered probe results to keep.
 const MOST_UNDELIVERED: usize = 64;
 
 impl Tidings {
-    /// How long an exchange is waited for.
+    /// Returns the current timeout for an exchange.
     pub(crate) fn timeout(&self, knowledge: &Knowledge) -> Duration {
         self.pace.timeout(knowledge.config.detection.probe_timeout)
     }
 
-    /// An exchange that this node opened was answered. `pending`: if that is the first answer.
+    /// Handles an answer in an exchange that this node opened. `pending` is set for the first answer.
     pub(crate) fn answered(
         &mut self,
         knowledge: &mut Knowledge,
@@ -52,7 +53,8 @@ impl Tidings {
         self.pace.took(at.now.saturating_duration_since(pending.sent));
         match pending.purpose {
             _ if pending.is_late => {}
-            // Another one is at its address: it has ended, or another run of its name takes its place in a moment.
+            // A different node answered at the address: the member has ended, or another run of its name is about to
+            // replace it.
             Purpose::Round(hash) if hash != by => self.open_case(knowledge, at, hash, pending.sent, false),
             Purpose::Probe(hash) if hash != by => {
                 self.cases.fail(hash.0, pending.sent, 0);
@@ -63,14 +65,14 @@ impl Tidings {
                 self.cases.exchange_succeeded();
             }
             Purpose::News(_) => self.unanswered /= 2,
-            // Another node may have its address by now.
+            // Another node may have the target's address by now.
             Purpose::Relay { target, asked_by } => self.report(target, asked_by, by == target, asked_at),
             _ => {}
         }
     }
 
-    /// An exchange that this node opened is over without an answer. `outcome`: `None` while it is still open, but too late to
-    /// count.
+    /// Handles an exchange that this node opened and that got no answer. `outcome` is `None` if the exchange is still
+    /// open but has timed out.
     pub(crate) fn failed(&mut self, knowledge: &mut Knowledge, at: Moment, pending: Pending, outcome: Option<Outcome>) {
         let Pending { purpose, sent, .. } = pending;
         if let Purpose::Deliver(to) = purpose {
@@ -95,7 +97,7 @@ impl Tidings {
         }
         match purpose {
             Purpose::Round(hash) => {
-                // That one which cannot be dialled does not answer says nothing.
+                // A missing answer from an unreachable member proves nothing.
                 if self.cases.is_about(hash.0) || self.one_way.is_vain(hash) {
                     return;
                 }
@@ -107,17 +109,18 @@ impl Tidings {
                         return id.iter().for_each(|id| self.discount(knowledge, id, failures - 1));
                     }
                 }
-                // A refusal says nothing of the network.
+                // A refusal says nothing about packet loss.
                 let is_counted = outcome.is_none_or(|outcome| outcome.shows_loss().is_some());
                 let was_next = self.next_behind(knowledge, self.own, 0).is_some_and(|(next, _)| next == hash);
                 self.open_case(knowledge, at, hash, sent, is_counted);
-                // Where several members next to each other end at once, none of them waits for the next round to be missed.
+                // Try the following member at once. If several neighbours end together, each would otherwise take
+                // another round to be missed.
                 if was_next && self.cases.is_about(hash.0) {
                     let next = self.next_behind(knowledge, self.own, 0);
                     self.dials.extend(next.map(|(hash, id)| Dial::to(&id, Purpose::Round(hash))));
                 }
             }
-            // Where many have vanished at once, a round finds too few of them.
+            // When many members have vanished at once, rounds alone find too few of them.
             Purpose::News(hash) | Purpose::Ask { helper: hash, .. } if self.misses_many() => {
                 self.open_case(knowledge, at, hash, sent, false);
             }
@@ -137,14 +140,14 @@ impl Tidings {
         }
     }
 
-    /// Whether so many members do not answer that most of them may have vanished.
+    /// Returns whether so many members do not answer that most of the cluster may have vanished.
     fn misses_many(&self) -> bool {
         let missed = self.cases.len();
         missed >= MANY && missed * MANY_OF >= self.table.live()
     }
 
-    /// A node did not answer what was sent to it then, and is a case unless it was seen since. `is_counted`: this was one of the
-    /// exchanges that measure the links.
+    /// Opens a case on a member that did not answer a message sent at `sent`, unless the member was seen since. With
+    /// `is_counted`, the failure counts towards this node's failure ratio.
     pub(super) fn open_case(
         &mut self,
         knowledge: &mut Knowledge,
@@ -155,7 +158,7 @@ impl Tidings {
     ) {
         let peer = self.peer(knowledge, hash);
         let Some(seen) = peer.map(|peer| peer.pulse.last_seen()) else { return };
-        // Whoever can dial nobody learns from its callers who has ended.
+        // If this node can dial no member, it learns of deaths from its callers instead.
         if self.one_way.is_unheeded(at.now, knowledge.config.gossip_interval) {
             return;
         }
@@ -167,22 +170,22 @@ impl Tidings {
         }
     }
 
-    /// That a node which has never answered does not answer says nothing of the links.
+    /// Takes `failures` out of the failure ratio if the member has never answered: they say nothing about the network.
     pub(super) fn discount(&mut self, knowledge: &Knowledge, id: &NodeId, failures: u8) {
         if knowledge.members.get(id).is_some_and(|peer| !peer.has_proved_itself()) {
             self.cases.discount(failures);
         }
     }
 
-    /// What came of a probe for this node, which could not be dialled.
+    /// Removes and returns a stored probe result for the requester `to`, which was unreachable.
     pub(super) fn undelivered(&mut self, to: NodeHash, now: Instant) -> Option<Report> {
         let position = self.undelivered.iter().position(|report| report.to == to)?;
         let Undelivered { target, is_alive, at, .. } = self.undelivered.remove(position)?;
         Some(Tidings::report_of(target, is_alive, at, now))
     }
 
-    /// How many nodes live as far as is known here, this one too. After a long stop, most of them count for nothing in the
-    /// table until they are heard of.
+    /// Returns the number of live nodes, including this node. After a long pause, the table omits most of them until
+    /// they are heard of again.
     fn known_live(&self, knowledge: &Knowledge) -> usize {
         match self.stopped_at {
             Some(_) => knowledge.members.with_liveness(Liveness::Live).count() + 1,
@@ -190,7 +193,7 @@ impl Tidings {
         }
     }
 
-    /// How many live nodes are reached, this one left out, and how many that were live have died since then.
+    /// Returns how many live members this node reaches, and how many formerly live members have died since `then`.
     pub(crate) fn reach(&self, knowledge: &Knowledge, then: Instant) -> (usize, usize) {
         let live = self.known_live(knowledge).saturating_sub(1);
         let was_live = |who: &u64| {
@@ -198,16 +201,16 @@ impl Tidings {
             peer.is_some_and(|peer| peer.was_live() && peer.liveness() == Liveness::Dead && peer.since() >= then)
         };
         let lost = self.cases.dead().filter(was_live).count();
-        // Whoever nobody answers reaches nobody, though no verdict is made yet.
+        // An isolated node reaches no member, even before it has made any verdict.
         if self.is_isolated { (0, live + lost) } else { (live, lost) }
     }
 
-    /// Whether nobody answers.
+    /// Returns whether no peer answers this node.
     pub(crate) fn is_isolated(&self) -> bool {
         self.is_isolated
     }
 
-    /// This process was stopped from then until now.
+    /// Handles the end of a pause of this process that began at `stopped_at`.
     pub(crate) fn woke(&mut self, knowledge: &Knowledge, at: Moment, stopped_at: Instant) {
         self.cases.wake(at.now);
         self.refusals = Refusals::default();
@@ -219,13 +222,13 @@ impl Tidings {
         }
     }
 
-    /// Accuses, if the evidence is complete.
+    /// Accuses a member if the evidence of its case is complete.
     fn look_into(&mut self, knowledge: &mut Knowledge, at: Moment, hash: NodeHash) {
         let live = self.known_live(knowledge);
         let is_called = self.one_way.is_called(at.now, knowledge.config.gossip_interval);
         let complete = self.cases.complete(at.now, hash.0, live, is_called, &knowledge.config);
         let port_refuses = self.is_refused_by(knowledge, hash);
-        // Refusals take no time, so they add up before a member that lives has had its turn to call.
+        // Refusals are immediate, so they would add up before a live member has had its turn to call.
         let least =
             if port_refuses { (knowledge.config.gossip_interval * 2).min(LONGEST_REFUSED) } else { Duration::ZERO };
         let complete = complete.filter(|complete| complete.failed_at >= complete.start + least);
@@ -245,8 +248,9 @@ impl Tidings {
         verdict_at.into_iter().for_each(|due| self.await_call(hash, due));
     }
 
-    /// Since when a node is silent that did not answer what was sent then. If this node heard from it a round before, since
-    /// that: whoever has heard from it later says so. A longer time ago, it may have called many others since.
+    /// Returns the start of the silence of a member that did not answer a message sent at `sent`. If this node saw the
+    /// member about a round before, that is the start, and peers that saw it later will say so. Otherwise the start is
+    /// `sent`, because the member may have called many other nodes in between.
     fn silent_since(&self, knowledge: &Knowledge, hash: NodeHash, sent: Instant) -> LastSeen {
         let round = knowledge.config.gossip_interval * 3 / 2;
         let seen = self.peer(knowledge, hash).map(|peer| peer.pulse.last_seen());
@@ -254,7 +258,7 @@ impl Tidings {
         LastSeen::at(sent).min(seen.unwrap_or(LastSeen::at(sent)))
     }
 
-    /// Probes the cases whose turn has come, directly and through others.
+    /// Sends the probes of the cases that are due, directly and through relays.
     pub(super) fn probe(&mut self, knowledge: &mut Knowledge, at: Moment) {
         while let Some(who) = self.cases.next_batch(at.now) {
             let hash = NodeHash(who);
@@ -263,16 +267,16 @@ impl Tidings {
                 self.cases.forget(who);
                 continue;
             };
-            // That one through another failed is only known if the question and the report arrive. Where many messages are lost,
-            // most of the budget has to go to direct ones.
+            // A relayed probe counts only if both the request and the report arrive. On a lossy network, most of the
+            // budget has to go to direct probes.
             let through_others = wanted / 3;
             for _ in 0..wanted - through_others {
                 self.probe_once(knowledge, at, hash, &id);
             }
-            // If it can only dial, the next member has heard of it since.
+            // If the member is unreachable but still dials out, its successor in hash order has heard from it since.
             let asks_next = through_others > 0 && self.cases.is_time_for_watchers(who);
             for number in 0..=through_others {
-                // Where most have vanished at once, few of those that are taken for live can help.
+                // When most members have vanished at once, few of those listed as live can relay a probe.
                 let helper = match number {
                     1 | 2 if asks_next => self.next_behind(knowledge, hash, number - 1),
                     _ if number % 2 == 0 => self.draw_answerer(knowledge, at, hash),
@@ -284,33 +288,35 @@ impl Tidings {
         }
     }
 
-    /// A random one of those who have answered lately, and is not this node.
+    /// Returns a random live member that has answered lately, other than `but`.
     fn draw_answerer(&self, knowledge: &mut Knowledge, at: Moment, but: NodeHash) -> Option<Drawn> {
         let answerers: Vec<NodeHash> = self.cases.answerers(at.now).map(NodeHash).filter(|hash| *hash != but).collect();
         let drawn = *answerers.get(knowledge.random.index(answerers.len()))?;
         self.table.id_of(drawn).filter(|_| self.table.is_live(drawn)).map(|id| (drawn, id.clone()))
     }
 
-    /// Asks `helper`, or any other node, about `target`. The answer says what is known there.
+    /// Asks `helper`, or a random live member, to probe `target`. The answer includes what the helper knows about the
+    /// target.
     pub(super) fn ask_about(&mut self, knowledge: &mut Knowledge, at: Moment, target: NodeHash, helper: Option<Drawn>) {
         if let Some((helper, id)) = helper.or_else(|| self.draw_live(knowledge, &[target], NEVER)) {
             self.spend(knowledge, at.now, Dial::to(&id, Purpose::Ask { helper, target }));
         }
     }
 
-    /// Asks a node whether it lives.
+    /// Sends one direct probe, if the budget allows it.
     pub(super) fn probe_once(&mut self, knowledge: &Knowledge, at: Moment, hash: NodeHash, id: &NodeId) {
         self.spend(knowledge, at.now, Dial::to(id, Purpose::Probe(hash)));
     }
 
-    /// Opens an exchange if the budget allows it. It is one of each second, so that short rounds do not multiply it.
+    /// Opens an exchange if the probe budget allows it. The budget is per second, so that short rounds do not multiply
+    /// it.
     fn spend(&mut self, knowledge: &Knowledge, now: Instant, dial: Dial) {
         let budget = knowledge.config.detection.probe_budget;
         if now >= self.probes_until {
             self.probes_until = now + BUDGET_PERIOD;
             self.probes_left = budget;
         }
-        // Whoever asks for others leaves some of it to this node's own cases.
+        // Relayed probes must leave part of the budget for this node's own cases.
         let kept = if matches!(dial.purpose, Purpose::Relay { .. }) { budget / 8 } else { 0 };
         if self.probes_left > kept {
             self.probes_left -= 1;
@@ -318,7 +324,7 @@ impl Tidings {
         }
     }
 
-    /// Finds out for somebody else whether a node lives. Gives what can be said at once.
+    /// Probes `target` on behalf of `asked_by`. Returns a report if the result is known at once.
     pub(super) fn relay(
         &mut self,
         knowledge: &Knowledge,
@@ -330,8 +336,9 @@ impl Tidings {
             return None;
         }
         let Some(id) = self.table.id_of(target).filter(|id| knowledge.members.get(id).is_some()) else {
-            // Whom one who has the whole table does not know is no member, or has only just become one: it may have moved, or
-            // another run has its name. Without this whoever missed that would wait for others' failures for ever.
+            // This node has the whole table, so an unknown target is not a member, or has only just joined. It may have
+            // moved, or another run may have its name. Report a failure, or a requester that missed the change would
+            // wait for relayed failures for ever.
             return self.has_joined().then(|| Tidings::report_of(target, false, at.now, at.now));
         };
         self.spend(knowledge, at.now, Dial::to(id, Purpose::Relay { target, asked_by }));
@@ -344,7 +351,7 @@ impl Tidings {
         }
     }
 
-    /// Somebody says what came of a probe that it made for this node.
+    /// Handles the result of a probe that the sender made for this node.
     pub(super) fn hear_report_of_probe(
         &mut self,
         knowledge: &mut Knowledge,
@@ -359,7 +366,7 @@ impl Tidings {
             ProbeOutcome::Alive { age_ms } => {
                 return self.hear_alive(knowledge, at, (target, &id), from.instant(age_ms));
             }
-            // It failed when it was sent, and that was not later than this node hears of it.
+            // A failure dates from when the probe was sent, which was at least `age_ms` ago.
             ProbeOutcome::Failed { age_ms } => LastSeen::at(at.now).instant() - Duration::from_millis(age_ms),
         };
         if has_dialled && from.refusing.contains(target) {
@@ -375,7 +382,7 @@ impl Tidings {
         members.declare_dead(&mut env, id);
     }
 
-    /// Declares those dead who have been suspect for long enough.
+    /// Declares dead the members that have been suspect for long enough.
     pub(super) fn judge(&mut self, knowledge: &mut Knowledge, at: Moment) {
         while let Some((who, helpers)) = self.cases.next_last_call(at.now) {
             (0..helpers).for_each(|_| self.ask_about(knowledge, at, NodeHash(who), None));

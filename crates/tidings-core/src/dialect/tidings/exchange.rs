@@ -24,26 +24,26 @@ use super::messages::longest_message;
 use super::reconcile::range_len;
 use super::{Sender, Tidings, rumours};
 
-/// The longest message, but for key-values and those who join.
+/// The size limit of a normal message. Key-values and table pieces may exceed it.
 pub(super) const USUAL: usize = 1_200;
 
-/// What a message holds beside its lists, at most.
+/// The most bytes that a message needs apart from its lists.
 pub(super) const ENVELOPE: usize = 100;
 
-/// The longest of the same where a node asks another to probe a third one, and where that reports. When many vanish at once
-/// there are many of these.
+/// The size limit of a message that requests a relayed probe or reports its result. There are many of these when many
+/// members vanish at once.
 const BRIEF: usize = 240;
 
-/// Key-values that are told on as news take no more of a message than this.
+/// The most bytes of a message that key-values may take when they are passed on as news.
 const NEWS_KEYS: usize = 480;
 
-/// Beside those that introduce a node, one of so many messages tells of its settings.
+/// One in this many messages carries this node's settings, as does every message that introduces it.
 const TELLS_SETTINGS: u64 = 16;
 
-/// A write that nobody has confirmed for a round and so much longer may be too long for the path.
+/// A write that no peer has confirmed within a round plus this time may be too long for the path.
 const UNCONFIRMED: Duration = Duration::from_secs(2);
 
-/// What is to be done with an exchange after a message.
+/// The next step of an exchange: the message to send, if any, and whether to wait for another.
 pub(crate) struct Step {
     pub(crate) message: Option<Message>,
     pub(crate) reads_on: bool,
@@ -59,7 +59,7 @@ impl Tidings {
         }
     }
 
-    /// The bytes of a message. Who introduces itself says of which cluster it is.
+    /// Encodes a message. A message that introduces this node also carries the cluster id.
     pub(crate) fn packet(&self, knowledge: &mut Knowledge, message: Message) -> Bytes {
         let is_introduced = message.own.is_some();
         let cluster_id = if is_introduced { knowledge.cluster_id.clone() } else { Arc::default() };
@@ -68,7 +68,7 @@ impl Tidings {
         let mut packet = Packet { cluster_id, message: Message { settings, ..message } };
         let refusing = self.refusing(knowledge, &packet.message);
         let mut bytes = encode_with(&packet, &refusing);
-        // Lists are made to fit, each by itself; a large value may leave no room for the others.
+        // Each list is sized on its own, so a large value may leave no room for the others.
         while bytes.len() > knowledge.config.max_payload_size && shorten(&mut packet.message) {
             bytes = encode_with(&packet, &refusing);
         }
@@ -78,7 +78,7 @@ impl Tidings {
         bytes
     }
 
-    /// What opens an exchange. `is_known`: who is dialled knows this node by its hash, as far as can be told.
+    /// Builds the packet that opens an exchange. `is_known` means that the peer probably knows this node by its hash.
     pub(crate) fn open(
         &mut self,
         knowledge: &mut Knowledge,
@@ -107,7 +107,7 @@ impl Tidings {
             }
             Purpose::Keep(_) => message.more = true,
             Purpose::Fetch(owner) => self.ask_for_short(knowledge, at, owner, &mut message),
-            // The goodbye is the last of the own key-values. The others would leave no room for it.
+            // The farewell is this node's last key-value. Earlier ones would leave no room for it.
             Purpose::Farewell { version } => self.rumours.add_keys(self.own, version.saturating_sub(1)),
             _ => {}
         }
@@ -129,8 +129,9 @@ impl Tidings {
         self.packet(knowledge, message)
     }
 
-    /// Tells news, the least told first; what was news a moment ago, of nodes whose news the reader may have missed; and of
-    /// suspects, each time until there is a verdict. What the reader has said itself, in `heard`, is not said again.
+    /// Adds news to `message`: first the queued rumours, least told first; then recent rumours that the reader may have
+    /// missed; then, with `is_aged`, every suspect without a verdict. Entries that the reader itself sent (`heard`) are
+    /// not repeated.
     fn tell_news(
         &mut self,
         knowledge: &mut Knowledge,
@@ -144,14 +145,14 @@ impl Tidings {
         let own_len = message.own.as_ref().map_or(0, entry_len);
         let ranges_len = message.ranges.iter().map(range_len).sum::<usize>();
         let entries_len = message.rumours.iter().map(entry_len).sum::<usize>();
-        // Where key-values make the message long anyway, news takes no part of it.
+        // If key-values make the message long anyway, they do not count against the room for news.
         let keys_len = Some(delta_len_of(&message.delta)).filter(|len| *len < USUAL).unwrap_or(0);
         let taken = own_len + 4 * message.sums.len() + 8 * message.wants.len() + ranges_len + entries_len + keys_len;
         let all = most_bytes.saturating_sub(ENVELOPE + knowledge.cluster_id.len() + taken);
         let mut room = all;
         let mut keys_room = NEWS_KEYS.min(room);
         let mut told = Vec::new();
-        // Of a node that is not among these, its keys alone were told.
+        // The nodes whose entries were told. For the others in `told`, only key-values were.
         let mut named = Vec::new();
         let heard = by_hash(heard);
         let is_heard = |hash, entry: &Entry| heard.get(&hash).is_some_and(|theirs| says_the_same(theirs, entry));
@@ -160,7 +161,7 @@ impl Tidings {
             if room < 40 {
                 break;
             }
-            // It may have been news again since.
+            // A recent rumour may be in the queue again, and so come up twice.
             if told.contains(&hash) {
                 continue;
             }
@@ -210,8 +211,9 @@ impl Tidings {
         }
     }
 
-    /// The small news of a node's key-values, and its length. `None`: there is room for a part alone, and a message with less
-    /// other news in it will hold all. What was written in one step is to arrive in one step.
+    /// Returns a small delta of a node's key-values above `from`, and its length. Returns `None` if the delta would fit
+    /// whole in a message with less other news, but not in `room`: key-values written in one step must arrive in one
+    /// step.
     pub(super) fn keys_above(
         &self,
         knowledge: &mut Knowledge,
@@ -237,14 +239,14 @@ impl Tidings {
         Some((packed.delta, packed.len))
     }
 
-    /// Notes whether somebody knows the same as this node.
+    /// Resets the count of quiet rounds if the sender's fingerprint differs.
     fn note_agreement(&mut self, message: &Message) {
         if message.fingerprint != self.table.fingerprint() {
             self.agreed = 0;
         }
     }
 
-    /// Takes in a message that opens an exchange, and answers it.
+    /// Handles a message that opens an exchange, and builds the answer.
     pub(crate) fn answer(
         &mut self,
         knowledge: &mut Knowledge,
@@ -268,10 +270,10 @@ impl Tidings {
             answer.own = Some(self.own_entry(knowledge, true));
         }
         if message.kind == Kind::Probe {
-            // Who asks may have heard that this node leaves, and not know whether that is true.
+            // The prober may have heard that this node is leaving, and be checking whether that is true.
             let state = knowledge.own.state();
             if let Some(farewell) = state.get_versioned(LEFT_KEY) {
-                // It is the first above that version, and no answer without it may come from one who has left.
+                // Start the delta at the farewell: a node that has left must never answer a probe without it.
                 let (above, room) = (farewell.version - 1, knowledge.config.max_payload_size / 2);
                 answer.delta = self.keys_above(knowledge, self.own, above, room).unwrap_or_default().0;
             }
@@ -281,7 +283,8 @@ impl Tidings {
             answer.delta = self.short_own(knowledge, message);
             return Step { message: Some(answer), reads_on: false };
         }
-        // Who asks about a node hears at once what is known of it here: whether it is dead, or was seen.
+        // A peer that asks about a member gets this node's entry at once: whether the member is dead, or when it was
+        // seen.
         let asked_about = message.ask.and_then(|target| self.entry(knowledge, at, target, false));
         answer.rumours.extend(asked_about);
         answer.rumours.extend(self.namesake_of(knowledge, at, from.id));
@@ -302,27 +305,29 @@ impl Tidings {
             self.service.serve(knowledge.source, 0);
         }
         if answer.next.is_none() {
-            // While many join, whoever is asked by all of them leaves the news to the others.
+            // While many nodes join through this one, it leaves spreading news to the other members.
             let is_busy = self.service.is_crowded();
             let is_brief = message.ask.is_some() || message.report.is_some();
             let most = if is_busy { 0 } else { room_for_news(is_brief) };
             let differs = message.fingerprint != answer.fingerprint;
             self.tell_news(knowledge, at, &mut answer, &message.rumours, (true, most), |_| differs);
         }
-        // An opening message may be a second old. If its sender cannot be dialled, only a reply shows that it lives now.
+        // An opening message may be a second old. If the sender is unreachable, only a reply shows that it is alive
+        // now.
         let is_unreached = knowledge.members.get(from.id).is_some_and(|peer| peer.has_failed());
         answer.more = knowledge.detects_refusals && (is_unreached || self.cases.is_about(from.hash.0));
         let reads_on = message.more || answer.more || !answer.sums.is_empty() || answer.next.is_some();
         Step { message: Some(answer), reads_on }
     }
 
-    /// What is said to one who is not known: it is to say who it is.
+    /// Builds the message that asks an unknown sender to introduce itself.
     pub(crate) fn who_are_you(&mut self, knowledge: &mut Knowledge, kind: Kind) -> Message {
         let own = self.own_entry(knowledge, true);
         Message { who: true, own: Some(own), ..self.blank(knowledge, kind) }
     }
 
-    /// Goes on with an exchange that this node opened. `answered`: what for, if this is the first answer.
+    /// Handles a message in an exchange that this node opened. `answered` is the exchange's purpose if this is the
+    /// first answer.
     pub(crate) fn go_on(
         &mut self,
         knowledge: &mut Knowledge,
@@ -358,7 +363,7 @@ impl Tidings {
             }
             let may_have_missed = |hash: NodeHash| differing.contains(&hash.bucket());
             self.tell_news(knowledge, at, &mut more, &message.rumours, (true, USUAL), may_have_missed);
-            // If the difference has gone since the question, the other side has nothing to reply.
+            // If the tables have converged since the opening message, the peer has nothing to reply.
             let reads_on = !more.ranges.is_empty();
             return Step { message: Some(more), reads_on };
         }
@@ -385,7 +390,7 @@ impl Tidings {
         Step { message: None, reads_on: false }
     }
 
-    /// Goes on with an exchange that the other side opened.
+    /// Handles a follow-up message in an exchange that the peer opened.
     pub(crate) fn reply(&mut self, knowledge: &mut Knowledge, at: Moment, from: Sender<'_>, message: &Message) -> Step {
         self.take(knowledge, at, from, message, (false, &BTreeSet::new(), false));
         let mut more = self.blank(knowledge, Kind::More);
@@ -406,8 +411,8 @@ impl Tidings {
         Step { message: None, reads_on: false }
     }
 
-    /// What every message may hold. What is new is passed on if `is_news`, but for the key-values of those in `asked_for`.
-    /// `may_skip`: as in `hear_delta`.
+    /// Processes the parts that any message may hold. With `is_news`, anything new is passed on, except the key-values
+    /// of the owners in `asked_for`. See `hear_delta` for `may_skip`.
     fn take(
         &mut self,
         knowledge: &mut Knowledge,
@@ -420,9 +425,9 @@ impl Tidings {
         self.hear_sender(knowledge, at, from, message);
         self.follow(knowledge, at, true);
         if message.fingerprint == self.table.fingerprint() {
-            // Whoever said that there is more may have lied. Where it is true, somebody's table differs.
+            // Hearsay about newer versions may have been a lie. If it is true, some peer's table will differ.
             self.lacking.retain(|_, lacking| lacking.is_sure);
-            // An early verdict has to reach those who wait for it, however many know it already.
+            // An early verdict has to reach the nodes that wait for it, however many know it already.
             let is_dead = |hash: NodeHash| self.cases.is_dead(hash.0) && !self.refusals.is_urgent();
             // Until this node has passed its news on, the next member may lack it, whatever others know.
             if self.throttle.due().is_none() {
@@ -430,7 +435,8 @@ impl Tidings {
             }
             knowledge.own_is_confirmed(at, knowledge.own.state().max_version());
         }
-        // A table in pieces, and what is told behind the answer, was asked for: others ask for themselves.
+        // Table pieces and messages after the answer were requested, so they are not news: other nodes request their
+        // own.
         let is_news = is_news && message.next.is_none();
         for entry in &message.rumours {
             self.hear_entry(knowledge, at, from, entry, is_news, &mut heard);
@@ -448,16 +454,17 @@ impl Tidings {
     }
 }
 
-/// How long a message with news is at most.
+/// Returns the size limit of a message with news.
 fn room_for_news(is_brief: bool) -> usize {
     if is_brief { BRIEF } else { USUAL }
 }
 
-/// Leaves out what can be said another time: all else before key-values. False: there is nothing left to leave out.
+/// Drops content that can be sent another time, other lists before key-values. Returns whether anything was left to
+/// drop.
 fn shorten(message: &mut Message) -> bool {
     let half = |len: usize| len / 2;
     match message {
-        // The entries of a table in pieces are never said again.
+        // Keep the entries of a table piece, because they are never sent again.
         Message { rumours, next: None, .. } if !rumours.is_empty() => rumours.truncate(half(rumours.len())),
         Message { wants, .. } if !wants.is_empty() => wants.truncate(half(wants.len())),
         Message { ranges, .. } if !ranges.is_empty() => ranges.truncate(half(ranges.len())),
@@ -471,7 +478,7 @@ fn shorten(message: &mut Message) -> bool {
     true
 }
 
-/// The entries that name their node by its hash.
+/// Indexes the entries that name their node by hash.
 pub(super) fn by_hash(entries: &[Entry]) -> BTreeMap<NodeHash, &Entry> {
     let hashed = entries.iter().filter_map(|entry| match &entry.node {
         Named::Hash(hash) => Some((*hash, entry)),
@@ -480,12 +487,12 @@ pub(super) fn by_hash(entries: &[Entry]) -> BTreeMap<NodeHash, &Entry> {
     hashed.collect()
 }
 
-/// Whether two entries say the same of a node, ages left out.
+/// Returns whether two entries say the same about a node, ignoring ages.
 pub(super) fn says_the_same(a: &Entry, b: &Entry) -> bool {
     use core::mem::discriminant;
     let versions = |entry: &Entry| (entry.run, entry.incarnation, entry.max_version, entry.last_gc_version);
     versions(a) == versions(b) && discriminant(&a.status) == discriminant(&b.status)
 }
 
-/// A node by its id, and by its hash.
+/// A node's hash and id.
 pub(super) type Drawn = (NodeHash, NodeId);

@@ -20,40 +20,41 @@ use super::short::Lacking;
 use super::table::FADE;
 use super::{Obituary, Sender, Tidings};
 
-/// More runs than this nobody tells of as replaced at a time.
+/// The most runs that this node reports as replaced at one time.
 const MOST_OBITUARIES: usize = 256;
 
-/// Key-values for which there is no room here are asked for again after so many rounds.
+/// The rounds to wait before asking again for key-values that exceeded this node's limits.
 const ROUNDS_WITHOUT_ROOM: u32 = 60;
 
-/// If a node lives and has not answered probes of so many instants, it cannot be dialled.
+/// A live member counts as unreachable once probes at this many instants have gone unanswered.
 const UNANSWERED: u32 = 3;
 
-/// What came of hearing entries.
+/// The results of processing a message.
 #[derive(Debug, Default)]
 pub(super) struct Heard {
-    /// Nodes that are named and not known, or whose key-values are newer there.
+    /// The nodes that the sender named and that are unknown here, or of which the sender has newer key-values.
     pub(super) wants: Vec<NodeHash>,
-    /// What can be said at once of a node that is to be probed.
+    /// The immediate result for a probe that the sender requested, if there is one.
     pub(super) report: Option<Report>,
-    /// What has become of the users' messages in it.
+    /// The receipt for the user messages that the message carried.
     pub(super) receipt: Option<Receipt>,
-    /// Whose incarnation has risen.
+    /// The nodes whose incarnation this message has already raised.
     raised: BTreeSet<NodeHash>,
 }
 
 impl Tidings {
-    /// The sender speaks: a sign of life, and what it says of itself.
+    /// Records a message as a sign of life of its sender, and applies what the sender says about itself.
     pub(super) fn hear_sender(&mut self, knowledge: &mut Knowledge, at: Moment, from: Sender<'_>, message: &Message) {
         let known = knowledge.members.get(from.id);
         let is_same_run = known.is_some_and(|peer| !peer.is_other_run(Some(message.run)));
         let last_counter = known.filter(|_| is_same_run).map_or(0, |peer| peer.pulse.heartbeat());
-        // What is played again, or has been overtaken, is no sign of life.
+        // A replayed or reordered message is not a sign of life.
         let is_fresh = message.counter > last_counter;
         if is_same_run && !is_fresh && from.proof == Proof::Presence {
             return;
         }
-        // It says nothing new of them. In the midst of a reset, what it has collected is further than what has come.
+        // Without the sender's own entry, keep the known versions. During a reset, `last_gc_version` can be ahead of
+        // the versions that have arrived.
         let last = |peer: &members::Peer| (peer.heard_version.max(peer.last_gc_version), peer.last_gc_version);
         let versions = known.filter(|_| is_same_run).map_or((0, 0), last);
         let (max_version, last_gc_version) =
@@ -90,8 +91,8 @@ impl Tidings {
         }
     }
 
-    /// A node has opened an exchange long after it has left, by what is known here. Somebody may have forged its farewell, so
-    /// it is asked.
+    /// Probes a member that is listed as left but still opens exchanges long afterwards. Its farewell may have been
+    /// forged.
     pub(super) fn doubt_farewell(&mut self, knowledge: &Knowledge, at: Moment, from: Sender<'_>) {
         let outlives = |peer: &members::Peer| peer.outlives_farewell(&knowledge.config);
         if knowledge.members.get(from.id).is_some_and(outlives) {
@@ -99,7 +100,8 @@ impl Tidings {
         }
     }
 
-    /// A node that was probed has answered. If it had left, it would have said so.
+    /// Handles the answer to a probe. A member that had left would include its farewell, so an answer without one
+    /// refutes the farewell.
     pub(super) fn hear_no_farewell(
         &mut self,
         knowledge: &mut Knowledge,
@@ -110,7 +112,7 @@ impl Tidings {
     ) {
         let says_so = message.delta.node_deltas.iter().any(|delta| delta.node_id == *from.id);
         let is_twin = knowledge.members.get(from.id).is_some_and(|peer| peer.is_other_run(Some(message.run)));
-        // Whoever does not know who asks says nothing else.
+        // A `who` answer proves nothing: a peer that does not know this node sends only its introduction.
         if probed != from.hash || is_twin || says_so || message.who || !from.is_proved() {
             return;
         }
@@ -118,7 +120,7 @@ impl Tidings {
         members.deny_farewell(&mut env, from.id, from.lived);
     }
 
-    /// Hands a report to the members. False: the node is not the one that is known by this name, or is not taken in.
+    /// Passes a report to the members. Returns whether its subject is now a member, with the reported run.
     fn hear_report(
         &mut self,
         knowledge: &mut Knowledge,
@@ -138,13 +140,13 @@ impl Tidings {
         if is_known && Run::differ(run_before, report.run) {
             self.cases.forget(hash.0);
         }
-        // Whoever hears of a new member passes that on by itself.
+        // The callers spread new members themselves.
         self.follow(knowledge, at, false);
         is_known
     }
 
-    /// Tells the others of a run that has ended and whose place another one has taken. Who missed its end would take it for
-    /// live for as long as nobody speaks of it.
+    /// Spreads the news that a run has ended and been replaced. Otherwise a peer that missed the end would keep listing
+    /// the run as live.
     pub(super) fn tell_of_replaced(&mut self, at: Moment, hash: NodeHash, id: &NodeId, former: &Former) {
         let recent = former.run.zip(former.ended_at.filter(|ended_at| *ended_at + FADE > at.now));
         if let Some((run, ended_at)) = recent.filter(|_| self.obituaries.len() < MOST_OBITUARIES) {
@@ -154,7 +156,7 @@ impl Tidings {
         }
     }
 
-    /// A node lived then.
+    /// Records that a member was alive at `seen`.
     pub(super) fn hear_alive(
         &mut self,
         knowledge: &mut Knowledge,
@@ -168,7 +170,7 @@ impl Tidings {
         }
     }
 
-    /// Somebody gives this account of a member. `by`: who accuses it now.
+    /// Merges an account of a member. `by` is the accuser, if the account brings a new accusation.
     pub(super) fn hear_account(
         &mut self,
         knowledge: &mut Knowledge,
@@ -183,21 +185,21 @@ impl Tidings {
         let Some(peer) = knowledge.members.get(id) else { return };
         let failed_at = told.accusation.filter(|_| by.is_some()).map(|accusation| accusation.failed_at);
         if failed_at.is_some_and(|failed_at| peer.pulse.last_seen().is_later_than(failed_at)) {
-            // Who accuses it is to hear that it has lived since.
+            // The accuser has to learn that the member was seen after the failure.
             self.spread(at, hash, Topic::Silence);
         }
         self.follow_account(knowledge, at, hash, peer, by);
         let shut_at = peer.shut_at().filter(|_| knowledge.detects_refusals && !self.one_way.is_vain(hash));
         let was_shut = shut_at.is_some_and(|then| was_suspected || peer.pulse.last_seen() > LastSeen::at(then));
         if (unanswered >= UNANSWERED || was_shut) && !self.cases.is_about(hash.0) {
-            // It lives, and cannot be dialled, or could not until now.
+            // The member is alive but unreachable, or was unreachable until now.
             let failures = self.one_way.cannot_dial(hash);
             self.discount(knowledge, id, failures);
             self.probe_once(knowledge, at, hash, id);
         }
     }
 
-    /// Takes in what the sender says of one node. `is_news`: it is to be passed on if it is new.
+    /// Processes the sender's entry about one node. With `is_news`, anything new in it is passed on.
     pub(super) fn hear_entry(
         &mut self,
         knowledge: &mut Knowledge,
@@ -228,8 +230,8 @@ impl Tidings {
         }
     }
 
-    /// Takes in the sender's entry of itself. The message is its sign of life already, but the entry may refute an accusation,
-    /// and a member that nobody can dial shows its versions only where it dials.
+    /// Processes the sender's entry about itself. The message already counts as a sign of life, but the entry may
+    /// refute an accusation, and an unreachable member shows its versions only in the exchanges that it opens.
     fn hear_own_entry(
         &mut self,
         knowledge: &mut Knowledge,
@@ -254,7 +256,7 @@ impl Tidings {
         if from.is_proved() {
             members.correct(&mut env, position, entry.max_version);
         }
-        // This needs no proof: relays are believed about it, too.
+        // This needs no proof, because `last_gc_version` is accepted from relays too.
         if members.follow_gc(&mut env, position, entry.last_gc_version) && is_news {
             self.spread(at, hash, Topic::Numbers);
         }
@@ -266,7 +268,7 @@ impl Tidings {
         }
     }
 
-    /// Takes in the sender's entry of a third node. False: that node is no member here.
+    /// Processes the sender's entry about a third node. Returns whether that node is a member here.
     fn hear_relayed_entry(
         &mut self,
         knowledge: &mut Knowledge,
@@ -277,12 +279,12 @@ impl Tidings {
         heard: &mut Heard,
     ) -> bool {
         let was_known = knowledge.members.get(id).is_some();
-        // Since when a suspect is silent, it has been so at least: that it lived just before nobody says.
+        // An accusation gives only a lower bound on the silence. It does not say that the member was alive just before.
         let seen_ms = match entry.status {
             Status::Live { seen_ms } | Status::Left { seen_ms } => Some(seen_ms),
             Status::Suspect { .. } | Status::Dead { .. } | Status::Replaced { .. } => None,
         };
-        // Who is not live and was never known is nothing that anybody has to learn.
+        // There is no need to learn of an unknown node that is not live.
         if !was_known && !matches!(entry.status, Status::Live { .. }) {
             return false;
         }
@@ -292,7 +294,7 @@ impl Tidings {
             return false;
         }
         let Some(known) = knowledge.members.get(id).map(members::Peer::account) else { return false };
-        // However often a message says so, it is one step.
+        // One message raises an incarnation by at most one step, however often it repeats the entry.
         let may_rise = !heard.raised.contains(&hash);
         let incarnation = members::followed(known.incarnation, entry.incarnation);
         let incarnation = if may_rise { incarnation } else { incarnation.min(known.incarnation) };
@@ -308,7 +310,7 @@ impl Tidings {
         };
         let told = match entry.status {
             Status::Live { seen_ms } => Account { incarnation, seen: from.instant(seen_ms), ..known },
-            // It has refuted that, and its incarnation says so to whoever compares tables.
+            // The member has already refuted this entry. Peers see that from its incarnation when they compare tables.
             _ if incarnation < known.incarnation => known,
             Status::Suspect { silent_ms, failed_ms } | Status::Dead { silent_ms, failed_ms } => {
                 accused(silent_ms, failed_ms)
@@ -322,7 +324,8 @@ impl Tidings {
             self.hear_of_refusal(knowledge, at, (hash, id), entry.status);
         }
         self.note_lacking(knowledge, at, (hash, id), false);
-        // Its farewell is behind key-values that do not arrive, and meanwhile this node tells newcomers that it lives.
+        // The farewell is stuck behind key-values that do not arrive, and meanwhile this node tells newcomers that the
+        // member is live.
         let is_overdue = |lacking: &Lacking| lacking.is_overdue(at.now, &knowledge.config);
         if matches!(entry.status, Status::Left { .. }) && self.lacking.get(&hash).is_some_and(is_overdue) {
             self.open_case(knowledge, at, hash, at.now, false);
@@ -333,7 +336,8 @@ impl Tidings {
         true
     }
 
-    /// Something was said of a node: this one may lack key-values of it. `is_sure`: that node has said so itself.
+    /// Records that this node lacks key-values of a member, if it does. `is_sure` means that the owner itself reported
+    /// the newer version.
     fn note_lacking(&mut self, knowledge: &Knowledge, at: Moment, (hash, id): (NodeHash, &NodeId), is_sure: bool) {
         let peer = knowledge.members.get(id).filter(|peer| peer.liveness() == Liveness::Live);
         let is_behind = peer.is_some_and(|peer| peer.heard_version > peer.complete_version);
@@ -342,7 +346,7 @@ impl Tidings {
         }
     }
 
-    /// Answers what others say of this very node: it lives, and raises its life number so that everybody sees it.
+    /// Handles a peer's entry about this node. Refutes an accusation by raising the incarnation and spreading it.
     fn refute(&mut self, knowledge: &mut Knowledge, at: Moment, from: Sender<'_>, entry: &Entry, heard: &mut Heard) {
         let own_id = knowledge.config.node_id.clone();
         let report = report_of(entry, &own_id, from, Some(0));
@@ -363,8 +367,9 @@ impl Tidings {
         self.spread(at, self.own, Topic::Numbers);
     }
 
-    /// Takes in key-values. `is_news`: they are passed on, but for those of nodes in `asked_for`. `may_skip`: the sender was
-    /// asked for those of its own that are short, and has left out longer ones before them.
+    /// Applies a delta. With `is_news`, the key-values are passed on, except those of the owners in `asked_for`.
+    /// `may_skip` means that the sender was asked for its own short key-values, and may have skipped longer ones before
+    /// them.
     pub(super) fn hear_delta(
         &mut self,
         knowledge: &mut Knowledge,
@@ -390,18 +395,19 @@ impl Tidings {
             let Some((before, peer)) = before.zip(knowledge.members.get(id)) else { continue };
             let has_advanced = peer.complete_version > before;
             let hash = hash_of(&knowledge.cluster_id, id);
-            // A farewell is news however it came: whoever misses it finds the member dead.
+            // A farewell is always news, however it arrived: a node that misses it declares the member dead.
             if has_advanced && (peer.is_leaving() || is_news && !asked_for.contains(&hash)) {
                 self.rumours.add_keys(hash, before);
                 self.throttle.hurry(at.now);
             }
-            // Whoever dials in may say that a node leaves. Where it was seen just now, it is asked itself.
+            // Any peer that dials in can claim that a member is leaving. If the member was just seen alive, ask it
+            // directly.
             if has_advanced && peer.has_doubtful_farewell() {
                 self.probe_once(knowledge, at, hash, id);
             }
             match self.lacking.get_mut(&hash) {
                 Some(lacking) if has_advanced => lacking.since = at.now,
-                // It would be sent for ever.
+                // The delta connects but brought no progress. Stop asking, or peers would resend it for ever.
                 Some(_) if follows => drop(self.lacking.remove(&hash)),
                 _ => {}
             }
@@ -413,7 +419,7 @@ impl Tidings {
     }
 }
 
-/// What `from` says of the node `id`, which it has seen so long ago.
+/// Converts the entry of `from` about the node `id` to a report. `seen_ms` is the age of that node's last sign of life.
 fn report_of<'a>(entry: &Entry, id: &'a NodeId, from: Sender<'_>, seen_ms: Option<u64>) -> members::Report<'a> {
     members::Report {
         id,

@@ -18,10 +18,11 @@ use crate::wire::tidings::{Entry, Message, Named, NodeHash, Receipt, Refusal, St
 use super::exchange::ENVELOPE;
 use super::{Dial, Sender, Tidings};
 
-/// Nobody waits longer for answers.
+/// The longest time that a query waits for answers.
 const LONGEST_QUERY: Duration = Duration::from_secs(3_600);
 
-/// So that not all members answer at once: about so much time for each of them, and at most a second.
+/// Answers to a query are spread over this much time per member, at most a second in all, so that they do not arrive at
+/// once.
 const BETWEEN_ANSWERS: Duration = Duration::from_millis(1);
 
 impl Tidings {
@@ -59,7 +60,8 @@ impl Tidings {
         Ok(MessageId(id))
     }
 
-    /// Sends a message to all other members; `timeout`: how long this node waits for their answers.
+    /// Sends a message to all other members. With a `timeout`, it is a query, and this node waits that long for
+    /// answers.
     pub(crate) fn broadcast(
         &mut self,
         knowledge: &mut Knowledge,
@@ -120,7 +122,7 @@ impl Tidings {
         Ok(())
     }
 
-    /// Opens the exchanges that bring what users have sent.
+    /// Opens exchanges for the user messages that are due.
     pub(super) fn deliver(&mut self, knowledge: &mut Knowledge, at: Moment) {
         knowledge.messages.expire(at);
         for hash in knowledge.messages.outbox.take_due(at.now) {
@@ -132,7 +134,8 @@ impl Tidings {
         }
     }
 
-    /// Takes in what users send, and what has become of what this node's user has sent. Gives what is to be said of the former.
+    /// Processes incoming user messages and broadcasts, and receipts for this node's own messages. Returns the receipt
+    /// for the incoming messages.
     pub(super) fn hear_messages(
         &mut self,
         knowledge: &mut Knowledge,
@@ -174,7 +177,7 @@ impl Tidings {
     fn hear_broadcasts(&mut self, knowledge: &mut Knowledge, at: Moment, teller: NodeHash, message: &Message) {
         let own = self.own;
         for broadcast in message.broadcasts.iter().filter(|broadcast| broadcast.author != own) {
-            // Nobody but members sends any. Who has not heard of the author yet takes a later copy.
+            // Only live members may broadcast. If the author is not known here yet, a later copy is accepted.
             let Some(author) = self.table.id_of(broadcast.author).filter(|id| knowledge.members.is_live(id)) else {
                 continue;
             };
@@ -200,14 +203,14 @@ impl Tidings {
     }
 }
 
-/// Whether a sender is a member that has proved who it is: by its certificate, or since it has answered at its address.
-/// Nothing is taken of others, and nothing told on.
+/// Returns whether the sender is a live member that has proved its identity, by certificate or by answering at its
+/// address. User messages from other senders are neither accepted nor passed on.
 fn is_proven(knowledge: &Knowledge, from: Sender<'_>) -> bool {
     let Some(peer) = knowledge.members.get(from.id) else { return false };
     knowledge.members.is_live(from.id) && peer.has_proved_itself()
 }
 
-/// The longest message to one member that fits a packet.
+/// Returns the length of the longest direct message that fits a packet.
 pub(super) fn longest_message(knowledge: &Knowledge) -> usize {
     let own = Entry {
         node: Named::Id(knowledge.config.node_id.clone()),

@@ -54,11 +54,11 @@ use short::Lacking;
 use table::{Counted, FADE, Life, Table};
 use throttle::Throttle;
 
-/// The least that `max_payload_size` may be: the usual message, a Syn before it where it is not known who is there, and
-/// room for key-values beside it.
+/// The minimum `max_payload_size`: a normal message, the Syn that precedes it when the peer is unknown, and room for
+/// key-values.
 pub(crate) const SMALLEST_PAYLOAD: usize = 4_096;
 
-/// What this dialect keeps in mind beside what the node knows.
+/// The state that the tidings dialect keeps in addition to `Knowledge`.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Tidings {
@@ -68,61 +68,63 @@ pub(crate) struct Tidings {
     cases: Cases,
     refusals: Refusals,
     pace: Pace,
-    /// The own key-values up to this version, and the tombstones up to that one, were told.
+    /// This node's `max_version` and `last_gc_version` when they were last queued as news.
     told_own: (u64, u64),
-    /// From where on the table of others is still to be fetched; `None`: it was.
+    /// The hash at which a joining node continues to fetch the member table. `None` once it has the whole table.
     cursor: Option<NodeHash>,
-    /// The live nodes that are said to have written more than this node has of them, and since when nothing of it has come.
+    /// The live members that reportedly have newer key-values than this node holds.
     lacking: BTreeMap<NodeHash, Lacking>,
-    /// The nodes whose key-values have no room here: until when nobody is to send them, and up to which version.
+    /// The members whose key-values exceed this node's limits: until when, and up to which version, this node declines
+    /// them.
     without_room: BTreeMap<NodeHash, (Instant, u64)>,
-    /// In how many rounds nobody has shown another fingerprint than this node's.
+    /// The number of rounds since a peer last showed a different fingerprint.
     agreed: u8,
     throttle: Throttle,
-    /// Which node is to be looked at next.
+    /// The position in the member list at which the next sweep starts.
     swept: usize,
-    /// The probes that may still be sent, and when the second ends that they are for.
+    /// The remaining probe budget, and the end of the second that it applies to.
     probes_left: u32,
     probes_until: Instant,
-    /// What may be sent to those who join or are behind, until the next round.
+    /// This round's byte budget for peers that are joining or behind.
     service: Service,
     is_isolated: bool,
     one_way: OneWay,
-    /// How many exchanges, for rounds and news, nobody answered. Each answer halves it.
+    /// The count of unanswered round and news exchanges. Each answer halves it.
     unanswered: u8,
-    /// What came of probes for others, who could not be dialled: told when they dial.
+    /// Results of relayed probes whose requester was unreachable. They are delivered when the requester dials this
+    /// node.
     undelivered: VecDeque<Undelivered>,
-    /// This process was stopped for a whole grace period from then on: whoever was not heard of since may be forgotten
-    /// elsewhere, and is not told of.
+    /// The start of a pause of this process that lasted a whole grace period. Members not heard of since then may be
+    /// forgotten elsewhere, so this node does not mention them.
     stopped_at: Option<Instant>,
-    /// The runs whose places others have taken: they are told of as dead for a while.
+    /// The runs that another run has replaced. This node reports them as replaced for a while.
     obituaries: BTreeMap<NodeHash, Obituary>,
     moved: Option<Moved>,
     dials: VecDeque<Dial>,
 }
 
-/// This node has a new id, and with it another place in the order of hashes.
+/// The state after this node has changed its id, and with it its position in hash order.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 struct Moved {
-    /// The watcher of the former id. Its port may refuse now, so that member has to hear of the new one.
+    /// The watcher of the former id. The former port may refuse connections now, so the watcher must learn the new id.
     watcher: Option<NodeId>,
-    /// Until then, that member is called in each round, and every exchange introduces the new id.
+    /// Until this time, the former watcher is called in each round, and every exchange introduces the new id.
     until: Instant,
 }
 
-/// A run that ended here because another one of its name answers at its address.
+/// A run that has ended and been replaced by another run of the same name.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 struct Obituary {
     id: NodeId,
     run: Run,
     incarnation: u64,
-    /// When the other one was met.
+    /// When the successor was met, or when the old run last failed to answer.
     at: Instant,
 }
 
-/// What came of a probe for somebody who could not be dialled.
+/// The result of a relayed probe whose requester was unreachable.
 #[derive(Clone, Copy, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 struct Undelivered {
@@ -132,7 +134,7 @@ struct Undelivered {
     at: Instant,
 }
 
-/// An exchange that is to be opened.
+/// A request to open an exchange.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Dial {
@@ -151,19 +153,19 @@ impl Dial {
 pub(crate) struct Sender<'a> {
     pub(crate) id: &'a NodeId,
     pub(crate) hash: NodeHash,
-    /// What speaks for it being that node.
+    /// The proof of the sender's identity.
     pub(crate) proof: Proof,
-    /// It lived then or later, but for `slack`.
+    /// The sender was alive at `lived - slack` or later.
     pub(crate) lived: Instant,
     pub(crate) slack: Duration,
-    /// What it says was so at `lived` or later, but for this.
+    /// How long before `lived` the message may have been written. It is added to every age in the message.
     pub(crate) transit: Duration,
-    /// Whose ports refuse connections, by what it says.
+    /// The members whose ports refuse connections, according to the sender.
     pub(crate) refusing: Refusing<'a>,
 }
 
 impl Sender<'_> {
-    /// Whether it has proved that it is that node.
+    /// Returns whether the sender has proved its identity.
     fn is_proved(&self) -> bool {
         Word::Own(self.proof).is_proved()
     }
@@ -172,14 +174,14 @@ impl Sender<'_> {
         LastSeen::reported(self.lived, self.slack)
     }
 
-    /// The instant that is `age_ms` before the message was written, or earlier.
+    /// Converts an age in the message to a local instant. The result is never later than the true instant.
     fn instant(&self, age_ms: u64) -> LastSeen {
         let age = Duration::from_millis(age_ms).saturating_add(self.transit);
         LastSeen::reported(self.lived, age)
     }
 }
 
-/// An age as it is told: rounded up.
+/// Converts an age to milliseconds for the wire, rounding up.
 fn millis(age: Duration) -> u64 {
     u64::try_from(age.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
 }
@@ -192,7 +194,8 @@ impl Tidings {
         tidings
     }
 
-    /// The same where the members are known already, and were told of in the other dialect.
+    /// Creates the state after a switch from the aiocluster dialect, in which the members are already known and have
+    /// been announced.
     pub(crate) fn resume(knowledge: &Knowledge, at: Moment) -> Tidings {
         let mut tidings = Tidings::new(knowledge);
         for (id, _) in knowledge.members.iter() {
@@ -205,12 +208,12 @@ impl Tidings {
         tidings
     }
 
-    /// The next exchange to open.
+    /// Returns the next exchange to open.
     pub(crate) fn next_dial(&mut self) -> Option<Dial> {
         self.dials.pop_front()
     }
 
-    /// When there is something to do, besides the rounds.
+    /// Returns the next deadline, apart from rounds.
     pub(crate) fn next_due(&self) -> Option<Instant> {
         [self.throttle.due(), self.cases.next_due(), self.refusals.next_due(), self.table.next_due()]
             .into_iter()
@@ -218,42 +221,42 @@ impl Tidings {
             .min()
     }
 
-    /// The node of this hash, this one too.
+    /// Returns the id for a hash, which may be this node's own.
     pub(crate) fn id_of<'a>(&'a self, knowledge: &'a Knowledge, hash: NodeHash) -> Option<&'a NodeId> {
         if hash == self.own { Some(&knowledge.config.node_id) } else { self.table.id_of(hash) }
     }
 
-    /// The member of this hash.
+    /// Returns the member with this hash.
     fn peer<'a>(&self, knowledge: &'a Knowledge, hash: NodeHash) -> Option<&'a Peer> {
         knowledge.members.get(self.table.id_of(hash)?)
     }
 
-    /// The counter of the last message that a run of a node has sent here; `None`: it has sent none.
+    /// Returns the counter of the last message received from the given run of a member, or `None` if there was none.
     pub(crate) fn last_counter(&self, knowledge: &Knowledge, hash: NodeHash, run: Run) -> Option<u64> {
         let peer = self.peer(knowledge, hash)?;
         let counter = peer.pulse.heartbeat();
         (peer.run() == Some(run) && counter > 0).then_some(counter)
     }
 
-    /// The node that is dialled for this purpose, if it is known which.
+    /// Returns the member that is dialled for this purpose, if it is known.
     pub(crate) fn dialled<'a>(&self, knowledge: &'a Knowledge, purpose: Purpose) -> Option<(&'a NodeId, &'a Peer)> {
         knowledge.members.get_full(self.table.id_of(purpose.dialled()?)?)
     }
 
-    /// Whether the others have had the time to hear of this node's id.
+    /// Returns whether peers have had time to learn this node's id.
     pub(crate) fn is_known(&self) -> bool {
         self.has_joined() && self.moved.is_none()
     }
 
-    /// Whether this node has fetched the list of members.
+    /// Returns whether this node has fetched the list of members.
     fn has_joined(&self) -> bool {
         self.cursor.is_none()
     }
 
     // ---- the table ----
 
-    /// Brings the table up to date with what is known: with this node's own state, and with all members that may have changed.
-    /// `is_news`: whoever is a member now and was none before has taken another's place, and others are told of it.
+    /// Updates the table from this node's own state and from all members that may have changed. With `is_news`, members
+    /// that are new to the table are spread as news: they have taken another run's place.
     pub(crate) fn follow(&mut self, knowledge: &mut Knowledge, at: Moment, is_news: bool) {
         self.follow_own(knowledge, at);
         for id in knowledge.members.take_changed() {
@@ -275,7 +278,7 @@ impl Tidings {
         self.table.put(self.own, &knowledge.config.node_id, Some(counted));
     }
 
-    /// This node has another id from now on, since it advertises another address.
+    /// Handles a change of this node's id, caused by a new advertised address.
     pub(crate) fn moved(&mut self, knowledge: &Knowledge, at: Moment) {
         let until = at.now + knowledge.config.detection.suspicion_time;
         self.moved = Some(Moved { watcher: self.watcher(knowledge), until });
@@ -286,7 +289,8 @@ impl Tidings {
         self.spread(at, self.own, Topic::Member);
     }
 
-    /// Something may have changed about a node. True: it is a member, and was none when it was last looked at.
+    /// Updates the table and the detection state for one node. Returns whether the node is a member that was not in the
+    /// table before.
     fn look_at(&mut self, knowledge: &Knowledge, at: Moment, id: &NodeId) -> bool {
         let hash = hash_of(&knowledge.cluster_id, id);
         let was_known = self.table.id_of(hash).is_some();
@@ -312,7 +316,7 @@ impl Tidings {
                 if let Some(former) = knowledge.members.former(id).filter(|_| is_told) {
                     self.tell_of_replaced(at, hash, id, former);
                 }
-                // That its place is taken is told on.
+                // Keep spreading the news that this run was replaced.
                 if !self.obituaries.contains_key(&hash) {
                     self.rumours.remove(hash);
                 }
@@ -321,13 +325,13 @@ impl Tidings {
         }
     }
 
-    /// What `invariants` holds against the table.
+    /// Checks the table against the members, for `invariants`.
     pub(crate) fn check(&self, knowledge: &Knowledge) -> Result<(), &'static str> {
         let is_known = |id: &NodeId| *id == knowledge.config.node_id || knowledge.members.get(id).is_some();
         if !self.table.ids().all(is_known) {
             return Err("it has a node that is no member");
         }
-        // What a live member counts for does not depend on the time.
+        // A live member's part of the fingerprint does not depend on the time.
         let at = Moment { now: Instant::ZERO, active: Instant::ZERO };
         let is_up_to_date =
             |(id, peer): (&NodeId, &Peer)| self.table.has(hash_of(&knowledge.cluster_id, id), self.counted(at, peer));
@@ -335,17 +339,17 @@ impl Tidings {
         if live.all(is_up_to_date) { Ok(()) } else { Err("it says of a live member what is not so") }
     }
 
-    /// Whether a node was last heard of before this process was stopped for so long that it may have ended since.
+    /// Returns whether a member was last heard of before a long pause of this process, and so may have ended since.
     fn is_out_of_date(&self, peer: &Peer) -> bool {
         self.stopped_at.is_some_and(|stopped_at| peer.pulse.last_seen() <= LastSeen::at(stopped_at))
     }
 
-    /// What a node counts for; `None`: nothing, and it is not told of.
+    /// Returns a member's part of the fingerprint, or `None` if it has none and is left out of table comparisons.
     fn counted(&self, at: Moment, peer: &Peer) -> Option<Counted> {
         let life = match peer.liveness() {
             Liveness::Live | Liveness::Suspect if self.is_out_of_date(peer) => return None,
             Liveness::Live | Liveness::Suspect => Life::Live,
-            // That it has left stands among its key-values, and all who have them count it no more.
+            // The farewell is one of the member's key-values, and every node that holds it stops counting the member.
             Liveness::Left => return None,
             Liveness::Dead => {
                 let accusation = peer.account().standing().filter(|_| peer.was_live())?;
@@ -362,7 +366,7 @@ impl Tidings {
         })
     }
 
-    /// What is told of a node.
+    /// Returns the entry that this node sends about a node, or `None` if it does not mention that node.
     fn entry(&self, knowledge: &Knowledge, at: Moment, hash: NodeHash, is_in_full: bool) -> Option<Entry> {
         if hash == self.own {
             return Some(self.own_entry(knowledge, is_in_full));
@@ -377,7 +381,8 @@ impl Tidings {
         let seen_ms = millis(peer.silence(at.now));
         let accusation = peer.account().standing().filter(|_| peer.was_live() && !self.cases.is_lone(hash.0));
         let ages = accusation.map(|accusation| {
-            // A silence that began after the failure would make a newer accusation of it, which a refutation misses.
+            // A silence that starts after the failure would read as a newer accusation, which the refutation would not
+            // cover.
             let silent_since = accusation.silent_since.min(accusation.failed_at);
             (millis(silent_since.silence(at.now)), millis(accusation.failed_at.silence(at.now)))
         });
@@ -400,7 +405,8 @@ impl Tidings {
         })
     }
 
-    /// Another process that runs under the name of `id`: either of them is told of the other.
+    /// Returns the entry of another process that uses the name of `id`: the holder for a challenger, and the challenger
+    /// for the holder.
     fn namesake_of(&self, knowledge: &Knowledge, at: Moment, id: &NodeId) -> Option<Entry> {
         let holder = knowledge.members.holder(id.name())?;
         let challenger = knowledge.members.get(holder)?.challenger();
@@ -414,8 +420,8 @@ impl Tidings {
         Some(Entry { node, run, incarnation: 0, status, max_version, last_gc_version: 0 })
     }
 
-    /// Who has taken the place of a run that is told of as replaced, or is about to take that of one that does not answer:
-    /// the same process under its next address, say. Whoever did not know it would find the other one dead.
+    /// Returns the entry of the run that has replaced this one, or is about to replace this suspect: the same process
+    /// at a new address, for example. A peer that did not know the successor would declare the old run dead.
     fn successor_of(&self, knowledge: &Knowledge, at: Moment, hash: NodeHash) -> Option<Entry> {
         if let Some(Obituary { id, .. }) = self.obituaries.get(&hash) {
             return self.namesake_of(knowledge, at, id);
@@ -440,7 +446,7 @@ impl Tidings {
 
     // ---- news ----
 
-    /// Follows a member's account. `by`: who accuses it now.
+    /// Updates cases and news from a member's account. `by` is the accuser, if the account brings a new accusation.
     fn follow_account(
         &mut self,
         knowledge: &Knowledge,
@@ -460,13 +466,13 @@ impl Tidings {
         }
     }
 
-    /// Passes news of a node on soon.
+    /// Queues news about a node, to be passed on soon.
     fn spread(&mut self, at: Moment, hash: NodeHash, topic: Topic) {
         self.rumours.add(hash, topic);
         self.throttle.hurry(at.now);
     }
 
-    /// This node's own key-values may have changed.
+    /// Queues news for any change of this node's own key-values.
     fn follow_own(&mut self, knowledge: &Knowledge, at: Moment) {
         let state = knowledge.own.state();
         let now = (state.max_version(), state.last_gc_version());
@@ -483,14 +489,14 @@ impl Tidings {
         }
     }
 
-    /// Whether there is something to say that the opening of an exchange cannot carry, and that follows the answer.
+    /// Returns whether this node has news that an opening message cannot carry, and will send it after the answer.
     pub(crate) fn has_more(&self, purpose: Purpose) -> bool {
         use Purpose::{Deliver, Fetch, Keep, Probe, Relay};
         let is_followed = !matches!(purpose, Probe(_) | Relay { .. } | Deliver(_) | Fetch(_) | Keep(_));
         is_followed && (self.rumours.aged() > 0 || self.cases.suspects_len() > 0)
     }
 
-    /// A report as it is sent.
+    /// Builds the wire form of a probe result.
     fn report_of(target: NodeHash, is_alive: bool, at: Instant, now: Instant) -> Report {
         use crate::wire::tidings::ProbeOutcome;
         let age_ms = millis(now.saturating_duration_since(at));

@@ -1,7 +1,8 @@
-//! Members that are live and cannot be dialled, and what a node does that is one of them.
+//! Handles one-way links: live members that this node cannot dial (*unreachable* members), and the case that this node
+//! can dial no member.
 //!
-//! That such a member does not answer says nothing. That it stops calling does: each round, every node calls the next member
-//! behind it in the order of hashes that answers, so that one misses it.
+//! A missing answer from an unreachable member proves nothing, but missing calls do. In each round, every node calls
+//! the next member in hash order that answers, so that member notices when the calls stop.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -10,61 +11,64 @@ use core::time::Duration;
 use crate::time::Instant;
 use crate::wire::tidings::NodeHash;
 
-/// A live node that has failed to answer so often in a row cannot be dialled.
+/// A live member counts as unreachable after this many unanswered exchanges in a row.
 const VAIN: u8 = 3;
 
-/// If nobody has answered for so many rounds, and others call, this node can dial nobody.
+/// If no peer has answered for this many rounds while peers still call, this node concludes that it can dial no member.
 const UNHEEDED: u8 = 6;
 
-/// A node that has called so often, and in every round, is missed when it stops.
+/// A member that has called this many times, once per round, is a regular caller and is missed when it stops.
 const OFTEN: u8 = 8;
 
-/// Any other that is to do so is missed after so many rounds, and after twice as many each time that it lives and calls others.
+/// Any other expected caller is missed after this many rounds. The wait doubles each time the member turns out to be
+/// alive and calling others.
 const FIRST_PATIENCE: u32 = 4;
 const MOST_DOUBLINGS: u32 = 10;
 
-/// It is missed after a silence of the mean between its calls, plus so many times their deviation. Shorter silences than
-/// `LEAST` rounds are none.
+/// A regular caller is missed after the mean time between its calls plus this many deviations, and no sooner than after
+/// `LEAST` rounds.
 const DEVIATIONS: u32 = 12;
 const LEAST: u32 = 3;
 
-/// Weights of the last call in the mean and in the deviation, as one part in so many.
+/// The inverse of the weight that the latest call has in the mean and in the deviation.
 const WEIGHT: u32 = 8;
 
-/// What is known of the links that work in one direction.
+/// The state of the links that work in only one direction.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct OneWay {
-    /// The live nodes that have not answered of late.
+    /// The live members that have not answered lately, or that are expected to call.
     callers: BTreeMap<NodeHash, Caller>,
     /// When a member last called.
     called_at: Option<Instant>,
-    /// How many rounds began since this node was last answered.
+    /// The number of rounds that began since a peer last answered this node.
     unheeded: u8,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 struct Caller {
-    /// How many regular exchanges it has not answered.
+    /// The number of regular exchanges that the member has not answered.
     vain: u8,
-    /// How often it has called since, when it last did, and how long it has taken between.
+    /// The number of calls since then. The next fields hold the time of the last call, and the mean and deviation of
+    /// the gaps.
     calls: u8,
     called_at: Instant,
     mean: Duration,
     deviation: Duration,
-    /// It is to call this node every round, whether it answers or not.
+    /// Whether the member should call this node every round, whether or not it answers.
     is_expected: bool,
-    /// It answers again. Others may not know that yet, and count on this node to miss it.
+    /// Whether the member is reachable again. Other nodes may not know that yet, and still rely on this node to miss
+    /// it.
     has_reopened: bool,
-    /// How often it was missed, and lived.
+    /// How often the member was missed but turned out to be alive.
     excuses: u32,
 }
 
 impl Caller {
     fn called(&mut self, now: Instant, interval: Duration) {
         let gap = now.saturating_duration_since(self.called_at);
-        // Several calls of one round are one.
+        // Several calls in one round count as one.
         if gap * 2 < interval {
             return;
         }
@@ -78,12 +82,12 @@ impl Caller {
         self.deviation = (self.deviation * (WEIGHT - 1) + off) / WEIGHT;
     }
 
-    /// Whether it calls in every round, and not now and then.
+    /// Returns whether the member calls in every round, not just now and then.
     fn is_regular(&self, interval: Duration) -> bool {
         self.calls >= OFTEN && self.mean <= interval * 3 / 2
     }
 
-    /// After so long a silence, it is missed.
+    /// Returns the silence after which the member is missed.
     fn patience(&self, interval: Duration) -> Duration {
         if self.is_regular(interval) {
             (self.mean + self.deviation * DEVIATIONS).max(interval * LEAST)
@@ -98,7 +102,7 @@ impl OneWay {
         self.unheeded = self.unheeded.saturating_add(1);
     }
 
-    /// These members are to call this node every round from now on, and no others.
+    /// Replaces the set of members that should call this node every round.
     pub(super) fn expect(&mut self, now: Instant, callers: &[NodeHash]) {
         self.callers.retain(|hash, caller| {
             caller.is_expected &= callers.contains(hash);
@@ -112,7 +116,7 @@ impl OneWay {
         }
     }
 
-    /// A member has opened an exchange here.
+    /// Records that a member has opened an exchange with this node.
     pub(super) fn called(&mut self, now: Instant, by: NodeHash, interval: Duration) {
         self.called_at = Some(now);
         if let Some(caller) = self.callers.get_mut(&by) {
@@ -120,7 +124,7 @@ impl OneWay {
         }
     }
 
-    /// A node has answered.
+    /// Records that a member has answered.
     pub(super) fn answered(&mut self, by: NodeHash) {
         self.unheeded = 0;
         let was_shut = |caller: &Caller| caller.is_expected && (caller.vain >= VAIN || caller.has_reopened);
@@ -129,13 +133,13 @@ impl OneWay {
         }
     }
 
-    /// A live node has not answered a regular exchange.
+    /// Records that a live member has not answered a regular exchange.
     pub(super) fn missed(&mut self, hash: NodeHash) {
         let caller = self.callers.entry(hash).or_default();
         caller.vain = caller.vain.saturating_add(1);
     }
 
-    /// A node lives, and has answered none of many probes. Gives how many regular exchanges it had not answered.
+    /// Marks a live member as unreachable. Returns how many regular exchanges it had left unanswered.
     pub(super) fn cannot_dial(&mut self, hash: NodeHash) -> u8 {
         core::mem::replace(&mut self.callers.entry(hash).or_default().vain, VAIN)
     }
@@ -144,43 +148,44 @@ impl OneWay {
         self.callers.remove(&hash);
     }
 
-    /// Whether there are any nodes that may not be dialled.
+    /// Returns whether no member is tracked, in which case none is unreachable.
     pub(super) fn is_empty(&self) -> bool {
         self.callers.is_empty()
     }
 
-    /// Whether this node cannot dial that one, though it lives.
+    /// Returns whether a member is alive but unreachable from this node.
     pub(super) fn is_vain(&self, hash: NodeHash) -> bool {
         self.callers.get(&hash).is_some_and(|caller| caller.vain >= VAIN)
     }
 
-    /// Whether this node cannot dial that one, and is called by it in each round.
+    /// Returns whether a member is unreachable, is expected to call in each round, and has called.
     pub(super) fn is_awaited(&self, hash: NodeHash) -> bool {
         self.callers.get(&hash).is_some_and(|caller| caller.vain >= VAIN && caller.is_expected && caller.calls > 0)
     }
 
-    /// Whether a node that is to call this one could not be dialled, and now can.
+    /// Returns whether an expected caller was unreachable and is now reachable again.
     pub(super) fn has_reopened(&self, hash: NodeHash) -> bool {
         self.callers.get(&hash).is_some_and(|caller| caller.has_reopened)
     }
 
-    /// Those that this node cannot dial.
+    /// Returns the unreachable members.
     pub(super) fn vain(&self) -> impl Iterator<Item = NodeHash> {
         self.callers.iter().filter(|(_, caller)| caller.vain >= VAIN).map(|(hash, _)| *hash)
     }
 
-    /// Whether a member has called of late: then this node is not cut off, whoever fails to answer it.
+    /// Returns whether a member has called lately. If so, this node is not cut off, even if its own dials go
+    /// unanswered.
     pub(super) fn is_called(&self, now: Instant, interval: Duration) -> bool {
         self.called_at.is_some_and(|at| now.saturating_duration_since(at) <= interval * LEAST)
     }
 
-    /// Whether this node can be dialled, and can dial nobody.
+    /// Returns whether peers can dial this node although it can dial none of them.
     pub(super) fn is_unheeded(&self, now: Instant, interval: Duration) -> bool {
         self.unheeded >= UNHEEDED && self.is_called(now, interval)
     }
 
-    /// The nodes that can only dial and have not called for longer than chance explains. Whoever can dial nobody expects calls
-    /// only of those that call in every round: it does not know whom the others can dial.
+    /// Returns the callers that have been silent for longer than chance explains. If this node can dial no member, only
+    /// regular callers count, because it does not know which members the others can dial.
     pub(super) fn missing(&self, now: Instant, interval: Duration) -> Vec<Missing> {
         let is_unheeded = self.is_unheeded(now, interval);
         let callers = self.callers.iter().filter(|(_, caller)| !is_unheeded || caller.is_regular(interval));
@@ -194,7 +199,7 @@ impl OneWay {
         missing.collect()
     }
 
-    /// A missing node lives, and calls others.
+    /// Restarts the wait for a missing member that turned out to be alive and calling others.
     pub(super) fn excuse(&mut self, now: Instant, hash: NodeHash) {
         if let Some(caller) = self.callers.get_mut(&hash) {
             (caller.calls, caller.called_at, caller.excuses) = (0, now, caller.excuses.saturating_add(1));
@@ -202,12 +207,12 @@ impl OneWay {
     }
 }
 
-/// A node that called, and does so no more.
+/// A member that has stopped calling.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Missing {
     pub(super) hash: NodeHash,
     pub(super) called_at: Instant,
-    /// So long that it has probably ended. Before that, others may know more.
+    /// Whether the silence is so long that the member has probably ended. Until then, peers may know more.
     pub(super) is_long: bool,
 }
 

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-/// Mean and deviation of the time that exchanges take, as TCP has them for its own timeout.
+/// The smoothed mean and deviation of exchange durations, computed as TCP does for its retransmission timeout.
 #[derive(Clone, Copy, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Pace {
@@ -10,11 +10,11 @@ pub(super) struct Pace {
     deviation: Duration,
 }
 
-/// No exchange is waited for longer, however slow all others are.
+/// The cap on the adaptive timeout, however slow exchanges are.
 const LONGEST: Duration = Duration::from_secs(5);
 
 impl Pace {
-    /// An exchange was answered after so long.
+    /// Records that an exchange was answered after `time`.
     pub(super) fn took(&mut self, time: Duration) {
         if self.mean.is_zero() {
             (self.mean, self.deviation) = (time, time / 2);
@@ -25,7 +25,7 @@ impl Pace {
         self.mean = self.mean * 7 / 8 + time / 8;
     }
 
-    /// After so long an exchange has failed, and no sooner than after `least`.
+    /// Returns the timeout for an exchange, which is at least `least`.
     pub(super) fn timeout(&self, least: Duration) -> Duration {
         (self.mean + self.deviation * 4).clamp(least, LONGEST.max(least))
     }

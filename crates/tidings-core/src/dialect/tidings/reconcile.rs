@@ -20,26 +20,27 @@ use super::short::{SHORT, SHORT_PART, SHORT_PIECE};
 use super::table::FADE;
 use super::{Dial, Sender, Tidings};
 
-/// A piece of a table for one who joins, or is far behind.
+/// The size limit of a table piece for a peer that is joining or far behind.
 const PIECE: usize = 24 << 10;
 
-/// The bytes of a range, but for its entries.
+/// The bytes of a range without its entries.
 const RANGE_LEN: usize = 24;
 
-/// Who differs in more buckets than this is far behind.
+/// A node that differs from its peer in more buckets than this is far behind.
 const FAR_BEHIND: usize = 24;
 
-/// Nobody else is asked for key-values while one of so many exchanges that may be open at a time is for that.
+/// No further peer is asked for key-values once such requests take `1 / ASKING_PART` of `max_concurrent_gossip`.
 const ASKING_PART: usize = 2;
 
-/// So many members are looked at for a message that shows ranges, beside those that it shows: a single range may hold all.
+/// The most members to examine for a message with ranges, beyond the number that it lists. A single range may cover the
+/// whole table.
 const MOST_COMPARED: usize = 1_024;
 
-/// Where a table's service is used up, one who joins is sent so many nodes to ask instead.
+/// The number of other members that a joining node is referred to when this round's budget for tables is used up.
 const PASSED_ON_TO: usize = 2;
 
 impl Tidings {
-    /// Shows all that is known in the buckets that differ, as far as it fits, beginning at a random one.
+    /// Adds this node's entries in the differing buckets to `more`, as many as fit, starting at a random bucket.
     pub(super) fn show_differing(
         &mut self,
         knowledge: &mut Knowledge,
@@ -49,7 +50,8 @@ impl Tidings {
         more: &mut Message,
     ) {
         let mut buckets = self.table.differing(sums);
-        // Where many vanish at once, tables differ until everybody has heard of them all, and that news is under way.
+        // When many members vanish at once, tables differ until every node has heard of them all. That news is already
+        // spreading, so this node is not far behind.
         let is_far = buckets.len() > FAR_BEHIND && self.rumours.aged() < FAR_BEHIND;
         let mut room = if is_far { PIECE.min(knowledge.config.max_payload_size / 2) } else { USUAL - ENVELOPE };
         let first = knowledge.random.index(buckets.len());
@@ -57,7 +59,7 @@ impl Tidings {
         if knowledge.own.state().get(LEFT_KEY).is_some() {
             buckets.sort_by_key(|bucket| *bucket != self.own.bucket());
         }
-        // Who is far behind asks several at once, and each for another part.
+        // A node that is far behind asks several peers at once, each for a different part.
         if is_far {
             buckets.truncate(buckets.len() / 2);
         }
@@ -72,8 +74,9 @@ impl Tidings {
         }
     }
 
-    /// The version up to which a node's key-values have no room here, or do not arrive; `None`: they have, or there are later
-    /// ones, which may be small, or its farewell.
+    /// Returns the version up to which this node declines a member's key-values, because they exceed its limits or do
+    /// not arrive. Returns `None` if it declines none, or if later versions exist, which may be small or be the
+    /// member's farewell.
     pub(super) fn refused_version(&self, knowledge: &Knowledge, at: Moment, hash: NodeHash) -> Option<u64> {
         if self.is_given_up(knowledge, at, hash) {
             return self.peer(knowledge, hash).map(|peer| peer.heard_version);
@@ -83,8 +86,8 @@ impl Tidings {
         (peer.heard_version.max(peer.complete_version) <= refused).then_some(refused)
     }
 
-    /// What is known in a bucket. Of one that does not fit, a part: each time another one, since whoever lacks what is never
-    /// shown would never learn of it. Nothing: not even one node fits.
+    /// Returns the ranges that list a bucket's entries. If the bucket does not fit, they cover a random part, so that
+    /// every entry is shown eventually. The result is empty if not even one entry fits.
     fn parts_of(
         &self,
         knowledge: &mut Knowledge,
@@ -96,7 +99,8 @@ impl Tidings {
         let (first, last) = NodeHash::range_of(bucket);
         let entry_of = |(hash, _)| {
             let mut entry = self.entry(knowledge, at, hash, false)?;
-            // Nobody is to send what has no room here. The owner itself has to know that it did not arrive.
+            // Claim to hold declined versions, so that peers do not send them. Only the owner has to know that they did
+            // not arrive.
             if let Some(refused) = self.refused_version(knowledge, at, hash).filter(|_| hash != reader) {
                 entry.max_version = refused;
             }
@@ -107,7 +111,7 @@ impl Tidings {
         if whole.to == last {
             return vec![whole];
         }
-        // Who leaves has no other time to show itself.
+        // A leaving node starts with its own entry, because it has no later chance to show it.
         let is_leaving = knowledge.own.state().get(LEFT_KEY).is_some();
         let own = all.iter().position(|(hash, _)| is_leaving && *hash == self.own);
         let (before, behind) = all.split_at(own.unwrap_or_else(|| knowledge.random.index(all.len())));
@@ -123,7 +127,8 @@ impl Tidings {
         vec![fitting(before, first, NodeHash(from.0 - 1), room), behind]
     }
 
-    /// Compares what the sender has in some ranges with what is known here: tells what it lacks, and what is wanted.
+    /// Compares the sender's ranges with this node's table. Fills `more` with what the sender lacks and what this node
+    /// wants.
     pub(super) fn compare(
         &mut self,
         knowledge: &mut Knowledge,
@@ -145,12 +150,12 @@ impl Tidings {
                 self.hear_entry(knowledge, at, from, entry, false, &mut heard);
             }
             let wanted: BTreeSet<NodeHash> = heard.wants.iter().skip(wanted_before).copied().collect();
-            // In order of hash.
+            // Sorted by hash, for the binary search below.
             let own: Vec<NodeHash> =
                 self.table.counted(range.from, range.to).map(|(hash, _)| hash).take(left).collect();
             left -= own.len();
             knowledge.stats.work.visit(own.len() + theirs.len());
-            // Of what is dead here and has faded, one who takes it for live is told all the same.
+            // Include dead members that have faded from the fingerprint here, if the sender still lists them.
             let faded = theirs
                 .keys()
                 .filter(|hash| own.binary_search(hash).is_err() && self.id_of(knowledge, **hash).is_some());
@@ -180,7 +185,7 @@ impl Tidings {
         more.delta = self.keys_of(knowledge, lacking);
     }
 
-    /// Asks for key-values that others have and this node lacks.
+    /// Adds requests for the key-values that this node lacks to `message`.
     pub(super) fn ask_for_lacking(&mut self, knowledge: &mut Knowledge, at: Moment, message: &mut Message) {
         let mut room = (USUAL - ENVELOPE) / 2;
         let first = knowledge.random.index(self.lacking.len());
@@ -189,7 +194,7 @@ impl Tidings {
                 continue;
             }
             let entry = self.entry(knowledge, at, *hash, false);
-            // What opens an exchange accuses nobody.
+            // An opening message must not carry an accusation.
             let Some(entry) = entry.filter(|entry| matches!(entry.status, Status::Live { .. })) else { continue };
             let known = Some(entry).filter(|entry| entry.max_version > 0);
             let len = 8 + known.as_ref().map_or(0, entry_len);
@@ -202,8 +207,8 @@ impl Tidings {
         }
     }
 
-    /// A node that was asked has not answered in time, like `open` others whose exchanges are still open. Where many messages are lost, a round is too long to wait for the
-    /// next one.
+    /// Asks another peer for lacking key-values after a request has timed out. `open` is the number of such requests
+    /// still pending. On a lossy network, waiting for the next round would take too long.
     pub(crate) fn ask_another(&mut self, knowledge: &mut Knowledge, open: usize) {
         if self.lacking.is_empty() || self.is_isolated || open >= knowledge.config.max_concurrent_gossip / ASKING_PART {
             return;
@@ -213,19 +218,19 @@ impl Tidings {
         }
     }
 
-    /// The key-values that the sender asked for, above what it shows to have.
+    /// Returns the key-values that the sender asked for, above the versions that it holds.
     pub(super) fn wanted(&mut self, knowledge: &mut Knowledge, message: &Message) -> Delta {
         if message.wants.is_empty() {
             return Delta::default();
         }
         let shown = by_hash(&message.rumours);
-        // Each node once, however often it was named.
+        // Serve each node once, however often the message names it.
         let wants: BTreeSet<NodeHash> = message.wants.iter().copied().collect();
         let lacking = wants.into_iter().map(|hash| (hash, shown.get(&hash).copied().map(known_of))).collect();
         self.keys_of(knowledge, lacking)
     }
 
-    /// What the sender asked for, of those nodes.
+    /// Fills `more` with the entries and key-values that the sender asked for.
     pub(super) fn give(&mut self, knowledge: &mut Knowledge, at: Moment, message: &Message, more: &mut Message) {
         let mut room = if message.wants.len() > 64 { PIECE } else { USUAL - ENVELOPE };
         let shown = by_hash(&message.rumours);
@@ -243,8 +248,8 @@ impl Tidings {
         self.doubt(knowledge, at, unknown);
     }
 
-    /// A peer does not know these members. It may be new, or they may have moved or restarted unnoticed here, and then nobody
-    /// else watches their old ids. So this node dials one of those that have long been silent.
+    /// Dials one long-silent member among those that a peer does not know. The peer may just be new. But the member may
+    /// also have moved or restarted without this node noticing, and then no other node watches its old id.
     fn doubt(&mut self, knowledge: &mut Knowledge, at: Moment, unknown: impl Iterator<Item = NodeHash>) {
         let silent = unknown.filter(|hash| !self.cases.is_about(hash.0)).filter_map(|hash| {
             let (id, peer) = self.table.id_of(hash).zip(self.peer(knowledge, hash))?;
@@ -257,7 +262,8 @@ impl Tidings {
         }
     }
 
-    /// The key-values of these nodes above what is known of them, as far as a packet has room, and this round's service.
+    /// Packs the given nodes' key-values above the versions that the peer holds, within the packet size and this
+    /// round's budget.
     fn keys_of(&mut self, knowledge: &mut Knowledge, lacking: Vec<(NodeHash, Option<Known>)>) -> Delta {
         let most = knowledge.config.max_payload_size;
         let room =
@@ -277,7 +283,7 @@ impl Tidings {
         draw(&mut news, room, &Sizes, random);
         let mut packed = pack(&news, Budget { usual: room, single: single.max(room) }, &Sizes, random);
         if packed.len > SHORT && random.chance(1, SHORT_PART) {
-            // What was written in one step arrives in one step.
+            // Send a whole delta or none: key-values written in one step must arrive in one step.
             let whole = news.get(random.index(news.len())).and_then(|news| pack_whole(news, SHORT, &Sizes));
             let (node_deltas, len) = whole.map_or((Vec::new(), 0), |(whole, len)| (vec![whole], len));
             packed = Packed { delta: Delta { node_deltas }, len, ..packed };
@@ -289,7 +295,8 @@ impl Tidings {
         packed.delta
     }
 
-    /// Sends one who joins a piece of the table. Where too much was sent in this round, it is passed on to others.
+    /// Adds a table piece for a joining node to `message`. If this round's budget is used up, refers the node to other
+    /// members instead.
     pub(super) fn serve(&mut self, knowledge: &mut Knowledge, at: Moment, cursor: NodeHash, message: &mut Message) {
         let served = self.service.for_table(knowledge.source);
         let mut piece = PIECE.min(knowledge.config.max_payload_size / 2).min(served);
@@ -320,7 +327,7 @@ impl Tidings {
     }
 }
 
-/// A range with as many of these nodes as fit: it ends before the first that does not.
+/// Returns a range with as many of `nodes` as fit in `room`. It ends before the first node that does not fit.
 fn fitting(nodes: &[(NodeHash, Entry)], from: NodeHash, to: NodeHash, room: usize) -> Range {
     let mut range = Range { from, to, entries: Vec::new() };
     let mut len = RANGE_LEN;
@@ -335,12 +342,12 @@ fn fitting(nodes: &[(NodeHash, Entry)], from: NodeHash, to: NodeHash, room: usiz
     range
 }
 
-/// What the sender of an entry has of the node's key-values.
+/// Returns the versions of a node's key-values that the entry's sender holds.
 fn known_of(entry: &Entry) -> Known {
     Known { complete_version: entry.max_version, last_gc_version: entry.last_gc_version }
 }
 
-/// The bytes of a range.
+/// Returns the encoded size of a range.
 pub(super) fn range_len(range: &Range) -> usize {
     RANGE_LEN + range.entries.iter().map(entry_len).sum::<usize>()
 }

@@ -1,9 +1,11 @@
-//! Finds a killed process sooner than a silent host: its system closes its connections, and refuses new ones.
+//! Detects a killed process sooner than a silent host: the operating system closes its connections and refuses new
+//! ones.
 //!
-//! A firewall or a proxy can do the same for a member that lives. But that member still calls its *watcher* in each round:
-//! the next member in the order of hashes, which keeps a connection to it. So only the watcher may hurry, and only once for
-//! each connection that ends. It accuses the member when several nodes are refused, and declares it dead when its call stays
-//! out. Other nodes follow that verdict: *witnesses* if their own dial was refused, *bystanders* after the time to refute.
+//! A firewall or a proxy can do the same for a live member. But that member still calls its *watcher* in each round:
+//! the next member in hash order, which keeps a connection to it. So only the watcher may start an early verdict, and
+//! only once for each connection that ends. The watcher accuses the member when several nodes are refused, and declares
+//! it dead if no call arrives. Other nodes follow that verdict: *witnesses* if their own dial was refused, *bystanders*
+//! after the time to refute.
 //!
 //! All of this only brings forward what [`Cases`](crate::suspicion::Cases) would do by silence alone.
 
@@ -23,19 +25,19 @@ use super::round::NEVER;
 use super::rumours::Topic;
 use super::{Dial, Tidings};
 
-/// So many other nodes have to be refused before the watcher accuses, or all that answer.
+/// The number of other nodes that must be refused before the watcher accuses. If fewer answer, all of them must be.
 const CONFIRMATIONS: usize = 4;
 
-/// About so many nodes dial an accused member, whatever the size of the cluster.
+/// The approximate number of nodes that dial an accused member, whatever the size of the cluster.
 const WITNESSES: usize = 100;
 
-/// A member calls the first one behind it that it can dial, which is nearly always among so many.
+/// A member calls its first reachable successor in hash order, which is nearly always among this many.
 const CALLED: usize = 3;
 
-/// If more members than this do not answer, their cases need all probes.
+/// If more members than this do not answer, their cases need the whole probe budget.
 const FEW: usize = 8;
 
-/// What this node does about members whose ports refuse connections.
+/// The state of early verdicts on members whose ports refuse connections.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Refusals {
@@ -45,13 +47,13 @@ pub(super) struct Refusals {
     verdicts: Timers<NodeHash>,
 }
 
-/// The connection to the watched member has ended.
+/// The end of the connection to the watched member.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 struct Hangup {
     member: NodeHash,
     at: Instant,
-    /// The other nodes that were refused since.
+    /// The other nodes that the member has refused since.
     confirmed_by: BTreeSet<NodeHash>,
 }
 
@@ -59,7 +61,7 @@ struct Hangup {
 #[derive(Clone, Copy, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 enum Role {
-    /// A dial that is refused from `due` on is the verdict. A process that is back by then has restarted, not died.
+    /// A refused dial from `due` on decides the verdict. A process that is back by then has restarted, not died.
     Watcher {
         due: Instant,
     },
@@ -76,7 +78,7 @@ impl Refusals {
         self.verdicts.next()
     }
 
-    /// Whether a suspicion or a verdict is to reach all members at once.
+    /// Returns whether an accusation or an early verdict has to reach all members at once.
     pub(super) fn is_urgent(&self) -> bool {
         !self.roles.is_empty()
     }
@@ -89,7 +91,7 @@ impl Refusals {
         });
     }
 
-    /// No accusation stands against a member.
+    /// Drops the early verdict on a member that is no longer accused.
     pub(super) fn forget(&mut self, member: NodeHash) {
         if let Some(Role::Watcher { .. }) = self.roles.remove(&member) {
             self.hangup.take_if(|hangup| hangup.member == member);
@@ -97,12 +99,14 @@ impl Refusals {
         self.verdicts.cancel(&member);
     }
 
-    /// A member has called. Right after the end of its connection, that may be its last word.
+    /// Handles a call from a member, which cancels its hangup. A call right after the hangup does not, because it may
+    /// be the member's last message.
     pub(super) fn called(&mut self, now: Instant, by: NodeHash) {
         self.hangup.take_if(|hangup| hangup.member == by && now > hangup.at + BATCH);
     }
 
-    /// Another node has dialled this one to say that a member refused it then. So that member could call here, too.
+    /// Records that `member` refused a probe that `by` sent at `sent`. `by` dialled this node to report it, so a live
+    /// `member` could call this node too.
     pub(super) fn confirm(&mut self, member: NodeHash, by: NodeHash, sent: Instant) {
         if let Some(hangup) = self.hangup.as_mut().filter(|hangup| hangup.member == member && sent >= hangup.at)
             && hangup.confirmed_by.len() < CONFIRMATIONS
@@ -113,38 +117,38 @@ impl Refusals {
 }
 
 impl Tidings {
-    /// The connection that was kept to a member has ended.
+    /// Handles the end of the connection that was kept to a member.
     pub(crate) fn hung_up(&mut self, knowledge: &mut Knowledge, at: Moment, member: NodeHash) {
         self.refusals.hangup = Some(Hangup { member, at: at.now, confirmed_by: BTreeSet::new() });
         self.open_case(knowledge, at, member, at.now, false);
     }
 
-    /// The end of the connection to a member, if that was a moment ago, and the member has not been seen since.
+    /// Returns the hangup of a member if it is recent and the member has not been seen since.
     fn hangup(&self, knowledge: &Knowledge, at: Moment, member: NodeHash) -> Option<&Hangup> {
         let hangup = self.refusals.hangup.as_ref().filter(|hangup| hangup.member == member)?;
         let is_silent = self.peer(knowledge, member)?.pulse.last_seen() <= LastSeen::at(hangup.at);
         (is_silent && at.now < hangup.at + knowledge.config.detection.suspicion_time).then_some(hangup)
     }
 
-    /// Whether a member has refused this node's last dial, and that is to count.
+    /// Returns whether a member refused this node's last dial, and refusals count as evidence.
     pub(super) fn is_refused_by(&self, knowledge: &Knowledge, member: NodeHash) -> bool {
         knowledge.detects_refusals && self.peer(knowledge, member).and_then(Peer::refused_at).is_some()
     }
 
-    /// A member's port has refused what this node sent then.
+    /// Handles a member's refusal of a dial that started at `sent`.
     pub(super) fn refused(&mut self, knowledge: &mut Knowledge, at: Moment, member: NodeHash, sent: Instant) {
         if self.hangup(knowledge, at, member).is_none() {
             return;
         }
         match self.refusals.roles.get(&member) {
             Some(Role::Watcher { due }) if sent >= *due => self.judge_early(knowledge, at, member),
-            // Its last word may have closed a case that was open before.
+            // The member's last message may have closed the earlier case.
             _ => self.open_case(knowledge, at, member, at.now, false),
         }
     }
 
-    /// Asks more nodes about a case: the watcher as many as it still needs, any other node those that the
-    /// member may call.
+    /// Asks more peers about a case. The watcher asks for the confirmations that it still needs; any other node asks
+    /// the peers that the member may call.
     pub(super) fn ask_to_confirm(&mut self, knowledge: &mut Knowledge, at: Moment, member: NodeHash) {
         if self.cases.len() > FEW {
             return;
@@ -171,19 +175,19 @@ impl Tidings {
         }
     }
 
-    /// When the watcher's verdict on a member is due, if it has enough refusals to accuse it.
+    /// Returns when the watcher's verdict on a member is due, or `None` if it has too few refusals to accuse.
     pub(super) fn early_verdict_at(&self, knowledge: &Knowledge, at: Moment, member: NodeHash) -> Option<Instant> {
         let (hangup, peer) = self.hangup(knowledge, at, member).zip(self.peer(knowledge, member))?;
         let others = self.table.live().saturating_sub(1 + self.cases.len());
         let is_confirmed = hangup.confirmed_by.len() >= others.clamp(usize::from(self.table.live() > 2), CONFIRMATIONS);
         let (round, usual) = (round_of(knowledge, peer), knowledge.config.detection.suspicion_time);
         let silence = time_to_refute(&knowledge.config).max(round * 3 / 2).max(usual * 3 / 8);
-        // Where messages get lost, its call may need several tries.
+        // On a lossy network, the member's call may need several tries.
         let due = hangup.at + silence + usual.mul_f64(self.cases.failure_ratio());
         (is_confirmed && peer.refused_at() >= Some(hangup.at + BATCH)).then(|| due.max(at.now + round))
     }
 
-    /// This node has accused the member that it watches.
+    /// Starts the wait for a call from the watched member, which this node has just accused.
     pub(super) fn await_call(&mut self, member: NodeHash, due: Instant) {
         if self.cases.is_suspected(member.0) {
             self.refusals.roles.insert(member, Role::Watcher { due });
@@ -191,7 +195,7 @@ impl Tidings {
         }
     }
 
-    /// Another node says that a member's port refuses connections.
+    /// Handles a peer's report that a member's port refuses connections.
     pub(super) fn hear_of_refusal(
         &mut self,
         knowledge: &mut Knowledge,
@@ -200,7 +204,7 @@ impl Tidings {
         status: Status,
     ) {
         if let Status::Live { .. } = status {
-            // The member calls that node, which will miss it.
+            // The member is unreachable but calls the sender, which will notice if the calls stop.
             if self.cases.unanswered(member.0) > 0
                 && self.hangup(knowledge, at, member).is_none()
                 && !self.one_way.is_vain(member)
@@ -248,7 +252,7 @@ impl Tidings {
     }
 
     fn judge_early(&mut self, knowledge: &mut Knowledge, at: Moment, member: NodeHash) {
-        // Whoever claims its name may be the same process at another port.
+        // A challenger for the member's name may be the same process at another port.
         let is_unclaimed = self.peer(knowledge, member).is_some_and(|peer| peer.challenger().is_none());
         if is_unclaimed
             && self.cases.may_hurry(at.now, member.0, &knowledge.config)
@@ -261,8 +265,8 @@ impl Tidings {
         }
     }
 
-    /// Of the members that a message accuses or reports on, those whose ports refuse connections. Of the live ones,
-    /// those that cannot be dialled and whose calls this node awaits.
+    /// Returns the members to flag as refusing in a message: accused or probed members whose ports refuse connections,
+    /// and live members that are unreachable and whose calls this node awaits.
     pub(super) fn refusing(&self, knowledge: &Knowledge, message: &Message) -> Vec<NodeHash> {
         let peer = |member: &NodeHash| self.peer(knowledge, *member);
         let hash = |node: &Named| match node {
@@ -271,7 +275,7 @@ impl Tidings {
         };
         let failed = message.report.filter(|report| matches!(report.outcome, ProbeOutcome::Failed { .. }));
         let probed = failed.map(|report| report.target).filter(|of| peer(of).and_then(Peer::refused_at).is_some());
-        // Beside an entry of the same node, it would be read as a word about that entry.
+        // If the message also has an entry for the probed member, the reader would apply the flag to that entry.
         let probed = probed.filter(|of| message.rumours.iter().all(|entry| hash(&entry.node) != *of));
         let listed = message.rumours.iter().filter_map(|entry| {
             let member = hash(&entry.node);
@@ -288,7 +292,7 @@ impl Tidings {
     }
 }
 
-/// How long a member may take from one call to the next.
+/// Returns how long a member may take from one call to the next.
 fn round_of(knowledge: &Knowledge, peer: &Peer) -> Duration {
     knowledge.config.gossip_interval.max(peer.settings().unwrap_or_default().gossip_interval())
 }

@@ -16,49 +16,51 @@ use super::one_way::Missing;
 use super::table::FADE;
 use super::{Dial, Tidings};
 
-/// A seed is tried once in so many rounds, in case the cluster has fallen apart.
+/// A seed is tried about once in this many rounds, in case the cluster has split.
 const SEED_ROUNDS: usize = 60;
 
-/// Of more nodes that say that they are at a seed's address no more are looked at.
+/// The most members to examine among those that advertise a seed's address.
 const MOST_AT_A_SEED: usize = 16;
 
-/// So many nodes are looked at in a round, whatever the number of all.
+/// The number of members that each round sweeps, whatever the size of the cluster.
 const SWEEP: usize = 8;
 
-/// A live node that cannot be dialled counts in one of so many draws of a round, for some day it can be.
+/// Unreachable live members are eligible in one of this many draws of a round, because they may become reachable.
 const SELDOM: usize = 8;
 
-/// ... and in none of those in which somebody is to be told, or asked.
+/// Excludes unreachable members from a draw. Used to pick a peer for news or for a question.
 pub(super) const NEVER: usize = 0;
 
-/// After so many exchanges in a row that nobody answered, the next one is with somebody who has answered before. Anybody can tell
-/// of thousands of members that do not exist; gossip goes on among those that do while the others are found out.
+/// After this many unanswered exchanges in a row, this node prefers members that have answered before. Any peer can
+/// report thousands of members that do not exist. Gossip must continue among the real ones while the others are
+/// detected.
 const MOST_UNANSWERED: u8 = 5;
 
-/// ... but not in a node's first rounds: a cluster that starts while many messages are lost would all turn to its seed.
+/// `MOST_UNANSWERED` does not apply in this many first rounds. If a cluster starts under heavy packet loss, all nodes
+/// would otherwise turn to the seed.
 const FIRST_ROUNDS: u8 = 60;
 
-/// So many of those who lay claim to a name are asked in a round whether they run.
+/// The most challengers that one round dials to check whether they are running.
 const MOST_ASKED: usize = 2;
 
-/// News goes to so many nodes at once, and that of a killed process to one more.
+/// The number of peers that news goes to at once. News of a killed process goes to one more.
 const NEWS_TO: usize = 3;
 
-/// If all others knew the same in so many rounds, a node is quiet.
+/// A node is quiet after this many rounds in which no peer showed a different fingerprint.
 const QUIET_ROUNDS: u8 = 3;
 
-/// For each exchange of `gossip_count` but the first, one in so many rounds of a quiet node is with a random member.
+/// A quiet node opens each of its random exchanges (`gossip_count` minus one) only once in this many rounds.
 const RANDOM_ROUNDS: usize = 5;
 
-/// ... but not in a node's first rounds, in which it measures its links.
+/// A node is never quiet in this many first rounds, in which it measures its links.
 const FIRST_FULL_ROUNDS: u8 = 20;
 
-/// So many nodes are looked at to find the next one that answers, or those that call this one.
+/// The most members to examine when searching for the next member that answers, or for this node's callers.
 const MOST_LOOKED_AT: usize = 16;
 
 impl Tidings {
-    /// Once a round: ends what is over, and opens exchanges. True: there is nobody to gossip with, so seeds are to be found
-    /// that answer.
+    /// Runs one round: expires old state and opens exchanges. Returns whether there is no peer to gossip with, in which
+    /// case the caller has to search for a seed that answers.
     pub(crate) fn round(
         &mut self,
         knowledge: &mut Knowledge,
@@ -98,8 +100,8 @@ impl Tidings {
         is_alone
     }
 
-    /// Whether this node asks the next member in each round. While many join at once, some member would be asked by one that knows
-    /// few others, again and again.
+    /// Returns whether this node calls the next member in each round. It does not while many nodes join at once: a node
+    /// that knows few members would call the same one again and again.
     pub(crate) fn is_settled(&self, knowledge: &Knowledge) -> bool {
         self.agreed >= QUIET_ROUNDS || knowledge.first_rounds >= FIRST_FULL_ROUNDS
     }
@@ -108,8 +110,8 @@ impl Tidings {
         self.agreed >= QUIET_ROUNDS && knowledge.first_rounds >= FIRST_FULL_ROUNDS
     }
 
-    /// How many exchanges this round opens. The first is with the next member, so every member is asked in every round. The
-    /// others are with random ones, so that news comes everywhere; a quiet node needs few of them.
+    /// Returns how many exchanges this round opens. The first is with the next member, so every member is asked in
+    /// every round. The others are with random members, so that news reaches all nodes; a quiet node needs few of them.
     fn exchanges_of_round(&self, knowledge: &mut Knowledge) -> usize {
         let count = knowledge.config.gossip_count;
         if !self.is_quiet(knowledge) {
@@ -119,8 +121,8 @@ impl Tidings {
         1 + random / RANDOM_ROUNDS + usize::from(knowledge.random.chance(random % RANDOM_ROUNDS, RANDOM_ROUNDS))
     }
 
-    /// A seed, if it is time to try one: about once a round in the whole cluster as long as no live node is known at the
-    /// seed's address, for two halves may have formed around two seeds; else seldom.
+    /// Returns a seed if it is time to try one. While no live member is known at the seed's address, about one node of
+    /// the cluster tries it per round, because two halves may have formed around two seeds. Otherwise tries are rare.
     fn seed_to_try(&self, knowledge: &mut Knowledge, seeds: &[Address], avoided: &[Address]) -> Option<Address> {
         let seeds: Vec<&Address> = seeds.iter().filter(|seed| !avoided.contains(seed)).collect();
         if seeds.is_empty() {
@@ -134,8 +136,9 @@ impl Tidings {
         knowledge.random.chance(1, one_in).then(|| seed.clone())
     }
 
-    /// A quiet node asks a seed that is a member like any other, so that datagrams suffice. While others join, the seed may turn
-    /// it away, which must not open a case.
+    /// Returns the purpose of an exchange with a seed. A quiet node treats a seed that is a member like any other
+    /// member, so that datagrams suffice. While other nodes join, the seed may turn this node away, which must not open
+    /// a case.
     fn purpose_at_seed(&self, knowledge: &Knowledge, seed: &Address) -> Purpose {
         let mut there = knowledge.members.at(seed).take(MOST_AT_A_SEED);
         match there.find(|(id, peer)| is_wanted(&knowledge.config, id, peer) && peer.has_proved_itself()) {
@@ -144,7 +147,7 @@ impl Tidings {
         }
     }
 
-    /// Ends lifetimes and grace periods, and looks at a few nodes.
+    /// Expires lifetimes and grace periods, and sweeps a few members.
     fn maintain(&mut self, knowledge: &mut Knowledge, at: Moment) {
         knowledge.expire_lifetimes(at);
         let mut changes = Vec::new();
@@ -167,7 +170,7 @@ impl Tidings {
             }
             let id = id.clone();
             let hash = hash_of(&knowledge.cluster_id, &id);
-            // The first question may have been lost, and the member may never call here.
+            // The first probe may have been lost, and the member may never call this node.
             if peer.is_to_confirm_farewell(&knowledge.config) {
                 self.probe_once(knowledge, at, hash, &id);
             }
@@ -177,17 +180,18 @@ impl Tidings {
         }
     }
 
-    /// This node may not, or cannot, dial that one. If it lives, it dials this one or others now and then: after a long silence
-    /// these are asked about it, and if it lasts as long again, it has ended.
+    /// Checks a member that this node may not or cannot dial. A live member dials this node or others now and then. So
+    /// after a long silence this node asks a peer about the member, and after twice that silence declares it dead.
     fn look_after_unreachable(&mut self, knowledge: &mut Knowledge, at: Moment, id: &NodeId) {
-        // Each member dials each other one in so many rounds on average, and hardly ever waits for so many times as long.
+        // The silence limit, as a multiple of the mean time between two calls from one member. Chance hardly ever
+        // causes a gap that long.
         const TIMES: usize = 10;
         let Some(peer) = knowledge.members.get(id).filter(|peer| peer.liveness() == Liveness::Live) else { return };
         let silence = peer.silence(at.now);
         let rounds = (knowledge.members.len() * TIMES * RANDOM_ROUNDS).div_ceil(knowledge.config.gossip_count);
         let longest = knowledge.config.gossip_interval.saturating_mul(u32::try_from(rounds).unwrap_or(u32::MAX));
         let longest = longest.max(knowledge.config.max_interval() * 2);
-        // Others may have told of it only just now, and of few other members so far.
+        // This node may have only just learned of the member, and may know few other members so far.
         let is_known_for_long = at.active > peer.pulse.first_heard() + longest;
         if silence > longest * 2 && is_known_for_long && !self.cases.is_before_pause(at.now - longest * 2) {
             self.declare_dead(knowledge, at, id);
@@ -197,7 +201,7 @@ impl Tidings {
         }
     }
 
-    /// Members that may not be dialled, and called here, do so no more.
+    /// Handles unreachable members that have stopped calling this node.
     fn look_for_missing(&mut self, knowledge: &mut Knowledge, at: Moment) {
         let interval = knowledge.config.gossip_interval;
         let expected = if self.is_settled(knowledge) { self.expected_callers(knowledge) } else { Vec::new() };
@@ -206,7 +210,7 @@ impl Tidings {
             let peer = self.peer(knowledge, hash);
             let Some(peer) = peer.filter(|peer| peer.liveness() == Liveness::Live) else { continue };
             let seen = peer.pulse.last_seen();
-            // It called others until its end, but not for whole rounds without calling here.
+            // A member that ended may have called others last, but not for whole rounds without calling this node.
             if seen > LastSeen::at(called_at + interval * 2) {
                 self.one_way.excuse(at.now, hash);
             } else if is_long {
@@ -218,8 +222,9 @@ impl Tidings {
         }
     }
 
-    /// The live members that call this node every round, and whose end it would not notice by calling them: the one before it in
-    /// the order of hashes, unless that has answered, and those before it as long as nobody in between can be dialled.
+    /// Returns the live members that should call this node every round, and whose end it would not notice by dialling
+    /// them. These are its predecessor in hash order, unless that member has answered, and earlier members as long as
+    /// all members in between are unreachable.
     fn expected_callers(&self, knowledge: &Knowledge) -> Vec<NodeHash> {
         let mut expected = Vec::new();
         for (hash, id) in self.table.some_before(self.own, MOST_LOOKED_AT).take_while(|(hash, _)| *hash != self.own) {
@@ -237,8 +242,8 @@ impl Tidings {
         expected
     }
 
-    /// The first member behind a node in the order of hashes that answers, or one behind that. The node calls the first that
-    /// answers it, and that may be another one.
+    /// Returns the first member after `of` in hash order that answers this node, skipping `skipped` such members. `of`
+    /// calls the first member that answers its own dials, which may be a different one.
     pub(super) fn next_behind(&self, knowledge: &Knowledge, of: NodeHash, skipped: usize) -> Option<Drawn> {
         let mut answering = self.table.some_behind(of, MOST_LOOKED_AT).filter(|(hash, id)| {
             let is_other = ![self.own, of].contains(hash) && !self.one_way.is_vain(*hash);
@@ -248,20 +253,21 @@ impl Tidings {
         answering.nth(skipped).map(|(hash, id)| (hash, id.clone()))
     }
 
-    /// The member that this node calls in each round, and that keeps a connection to it.
+    /// Returns this node's watcher: the member that it calls in each round, and that keeps a connection to it.
     pub(crate) fn watcher(&self, knowledge: &Knowledge) -> Option<NodeId> {
         self.next_behind(knowledge, self.own, 0).filter(|_| knowledge.detects_refusals).map(|(_, id)| id)
     }
 
-    /// The member whose watcher this node is.
+    /// Returns the member that this node watches.
     pub(crate) fn watched(&self, knowledge: &Knowledge) -> Option<Drawn> {
         let mut before = self.table.some_before(self.own, MOST_LOOKED_AT).take_while(|_| knowledge.detects_refusals);
         let is_live = |id| knowledge.members.get(id).is_some_and(|peer| is_wanted(&knowledge.config, id, peer));
         before.find(|(_, id)| is_live(id)).map(|(hash, id)| (hash, id.clone()))
     }
 
-    /// Opens `count` exchanges: with the next member, and with random ones. Random draws alone would miss one member in twenty;
-    /// this way every member is some node's first choice. `one_in`: as in `draw_live`. False: there is nobody to dial.
+    /// Opens `count` exchanges: one with the next member, the rest with random members. Random draws alone would miss
+    /// one member in twenty; this way every member is some node's first choice. See `draw_live` for `one_in`. Returns
+    /// whether there was any member to dial.
     fn dial_next_and_random(
         &mut self,
         knowledge: &mut Knowledge,
@@ -280,7 +286,7 @@ impl Tidings {
         !drawn.is_empty()
     }
 
-    /// Does what is due between rounds.
+    /// Runs the work that is due between rounds.
     pub(crate) fn wake(&mut self, knowledge: &mut Knowledge, at: Moment) {
         self.probe(knowledge, at);
         self.judge(knowledge, at);
@@ -296,7 +302,8 @@ impl Tidings {
         }
     }
 
-    /// Now and then, the member right behind this node if it cannot be dialled: once it can, it is to be asked in each round.
+    /// Occasionally dials the next member in hash order if it is unreachable. Once it answers, it has to be asked in
+    /// each round again.
     fn try_next_vain(&mut self, knowledge: &mut Knowledge) {
         if self.one_way.vain().next().is_none() || !knowledge.random.chance(1, SELDOM) {
             return;
@@ -306,7 +313,7 @@ impl Tidings {
         self.dials.extend(vain.map(|(hash, id)| Dial::to(id, Purpose::Round(hash))));
     }
 
-    /// One of the dead, in case it is back: the more of them there are, the more often.
+    /// Occasionally dials a dead member in case it is back. The more dead members there are, the more often.
     fn try_dead(&mut self, knowledge: &mut Knowledge) {
         let dead: Vec<NodeHash> = self.cases.dead().map(NodeHash).collect();
         if dead.is_empty() || !knowledge.random.chance(4 * dead.len(), self.table.live().max(1)) {
@@ -318,21 +325,21 @@ impl Tidings {
         }
     }
 
-    /// Whether so few answer that most members may be inventions.
+    /// Returns whether so few exchanges are answered that most members may be invented.
     fn is_misled(&self, knowledge: &Knowledge) -> bool {
         self.unanswered >= MOST_UNANSWERED && knowledge.first_rounds > FIRST_ROUNDS
     }
 
-    /// A random live node that is none of these. Whom nobody seems to be able to dial counts in one of `one_in` draws; 0: in
-    /// none.
+    /// Returns a random live member that is not in `but`. Unreachable members are eligible in one of `one_in` draws, or
+    /// never if `one_in` is 0.
     pub(super) fn draw_live(&self, knowledge: &mut Knowledge, but: &[NodeHash], one_in: usize) -> Option<Drawn> {
         let proved = self.is_misled(knowledge).then(|| self.draw(knowledge, but, one_in, true));
         proved.flatten().or_else(|| self.draw(knowledge, but, one_in, false))
     }
 
-    /// `is_proved`: only one who has answered before.
+    /// Draws a member for `draw_live`. With `is_proved`, only members that have answered before are eligible.
     fn draw(&self, knowledge: &mut Knowledge, but: &[NodeHash], one_in: usize, is_proved: bool) -> Option<Drawn> {
-        // Nearly all are live nearly always, so the first draw is good.
+        // Nearly all members are usually live, so the first draw usually succeeds.
         const DRAWS: usize = 24;
         let cluster_id = knowledge.cluster_id.clone();
         let len = knowledge.members.len();
@@ -360,7 +367,7 @@ impl Tidings {
     }
 }
 
-/// Whether a node is one to gossip with.
+/// Returns whether a member is eligible as a gossip peer.
 pub(super) fn is_wanted(config: &Config, id: &NodeId, peer: &Peer) -> bool {
     let speaks_this = peer.run().is_some();
     speaks_this

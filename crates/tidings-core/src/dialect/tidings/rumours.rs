@@ -7,11 +7,12 @@ use core::time::Duration;
 use crate::time::Instant;
 use crate::wire::tidings::NodeHash;
 
-/// More news at once than this nobody passes on: what was told most gives way, and is found by its fingerprint.
+/// The most rumours in the queue. When it is full, the most told one is dropped; fingerprint comparison still finds
+/// that change.
 const MAX_RUMOURS: usize = 2_048;
 
-/// So much news that was passed on often enough is kept, for so long. A node whose fingerprint differs has probably missed some
-/// of it.
+/// How many fully spread rumours are kept, and for how long. A peer whose fingerprint differs has probably missed some
+/// of them.
 const MOST_RECENT: usize = 64;
 const RECENT: Duration = Duration::from_secs(60);
 
@@ -32,25 +33,25 @@ pub(super) enum Topic {
 pub(super) struct Rumour {
     /// How often it has been told.
     transmits: u32,
-    /// The node itself is news, not its key-values alone.
+    /// Whether the node's entry is news, and not only its key-values.
     pub(super) is_entry: bool,
-    /// Whoever is told may not know the node at all.
+    /// Whether the entry carries the full id, because readers may not know the node.
     pub(super) is_in_full: bool,
-    /// It is nothing without its age, and so it is told only where that is known exactly.
+    /// Whether the news depends on an exact age. Such news is sent only in messages whose transit time is known.
     pub(super) is_aged: bool,
     /// The key-values above this version are news.
     pub(super) keys_from: Option<u64>,
 }
 
-/// The news on its way, the least told first.
+/// The queue of rumours, least told first.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Rumours {
     of: BTreeMap<NodeHash, Rumour>,
     order: BTreeSet<(u32, NodeHash)>,
-    /// How many of them are nothing without their age.
+    /// The number of queued rumours with `is_aged`.
     aged: usize,
-    /// What was passed on often enough, and when it was: the latest first.
+    /// The fully spread rumours and when each was retired, latest first.
     recent: VecDeque<(Instant, NodeHash, Rumour)>,
 }
 
@@ -78,7 +79,7 @@ impl Rumours {
         self.put(hash, rumour);
     }
 
-    /// A node's entry is news.
+    /// Queues a node's entry as news.
     pub(super) fn add(&mut self, hash: NodeHash, topic: Topic) {
         self.begin(hash, |rumour| {
             rumour.is_entry = true;
@@ -87,23 +88,24 @@ impl Rumours {
         });
     }
 
-    /// A node's key-values above this version are news.
+    /// Queues a node's key-values above version `from` as news.
     pub(super) fn add_keys(&mut self, hash: NodeHash, from: u64) {
         self.begin(hash, |rumour| rumour.keys_from = Some(rumour.keys_from.map_or(from, |before| before.min(from))));
     }
 
-    /// The news, the least told first.
+    /// Returns the queued rumours, least told first.
     pub(super) fn iter(&self) -> impl Iterator<Item = (NodeHash, Rumour)> {
         self.order.iter().filter_map(|(_, hash)| Some((*hash, *self.of.get(hash)?)))
     }
 
-    /// What was passed on often enough a moment ago, the latest first.
+    /// Returns the recently retired rumours, latest first.
     pub(super) fn recent(&self, now: Instant) -> impl Iterator<Item = (NodeHash, Rumour)> {
         let recent = self.recent.iter().take_while(move |(at, ..)| *at + RECENT > now);
         recent.map(|(_, hash, rumour)| (*hash, *rumour))
     }
 
-    /// Counts that news was told so many `times` more. After `most` times it is only recent.
+    /// Counts `times` more transmissions of a rumour. At `most`, the rumour leaves the queue, and is kept as recent
+    /// unless it depends on an age.
     pub(super) fn count(&mut self, now: Instant, hash: NodeHash, times: u32, most: u32) {
         let Some(mut rumour) = self.take(hash) else { return };
         rumour.transmits = rumour.transmits.saturating_add(times);
@@ -116,8 +118,8 @@ impl Rumours {
         }
     }
 
-    /// Another node's fingerprint is the same, so all news counts as told some more times. A fingerprint has no ages, so of
-    /// aged news it confirms only deaths.
+    /// Counts all rumours as told a few more times, because a peer has the same fingerprint. A fingerprint has no ages,
+    /// so among aged rumours it confirms only deaths.
     pub(super) fn known_elsewhere(&mut self, now: Instant, most: u32, is_dead: impl Fn(NodeHash) -> bool) {
         const TIMES: u32 = 3;
         let known = self.of.iter().filter(|(hash, rumour)| !rumour.is_aged || is_dead(**hash));
@@ -131,13 +133,13 @@ impl Rumours {
         self.take(hash);
     }
 
-    /// How much of the news is nothing without its age.
+    /// Returns how many queued rumours depend on an exact age.
     pub(super) fn aged(&self) -> usize {
         self.aged
     }
 }
 
-/// How often news is passed on by each: about the logarithm of the number of nodes, and some more.
+/// Returns how often each node passes a rumour on: the logarithm of the cluster size, plus a margin.
 pub(super) fn times(nodes: usize) -> u32 {
     nodes.max(1).ilog2() + 5
 }

@@ -1,27 +1,27 @@
-//! Limits what a node sends to those who join or are behind.
+//! Limits what this node sends to peers that are joining or behind.
 
 use alloc::collections::BTreeMap;
 
 use crate::exchange::Source;
 
-/// The bytes that are sent in one round. Half of them are for key-values alone.
+/// The byte budget of one round. Half of it is reserved for key-values.
 const A_ROUND: usize = 448 << 10;
 
-/// Where several hosts ask, one gets at most one part in so many of what the others leave. Whoever asks without end leaves
-/// enough for them.
+/// When several hosts ask, each gets at most `1 / PART_OF_A_HOST` of what the others leave. So a host that asks without
+/// end cannot starve them.
 const PART_OF_A_HOST: usize = 4;
 
-/// Up to so many hosts in a round are no crowd.
+/// The most hosts that can ask in one round without this node counting as crowded.
 const FEW: usize = 4;
 
-/// What may still be sent until the next round.
+/// The budget that remains until the next round.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Service {
     left: usize,
-    /// What each host has got. One that asked in vain has got nothing.
+    /// The bytes sent to each host. A host that asked and got nothing is listed with 0.
     taken: BTreeMap<Source, usize>,
-    /// Several hosts asked in the last round.
+    /// Whether several hosts asked in the last round.
     is_shared: bool,
 }
 
@@ -36,7 +36,7 @@ impl Service {
         *self = Service { is_shared: self.taken.len() > 1, ..Service::default() };
     }
 
-    /// The bytes of key-values that a host may still be sent.
+    /// Returns how many bytes of key-values a host may still be sent.
     pub(super) fn for_keys(&self, host: Source) -> usize {
         if !self.is_shared && self.taken.keys().all(|other| *other == host) {
             return self.left;
@@ -45,23 +45,23 @@ impl Service {
         ((self.left + taken) / PART_OF_A_HOST).saturating_sub(taken)
     }
 
-    /// The bytes of tables that a host may still be sent.
+    /// Returns how many bytes of table pieces a host may still be sent.
     pub(super) fn for_table(&self, host: Source) -> usize {
         self.for_keys(host).min(self.left.saturating_sub(A_ROUND / 2))
     }
 
-    /// Whether so many join that this node tells no news until the next round.
+    /// Returns whether so many nodes are joining that this node leaves news out of its answers until the next round.
     pub(super) fn is_crowded(&self) -> bool {
         self.taken.len() > FEW && self.left <= A_ROUND / 2
     }
 
-    /// A host has asked for something, and was sent so many bytes.
+    /// Records that a host made a request and was sent `bytes`.
     pub(super) fn serve(&mut self, host: Source, bytes: usize) {
         *self.taken.entry(host).or_default() += bytes;
         self.tell(bytes);
     }
 
-    /// So many bytes of news were sent, which nobody had to ask for.
+    /// Charges `bytes` to the budget but to no host, as for unrequested news.
     pub(super) fn tell(&mut self, bytes: usize) {
         self.left = self.left.saturating_sub(bytes);
     }

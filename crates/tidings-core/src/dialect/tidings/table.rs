@@ -13,11 +13,11 @@ use crate::id::{NodeId, Run};
 use crate::time::Instant;
 use crate::wire::tidings::{BUCKETS, Mixer, NodeHash};
 
-/// A node that is dead or has left counts for so long after its last sign of life. By then everybody has heard of it;
-/// and since ages are told, it ceases to count at everybody at about the same time.
+/// How long a dead member stays in the fingerprint after its silence began. By then every node has heard of the death.
+/// Reports carry ages, so all nodes drop the member at about the same time.
 pub(super) const FADE: Duration = Duration::from_secs(25);
 
-/// What of a node is in the fingerprint.
+/// The fields of a node that go into the fingerprint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Counted {
     pub(super) run: Run,
@@ -31,11 +31,11 @@ pub(super) struct Counted {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Life {
     Live,
-    /// The member counts until then.
+    /// The member stays in the fingerprint until `fades_at`.
     Dead {
         fades_at: Instant,
     },
-    /// Only this node itself counts after its farewell.
+    /// Used only for this node itself. Other members drop out of the fingerprint when they leave.
     Left,
 }
 
@@ -43,7 +43,7 @@ pub(super) enum Life {
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 struct Row {
     id: NodeId,
-    /// 0: it does not count. Else the second lowest bit says whether it lives.
+    /// The node's part of the fingerprint, or 0 if it has none. The second lowest bit says whether the node is live.
     digest: u64,
 }
 
@@ -53,25 +53,26 @@ impl Row {
     }
 }
 
-/// The live ones among the first of these rows. Where each start has a new name, most rows are of nodes that have ended.
+/// Returns the live nodes among the first `MOST_ROWS` rows. If each start uses a new name, most rows belong to nodes
+/// that have ended.
 fn live<'a>(rows: impl Iterator<Item = (&'a NodeHash, &'a Row)>) -> impl Iterator<Item = (NodeHash, &'a NodeId)> {
     const MOST_ROWS: usize = 2_048;
     rows.take(MOST_ROWS).filter(|(_, row)| row.is_live()).map(|(hash, row)| (*hash, &row.id))
 }
 
-/// Set in the digest of what counts: 0 stands for what does not.
+/// A bit that is set in the digest of every counted node, so that 0 can mean "not counted".
 const COUNTS: u64 = 1;
 
-/// Set in the digest of a node that lives, and of no other.
+/// A bit that is set in the digests of live nodes only.
 const LIVE: u64 = 2;
 
-/// The table as it is told.
+/// The table that this node shows to peers.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Table {
     rows: BTreeMap<NodeHash, Row>,
     sums: Vec<u64>,
-    /// The sum of those.
+    /// The sum of `sums`.
     total: u64,
     fading: BTreeSet<(Instant, NodeHash)>,
     live: usize,
@@ -84,11 +85,11 @@ impl Default for Table {
 }
 
 impl Table {
-    /// Takes note of what a node counts for from now on; `None`: nothing, but it is still known by its hash.
+    /// Sets a node's part of the fingerprint. With `None`, the node does not count but can still be looked up by hash.
     pub(super) fn put(&mut self, hash: NodeHash, id: &NodeId, counted: Option<Counted>) {
         let digest = counted.map_or(0, |counted| digest_of(hash, counted));
         let row = self.rows.entry(hash).or_insert_with(|| Row { id: id.clone(), digest: 0 });
-        // Two ids of one hash: the first one keeps it.
+        // On a hash collision, the first id keeps the row.
         if row.id != *id {
             return;
         }
@@ -101,7 +102,7 @@ impl Table {
         }
     }
 
-    /// A node is not known any more.
+    /// Removes a node that is no longer known.
     pub(super) fn remove(&mut self, hash: NodeHash) {
         let Some(row) = self.rows.remove(&hash) else { return };
         self.live = self.live.saturating_sub(usize::from(row.is_live()));
@@ -116,7 +117,7 @@ impl Table {
         }
     }
 
-    /// The node of a hash.
+    /// Returns the id for a hash.
     pub(super) fn id_of(&self, hash: NodeHash) -> Option<&NodeId> {
         self.rows.get(&hash).map(|row| &row.id)
     }
@@ -125,58 +126,58 @@ impl Table {
         self.rows.values().map(|row| &row.id)
     }
 
-    /// Whether a node counts for just this.
+    /// Returns whether a node's row matches `counted`.
     pub(super) fn has(&self, hash: NodeHash, counted: Option<Counted>) -> bool {
         self.rows.get(&hash).is_some_and(|row| row.digest == counted.map_or(0, |counted| digest_of(hash, counted)))
     }
 
-    /// Whether this node counts as live.
+    /// Returns whether the node with this hash counts as live.
     pub(super) fn is_live(&self, hash: NodeHash) -> bool {
         self.rows.get(&hash).is_some_and(Row::is_live)
     }
 
-    /// The nodes that count from this hash to that one.
+    /// Returns the counted nodes with hashes in `from..=to`.
     pub(super) fn counted(&self, from: NodeHash, to: NodeHash) -> impl Iterator<Item = (NodeHash, &NodeId)> {
         let rows = (from <= to).then(|| self.rows.range(from..=to));
         rows.into_iter().flatten().filter(|(_, row)| row.digest != 0).map(|(hash, row)| (*hash, &row.id))
     }
 
-    /// Some live nodes behind this hash, and round again from the lowest one, to be looked at.
+    /// Returns up to `count` live nodes after `hash` in hash order, wrapping around at the end.
     pub(super) fn some_behind(&self, hash: NodeHash, count: usize) -> impl Iterator<Item = (NodeHash, &NodeId)> {
         let behind = self.rows.range(hash..).filter(move |(other, _)| **other != hash);
         live(behind.chain(self.rows.range(..=hash))).take(count)
     }
 
-    /// The same before it, the next one first.
+    /// Returns up to `count` live nodes before `hash`, nearest first, wrapping around at the start.
     pub(super) fn some_before(&self, hash: NodeHash, count: usize) -> impl Iterator<Item = (NodeHash, &NodeId)> {
         let before = self.rows.range(..hash).rev();
         live(before.chain(self.rows.range(hash..).rev())).take(count)
     }
 
-    /// How many live nodes count, this one too.
+    /// Returns the number of live nodes, including this node.
     pub(super) fn live(&self) -> usize {
         self.live
     }
 
-    /// The sums of all buckets in one.
+    /// Returns the hash over the sums of all buckets.
     pub(super) fn fingerprint(&self) -> u64 {
         let mut mixer = Mixer::default();
         mixer.number(self.total);
         mixer.finish()
     }
 
-    /// The sums of the buckets, as they are told.
+    /// Returns the bucket sums in their wire form.
     pub(super) fn sums(&self) -> Vec<u32> {
         self.sums.iter().map(|sum| short(*sum)).collect()
     }
 
-    /// The buckets whose sums are not these.
+    /// Returns the buckets whose sums differ from `sums`.
     pub(super) fn differing(&self, sums: &[u32]) -> Vec<usize> {
         let differ = |bucket: &usize| self.sums.get(*bucket).map(|sum| short(*sum)) != sums.get(*bucket).copied();
         (0..BUCKETS).filter(differ).collect()
     }
 
-    /// The next node that may have ceased to count.
+    /// Removes and returns the next dead member that may be due to drop out of the fingerprint.
     pub(super) fn next_faded(&mut self, now: Instant) -> Option<NodeId> {
         while let Some((at, hash)) = self.fading.first().copied().filter(|(at, _)| *at <= now) {
             self.fading.remove(&(at, hash));
@@ -192,7 +193,7 @@ impl Table {
     }
 }
 
-/// A sum as it is told: four bytes of it.
+/// Folds a sum into the four bytes that are sent.
 #[allow(clippy::cast_possible_truncation, reason = "that is the rule")]
 fn short(sum: u64) -> u32 {
     (sum ^ sum >> 32) as u32

@@ -4,48 +4,48 @@ use core::time::Duration;
 
 use crate::time::Instant;
 
-/// News that comes shortly after other news is passed on together with it.
+/// The delay before news is passed on, so that news that follows shortly can go with it.
 const SOON: Duration = Duration::from_millis(50);
 
-/// Between two times that news is passed on.
+/// The minimum time between two sends of news.
 const PAUSE: Duration = Duration::from_millis(150);
 
-/// A node that tells more than this has to wait.
+/// The burst allowance and the drain rate of the bucket. A node that sends more news has to wait.
 const BURST: Duration = Duration::from_millis(90);
 const BYTES_PER_MS: u64 = 10;
 
-/// ... but not for longer than this: a seed answers thousands at once, and has news of its own to pass on.
+/// The cap on that wait: a seed answers thousands of nodes at once, and still has its own news to pass on.
 const LONGEST: Duration = Duration::from_secs(2);
 
-/// A leaky bucket for the bytes of news in all messages, answers too. When half of the nodes vanish at once, everybody
-/// has a lot to tell to everybody.
+/// A leaky bucket for the bytes of news in all messages, including answers. When half of the nodes vanish at once,
+/// every node has much news for every other.
 #[derive(Clone, Copy, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Throttle {
-    /// There is news to pass on, from then on.
+    /// The earliest time to send the pending news, if there is any.
     wanted_at: Option<Instant>,
     told_at: Instant,
-    /// The bucket is empty then.
+    /// When the bucket will be empty.
     drained_at: Instant,
 }
 
 impl Throttle {
-    /// There is news to pass on.
+    /// Schedules a send of news, unless one is pending.
     pub(super) fn hurry(&mut self, now: Instant) {
         self.wanted_at.get_or_insert(now + SOON);
     }
 
-    /// When news is to be passed on.
+    /// Returns when the pending news is due.
     pub(super) fn due(&self) -> Option<Instant> {
         Some(self.wanted_at?.max(self.told_at + PAUSE).max(self.drained_at - BURST))
     }
 
-    /// News is being passed on.
+    /// Records that news is being sent now.
     pub(super) fn told(&mut self, now: Instant) {
         (self.wanted_at, self.told_at) = (None, now);
     }
 
-    /// A message has so many bytes of news.
+    /// Adds a message's `bytes` of news to the bucket.
     pub(super) fn spend(&mut self, now: Instant, bytes: usize) {
         let micros = u64::try_from(bytes).unwrap_or(u64::MAX).saturating_mul(1_000) / BYTES_PER_MS;
         self.drained_at = (self.drained_at.max(now) + Duration::from_micros(micros)).min(now + LONGEST);

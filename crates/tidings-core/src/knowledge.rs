@@ -28,24 +28,24 @@ use claims::Claims;
 pub(crate) struct Knowledge {
     pub(crate) config: Config,
     pub(crate) cluster_id: Arc<str>,
-    /// What it tells others of its config.
+    /// The part of its config that this node tells others.
     pub(crate) settings: Settings,
-    /// Which process this is.
+    /// This process's run number.
     pub(crate) run: Run,
     pub(crate) own: OwnState,
     pub(crate) members: Members,
-    /// Keeps peers from choosing what collides.
+    /// The hash seed, which keeps peers from choosing values that collide.
     pub(crate) hash_seed: u64,
-    /// Where what is heard now comes from.
+    /// The host that the current message came from.
     pub(crate) source: Source,
-    /// Who says it, once that is known.
+    /// The sender of the current message, once known.
     pub(crate) speaker: Option<NodeId>,
     pub(crate) events: EventQueue,
-    /// How many rounds it has had, up to some.
+    /// The number of rounds so far, saturating at 255.
     pub(crate) first_rounds: u8,
     /// See [`Node::detect_refusals`](crate::Node::detect_refusals).
     pub(crate) detects_refusals: bool,
-    /// They decide nothing, so a checkpoint goes without.
+    /// Counters. They affect no decision, so checkpoints omit them.
     #[cfg_attr(feature = "record", serde(skip))]
     pub(crate) stats: Stats,
     pub(crate) confirmation: Confirmation,
@@ -54,9 +54,9 @@ pub(crate) struct Knowledge {
     pub(crate) coverage: DigestCoverage,
     /// Which dialect the cluster speaks.
     pub(crate) agreement: Agreement,
-    /// What users send to each other.
+    /// Application messages between members.
     pub(crate) messages: Messages,
-    /// What peers claimed to hold of its own key-values.
+    /// The outcome of peers' claims about this node's own key-values.
     pub(crate) claims: Claims,
 }
 
@@ -89,7 +89,7 @@ impl Knowledge {
         }
     }
 
-    /// The members beside what a change of them needs.
+    /// Returns the members, and the context needed to change them.
     pub(crate) fn members(&mut self, at: Moment) -> (&mut Members, Env<'_>) {
         let detector = self.detector();
         let Knowledge { members, config, events, stats, source, speaker, .. } = self;
@@ -97,7 +97,7 @@ impl Knowledge {
         (members, Env { now: at.now, active: at.active, detector, source, speaker, config, events, stats })
     }
 
-    /// What the others' silence is held against now.
+    /// Returns the failure detector's current parameters, adjusted for local health and digest coverage.
     pub(crate) fn detector(&self) -> Detector {
         Detector::new(&self.config, self.health.failure_ratio()).with_coverage(self.coverage.share())
     }
@@ -115,31 +115,31 @@ impl Knowledge {
         env.emit_changes(&node, changes);
     }
 
-    /// The name that the certificate at a peer's address has to hold. Whoever was there may have gone for good, and its
-    /// certificate with it: a name that nobody there shows would keep out its successor. So it is not always demanded.
+    /// Returns the name to demand of the certificate at a peer's address. If the peer is not live, its name is demanded
+    /// only half of the time: it may be gone for good, and its name would lock out a successor at that address.
     pub(crate) fn demanded(&mut self, tls_name: Option<String>, is_live: bool) -> Option<String> {
         tls_name.filter(|_| is_live || self.random.chance(1, 2))
     }
 
-    /// Another node has this node's key-values up to this version.
+    /// Records that a peer has this node's key-values up to `version`.
     pub(crate) fn own_is_confirmed(&mut self, at: Moment, version: u64) {
         self.confirmation.heard(at.now, version, &mut self.stats);
     }
 
-    /// Deletes the own keys whose lifetime is over.
+    /// Deletes this node's keys whose lifetime is over.
     pub(crate) fn expire_lifetimes(&mut self, at: Moment) {
         let mut changes = Vec::new();
         self.own.expire_lifetimes(at.now, &mut changes);
         self.emit_own_changes(at, changes);
     }
 
-    /// Between rounds: looks at the nodes whose silence is too long by now.
+    /// Refreshes the members that time out between rounds.
     pub(crate) fn refresh_due(&mut self, at: Moment) {
         let (members, mut env) = self.members(at);
         members.refresh_due(&mut env);
     }
 
-    /// Takes in what a peer says of the key-values of one other node. True: some of it is over a limit here.
+    /// Applies a peer's delta for one owner other than this node. Returns whether any of it exceeded a local limit.
     pub(crate) fn apply_claim(
         &mut self,
         at: Moment,
@@ -161,7 +161,8 @@ impl Knowledge {
             self.stats.versions_refused += 1;
             return false;
         }
-        // Who may have holes tells of nothing that it has not shown before: else the owner would never hear of a lie.
+        // If the sender is not proved and its delta may have holes, accept only versions that were reported before.
+        // Otherwise the owner would never hear of a forged one.
         let may_lie = claim.complete_to.is_none() && !word.is_proved();
         let shown = if may_lie { peer.heard_version } else { u64::MAX };
         let key_values = &key_values[..key_values.partition_point(|update| update.version <= shown)];

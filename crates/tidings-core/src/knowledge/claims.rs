@@ -9,29 +9,30 @@ use crate::limits::{FARTHEST_CLAIM, OWN_VERSIONS_STEP};
 use crate::members::Report;
 use crate::time::{Instant, Moment};
 
-/// How much further than the peer that is heard first another peer may be about an earlier run of this node. Were the
-/// versions of this run among those of the earlier one, that other peer would not see the difference.
+/// The margin added when moving past a claim. Another peer may know an earlier run of this node up to a higher version
+/// than the first peer heard. If this run's versions overlapped those, that peer would not notice the difference.
 pub(crate) const MOST_UNHEARD_VERSIONS: u64 = 1 << 20;
 
-/// After it has published all it has anew, a node does not do so again for so many rounds: by then everybody has heard of
-/// it, and whoever makes such claims makes the cluster send no more than that.
+/// The minimum number of rounds between two republications of all own keys. By then every member has heard of the last
+/// one, and false claims cannot make the cluster send more than that.
 const ROUNDS_BETWEEN: u32 = 4;
 
-/// What came of earlier claims.
+/// The outcome of earlier claims.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Claims {
-    /// The last one that was too high, of which the user has been told.
+    /// The last claim that was refused as too high and reported to the user.
     refused: Option<u64>,
-    /// When all own key-values were last published anew.
+    /// When this node last republished all its key-values.
     published_at: Option<Instant>,
 }
 
 impl Knowledge {
-    /// A peer says what it holds of this node's key-values. Only this node writes them; where a peer knows of more, that is
-    /// from an earlier run, a lie or corrupt, and this node moves past it, in steps that everybody believes: so what was
-    /// believed elsewhere is believed no more. `is_of_earlier_run`: the peer knows an earlier run of this node, and cannot
-    /// tell the two apart.
+    /// Handles a peer's claim of which versions of this node's key-values it holds.
+    ///
+    /// Only this node writes them, so a higher version is from an earlier run, forged or corrupt. This node then moves
+    /// past the claim, in steps that all peers believe, which supersedes the false data. `is_of_earlier_run` means that
+    /// the peer knows an earlier run of this node and cannot tell the two apart.
     pub(crate) fn own_is_held(&mut self, at: Moment, held: &Report<'_>, is_of_earlier_run: bool) {
         let state = self.own.state();
         let version = held.max_version.max(held.complete_version).max(held.last_gc_version);
@@ -48,14 +49,14 @@ impl Knowledge {
                 self.stats.republished += 1;
             }
         } else if held.last_gc_version > own_gc && self.may_publish_again(at) {
-            // Nobody has collected them in truth, unless by a Python node's clock.
+            // This node never collected that far. At most, an aiocluster node did so by its own clock.
             if self.agreement.dialect() == Dialect::Tidings {
                 self.own.keep_fading(held.last_gc_version);
             }
             let mut changes = Vec::new();
             self.own.adopt_gc(at.now, held.last_gc_version, &mut changes);
             self.emit_own_changes(at, changes);
-            // Whoever has dropped what was deleted up to there may have dropped what was not.
+            // A peer that dropped the tombstones up to that version may have dropped live keys too.
             self.own.keep_live_above_gc();
         }
     }

@@ -9,14 +9,13 @@ use foldhash::fast::FixedState;
 use crate::id::Address;
 use crate::members::positions::short;
 
-/// The peers by their addresses, with their positions among the members. Runs of one node share an address, and so may
-/// nodes behind one name. However many say that they are at one address, adding, removing and moving one takes logarithmic
-/// time.
+/// An index from addresses to member positions. Runs of one node share an address, and so may nodes behind one host
+/// name. Adding, removing and moving a peer take logarithmic time, however many claim the same address.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Addresses {
     hash_seed: u64,
-    /// By the hash of the address, which takes less memory and time than the address.
+    /// Keyed by the hash of the address, which is smaller and faster to compare than the address.
     positions: BTreeSet<(u64, u32)>,
 }
 
@@ -30,24 +29,23 @@ impl Addresses {
         FixedState::with_seed(self.hash_seed).hash_one(address)
     }
 
-    /// The peer at `position` has this address.
+    /// Adds the peer at `position` under `address`.
     pub(super) fn insert(&mut self, address: &Address, position: usize) {
         self.positions.insert((self.hash(address), short(position)));
     }
 
-    /// It has no longer.
     pub(super) fn remove(&mut self, address: &Address, position: usize) {
         self.positions.remove(&(self.hash(address), short(position)));
     }
 
-    /// The positions of the peers at this address, in order. Two addresses of one hash are possible, so the caller has to
-    /// compare.
+    /// Returns the positions of the peers at this address, in order. Hashes can collide, so the caller must compare the
+    /// addresses.
     pub(super) fn at(&self, address: &Address) -> impl Iterator<Item = usize> {
         let hash = self.hash(address);
         self.positions.range((hash, 0)..=(hash, u32::MAX)).map(|(_, position)| *position as usize)
     }
 
-    /// The positions of some of the peers, one for each address, in order.
+    /// Returns the position of one wanted peer for each address, in order.
     pub(super) fn one_of_each(&self, is_wanted: impl Fn(usize) -> bool) -> impl Iterator<Item = usize> {
         let mut last = None;
         let wanted = self.positions.iter().filter(|(_, position)| is_wanted(*position as usize));

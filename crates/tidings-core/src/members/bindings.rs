@@ -7,32 +7,32 @@ use core::time::Duration;
 use crate::id::NodeId;
 use crate::time::Instant;
 
-/// The names that were once used with a certificate, and who uses each.
+/// The names that were used with a certificate, and the owner of each.
 ///
-/// A member may speak as whatever its certificate holds, so its `tls_name` is its own; but its name it chooses. The first
-/// one that is seen to use a name keeps it: another certificate does not get at it, however high a generation it claims.
-/// That lasts until [`Node::forget`](crate::Node::forget), or until there is no room and nobody goes by the name.
+/// A certificate proves a member's `tls_name`, but the member chooses its own name. So the first certificate seen with
+/// a name keeps it, and no other can take it, however high a generation it claims. A binding lasts until
+/// [`Node::forget`](crate::Node::forget), or until the table is full and no node uses the name.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Bindings {
     of: BTreeMap<String, Binding>,
 }
 
-/// Whose a name is.
+/// The owner of a name.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Binding {
-    /// The owner, as it last spoke by its certificate.
+    /// The owner's id when it last showed its certificate.
     pub(super) owner: NodeId,
-    /// When the user was last told of another certificate under the name.
+    /// When `NameRefused` was last emitted for this name.
     told_at: Option<Instant>,
 }
 
-/// Of one name the user is told again after this long, for as long as another certificate is shown under it.
+/// How often `NameRefused` is repeated for a name while another certificate keeps using it.
 const TOLD_AGAIN_AFTER: Duration = Duration::from_secs(3_600);
 
 impl Bindings {
-    /// A node has spoken by its certificate. Past `max` names none is bound any more.
+    /// Binds the name of a node that has shown its certificate. Binds no new names once there are `max`.
     pub(super) fn bind(&mut self, id: &NodeId, max: usize) {
         if id.tls_name().is_none() {
             return;
@@ -47,7 +47,7 @@ impl Bindings {
         }
     }
 
-    /// The binding that keeps this node from its name, where another certificate has it.
+    /// Returns the binding of `id`'s name if that belongs to another certificate.
     pub(super) fn refuses(&mut self, id: &NodeId) -> Option<&mut Binding> {
         if self.of.is_empty() {
             return None;
@@ -55,12 +55,12 @@ impl Bindings {
         self.of.get_mut(id.name()).filter(|binding| !binding.is_of(id))
     }
 
-    /// True: it was bound.
+    /// Releases a name. Returns whether it was bound.
     pub(super) fn release(&mut self, name: &str) -> bool {
         self.of.remove(name).is_some()
     }
 
-    /// Releases all other names.
+    /// Releases all names that do not match `is_kept`.
     pub(super) fn retain(&mut self, is_kept: impl Fn(&str) -> bool) {
         self.of.retain(|name, _| is_kept(name));
     }
@@ -76,7 +76,7 @@ impl Binding {
         tls_names.is_some_and(|(owner, other)| owner.eq_ignore_ascii_case(other))
     }
 
-    /// Another certificate is shown under the name. True: the user is to be told.
+    /// Records that another certificate used the name. Returns whether to tell the user.
     pub(super) fn notice_other(&mut self, now: Instant) -> bool {
         let is_due = self.told_at.is_none_or(|told_at| now >= told_at + TOLD_AGAIN_AFTER);
         if is_due {
@@ -95,7 +95,7 @@ mod tests {
         NodeId::with_tls_name(name, 1, Address::new("h", 1), Some(tls_name.into()))
     }
 
-    /// The certificate's name that keeps this node from its name.
+    /// Returns the `tls_name` that owns `id`'s name, if `id` is refused.
     fn refused_for<'a>(bindings: &'a mut Bindings, id: &NodeId) -> Option<&'a str> {
         bindings.refuses(id).and_then(|binding| binding.owner.tls_name())
     }

@@ -11,28 +11,28 @@ use crate::members::pulse::Pulse;
 use crate::members::{Env, Report};
 use crate::time::Instant;
 
-/// The members whose view of a conflict is remembered.
+/// The maximum number of members whose votes on a conflict are remembered.
 const MAX_VOTES: usize = 64;
 
-/// A run that is heard of under a name that another one holds. Nothing of it counts, none of its key-values are taken,
-/// until it takes the holder's place: see [`rule`](super::precedence::rule). A name has one challenger at most.
+/// A run that uses a name which another run holds. It does not count as a member, and its key-values are not accepted,
+/// until it replaces the holder: see [`rule`](super::precedence::rule). A name has at most one challenger.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Challenger {
     pub(super) id: NodeId,
     pub(super) run: Option<Run>,
     pub(super) pulse: Pulse,
-    /// Who told of its last sign of life.
+    /// The node that reported its last sign of life.
     pub(super) heard_from: Option<NodeId>,
-    /// The highest version heard of. Told in its digest entry as if it were held, so that nobody sends its key-values.
+    /// The highest version heard of. Its digest entry shows this as already held, so that no peer sends its key-values.
     pub(super) heard_version: u64,
-    /// Since when it has been held against the holder (in active time).
+    /// When it became the challenger (in active time).
     pub(super) since: Instant,
     pub(super) proof: LastProof,
-    /// It held the name before.
+    /// Whether it held the name before.
     pub(super) was_replaced: bool,
     pub(super) conflict_reported: bool,
-    /// Which members take it for the holder, as each last showed itself.
+    /// Each member's latest vote: `true` if that member regards the challenger as the holder.
     votes: BTreeMap<NodeId, bool>,
 }
 
@@ -70,17 +70,17 @@ impl Challenger {
         self.heard_version
     }
 
-    /// Whether it is the holder itself, which advertises another address by now: the same process in a later generation.
+    /// Returns whether this is the holder itself at a new address: the same process with a later generation.
     pub(super) fn is_moved(&self, holder: &NodeId, run: Option<Run>) -> bool {
         self.run.is_some() && self.run == run && self.id.generation_id() > holder.generation_id()
     }
 
-    /// Whether the report is about the same process, which advertises yet another address by now.
+    /// Returns whether the report is about this same process, which has moved to yet another address.
     pub(super) fn goes_on_as(&self, report: &Report<'_>) -> bool {
         self.run.is_some() && self.run == report.run && report.id.generation_id() > self.id.generation_id()
     }
 
-    /// Whether the report is about this very run. A Python relay tells of ids alone.
+    /// Returns whether the report is about exactly this run. aiocluster relays carry no run numbers.
     pub(super) fn is(&self, report: &Report<'_>) -> bool {
         self.id == *report.id && !Run::differ(self.run, report.run)
     }
@@ -96,7 +96,7 @@ impl Challenger {
         self.proof.hear(env.active, env.detector.max_interval(), report.word);
     }
 
-    /// Nobody asks it: only members are.
+    /// Returns whether the challenger is alive. Unlike a member, it is never probed for failure.
     pub(super) fn is_alive(&self, env: &Env<'_>) -> bool {
         self.pulse.is_alive_unasked(env)
     }
@@ -109,22 +109,24 @@ impl Challenger {
         Standing { id: &self.id, run: self.run, beats: self.is_alive(env), proof: self.valid_proof(env) }
     }
 
-    /// A member shows which of the two it takes for the holder.
+    /// Records which of the two runs `member` regards as the holder.
     pub(super) fn vote(&mut self, member: &NodeId, for_challenger: bool) {
         if self.votes.len() < MAX_VOTES || self.votes.contains_key(member) {
             self.votes.insert(member.clone(), for_challenger);
         }
     }
 
-    /// Whether more members take it for the holder than take the holder for it; this node is one of the latter. In a
-    /// tie the later run counts.
+    /// Returns whether more members vote for the challenger than for the holder. This node votes for the holder. In a
+    /// tie, the later run wins.
     pub(super) fn has_majority(&self, is_later: bool) -> bool {
         let for_it = self.votes.values().filter(|vote| **vote).count();
         let against_it = 1 + self.votes.len() - for_it;
         for_it > against_it || (for_it == against_it && is_later)
     }
 
-    /// Whether another run may have its place: it neither beats nor has it proved that it runs, or it has had its time.
+    /// Returns whether another run, reported with the word `to`, may replace this challenger. It may if this one is
+    /// neither alive nor has any proof, if the other has a stronger proof, or if this one has not proved itself after
+    /// `max_interval`.
     pub(super) fn gives_way(&self, env: &Env<'_>, to: Word) -> bool {
         let proof = self.valid_proof(env);
         let is_nobody = proof.is_none() && !self.is_alive(env);
@@ -136,17 +138,18 @@ impl Challenger {
         is_nobody || rank > proof || had_its_time
     }
 
-    /// Whether it is not worth being remembered any more.
+    /// Returns whether the challenger can be dropped: it has no valid proof and has long been silent.
     pub(super) fn is_spent(&self, env: &Env<'_>) -> bool {
         self.valid_proof(env).is_none() && !self.is_alive(env) && self.pulse.has_had_its_time(env)
     }
 
-    /// Whether others are told of it: it may be the name's next holder.
+    /// Returns whether to tell other nodes about the challenger, because it may become the next holder.
     pub(super) fn is_told_of(&self, env: &Env<'_>) -> bool {
         self.is_alive(env) || self.valid_proof(env).is_some()
     }
 
-    /// Whether it is worth being asked itself whether it runs: nothing but hearsay speaks for it, or two run.
+    /// Returns whether to dial the challenger to see if it is running: it has not proved itself, or both runs are
+    /// active.
     pub(crate) fn is_worth_asking(&self, active: Instant, max_interval: Duration) -> bool {
         self.conflict_reported || self.proof.in_force(active, max_interval) <= Some(Proof::Presence)
     }

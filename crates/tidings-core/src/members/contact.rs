@@ -10,7 +10,7 @@ use crate::members::Peer;
 use crate::snapshot::{Contact, DialFailure};
 use crate::time::Instant;
 
-/// Why the last exchange with a member came to nothing, as it is kept.
+/// The stored reason why the last exchange with a member failed.
 #[derive(Clone, Copy, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Failure {
@@ -20,7 +20,7 @@ pub(super) struct Failure {
 }
 
 impl Peer {
-    /// It has answered.
+    /// Returns the round-trip time of the last answered exchange.
     pub(crate) fn round_trip(&self) -> Option<Duration> {
         self.round_trip.map(|micros| Duration::from_micros(micros.get().into()))
     }
@@ -31,19 +31,20 @@ impl Peer {
         self.forget_failure();
     }
 
-    /// It was dialled, and has not answered.
+    /// Records a dial that the peer did not answer.
     pub(crate) fn failed(&mut self, now: Instant, outcome: Outcome) {
         let failure = &mut self.aside_mut().failure;
         let before = failure.map_or(0, |failure| failure.consecutive_failures);
         *failure = Some(Failure { outcome, at: now, consecutive_failures: before.saturating_add(1) });
     }
 
-    /// Whether the last dial failed.
+    /// Returns whether the last dial failed.
     pub(crate) fn has_failed(&self) -> bool {
         self.aside().is_some_and(|aside| aside.failure.is_some())
     }
 
-    /// Whether to ask it if its farewell is true: it was live just now, or it has lived on and has not confirmed the farewell.
+    /// Returns whether to ask the peer to confirm its farewell: it is still live, or it has outlived the farewell
+    /// without confirming it.
     pub(crate) fn is_to_confirm_farewell(&self, config: &Config) -> bool {
         let is_open = match self.aside().and_then(|aside| aside.failure) {
             Some(failure) => self.pulse.last_seen().instant() > failure.at,
@@ -52,29 +53,30 @@ impl Peer {
         self.has_doubtful_farewell() || is_open && self.outlives_farewell(config)
     }
 
-    /// When its port refused the last dial, if it did.
+    /// Returns when the last dial was refused, if it was.
     pub(crate) fn refused_at(&self) -> Option<Instant> {
         self.aside()?.failure.filter(|failure| failure.outcome == Outcome::Refused).map(|failure| failure.at)
     }
 
-    /// The same, or when the last of more dials failed than lost packets explain.
+    /// Like `refused_at`, but also returns the time of the last failure if more dials failed in a row than packet loss
+    /// explains.
     pub(crate) fn shut_at(&self) -> Option<Instant> {
         const MANY: u32 = 16;
         let failure = self.aside()?.failure?;
         self.refused_at().or((failure.consecutive_failures >= MANY).then_some(failure.at))
     }
 
-    /// It is live from now on: that it did not answer before says nothing.
+    /// Clears the last dial failure, which no longer matters once the peer is live.
     pub(super) fn forget_failure(&mut self) {
         self.clear_aside(|aside| aside.failure = None);
     }
 
-    /// Why it is suspect or dead.
+    /// Returns why the peer is suspect or dead.
     pub(crate) fn evidence(&self) -> Option<&Evidence> {
         self.aside()?.evidence.as_ref()
     }
 
-    /// How it is heard and reached, for users.
+    /// Returns how this node hears from and reaches the peer, for users.
     pub(crate) fn contact(&self, now: Instant) -> Contact {
         let failure = self.aside().and_then(|aside| aside.failure);
         Contact {

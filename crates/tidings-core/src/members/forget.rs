@@ -35,8 +35,8 @@ impl fmt::Display for ForgetError {
 impl core::error::Error for ForgetError {}
 
 impl Members {
-    /// An operator knows that a node will not come back: forgets it, and whose its name is. The name may outlast what is
-    /// known of the node.
+    /// Forgets a node that an operator knows will not return, and releases its name's certificate binding. The binding
+    /// can outlast the node's record.
     pub(crate) fn forget_for_good(&mut self, env: &mut Env<'_>, id: &NodeId) -> Result<(), ForgetError> {
         if let Some((holder, _)) = self.holder_of(id).and_then(|position| self.peers.at(position))
             && self.is_live(holder)

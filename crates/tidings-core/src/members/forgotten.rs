@@ -10,21 +10,21 @@ use crate::members::precedence::Word;
 use crate::members::{Env, Peer, Report};
 use crate::time::{Instant, LastSeen, Timers};
 
-/// So many heartbeats in a row, each a proof of nothing by itself, bring a forgotten node back.
+/// The number of consecutive heartbeats that bring a forgotten node back. A single one proves nothing.
 pub(super) const BEATS_TO_RETURN: u32 = 3;
 
-/// The forgotten nodes, for as long as there is room for them and a peer might still tell of them.
+/// The forgotten nodes, kept while there is room and a peer might still report them.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Forgotten {
     nodes: BTreeMap<NodeId, Memory>,
-    /// When each was forgotten. The oldest give way.
+    /// When each node was forgotten. The oldest are evicted first.
     order: Timers<NodeId>,
-    /// Those of them that Python relays have told of lately, so that no digest needs a look at all.
+    /// The forgotten nodes that aiocluster nodes have recently relayed, so that a digest need not scan all of them.
     relayed: BTreeMap<NodeId, Relayed>,
 }
 
-/// What a Python relay last told of a forgotten node, and when (in active time).
+/// The versions that an aiocluster node last relayed for a forgotten node, and when (in active time).
 #[derive(Clone, Copy, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 struct Relayed {
@@ -39,17 +39,17 @@ struct Relayed {
 struct Memory {
     heartbeat: u64,
     run: Option<Run>,
-    /// Another run under the same id, before this one, and its heartbeat at its end.
+    /// The previous run with the same id, and its last heartbeat.
     former: Option<(Run, u64)>,
-    /// When it last lived, by every account there was.
+    /// The latest sign of life from any source.
     last_seen: LastSeen,
-    /// When its heartbeat last went up, how often in a row, and since when (in active time).
+    /// When the heartbeat last rose (in active time). `beats` counts the consecutive rises since `beats_since`.
     beat_at: Instant,
     beats: u32,
     beats_since: Instant,
 }
 
-/// A node that others are told of no more, as Python peers are shown it.
+/// A node that is no longer listed, as digests for aiocluster nodes show it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Echo<'a> {
     pub(crate) id: &'a NodeId,
@@ -71,7 +71,8 @@ impl Forgotten {
         self.nodes.keys().map(NodeId::name)
     }
 
-    /// Takes in a node that is forgotten now, and the run whose place it had: old news of that one would find its name free.
+    /// Remembers a node that is being forgotten, and the run that it replaced. Otherwise old reports about that run
+    /// would find the name free.
     pub(super) fn remember(&mut self, env: &Env<'_>, id: NodeId, peer: &Peer) {
         if let Some(former) = peer.former() {
             self.remember_former(env, former, &id);
@@ -93,15 +94,15 @@ impl Forgotten {
         }
     }
 
-    /// A forgotten node has ended by then, so nothing that it does before brings it back. One that leaves still talks to others
-    /// after it has said goodbye here.
+    /// Records that a forgotten node will have ended by `end`, so that no earlier sign of life brings it back. A
+    /// leaving node still talks to others after its farewell has arrived here.
     pub(super) fn note_end(&mut self, id: &NodeId, end: Instant) {
         if let Some(memory) = self.nodes.get_mut(id) {
             memory.last_seen = memory.last_seen.max(LastSeen::at(end));
         }
     }
 
-    /// Takes in a run that was replaced before `holder`, and is of another id than that.
+    /// Remembers a replaced run, unless it has the same id as `holder`.
     pub(super) fn remember_former(&mut self, env: &Env<'_>, former: &Former, holder: &NodeId) {
         if former.id != *holder {
             let ended = LastSeen::at(env.now);
@@ -109,7 +110,7 @@ impl Forgotten {
         }
     }
 
-    /// The one that was forgotten first gives way where there is no room.
+    /// Inserts a node, evicting the oldest if there is no room.
     fn insert(&mut self, env: &Env<'_>, id: NodeId, memory: Memory) {
         self.remove(&id);
         while self.nodes.len() >= env.config.limits.max_forgotten_nodes {
@@ -120,8 +121,8 @@ impl Forgotten {
         self.nodes.insert(id, memory);
     }
 
-    /// Ends the memory of what nobody can tell of any more: tidings nodes tell of nothing that ended longer ago than one grace
-    /// period, and behind Python relays it takes two. Once a round.
+    /// Drops the nodes that no peer can report any more. Tidings nodes report nothing that ended more than one grace
+    /// period ago; behind aiocluster relays it takes two. Called once per round.
     pub(super) fn expire(&mut self, env: &Env<'_>) {
         let grace = env.config.failure_detector.dead_node_grace_period;
         while let Some((_, id)) = self.order.first().filter(|(at, _)| env.now >= *at + grace * 2).cloned() {
@@ -130,10 +131,12 @@ impl Forgotten {
         self.relayed.retain(|_, relayed| !env.detector.is_long_after(relayed.at, env.active));
     }
 
-    /// Takes note of what is said of a node; true when it is no forgotten one, or may return: it is another run, it says
-    /// itself that it has beaten since, it is said to have lived since, or it has beaten often enough. An earlier run of a
-    /// forgotten one has to show the same, and by its beats alone it returns only if it goes on for long: its last ones may
-    /// still be under way.
+    /// Handles a report about a node, and returns whether it may be admitted: it is not a forgotten node, or it is
+    /// back.
+    ///
+    /// It is back if it is another run, reports a higher heartbeat itself, is reported alive since, or has had enough
+    /// heartbeats. An earlier generation of a forgotten node must show the same. By heartbeats alone it returns only if
+    /// they go on for a long time, because its last ones may still be in transit.
     pub(super) fn lets_return(&mut self, env: &mut Env<'_>, report: &Report<'_>) -> bool {
         let Some(memory) = self.nodes.get_mut(report.id) else {
             let is_welcome = matches!(report.word, Word::Own(_)) || !self.has_later(report.id);
@@ -147,11 +150,11 @@ impl Forgotten {
             return is_welcome;
         };
         let is_other_run = Run::differ(memory.run, report.run) && !memory.is_of_former(report);
-        // The last packets of one that has left may arrive after it was forgotten.
+        // The last packets of a node that has left may arrive after it was forgotten.
         let is_leaving = memory.last_seen > LastSeen::at(env.now);
-        // Its own word may have been under way for long, while this process was stopped.
+        // Even the node's own message may be old, if it waited while this process was paused.
         let says_so = matches!(report.word, Word::Own(_)) && report.heartbeat > memory.heartbeat && !is_leaving;
-        // Where no heartbeats are told, a sign of life has an age.
+        // Without relayed heartbeats, a report gives the age of the last sign of life instead.
         let lived =
             report.silence.filter(|_| report.lives == Some(true)).map(|of| LastSeen::reported(report.written, of));
         let lived_later = lived.is_some_and(|lived| lived > memory.last_seen);
@@ -167,21 +170,21 @@ impl Forgotten {
         is_back
     }
 
-    /// Whether one more can be remembered and none has to give way for it.
+    /// Returns whether another node can be remembered without evicting one.
     pub(super) fn has_room(&self, env: &Env<'_>) -> bool {
         self.nodes.len() < env.config.limits.max_forgotten_nodes
     }
 
-    /// Whether a later generation of its name is remembered.
+    /// Returns whether a later generation of `id`'s name is remembered.
     fn has_later(&self, id: &NodeId) -> bool {
-        // Of one generation there are few: at other addresses, say.
+        // Few ids share a generation (they differ in address, say), so a short scan is enough.
         const FEW: usize = 4;
         let behind = self.nodes.range((Bound::Excluded(id), Bound::Unbounded)).take(FEW).map(|(other, _)| other);
         let mut of_name = behind.take_while(|other| other.name() == id.name());
         of_name.any(|other| other.generation_id() > id.generation_id())
     }
 
-    /// Whether it was known already before this node was forgotten.
+    /// Returns whether the report says nothing newer than what was known when the node was forgotten.
     pub(super) fn is_old_news(&self, report: &Report<'_>) -> bool {
         self.nodes.get(report.id).is_some_and(|memory| {
             let is_of_run = !Run::differ(memory.run, report.run) && report.heartbeat <= memory.heartbeat;
@@ -189,7 +192,7 @@ impl Forgotten {
         })
     }
 
-    /// The forgotten nodes that a Python relay still tells of; Python peers are shown what they have shown themselves.
+    /// Returns the forgotten nodes that aiocluster nodes still relay, with the versions that those reported.
     pub(super) fn echoes(&self) -> impl Iterator<Item = Echo<'_>> {
         self.relayed.iter().filter_map(|(id, relayed)| {
             let Relayed { max_version, last_gc_version, .. } = *relayed;
@@ -197,7 +200,7 @@ impl Forgotten {
         })
     }
 
-    /// Ends the memory of a node, and gives what it was at its end.
+    /// Removes a node, and returns its last known run and heartbeat.
     pub(super) fn remove(&mut self, id: &NodeId) -> Option<Former> {
         let Memory { heartbeat, run, .. } = self.nodes.remove(id)?;
         self.order.cancel(id);
@@ -205,7 +208,7 @@ impl Forgotten {
         Some(Former { id: id.clone(), run, heartbeat, conflict_reported: false, incarnation: 0, ended_at: None })
     }
 
-    /// What `invariants` holds against the memory.
+    /// Checks internal consistency, for `invariants`.
     pub(super) fn check(&self) -> Result<(), &'static str> {
         let is_ordered = |id: &NodeId| self.order.get(id).is_some();
         if self.order.len() != self.nodes.len() || !self.nodes.keys().all(is_ordered) {
@@ -217,7 +220,7 @@ impl Forgotten {
         Ok(())
     }
 
-    /// The highest of all numbers that are counted up from here.
+    /// Returns the highest counter value, so that a restore can reject one that might overflow.
     #[cfg(feature = "record")]
     pub(super) fn highest_number(&self) -> u64 {
         let of_one = |memory: &Memory| memory.heartbeat.max(u64::from(memory.beats) << 32);
@@ -230,12 +233,12 @@ impl Memory {
         Memory { heartbeat, run, former: None, last_seen, beat_at: env.active, beats: 0, beats_since: env.active }
     }
 
-    /// Whether it is an old packet of the run before that one, and no third run.
+    /// Returns whether the report is an old one about the previous run, rather than about a third run.
     fn is_of_former(&self, report: &Report<'_>) -> bool {
         self.former.is_some_and(|(run, end)| report.run == Some(run) && report.heartbeat <= end)
     }
 
-    /// Takes note of a heartbeat; true when there were enough of them in a row.
+    /// Records a heartbeat, and returns whether enough have arrived in a row.
     fn is_back(&mut self, env: &mut Env<'_>, heartbeat: u64) -> bool {
         if heartbeat <= self.heartbeat {
             return false;

@@ -11,8 +11,8 @@ use crate::settings::Settings;
 use crate::snapshot::Liveness;
 
 impl Members {
-    /// Takes note of what is said of a node that is not known. Gives the position it has from now on, where it is taken in
-    /// or takes another run's place; `None`: it stays out.
+    /// Handles a report about an unknown node. Returns the node's position if it is admitted or replaces another run,
+    /// and `None` otherwise.
     pub(crate) fn hear_of_stranger(&mut self, env: &mut Env<'_>, report: &Report<'_>) -> Option<usize> {
         if report.id.name_bytes() == self.self_id.name_bytes() {
             self.hear_of_namesake(env, report);
@@ -36,11 +36,11 @@ impl Members {
         Some(position)
     }
 
-    /// Takes note of what is said of the node that was known at `position` when the message was read.
+    /// Handles a report about the node that was at `position` when the message was decoded.
     pub(crate) fn hear_of_peer(&mut self, env: &mut Env<'_>, position: usize, report: &Report<'_>) {
         let Some((id, peer)) = self.peers.at_mut(position) else { return };
         if id != report.id || peer.is_other_run(report.run) {
-            // Where the names differ, it stood there when the message was read, and an earlier entry has taken its place.
+            // If the names differ, an earlier entry of the same message has evicted the node from this position.
             if id.name_bytes() == report.id.name_bytes() && self.refuses_name(env, report.id).is_none() {
                 self.hear_of_challenger(env, position, report);
             }
@@ -69,7 +69,7 @@ impl Members {
             self.follow_gc(env, position, report.last_gc_version);
         }
         let Some((_, peer)) = self.peers.at(position) else { return };
-        // Nearly always a live node has beaten again, and nothing changes by it.
+        // Fast path: nearly always this is just another heartbeat of a live node, and nothing else changes.
         let is_plain = peer.liveness == Liveness::Live && !peer.has_left && peer.challenger().is_none();
         match heard {
             Heard::Beat if is_plain => self.note_beat(position),
@@ -79,14 +79,14 @@ impl Members {
         }
     }
 
-    /// A node says this of its settings, on an exchange with it. Of one that has proved itself once, whoever merely says that
-    /// it is this node says nothing.
+    /// Records the settings that a peer reported in a direct exchange. Once the peer has proved itself, unproved
+    /// senders that use its id are ignored.
     pub(crate) fn hear_settings(&mut self, id: &NodeId, settings: Settings, proof: Proof) {
         let is_heard = |peer: &&mut Peer| Word::Own(proof).is_proved() || !peer.has_proved_itself();
         if let Some(peer) = self.peers.get_mut(id).filter(is_heard)
             && peer.settings() != settings.if_known()
         {
-            // Nearly all have the same.
+            // Nearly all members have the same settings, so they share one copy.
             if *self.usual_settings != settings {
                 self.usual_settings = Arc::new(settings);
             }
@@ -94,7 +94,8 @@ impl Members {
         }
     }
 
-    /// The owner of the key-values at `position` has collected its tombstones up to this version. True: that is news here.
+    /// Drops the tombstones of the peer at `position` up to `last_gc_version`, as their owner has done. Returns whether
+    /// the replica advanced.
     pub(crate) fn follow_gc(&mut self, env: &mut Env<'_>, position: usize, last_gc_version: u64) -> bool {
         let can_follow = |peer: &Peer| (peer.last_gc_version + 1..=peer.complete_version).contains(&last_gc_version);
         if !self.peers.at(position).is_some_and(|(_, peer)| can_follow(peer)) {
@@ -107,8 +108,8 @@ impl Members {
         true
     }
 
-    /// The node at `position` says itself that this is its last version. What is held far above it was never its own. True:
-    /// there was such.
+    /// Handles the owner's own statement of its `max_version`. A replica far above that holds versions that the owner
+    /// never wrote, and is reset. Returns whether it was.
     pub(crate) fn correct(&mut self, env: &mut Env<'_>, position: usize, max_version: u64) -> bool {
         let is_far = |peer: &Peer| peer.complete_version.max(peer.last_gc_version) > max_version + HEARSAY_STEP;
         if !self.peers.at(position).is_some_and(|(_, peer)| is_far(peer)) {
@@ -122,7 +123,7 @@ impl Members {
         true
     }
 
-    /// Whether a stranger is none of those that have ended.
+    /// Returns whether an unknown node may be admitted: it has not ended, and if it was forgotten, it may return.
     fn is_welcome(&mut self, env: &mut Env<'_>, report: &Report<'_>) -> bool {
         if is_ended(env, report) {
             env.stats.departed_ignored += 1;
@@ -131,19 +132,20 @@ impl Members {
         self.forgotten.lets_return(env, report)
     }
 
-    /// The node that holds a name.
+    /// Returns the holder of `name`.
     pub(crate) fn holder(&self, name: &str) -> Option<&NodeId> {
         self.peers.at(self.peers.holder(name.as_bytes())?).map(|(id, _)| id)
     }
 
-    /// The position of the node that holds the name of this one.
+    /// Returns the position of the holder of `id`'s name.
     pub(super) fn holder_of(&self, id: &NodeId) -> Option<usize> {
         self.peers.holder(id.name_bytes())
     }
 }
 
 impl Peer {
-    /// Takes note of the version that is said of it. Hearsay counts up and only so far; the node itself sets what counts.
+    /// Records the reported version. Hearsay can only raise it, and only within limits; the peer's own proved word can
+    /// also lower it.
     fn hear_version(&mut self, env: &mut Env<'_>, report: &Report<'_>) {
         if report.word.is_proved() {
             self.heard_version = report.max_version.max(self.complete_version);
@@ -157,19 +159,20 @@ impl Peer {
         }
     }
 
-    /// Whether hearsay of this version is believed: it is one that the node can have reached since it was last heard, or
-    /// the first that is heard of it. Of a node that has said itself how far it is, nothing is the first.
+    /// Returns whether a relayed version is plausible: the peer can have reached it since it was last heard, or it is
+    /// the first version heard of. The latter does not apply once the peer has proved itself.
     pub(crate) fn believes_version(&self, version: u64, env: &Env<'_>) -> bool {
         self.is_within(HEARSAY_STEP, version, env)
     }
 
-    /// The same of a version in a delta. It may be further ahead: a node that moves past a claim goes beyond it at once.
+    /// Like `believes_version`, for a version in a delta. That may be further ahead, because an owner moves past a
+    /// false claim in one jump.
     pub(crate) fn believes_delta(&self, version: u64, env: &Env<'_>) -> bool {
         self.is_within(OWN_VERSIONS_STEP + HEARSAY_STEP, version, env)
     }
 
     fn is_within(&self, step: u64, version: u64, env: &Env<'_>) -> bool {
-        // Within the time that counts, nobody gets further than the node itself follows.
+        // With this cap, hearsay cannot get further ahead than the owner will follow.
         const MOST_SECS: u64 = 60;
         let known = self.heard_version.max(self.complete_version);
         let secs = self.pulse.silence(env.now).as_secs().min(MOST_SECS);
@@ -179,10 +182,11 @@ impl Peer {
     }
 }
 
-/// Whether others say that it was silent for longer than a node that lives is. It does not say so itself.
+/// Returns whether a relay reports the node as silent for longer than a live node can be. The node's own word never
+/// counts as such a report.
 ///
-/// Not merely for `max_interval`: what they say may be more than it was, by the time that messages may have been under way.
-/// A node that hears of another by nothing but Syns takes it to have been silent for a dozen seconds more.
+/// The limit is more than `max_interval`, because a reported silence includes the time that messages may have been in
+/// transit. A node that hears of another only through Syns overestimates its silence by about twelve seconds.
 pub(super) fn is_ended(env: &Env<'_>, report: &Report<'_>) -> bool {
     let allowed = env.detector.max_interval() * UNPROVEN_INTERVALS + report.allowance;
     let is_silent = report.silence.is_some_and(|silence| silence > allowed);

@@ -1,5 +1,5 @@
-//! The members in the order in which they stand. Not as a map: what a map asks for at once would be as much as the bytes
-//! say, not as much as there are.
+//! Serializes an `IndexMap` as a sequence, in order. Deserializing it as a map would preallocate for the length that
+//! the input claims, not for the entries that it has.
 
 use alloc::vec::Vec;
 use core::hash::{BuildHasher, Hash};

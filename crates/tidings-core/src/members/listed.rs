@@ -7,28 +7,28 @@ use crate::members::positions::Positions;
 use crate::members::{Challenger, Env, Members, Peer, Rank};
 use crate::rng::Random;
 
-/// So many challengers are looked at for one digest, and others for the next.
+/// The most challengers considered for one digest. Later digests consider others.
 const MOST_CHALLENGERS: usize = 256;
 
-/// The members that others are told of, as of the last look at each: a member that has only grown older since is found out
-/// in the next round.
+/// The members to list in digests, as of each one's last refresh. A change that is due only to the passing of time is
+/// picked up in the next round.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Listed {
-    /// By rank.
+    /// The listed members, by rank.
     ranks: [Positions; Rank::COUNT],
-    /// Those of them that may have key-values, or had.
+    /// The listed members that have or had key-values.
     stateful: Positions,
-    /// The members that have a challenger, told of or not.
+    /// The members that have a challenger, listed or not.
     challenged: Positions,
-    /// The members that Python relays tell of, and that nobody else is told of any more.
+    /// The members that are no longer listed, but that aiocluster nodes still relay.
     echoed: Positions,
 }
 
 impl Listed {
     #[inline]
     fn set_rank(&mut self, position: usize, rank: Option<Rank>) {
-        // Nearly always it has the rank that it had.
+        // Fast path: the rank rarely changes.
         if rank.is_some_and(|rank| self.ranks[rank as usize].contains(position)) {
             return;
         }
@@ -41,7 +41,7 @@ impl Listed {
         self.ranks.iter_mut().chain([&mut self.stateful, &mut self.challenged, &mut self.echoed])
     }
 
-    /// The member at `position` is gone, and the one that stood at `last` has its position now.
+    /// Mirrors a swap-remove in the table: the member at `position` is gone, and the one at `last` has moved there.
     pub(super) fn swap_removed(&mut self, position: usize, last: usize) {
         self.all_mut().for_each(|positions| positions.swap_removed(position, last));
     }
@@ -52,7 +52,7 @@ impl Listed {
 }
 
 impl Members {
-    /// Takes note of where the peer at `position` stands now.
+    /// Updates the rank and set memberships of the peer at `position`.
     #[inline]
     pub(super) fn note(&mut self, env: &Env<'_>, position: usize) {
         let Some((_, peer)) = self.peers.at(position) else { return };
@@ -64,31 +64,31 @@ impl Members {
         self.listed.echoed.set(position, rank.is_none() && peer.is_relayed(env));
     }
 
-    /// A Python relay has told of the peer at `position`.
+    /// Records that an aiocluster node relayed a report about the peer at `position`.
     pub(super) fn note_relayed(&mut self, env: &Env<'_>, position: usize) {
         if !self.listed.contains(position) {
             self.note(env, position);
         }
     }
 
-    /// A live peer has just beaten.
+    /// Ranks a live peer as news after a new heartbeat.
     #[inline]
     pub(super) fn note_beat(&mut self, position: usize) {
         self.listed.set_rank(position, Some(Rank::News));
     }
 
-    /// How many are told of.
+    /// Returns the number of members listed in digests.
     pub(crate) fn listed_len(&self) -> usize {
         self.listed.ranks.iter().map(Positions::len).sum()
     }
 
-    /// Whom others are told of.
+    /// Returns the members listed in digests.
     pub(crate) fn listed(&self) -> impl Iterator<Item = (&NodeId, &Peer)> {
         self.listed.ranks.iter().flat_map(Positions::iter).filter_map(|position| self.peers.at(position))
     }
 
-    /// The nodes that Python peers are shown beside these: a Python relay tells of them, and takes a node that is absent
-    /// from a digest for one that is unknown. It sent all its key-values each time.
+    /// Returns the unlisted nodes that aiocluster nodes still relay, to add to digests for them. An aiocluster node
+    /// takes a node missing from a digest as unknown, and would send all its key-values each time.
     pub(crate) fn echoes(&self) -> impl Iterator<Item = Echo<'_>> {
         let known = self.listed.echoed.iter().filter_map(|position| self.peers.at(position));
         let known = known.map(|(id, peer)| Echo {
@@ -104,12 +104,13 @@ impl Members {
         self.peers.position(id).is_some_and(|position| self.listed.contains(position))
     }
 
-    /// How many of this rank are told of.
+    /// Returns the number of listed members with this rank.
     pub(crate) fn ranked_len(&self, rank: Rank) -> usize {
         self.listed.ranks[rank as usize].len()
     }
 
-    /// One of this rank: the next by chance, if the `drawn` first ones were drawn before. `None`: that were all.
+    /// Draws a random member of this rank, without replacement. `drawn` is the number drawn so far. Returns `None` once
+    /// all are drawn.
     pub(crate) fn draw(&mut self, rank: Rank, drawn: usize, random: &mut Random) -> Option<(&NodeId, &Peer)> {
         let positions = &mut self.listed.ranks[rank as usize];
         let left = positions.len().checked_sub(drawn).filter(|left| *left > 0)?;
@@ -117,13 +118,13 @@ impl Members {
         self.peers.at(positions.get(drawn)?)
     }
 
-    /// How many of those that others are told of may have key-values.
+    /// Returns the number of listed members that may have key-values.
     pub(crate) fn stateful_len(&self) -> usize {
         self.listed.stateful.len()
     }
 
-    /// Those that others are told of and that may have key-values, with their positions; all of them once, beginning at some
-    /// place.
+    /// Iterates over the listed members that may have key-values, with their positions. Starts at index `place` and
+    /// wraps around.
     pub(crate) fn stateful_from(&self, place: usize) -> impl Iterator<Item = (usize, &NodeId, &Peer)> {
         self.listed.stateful.iter_from(place).filter_map(|position| {
             let (id, peer) = self.peers.at(position)?;
@@ -131,14 +132,15 @@ impl Members {
         })
     }
 
-    /// Where a digest begins to look at challengers.
+    /// Returns the index at which a digest starts to consider challengers.
     pub(crate) fn challengers_begin(&self, random: &mut Random) -> usize {
         let len = self.listed.challenged.len();
         if len > MOST_CHALLENGERS { random.index(len) } else { 0 }
     }
 
-    /// The runs that do not count, but may soon: others are told of them beside the holders of their names. An id stands in
-    /// a digest once, so of two processes under one id only the one that counts is told of. Of many, some.
+    /// Returns the challengers to list beside the holders, since they may soon replace them. Considers at most
+    /// `MOST_CHALLENGERS` members. An id appears only once in a digest, so a challenger with the holder's id is left
+    /// out.
     pub(crate) fn challengers<'a>(&'a self, env: &'a Env<'_>, begin: usize) -> impl Iterator<Item = &'a Challenger> {
         let some = self.listed.challenged.iter_from(begin).take(MOST_CHALLENGERS);
         let of_peers = some.filter_map(|position| {
@@ -150,12 +152,12 @@ impl Members {
         others.map(|(_, challenger)| challenger).filter(|challenger| challenger.is_told_of(env))
     }
 
-    /// How many challengers one digest looks at.
+    /// Returns how many challengers one digest considers.
     pub(crate) fn challengers_looked_at(&self) -> usize {
         self.listed.challenged.len().min(MOST_CHALLENGERS) + 1
     }
 
-    /// What `invariants` holds against these.
+    /// Checks the consistency of the sets, for `invariants`.
     pub(super) fn check_listed(&self) -> Result<(), &'static str> {
         let Listed { ranks, stateful, challenged, echoed } = &self.listed;
         if ranks.iter().chain([stateful, challenged, echoed]).any(|positions| !positions.is_consistent()) {

@@ -60,15 +60,15 @@ use table::Table;
 use unproven::Unproven;
 pub(crate) use verdict::followed;
 
-/// What every change needs to know and to tell. `active` is the time this process has been running; see
-/// [`ActiveClock`](crate::suspicion::ActiveClock).
+/// The context of a change to the members: time, config, and where events and counters go. `active` is the time this
+/// process has been running; see [`ActiveClock`](crate::suspicion::ActiveClock).
 pub(crate) struct Env<'a> {
     pub(crate) now: Instant,
     pub(crate) active: Instant,
     pub(crate) detector: Detector,
-    /// Where what is heard comes from.
+    /// The host that the current message came from.
     pub(crate) source: Source,
-    /// Who says it.
+    /// The sender of the current message, if known.
     pub(crate) speaker: Option<&'a NodeId>,
     pub(crate) config: &'a Config,
     pub(crate) events: &'a mut EventQueue,
@@ -80,7 +80,7 @@ impl Env<'_> {
         self.events.push(kind, self.stats);
     }
 
-    /// Tells of changed keys, but not of those that are the protocol's own.
+    /// Emits `KeyChanged` for each change, except for the protocol's reserved keys.
     pub(crate) fn emit_changes(&mut self, node: &NodeId, changes: Vec<KeyChange>) {
         for KeyChange { key, old, new } in changes.into_iter().filter(|c| !c.key.starts_with(RESERVED_PREFIX)) {
             self.emit(EventKind::KeyChanged { node: node.clone(), key, old, new });
@@ -88,7 +88,7 @@ impl Env<'_> {
     }
 }
 
-/// The other nodes, by id. Of each name one run is known, the one that counts, and a challenger at most.
+/// The other nodes, by id. Each name has one holder (the run that counts) and at most one challenger.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Members {
@@ -97,27 +97,27 @@ pub(crate) struct Members {
     addresses: Addresses,
     forgotten: Forgotten,
     bindings: Bindings,
-    /// Another process that goes by this node's own name.
+    /// Another process that uses this node's own name.
     namesake: Option<Box<Challenger>>,
     /// The holders of names that two processes use.
     conflicts: BTreeSet<NodeId>,
-    /// Live peers that will have been silent for too long before the next look at all of them, and from when on (in
-    /// active time). Who beats meanwhile stays in here until then.
+    /// Live peers that will time out before the next `refresh_all`, and when (in active time). A new heartbeat does not
+    /// remove an entry; it stays until it is due.
     due: BTreeSet<(Instant, NodeId)>,
     /// Bytes of all peers' keys and values.
     state_bytes: usize,
-    /// When the next key-value of a peer ends. Most have none that does.
+    /// When each peer's next key-value expires. Most peers have no entry.
     ending: Timers<NodeId>,
-    /// Those that were never live here.
+    /// The members that were never live here.
     unproven: Unproven,
-    /// How many were live at the last look at all of them.
+    /// The number of live members at the last `refresh_all`.
     live: usize,
-    /// Somebody was turned away for want of a place since places were last made free.
+    /// Whether a newcomer was refused for lack of a place since the last `free_places`.
     is_crowded: bool,
     listed: Listed,
-    /// The key-values of all of whom none are known.
+    /// The empty state, shared by all peers with no known key-values.
     no_state: Arc<NodeState>,
-    /// What a member last said of its settings. Nearly all have the same.
+    /// The settings that a member reported last. Shared, because nearly all members have the same.
     usual_settings: Arc<Settings>,
 }
 
@@ -144,12 +144,12 @@ impl Members {
         }
     }
 
-    /// This node advertises another address from now on.
+    /// Updates this node's id after its advertised address changed.
     pub(crate) fn set_self_id(&mut self, self_id: NodeId) {
         self.self_id = self_id;
     }
 
-    /// Whether this is a node that counts, or one that lays claim to the name of one.
+    /// Returns whether `id` is the holder of its name or its challenger.
     pub(crate) fn has_heard_of(&self, id: &NodeId) -> bool {
         let holder = self.holder_of(id).and_then(|position| self.peers.at(position));
         holder.is_some_and(|(holder, peer)| holder == id || peer.challenger().is_some_and(|of| of.id == *id))
@@ -159,7 +159,7 @@ impl Members {
         self.peers.get(id)
     }
 
-    /// The peer with its id as it is kept here.
+    /// Returns the peer and the stored copy of its id.
     pub(crate) fn get_full(&self, id: &NodeId) -> Option<(&NodeId, &Peer)> {
         self.peers.at(self.peers.position(id)?)
     }
@@ -189,14 +189,14 @@ impl Members {
         found.filter(move |(id, _)| id.gossip_advertise_addr() == address)
     }
 
-    /// The addresses where one of these peers is, each once.
+    /// Returns the distinct addresses of the peers that match `is_wanted`.
     pub(crate) fn addresses_of(&self, is_wanted: impl Fn(&Peer) -> bool) -> Vec<&Address> {
         let is_wanted = |position: usize| self.peers.at(position).is_some_and(|(_, peer)| is_wanted(peer));
         let wanted = self.addresses.one_of_each(is_wanted).filter_map(|position| self.peers.at(position));
         wanted.map(|(id, _)| id.gossip_advertise_addr()).collect()
     }
 
-    /// The peer whose id has this encoded form, and where it stands.
+    /// Returns the position and id of the peer with this encoded id.
     #[inline]
     pub(crate) fn by_encoded(&self, encoded: &[u8]) -> Option<(usize, &NodeId)> {
         let position = self.peers.position_of_encoded(encoded)?;
@@ -207,12 +207,12 @@ impl Members {
         self.peers.len()
     }
 
-    /// How many were live in the last round.
+    /// Returns the number of live members at the last `refresh_all`.
     pub(crate) fn live_len(&self) -> usize {
         self.live
     }
 
-    /// How many that were live have died since then, and are not forgotten.
+    /// Returns how many once-live members have died since `then` and are not forgotten yet.
     pub(crate) fn lost_since(&self, then: Instant) -> usize {
         let is_lost = |peer: &Peer| peer.was_live() && peer.since() >= then;
         self.with_liveness(Liveness::Dead).filter(|(_, peer)| is_lost(peer)).count()
@@ -222,18 +222,18 @@ impl Members {
         self.peers.at(position).is_some_and(|(_, peer)| peer.liveness == Liveness::Live)
     }
 
-    /// From now on, the dialect asks which members have changed, or does not.
+    /// Turns change tracking for `take_changed` on or off.
     pub(crate) fn note_changes(&mut self, is_asked_for: bool) {
         self.peers.note_changes(is_asked_for);
     }
 
-    /// The members that may have changed, come or gone since this was last asked.
+    /// Returns the members that may have changed, been added or been removed since the last call.
     pub(crate) fn take_changed(&mut self) -> Vec<NodeId> {
         self.peers.take_changed()
     }
 
-    /// Changes the member at `position`, and all that follows from it: totals, timers, lists, and what users are told. `None`:
-    /// there is none.
+    /// Changes the member at `position`, then updates totals, timers and lists, and emits events. Returns `None` if
+    /// there is no such member.
     pub(super) fn change<T>(
         &mut self,
         env: &mut Env<'_>,
@@ -252,7 +252,7 @@ impl Members {
         Some(result)
     }
 
-    /// Puts another member at `position`, and returns the former one. No third member may have the new one's name.
+    /// Puts another member at `position` and returns the old one. No other member may have the new one's name.
     fn replace(&mut self, position: usize, id: NodeId, peer: Peer) -> Option<(NodeId, Peer)> {
         let (bytes, address) = (peer.state.bytes(), id.gossip_advertise_addr().clone());
         let (old_id, old) = self.peers.replace(position, id, peer)?;
@@ -262,7 +262,7 @@ impl Members {
         Some((old_id, old))
     }
 
-    /// Takes a member that has left `position` out of the totals, timers and indexes.
+    /// Removes the member that was at `position` from the totals, timers and indexes.
     fn unlist(&mut self, position: usize, id: &NodeId, peer: &Peer) {
         self.state_bytes -= peer.state.bytes();
         self.conflicts.remove(id);
@@ -270,8 +270,8 @@ impl Members {
         self.addresses.remove(id.gossip_advertise_addr(), position);
     }
 
-    /// Applies a delta to the state of the peer at `position`, within the limits of that peer and of all together. `None`:
-    /// there is none.
+    /// Applies a delta to the state of the peer at `position`, within the per-peer and total limits. Returns `None` if
+    /// there is no such peer.
     pub(crate) fn apply(
         &mut self,
         env: &mut Env<'_>,
@@ -304,7 +304,7 @@ impl Members {
         self.peers.iter().filter(move |(_, peer)| peer.liveness == liveness)
     }
 
-    /// What `invariants` holds against the members.
+    /// Checks internal consistency, for `invariants`.
     pub(crate) fn check(&self) -> Result<(), &'static str> {
         if self.peers.position(&self.self_id).is_some() {
             return Err("this node stands among its own peers");
@@ -341,7 +341,7 @@ impl Members {
         self.forgotten.check()
     }
 
-    /// The highest of all numbers that are counted up from here.
+    /// Returns the highest counter value, so that a restore can reject one that might overflow.
     #[cfg(feature = "record")]
     pub(crate) fn highest_number(&self) -> u64 {
         let of_state = |state: &NodeState| state.max_version().max(state.last_gc_version());
@@ -357,7 +357,7 @@ impl Members {
         self.bindings.len()
     }
 
-    /// Whose members these are.
+    /// Returns this node's id.
     pub(crate) fn self_id(&self) -> &NodeId {
         &self.self_id
     }

@@ -20,12 +20,12 @@ use crate::suspicion::Detector;
 use crate::time::Instant;
 
 impl Members {
-    /// Takes note of what is said of a run that does not hold its name. True: it holds it from now on.
+    /// Handles a report about a run that does not hold its name. Returns whether the run has become the holder.
     pub(super) fn hear_of_challenger(&mut self, env: &mut Env<'_>, position: usize, report: &Report<'_>) -> bool {
-        // The two that are weighed against each other.
+        // The holder and the challenger.
         env.stats.work.visit(2);
         let Some((id, peer)) = self.peers.at_mut(position) else { return false };
-        // The holder itself, by the id that it had before it moved: what it said then was still under way.
+        // A delayed report about the holder itself, under the id that it had before it moved.
         if report.run.is_some() && report.run == peer.run() && report.id.generation_id() < id.generation_id() {
             env.stats.departed_ignored += 1;
             return false;
@@ -53,18 +53,20 @@ impl Members {
         self.settle(env, position)
     }
 
-    /// Decides whether the challenger of the node at `position` takes its place, and tells of a conflict. True: it does.
+    /// Decides whether the challenger of the node at `position` replaces it, and reports any conflict. Returns whether
+    /// the holder was replaced.
     pub(super) fn settle(&mut self, env: &mut Env<'_>, position: usize) -> bool {
         let Some((id, peer)) = self.peers.at_mut(position) else { return false };
         let Some(mut challenger) = peer.take_challenger() else { return false };
         let (standing, mut other) = (peer.standing(id, env), challenger.standing(env));
-        // Where no heartbeats are told, whoever says that the other one lives may not have heard of the holder: it counts
-        // if it was seen later, or if the holder is said to be replaced and it is the later one.
+        // Without relayed heartbeats, a peer that reports the challenger as live may not have heard of the holder. So
+        // that counts only if the challenger was seen later, or if it is the later generation and the holder is
+        // reported as replaced.
         let (holder_seen, seen) = (peer.pulse.last_seen(), challenger.pulse.last_seen());
         let is_successor = peer.account().is_replaced() && challenger.id.generation_id() > id.generation_id();
         let may_be_older = seen <= holder_seen && !is_successor;
         if challenger.pulse.is_by_verdict() && may_be_older {
-            // The last words of a run that was replaced come late, and prove nothing once the holder has spoken again.
+            // A replaced run's last messages arrive late, and prove nothing once the holder has been heard again.
             other.proof = other.proof.filter(|_| !challenger.was_replaced);
             other.beats &= other.proof.is_some();
         }
@@ -95,7 +97,7 @@ impl Members {
         false
     }
 
-    /// Lets a challenger hold the name of the node at `position`.
+    /// Replaces the node at `position` with its challenger.
     fn take_over(&mut self, env: &mut Env<'_>, position: usize, challenger: Challenger) {
         let Some((old_id, old)) = self.peers.at_mut(position) else { return };
         let (old_id, new_id) = (old_id.clone(), challenger.id.clone());
@@ -118,7 +120,7 @@ impl Members {
         self.forgotten.remove(&new_id);
         match old.liveness {
             _ if has_moved && (old.announced || old.keys_reported) => {
-                // What was said of it was said of its former address.
+                // The suspicion applied to the old address.
                 if old.shown() == Liveness::Suspect {
                     env.emit(EventKind::NodeRecovered { node: old_id.clone() });
                 }
@@ -131,8 +133,8 @@ impl Members {
         self.change(env, position, |_, _, _| ());
     }
 
-    /// Takes note of another process under this node's own name. Here this node counts, whatever others say; that both
-    /// are running is told.
+    /// Handles a report about another process with this node's own name. Locally, this node always keeps the name,
+    /// whatever others say. Emits `NodeConflict` if both keep running.
     pub(crate) fn hear_of_namesake(&mut self, env: &mut Env<'_>, report: &Report<'_>) {
         match &mut self.namesake {
             Some(namesake) if namesake.is(report) => namesake.hear(env, report),
@@ -158,8 +160,8 @@ impl Members {
         }
     }
 
-    /// The names that two running processes go by, this node's own first: who counts here, the other one, and for how long
-    /// so.
+    /// Returns the names that two running processes use, this node's own first. Each entry has the holder, the
+    /// challenger and the duration of the conflict.
     pub(crate) fn conflicts(&self, active: Instant) -> impl Iterator<Item = Conflict> {
         let with_namesake = self.namesake.as_deref().map(|namesake| (&self.self_id, namesake));
         let of_others = self.conflicts.iter().filter_map(|id| Some((id, self.peers.get(id)?.challenger()?)));
@@ -171,8 +173,8 @@ impl Members {
         })
     }
 
-    /// The `tls_name` that a name belongs to, where a node goes by it with another one, or with none. Such a node is
-    /// counted and told of.
+    /// Returns the `tls_name` that owns `id`'s name, if `id` has a different one or none. Counts the refusal and
+    /// reports it to the user.
     pub(crate) fn refuses_name(&mut self, env: &mut Env<'_>, id: &NodeId) -> Option<String> {
         let binding = self.bindings.refuses(id)?;
         env.stats.names_refused += 1;
@@ -182,12 +184,12 @@ impl Members {
         binding.owner.tls_name().map(String::from)
     }
 
-    /// A node has spoken by its certificate: its name belongs to that from now on.
+    /// Binds a node's name to the certificate that it has shown.
     pub(crate) fn bind(&mut self, id: &NodeId, max: usize) {
         self.bindings.bind(id, max);
     }
 
-    /// Where there is no room for another name, those are released that no member has and no forgotten node had.
+    /// If the table of bindings is full, releases the names that belong to neither a member nor a forgotten node.
     pub(super) fn free_names(&mut self, env: &Env<'_>) {
         if self.bindings.len() < env.config.limits.max_nodes {
             return;
@@ -196,7 +198,7 @@ impl Members {
         self.bindings.retain(|name| self.peers.holder(name.as_bytes()).is_some() || forgotten.contains(name));
     }
 
-    /// A member shows itself which run of each name in conflict it takes for the holder.
+    /// Records `member`'s votes: for each name in conflict, the run that it lists as the holder in `told`.
     pub(crate) fn take_votes<'a>(&mut self, member: &NodeId, told: impl Iterator<Item = &'a NodeId>) {
         const MOST_AT_A_TIME: usize = 8;
         let holders = self.conflicts.iter().take(MOST_AT_A_TIME).filter(|holder| holder.name() != member.name());
@@ -206,7 +208,7 @@ impl Members {
         }
         for id in told {
             for (holder, shown) in &mut votes {
-                // A name's holder is told of before its challenger.
+                // A name's holder is listed before its challenger.
                 if shown.is_none() && id.name() == holder.name() {
                     *shown = Some(id);
                 }
@@ -220,8 +222,9 @@ impl Members {
         }
     }
 
-    /// The addresses whose nodes are to be asked themselves: who lays claim to a name and has not proved that it runs, of
-    /// whom others say what cannot be believed, and who has answered before and will soon be dead.
+    /// Returns the addresses to dial for a first-hand answer: those of unproved challengers, of both runs in a
+    /// conflict, of peers with implausible hearsay, and of peers that have answered before and will soon be declared
+    /// dead.
     pub(crate) fn in_question(
         &self,
         active: Instant,
@@ -239,7 +242,7 @@ impl Members {
         })
     }
 
-    /// Whether a node is known to be live, by its id.
+    /// Returns whether `id` is a live member.
     pub(crate) fn is_live(&self, id: &NodeId) -> bool {
         self.peers.get(id).is_some_and(|peer| peer.liveness == Liveness::Live)
     }

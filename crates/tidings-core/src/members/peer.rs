@@ -23,75 +23,75 @@ use crate::state::{KeyChange, LEFT_KEY, NodeState};
 use crate::suspicion::{Account, Accusation, Detector};
 use crate::time::{Instant, LastSeen};
 
-/// Another node as it is known here: the run that holds its name.
+/// This node's record of another node: the run that holds its name.
 ///
-/// There is one for each member at each node, so it is kept short: what is known of few stands [`Aside`].
+/// Every node keeps one for each member, so it must stay small. Rarely used fields are in [`Aside`].
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Peer {
-    /// Which process it is; `None`: it is not known to be a tidings node.
+    /// The run number; `None` if the peer is not known to be a tidings node.
     run: Option<Run>,
-    /// From this node's last question until it answered, in microseconds.
+    /// The round-trip time of the last answered exchange, in microseconds.
     pub(super) round_trip: Option<NonZeroU32>,
-    /// What it last said of its settings.
+    /// The settings that the peer last reported.
     pub(super) settings: Option<Arc<Settings>>,
     pub(crate) pulse: Pulse,
     /// See [`Account`].
     pub(crate) incarnation: u64,
-    /// Who told of its last sign of life.
+    /// The node that reported the peer's last sign of life.
     pub(super) heard_from: Option<NodeId>,
-    /// The highest version heard of; `state.max_version()` is the one up to which the copy has no holes.
+    /// The highest version heard of. The replica is complete only up to `state.max_version()`.
     pub(crate) heard_version: u64,
     pub(crate) state: Arc<NodeState>,
-    /// As `state` has them. They are asked for at every exchange, and there so many peers' states would have to be fetched
-    /// from memory.
+    /// Cached from `state`, as is `last_gc_version`. Every exchange reads both, and would otherwise have to load many
+    /// peers' states from memory.
     pub(crate) complete_version: u64,
     pub(crate) last_gc_version: u64,
     aside: Option<Box<Aside>>,
     pub(super) liveness: Liveness,
-    /// Since when it has been what it is.
+    /// When the state shown to users last changed.
     pub(super) since: Instant,
-    /// What it last proved that it runs by.
+    /// The peer's last proof that it is running.
     proof: LastProof,
-    /// It has said itself, and proved, which process it is. What others say of that counts no more.
+    /// Whether the peer has proved its run number itself. If so, hearsay about the run number is ignored.
     run_is_proved: bool,
-    /// More was said of it than hearsay is believed: it has to be asked.
+    /// Whether hearsay about the peer exceeded the limits, so that this node has to ask the peer itself.
     pub(super) is_doubted: bool,
-    /// It says in its key-values that it left.
+    /// Whether the peer's key-values contain a farewell (`LEFT_KEY`).
     pub(super) has_left: bool,
-    /// ... and nobody doubts it: it has said so itself, or answers nobody since.
+    /// Whether the farewell is confirmed: the peer sent it itself, or has since failed to answer.
     pub(super) is_farewell_sure: bool,
-    /// It spoke itself when it was heard of first.
+    /// Whether this node first heard of the peer from the peer itself.
     pub(super) spoke: bool,
-    /// The user was told that it joined.
+    /// Whether `NodeJoined` was ever emitted for the peer.
     pub(super) announced: bool,
-    /// The user was told of its key-values, if not of the node itself.
+    /// Whether users were told of the peer's key-values, possibly without a `NodeJoined`.
     pub(super) keys_reported: bool,
 }
 
-/// What is known of few: those that took another run's place or may lose theirs, those that are accused or not reached, and
-/// those that Python peers have to do with.
+/// The fields that few peers need: those that replaced another run or have a challenger, those that are accused or
+/// unreachable, and those that involve aiocluster nodes.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Aside {
     /// The run that held the name before.
     pub(super) former: Option<Former>,
-    /// Another run that lays claim to the name.
+    /// Another run that claims the name.
     pub(super) challenger: Option<Box<Challenger>>,
-    /// See [`Account`]. One that was refuted is not kept.
+    /// See [`Account`]. A refuted accusation is dropped.
     pub(super) accusation: Option<Accusation>,
     pub(super) replaced: Option<u64>,
-    /// Why users see it as suspect or dead.
+    /// Why the peer is shown as suspect or dead.
     pub(super) evidence: Option<Evidence>,
-    /// Why it is not reached.
+    /// Why the last dial failed.
     pub(super) failure: Option<Failure>,
-    /// It is known again, and was forgotten before.
+    /// Whether the peer was forgotten and has come back.
     pub(super) has_returned: bool,
-    /// The version up to which its key-values may go to unmarked peers.
+    /// The version up to which the peer's key-values may be sent to unmarked peers.
     released_version: Option<u64>,
-    /// What it holds of this node, as it last said itself.
+    /// How much of this node's state the peer has, by its own last report.
     pub(crate) holding: Option<Holding>,
-    /// When a Python relay last told of it (in active time).
+    /// When an aiocluster node last relayed a report about the peer (in active time).
     pub(super) relayed_at: Option<Instant>,
 }
 
@@ -115,19 +115,19 @@ impl Aside {
     }
 }
 
-/// What a peer holds of the node that knows it.
+/// How much of this node's own state a peer has.
 #[derive(Clone, Copy, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Holding {
-    /// The version that it holds.
+    /// The version of this node's state that the peer has.
     pub(crate) version: u64,
-    /// When it last said so (in active time).
+    /// When the peer last reported it (in active time).
     pub(crate) said_at: Instant,
-    /// Since when it has lacked something and not taken any of it.
+    /// Since when the peer has been behind without making progress.
     pub(crate) behind_since: Option<Instant>,
 }
 
-/// A run that was replaced by the one that holds its name.
+/// A run that the current holder of its name replaced.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Former {
@@ -137,12 +137,12 @@ pub(crate) struct Former {
     pub(super) conflict_reported: bool,
     /// Its last incarnation.
     pub(crate) incarnation: u64,
-    /// When another run was met in its place, or it last failed to answer; `None`: others need not be told.
+    /// When its successor proved itself, or else when it last failed to answer. `None` if other nodes need not be told.
     pub(crate) ended_at: Option<Instant>,
 }
 
 impl Peer {
-    /// A node that is heard of for the first time. `no_state`: that of all of whom no key-values are known.
+    /// Creates the record of a newly heard-of node. `no_state` is the shared empty state.
     pub(super) fn new(env: &Env<'_>, report: &Report<'_>, no_state: Arc<NodeState>) -> Peer {
         Peer::with_pulse(env, Pulse::new(env, report), report.run, no_state)
     }
@@ -173,7 +173,7 @@ impl Peer {
         }
     }
 
-    /// The challenger as the name's holder, in the place of `old`, whose id was `old_id`.
+    /// Creates the record of a challenger that replaces the holder `old`, whose id was `old_id`.
     pub(super) fn succeeding(
         env: &Env<'_>,
         challenger: Challenger,
@@ -201,7 +201,7 @@ impl Peer {
         }
     }
 
-    /// The holder itself, `old`, under the id that it has since it advertises another address.
+    /// Creates the record of the holder `old` under its new id, after it changed its advertised address.
     pub(super) fn moved(env: &Env<'_>, challenger: Challenger, old_id: &NodeId, old: &Peer) -> Peer {
         let mut pulse = old.pulse.clone();
         pulse.go_on_as(env, &challenger.pulse);
@@ -224,7 +224,7 @@ impl Peer {
                 evidence: None,
                 ..aside
             })),
-            // What was proved, and what did not answer, was at the former address.
+            // The proof and the doubt applied to the old address.
             run_is_proved: false,
             is_doubted: false,
             ..old.clone()
@@ -235,12 +235,12 @@ impl Peer {
         self.aside.as_deref()
     }
 
-    /// What is known of few, to be changed: from then on something is known of it.
+    /// Returns the rarely used fields, allocating them if necessary.
     pub(crate) fn aside_mut(&mut self) -> &mut Aside {
         self.aside.get_or_insert_default()
     }
 
-    /// Takes something away from it, and frees it where nothing is left.
+    /// Runs `clear` on the rarely used fields, and frees them if all are empty afterwards.
     pub(super) fn clear_aside<T: Default>(&mut self, clear: impl FnOnce(&mut Aside) -> T) -> T {
         let Some(aside) = &mut self.aside else { return T::default() };
         let cleared = clear(aside);
@@ -250,12 +250,12 @@ impl Peer {
         cleared
     }
 
-    /// The run that held the name before.
+    /// Returns the run that held the name before.
     pub(super) fn former(&self) -> Option<&Former> {
         self.aside()?.former.as_ref()
     }
 
-    /// Another run that lays claim to its name.
+    /// Returns the run that claims this peer's name, if any.
     pub(crate) fn challenger(&self) -> Option<&Challenger> {
         self.aside()?.challenger.as_deref()
     }
@@ -268,29 +268,29 @@ impl Peer {
         self.clear_aside(|aside| aside.challenger.take())
     }
 
-    /// What it holds of this node, as it last said itself.
+    /// Returns how much of this node's state the peer has, by its own last report.
     pub(crate) fn holding(&self) -> Option<Holding> {
         self.aside.as_ref()?.holding
     }
 
-    /// When a Python relay last told of it (in active time).
+    /// Returns when an aiocluster node last relayed a report about the peer (in active time).
     pub(super) fn relayed_at(&self) -> Option<Instant> {
         self.aside.as_ref()?.relayed_at
     }
 
-    /// The version up to which its key-values may go to unmarked peers.
+    /// Returns the version up to which the peer's key-values may be sent to unmarked peers.
     pub(crate) fn released_version(&self) -> Option<u64> {
         self.aside.as_ref()?.released_version
     }
 
-    /// Its key-values may go to unmarked peers up to this version; `None`: there are no such peers.
+    /// Sets the version up to which the peer's key-values may be sent to unmarked peers; `None` if there are none.
     pub(super) fn release(&mut self, version: Option<u64>) {
         if version.is_some() || self.aside.is_some() {
             self.aside_mut().released_version = version;
         }
     }
 
-    /// What it last said of its settings.
+    /// Returns the settings that the peer last reported.
     pub(crate) fn settings(&self) -> Option<Settings> {
         self.settings.as_deref().copied()
     }
@@ -299,24 +299,24 @@ impl Peer {
         self.liveness
     }
 
-    /// What a user is shown: who is suspected still counts as live for all else.
+    /// Returns the state shown to users. For all other purposes, a suspect still counts as live.
     pub(crate) fn shown(&self) -> Liveness {
         let is_suspect = self.liveness == Liveness::Live && self.evidence().is_some();
         if is_suspect { Liveness::Suspect } else { self.liveness }
     }
 
-    /// Since when it has been what it is shown as.
+    /// Returns when the state shown to users last changed.
     pub(crate) fn since(&self) -> Instant {
         self.since
     }
 
-    /// What others are told of it, whatever its key-values.
+    /// Returns what this node tells others about the peer's liveness.
     pub(crate) fn account(&self) -> Account {
         let (accusation, replaced) = self.aside().map_or((None, None), |aside| (aside.accusation, aside.replaced));
         Account { incarnation: self.incarnation, seen: self.pulse.last_seen(), accusation, replaced }
     }
 
-    /// Takes in what others tell of it.
+    /// Merges an account that another node sent.
     pub(super) fn merge(&mut self, env: &mut Env<'_>, told: Account) {
         let mut account = self.account();
         account.merge(told);
@@ -328,14 +328,15 @@ impl Peer {
         }
     }
 
-    /// It is dead until it refutes that: it has been silent since it was last seen, or for as long as it is accused of.
+    /// Marks the peer dead until it refutes that. Its silence counts from its last sign of life, or as an existing
+    /// accusation states it.
     pub(super) fn end(&mut self) {
         let Account { incarnation, seen, accusation, .. } = self.account();
         self.aside_mut().accusation = accusation.max(Some(Accusation::new(incarnation, seen, seen)));
         self.pulse.set_verdict(false);
     }
 
-    /// Changes what is known of its signs of life, and notes who told of the last one. `env` is asked afterwards.
+    /// Changes the peer's signs of life. If it is then seen later than before, records `env.speaker` as the source.
     pub(super) fn change_pulse<'a, T>(
         &mut self,
         env: &mut Env<'a>,
@@ -349,7 +350,7 @@ impl Peer {
         result
     }
 
-    /// Changes what is known of its key-values. The only way to do so: it keeps what stands here of them.
+    /// Changes the peer's key-values. Every change must go through here, to keep the cached fields in sync.
     pub(crate) fn change_state<T>(&mut self, change: impl FnOnce(&mut NodeState) -> T) -> T {
         let result = change(Arc::make_mut(&mut self.state));
         self.complete_version = self.state.max_version();
@@ -359,7 +360,7 @@ impl Peer {
         result
     }
 
-    /// The same, and tells users of it.
+    /// Like `change_state`, and also emits `KeyChanged` events.
     pub(super) fn change_keys<T>(
         &mut self,
         env: &mut Env<'_>,
@@ -373,52 +374,52 @@ impl Peer {
         result
     }
 
-    /// Whether a peer that shows these versions of it can learn nothing here: nearly always it is so.
+    /// Returns whether a reader with these versions of the peer has nothing to learn from this node, as is usual.
     pub(crate) fn has_nothing_above(&self, known: Known) -> bool {
         self.complete_version <= known.complete_version && self.last_gc_version <= known.last_gc_version
     }
 
-    /// Whether it was heard of but has not been live yet.
+    /// Returns whether the peer was heard of but has not been live yet.
     pub(crate) fn is_unproven(&self) -> bool {
         self.liveness == Liveness::Dead && !self.announced
     }
 
-    /// Whether it was ever live here.
+    /// Returns whether the peer was ever live here.
     pub(crate) fn was_live(&self) -> bool {
         self.announced
     }
 
-    /// Whether it has lately answered this node where it says that it is reached.
+    /// Returns whether the peer has recently answered at its advertised address, or shown its certificate.
     pub(crate) fn answers(&self, active: Instant, config: &Config) -> bool {
         self.proof.in_force(active, config.max_interval()) > Some(Proof::Presence)
     }
 
-    /// Whether it has ever answered this node where it says that it is reached, or shown its certificate.
+    /// Returns whether the peer has ever answered at its advertised address, or shown its certificate.
     pub(crate) fn has_proved_itself(&self) -> bool {
         self.run_is_proved
     }
 
-    /// Whether a Python relay has told of it lately.
+    /// Returns whether an aiocluster node has recently relayed a report about the peer.
     pub(super) fn is_relayed(&self, env: &Env<'_>) -> bool {
         self.relayed_at().is_some_and(|at| !env.detector.is_long_after(at, env.active))
     }
 
-    /// Whether it says, or others say of it, that it leaves.
+    /// Returns whether a farewell of the peer is known, confirmed or not.
     pub(crate) fn is_leaving(&self) -> bool {
         self.has_left
     }
 
-    /// Whether it is said to leave, and was live so lately that it may be a lie.
+    /// Returns whether the peer has an unconfirmed farewell but is still live, so that the farewell may be forged.
     pub(crate) fn has_doubtful_farewell(&self) -> bool {
         self.has_left && !self.is_farewell_sure && self.liveness == Liveness::Live
     }
 
-    /// Whether this is about another process than the one that is known here. A Python relay tells of ids alone.
+    /// Returns whether `run` is a different process than the one known here. aiocluster relays carry no run numbers.
     pub(crate) fn is_other_run(&self, run: Option<Run>) -> bool {
         Run::differ(self.run, run)
     }
 
-    /// Takes note of who it is, from what it or another node says of it.
+    /// Updates the peer's run number and proof from a report, first-hand or relayed.
     pub(super) fn hear_who_it_is(&mut self, env: &Env<'_>, report: &Report<'_>) {
         let is_own_word = matches!(report.word, Word::Own(_));
         self.proof.hear(env.active, env.detector.max_interval(), report.word);
@@ -431,7 +432,7 @@ impl Peer {
         }
     }
 
-    /// Turns it into a Python peer.
+    /// Turns the peer into an aiocluster node.
     #[cfg(test)]
     pub(crate) fn be_python(&mut self) {
         self.run = None;
@@ -441,12 +442,12 @@ impl Peer {
         self.run
     }
 
-    /// Whether it is known to be a tidings node; a Python peer is not.
+    /// Returns whether the peer is known to be a tidings node rather than an aiocluster node.
     pub(crate) fn is_marked(&self) -> bool {
         self.run.is_some()
     }
 
-    /// It says itself what it holds of this node, which is at `own_version`.
+    /// Records the peer's own report that it has `version` of this node's state, which is at `own_version`.
     pub(crate) fn shows_holding(&mut self, active: Instant, version: u64, own_version: u64) {
         let unmoved = self.holding().filter(|before| before.version >= version);
         let since = unmoved.and_then(|before| before.behind_since).unwrap_or(active);
@@ -454,20 +455,22 @@ impl Peer {
         self.aside_mut().holding = Some(Holding { version, said_at: active, behind_since });
     }
 
-    /// Whether it has just beaten, and after it could have left: what it did before may still be told, and whoever leaves goes on
+    /// Returns whether the peer is still running: it has a recent sign of life and, if it is listed as left, has
+    /// outlived its farewell. Earlier signs of life prove nothing: they may be relayed late, and a leaving node keeps
     /// answering until its farewell is over.
     pub(super) fn goes_on(&self, env: &Env<'_>) -> bool {
         self.pulse.beats_now(env) && (self.liveness != Liveness::Left || self.outlives_farewell(env.config))
     }
 
-    /// Whether it has left, and has lived for longer since than a farewell lasts: others may have forged that one.
+    /// Returns whether the peer is listed as left but was seen alive after its farewell must have ended. The farewell
+    /// may then be forged.
     pub(crate) fn outlives_farewell(&self, config: &Config) -> bool {
         self.liveness == Liveness::Left && self.pulse.last_seen() > LastSeen::at(self.since + config.longest_farewell())
     }
 
     pub(super) fn standing<'a>(&self, id: &'a NodeId, env: &Env<'_>) -> Standing<'a> {
         let proof = self.proof.in_force(env.active, env.detector.max_interval());
-        // A holder that took its place, or that has spoken for itself, is given the time to be heard of.
+        // A holder that replaced another run, or has spoken for itself, gets time to show signs of life.
         let is_worth_waiting = self.former().is_some() || proof.is_some();
         let is_new = !self.announced && !self.pulse.is_silent(env);
         let beats = self.pulse.is_alive(env) || (is_new && is_worth_waiting);
@@ -475,16 +478,16 @@ impl Peer {
         Standing { id, run: self.run, beats: beats && !has_gone, proof }
     }
 
-    /// Whether nobody is to be told of this node any more: it has been silent for half its grace period.
+    /// Returns whether this node no longer tells others of the peer: it has been silent for half the grace period.
     pub(crate) fn is_scheduled_for_deletion(&self, now: Instant, config: &Config) -> bool {
         let grace = config.failure_detector.dead_node_grace_period;
         self.liveness != Liveness::Live && self.gone_for(now) >= grace / 2
     }
 
-    /// Whether it is remembered no longer: it has been silent for all its grace period, or was never seen beating and
-    /// still is not.
+    /// Returns whether the peer should be forgotten: it has been silent for the whole grace period, or was never live
+    /// and still shows no signs of life.
     pub(super) fn is_over(&self, env: &Env<'_>) -> bool {
-        // Who was heard of just now is given the time to beat, however long the message may have been under way.
+        // A newly heard-of peer gets time to send a heartbeat, however long the report may have been in transit.
         let is_gone = match self.is_unproven() {
             true => self.pulse.is_spent(env) || self.pulse.is_over(env),
             false => self.gone_for(env.now) >= env.config.failure_detector.dead_node_grace_period,
@@ -492,20 +495,21 @@ impl Peer {
         self.liveness != Liveness::Live && is_gone
     }
 
-    /// How long ago it ended. Where nobody tells of heartbeats, this node may have heard of its last one long before: then
-    /// the accusation says since when it was silent.
+    /// Returns how long ago the peer ended. Without relayed heartbeats, the last sign of life known here may be much
+    /// older than that, so a standing accusation gives the start of the silence.
     pub(super) fn gone_for(&self, now: Instant) -> Duration {
         // A node that missed a farewell may find the member silent much later.
         let accusation = self.account().standing().filter(|_| self.liveness != Liveness::Left);
         accusation.map_or(self.pulse.last_seen(), |accusation| accusation.silent_since).silence(now)
     }
 
-    /// How long it has been silent, if it is told of at all: at least so long as it really was.
+    /// Returns an upper bound on how long the peer has been silent.
     pub(crate) fn silence(&self, now: Instant) -> Duration {
         self.pulse.silence(now)
     }
 
-    /// How much stands against it. Where it is found out by asking whether it lives, that is nothing, or the evidence.
+    /// Returns the suspicion level. If probes decide liveness, this is 0 for a live peer and the strength of the
+    /// evidence for a suspect.
     pub(crate) fn phi(&self, active: Instant, detector: &Detector) -> Option<f64> {
         match self.evidence() {
             _ if !self.pulse.is_by_verdict() => self.pulse.phi(active, detector),
@@ -515,7 +519,8 @@ impl Peer {
         }
     }
 
-    /// Whether it is live and has been silent for most of the time that it takes to be dead, or to have its farewell believed.
+    /// Returns whether the peer is live but has been silent for most of the time until it is declared dead, or until
+    /// its farewell is believed.
     pub(crate) fn is_overdue(&self, active: Instant, detector: &Detector) -> bool {
         let most = if self.has_left { 1.0 / 3.0 } else { 2.0 / 3.0 };
         self.liveness == Liveness::Live

@@ -9,20 +9,20 @@ use crate::id::Run;
 use crate::members::{Env, Members, Peer, Report, Word};
 use crate::snapshot::Liveness;
 
-/// One of so many places may be had by a node that was never live here.
+/// Nodes that were never live here get at most one in this many places.
 const UNPROVEN_PART: usize = 4;
 
-/// ... and so many at least, however few there are.
+/// The lower bound of that quota, unless `max_nodes` is smaller.
 const FEWEST_UNPROVEN: usize = 64;
 
-/// Where all places are taken, one of so many is made free.
+/// When all places are taken, up to one in this many is freed.
 const DEPARTED_PART: usize = 16;
 
-/// A departed node gives up its place after so many times `max_interval`, if it is needed.
+/// How long a departed node keeps its place when places run out, in multiples of `max_interval`.
 const DEPARTED_INTERVALS: u32 = 3;
 
 impl Members {
-    /// Makes room for so many strangers at once, as far as they would get places.
+    /// Reserves memory for this many unknown nodes, or for as many of them as would get a place.
     pub(crate) fn expect(&mut self, strangers: usize, config: &Config) {
         let free = config.limits.max_nodes.saturating_sub(self.peers.len());
         let unproven = most_unproven(config).saturating_sub(self.unproven.len());
@@ -31,14 +31,14 @@ impl Members {
         self.unproven.reserve(places);
     }
 
-    /// Gives a stranger a place, in that of an unproven node where there is none free. `None`: there is none for it.
+    /// Gives an unknown node a place, evicting an unproven node if none is free. Returns `None` if it gets no place.
     pub(super) fn take_place(&mut self, env: &mut Env<'_>, report: &Report<'_>) -> Option<usize> {
         let spoke = matches!(report.word, Word::Own(_));
         let has_room =
             self.peers.len() < env.config.limits.max_nodes && self.unproven.len() < most_unproven(env.config);
         let position = if has_room { self.peers.len() } else { self.place_to_give(env, spoke)? };
         let (id, mut peer) = (report.id.clone(), Peer::new(env, report, self.no_state.clone()));
-        // What was known under this id before was another run, or is known again.
+        // If this id was forgotten, the node is either a new run or the same one returning.
         match self.forgotten.remove(&id) {
             Some(former) if Run::differ(former.run, peer.run()) => peer.aside_mut().former = Some(former),
             Some(_) => peer.aside_mut().has_returned = true,
@@ -62,9 +62,11 @@ impl Members {
         Some(position)
     }
 
-    /// The place of an unproven node, taken from it. A host that has told of fewer than another takes one of the other's; so
-    /// no host fills all places. Where none has told of many more, a place is free that has had its time, or where nobody
-    /// but others spoke of its node and a node that speaks itself needs it.
+    /// Picks an unproven node to evict, and returns its position.
+    ///
+    /// A host that has reported fewer unproven nodes than another takes a place from that one, so no host can fill all
+    /// places. If no host has clearly more, the oldest node is the candidate. A newcomer that `spoke` itself evicts it
+    /// if it was known only by hearsay or for longer than `max_interval`; any other newcomer only if both hold.
     fn place_to_give(&mut self, env: &Env<'_>, spoke: bool) -> Option<usize> {
         let position = match self.unproven.first_of_larger(env.source) {
             Some(position) => position,
@@ -80,7 +82,7 @@ impl Members {
         (position < self.peers.len()).then_some(position)
     }
 
-    /// Where no place is free, the nodes that ended longest ago give up some.
+    /// If all places are taken, forgets some of the nodes that ended longest ago.
     pub(super) fn free_places(&mut self, env: &mut Env<'_>) {
         self.is_crowded = false;
         if self.peers.len() < env.config.limits.max_nodes {
@@ -98,7 +100,7 @@ impl Members {
     }
 }
 
-/// How many nodes that were never live here may be known at once.
+/// Returns how many nodes that were never live here may be known at once.
 fn most_unproven(config: &Config) -> usize {
     let max = config.limits.max_nodes;
     (max / UNPROVEN_PART).max(FEWEST_UNPROVEN.min(max))

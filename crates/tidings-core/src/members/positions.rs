@@ -2,18 +2,18 @@
 
 use alloc::vec::Vec;
 
-/// A position, or one more than a place, as it is kept: there are never so many members that it would not fit.
+/// Narrows a position, or an index plus one, for storage. There are never so many members that it does not fit.
 pub(super) fn short(number: usize) -> u32 {
     u32::try_from(number).unwrap_or(u32::MAX)
 }
 
-/// Some of the members, by their positions. Adding, removing and drawing one takes constant time. The order is the same on
-/// every machine.
+/// A set of member positions. Insertion, removal and random access take constant time. The order is the same on every
+/// machine.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Positions {
     list: Vec<u32>,
-    /// Where in `list` each position stands, plus one; 0 where it does not.
+    /// For each position, its index in `list` plus one; 0 if it is not in the set.
     places: Vec<u32>,
 }
 
@@ -26,7 +26,7 @@ impl Positions {
         self.places.get(position).is_some_and(|place| *place > 0)
     }
 
-    /// Puts a position in or takes it out.
+    /// Inserts or removes a position.
     #[inline]
     pub(super) fn set(&mut self, position: usize, is_in: bool) {
         if self.contains(position) == is_in {
@@ -55,7 +55,7 @@ impl Positions {
         }
     }
 
-    /// The member at `position` is gone, and the one that stood at `last` has its position now.
+    /// Mirrors a swap-remove in the table: the member at `position` is gone, and the one at `last` has moved there.
     pub(super) fn swap_removed(&mut self, position: usize, last: usize) {
         let was_in = position != last && self.contains(last);
         self.set(last, false);
@@ -63,12 +63,12 @@ impl Positions {
         self.places.truncate(last);
     }
 
-    /// The position at this place in the order.
+    /// Returns the position at index `place`.
     pub(super) fn get(&self, place: usize) -> Option<usize> {
         self.list.get(place).map(|position| *position as usize)
     }
 
-    /// Changes the order: the two at these places change theirs.
+    /// Swaps the entries at indexes `a` and `b`.
     pub(super) fn swap(&mut self, a: usize, b: usize) {
         let (Some(at_a), Some(at_b)) = (self.get(a), self.get(b)) else { return };
         self.list.swap(a, b);
@@ -83,13 +83,13 @@ impl Positions {
         self.list.iter().map(|position| *position as usize)
     }
 
-    /// All of them once, beginning at some place.
+    /// Iterates over all positions once, starting at index `place` and wrapping around.
     pub(super) fn iter_from(&self, place: usize) -> impl Iterator<Item = usize> {
         let (before, after) = self.list.split_at(place.min(self.list.len()));
         after.iter().chain(before).map(|position| *position as usize)
     }
 
-    /// What `invariants` holds against the set: it has no position twice, and knows where each stands.
+    /// Returns whether the set has no duplicates and `places` matches `list`, for `invariants`.
     pub(super) fn is_consistent(&self) -> bool {
         let is_placed =
             |(place, position): (usize, &u32)| self.places.get(*position as usize) == Some(&short(place + 1));

@@ -7,71 +7,70 @@
 use crate::id::{NodeId, Run};
 use crate::identity::Proof;
 
-/// Whose word a report is.
+/// The origin of a report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Word {
-    /// That of the node itself, on an exchange with it.
+    /// The node itself, in a direct exchange.
     Own(Proof),
-    /// That of another tidings node.
+    /// Another tidings node.
     Relay,
-    /// That of a Python peer about another node.
+    /// An aiocluster node, about another node.
     UnmarkedRelay,
 }
 
 impl Word {
-    /// Whether it sets what is known, up or down: it is the node itself, and not just somebody who says so.
+    /// Returns whether the report comes from the node itself, with proof. Only such a report may lower known values.
     pub(crate) fn is_proved(self) -> bool {
         matches!(self, Word::Own(Proof::Address | Proof::Certificate))
     }
 
-    /// Whether it counts for more than the heartbeat that it carries: it is a tidings node, or the node itself.
+    /// Returns whether the report is trusted beyond its heartbeat: it comes from a tidings node or the node itself.
     pub(crate) fn is_trusted(self) -> bool {
         self != Word::UnmarkedRelay
     }
 }
 
-/// What is known of one of the two.
+/// What is known about the holder or the challenger.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Standing<'a> {
     pub(super) id: &'a NodeId,
     pub(super) run: Option<Run>,
-    /// Its heartbeats are seen; of the holder also: it has had no time yet to be silent.
+    /// Whether the run shows signs of life. Also true for a holder that is too new to count as silent.
     pub(super) beats: bool,
-    /// It has proved lately that it runs.
+    /// The run's recent proof that it is running, if any.
     pub(super) proof: Option<Proof>,
 }
 
-/// What has passed between the two.
+/// The history of the contest between holder and challenger.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct History {
     /// The challenger held the name before, and the holder has taken its place.
     pub(super) was_replaced: bool,
-    /// Both have gone on beating for long.
+    /// Both runs have kept showing signs of life for a long time.
     pub(super) both_beat_on: bool,
-    /// More members take the challenger for the holder than take the holder for it.
+    /// More members vote for the challenger than for the holder.
     pub(super) has_majority: bool,
 }
 
-/// What becomes of a name that two runs lay claim to.
+/// The decision about a name that two runs claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Ruling {
-    /// The holder goes on counting.
+    /// The holder keeps the name.
     Holds,
-    /// The challenger takes its place.
+    /// The challenger replaces the holder.
     Yields,
 }
 
-/// Decides between the two.
+/// Decides whether the challenger replaces the holder.
 ///
-/// - Who neither beats nor has proved that it runs is nobody.
-/// - Where the holder is silent, whoever runs takes its place. One that held the name before has to beat on for long
-///   first: its last heartbeats may still be under way.
-/// - Where the holder beats, hearsay never takes its place. What does: an answer at the holder's own address, for then
-///   the holder is not there any more; a certificate, for a later run; any proof, where nothing but hearsay speaks for the
-///   holder.
-/// - Where both prove that they run, one that was replaced before counts again only if it is the later run; so two
-///   processes behind one address do not take turns. At two addresses without certificates that is left to the majority:
-///   anybody may answer at an address of its own in any name.
+/// - A challenger that shows no signs of life and has not proved itself never wins.
+/// - A silent holder loses to any running challenger. A former holder without proof must first stay alive for a long
+///   time, because its last heartbeats may still be in transit.
+/// - A live holder never loses to hearsay. It loses to an answer at its own address (so it is no longer there), to a
+///   later run with a certificate, or to a stronger proof than its own. Any proof beats hearsay.
+/// - If both have proved themselves, a former holder wins only if it is the later run, so that two processes behind one
+///   address do not alternate. At two addresses without certificates the majority decides, because anybody can answer
+///   under any name at an address of their own.
 pub(super) fn rule(holder: Standing<'_>, challenger: Standing<'_>, history: History) -> Ruling {
     let yields = |yields| if yields { Ruling::Yields } else { Ruling::Holds };
     let proof = challenger.proof.filter(|proof| *proof > Proof::Presence);
@@ -91,7 +90,7 @@ pub(super) fn rule(holder: Standing<'_>, challenger: Standing<'_>, history: Hist
     yields(is_there_instead || is_better || is_certified_successor || (history.both_beat_on && history.has_majority))
 }
 
-/// Whether `a` is the later run of the two: the same answer everywhere.
+/// Returns whether `a` is the later run. All nodes get the same answer.
 pub(super) fn is_later(a: Standing<'_>, b: Standing<'_>) -> bool {
     (a.id.generation_id(), a.run, a.id) > (b.id.generation_id(), b.run, b.id)
 }

@@ -6,16 +6,17 @@ use crate::identity::Proof;
 use crate::members::precedence::Word;
 use crate::time::Instant;
 
-/// A proof counts for so many times `max_interval`.
+/// How long a proof stays valid, in multiples of `max_interval`.
 const INTERVALS: u32 = 3;
 
-/// What a node last proved that it runs by, and when (in active time).
+/// A node's last proof that it is running, and when it was given (in active time).
 #[derive(Clone, Copy, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct LastProof(Option<(Proof, Instant)>);
 
 impl LastProof {
-    /// Takes note of a word. A lesser proof takes the place of a better one when that has lost its force.
+    /// Records the proof that `word` carries, if any. A weaker proof replaces a stronger one only after that has
+    /// expired.
     pub(super) fn hear(&mut self, active: Instant, max_interval: Duration, word: Word) {
         if let Word::Own(proof) = word
             && self.in_force(active, max_interval).is_none_or(|old| proof >= old)
@@ -24,7 +25,7 @@ impl LastProof {
         }
     }
 
-    /// The proof, if it is not too old to count.
+    /// Returns the proof, unless it has expired.
     pub(super) fn in_force(self, active: Instant, max_interval: Duration) -> Option<Proof> {
         let (proof, at) = self.0?;
         (active <= at + max_interval * INTERVALS).then_some(proof)

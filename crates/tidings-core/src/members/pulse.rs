@@ -14,9 +14,9 @@ pub(crate) struct Pulse {
     heartbeat: u64,
     window: HeartbeatWindow,
     last_seen: LastSeen,
-    /// Whether it lives, where that is found out by other means than its heartbeats.
+    /// Whether the run is alive, if probes decide that; `None` if its heartbeats do.
     verdict: Option<bool>,
-    /// When it was heard of first (in active time).
+    /// When this node first heard of the run (in active time).
     first_heard: Instant,
 }
 
@@ -27,33 +27,34 @@ pub(super) enum Heard {
     Beat,
     /// Nothing new.
     Nothing,
-    /// More than hearsay can be believed: the node itself has to say it.
+    /// A relayed heartbeat that is implausibly high. Only the node itself can confirm it.
     Doubtful,
 }
 
 impl Pulse {
-    /// What the first report says. Its heartbeat is no proof of life: it may be an old one.
+    /// Creates a pulse from the first report. Its heartbeat is no proof of life, because it may be old.
     pub(super) fn new(env: &Env<'_>, report: &Report<'_>) -> Pulse {
         let told = report.silence.map(|silence| LastSeen::reported(report.written, silence));
         Pulse {
             heartbeat: report.heartbeat,
             window: HeartbeatWindow::default(),
-            // A Python relay says no age. What it may be at best ends soon by itself, since it has to beat.
+            // aiocluster relays report no age. Assuming "now" is harmless: without heartbeats, the node soon expires.
             last_seen: told.unwrap_or(LastSeen::at(env.now)),
             verdict: report.lives,
             first_heard: env.active,
         }
     }
 
-    /// Takes note of a report. Hearsay only counts up, and only so far; the node itself sets what counts.
+    /// Applies a report. Hearsay can only raise the heartbeat, and only within limits; the node's own proved word can
+    /// also lower it.
     pub(super) fn hear(&mut self, env: &mut Env<'_>, report: &Report<'_>) -> Heard {
         let is_proved = report.word.is_proved();
         let ahead = report.heartbeat.saturating_sub(self.heartbeat);
-        // An answer of its own may have been under way while a later heartbeat came by another path. That far behind it is
-        // never: then what is known was a lie.
+        // The node's own answer may be overtaken by a later, relayed heartbeat, but never by this much. So the known
+        // heartbeat was false.
         let is_reset = is_proved && self.heartbeat.saturating_sub(report.heartbeat) > HEARSAY_STEP;
         let is_beat = ahead > 0 || is_reset;
-        // Tidings nodes tell of others without their heartbeats. Then this is the first.
+        // The tidings dialect relays no heartbeats, so a known node may have none yet.
         let is_first = self.heartbeat == 0;
         if ahead > HEARSAY_STEP && !is_proved && !is_first && ahead > self.believable_step(env.active) {
             env.stats.versions_refused += 1;
@@ -73,37 +74,37 @@ impl Pulse {
         Heard::Beat
     }
 
-    /// How far hearsay may run ahead of what is known: as far as a node can have come since. A node that answers a claim
-    /// about itself moves by half of that at most (see `refute`), so that its own word is always believed when it is told
-    /// on.
+    /// Returns how far a relayed heartbeat may be ahead of the known one: as far as the node can have advanced since. A
+    /// node that refutes a claim about itself jumps by at most half of that (see `refute`), so its new heartbeat is
+    /// always believed when relayed.
     fn believable_step(&self, active: Instant) -> u64 {
         let since = self.window.last_heartbeat().unwrap_or(self.first_heard);
         let secs = active.saturating_duration_since(since).as_secs();
         HEARSAY_STEP.saturating_add(HEARSAY_STEP_PER_SEC.saturating_mul(secs))
     }
 
-    /// The highest heartbeat heard of it.
+    /// Returns the highest heartbeat heard of.
     pub(crate) fn heartbeat(&self) -> u64 {
         self.heartbeat
     }
 
-    /// When it was heard of first (in active time).
+    /// Returns when this node first heard of the run (in active time).
     pub(crate) fn first_heard(&self) -> Instant {
         self.first_heard
     }
 
-    /// When its heartbeat last went up here (in active time).
+    /// Returns when the heartbeat last rose here (in active time).
     pub(super) fn last_beat(&self) -> Option<Instant> {
         self.window.last_heartbeat()
     }
 
-    /// How long it has been silent: at least so long as it really was.
+    /// Returns an upper bound on how long the run has been silent.
     pub(crate) fn silence(&self, now: Instant) -> Duration {
         self.last_seen.silence(now)
     }
 
     pub(crate) fn phi(&self, active: Instant, detector: &Detector) -> Option<f64> {
-        // Where others are asked, their heartbeats come as often as this node happens to meet them, and say nothing.
+        // If probes decide liveness, heartbeats arrive only when this node happens to meet the peer, and mean nothing.
         if self.is_by_verdict() { None } else { self.window.phi(active, detector) }
     }
 
@@ -111,26 +112,27 @@ impl Pulse {
         self.verdict.unwrap_or_else(|| self.window.is_alive(env.active, &env.detector) && !self.is_over(env))
     }
 
-    /// Whether it is found out by other means than its heartbeats whether it lives.
+    /// Returns whether probes decide the run's liveness, rather than heartbeats.
     pub(crate) fn is_by_verdict(&self) -> bool {
         self.verdict.is_some()
     }
 
-    /// The same as `is_alive` of one whom nobody asks: that it lives is told of it, and that it has ended nobody finds out.
+    /// Like `is_alive`, for a run that is never probed. No probe would notice its end, so a verdict of "alive" holds
+    /// only for `max_interval` of silence.
     pub(super) fn is_alive_unasked(&self, env: &Env<'_>) -> bool {
         self.is_alive(env) && (self.verdict.is_none() || self.silence(env.now) <= env.detector.max_interval())
     }
 
-    /// Whether it has been silent for a grace period, which is long enough for the most patient. After this process was
-    /// stopped for as long, or has only just heard of it, it has the time to beat first.
+    /// Returns whether the run has been silent for the grace period, which no failure detector outwaits. If this
+    /// process was paused that long, or has only just heard of the run, the run first gets time to send a heartbeat.
     pub(super) fn is_over(&self, env: &Env<'_>) -> bool {
         let heard = self.window.last_heartbeat().unwrap_or(self.first_heard);
         self.silence(env.now) >= env.config.failure_detector.dead_node_grace_period
             && env.active > heard + env.config.max_interval()
     }
 
-    /// Whether it has just beaten: it is alive and its silence no longer than some intervals. Less than it takes to be
-    /// dead.
+    /// Returns whether the run is alive and has been silent for a few intervals at most, which is stricter than
+    /// `is_alive`.
     pub(super) fn beats_now(&self, env: &Env<'_>) -> bool {
         if let Some(lives) = self.verdict {
             return lives && self.silence(env.now) <= env.config.gossip_interval * 2;
@@ -138,7 +140,7 @@ impl Pulse {
         self.phi(env.active, &env.detector).is_some_and(|phi| phi <= env.detector.phi_threshold().min(SOME_INTERVALS))
     }
 
-    /// From when on it will not have [just beaten](Pulse::beats_now) (in active time).
+    /// Returns when the run will no longer have [just beaten](Pulse::beats_now) (in active time).
     pub(super) fn pauses_at(&self, env: &Env<'_>) -> Option<Instant> {
         if self.verdict.is_some() {
             return None;
@@ -146,54 +148,55 @@ impl Pulse {
         self.window.exceeds_at(SOME_INTERVALS.min(env.detector.phi_threshold()), &env.detector)
     }
 
-    /// From when on it is dead, if nothing more is heard (in active time).
+    /// Returns when the run will count as dead if no more heartbeats arrive (in active time).
     pub(super) fn suspect_at(&self, env: &Env<'_>) -> Option<Instant> {
         self.window.suspect_at(&env.detector).filter(|_| self.verdict.is_none())
     }
 
-    /// It was found out whether it lives.
+    /// Sets the run's liveness by verdict, which overrides its heartbeats.
     pub(super) fn set_verdict(&mut self, lives: bool) {
         self.verdict = Some(lives);
     }
 
-    /// It lived then.
+    /// Records that the run was alive at `seen`.
     pub(super) fn see(&mut self, seen: LastSeen) {
         self.last_seen = self.last_seen.max(seen);
     }
 
-    /// The latest instant at which it is known to have lived.
+    /// Returns the latest instant at which the run is known to have been alive.
     pub(crate) fn last_seen(&self) -> LastSeen {
         self.last_seen
     }
 
-    /// Whether it is alive and went on beating for long after `at` (in active time). The last heartbeats of a stopped node
-    /// trickle in through slow relays for a while, and prove nothing.
+    /// Returns whether the run is alive and still showed signs of life long after `at` (in active time). The last
+    /// heartbeats of a stopped node trickle in through slow relays for a while, and prove nothing.
     pub(super) fn has_beaten_on_since(&self, at: Instant, env: &Env<'_>) -> bool {
         let seen = env.active - self.silence(env.now);
         let was_seen_since = self.is_by_verdict() && env.detector.is_long_after(at, seen);
         self.is_alive(env) && (was_seen_since || self.window.has_beaten_long_after(at, &env.detector))
     }
 
-    /// Whether it has had time to beat, and does not.
+    /// Returns whether the run is not alive, although it has been known for longer than `max_interval`.
     pub(super) fn is_silent(&self, env: &Env<'_>) -> bool {
         !self.is_alive(env) && env.detector.is_long_after(self.first_heard, env.active)
     }
 
-    /// Whether it has not beaten for so long that it is not worth a place, if it was never seen beating.
+    /// Returns whether the run is not alive, and has had no heartbeat for so long that an unproven node loses its
+    /// place.
     pub(super) fn is_spent(&self, env: &Env<'_>) -> bool {
         !self.is_alive(env) && self.has_had_its_time(env)
     }
 
-    /// Whether nothing new was heard of it for that long.
+    /// Returns whether no new heartbeat has arrived for `UNPROVEN_INTERVALS` times `max_interval`.
     pub(super) fn has_had_its_time(&self, env: &Env<'_>) -> bool {
         let last = self.window.last_heartbeat().unwrap_or(self.first_heard);
         env.active > last + env.detector.max_interval() * UNPROVEN_INTERVALS
     }
 
-    /// The same process is heard of under another id: these are its signs of life as well.
+    /// Merges the signs of life that the same process has shown under another id.
     pub(super) fn go_on_as(&mut self, env: &Env<'_>, other: &Pulse) {
         self.last_seen = self.last_seen.max(other.last_seen);
-        // Where the former id was found dead, the process may well live under the next one.
+        // The old id may have been declared dead while the process lives on under the new one.
         self.verdict = other.verdict.or(self.verdict);
         if other.heartbeat <= self.heartbeat {
             return;
@@ -208,8 +211,8 @@ impl Pulse {
         }
     }
 
-    /// Its heartbeats count from now on, and not what was found out by asking. If it lives it has half of the longest interval
-    /// to beat, since news of many nodes takes its time.
+    /// Switches from verdicts to heartbeats. A live run gets half of `max_interval` for its first heartbeat, because
+    /// news of many nodes takes time to spread.
     pub(super) fn go_by_heartbeats(&mut self, env: &Env<'_>) {
         match self.verdict.take() {
             Some(true) => self.window.expect_until(env.active + env.detector.max_interval() / 2, &env.detector),
@@ -218,15 +221,15 @@ impl Pulse {
         }
     }
 
-    /// It is dead: it has to beat twice to come back, unless it does so at once.
+    /// Discards a dead run's heartbeat intervals. It needs two heartbeats to come back, or one soon after its last.
     pub(super) fn stop(&mut self) {
         self.window.reset();
     }
 }
 
-/// Up to so many mean intervals of silence are no sign that a node has stopped: in a small cluster, where it is heard of
-/// several times a round, that is little more than two rounds.
+/// A silence of up to this many mean intervals is no sign that a node has stopped. In a small cluster, where a node is
+/// heard of several times per round, that is little more than two rounds.
 const SOME_INTERVALS: f64 = 4.0;
 
-/// After so many times `max_interval` a node that was never seen beating goes.
+/// How long a node that was never live is kept without a heartbeat, in multiples of `max_interval`.
 pub(super) const UNPROVEN_INTERVALS: u32 = 3;

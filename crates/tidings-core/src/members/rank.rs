@@ -3,34 +3,34 @@
 use crate::members::{Env, Peer};
 use crate::snapshot::Liveness;
 
-/// How much others need to be told of a node. The first come first.
+/// How important it is to tell others about a node, most important first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Rank {
-    /// It is live, and its heartbeat has just gone up here.
+    /// Live, and its heartbeat has just risen here.
     News,
-    /// It is live.
+    /// Live, without a recent heartbeat.
     Live,
-    /// It has just died or left, or lays claim to a name.
+    /// Recently died or left, or is a challenger.
     Suspect,
-    /// It ended long ago, or was never live here.
+    /// Ended long ago, or was never live here.
     Rest,
 }
 
 impl Rank {
     pub(crate) const COUNT: usize = 4;
 
-    /// In order.
+    /// All ranks, most important first.
     pub(crate) const ALL: [Rank; Rank::COUNT] = [Rank::News, Rank::Live, Rank::Suspect, Rank::Rest];
 }
 
-/// A heartbeat is news for so many rounds.
+/// For how many rounds a heartbeat counts as news.
 const NEWS_ROUNDS: u32 = 2;
 
-/// A node has just ended for so many times `max_interval`.
+/// How long a death or farewell counts as recent, in multiples of `max_interval`.
 const SUSPECT_INTERVALS: u32 = 3;
 
 impl Peer {
-    /// How much others need to be told of it.
+    /// Returns how important it is to tell others about the peer.
     pub(crate) fn rank(&self, env: &Env<'_>) -> Rank {
         if self.liveness == Liveness::Live {
             let news = env.config.gossip_interval * NEWS_ROUNDS;

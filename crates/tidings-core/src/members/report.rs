@@ -6,25 +6,25 @@ use crate::id::{NodeId, Run};
 use crate::members::precedence::Word;
 use crate::time::Instant;
 
-/// What a sender says of one node: of its signs of life and of its versions, without any key-value. A dialect makes one of
-/// whatever carries that.
+/// What a sender says about one node's signs of life and versions, without key-values. Each dialect builds reports from
+/// its own messages.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Report<'a> {
     /// The node that this is about.
     pub(crate) id: &'a NodeId,
-    /// Which process it is; `None` where that is not known, as of a Python node.
+    /// The node's run number; `None` if unknown, as for an aiocluster node.
     pub(crate) run: Option<Run>,
-    /// Whose word it is.
+    /// Whether the report is first-hand or relayed.
     pub(crate) word: Word,
     /// The message was written at this instant or later.
     pub(crate) written: Instant,
-    /// How long it had been silent by then, at most; `None` where nobody says.
+    /// The longest that the node can have been silent by then; `None` if the sender does not say.
     pub(crate) silence: Option<Duration>,
-    /// How much of `silence` was not said but is allowed for.
+    /// The part of `silence` that the sender did not state, but that was added as a margin.
     pub(crate) allowance: Duration,
-    /// Whether it lives, where that is said; `None`: its heartbeats have to show it.
+    /// Whether the node is alive, if the sender says so; `None` if its heartbeats decide.
     pub(crate) lives: Option<bool>,
-    /// The highest heartbeat heard of it.
+    /// The highest heartbeat heard of.
     pub(crate) heartbeat: u64,
     /// The highest version heard of.
     pub(crate) max_version: u64,
@@ -32,6 +32,6 @@ pub(crate) struct Report<'a> {
     pub(crate) complete_version: u64,
     /// Tombstones at or below this version are gone from the sender's copy.
     pub(crate) last_gc_version: u64,
-    /// The version up to which its key-values may go to unmarked peers; `None` where no bound is known.
+    /// The version up to which the node's key-values may be sent to unmarked peers; `None` if no bound is known.
     pub(crate) released_version: Option<u64>,
 }

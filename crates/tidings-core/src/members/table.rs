@@ -9,19 +9,19 @@ use indexmap::{Equivalent, IndexMap};
 use crate::id::{NodeId, encoded};
 use crate::members::Peer;
 
-/// The peers with their ids. Of each name one run is there, so a name's hash finds all that there is of it. Lookups take
-/// constant time.
+/// The peers and their ids. Each name has only one run here, so entries are hashed by name alone. Lookups take constant
+/// time.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Table {
-    /// In the order in which they were heard of, but for what removals move: the same on every machine.
+    /// In insertion order, except where removals moved entries. The order is the same on every machine.
     #[cfg_attr(feature = "record", serde(with = "crate::members::in_order"))]
     peers: IndexMap<ByName, Peer, FixedState>,
-    /// The members that may have changed, come or gone since this was last asked for; `None`: nobody asks.
+    /// The members that may have changed, been added or been removed since `take_changed`; `None` if tracking is off.
     changed: Option<Vec<NodeId>>,
 }
 
-/// Takes note that a member may have changed.
+/// Records that a member may have changed.
 #[inline]
 fn note(changed: &mut Option<Vec<NodeId>>, id: &NodeId) {
     if let Some(changed) = changed
@@ -37,12 +37,12 @@ impl Table {
         Table { peers: IndexMap::with_hasher(FixedState::with_seed(hash_seed)), changed: None }
     }
 
-    /// From now on, somebody asks which members have changed, or nobody does.
+    /// Turns change tracking on or off.
     pub(super) fn note_changes(&mut self, is_asked_for: bool) {
         self.changed = is_asked_for.then(Vec::new);
     }
 
-    /// The members that may have changed, come or gone since this was last asked.
+    /// Returns the members that may have changed, been added or been removed since the last call.
     pub(super) fn take_changed(&mut self) -> Vec<NodeId> {
         self.changed.as_mut().map(core::mem::take).unwrap_or_default()
     }
@@ -51,24 +51,24 @@ impl Table {
         self.peers.len()
     }
 
-    /// Makes room for so many more, and for no more than these.
+    /// Reserves room for exactly `more` further peers.
     pub(super) fn reserve(&mut self, more: usize) {
         self.peers.reserve_exact(more);
     }
 
-    /// The position of the node that holds a name.
+    /// Returns the position of the holder of `name`.
     #[inline]
     pub(super) fn holder(&self, name: &[u8]) -> Option<usize> {
         self.peers.get_index_of(&Name(name))
     }
 
-    /// The position of exactly this run of a node.
+    /// Returns the position of the peer with exactly this id.
     #[inline]
     pub(super) fn position(&self, id: &NodeId) -> Option<usize> {
         self.peers.get_index_of(&Exactly { name: id.name_bytes(), encoded: id.encoded() })
     }
 
-    /// The same for an id that is not made yet.
+    /// Like `position`, for an id that is still encoded.
     #[inline]
     pub(super) fn position_of_encoded(&self, encoded: &[u8]) -> Option<usize> {
         self.peers.get_index_of(&Exactly { name: encoded::name(encoded)?, encoded })
@@ -94,17 +94,17 @@ impl Table {
         self.at_mut(self.position(id)?).map(|(_, peer)| peer)
     }
 
-    /// Adds a peer behind all others. No other may have its name.
+    /// Appends a peer. No other peer may have its name.
     pub(super) fn push(&mut self, id: NodeId, peer: Peer) {
         if self.peers.len() == self.peers.capacity() {
-            // By default it would double, and most of the memory of a large cluster is here.
+            // The default is to double, but this table is most of a node's memory in a large cluster.
             self.peers.reserve_exact(self.peers.len() / 8 + 4);
         }
         note(&mut self.changed, &id);
         self.peers.insert(ByName(id), peer);
     }
 
-    /// Puts another member at `position`, whose name no third one may have. Returns the former one.
+    /// Puts another member at `position` and returns the old one. No other member may have the new one's name.
     pub(super) fn replace(&mut self, position: usize, id: NodeId, peer: Peer) -> Option<(NodeId, Peer)> {
         note(&mut self.changed, &id);
         let old = core::mem::replace(self.peers.get_index_mut(position)?.1, peer);
@@ -113,7 +113,7 @@ impl Table {
         Some((old_id, old))
     }
 
-    /// Takes out a peer. The last one has its position from now on.
+    /// Removes a peer, and moves the last one to its position.
     pub(super) fn swap_remove(&mut self, position: usize) -> Option<(NodeId, Peer)> {
         let (ByName(id), peer) = self.peers.swap_remove_index(position)?;
         note(&mut self.changed, &id);
@@ -137,7 +137,7 @@ impl Table {
     }
 }
 
-/// An id of which only the name counts.
+/// An id that is hashed and compared by name only.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 struct ByName(NodeId);
@@ -156,7 +156,7 @@ impl PartialEq for ByName {
 
 impl Eq for ByName {}
 
-/// The bytes of a name. Equal texts have equal bytes, and those need no check.
+/// A lookup key for a name. Equal strings have equal bytes, so it needs no UTF-8 check.
 struct Name<'a>(&'a [u8]);
 
 impl Hash for Name<'_> {
@@ -171,7 +171,7 @@ impl Equivalent<ByName> for Name<'_> {
     }
 }
 
-/// One run of a node: its name, by which it is found, and all of its id.
+/// A lookup key for one exact id: hashed by name, compared by the whole encoded id.
 struct Exactly<'a> {
     name: &'a [u8],
     encoded: &'a [u8],

@@ -8,8 +8,8 @@ use indexmap::IndexMap;
 use crate::exchange::Source;
 use crate::members::positions::short;
 
-/// The place of a node that was never live here: a number that rises with each. The highest bit is set if the node spoke
-/// itself. The lowest place is given up first.
+/// The eviction order of a node that was never live here: a sequence number, with the highest bit set if the node spoke
+/// for itself. The lowest is evicted first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 struct Place(u64);
@@ -18,20 +18,20 @@ impl Place {
     const SPOKE: u64 = 1 << 63;
 }
 
-/// The nodes of one source, by their places.
+/// The positions of one source's nodes, in eviction order.
 type Places = BTreeMap<Place, u32>;
 
 /// The nodes that were never live here, by their positions among the members. All operations are logarithmic.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Unproven {
-    /// Positions are this node's own choice, so none collide on purpose.
+    /// This node chooses the positions, so peers cannot force hash collisions.
     #[cfg_attr(feature = "record", serde(with = "crate::members::in_order"))]
     all: IndexMap<u32, (Source, Place), FixedState>,
     by_source: BTreeMap<Source, Places>,
-    /// The sources, by how many they have.
+    /// The sources, ordered by their number of nodes.
     sizes: BTreeSet<(usize, Source)>,
-    /// The sources, by the first place that each has.
+    /// The sources, ordered by their lowest place.
     firsts: BTreeSet<(Place, Source)>,
     last: u64,
 }
@@ -41,12 +41,11 @@ impl Unproven {
         self.all.len()
     }
 
-    /// Makes room for so many more.
     pub(super) fn reserve(&mut self, more: usize) {
         self.all.reserve(more);
     }
 
-    /// Gives a node a place behind all others.
+    /// Adds a node with the next sequence number.
     pub(super) fn insert(&mut self, source: Source, spoke: bool, position: usize) {
         self.last += 1;
         let (position, place) = (short(position), Place(self.last | if spoke { Place::SPOKE } else { 0 }));
@@ -54,14 +53,14 @@ impl Unproven {
         self.change(source, |places| _ = places.insert(place, position));
     }
 
-    /// Ends a node's place, if it has one; gives the host that told of it.
+    /// Removes a node, if present, and returns the host that reported it.
     pub(super) fn remove(&mut self, position: usize) -> Option<Source> {
         let (source, place) = self.all.swap_remove(&short(position))?;
         self.change(source, |places| _ = places.remove(&place));
         Some(source)
     }
 
-    /// Changes the places of one source.
+    /// Changes the places of one source, and updates `sizes` and `firsts`.
     fn change(&mut self, source: Source, act: impl FnOnce(&mut Places)) {
         let summary = |places: &Places| Some((*places.first_key_value()?.0, places.len()));
         let places = self.by_source.entry(source).or_default();
@@ -84,7 +83,7 @@ impl Unproven {
         }
     }
 
-    /// The member at `position` is gone, and the one that stood at `last` has its position now.
+    /// Mirrors a swap-remove in the table: the member at `position` is gone, and the one at `last` has moved there.
     pub(super) fn swap_removed(&mut self, position: usize, last: usize) {
         self.remove(position);
         if let Some((source, place)) = self.all.swap_remove(&short(last)) {
@@ -101,7 +100,7 @@ impl Unproven {
         self.by_source.get(&source)?.values().next().map(|position| *position as usize)
     }
 
-    /// The first node of the source that has the most, if that has more than `source` would have with one more.
+    /// Returns the first node of the largest source, if that has at least two nodes more than `source`.
     pub(super) fn first_of_larger(&self, source: Source) -> Option<usize> {
         let (most, largest) = self.sizes.last()?;
         if *most <= self.len_of(source) + 1 {
@@ -110,18 +109,17 @@ impl Unproven {
         self.first_of(*largest)
     }
 
-    /// The first node of all; where no source has more than `source`, the first of its own.
+    /// Returns the first node in eviction order, or the first of `source`'s own if no source has more nodes.
     pub(super) fn first_beside(&self, source: Source) -> Option<usize> {
         let has_most = self.sizes.last().is_some_and(|(most, _)| *most == self.len_of(source));
         if has_most { self.first_of(source) } else { self.first_of(self.firsts.first()?.1) }
     }
 
-    /// Whether this node has a place.
     pub(super) fn contains(&self, position: usize) -> bool {
         self.all.contains_key(&short(position))
     }
 
-    /// What `invariants` holds against these.
+    /// Returns whether the indexes agree with each other, for `invariants`.
     pub(super) fn is_consistent(&self) -> bool {
         let sizes = self.by_source.iter().map(|(source, places)| (places.len(), *source));
         let firsts = self.by_source.iter().filter_map(|(source, places)| Some((*places.first_key_value()?.0, *source)));
@@ -134,7 +132,7 @@ impl Unproven {
             && self.all.iter().all(has_place)
     }
 
-    /// The highest of all numbers that are counted up from here.
+    /// Returns the highest counter value, so that a restore can reject one that might overflow.
     #[cfg(feature = "record")]
     pub(super) fn highest_number(&self) -> u64 {
         self.all.values().map(|(_, place)| place.0 & !Place::SPOKE).max().unwrap_or(0).max(self.last)
@@ -164,7 +162,7 @@ mod tests {
         assert!(unproven.is_consistent() && unproven.len() == 3);
         assert_eq!(unproven.first_of_larger(one), Some(10));
         assert_eq!(unproven.first_beside(two), Some(10), "its own: nobody has more");
-        // Who spoke itself gives up its place last.
+        // A node that spoke for itself is evicted last.
         unproven.insert(two, true, 13);
         assert_eq!(unproven.first_beside(two), Some(10));
     }
@@ -177,7 +175,7 @@ mod tests {
         unproven.swap_removed(0, 2);
         assert!(unproven.is_consistent() && unproven.contains(0) && !unproven.contains(2));
         assert_eq!(unproven.first_beside(one), Some(1), "the one that has moved came last");
-        // One that was proven gives way to another, and one that was not is the last itself.
+        // First remove a proven node, so that an unproven one moves. Then remove an unproven node that is itself last.
         unproven.swap_removed(7, 1);
         assert!(unproven.is_consistent() && unproven.contains(7) && unproven.len() == 2);
         unproven.swap_removed(7, 7);

@@ -11,7 +11,7 @@ use crate::state::LEFT_KEY;
 use crate::time::Instant;
 
 impl Members {
-    /// Looks again at the node at `position`: its signs of life, and its farewell.
+    /// Re-evaluates the liveness of the node at `position` from its signs of life and its farewell, and emits events.
     pub(super) fn refresh(&mut self, env: &mut Env<'_>, position: usize) {
         let Some((_, peer)) = self.peers.at_mut(position) else { return };
         if peer.pulse.is_by_verdict() && peer.account().standing().is_none() {
@@ -20,12 +20,12 @@ impl Members {
         }
         let Some((_, peer)) = self.peers.at_mut(position) else { return };
         let is_alive = peer.pulse.is_alive(env);
-        // Nobody has died if the node is heard of under its next id, or was restarted.
+        // It is not a death if the node has moved to a new id or restarted.
         if !is_alive && peer.liveness == Liveness::Live && peer.challenger().is_some() && self.settle(env, position) {
             return;
         }
         let Some((id, peer)) = self.peers.at_mut(position) else { return };
-        // Others may say that it leaves while it does not: as long as it beats they are not believed.
+        // A relayed farewell may be forged, so it is not believed while the node shows signs of life.
         let has_left = peer.has_left && (peer.is_farewell_sure || !peer.goes_on(env));
         let liveness = match (has_left, is_alive) {
             (true, _) => Liveness::Left,
@@ -65,15 +65,15 @@ impl Members {
         }
     }
 
-    /// A node did not answer. True: it has said goodbye, or somebody in its name, and nobody doubts that any more.
+    /// Confirms the doubtful farewell of a node that did not answer. Returns whether there was one.
     pub(crate) fn confirm_farewell(&mut self, env: &mut Env<'_>, id: &NodeId) -> bool {
         let Some(position) = self.peers.position(id) else { return false };
         let is_doubtful = self.peers.at(position).is_some_and(|(_, peer)| peer.has_doubtful_farewell());
         is_doubtful && self.change(env, position, |_, peer, _| peer.is_farewell_sure = true).is_some()
     }
 
-    /// A node that was asked at `asked_at` has answered without its farewell: if there is one here from before, somebody else
-    /// has forged it. True: there was.
+    /// Handles a node that was asked at `asked_at` and answered without a farewell. A farewell stored before then is
+    /// forged, and is removed. Returns whether there was one.
     pub(crate) fn deny_farewell(&mut self, env: &mut Env<'_>, id: &NodeId, asked_at: Instant) -> bool {
         let Some(position) = self.peers.position(id) else { return false };
         let Some((_, peer)) = self.peers.at(position) else { return false };
@@ -84,14 +84,14 @@ impl Members {
         self.change(env, position, |id, peer, env| {
             peer.change_keys(env, id, |state, changes| {
                 state.remove_with_change(now, LEFT_KEY, changes);
-                // The owner may have written something at the version that the forged one had.
+                // The owner may have written a real key-value at the forged farewell's version.
                 state.distrust(now, u64::MAX, changes);
             });
         });
         true
     }
 
-    /// Once a round: looks at every node, ends grace periods, forgets.
+    /// Refreshes every member, expires key-values, and forgets members whose time is up. Called once per round.
     pub(crate) fn refresh_all(&mut self, env: &mut Env<'_>) {
         let mut over = Vec::new();
         self.due.clear();
@@ -112,8 +112,8 @@ impl Members {
         self.forgotten.expire(env);
     }
 
-    /// Looks at the `count` nodes from `from` on, ends their grace periods, and forgets. A dialect whose nodes change by what
-    /// is told of them alone looks at a few each round, whatever the number of all.
+    /// Like `refresh_all`, for the `count` members from position `from` on. A dialect in which only messages change
+    /// liveness can check a few members per round, whatever the size of the cluster.
     pub(crate) fn refresh_some(&mut self, env: &mut Env<'_>, from: usize, count: usize) {
         let mut over = Vec::new();
         while let Some((_, id)) = self.ending.pop(env.now) {
@@ -127,7 +127,7 @@ impl Members {
         for id in &over {
             self.forget(env, id);
         }
-        // A look at all of many takes an hour. Whoever finds no place is not to wait for that.
+        // A full sweep of a large cluster takes an hour. Newcomers that were refused a place should not wait for it.
         if from == 0 || self.is_crowded {
             self.free_places(env);
         }
@@ -138,8 +138,8 @@ impl Members {
         self.forgotten.expire(env);
     }
 
-    /// Looks at the node at `position` and its challenger, and ends what is over of its key-values. Gives it where all of it
-    /// is over.
+    /// Refreshes the node at `position` and its challenger, and expires its key-values. Returns its id if it should be
+    /// forgotten.
     fn refresh_and_expire(&mut self, env: &mut Env<'_>, position: usize) -> Option<NodeId> {
         self.refresh(env, position);
         self.refresh_challenger(env, position);
@@ -148,7 +148,7 @@ impl Members {
         peer.is_over(env).then(|| id.clone())
     }
 
-    /// Ends the key-values of the node at `position` whose time is over.
+    /// Expires the due key-values of the node at `position`.
     fn expire(&mut self, env: &mut Env<'_>, position: usize) {
         let (now, grace) = (env.now, env.config.marked_for_deletion_grace_period);
         if self.peers.at(position).is_some_and(|(_, peer)| peer.state.has_expired(now, grace)) {
@@ -172,12 +172,12 @@ impl Members {
         self.settle(env, position);
     }
 
-    /// When the next peer will have been silent for too long, in active time, if that is before the next round.
+    /// Returns when the next peer times out (in active time), if that is before the next round.
     pub(crate) fn next_due(&self) -> Option<Instant> {
         self.due.first().map(|(at, _)| *at)
     }
 
-    /// Looks at the peers that have been silent for too long by now, unless they have beaten meanwhile.
+    /// Refreshes the peers whose timeout is due. Those with a new heartbeat stay live.
     pub(crate) fn refresh_due(&mut self, env: &mut Env<'_>) {
         while let Some((at, id)) = self.due.pop_first() {
             if at > env.active {
@@ -191,7 +191,7 @@ impl Members {
         }
     }
 
-    /// Has a live peer looked at again when its silence is too long, if that is before the next look at all.
+    /// Schedules a refresh for when a live peer times out, if that is before the next `refresh_all`.
     fn watch(&mut self, env: &Env<'_>, position: usize) {
         let Some((id, peer)) = self.peers.at(position) else { return };
         if peer.liveness != Liveness::Live {

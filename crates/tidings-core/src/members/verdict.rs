@@ -8,12 +8,12 @@ use crate::snapshot::Liveness;
 use crate::suspicion::{Account, Accuser};
 
 impl Members {
-    /// Where a node stands.
+    /// Returns a member's position in the table.
     pub(crate) fn position_of(&self, id: &NodeId) -> Option<usize> {
         self.peers.position(id)
     }
 
-    /// Takes in an account of a member. `by`: who accuses it now.
+    /// Merges an account of a member. `by` is the accuser, if this is an accusation.
     pub(crate) fn hear_account(&mut self, env: &mut Env<'_>, id: &NodeId, told: Account, by: Option<Accuser<'_>>) {
         let Some(position) = self.peers.position(id) else { return };
         self.change(env, position, |id, peer, env| {
@@ -22,7 +22,8 @@ impl Members {
             if was_accused && by.is_some_and(|by| by.port_refuses) {
                 peer.aside_mut().evidence.iter_mut().for_each(|evidence| evidence.port_refuses = true);
             }
-            // Where another run has taken its name, users hear of that once it is known here, or this one is found dead.
+            // A replaced run is not reported as suspect. Users are told once its successor is known here, or once it is
+            // declared dead.
             let account = peer.account();
             let accusation = account.standing().filter(|_| !was_accused && !account.is_replaced());
             let Some((accusation, by)) = accusation.zip(by) else { return };
@@ -42,7 +43,7 @@ impl Members {
         });
     }
 
-    /// A member has not refuted the accusation against it in time, or nobody has heard of it for too long.
+    /// Declares a member dead, because it did not refute an accusation in time or has not been heard of for too long.
     pub(crate) fn declare_dead(&mut self, env: &mut Env<'_>, id: &NodeId) {
         let Some(position) = self.peers.position(id) else { return };
         self.change(env, position, |_, peer, env| {
@@ -52,13 +53,13 @@ impl Members {
         });
     }
 
-    /// The run that held the name of `id` before, if it is the one of that id.
+    /// Returns the previous holder of `id`'s name, if it had exactly this id.
     pub(crate) fn former(&self, id: &NodeId) -> Option<&Former> {
         let (_, holder) = self.peers.at(self.holder_of(id)?)?;
         holder.former().filter(|former| former.id == *id)
     }
 
-    /// From now on heartbeats say who lives. Who lives has the time to beat first.
+    /// Switches failure detection to heartbeats. Live members first get time to send one.
     pub(crate) fn go_by_heartbeats(&mut self, env: &mut Env<'_>) {
         for position in 0..self.peers.len() {
             if let Some((_, peer)) = self.peers.at_mut(position) {
@@ -69,7 +70,7 @@ impl Members {
         }
     }
 
-    /// From now on it is found out by asking who lives. It begins with what the heartbeats have said.
+    /// Switches failure detection to probes. Each tidings member starts with the liveness that its heartbeats showed.
     pub(crate) fn go_by_verdicts(&mut self, env: &Env<'_>) {
         for peer in self.peers.peers_mut().filter(|peer| peer.is_marked()) {
             match peer.pulse.is_alive(env) {
@@ -79,7 +80,7 @@ impl Members {
         }
     }
 
-    /// The member at `position` has refuted what it was accused of, or the dialect has changed.
+    /// Clears the accusation against the member at `position`, after a refutation or a change of dialect.
     pub(super) fn end_suspicion(&mut self, env: &mut Env<'_>, position: usize) {
         let Some((id, peer)) = self.peers.at_mut(position) else { return };
         let was_suspect = peer.shown() == Liveness::Suspect;
@@ -90,8 +91,8 @@ impl Members {
         }
     }
 
-    /// It has said itself, or others say, which of its refutations is its last. True: the number has risen. `is_own_word`: it
-    /// has proved to be that node, and sets what counts; a number that is a little lower was only under way for longer.
+    /// Records a member's claimed incarnation, and returns whether it rose. If `is_own_word`, the member has proved
+    /// itself, and may set any value. A slightly lower one is still ignored: that message was merely delayed.
     pub(crate) fn hear_incarnation(&mut self, id: &NodeId, claimed: u64, is_own_word: bool) -> bool {
         let Some(peer) = self.peers.get_mut(id) else { return false };
         let known = peer.incarnation;
@@ -103,11 +104,11 @@ impl Members {
     }
 }
 
-/// Whoever hears of an incarnation that is far ahead follows by no more than this at once, the node itself too. So no lie takes
-/// away its means to refute the next one.
+/// The most that one claim can raise an incarnation, also at the node that it is about. So a false claim cannot exhaust
+/// the numbers that the node needs to refute the next one.
 const INCARNATION_STEP: u64 = 1 << 20;
 
-/// The incarnation after one of `known` that a claim leads to.
+/// Returns the `claimed` incarnation, capped at one step above `known`.
 pub(crate) fn followed(known: u64, claimed: u64) -> u64 {
     claimed.min(known.saturating_add(INCARNATION_STEP))
 }

@@ -5,7 +5,8 @@ use core::time::Duration;
 use crate::id::NodeId;
 use crate::time::LastSeen;
 
-/// Instants that are told as ages come out earlier by the time in transit. Those that differ by less than this are one.
+/// Instants that differ by no more than this count as equal. An instant sent as an age comes out earlier by the time in
+/// transit.
 const SLACK: Duration = Duration::from_millis(60);
 
 /// What is known of one run of a node. Nodes merge what they tell each other, so all of them end with the same account, in
@@ -18,11 +19,11 @@ pub(crate) struct Account {
     pub(crate) seen: LastSeen,
     /// The latest accusation, whether it stands or not.
     pub(crate) accusation: Option<Accusation>,
-    /// The highest incarnation of which somebody has said that another run has taken the node's name.
+    /// The highest incarnation at which some node reported that another run has taken the node's name.
     pub(crate) replaced: Option<u64>,
 }
 
-/// A node was silent, and did not answer probes. The order of the fields is the order of accusations.
+/// A claim that a node was silent and did not answer probes. Accusations are compared by their fields, in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Accusation {
@@ -33,13 +34,13 @@ pub(crate) struct Accusation {
     pub(crate) silent_since: LastSeen,
 }
 
-/// Who accuses a node.
+/// The node that makes an accusation.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Accuser<'a> {
     pub(crate) id: &'a NodeId,
     /// How strong the evidence is, if it is this node's own.
     pub(crate) strength: Option<f64>,
-    /// It is this node, which nobody answers. Others are not told of the accusation.
+    /// Whether the accuser is this node and no peer answers it. Such an accusation is not spread.
     pub(crate) is_lone: bool,
     /// The accused node's port refuses connections.
     pub(crate) port_refuses: bool,
@@ -53,12 +54,12 @@ impl Account {
         self.replaced = self.replaced.max(told.replaced);
     }
 
-    /// Whether another run is said to have taken the node's name, and the node has not refuted that.
+    /// Returns whether the run is reported as replaced, and has not refuted that.
     pub(crate) fn is_replaced(&self) -> bool {
         self.replaced >= Some(self.incarnation) && self.standing().is_some()
     }
 
-    /// The accusation, unless the node has refuted it.
+    /// Returns the accusation, unless the node has refuted it.
     pub(crate) fn standing(&self) -> Option<Accusation> {
         let accusation = self.accusation.filter(|accusation| accusation.incarnation >= self.incarnation)?;
         let is_refuted = self.seen.is_later_than(accusation.failed_at);
@@ -73,7 +74,7 @@ impl Accusation {
 }
 
 impl LastSeen {
-    /// Whether this is not just the same instant, told by another way.
+    /// Returns whether this is later than `other` by more than `SLACK`, so not just the same instant by another route.
     pub(crate) fn is_later_than(self, other: LastSeen) -> bool {
         self > other.plus(SLACK)
     }
@@ -85,7 +86,7 @@ mod tests {
     use crate::time::Instant;
     use proptest::prelude::*;
 
-    /// Few instants, some of them within the slack of each other, so that most accounts have something to do with each other.
+    /// Generates few distinct instants, some within `SLACK` of each other, so that most accounts interact.
     fn instant() -> impl Strategy<Value = LastSeen> {
         (0..6_u64, 0..3_u64).prop_map(|(second, step)| LastSeen::at(Instant::from_millis(1_000 * second + 50 * step)))
     }
@@ -108,7 +109,7 @@ mod tests {
         merged
     }
 
-    /// An account without an accusation that was refuted.
+    /// Returns the account without its accusation, if that was refuted.
     fn cleared(account: Account) -> Account {
         Account { accusation: account.accusation.filter(|_| account.standing().is_some()), ..account }
     }
@@ -119,7 +120,7 @@ mod tests {
             prop_assert_eq!(merged(a, b), merged(b, a));
             prop_assert_eq!(merged(merged(a, b), c), merged(a, merged(b, c)));
             prop_assert_eq!(merged(merged(a, b), b), merged(a, b));
-            // Whoever forgets what was refuted knows as much as all others.
+            // Dropping a refuted accusation loses no information.
             prop_assert_eq!(cleared(merged(cleared(a), b)), cleared(merged(a, b)));
         }
     }

@@ -5,33 +5,33 @@ use core::time::Duration;
 
 use crate::time::Instant;
 
-/// When this process may have been away lately.
+/// The recent periods in which this process may have been paused.
 ///
-/// While a process is stopped its system goes on taking connections and packets for it, and it finds them when it is back.
-/// What a packet says was true when it was written, so its reader has to know how long it may have lain there. From one
-/// input to the next a process may have been away for all of the time, and no timer need be late. What waited meanwhile is
-/// handed in one after the other, which takes a moment itself.
+/// While a process is paused, the operating system keeps accepting connections and packets for it. A packet was true
+/// when it was written, so the reader needs to know how long it may have been queued. Any gap between two inputs may
+/// have been a pause, even if no timer was late. The backlog then arrives one input at a time, which also takes a
+/// while.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Attention {
     last_input: Instant,
-    /// The times without any input that ended a moment ago, from when to when.
+    /// The recently ended gaps between inputs, as (start, end).
     gaps: VecDeque<(Instant, Instant)>,
 }
 
-/// By then all that waited has been handed in.
+/// The time allowed for working off the backlog after a gap.
 const CATCHING_UP: Duration = Duration::from_secs(3);
 
-/// A shorter time without input is left out of account: twice that is added to all.
+/// Gaps up to this long are ignored. Instead, twice this is added to every estimate.
 const SHORT: Duration = Duration::from_millis(250);
 
 impl Attention {
-    /// Nothing has waited for a node before it began.
+    /// Starts without gaps: nothing can be queued for a node before it starts.
     pub(crate) fn new(now: Instant) -> Attention {
         Attention { last_input: now, gaps: VecDeque::new() }
     }
 
-    /// Something is handed in.
+    /// Records an input.
     pub(crate) fn input(&mut self, now: Instant) {
         if now.saturating_duration_since(self.last_input) > SHORT {
             self.gaps.push_back((self.last_input, now));
@@ -42,7 +42,7 @@ impl Attention {
         }
     }
 
-    /// For how long something that is handed in now may have waited.
+    /// Returns the longest time that an input arriving now may have been queued.
     pub(crate) fn longest_wait(&self, now: Instant) -> Duration {
         let since = self.gaps.front().map_or(now, |(start, _)| *start);
         now.saturating_duration_since(since) + SHORT * 2
@@ -61,7 +61,7 @@ mod tests {
             attention.input(Instant::from_millis(100 * tenth));
         }
         assert_eq!(attention.longest_wait(secs(10)), SHORT * 2, "it was there all the time");
-        // It was stopped from 9.9 s to 40 s, and so is the whole backlog handed in.
+        // The process was paused from 9.9 s to 40 s, and now works off its backlog.
         for tenth in 0..30 {
             let now = secs(40) + Duration::from_millis(100 * tenth);
             attention.input(now);

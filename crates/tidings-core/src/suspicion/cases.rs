@@ -1,12 +1,14 @@
-//! Detection by cases: no heartbeat is told on, and whoever does not answer is asked again, also through others.
+//! Failure detection by probes. No heartbeats are relayed; a member that does not answer is probed, directly and
+//! through other nodes.
 //!
-//! A regular exchange that fails opens a *case*, from the instant at which it was sent. Probes follow; each failure that
-//! is reported is worth -log10 of the share of this node's own regular exchanges that fail, and any sign of life later
-//! than the start closes the case. With enough evidence, by enough others and at enough instants, the case becomes an
-//! *accusation*: silent since, last failed at. It is part of the member's [`Account`], which nodes tell each other. While
-//! it stands, each of them suspects the member, and declares it dead once it has been silent for long enough.
+//! A failed regular exchange opens a *case*, which starts when the exchange was sent. Probes follow. Each failure is
+//! worth -log10 of the failure ratio of this node's own regular exchanges, and any sign of life after the start closes
+//! the case. With enough evidence, from enough nodes and at enough instants, the case becomes an *accusation*: since
+//! when the member has been silent, and when it last failed to answer. That is part of the member's [`Account`], which
+//! nodes tell each other. While it stands, each node suspects the member, and declares it dead once it has been silent
+//! for long enough.
 //!
-//! Nodes are named by numbers here, whatever stands behind them.
+//! This module identifies nodes by opaque numbers.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use core::time::Duration;
@@ -15,90 +17,93 @@ use crate::config::Config;
 use crate::suspicion::{Account, Accuser};
 use crate::time::{Instant, LastSeen, Timers};
 
-/// No verdict sooner than this after an accusation is heard, nor after waking from a pause.
+/// The minimum time until a verdict, after hearing an accusation or waking from a pause.
 const FLOOR: Duration = Duration::from_millis(1_500);
 
-/// An accusation is old when the node last failed to answer so long ago. Whoever hears of it only now was paused or cut off.
+/// An accusation is old if its last failure is longer ago than this. A node that hears it only then was paused or cut
+/// off.
 const OLD: Duration = Duration::from_secs(10);
 
-/// Probes of one case follow each other by this.
+/// The interval between a case's batches of probes.
 pub(crate) const BATCH: Duration = Duration::from_millis(250);
 
-/// A case that has not come to anything after so many batches is given up.
+/// The number of batches after which an inconclusive case is dropped.
 const MAX_BATCHES: u32 = 60;
 
-/// Failures have to be reported by so many others, or as many as answer.
+/// The number of nodes, including this one, that must report a failure. Fewer suffice if fewer answer.
 const PATHS: usize = 5;
 
-/// ... and at so many instants.
+/// The number of distinct instants (see `instant_of`) at which probes must have failed.
 const INSTANTS: u32 = 6;
 
-/// Who has answered within this counts as one who answers.
+/// How long a peer counts as answering after its last answer.
 const ANSWERS: Duration = Duration::from_secs(2);
 
-/// So many answers are remembered.
+/// The maximum number of answers remembered, and of reporting nodes per case.
 const MAX_ANSWERS: usize = 64;
 
-/// What the last exchange counts for in the share of those that fail: about a hundred make it.
+/// The decay per exchange of the counts behind the failure ratio. About the last hundred exchanges matter.
 const FADES: f64 = 0.99;
 
-/// The probes of a second are enough for so many cases, whatever each of them asks for.
+/// Up to this many cases get large batches of probes. More cases have to share the probe budget.
 const FEW: usize = 2;
 
-/// So many probes a second a case needs. Whoever has more cases than probes for them comes to no end with any.
+/// The probes per second that a case needs. With more cases than the budget covers, none would complete.
 const PROBES_A_CASE: usize = 12;
 
-/// A node that lives again so soon after the verdict was declared dead wrongly: it is slow, or hard to reach.
+/// A verdict was false if the member is alive again within this time. The member is slow or hard to reach.
 const WRONGLY: Duration = Duration::from_secs(10);
 
-/// For so long it is given more time then, each time as much again ...
+/// How long a member gets extra time after a false verdict. Each false verdict adds one `suspicion_time`.
 const LENIENCY: Duration = Duration::from_secs(300);
 
-/// ... up to so many times the usual.
+/// The limit on that extended time, in multiples of `suspicion_time`.
 const MOST_LENIENCY: u32 = 4;
 
-/// If more exchanges than this fail, the news of a refutation may miss a node.
+/// The failure ratio above which this node may miss the news of a refutation.
 const LOSSY: f64 = 0.08;
 
-/// A node that does not answer.
+/// The evidence against a member that does not answer.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 struct Case {
-    /// Whether it counts in the share of exchanges that fail.
+    /// Whether the exchange that opened the case counts in the failure ratio.
     is_counted: bool,
     start: Instant,
     failed_at: Instant,
     evidence: f64,
     paths: BTreeSet<u64>,
     instants: u64,
-    /// The instants of this node's own probes that were not answered.
+    /// The instants at which this node's own probes failed, as a bit set.
     own_instants: u64,
     batches: u32,
-    /// It has not failed to answer, for it never does, but to call.
+    /// Whether the member cannot be dialled, and the case was opened because it stopped calling.
     is_missing: bool,
 }
 
-/// What this node does about a member against which an accusation stands.
+/// This node's state for a member with a standing accusation.
 #[derive(Clone, Copy, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 struct Suspicion {
-    /// The last failure that others were told of.
+    /// The last failure that other nodes were told of.
     failed_at: LastSeen,
     /// When the verdict was due, once there is one.
     decided: Option<Instant>,
-    /// Nobody answers this node, and nobody else accuses the member. So the verdict takes twice as long.
+    /// Whether only this node accuses the member, while no peer answers this node. The verdict then takes twice as
+    /// long.
     is_lone: bool,
-    /// Whether an exchange of this node's failed that counts only if the member lives after all.
+    /// Whether a failed exchange was taken out of the failure ratio. It counts again if the member turns out to be
+    /// alive.
     is_uncounted: bool,
 }
 
-/// Evidence that is complete.
+/// The evidence of a completed case.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Complete {
     pub(crate) start: Instant,
     pub(crate) failed_at: Instant,
     pub(crate) evidence: f64,
-    /// Nobody else answers.
+    /// Whether no other peer answers this node either.
     pub(crate) is_lone: bool,
 }
 
@@ -108,9 +113,9 @@ pub(crate) struct Complete {
 pub(crate) struct Cases {
     open: BTreeMap<u64, Case>,
     suspicions: BTreeMap<u64, Suspicion>,
-    /// When there is to be a verdict on a suspect.
+    /// When each suspect's verdict is due.
     verdicts: Timers<u64>,
-    /// When others are asked whether a suspect has refuted.
+    /// When to ask other nodes whether a suspect has refuted.
     last_calls: Timers<u64>,
     /// When the next probes of a case are due.
     batches: Timers<u64>,
@@ -118,7 +123,7 @@ pub(crate) struct Cases {
     failed: f64,
     answers: VecDeque<(Instant, u64)>,
     woke_at: Option<Instant>,
-    /// The members that were declared dead wrongly: how often, and until when that counts.
+    /// The members that were wrongly declared dead: how often, and until when they get extra time.
     false_verdicts: BTreeMap<u64, (u32, Instant)>,
 }
 
@@ -140,31 +145,31 @@ impl Default for Cases {
 }
 
 impl Cases {
-    /// A regular exchange was answered.
+    /// Records an answered regular exchange.
     pub(crate) fn exchange_succeeded(&mut self) {
         self.succeeded = self.succeeded * FADES + 1.0;
         self.failed *= FADES;
     }
 
-    /// A regular exchange with one who is not suspected was not.
+    /// Records a failed regular exchange with a member that is not suspected.
     pub(crate) fn exchange_failed(&mut self) {
         self.failed = self.failed * FADES + 1.0;
         self.succeeded *= FADES;
     }
 
-    /// The share of this node's own regular exchanges that fail, with its uncertainty added.
+    /// Returns the share of this node's own regular exchanges that fail, plus a margin for its uncertainty.
     pub(crate) fn failure_ratio(&self) -> f64 {
         let all = self.succeeded + self.failed;
         let share = self.failed / all;
         (share + sqrt(share * (1.0 - share) / all) + 0.01).clamp(0.03, 0.98)
     }
 
-    /// What one failure is worth.
+    /// Returns the evidence that one failure is worth.
     fn worth(&self) -> f64 {
         -log10(self.failure_ratio())
     }
 
-    /// Somebody has answered this node.
+    /// Records that `who` has answered this node.
     pub(crate) fn answered(&mut self, now: Instant, who: u64) {
         while self.answers.front().is_some_and(|(at, _)| *at + ANSWERS <= now) || self.answers.len() >= MAX_ANSWERS {
             self.answers.pop_front();
@@ -174,64 +179,64 @@ impl Cases {
         self.open.get_mut(&who).into_iter().for_each(|case| case.own_instants = 0);
     }
 
-    /// Those who have answered lately.
+    /// Returns the peers that have answered recently.
     pub(crate) fn answerers(&self, now: Instant) -> impl Iterator<Item = u64> {
         self.answers.iter().filter(move |(at, _)| *at + ANSWERS > now).map(|(_, who)| *who)
     }
 
-    /// This process was stopped until now: what it took for silence was its own.
+    /// Handles the end of a pause of this process. Drops all open cases, because the silence was this node's own.
     pub(crate) fn wake(&mut self, now: Instant) {
         self.open.clear();
         self.batches = Timers::default();
         self.woke_at = Some(now);
     }
 
-    /// Whether something sent then was sent before this process was last stopped.
+    /// Returns whether `sent` is before the end of this process's last pause.
     pub(crate) fn is_before_pause(&self, sent: Instant) -> bool {
         self.woke_at.is_some_and(|woke_at| sent < woke_at)
     }
 
-    /// Whether there is a case, or an accusation.
+    /// Returns whether there is a case or an accusation against `who`.
     pub(crate) fn is_about(&self, who: u64) -> bool {
         self.open.contains_key(&who) || self.is_suspected(who)
     }
 
-    /// Whether an accusation stands against a member, with or without a verdict.
+    /// Returns whether an accusation stands against `who`, with or without a verdict.
     pub(crate) fn is_suspected(&self, who: u64) -> bool {
         self.suspicions.contains_key(&who)
     }
 
-    /// Whether nobody but this node accuses a member, and nobody answers this node. Others are not told of that.
+    /// Returns whether only this node accuses `who`, while no peer answers this node. Such an accusation is not spread.
     pub(crate) fn is_lone(&self, who: u64) -> bool {
         self.suspicions.get(&who).is_some_and(|suspicion| suspicion.is_lone)
     }
 
-    /// Whether a member was declared dead.
+    /// Returns whether `who` was declared dead.
     pub(crate) fn is_dead(&self, who: u64) -> bool {
         self.suspicions.get(&who).is_some_and(|suspicion| suspicion.decided.is_some())
     }
 
-    /// Those who are suspected and not declared dead yet, unless nobody but this node does.
+    /// Returns the suspects that await a verdict, except those with a lone accusation (see `is_lone`).
     pub(crate) fn suspects(&self) -> impl Iterator<Item = u64> {
         self.verdicts.iter().map(|(_, who)| *who).filter(|who| !self.is_lone(*who))
     }
 
-    /// How many are suspected.
+    /// Returns the number of suspects that await a verdict.
     pub(crate) fn suspects_len(&self) -> usize {
         self.verdicts.len()
     }
 
-    /// How many do not answer: cases, and suspects.
+    /// Returns the number of open cases plus suspects that await a verdict.
     pub(crate) fn len(&self) -> usize {
         self.open.len() + self.verdicts.len()
     }
 
-    /// Those who were declared dead.
+    /// Returns the members that were declared dead.
     pub(crate) fn dead(&self) -> impl Iterator<Item = u64> {
         self.suspicions.iter().filter(|(_, suspicion)| suspicion.decided.is_some()).map(|(who, _)| *who)
     }
 
-    /// An exchange that was sent then has failed. `is_counted`: it is one of those whose share that fail is measured.
+    /// Opens a case for a failed exchange that was sent at `sent`. If `is_counted`, it counts in the failure ratio.
     pub(crate) fn open(&mut self, now: Instant, who: u64, sent: Instant, is_counted: bool, config: &Config) {
         let most = (config.detection.probe_budget as usize / PROBES_A_CASE).max(1);
         if self.is_about(who) || self.open.len() >= most {
@@ -256,7 +261,7 @@ impl Cases {
         self.fail(who, sent, 0);
     }
 
-    /// A node that cannot be dialled called regularly, and last then.
+    /// Opens a case for a member that cannot be dialled and has stopped its regular calls, the last at `called_at`.
     pub(crate) fn open_missing(&mut self, now: Instant, who: u64, called_at: Instant, config: &Config) {
         if !self.is_about(who) {
             self.open(now, who, called_at, false, config);
@@ -264,22 +269,23 @@ impl Cases {
         }
     }
 
-    /// So many of the exchanges that failed say nothing of the links.
+    /// Takes failures that say nothing about the network out of the failure ratio.
     pub(crate) fn discount(&mut self, failures: u8) {
         self.failed = (self.failed - f64::from(failures)).max(0.0);
     }
 
-    /// At how many instants a node that is a case has not answered this one.
+    /// Returns at how many instants of its open case `who` failed to answer this node's own probes.
     pub(crate) fn unanswered(&self, who: u64) -> u32 {
         self.open.get(&who).map_or(0, |case| case.own_instants.count_ones())
     }
 
-    /// Whether those are to be asked whom a node calls if it can only dial. Most cases are closed before.
+    /// Returns whether to ask the member's watchers now: the nodes that it calls even if it cannot be dialled. Most
+    /// cases close before then.
     pub(crate) fn is_time_for_watchers(&self, who: u64) -> bool {
         self.open.get(&who).is_some_and(|case| (3..=6).contains(&case.batches))
     }
 
-    /// A probe that was sent then was not answered; `path`: by whose report, 0 for this node's own.
+    /// Records a failed probe that was sent at `sent`. `path` is the node that reported it, or 0 for this node.
     pub(crate) fn fail(&mut self, who: u64, sent: Instant, path: u64) {
         let worth = self.worth();
         let Some(case) = self.open.get_mut(&who).filter(|case| sent >= case.start) else { return };
@@ -294,17 +300,17 @@ impl Cases {
         }
     }
 
-    /// The peer closed the connection of a probe that was sent then, without an answer. A node with no place left does that
-    /// to all probes of a moment, so they count as one failure together. They do count: a proxy does the same when the node
-    /// behind it has crashed.
+    /// Records a probe whose connection the peer closed without an answer. A node at its connection limit does that to
+    /// all probes of a moment, so together they count as one failure. They do count, because a proxy does the same when
+    /// the node behind it has crashed.
     pub(crate) fn fail_cut_off(&mut self, who: u64, sent: Instant) {
         if self.open.get(&who).is_some_and(|case| case.instants & instant_of(sent) == 0) {
             self.fail(who, sent, 0);
         }
     }
 
-    /// What is known of a case whose evidence is complete. `live`: how many live nodes are known, this one too. `is_called`:
-    /// others dial this node.
+    /// Returns the case's evidence if it suffices for an accusation. `live` is the number of live nodes, including this
+    /// one. `is_called` says whether other nodes dial this node.
     pub(crate) fn complete(
         &self,
         now: Instant,
@@ -325,25 +331,25 @@ impl Cases {
             return None;
         }
         let Case { start, failed_at, evidence, .. } = *case;
-        // That nobody else answers is nothing new where others can only dial as well.
+        // A lack of answers does not mean isolation if the other nodes cannot be dialled either.
         Some(Complete { start, failed_at, evidence, is_lone: is_lone && live > 2 && !(case.is_missing && is_called) })
     }
 
-    /// What is known of a case so far, for an accuser with other evidence.
+    /// Returns the case's evidence so far, for a caller that accuses on other grounds.
     pub(crate) fn so_far(&self, who: u64) -> Option<Complete> {
         let Case { start, failed_at, evidence, .. } = *self.open.get(&who)?;
         Some(Complete { start, failed_at, evidence, is_lone: false })
     }
 
-    /// Ends a case, whatever came of it. True: its failure counts in the share of those that fail.
+    /// Closes a case, whatever its outcome. Returns whether its failure counts in the failure ratio.
     pub(crate) fn close(&mut self, who: u64) -> bool {
         let Some(case) = self.open.remove(&who) else { return false };
         self.batches.cancel(&who);
         case.is_counted
     }
 
-    /// Follows what is known of a member. `by`: who accuses it now. True: others are to hear of the accusation, or that it is
-    /// refuted.
+    /// Updates the case and suspicion of `who` from its account. `by` is the accuser, if this is an accusation. Returns
+    /// whether to spread the accusation or its refutation.
     pub(crate) fn follow(
         &mut self,
         now: Instant,
@@ -360,7 +366,7 @@ impl Cases {
         let usual_patience = self.patience(now, who, false);
         if let Some(known) = self.suspicions.get_mut(&who) {
             if known.is_lone && by.is_some_and(|by| !by.is_lone) {
-                // Others find it silent, too.
+                // Another node accuses the member too.
                 known.is_lone = false;
                 if known.decided.is_none() {
                     self.verdicts.set(who, due_of(now, silent_since, usual_patience, config));
@@ -371,12 +377,12 @@ impl Cases {
             return is_news;
         }
         let is_lone = by.is_some_and(|by| by.is_lone);
-        // The silence of a dead member says nothing about the links. Otherwise a node that sees many vanish at once would take
-        // all links for bad, and need many times the evidence.
+        // A dead member's silence says nothing about the network. If it counted, a node that sees many members vanish
+        // at once would take all links for bad, and need many times the evidence.
         let is_uncounted = self.close(who);
         self.discount(u8::from(is_uncounted));
         let mut due = due_of(now, silent_since, self.patience(now, who, is_lone), config);
-        // When a partition ends, one side accuses everybody on the other, and so many refute at once that it takes longer.
+        // When a partition ends, each side accuses the whole other side. So many refutations take longer to spread.
         if failed_at.silence(now) > OLD {
             due = due.max(now + config.detection.suspicion_time);
         }
@@ -391,9 +397,10 @@ impl Cases {
         !is_lone
     }
 
-    /// No accusation stands against a member any more, which was last seen then. True: one did.
+    /// Ends the suspicion of a member that was last seen at `seen`, and records any false verdict. Returns whether it
+    /// was suspected.
     fn refute(&mut self, who: u64, seen: Instant) -> bool {
-        // A node that nobody answers finds everybody dead, which says nothing about them.
+        // An isolated node declares all members dead, which says nothing about them.
         let verdict = self.suspicions.get(&who).filter(|suspicion| !suspicion.is_lone).and_then(|of| of.decided);
         if verdict.is_some_and(|decided| seen < decided + WRONGLY) {
             let before =
@@ -404,7 +411,7 @@ impl Cases {
         self.end_suspicion(who)
     }
 
-    /// How many times the usual time passes before a verdict.
+    /// Returns the time until a verdict, in multiples of `suspicion_time`.
     fn patience(&self, now: Instant, who: u64, is_lone: bool) -> u32 {
         let false_verdicts = self.false_verdicts.get(&who).filter(|(_, until)| now < *until);
         (1 + false_verdicts.map_or(0, |(times, _)| *times)) * if is_lone { 2 } else { 1 }
@@ -420,8 +427,8 @@ impl Cases {
         true
     }
 
-    /// The next whose time is over, as a verdict. `seen`: when a member was last seen. That postpones its verdict; a later
-    /// accusation does not, or each accuser would.
+    /// Declares the next due suspect dead, and returns it. `seen` returns when a member was last seen. A later sign of
+    /// life postpones the verdict; a later accusation does not, or every accuser would delay it.
     pub(crate) fn next_verdict(
         &mut self,
         now: Instant,
@@ -443,7 +450,8 @@ impl Cases {
         None
     }
 
-    /// Whether a suspect may be declared dead before its time: the accusation is fresh, and nothing calls for patience.
+    /// Returns whether a suspect may be declared dead early: the accusation is fresh, and the suspect gets no extra
+    /// time.
     pub(crate) fn may_hurry(&self, now: Instant, who: u64, config: &Config) -> bool {
         self.suspicions.get(&who).is_some_and(|suspicion| {
             let is_fresh = suspicion.failed_at.silence(now) < config.detection.suspicion_time;
@@ -451,20 +459,21 @@ impl Cases {
         })
     }
 
-    /// A suspect is dead from then on.
+    /// Records the verdict that a suspect is dead as of `at`.
     pub(crate) fn decide(&mut self, who: u64, at: Instant) {
         self.verdicts.cancel(&who);
         self.suspicions.get_mut(&who).into_iter().for_each(|suspicion| suspicion.decided = Some(at));
     }
 
-    /// The next suspect whose verdict is near, and how many others to ask about it so that one of them answers.
+    /// Returns the next suspect whose verdict is near, and how many nodes to ask about it so that one is likely to
+    /// answer.
     pub(crate) fn next_last_call(&mut self, now: Instant) -> Option<(u64, u32)> {
         let (_, who) = self.last_calls.pop(now)?;
         let enough = (1..8).find(|asked| f64::from(*asked) * self.worth() >= 2.0).unwrap_or(8);
         Some((who, if self.is_dead(who) { 0 } else { enough }))
     }
 
-    /// The next case whose batch of probes is due.
+    /// Returns the next case whose batch of probes is due.
     pub(crate) fn next_batch(&mut self, now: Instant) -> Option<u64> {
         while let Some((_, who)) = self.batches.pop(now) {
             let Some(case) = self.open.get_mut(&who) else { continue };
@@ -479,18 +488,18 @@ impl Cases {
         None
     }
 
-    /// How many probes the next batch is to have, those through others too.
+    /// Returns the number of probes for the next batch, including those through other nodes.
     pub(crate) fn probes(&self, who: u64, config: &Config) -> usize {
         let first = self.open.get(&who).is_some_and(|case| case.batches == 1);
-        // One that is alone has all that it may need at once; of many each has what it needs in as many batches as there have to
-        // be anyway.
+        // With few cases, each gets a large batch at once. With many, each spreads its probes over the batches that a
+        // case needs anyway.
         let (least, part) = if self.open.len() > FEW { (1, 0.1) } else { (4, 0.6) };
         let wanted = part * config.detection.threshold / self.worth();
         let most = if first { 6 } else { 16 };
         (least..=most).find(|number| *number as f64 >= wanted).unwrap_or(most)
     }
 
-    /// When there is something to do.
+    /// Returns when the next timer is due.
     pub(crate) fn next_due(&self) -> Option<Instant> {
         self.verdicts.next().into_iter().chain(self.batches.next()).chain(self.last_calls.next()).min()
     }
@@ -503,13 +512,13 @@ impl Cases {
     }
 }
 
-/// The bit of an instant: those of one batch of probes share it.
+/// Returns the bit for the `BATCH`-long time slot of `sent`. The probes of one batch share it.
 fn instant_of(sent: Instant) -> u64 {
     1 << (sent.as_nanos() / u64::try_from(BATCH.as_nanos()).unwrap_or(1) % 64)
 }
 
-/// From an accusation to the verdict: rumours of a refutation miss a node now and then, so a regular exchange of its own has to
-/// lie between.
+/// Returns the minimum time from an accusation to the verdict. The news of a refutation occasionally misses a node, so
+/// one of that node's regular exchanges must fit in between.
 pub(crate) fn time_to_refute(config: &Config) -> Duration {
     FLOOR.max(config.gossip_interval * 3 / 2)
 }
@@ -518,7 +527,7 @@ fn due_of(now: Instant, start: LastSeen, times: u32, config: &Config) -> Instant
     start.plus(config.detection.suspicion_time * times).instant().max(now + time_to_refute(config))
 }
 
-/// The square root of a small positive number, to six digits: there is none without `std`.
+/// Returns the square root of a small positive number, to six digits. `f64::sqrt` needs `std`.
 fn sqrt(number: f64) -> f64 {
     if number <= 0.0 {
         return 0.0;
@@ -530,10 +539,10 @@ fn sqrt(number: f64) -> f64 {
     root
 }
 
-/// The decimal logarithm of a number from 1/100 to 1, to six digits.
+/// Returns the decimal logarithm of a number from 1/100 to 1, to six digits.
 fn log10(number: f64) -> f64 {
     const LN_10: f64 = core::f64::consts::LN_10;
-    // The series of artanh, after the number is brought near 1.
+    // Scale the number to near 1, then use the series of artanh.
     let (mut mantissa, mut twos) = (number, 0.0);
     while mantissa < 0.75 && twos < 64.0 {
         mantissa *= 2.0;

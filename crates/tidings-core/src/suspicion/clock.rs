@@ -9,30 +9,32 @@ use crate::time::Instant;
 /// When the caller comes back later than the deadline it was given, this process (or its machine) was stopped, and
 /// every peer would look silent. The clock leaves out that time, so that a local pause accuses nobody.
 ///
-/// Timers that are late by much the same time every round are no pause: the process runs, slowly. Such usual lateness,
-/// learnt and bounded, counts as running time, or the clock would hardly go on at all and no death would be seen.
+/// Timers that are about equally late in every round are no pause: the process is just slow. This usual lateness is
+/// learned, up to a bound, and counts as running time. Otherwise the clock would barely advance, and no death would be
+/// detected.
 #[derive(Clone, Copy, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct ActiveClock {
     paused: Duration,
     last_input: Instant,
-    /// By how much timers are late on average.
+    /// The average lateness of timers.
     usual_lateness: Duration,
 }
 
-/// The last eight timers make the average.
+/// The number of timers that the moving average roughly covers.
 const WEIGHT: u32 = 8;
 
 impl ActiveClock {
-    /// Whether an input may come after a pause: only then does it matter which deadline stood before it. `tolerance`: so much
-    /// lateness beyond the usual is none.
+    /// Returns whether an input at `now` may follow a pause. Only then does the previous deadline matter. Lateness of
+    /// up to `tolerance` beyond the usual is no pause.
     pub(crate) fn may_have_paused(&self, now: Instant, tolerance: Duration) -> bool {
         now.saturating_duration_since(self.last_input) > tolerance
     }
 
-    /// Compares an input's time with the deadline that stood before it. True: a pause was noticed and left out.
+    /// Compares an input's time with the previous deadline. Returns whether it found a pause, which the clock then
+    /// omits.
     pub(crate) fn notice(&mut self, now: Instant, deadline: Instant, tolerance: Duration) -> bool {
-        // Of several inputs after a stop only the first is late.
+        // Of several inputs after a pause, only the first is late.
         let expected = deadline.max(self.last_input);
         self.last_input = now;
         let late = now.saturating_duration_since(expected);
@@ -44,7 +46,8 @@ impl ActiveClock {
         true
     }
 
-    /// Takes note of a timer that was set for `deadline`, after its input was noticed. No more lateness than `most` becomes usual.
+    /// Updates the usual lateness with a timer that was set for `deadline`, counting at most `most`. Call it after
+    /// `notice`.
     pub(crate) fn timer_came(&mut self, now: Instant, deadline: Instant, most: Duration) {
         if now >= deadline {
             let late = now.saturating_duration_since(deadline).min(most);
@@ -52,12 +55,12 @@ impl ActiveClock {
         }
     }
 
-    /// The time this process has been running at `now`.
+    /// Returns the active time at `now`.
     pub(crate) fn at(&self, now: Instant) -> Instant {
         now - self.paused
     }
 
-    /// When this process will have been running until `active`, if it is not stopped before.
+    /// Returns when the active time will reach `active`, if there is no further pause.
     pub(crate) fn when(&self, active: Instant) -> Instant {
         active + self.paused
     }
@@ -84,7 +87,7 @@ mod tests {
         assert_eq!(clock.when(at(6_000)), at(66_000));
     }
 
-    /// What the clock shows after so many timers, set a tenth of a second ahead, have each been late by this much.
+    /// Returns the active and real time after `timers` timers, each set 100 ms ahead and late by `late_ms`.
     fn shows_after(timers: u64, late_ms: u64) -> (u64, u64) {
         let mut clock = ActiveClock::default();
         let mut now = 0;
@@ -104,7 +107,7 @@ mod tests {
             let (active, now) = shows_after(100, late_ms);
             assert!(active * 10 > now * 8, "late by {late_ms} ms: {active} of {now}");
         }
-        // Of more than can become usual the rest is left out.
+        // Lateness beyond `MOST_USUAL` counts as a pause.
         let (active, now) = shows_after(100, 10_000);
         assert!((now / 6..now / 4).contains(&active), "{active} of {now}");
     }

@@ -1,10 +1,10 @@
 //! Measures what share of the live nodes the digests of others list. A node that hears of only a few at a time must
 //! tolerate longer silence.
 
-/// What the last answer counts for: about eight of them make the share.
+/// The weight of the latest answer in the moving average, which covers about eight.
 const WEIGHT: f64 = 1.0 / 8.0;
 
-/// The share of the live nodes that the answers to this node tell of, of late.
+/// The share of the live nodes that recent answers to this node listed.
 #[derive(Clone, Copy, Debug, PartialEq)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct DigestCoverage {
@@ -12,20 +12,20 @@ pub(crate) struct DigestCoverage {
 }
 
 impl Default for DigestCoverage {
-    /// Nearly every digest fits.
+    /// Starts at full coverage, because nearly every digest fits.
     fn default() -> DigestCoverage {
         DigestCoverage { share: 1.0 }
     }
 }
 
 impl DigestCoverage {
-    /// Takes note of an answer that told of `told` of the `live` nodes.
+    /// Records an answer that listed `told` of the `live` nodes.
     pub(crate) fn digest_heard(&mut self, told: usize, live: usize) {
         let share = if told >= live { 1.0 } else { told as f64 / live as f64 };
         self.share += (share - self.share) * WEIGHT;
     }
 
-    /// From 0, of nobody, to 1, of all.
+    /// Returns the share, from 0 (no node listed) to 1 (all listed).
     pub(crate) fn share(&self) -> f64 {
         self.share
     }

@@ -6,10 +6,10 @@
 
 use crate::exchange::Outcome;
 
-/// What the last exchange counts for: about eight of them make the share, those of two or three rounds.
+/// The weight of the latest exchange in the moving average, which covers about eight: two or three rounds.
 const WEIGHT: f64 = 1.0 / 8.0;
 
-/// The share of the exchanges opened to live nodes that failed lately.
+/// The share of this node's recent exchanges with live nodes that failed.
 #[derive(Clone, Copy, Debug, PartialEq)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct LocalHealth {
@@ -24,15 +24,15 @@ impl Default for LocalHealth {
 }
 
 impl LocalHealth {
-    /// Takes note of how an exchange ended that was opened to a live node. A refusal says nothing: the network has
-    /// carried it, and the process there is gone.
+    /// Records the outcome of an exchange opened to a live node. A refused connection is ignored: the network carried
+    /// it, and the peer's process is gone.
     pub(crate) fn exchange_over(&mut self, outcome: Outcome) {
         if let Some(has_failed) = outcome.shows_loss() {
             self.failure_ratio += (f64::from(u8::from(has_failed)) - self.failure_ratio) * WEIGHT;
         }
     }
 
-    /// From 0, all went well, to 1, none did.
+    /// Returns the ratio, from 0 (no exchange failed) to 1 (all failed).
     pub(crate) fn failure_ratio(&self) -> f64 {
         self.failure_ratio
     }

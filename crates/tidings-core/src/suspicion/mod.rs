@@ -1,5 +1,5 @@
 //! Failure detection. The tidings dialect uses `account`, which nodes tell each other, and `cases`; aiocluster's uses
-//! `window`, `health` and `coverage`. `clock` and `attention` serve both: they know of this process's own pauses.
+//! `window`, `health` and `coverage`. Both use `clock` and `attention`, which track this process's own pauses.
 
 mod account;
 mod attention;

@@ -24,7 +24,7 @@ pub struct Detector {
     max_interval: Duration,
     prior_sum_secs: f64,
     prior_weight: f64,
-    /// How many times as long as usual others may be silent.
+    /// The factor by which the allowed silence is extended.
     patience: f64,
 }
 
@@ -39,7 +39,7 @@ impl Detector {
             max_interval: config.max_interval(),
             prior_sum_secs: settings.prior_weight * config.initial_interval().as_secs_f64(),
             prior_weight: settings.prior_weight,
-            // Squared, so that a few failures count for little: those with hosts that have just vanished, say.
+            // Squared, so that a few failures (with hosts that have just vanished, say) count for little.
             patience: 1.0 + settings.local_health_weight * failure_ratio * failure_ratio,
         }
     }
@@ -51,7 +51,7 @@ impl Detector {
         if share.is_nan() || share >= 1.0 {
             return self;
         }
-        // Half of what the share makes of it: the digests tell first of those that have just beaten.
+        // Only half of the factor, because digests list nodes with a new heartbeat first.
         let longer = (0.5 + 0.5 / share).clamp(1.0, MOST_PATIENCE);
         let max_interval = Duration::try_from_secs_f64(self.max_interval.as_secs_f64() * longer);
         Detector { patience: self.patience * longer, max_interval: max_interval.unwrap_or(Duration::MAX), ..self }
@@ -65,13 +65,13 @@ impl Detector {
         self.phi_threshold
     }
 
-    /// Whether `now` is longer after `at` than a node that lives goes without a heartbeat.
+    /// Returns whether `now` is more than `max_interval` after `at`: longer than a live node goes without a heartbeat.
     pub(crate) fn is_long_after(&self, at: Instant, now: Instant) -> bool {
         now > at + self.max_interval
     }
 }
 
-/// However little a node is told, it waits no more than so many times as long.
+/// The maximum factor by which low digest coverage extends the allowed silence.
 const MOST_PATIENCE: f64 = 16.0;
 
 /// The heartbeat history of one node, in constant memory. Its instants come from a clock that stops while this
@@ -79,9 +79,9 @@ const MOST_PATIENCE: f64 = 16.0;
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub struct HeartbeatWindow {
-    /// The last heartbeat, if there was any.
+    /// The time of the last heartbeat, if there was one.
     last: Instant,
-    /// How many heartbeats count, one more than there are intervals; 0: there was none yet.
+    /// The number of heartbeats in the window, one more than the intervals; 0 before the first.
     heartbeats: u32,
     /// The sum of the intervals. Seven digits are enough for a mean.
     sum_secs: f32,
@@ -106,24 +106,24 @@ impl HeartbeatWindow {
         self.heartbeats = self.heartbeats.max(1);
     }
 
-    /// The node is known to live by other means than its heartbeats: it counts as having beaten until `until`.
+    /// Treats the node as having sent heartbeats until `until`, because it is known by other means to be alive.
     pub(crate) fn expect_until(&mut self, until: Instant, detector: &Detector) {
         let usual_secs = detector.prior_sum_secs / detector.prior_weight;
         let usual = Duration::try_from_secs_f64(usual_secs).unwrap_or(Duration::from_secs(1));
         *self = HeartbeatWindow { last: until, sum_secs: usual.as_secs_f32(), heartbeats: 2 };
     }
 
-    /// When the last heartbeat was.
+    /// Returns the time of the last heartbeat.
     pub(crate) fn last_heartbeat(&self) -> Option<Instant> {
         (self.heartbeats > 0).then_some(self.last)
     }
 
-    /// How many intervals the sum has.
+    /// Returns the number of intervals in the sum.
     fn samples(&self) -> u32 {
         self.heartbeats.saturating_sub(1)
     }
 
-    /// Whether it has beaten for long after `at`.
+    /// Returns whether the last heartbeat came more than `max_interval` after `at`.
     pub(crate) fn has_beaten_long_after(&self, at: Instant, detector: &Detector) -> bool {
         self.last_heartbeat().is_some_and(|last| detector.is_long_after(at, last))
     }
@@ -144,7 +144,7 @@ impl HeartbeatWindow {
         self.heartbeats = self.heartbeats.min(1);
     }
 
-    /// What one unit of phi is now, in seconds: the mean interval, prior and patience included. `None` before the first
+    /// Returns one unit of phi in seconds: the mean interval, including prior and patience. `None` before the first
     /// sample.
     fn unit_secs(&self, detector: &Detector) -> Option<f64> {
         if self.samples() == 0 {
@@ -175,9 +175,9 @@ impl HeartbeatWindow {
         self.exceeds_at(detector.phi_threshold, detector)
     }
 
-    /// From when on phi is above `phi`, if nothing more is heard; `None` while phi is unknown.
+    /// Returns when phi will exceed `phi` if no more heartbeats arrive. `None` while phi is unknown.
     pub(crate) fn exceeds_at(&self, phi: f64, detector: &Detector) -> Option<Instant> {
-        // Beyond what rounding could take away.
+        // A margin for rounding errors.
         const ABOVE: Duration = Duration::from_micros(1);
         let silence = phi * self.unit_secs(detector)?;
         let silence = Duration::try_from_secs_f64(silence).unwrap_or(Duration::MAX);

@@ -23,14 +23,14 @@ pub(crate) struct Confirmation {
 }
 
 impl Confirmation {
-    /// This node's key-values have reached this version.
+    /// Records a write that raised this node's version to `version`.
     pub(crate) fn wrote(&mut self, at: Instant, version: u64) {
         let write = Write { version, at };
         self.waiting.get_or_insert(write);
         self.last = Some(write);
     }
 
-    /// Another node has this node's key-values up to this version.
+    /// Records that another node has this node's key-values up to `version`.
     pub(crate) fn heard(&mut self, now: Instant, version: u64, stats: &mut Stats) {
         let Some(write) = self.waiting.filter(|write| write.version <= version) else { return };
         let took = now.saturating_duration_since(write.at);
@@ -39,7 +39,7 @@ impl Confirmation {
         self.waiting = self.last.filter(|write| write.version > version);
     }
 
-    /// How long a write has been waiting.
+    /// Returns how long the measured write has been waiting for confirmation.
     pub(crate) fn waits_for(&self, now: Instant) -> Option<Duration> {
         self.waiting.map(|write| now.saturating_duration_since(write.at))
     }

@@ -49,7 +49,7 @@ impl fmt::Display for Recipient {
     }
 }
 
-/// An exchange that datagrams carried to its end, from [`Node::poll_carried`](crate::Node::poll_carried).
+/// An ended exchange that ran entirely in datagrams, from [`Node::poll_carried`](crate::Node::poll_carried).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Carried {
@@ -69,18 +69,18 @@ pub struct Carried {
     pub received: u64,
 }
 
-/// So many ended exchanges wait to be drained. Beyond that, the oldest are dropped.
+/// The maximum number of ended exchanges waiting to be drained. Beyond it, the oldest are dropped.
 const MOST_ENDED: usize = 256;
 
-/// No network holds a datagram back for longer. A connection shows that its peer lived when it was made; a datagram, that
-/// its writer lived so long ago.
+/// The longest time that a datagram is assumed to be in transit. A connection proves that the peer was alive when it
+/// was established; a datagram only proves that the sender was alive this long ago.
 const TRANSIT: Duration = Duration::from_secs(1);
 
 /// An exchange that datagrams carry.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 struct Open {
-    /// What its opener calls it.
+    /// The number that the dialler gave the exchange.
     number: u32,
     began: Instant,
     sent: u64,
@@ -91,9 +91,9 @@ struct Open {
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 enum Side {
-    /// This node has opened it. `transmit` does so over a connection.
+    /// This node opened the exchange. `transmit` is kept for the fallback to a connection.
     Dialled { transmit: Transmit, has_proved: bool },
-    /// A peer has. `held`: an answer that is too long for a datagram, and waits for a connection.
+    /// A peer opened the exchange. `held` is an answer that is too long for a datagram and waits for a connection.
     Accepted { from: SocketAddr, held: Option<(Bytes, Next)> },
 }
 
@@ -103,21 +103,21 @@ pub(crate) struct Moved {
     pub(crate) transmit: Transmit,
 }
 
-/// The exchanges that datagrams carry, and what is to be sent.
+/// The exchanges that run in datagrams, and the datagrams to send.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Datagrams {
-    /// The longest that the caller sends; 0: none.
+    /// The maximum size of a datagram that the caller sends. 0 turns datagrams off.
     max_bytes: usize,
     waiting: VecDeque<Datagram>,
     open: BTreeMap<ExchangeId, Open>,
-    /// By the numbers that this node gave them.
+    /// Dialled exchanges, by the number that this node gave them.
     dialled: BTreeMap<u32, ExchangeId>,
-    /// By the numbers that peers gave them, and where those are.
+    /// Accepted exchanges, by the number that the peer gave them and its IP address.
     accepted: BTreeMap<(u32, IpAddr), ExchangeId>,
-    /// When an unanswered question is asked over a connection.
+    /// When each unanswered question falls back to a connection.
     silent: Timers<ExchangeId>,
-    /// The questions for which that has happened: their numbers, and who was asked.
+    /// The exchanges that fell back to a connection, with their number and the dialled address.
     redialled: BTreeMap<ExchangeId, (u32, Address)>,
     unheard: Unheard,
     proofs: Proofs,
@@ -151,12 +151,12 @@ impl Datagrams {
         self.max_bytes > 0
     }
 
-    /// Whether a packet of this length fits. A question may have to be asked again, with a token.
+    /// Returns whether `packet` fits in a datagram. Leaves room for a token, as a question may be resent with one.
     fn fits(&self, packet: &[u8]) -> bool {
         HEADER + TOKEN + packet.len() <= self.max_bytes
     }
 
-    /// What waits to be drained.
+    /// Returns the undrained datagrams.
     #[cfg(feature = "record")]
     pub(crate) fn waiting(&self) -> &VecDeque<Datagram> {
         &self.waiting
@@ -172,13 +172,13 @@ impl Datagrams {
 
     // ---- exchanges that this node opens ----
 
-    /// Whether to ask a node in a datagram.
+    /// Returns whether to try a datagram for the node at `to`.
     pub(crate) fn may_reach(&self, now: Instant, to: &Address) -> bool {
         self.is_used() && self.unheard.may_answer(now, to)
     }
 
-    /// Opens an exchange. If nobody answers by `silent_at`, it is to be opened over a connection. Gives `transmit` back if its
-    /// packet is too long.
+    /// Opens an exchange with a datagram. Without an answer by `silent_at`, it falls back to a connection. Returns
+    /// `transmit` as the error if its packet is too long.
     pub(crate) fn ask(
         &mut self,
         now: Instant,
@@ -198,7 +198,7 @@ impl Datagrams {
         Ok(())
     }
 
-    /// Asks again, with the token that the other side demands. Once: it demands no second one.
+    /// Resends a question with the token that the peer demands. Does so only once, as a peer demands no second token.
     pub(crate) fn prove(&mut self, number: u32, token: u64, is_fresh: impl Fn(ExchangeId) -> bool) {
         let Some(exchange) = self.dialled.get(&number).copied().filter(|exchange| is_fresh(*exchange)) else { return };
         if let Some(Open { side: Side::Dialled { has_proved: has_proved @ false, .. }, .. }) =
@@ -217,8 +217,8 @@ impl Datagrams {
         }
     }
 
-    /// The question that this node has asked under this number is answered. Gives the exchange, unless a connection has been
-    /// opened for it meanwhile.
+    /// Records an answer to this node's question with this number. Returns the exchange, unless it has already fallen
+    /// back to a connection.
     pub(crate) fn answered(&mut self, number: u32) -> Option<ExchangeId> {
         let exchange = *self.dialled.get(&number)?;
         if let Some((_, late)) = self.redialled.remove(&exchange) {
@@ -233,7 +233,7 @@ impl Datagrams {
         Some(exchange)
     }
 
-    /// When the next question has waited for its answer for long enough.
+    /// Returns when the next unanswered question falls back to a connection.
     pub(crate) fn next_silent_at(&self) -> Option<Instant> {
         self.silent.next()
     }
@@ -242,13 +242,13 @@ impl Datagrams {
         self.silent.pop(now).map(|(_, exchange)| exchange)
     }
 
-    /// A question is asked again over this connection.
+    /// Records that a question was resent over the connection `exchange`, so that a late datagram is still recognised.
     pub(crate) fn redial(&mut self, exchange: ExchangeId, number: u32, to: Address) {
         self.dialled.insert(number, exchange);
         self.redialled.insert(exchange, (number, to));
     }
 
-    /// It is answered there. Gives whether a datagram was not.
+    /// Records an answer over a connection. Returns whether the exchange's datagram went unanswered before.
     pub(crate) fn answered_over_connection(&mut self, now: Instant, exchange: ExchangeId) -> bool {
         let Some((number, to)) = self.redialled.remove(&exchange) else { return false };
         self.dialled.remove(&number);
@@ -256,7 +256,7 @@ impl Datagrams {
         true
     }
 
-    /// The exchange needs a connection from now on.
+    /// Stops using datagrams for an exchange. If this node dialled it, returns what is needed to open a connection.
     pub(crate) fn give_up(&mut self, exchange: ExchangeId) -> Option<Moved> {
         match self.remove(exchange)? {
             Open { number, side: Side::Dialled { transmit, .. }, .. } => Some(Moved { number, transmit }),
@@ -266,7 +266,7 @@ impl Datagrams {
 
     // ---- exchanges that peers open ----
 
-    /// Whether the sender is at the address that it writes from: it has said so before with a token, or does now.
+    /// Returns whether the sender's address is proved: by `token` if there is one, and otherwise by an earlier token.
     pub(crate) fn is_proved(&mut self, from: IpAddr, token: Option<u64>) -> bool {
         match token {
             Some(token) => self.proofs.check(from, token),
@@ -274,32 +274,32 @@ impl Datagrams {
         }
     }
 
-    /// Has the sender prove it.
+    /// Sends the sender a token, which it must return to prove its address.
     pub(crate) fn challenge(&mut self, now: Instant, from: SocketAddr, number: u32) {
         let token = self.proofs.token(now, from.ip(), &mut self.random);
         let payload = encode(number, &Body::Prove(token));
         self.waiting.push_back(Datagram { to: Recipient::Source(from), payload });
     }
 
-    /// A peer has opened an exchange.
+    /// Records an exchange that a peer has opened.
     pub(crate) fn accept(&mut self, now: Instant, exchange: ExchangeId, from: SocketAddr, number: u32) {
         self.accepted.insert((number, from.ip()), exchange);
         let side = Side::Accepted { from, held: None };
         self.open.insert(exchange, Open { number, began: now, sent: 0, received: 0, side });
     }
 
-    /// The exchange that somebody at `ip` has opened under this number.
+    /// Returns the exchange that a peer at `ip` opened with this number.
     pub(crate) fn accepted(&self, number: u32, ip: IpAddr) -> Option<ExchangeId> {
         self.accepted.get(&(number, ip)).copied()
     }
 
-    /// How long the question that opened an exchange may have been under way.
+    /// Returns how long the exchange's opening datagram may have been in transit. Zero for a connection.
     pub(crate) fn transit(&self, exchange: ExchangeId) -> Duration {
         if self.carry(exchange) { TRANSIT } else { Duration::ZERO }
     }
 
-    /// A peer goes on with an exchange over a connection, which may come from another address of its host. Gives the exchange
-    /// that it was, and the answer that waits.
+    /// Removes an accepted exchange that the peer continues over a connection, and returns its id and any held answer.
+    /// Matches by number only, because the connection may come from another address of the peer's host.
     pub(crate) fn hand_over(&mut self, number: u32) -> Option<(ExchangeId, Option<(Bytes, Next)>)> {
         let mut all = self.accepted.range((number, IpAddr::V4(Ipv4Addr::UNSPECIFIED))..);
         let exchange = all.next().filter(|((other, _), _)| *other == number).map(|(_, exchange)| *exchange)?;
@@ -311,19 +311,19 @@ impl Datagrams {
 
     // ---- both ----
 
-    /// Whether datagrams carry an exchange.
+    /// Returns whether an exchange currently runs in datagrams.
     pub(crate) fn carry(&self, exchange: ExchangeId) -> bool {
         self.open.contains_key(&exchange)
     }
 
-    /// A datagram of so many bytes has come for an exchange.
+    /// Counts the bytes of a datagram received for an exchange.
     pub(crate) fn received(&mut self, exchange: ExchangeId, bytes: usize) {
         if let Some(open) = self.open.get_mut(&exchange) {
             open.received += bytes as u64;
         }
     }
 
-    /// Sends this node's next packet. False: it is too long, and the exchange needs a connection.
+    /// Sends this node's next packet. Returns `false` if it is too long, so that the exchange needs a connection.
     pub(crate) fn go_on(&mut self, exchange: ExchangeId, packet: &Bytes, next: Next) -> bool {
         let fits = self.fits(packet);
         let Some(Open { number, sent, side, .. }) = self.open.get_mut(&exchange) else { return false };
@@ -342,7 +342,7 @@ impl Datagrams {
         fits
     }
 
-    /// An exchange is over, however it was carried.
+    /// Cleans up after an exchange, whether it ended in datagrams or on a connection.
     pub(crate) fn close(&mut self, exchange: ExchangeId, peer: Option<&NodeId>, outcome: Outcome) {
         if let Some((number, _)) = self.redialled.remove(&exchange) {
             self.dialled.remove(&number);
@@ -368,7 +368,8 @@ impl Datagrams {
         Some(open)
     }
 
-    /// What `invariants` holds against them. `is_open`: whether the node has this exchange.
+    /// Checks that the indexes match the open exchanges, for `invariants`. `is_open` tells whether the node still has
+    /// an exchange.
     pub(crate) fn check(&self, is_open: impl Fn(ExchangeId) -> bool) -> Result<(), &'static str> {
         let sides = self.open.iter().map(|(exchange, open)| match &open.side {
             Side::Dialled { .. } => self.dialled.get(&open.number) == Some(exchange),

@@ -30,16 +30,19 @@ pub use source::caller_network;
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) enum Stage {
-    /// Dialled: the answer to our Syn, from `to`.
+    /// Dialled: waits for the answer from `to` to this node's Syn.
     SynAck { to: Address, asked_at: Instant },
-    /// Accepted: the Syn.
+    /// Accepted: waits for the opening packet, in either dialect.
     Syn { accepted_at: Instant, may_have_waited: Duration },
-    /// Accepted: the Ack to our SynAck, from the node that sent the Syn.
+    /// Accepted: waits for the Ack to this node's SynAck, from the node that sent the Syn.
     Ack { from: NodeId, protocol_revision: u32, proof: Proof, asked_at: Instant },
-    /// In the tidings dialect: the next message of an exchange. `asked_at`: when the last one was sent, or the
-    /// connection was made. `from`: who spoke on it before. `is_announced`: the dialler said that it has more to say.
+    /// Waits for the next message in the tidings dialect.
     ///
-    /// `acknowledged`: up to this version the other side has taken our key-values, as far as it is asked for.
+    /// - `to`: the dialled address, or `None` on an accepted exchange.
+    /// - `asked_at`: when this node sent its first packet. The next message proves that the peer was alive then.
+    /// - `from`: the peer, once it has identified itself.
+    /// - `is_announced`: this node, as the dialler, announced that it has more to send.
+    /// - `acknowledged`: the version up to which the peer has this node's key-values. Only tracked for farewells.
     Message {
         to: Option<Address>,
         asked_at: Instant,
@@ -47,7 +50,8 @@ pub(crate) enum Stage {
         is_announced: bool,
         acknowledged: Option<u64>,
     },
-    /// Nothing: only to be closed. `acknowledged`: the node that holds our key-values up to a version once the Ack is sent.
+    /// Waits only to be closed. `acknowledged`: the peer, and the version up to which it has this node's key-values
+    /// once the last packet is sent.
     Close { completed: bool, acknowledged: Option<(NodeId, u64)> },
 }
 
@@ -55,56 +59,57 @@ pub(crate) enum Stage {
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 struct Exchange {
     stage: Stage,
-    /// When it was opened, on the active clock.
+    /// When the exchange was opened, on the active clock.
     opened_at: Instant,
-    /// What is under way: `Connect`, then `Packet`; and since when, on the active clock.
+    /// The current step (`Connect`, then `Packet`), and when it began on the active clock.
     step: Deadline,
     step_began_at: Instant,
-    /// When all of it must be over.
+    /// The deadline of the whole exchange, on the active clock.
     total_due: Instant,
-    /// What is to be sent first is too old after this.
+    /// The time after which the opening packet is too old to send.
     stale_after: Instant,
-    /// Whence it was accepted; `None`: dialled.
+    /// The peer's IP address on an accepted exchange. `None` on a dialled one.
     accepted_from: Option<IpAddr>,
-    /// What it was dialled for.
+    /// Why this node dialled. `None` on an accepted exchange.
     purpose: Option<Purpose>,
-    /// Whether its end says how well this node reaches others: it gossips with one that is live, as far as is known, and has
-    /// not been silent for long.
+    /// Whether the outcome counts towards this node's local health. It does for gossip with a peer that is believed
+    /// live and has not been silent for long.
     measures_reach: bool,
-    /// When it was dialled.
+    /// When this node dialled.
     sent: Instant,
     wait: Wait,
-    /// Where it was dialled, as long as nobody has answered there.
+    /// The dialled address, until a node answers there.
     unanswered: Option<Address>,
-    /// When this node last had something to say on it.
+    /// When this node last sent a packet. Round trips are measured from here.
     asked_at: Instant,
-    /// The answer to that may be written already, and only needs a connection.
+    /// Whether the peer may already have written its answer, so that the connection only fetches it.
     is_answered: bool,
-    /// Who speaks on it, once it has.
+    /// The peer, once it has identified itself.
     peer: Option<NodeId>,
 }
 
-/// Whether the node that was dialled still has to answer, in tidings' own dialect.
+/// Whether the dialled peer's first answer is still outstanding. Only used in the tidings dialect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 enum Wait {
-    /// It has answered, or its answer does not matter.
+    /// The peer has answered, or its answer does not matter.
     Over,
     InTime,
-    /// Its silence has had its consequences already. How late it is shows how slow the links are.
+    /// The answer is overdue and was already handled as a failure. If it still arrives, it shows how slow the links
+    /// are.
     Late,
 }
 
-/// An exchange whose first answer has come, or will not come any more.
+/// An exchange whose first answer has just arrived, become late, or been given up on.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Pending {
     pub(crate) purpose: Purpose,
     pub(crate) sent: Instant,
-    /// It was too late already.
+    /// Whether the exchange had already been reported as late.
     pub(crate) is_late: bool,
 }
 
-/// What an exchange was when it was closed.
+/// The state of an exchange at the time it was closed.
 #[derive(Clone, Debug)]
 pub(crate) struct Closed {
     pub(crate) stage: Stage,
@@ -114,24 +119,24 @@ pub(crate) struct Closed {
     pub(crate) pending: Option<Pending>,
 }
 
-/// The open exchanges, by id. Each stays until the caller says that it is closed, or a deadline passes.
+/// The open exchanges, by id. Each stays until the caller reports it closed, or a deadline passes.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Exchanges {
     open: BTreeMap<ExchangeId, Exchange>,
     accepted: usize,
-    /// Those that were dialled and are probes.
+    /// The number of dialled exchanges for which [`Purpose::is_probe`] holds.
     probes: usize,
-    /// By the caller's network.
+    /// The number of accepted exchanges per [`caller_network`].
     accepted_by_ip: BTreeMap<IpAddr, usize>,
     last_id: u64,
     deadlines: Deadlines,
-    /// When those that wait for their first answer have waited for too long.
+    /// When each outstanding first answer becomes late.
     late: Timers<ExchangeId>,
     aborts: VecDeque<Abort>,
 }
 
-/// What time it is, and how long exchanges may take from now on, by the active clock.
+/// The current time, also on the active clock, and the timeouts to apply from now on. Deadlines use the active clock.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Patience<'a> {
     pub(crate) now: Instant,
@@ -140,7 +145,7 @@ pub(crate) struct Patience<'a> {
 }
 
 impl Exchange {
-    /// One that begins now, and waits for a packet.
+    /// Creates an exchange that begins now and waits for a packet.
     fn new(patience: Patience<'_>, stage: Stage) -> Exchange {
         Exchange {
             stage,
@@ -161,10 +166,11 @@ impl Exchange {
         }
     }
 
-    /// When the step that begins now must be over.
+    /// Returns the deadlines of the step that begins now.
     ///
-    /// While half of the places for accepted exchanges are taken, those get a third of the time. If many packets get lost, or a
-    /// peer only holds connections open, most exchanges that take longer fail anyway, and keep others out.
+    /// While at least half of the places for accepted exchanges are taken, those exchanges get a third of the time.
+    /// Under heavy packet loss, or if a peer only holds connections open, most slower exchanges fail anyway and keep
+    /// other peers out.
     fn due(&self, Patience { active, timeouts, .. }: Patience<'_>) -> Due {
         let usual = if self.step == Deadline::Connect { timeouts.connect } else { timeouts.packet };
         let crowded = if self.accepted_from.is_some() { usual / 3 } else { usual };
@@ -192,7 +198,7 @@ impl Exchanges {
         self.insert(patience, exchange)
     }
 
-    /// The same in the tidings dialect, for whoever is at `to`. An answer after `late_at` is late.
+    /// Opens an exchange in the tidings dialect by dialling `to`. An answer after `late_at` is late.
     pub(crate) fn dial_tidings(
         &mut self,
         patience: Patience<'_>,
@@ -215,7 +221,8 @@ impl Exchanges {
         id
     }
 
-    /// The first answer to an exchange has come, or does not matter any more. `None`: that was so before.
+    /// Stops waiting for the first answer, because it has arrived or no longer matters. Returns `None` if the exchange
+    /// was not waiting for it.
     pub(crate) fn take_pending(&mut self, id: ExchangeId) -> Option<Pending> {
         let exchange = self.open.get_mut(&id).filter(|exchange| exchange.wait != Wait::Over)?;
         self.late.cancel(&id);
@@ -223,7 +230,7 @@ impl Exchanges {
         Some(Pending { purpose: exchange.purpose?, sent: exchange.sent, is_late })
     }
 
-    /// The next exchange whose first answer is late from now on.
+    /// Marks the next exchange whose first answer is overdue as late, and returns it.
     pub(crate) fn next_late(&mut self, now: Instant) -> Option<Pending> {
         let (_, id) = self.late.pop(now)?;
         let exchange = self.open.get_mut(&id)?;
@@ -231,36 +238,37 @@ impl Exchanges {
         Some(Pending { purpose: exchange.purpose?, sent: exchange.sent, is_late: false })
     }
 
-    /// When that is.
+    /// Returns when the next outstanding first answer becomes late.
     pub(crate) fn next_late_at(&self) -> Option<Instant> {
         self.late.next()
     }
 
-    /// No answer matters any more: the cluster speaks the other dialect.
+    /// Stops waiting for all first answers, because the cluster has changed to aiocluster's dialect.
     pub(crate) fn forget_pending(&mut self) {
         self.late = Timers::default();
         self.open.values_mut().for_each(|exchange| exchange.wait = Wait::Over);
     }
 
-    /// Those that wait for their first answer, late or not.
+    /// Returns the purposes of the exchanges that wait for their first answer, late or not.
     pub(crate) fn pending(&self) -> impl Iterator<Item = Purpose> {
         self.open.values().filter(|exchange| exchange.wait != Wait::Over).filter_map(|exchange| exchange.purpose)
     }
 
-    /// What an open exchange was dialled for.
+    /// Returns why an open exchange was dialled.
     pub(crate) fn purpose(&self, id: ExchangeId) -> Option<Purpose> {
         self.open.get(&id)?.purpose
     }
 
-    /// Whether a late answer is taken all the same: it shows how slow the links are.
+    /// Returns whether the exchange waits for its first answer and would accept a late one, which shows how slow the
+    /// links are.
     pub(crate) fn is_patient(&self, id: ExchangeId) -> bool {
         let exchange = self.open.get(&id).filter(|exchange| exchange.wait != Wait::Over);
         exchange.and_then(|exchange| exchange.purpose).is_some_and(Purpose::is_patient)
     }
 
-    /// Takes in an exchange opened by a peer, which may have waited for so long; `None`: there are too many, of all peers or
-    /// of this one. The last quarter of the places is for peers that have none yet, so that a few that take all they can get
-    /// keep nobody out.
+    /// Accepts an exchange that a peer opened up to `may_have_waited` ago. Returns `None` if too many are open, in
+    /// total or from this peer. The last quarter of the places is reserved for peers that have none yet, so that a few
+    /// greedy peers cannot lock the others out.
     pub(crate) fn accept(
         &mut self,
         patience: Patience<'_>,
@@ -280,7 +288,7 @@ impl Exchanges {
         Some(self.insert(patience, Exchange { accepted_from: Some(from), ..exchange }))
     }
 
-    /// Only this and [`Exchanges::remove`] change the counts.
+    /// Adds an exchange under a new id. Only this and [`Exchanges::remove`] change the counts.
     fn insert(&mut self, patience: Patience<'_>, exchange: Exchange) -> ExchangeId {
         self.last_id += 1;
         let id = ExchangeId(self.last_id);
@@ -294,14 +302,16 @@ impl Exchanges {
         id
     }
 
-    /// The connection of a dialled exchange is made; the packets' turn has come. False: its packet is not to be sent.
+    /// Records that a dialled exchange is connected, and starts the packet timeout. Returns whether to send the opening
+    /// packet.
     pub(crate) fn connected(&mut self, patience: Patience<'_>, id: ExchangeId) -> bool {
         let Some(exchange) = self.open.get_mut(&id).filter(|exchange| exchange.step == Deadline::Connect) else {
             return false;
         };
-        // Its reader allows for as long as connecting may take. The deadline, on the active clock, leaves pauses out.
+        // The receiver assumes that the packet is no older than connecting may take. The connect deadline cannot
+        // enforce that, because the active clock leaves out pauses.
         if patience.now > exchange.stale_after {
-            // That says nothing of the network.
+            // The delay is local, so it counts against neither the network nor the peer.
             exchange.measures_reach = false;
             exchange.unanswered = None;
             return false;
@@ -316,12 +326,12 @@ impl Exchanges {
         true
     }
 
-    /// What is not sent yet is not to be sent any more: it says of this node what is so no longer.
+    /// Marks all unsent opening packets as stale, because they carry this node's former id.
     pub(crate) fn make_stale(&mut self) {
         self.open.values_mut().for_each(|exchange| exchange.stale_after = Instant::ZERO);
     }
 
-    /// The packet that an exchange has to send may be sent, or sent again, until then.
+    /// Allows the exchange's packet to be sent or resent until `until`.
     pub(crate) fn keep_fresh(&mut self, id: ExchangeId, until: Instant) {
         self.open.get_mut(&id).into_iter().for_each(|exchange| exchange.stale_after = until);
     }
@@ -330,7 +340,7 @@ impl Exchanges {
         self.open.get(&id).is_some_and(|exchange| now <= exchange.stale_after)
     }
 
-    /// The next packet, ours or the peer's, has from now on its own time.
+    /// Restarts the packet timeout for the next packet, in either direction.
     pub(crate) fn begin_step(&mut self, patience: Patience<'_>, id: ExchangeId) {
         if let Some(exchange) = self.open.get_mut(&id) {
             (exchange.step, exchange.step_began_at) = (Deadline::Packet, patience.active);
@@ -338,22 +348,22 @@ impl Exchanges {
         }
     }
 
-    /// When the next deadline passes, on the active clock.
+    /// Returns the next deadline, on the active clock.
     pub(crate) fn next_due(&self) -> Option<Instant> {
         self.deadlines.next()
     }
 
-    /// Lets no deadline pass before `active`.
+    /// Postpones all deadlines until at least `active`.
     pub(crate) fn spare_until(&mut self, active: Instant) {
         self.deadlines.spare_until(active);
     }
 
-    /// The exchanges whose deadline has passed; each is to be closed.
+    /// Returns the exchanges whose deadline has passed. Each must then be closed.
     pub(crate) fn overdue(&self, active: Instant) -> Vec<ExchangeId> {
         self.deadlines.overdue(active)
     }
 
-    /// Has the caller cut the connection of an exchange that is about to be closed.
+    /// Queues an [`Abort`], so that the caller cuts the connection of an exchange that is about to be closed.
     pub(crate) fn abort(&mut self, id: ExchangeId) {
         if let Some((exchange, due)) = self.open.get(&id).zip(self.deadlines.of(id)) {
             let (deadline, since) = match due < exchange.total_due {
@@ -365,7 +375,7 @@ impl Exchanges {
         }
     }
 
-    /// The same for a connection that has outlived its exchange.
+    /// Queues an [`Abort`] for an idle connection that was kept after its exchange ended.
     pub(crate) fn abort_idle(&mut self, exchange: ExchangeId, after: Duration) {
         self.aborts.push_back(Abort { exchange, deadline: Deadline::Total, after, peer: None });
     }
@@ -374,19 +384,19 @@ impl Exchanges {
         self.aborts.pop_front()
     }
 
-    /// What waits to be drained. Until then it counts as open, in both directions, so that there are never more of both
-    /// than may be open.
+    /// Returns the undrained aborts. They count against the limits on both dialled and accepted exchanges, so that
+    /// aborts and open exchanges together stay within those limits.
     pub(crate) fn aborts(&self) -> &VecDeque<Abort> {
         &self.aborts
     }
 
-    /// The exchange that was opened last.
+    /// Returns the id of the most recently opened exchange.
     #[cfg(feature = "record")]
     pub(crate) fn last_id(&self) -> ExchangeId {
         ExchangeId(self.last_id)
     }
 
-    /// What `invariants` holds against the exchanges.
+    /// Checks that the counts and deadlines match the open exchanges, for `invariants`.
     pub(crate) fn check(&self) -> Result<(), &'static str> {
         let mut by_ip: BTreeMap<IpAddr, usize> = BTreeMap::new();
         self.open
@@ -409,23 +419,23 @@ impl Exchanges {
         Ok(())
     }
 
-    /// How many this node has open by its own dialling.
+    /// Returns the number of open exchanges that this node dialled.
     pub(crate) fn dialled(&self) -> usize {
         self.open.len() - self.accepted
     }
 
-    /// How many of those are probes.
+    /// Returns how many of the dialled exchanges are probes; see [`Purpose::is_probe`].
     pub(crate) fn probes(&self) -> usize {
         self.probes
     }
 
-    /// How many peers have open to this node.
+    /// Returns the number of open exchanges that peers dialled.
     pub(crate) fn accepted(&self) -> usize {
         self.accepted
     }
 
-    /// A dialled exchange goes on over a connection, under the id that this gives. `is_answered`: to get an answer that is written
-    /// already.
+    /// Moves a dialled exchange from datagrams to a connection, and returns its new id. `is_answered`: the connection
+    /// only fetches an answer that the peer has already written.
     pub(crate) fn redial(&mut self, patience: Patience<'_>, id: ExchangeId, is_answered: bool) -> Option<ExchangeId> {
         let late_at = self.late.get(&id);
         let exchange = self.remove(id)?;
@@ -435,7 +445,7 @@ impl Exchanges {
         Some(id)
     }
 
-    /// A connection that was accepted goes on with an exchange that was, too.
+    /// Continues the accepted exchange `begun`, which began in datagrams, on the accepted `connection`.
     pub(crate) fn take_over(&mut self, connection: ExchangeId, begun: ExchangeId) {
         let Some(Exchange { stage, asked_at, peer, .. }) = self.remove(begun) else { return };
         if let Some(exchange) = self.open.get_mut(&connection) {
@@ -443,7 +453,7 @@ impl Exchanges {
         }
     }
 
-    /// The exchange with this address that is open by our dialling, and not answered yet.
+    /// Returns an open exchange that this node dialled to `address` and that has no answer yet.
     pub(crate) fn dialling(&self, address: &Address) -> Option<ExchangeId> {
         let is_there = |stage: &Stage| match stage {
             Stage::SynAck { to, .. } | Stage::Message { to: Some(to), from: None, .. } => to == address,
@@ -452,7 +462,7 @@ impl Exchanges {
         self.open.iter().find(|(_, exchange)| is_there(&exchange.stage)).map(|(id, _)| *id)
     }
 
-    /// Whether there is one.
+    /// Returns whether an unanswered exchange with `address` is open.
     pub(crate) fn is_dialling(&self, address: &Address) -> bool {
         self.dialling(address).is_some()
     }
@@ -461,8 +471,8 @@ impl Exchanges {
         self.open.contains_key(&id)
     }
 
-    /// What the exchange waits for, if it is open and this node has that role in it. From now on it waits for
-    /// nothing, until [`Exchanges::wait_for`] says otherwise.
+    /// Takes the exchange's stage, if it is open and this node has the role in `via`. The exchange then expects no
+    /// packet until [`Exchanges::wait_for`] sets a new stage.
     pub(crate) fn take_stage(&mut self, via: Via) -> Option<Stage> {
         let (id, is_dialled) = match via {
             Via::Dialled(id) => (id, true),
@@ -482,19 +492,21 @@ impl Exchanges {
         }
     }
 
-    /// All is said. `acknowledged`: the peer, and the version up to which it holds this node's key-values.
+    /// Marks the exchange as complete. `acknowledged`: the peer, and the version up to which it holds this node's
+    /// key-values.
     pub(crate) fn complete(&mut self, via: Via, acknowledged: Option<(NodeId, u64)>) {
         self.wait_for(via, Stage::Close { completed: true, acknowledged });
     }
 
-    /// The peer has said who it is.
+    /// Records the id that the peer has identified itself with.
     pub(crate) fn introduce(&mut self, via: Via, peer: &NodeId) {
         if let Some(exchange) = self.open.get_mut(&via.exchange()) {
             exchange.peer = Some(peer.clone());
         }
     }
 
-    /// A node has answered where the exchange was dialled. Gives who that is, if it has said so, and how long it took.
+    /// Records an answer on a dialled exchange. Returns the peer and the round-trip time, if the peer has identified
+    /// itself.
     pub(crate) fn answered(&mut self, id: ExchangeId, now: Instant) -> Option<(NodeId, Duration)> {
         let exchange = self.open.get_mut(&id)?;
         exchange.unanswered = None;
@@ -502,12 +514,12 @@ impl Exchanges {
         Some((exchange.peer.clone()?, now.saturating_duration_since(asked_at)))
     }
 
-    /// Whence an exchange was accepted; `None`: it was dialled, or is not open.
+    /// Returns the peer's IP address, or `None` if the exchange was dialled or is not open.
     pub(crate) fn accepted_from(&self, via: Via) -> Option<IpAddr> {
         self.open.get(&via.exchange())?.accepted_from
     }
 
-    /// Which host is at the other end of an exchange.
+    /// Returns the host at the other end of an exchange.
     pub(crate) fn source(&self, via: Via, seed: u64) -> Source {
         let exchange = self.open.get(&via.exchange());
         exchange.map_or(Source::default(), |exchange| match (exchange.accepted_from, &exchange.stage) {
@@ -517,12 +529,12 @@ impl Exchanges {
         })
     }
 
-    /// Who speaks on an open exchange, if it has said so.
+    /// Returns the peer of an open exchange, if it has identified itself.
     pub(crate) fn peer(&self, id: ExchangeId) -> Option<&NodeId> {
         self.open.get(&id)?.peer.as_ref()
     }
 
-    /// Forgets an exchange and gives what it was.
+    /// Removes an exchange and returns its final state.
     pub(crate) fn close(&mut self, id: ExchangeId) -> Option<Closed> {
         let pending = self.take_pending(id);
         let Exchange { stage, purpose, measures_reach, unanswered, .. } = self.remove(id)?;

@@ -31,7 +31,7 @@ pub enum PeerIdentity {
 }
 
 impl PeerIdentity {
-    /// Whether the peer has proved to be the node that it speaks as; if not, the names that its certificate holds.
+    /// Checks that the peer may claim to be `claimed_id`. If not, returns the names in its certificate.
     pub(crate) fn check(&self, claimed_id: &NodeId) -> Result<(), &Arc<CertificateNames>> {
         let (names, may_have_none) = match self {
             PeerIdentity::Plaintext | PeerIdentity::Anonymous => return Ok(()),
@@ -44,7 +44,8 @@ impl PeerIdentity {
         Err(names)
     }
 
-    /// Whether a certificate says that the peer is the node that it speaks as, once that is [checked](PeerIdentity::check).
+    /// Returns whether a certificate proves that the peer is `claimed_id`, which must have been
+    /// [checked](PeerIdentity::check).
     pub(crate) fn proves(&self, claimed_id: &NodeId) -> bool {
         let shows_certificate =
             matches!(self, PeerIdentity::OptionalCertificate(_) | PeerIdentity::RequiredCertificate(_));
@@ -52,15 +53,15 @@ impl PeerIdentity {
     }
 }
 
-/// What speaks for the word of a node about itself. The better one is the greater one.
+/// The evidence that a peer is the node that it claims to be. Stronger evidence compares greater.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) enum Proof {
-    /// It dialled this node and said so; anybody can.
+    /// The peer only claims the id, for example after dialling this node. Anybody can do that.
     Presence,
-    /// It answered where it says that it is reached.
+    /// The peer answered at its advertised address.
     Address,
-    /// Its certificate holds the name that it goes by.
+    /// The peer's certificate contains its `tls_name`.
     Certificate,
 }
 
@@ -107,21 +108,21 @@ impl fmt::Display for CertificateNames {
         let names = names.chain(self.ip_addresses.iter().map(|ip_address| ip_address as &dyn fmt::Debug));
         for (position, name) in names.take(SHOWN).enumerate() {
             let comma = if position == 0 { "" } else { ", " };
-            // Escaped: the peer wrote it.
+            // Escape the name, because it comes from the peer.
             write!(f, "{comma}{name:?}")?;
         }
         if total > SHOWN { write!(f, " and {} more", total - SHOWN) } else { Ok(()) }
     }
 }
 
-/// Whether a name that a certificate holds stands for `tls_name`, which is a valid name.
+/// Returns whether the certificate name `held` matches `tls_name`, which must be a valid DNS name.
 fn dns_name_matches(held: &str, tls_name: &str) -> bool {
     let Some(held_parent) = held.strip_prefix("*.") else { return held.eq_ignore_ascii_case(tls_name) };
     let parent = tls_name.split_once('.').map(|(_, parent)| parent);
     held_parent.contains('.') && parent.is_some_and(|parent| held_parent.eq_ignore_ascii_case(parent))
 }
 
-/// Whether this is a DNS name as a certificate can hold it, without wildcard and without a dot at its end.
+/// Returns whether `text` is a valid DNS name for a certificate, without a wildcard or a trailing dot.
 fn is_dns_name(text: &str) -> bool {
     let is_label = |label: &str| {
         let is_made_of_letters = label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_');

@@ -89,7 +89,7 @@ pub fn check(node: &Node) -> Result<(), Violation> {
     let open = limits.max_accepted_exchanges + knowledge.config.max_dialled() + crate::kept::MOST;
     bounded("connections to be cut", node.exchanges().aborts().len(), open)?;
     for (_, peer) in knowledge.members.iter() {
-        // A farewell comes on top.
+        // The farewell key does not count towards the limits.
         let farewell = peer.state.get_versioned(LEFT_KEY);
         let farewell_bytes = farewell.map_or(0, |farewell| LEFT_KEY.len() + farewell.value.len() + ENTRY_OVERHEAD);
         bounded("bytes of a farewell", farewell_bytes, LEFT_KEY.len() + LONGEST_FAREWELL + ENTRY_OVERHEAD)?;
@@ -132,7 +132,7 @@ pub fn ownership(owner: &Node, replica: &Node) -> Result<(), Violation> {
     Ok(())
 }
 
-/// The owner's state and the replica's copy of it, where that is one of the same process.
+/// Returns the owner's state and the replica's copy of it, if both belong to the same run.
 fn same_run<'a>(owner: &'a Node, replica: &'a Node) -> Option<(&'a NodeState, &'a NodeState)> {
     let known = replica.knowledge().members.get(owner.id());
     if known.is_some_and(|peer| peer.is_other_run(Some(owner.run()))) {
@@ -141,7 +141,7 @@ fn same_run<'a>(owner: &'a Node, replica: &'a Node) -> Option<(&'a NodeState, &'
     Some((owner.node_state(owner.id())?, replica.node_state(owner.id())?))
 }
 
-/// Of one version; a grace period may have ended at one side already.
+/// Returns whether two values of the same version match. The grace period may already have ended on one side.
 fn is_same_value(a: &VersionedValue, b: &VersionedValue) -> bool {
     let has_expired = |v: &VersionedValue, other: &VersionedValue| {
         v.status == ValueStatus::Deleted && other.status == ValueStatus::DeleteAfterTtl
@@ -167,7 +167,7 @@ pub fn prefix_completeness(owner: &Node, replica: &Node) -> Result<(), Violation
         })?;
     }
     for (key, held) in copy.iter_all().filter(|(_, held)| held.version <= version) {
-        // What was deleted or about to be may have been collected by the owner since, without a version of its own.
+        // The owner may since have collected a deleted or expiring key without writing a new version.
         let moved_on = match truth.get_versioned(key) {
             Some(written) => written.version,
             None if held.status != ValueStatus::Set => held.version,
@@ -276,7 +276,7 @@ pub fn rejection(now: Instant, node: &Node, via: Via, packet: &[u8]) -> Result<(
     if let Some(rejected) = &reply.rejected {
         let view = |node: &Node| {
             let mut members = node.snapshot(now).members;
-            // Its own heartbeat counts what it sends, and it may have answered.
+            // Ignore the node's own heartbeat: it rises with each message sent, and the node may have answered.
             members.iter_mut().filter(|member| member.id == *node.id()).for_each(|own| own.heartbeat = 0);
             format!("{members:?}")
         };
@@ -306,11 +306,11 @@ pub fn work(before: Work, node: &Node, bytes: usize) -> Result<(), Violation> {
     })
 }
 
-/// Compares each state of a node with the previous ones. Starts again when the node does.
+/// Compares each state of a node with the previous ones. Create a new monitor when the node restarts.
 #[derive(Clone, Debug, Default)]
 pub struct Monitor {
     seen: BTreeMap<NodeId, Seen>,
-    /// The processes, highest heartbeats and last signs of life of nodes that were once shown.
+    /// The run, highest heartbeat and last sign of life of each node that is no longer in the snapshot.
     gone: BTreeMap<NodeId, (Option<Run>, u64, LastSeen)>,
 }
 
@@ -318,15 +318,15 @@ pub struct Monitor {
 struct Seen {
     run: Option<Run>,
     since: Instant,
-    /// When it last lived, as far as was known.
+    /// When the member was last known to be alive.
     lived: LastSeen,
     heartbeat: u64,
     version: (u64, u64),
     readable: BTreeMap<Arc<str>, u64>,
     /// Keys that were deleted, and the highest version they had.
     deleted: BTreeMap<Arc<str>, u64>,
-    /// What `version` and `readable` were read from. While it is held nobody changes it: who has the same has changed
-    /// nothing.
+    /// The state that `version` and `readable` were read from. It cannot change while this reference is held, so an
+    /// identical pointer means that nothing has changed.
     state: Option<Arc<NodeState>>,
 }
 
@@ -338,7 +338,7 @@ impl Monitor {
     /// Returns what decreased or came back.
     pub fn observe(&mut self, now: Instant, node: &Node) -> Result<(), Violation> {
         let snapshot = node.snapshot(now);
-        // In the tidings dialect no heartbeat of a third node is told, but how long ago it lived.
+        // The tidings dialect relays no heartbeats, only how long ago a member was alive.
         let tells_lives = node.dialect() == Dialect::Tidings;
         self.observe_members(node.id(), &snapshot.members, now, tells_lives)
     }
@@ -372,7 +372,7 @@ impl Monitor {
                 self.gone.remove(id);
             }
             let seen = self.seen.entry(id.clone()).or_default();
-            // Another run held the name, and it may be that this one holds it again: then its copy began anew.
+            // Another run may have held the name in between. The replica of this run then started from scratch.
             let began_anew = seen.since != since && member.state.max_version() < seen.version.1;
             if Run::differ(seen.run, member.run) || began_anew {
                 *seen = Seen::default();

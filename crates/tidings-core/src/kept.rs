@@ -1,5 +1,5 @@
-//! Connections that stay open after their exchange, without traffic. The system closes them when a process ends, so the
-//! other side learns of that within milliseconds.
+//! Idle connections that stay open after their exchange. The operating system closes them when a process ends, so the
+//! peer notices within milliseconds.
 
 use alloc::collections::VecDeque;
 use core::time::Duration;
@@ -12,26 +12,27 @@ use crate::wire::tidings::NodeHash;
 /// A connection is replaced after this time, before common firewalls forget it.
 const RENEWAL: Duration = Duration::from_secs(200);
 
-/// One that was not replaced is closed after this time: its other end may have vanished.
+/// The age at which a connection that was not replaced is closed, because the peer may have vanished.
 pub(crate) const LIFETIME: Duration = Duration::from_secs(400);
 
-/// A node has one watcher. While members come and go, more may take themselves for it.
+/// The maximum number of connections kept for watchers. A node has one watcher, but while members come and go, several
+/// may assume that role.
 const MOST_ACCEPTED: usize = 3;
 
-/// A node keeps no more connections than this.
+/// The maximum number of connections that a node keeps.
 pub(crate) const MOST: usize = MOST_ACCEPTED + 1;
 
-/// The idle connections of one node. Methods that return an exchange leave it to the caller to close its connection.
+/// A node's idle connections. If a method returns an exchange, the caller must close its connection.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Kept {
     /// The member that this node watches, and the connection to it.
     watched: Option<NodeHash>,
     dialled: Option<Connection>,
-    /// When that member is dialled next, and how long the last wait was.
+    /// When to dial the watched member next, and the length of the last wait.
     dial_at: Instant,
     backoff: Duration,
-    /// The oldest first.
+    /// The watchers' connections, oldest first.
     accepted: VecDeque<Connection>,
 }
 
@@ -44,13 +45,13 @@ struct Connection {
 }
 
 impl Kept {
-    /// Who is at the other end of a connection, if it is kept.
+    /// Returns the peer of a connection, if the connection is kept.
     pub(crate) fn peer(&self, exchange: ExchangeId) -> Option<&NodeId> {
         let mut all = self.dialled.iter().chain(&self.accepted);
         all.find(|connection| connection.exchange == exchange).map(|connection| &connection.peer)
     }
 
-    /// Watches this member from now on. Returns the connection to the former one.
+    /// Sets the watched member. If it has changed, returns the connection to the previous one.
     pub(crate) fn watch(&mut self, member: Option<NodeHash>) -> Option<ExchangeId> {
         if core::mem::replace(&mut self.watched, member) == member {
             return None;
@@ -59,7 +60,8 @@ impl Kept {
         self.dialled.take().map(|connection| connection.exchange)
     }
 
-    /// Whether to dial the watched member now. The waits double while it keeps no connection, as an older version does.
+    /// Returns whether to dial the watched member now, and if so schedules the next dial. The wait doubles while the
+    /// member keeps no connection, for example because it runs an older version.
     pub(crate) fn take_turn(&mut self, now: Instant, round: Duration) -> bool {
         let is_due = self.dial_at <= now;
         if is_due {
@@ -79,13 +81,13 @@ impl Kept {
         self.dialled.replace(Connection { exchange, peer, since: now }).map(|connection| connection.exchange)
     }
 
-    /// Keeps a watcher's connection. Returns the oldest if they are too many.
+    /// Keeps a watcher's connection. Returns the oldest one if there are now too many.
     pub(crate) fn keep_accepted(&mut self, now: Instant, exchange: ExchangeId, peer: NodeId) -> Option<ExchangeId> {
         self.accepted.push_back(Connection { exchange, peer, since: now });
         (self.accepted.len() > MOST_ACCEPTED).then(|| self.accepted.pop_front())?.map(|oldest| oldest.exchange)
     }
 
-    /// Takes out a connection whose lifetime is over.
+    /// Removes and returns a connection whose lifetime is over.
     pub(crate) fn next_expired(&mut self, now: Instant) -> Option<ExchangeId> {
         let mut all = self.dialled.iter().chain(&self.accepted);
         let exchange = all.find(|connection| connection.since + LIFETIME <= now)?.exchange;
@@ -93,7 +95,7 @@ impl Kept {
         Some(exchange)
     }
 
-    /// A connection has ended. Returns the watched member if it led there.
+    /// Removes a connection that has ended. Returns the watched member if it was the connection to that member.
     pub(crate) fn remove(&mut self, exchange: ExchangeId) -> Option<NodeHash> {
         self.accepted.retain(|connection| connection.exchange != exchange);
         self.dialled.take_if(|connection| connection.exchange == exchange)?;

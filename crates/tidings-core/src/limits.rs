@@ -13,21 +13,20 @@ pub const MAX_BROADCAST_BYTES: usize = 1_200;
 /// to move past a peer's false claim.
 pub const MAX_VERSION: u64 = i64::MAX as u64;
 
-/// How far what others say of a node may run ahead of what is known of it: its heartbeat and its versions. What is beyond
-/// that the node has to say itself.
+/// How far a relayed heartbeat or version may exceed the known one. Beyond that, only the owner is believed.
 pub(crate) const HEARSAY_STEP: u64 = 1 << 23;
 
-/// ... and how much further for each second since the node was last heard of.
+/// The allowance on top of `HEARSAY_STEP` for each second since the owner was last heard.
 pub(crate) const HEARSAY_STEP_PER_SEC: u64 = 1 << 22;
 
-/// How far a node moves its own heartbeat in a second to get past what others claim. Half of what is believed when it is
-/// told on, so that those who are a little behind believe the next word of the node itself.
+/// How far a node raises its own heartbeat per second to move past a false claim. Half of `HEARSAY_STEP`, so that peers
+/// that lag slightly still believe its next heartbeat.
 pub(crate) const OWN_STEP: u64 = HEARSAY_STEP_PER_SEC;
 
-/// How far a node moves its versions at once to get past what others claim.
+/// How far a node raises its versions in one step to move past a false claim.
 pub(crate) const OWN_VERSIONS_STEP: u64 = 1 << 28;
 
-/// How far ahead of its own a version may be that a node moves past: further than any that others believe.
+/// How far ahead a false claim may be for a node to still move past it. This is further than any peer believes.
 pub(crate) const FARTHEST_CLAIM: u64 = 4 * OWN_VERSIONS_STEP;
 
 /// Limits on a node's memory and on input from peers.
@@ -107,8 +106,8 @@ impl Limits {
         within("limits.max_queued_message_bytes", self.max_queued_message_bytes as u64, 1..=16 << 30)
     }
 
-    /// A digest is read whole when its sender knows as many nodes as this one may: of those past the limit nothing would
-    /// ever be heard.
+    /// Checks that a digest with `max_nodes` other nodes is read completely. Otherwise, this node would never hear of
+    /// the nodes past the limit.
     fn digests_hold_all_nodes(&self) -> Result<(), ConfigError> {
         let (entries, nodes) = (self.decode.max_digest_entries, self.max_nodes);
         if entries > nodes {

@@ -34,7 +34,7 @@ use crate::suspicion::{ActiveClock, Attention};
 use crate::time::{Instant, Moment};
 use crate::wire::tidings::holds_message;
 
-/// A local pause shorter than this is none: schedulers are late now and then.
+/// The shortest delay that counts as a pause of this process. Shorter ones are normal scheduler jitter.
 const MIN_PAUSE: Duration = Duration::from_millis(250);
 
 /// One member of a cluster. It takes in the time and packets, and puts out packets and events. The crate's
@@ -44,7 +44,7 @@ const MIN_PAUSE: Duration = Duration::from_millis(250);
 pub struct Node {
     knowledge: Knowledge,
     aiocluster: Aiocluster,
-    /// The tidings dialect, while it is the one that is spoken.
+    /// The state of the tidings dialect. `None` while the cluster speaks aiocluster's.
     tidings: Option<Box<Tidings>>,
     exchanges: Exchanges,
     datagrams: Datagrams,
@@ -88,7 +88,7 @@ impl Node {
             tidings,
             aiocluster: Aiocluster::default(),
             exchanges: Exchanges::default(),
-            // Of its own, so that a node without datagrams draws what it always drew.
+            // A separate generator, so that using datagrams does not affect the node's other random draws.
             datagrams: Datagrams::new(now, Random::from_seed(seed.map(|byte| !byte))),
             kept: Kept::default(),
             transmits: VecDeque::new(),
@@ -157,7 +157,7 @@ impl Node {
         self.knowledge.stats.work.touch(packet.len());
         self.knowledge.source = self.exchanges.source(via, self.knowledge.hash_seed);
         self.knowledge.speaker = self.exchanges.peer(via.exchange()).cloned();
-        // What holds messages of both dialects is for whoever understands either.
+        // A packet may hold messages of both dialects. Read the tidings one, unless `dialect` is set to aiocluster.
         let is_message = match self.knowledge.config.dialect {
             Some(demanded) => demanded == Dialect::Tidings,
             None => holds_message(packet),
@@ -310,7 +310,7 @@ impl Node {
         }
         self.exchanges.make_stale();
         self.knowledge.emit(EventKind::NodeMoved { old, new: new.clone() });
-        // Others are told at once.
+        // Start a round now, so that peers learn the new address at once.
         self.next_round = self.next_round.min(at.now);
         Ok(new)
     }
@@ -360,39 +360,39 @@ impl Node {
         &self.knowledge.stats
     }
 
-    /// For `invariants`, which looks inside.
+    /// Exposes internal state to `invariants`.
     pub(crate) fn knowledge(&self) -> &Knowledge {
         &self.knowledge
     }
 
-    /// For `invariants`, which looks inside.
+    /// Exposes internal state to `invariants`.
     pub(crate) fn exchanges(&self) -> &Exchanges {
         &self.exchanges
     }
 
-    /// For `invariants`, which looks inside.
+    /// Exposes internal state to `invariants`.
     pub(crate) fn tidings(&self) -> Option<&Tidings> {
         self.tidings.as_deref()
     }
 
-    /// For the tests of `record`, which break it.
+    /// Lets the tests of `record` corrupt the state.
     #[cfg(all(test, feature = "record"))]
     pub(crate) fn knowledge_mut(&mut self) -> &mut Knowledge {
         &mut self.knowledge
     }
 
-    /// For `record`, which looks inside.
+    /// Exposes internal state to `record`.
     #[cfg(feature = "record")]
     pub(crate) fn farewell(&self) -> Option<&Farewell> {
         self.farewell.as_ref()
     }
 
-    /// For `invariants`, which looks inside.
+    /// Exposes internal state to `invariants`.
     pub(crate) fn datagrams(&self) -> &Datagrams {
         &self.datagrams
     }
 
-    /// For `record`, which looks at what waits to be drained.
+    /// Exposes the undrained transmits to `record`.
     #[cfg(feature = "record")]
     pub(crate) fn transmits(&self) -> &VecDeque<Transmit> {
         &self.transmits
@@ -400,7 +400,7 @@ impl Node {
 
     // ---- wiring ----
 
-    /// Every input passes here first: time never runs backwards, and a local pause is noticed.
+    /// Advances the node's time, never backwards, and detects a pause of this process. Every input calls this first.
     fn moment(&mut self, now: Instant) -> Moment {
         let before = self.now;
         self.now = self.now.max(now);
@@ -411,7 +411,7 @@ impl Node {
         let deadline = if may_have_paused { self.poll_timeout() } else { None };
         if self.clock.notice(self.now, deadline.unwrap_or(Instant::FAR_FUTURE), tolerance) {
             self.knowledge.stats.pauses += 1;
-            // Packets may wait in sockets that are read after the timers ran.
+            // Delay exchange timeouts: answers may be waiting in sockets, which are read only after the timers run.
             self.exchanges.spare_until(self.clock.at(self.now) + MIN_PAUSE);
             let at = self.last_moment();
             if let Some(tidings) = &mut self.tidings {
@@ -421,7 +421,7 @@ impl Node {
         self.last_moment()
     }
 
-    /// The time of the last input.
+    /// Returns the time of the last input.
     fn last_moment(&self) -> Moment {
         Moment { now: self.now, active: self.clock.at(self.now) }
     }
@@ -460,18 +460,19 @@ impl Node {
         self.go_on_with_farewell(acknowledged, matches!(purpose, Some(Purpose::Farewell { .. })));
     }
 
-    /// What was to open an exchange is not sent, or not read: that nobody answers it says nothing.
+    /// Stops waiting for an answer, without counting a failure against the peer. Used when the opening message was not
+    /// sent, or the peer did not read it. A delivery of user messages is retried.
     fn forget_answer(&mut self, at: Moment, exchange: ExchangeId) {
         if let Some(Pending { purpose: Purpose::Deliver(to), .. }) = self.exchanges.take_pending(exchange) {
             self.knowledge.messages.outbox.exchange_over(at.now, to);
         }
     }
 
-    /// Nobody has answered at `address` as a node does.
+    /// Records a failed dial for the member at `address`, where no valid answer arrived.
     fn miss_answer(&mut self, address: &Address, outcome: Outcome) {
         let outcome = match outcome {
             Outcome::Cancelled => return,
-            // It said something, and that was not taken.
+            // The exchange ended normally, but none of the peer's packets was accepted.
             Outcome::Done => Outcome::Rejected,
             _ => outcome,
         };
@@ -483,7 +484,7 @@ impl Node {
 
     fn end_overdue(&mut self, at: Moment) {
         for exchange in self.exchanges.overdue(at.active) {
-            // What the caller has not taken out has no connection yet.
+            // A transmit that the caller has not polled yet has no connection to abort.
             match self.transmits.binary_search_by_key(&exchange, |transmit| transmit.exchange) {
                 Ok(position) => drop(self.transmits.remove(position)),
                 Err(_) if self.datagrams.carry(exchange) => {}

@@ -6,14 +6,15 @@ use crate::config::Config;
 use crate::event::EventKind;
 use crate::time::Instant;
 
-/// Members that died within so many rounds, or this time, vanished together.
+/// Members that died within this many rounds, or within `TOGETHER` if that is longer, count as vanishing together.
 const TOGETHER_ROUNDS: u32 = 60;
 const TOGETHER: Duration = Duration::from_secs(60);
 
-/// How many of the members a node reaches, and whether its user was told that these are few.
+/// How many members this node reaches, and whether it has reported `Isolated`.
 ///
-/// Members that end one after another, and are replaced under other names, are no sign of a broken network. So the dead
-/// count only for a while, unless they were so many that this node may be cut off: then until it reaches as many again.
+/// Members that stop one after another and are replaced under other names do not indicate a broken network. So dead
+/// members count only for a while, unless so many died that this node may be cut off. Then they count until it reaches
+/// half of the members again.
 #[derive(Clone, Copy, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Reach {
@@ -24,17 +25,17 @@ pub(crate) struct Reach {
 }
 
 impl Reach {
-    /// From 0, nobody, to 1, all that it knew; 1 where it knew nobody.
+    /// Returns the fraction of known members that are reachable, or 1 if none is known.
     pub(crate) fn share(self) -> f64 {
         if self.known == 0 { 1.0 } else { self.reachable as f64 / self.known as f64 }
     }
 
-    /// Whether it reaches fewer than half of those that it knew.
+    /// Returns whether fewer than half of the known members are reachable.
     pub(crate) fn is_isolated(self) -> bool {
         self.is_isolated
     }
 
-    /// Members count as lost that have died since this instant.
+    /// Returns the instant from which deaths count as lost members. It does not advance while this node is isolated.
     pub(crate) fn counts_from(&mut self, now: Instant, config: &Config) -> Instant {
         if !self.is_isolated {
             let together = TOGETHER.max(config.gossip_interval.saturating_mul(TOGETHER_ROUNDS));
@@ -43,7 +44,8 @@ impl Reach {
         self.counts_from
     }
 
-    /// Takes note of how many are live, and how many that were live are lost. Gives what there is to tell.
+    /// Records the numbers of live and lost members. Returns the event to emit if this node became isolated or
+    /// reconnected.
     pub(crate) fn note(&mut self, live: usize, lost: usize) -> Option<EventKind> {
         (self.reachable, self.known) = (live, live + lost);
         let is_isolated = self.reachable * 2 < self.known;

@@ -5,7 +5,7 @@ use chacha20::rand_core::{Rng as _, SeedableRng};
 
 use crate::id::Run;
 
-/// Draws for the protocol's choices. Nothing here is secret.
+/// The generator for the protocol's random choices. Its output is only as unpredictable as its seed.
 #[derive(Debug)]
 pub(crate) struct Random(ChaCha8Rng);
 
@@ -14,21 +14,21 @@ impl Random {
         Random(ChaCha8Rng::from_seed(seed))
     }
 
-    /// The generator of this seed after so many words.
+    /// Returns the generator for `seed`, advanced by `word_pos` words.
     fn at(seed: [u8; 32], word_pos: u128) -> Random {
         let mut random = ChaCha8Rng::from_seed(seed);
         random.set_word_pos(word_pos);
         Random(random)
     }
 
-    /// 32 random bytes.
+    /// Returns 32 random bytes.
     pub(crate) fn secret(&mut self) -> [u8; 32] {
         let mut secret = [0; 32];
         self.0.fill_bytes(&mut secret);
         secret
     }
 
-    /// What stands for a value of two halves under a secret. Nobody can work it out without that.
+    /// Returns a keyed hash of a 128-bit value, given as two halves. It cannot be computed without `secret`.
     pub(crate) fn of(secret: [u8; 32], [high, low]: [u64; 2]) -> u64 {
         let mut random = ChaCha8Rng::from_seed(secret);
         random.set_stream(high);
@@ -36,30 +36,30 @@ impl Random {
         random.next_u64()
     }
 
-    /// Any number.
     pub(crate) fn number(&mut self) -> u32 {
         self.0.next_u32()
     }
 
-    /// A number in `0..bound`; 0 where `bound` is 0.
+    /// Returns a number in `0..bound`, or 0 if `bound` is 0.
     pub(crate) fn below(&mut self, bound: u64) -> u64 {
         let wide = u128::from(self.0.next_u64()) * u128::from(bound);
         // The high half of a product of two u64 fits a u64.
         u64::try_from(wide >> 64).unwrap_or(0)
     }
 
-    /// The number of a run: one that hardly any other process has.
+    /// Returns a run number, which another process is very unlikely to have.
     pub(crate) fn run(&mut self) -> Run {
         let number = 1 + self.below(u64::from(Run::END) - 1);
         u32::try_from(number).ok().and_then(Run::new).unwrap_or(Run::FIRST)
     }
 
-    /// An index into something of `len` elements; 0 where it is empty.
+    /// Returns an index in `0..len`, or 0 if `len` is 0.
     pub(crate) fn index(&mut self, len: usize) -> usize {
         usize::try_from(self.below(len as u64)).unwrap_or(0)
     }
 
-    /// True with the probability `numerator / denominator`: never for 0 / x, always where it is 1 or more.
+    /// Returns `true` with probability `numerator / denominator`: never if `numerator` is 0, and always if the ratio is
+    /// 1 or more.
     pub(crate) fn chance(&mut self, numerator: usize, denominator: usize) -> bool {
         self.index(denominator.max(1)) < numerator
     }
@@ -73,14 +73,14 @@ impl Random {
     }
 }
 
-/// `ChaCha8Rng` has no `Clone`; its seed and position make another one that goes on as it does.
+/// `ChaCha8Rng` has no `Clone`, so the copy is rebuilt from the seed and the position.
 impl Clone for Random {
     fn clone(&self) -> Random {
         Random::at(self.0.get_seed(), self.0.get_word_pos())
     }
 }
 
-/// As its seed and how far it has come.
+/// Serialises the seed and the position.
 #[cfg(feature = "record")]
 impl serde::Serialize for Random {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {

@@ -6,7 +6,7 @@ use core::time::Duration;
 use crate::id::Address;
 use crate::time::Instant;
 
-/// A seed has so long to answer before others are dialled as well.
+/// How long to wait for a seed's answer before dialling further seeds.
 const STEP: Duration = Duration::from_millis(150);
 
 /// The maximum number of seeds that one round dials.
@@ -14,43 +14,43 @@ const MOST_A_ROUND: usize = 16;
 
 /// The seeds that a node without a live peer still has to dial in this round.
 ///
-/// The first seed that answers is enough, and most seeds answer at once. So the node dials one seed, and after each
-/// [`STEP`] without an answer twice as many as before. That finds the only one of 16 that runs within 0.6 s, and a
-/// thousand nodes that start together dial each seed at most once a round, as if it were the only one.
+/// One answering seed is enough, and most seeds answer at once. So the node dials one seed, and doubles the total after
+/// each [`STEP`] without an answer. That finds the only running seed of 16 within 0.6 s. A thousand nodes that start
+/// together each dial a seed at most once per round, as they would a single seed.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct SeedSearch {
-    /// In the order in which they are dialled.
+    /// The remaining seeds, in dialling order.
     waiting: Vec<Address>,
     next_at: Instant,
-    /// How many have been dialled in this round.
+    /// The number of seeds dialled in this round.
     dialled: usize,
 }
 
 impl SeedSearch {
-    /// Begins a round, which has dialled so many seeds already. `seeds` are the others, in random order.
+    /// Starts the search for a round that has already dialled `dialled` seeds. `seeds` are the others, in random order.
     pub(crate) fn begin(&mut self, now: Instant, dialled: usize, mut seeds: Vec<Address>) {
         seeds.truncate(MOST_A_ROUND - dialled.min(MOST_A_ROUND));
         let next_at = if dialled == 0 { now } else { now + STEP };
         *self = SeedSearch { waiting: seeds, next_at, dialled };
     }
 
-    /// A node has answered.
+    /// Ends the search, because a node has answered.
     pub(crate) fn end(&mut self) {
         self.waiting.clear();
     }
 
-    /// A seed has failed to answer, so the next one need not wait.
+    /// Makes the next seeds due at once, because a dial has failed.
     pub(crate) fn hurry(&mut self, now: Instant) {
         self.next_at = self.next_at.min(now);
     }
 
-    /// When to dial the next seeds.
+    /// Returns when to dial the next seeds.
     pub(crate) fn due(&self) -> Option<Instant> {
         (!self.waiting.is_empty()).then_some(self.next_at)
     }
 
-    /// The seeds to dial now.
+    /// Removes and returns the seeds to dial now.
     pub(crate) fn next(&mut self, now: Instant) -> Vec<Address> {
         if self.due().is_none_or(|due| now < due) {
             return Vec::new();

@@ -7,16 +7,16 @@ use core::time::Duration;
 use crate::id::Address;
 use crate::time::Instant;
 
-/// So many addresses are remembered; past it the one that is dialled again soonest gives way.
+/// The maximum number of addresses remembered. Beyond it, the one whose wait ends first is dropped.
 const MAX_ADDRESSES: usize = 64;
 
-/// The longest wait doubles so often.
+/// The maximum number of times that the wait doubles.
 const MAX_DOUBLINGS: u32 = 5;
 
 /// The addresses at which this node has reached itself.
 ///
-/// That is no reason to give one up: it may be a virtual IP of several nodes, and the only seed. So a node waits for one
-/// round after it has reached itself, for two after the next time, and so on up to 32, until another node answers there.
+/// Such an address is not dropped for good: it may be a virtual IP of several nodes, and the only seed. So the node
+/// skips it for one round, then for two, and so on up to 32, until another node answers there.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct SelfReach {
@@ -31,8 +31,8 @@ struct Wait {
 }
 
 impl SelfReach {
-    /// This node has reached itself at `address`. A name does not count: which of its addresses are dialled is the caller's
-    /// part.
+    /// Records that this node reached itself at `address`. Host names are ignored, because the caller chooses which of
+    /// their addresses to dial.
     pub(crate) fn reached_itself(&mut self, now: Instant, address: &Address, gossip_interval: Duration) {
         if address.to_socket_addr().is_none() {
             return;
@@ -43,17 +43,17 @@ impl SelfReach {
             let soonest = self.addresses.iter().min_by_key(|(_, wait)| wait.until).map(|(address, _)| address.clone());
             soonest.and_then(|address| self.addresses.remove(&address));
         }
-        // The round that comes at once is the first one left out.
+        // The next round is the first one that skips the address.
         let until = now + gossip_interval * (1 << doublings) + gossip_interval / 2;
         self.addresses.insert(address.clone(), Wait { until, doublings });
     }
 
-    /// Another node has answered at `address`.
+    /// Clears the wait for `address`, because another node has answered there.
     pub(crate) fn reached_another(&mut self, address: &Address) {
         self.addresses.remove(address);
     }
 
-    /// The addresses that are not to be dialled now.
+    /// Returns the addresses to skip now.
     pub(crate) fn avoided(&self, now: Instant) -> Vec<Address> {
         let avoided = self.addresses.iter().filter(|(_, wait)| now < wait.until);
         avoided.map(|(address, _)| address.clone()).collect()

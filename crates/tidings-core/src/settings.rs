@@ -30,7 +30,7 @@ impl Settings {
         }
     }
 
-    /// The same, unless it says nothing, as that of a Python node.
+    /// Returns `None` if no settings were reported, as with a Python node.
     pub(crate) fn if_known(self) -> Option<Settings> {
         (self != Settings::default()).then_some(self)
     }
@@ -72,7 +72,7 @@ pub struct SettingsRange {
 }
 
 impl SettingsRange {
-    /// `None`: there is none.
+    /// Returns the range of these settings, or `None` if there are none.
     pub(crate) fn of(all: impl Iterator<Item = Settings>) -> Option<SettingsRange> {
         let both = |value: Duration| (value, value);
         let wider = |(least, most): (Duration, Duration), (a, b): (Duration, Duration)| (least.min(a), most.max(b));

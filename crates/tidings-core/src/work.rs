@@ -39,12 +39,12 @@ impl Work {
         Work::MAX_PER_INPUT.saturating_add(Work::MAX_PER_BYTE.saturating_mul(bytes as u64))
     }
 
-    /// So many entries are looked at.
+    /// Counts visited entries.
     pub(crate) fn visit(&mut self, entries: usize) {
         self.visited += entries as u64;
     }
 
-    /// So many bytes are read, written, copied or measured.
+    /// Counts bytes that were read, written, copied or measured.
     pub(crate) fn touch(&mut self, bytes: usize) {
         self.bytes += bytes as u64;
     }
@@ -57,7 +57,7 @@ impl AddAssign for Work {
     }
 }
 
-/// What was done since `before`.
+/// Returns the work done since `before`.
 impl Sub for Work {
     type Output = Work;
 

@@ -7,14 +7,15 @@ use core::time::Duration;
 use crate::rng::Random;
 use crate::time::Instant;
 
-/// The secret behind the tokens is replaced after so long. Tokens of the one before stay valid as long again.
+/// The age after which the secret behind the tokens is replaced, when the next token is issued. Tokens from the
+/// previous secret stay valid until the next replacement.
 const SECRET_LIFE: Duration = Duration::from_secs(600);
 
-/// So many addresses are remembered that are proved. Beyond that, all have to be proved again.
+/// The maximum number of proved addresses remembered. Beyond it, all must be proved again.
 const MOST: usize = 1 << 14;
 
-/// Which addresses are proved, and the tokens that prove them: anybody can write another's address on a datagram, and only
-/// who is there reads the answer.
+/// The proved addresses, and the secrets behind their tokens. Anybody can forge a datagram's source address, but only
+/// the host at that address receives the token.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Proofs {
@@ -34,7 +35,7 @@ impl Proofs {
         self.proved.contains(&address)
     }
 
-    /// Takes a token. False: it is not the address's, or too old.
+    /// Returns whether `token` is valid for `address` and not too old. If so, marks the address as proved.
     pub(super) fn check(&mut self, address: IpAddr, token: u64) -> bool {
         let is_true = [&self.secret, &self.last_secret].iter().any(|secret| token_of(secret, address) == token);
         if is_true {
@@ -46,7 +47,7 @@ impl Proofs {
         is_true
     }
 
-    /// The token that proves an address.
+    /// Returns the token that proves `address`.
     pub(super) fn token(&mut self, now: Instant, address: IpAddr, random: &mut Random) -> u64 {
         if now >= self.renewed_at + SECRET_LIFE {
             (self.last_secret, self.secret, self.renewed_at) = (self.secret, random.secret(), now);

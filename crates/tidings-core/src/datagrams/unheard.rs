@@ -1,4 +1,4 @@
-//! Which nodes datagrams do not reach, although connections do.
+//! Tracks the nodes that are reachable over connections but not by datagrams.
 
 use alloc::collections::BTreeMap;
 use core::time::Duration;
@@ -6,17 +6,17 @@ use core::time::Duration;
 use crate::id::Address;
 use crate::time::Instant;
 
-/// So many datagrams in a row go unanswered before a node is asked over connections only.
+/// The number of consecutive unanswered datagrams after which only connections are used with a node.
 const VAIN: u32 = 4;
 
-/// ... for so long. That doubles each time, up to so many times.
+/// How long only connections are used. Doubles with each further miss, at most `MOST_DOUBLINGS` times.
 const WITHOUT: Duration = Duration::from_secs(60);
 const MOST_DOUBLINGS: u32 = 6;
 
-/// So many nodes are remembered. Beyond that, all are tried again.
+/// The maximum number of nodes remembered. Beyond it, datagrams are tried again for all.
 const MOST: usize = 1 << 14;
 
-/// The nodes that answered over a connection, and not a datagram before.
+/// The nodes that answered over a connection after a datagram went unanswered.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Unheard(BTreeMap<Address, Record>);
@@ -24,14 +24,14 @@ pub(super) struct Unheard(BTreeMap<Address, Record>);
 #[derive(Clone, Copy, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 struct Record {
-    /// How often in a row.
+    /// The number of consecutive unanswered datagrams.
     times: u32,
-    /// No datagram is sent to it before.
+    /// The time before which this node opens no exchange with a datagram to that address.
     until: Instant,
 }
 
 impl Unheard {
-    /// Whether to ask a node in a datagram.
+    /// Returns whether to try a datagram for `node`.
     pub(super) fn may_answer(&self, now: Instant, node: &Address) -> bool {
         self.0.get(node).is_none_or(|record| now >= record.until)
     }

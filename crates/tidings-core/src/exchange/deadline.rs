@@ -30,23 +30,23 @@ impl fmt::Display for Deadline {
     }
 }
 
-/// When a step of an exchange must be over, on the active clock.
+/// The deadlines of one step of an exchange, on the active clock.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Due {
     pub(super) usual: Instant,
-    /// While peers have many exchanges open.
+    /// The deadline that applies while many accepted exchanges are open.
     pub(super) crowded: Instant,
 }
 
-/// When each open exchange is due.
+/// The deadlines of all open exchanges.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Deadlines {
     usual: Timers<ExchangeId>,
     crowded: Timers<ExchangeId>,
-    /// Which of the two hold.
+    /// Whether `crowded` applies instead of `usual`.
     is_crowded: bool,
-    /// Nothing is overdue before this.
+    /// The time before which no exchange is overdue.
     spared_until: Instant,
 }
 
@@ -61,12 +61,12 @@ impl Deadlines {
         self.crowded.cancel(&exchange);
     }
 
-    /// Peers have many exchanges open from now on, or no longer.
+    /// Switches between the usual deadlines and the shorter ones for when many accepted exchanges are open.
     pub(super) fn set_crowded(&mut self, is_crowded: bool) {
         self.is_crowded = is_crowded;
     }
 
-    /// Lets no deadline pass before `active`.
+    /// Postpones all deadlines until at least `active`.
     pub(super) fn spare_until(&mut self, active: Instant) {
         self.spared_until = active;
     }
@@ -75,17 +75,17 @@ impl Deadlines {
         if self.is_crowded { &self.crowded } else { &self.usual }
     }
 
-    /// When an exchange is due.
+    /// Returns an exchange's deadline.
     pub(super) fn of(&self, exchange: ExchangeId) -> Option<Instant> {
         self.valid().get(&exchange)
     }
 
-    /// When the next deadline passes.
+    /// Returns the next deadline.
     pub(super) fn next(&self) -> Option<Instant> {
         self.valid().next().map(|due| self.spared_until.max(due))
     }
 
-    /// The exchanges whose deadline has passed, the soonest first.
+    /// Returns the exchanges whose deadline has passed, earliest first.
     pub(super) fn overdue(&self, active: Instant) -> Vec<ExchangeId> {
         if active < self.spared_until {
             return Vec::new();
@@ -93,7 +93,7 @@ impl Deadlines {
         self.valid().iter().take_while(|(due, _)| *due <= active).map(|(_, exchange)| *exchange).collect()
     }
 
-    /// Whether these, and no others, are due.
+    /// Returns whether exactly these exchanges have deadlines.
     pub(super) fn are(&self, mut exchanges: impl Iterator<Item = ExchangeId>) -> bool {
         let is_due = |id: ExchangeId| self.usual.get(&id).is_some() && self.crowded.get(&id).is_some();
         let mut count = 0;

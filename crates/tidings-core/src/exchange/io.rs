@@ -16,7 +16,7 @@ pub struct ExchangeId(pub(super) u64);
 
 #[cfg(feature = "record")]
 impl ExchangeId {
-    /// Which one it is of all exchanges, from 1 on.
+    /// Returns the exchange's sequence number, starting at 1.
     pub(crate) fn number(self) -> u64 {
         self.0
     }
@@ -85,7 +85,7 @@ pub struct Abort {
     pub exchange: ExchangeId,
     /// The deadline that passed.
     pub deadline: Deadline,
-    /// How long the step could take, or the whole exchange.
+    /// The time that was allowed for the step, or for the whole exchange.
     pub after: Duration,
     /// The peer, if it identified itself.
     pub peer: Option<NodeId>,

@@ -55,8 +55,8 @@ impl Outcome {
         }
     }
 
-    /// Whether packets were lost or late, as in a bad network. `None`: it says nothing of the network, whose packets may all
-    /// have been carried, or never sent.
+    /// Returns whether the outcome suggests lost or late packets, as in a bad network. Returns `None` if it says
+    /// nothing about the network, because all packets may have been delivered, or none was sent.
     pub(crate) fn shows_loss(self) -> Option<bool> {
         match self {
             Outcome::Done => Some(false),

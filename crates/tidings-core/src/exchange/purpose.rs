@@ -7,43 +7,44 @@ use crate::wire::tidings::NodeHash;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) enum Purpose {
-    /// A round's, with a node that is taken for live. If it fails, that node becomes a case.
+    /// A round's regular exchange with a member that is believed live. A failure opens a case on that member.
     Round(NodeHash),
-    /// To pass news on.
+    /// Passes news on.
     News(NodeHash),
-    /// In case somebody is there: a seed, or one that was dead. Or to ask somebody else for key-values that are lacking. In
-    /// aiocluster's dialect, every exchange but a farewell.
+    /// Tries an address where a node may be running, such as a seed's or a dead member's, or asks another peer for
+    /// missing key-values. In aiocluster's dialect, every exchange except a farewell.
     Try,
-    /// To say goodbye, which this node did at this version.
+    /// Announces that this node leaves. `version` is the version of its farewell.
     Farewell { version: u64 },
-    /// To find out whether a case lives.
+    /// Probes a member, to find out whether it is alive.
     Probe(NodeHash),
-    /// The same for somebody else.
+    /// Probes `target` on behalf of `asked_by`.
     Relay { target: NodeHash, asked_by: NodeHash },
-    /// To ask another, who is dialled, to find out whether a case lives.
+    /// Asks `helper`, which is dialled, to probe `target` (an indirect probe).
     Ask { helper: NodeHash, target: NodeHash },
-    /// To keep a connection to the member that this node watches.
+    /// Opens an idle connection to the member that this node watches.
     Keep(NodeHash),
-    /// To bring what the user sends to this node.
+    /// Delivers the user's messages to this member.
     Deliver(NodeHash),
-    /// To ask a node itself for its short key-values, for longer messages do not arrive here.
+    /// Asks an owner directly for its short key-values, because longer messages do not reach this node.
     Fetch(NodeHash),
-    /// To say what came of a probe: when the node lived, or when what it did not answer was sent.
+    /// Reports the result of a relayed probe to the member that asked for it. `at` is when `target` was alive, or when
+    /// the unanswered probe was sent.
     Report { to: NodeHash, target: NodeHash, is_alive: bool, at: Instant },
 }
 
 impl Purpose {
-    /// Whether both sides find out what the other lacks. Who leaves passes on what it has heard before it goes.
+    /// Returns whether both sides find out what the other lacks. A leaving node does so to pass on what it knows.
     pub(crate) fn reconciles(self) -> bool {
         matches!(self, Purpose::Round(_) | Purpose::Try | Purpose::Farewell { .. })
     }
 
-    /// Whether it asks for key-values that this node lacks. Who leaves needs none.
+    /// Returns whether the exchange asks for key-values that this node lacks. A leaving node needs none.
     pub(crate) fn asks_for_lacking(self) -> bool {
         matches!(self, Purpose::Round(_) | Purpose::Try)
     }
 
-    /// The node that is dialled, where it was chosen and not its address.
+    /// Returns the member to dial, for the purposes that look it up by hash rather than by address.
     pub(crate) fn dialled(self) -> Option<NodeHash> {
         match self {
             Purpose::Round(hash)
@@ -57,7 +58,7 @@ impl Purpose {
         }
     }
 
-    /// Whether both sides say so little, nearly always, that datagrams can carry it.
+    /// Returns whether the packets of both sides nearly always fit in datagrams.
     pub(crate) fn is_brief(self) -> bool {
         matches!(
             self,
@@ -65,13 +66,13 @@ impl Purpose {
         )
     }
 
-    /// Whether a late answer is taken all the same.
+    /// Returns whether a late answer is still accepted.
     pub(crate) fn is_patient(self) -> bool {
         matches!(self, Purpose::Round(_) | Purpose::Try | Purpose::Deliver(_))
     }
 
-    /// Whether it finds out if a node lives, or delivers, and does not gossip. These have places of their own: many are open
-    /// while nodes do not answer, and the rounds have to go on.
+    /// Returns whether the exchange counts as a probe: any purpose other than gossip, including deliveries. Probes have
+    /// a separate limit, because many are open while members do not answer, and the rounds must continue.
     pub(crate) fn is_probe(self) -> bool {
         !matches!(self, Purpose::Round(_) | Purpose::News(_) | Purpose::Try | Purpose::Farewell { .. })
     }

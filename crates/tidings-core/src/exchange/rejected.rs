@@ -22,7 +22,8 @@ pub enum Rejected {
     },
     /// The exchange expected a different message, for example an Ack came before a Syn.
     UnexpectedMessage {
-        /// The message received: `Syn`, `SynAck`, `Ack` or `BadCluster`.
+        /// The message received: `Syn`, `SynAck`, `Ack` or `BadCluster`, or in the tidings dialect `Open`, `Probe`,
+        /// `Answer` or `More`.
         got: &'static str,
     },
     /// The exchange is not open.

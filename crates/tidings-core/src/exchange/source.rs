@@ -25,15 +25,15 @@ pub fn caller_network(ip: IpAddr) -> IpAddr {
     }
 }
 
-/// The host that a message comes from, by its IP address: what it says it is counts for nothing here, since one host may
-/// speak as many nodes. An IPv6 network that one host may have for itself counts as one. A number stands for it, which
-/// nobody else can work out.
+/// The host that a message comes from, identified by its IP address. The claimed node id is ignored, because one host
+/// can pose as many nodes. An IPv6 /64 network counts as one host. The value is a hash with this node's random seed, so
+/// that peers cannot predict it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Source(u64);
 
 impl Source {
-    /// Whoever has dialled this node from there.
+    /// Returns the source for a peer that dialled this node from `ip`.
     pub(crate) fn of_ip(seed: u64, ip: IpAddr) -> Source {
         let bits = match caller_network(ip) {
             IpAddr::V4(v4) => v4.to_ipv6_mapped(),
@@ -42,7 +42,7 @@ impl Source {
         Source::of(seed, &bits.octets())
     }
 
-    /// Whoever has answered at this host: a name or an IP address.
+    /// Returns the source for a peer that answered at `host`, a name or an IP address.
     pub(crate) fn of_host(seed: u64, host: &str) -> Source {
         host.parse().map_or_else(|_| Source::of(seed, host.as_bytes()), |ip| Source::of_ip(seed, ip))
     }

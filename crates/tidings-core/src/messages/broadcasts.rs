@@ -9,31 +9,32 @@ use super::recent::{Bounds, Noted, Recent};
 use crate::time::Instant;
 use crate::wire::tidings::{Broadcast, NodeHash};
 
-/// After this nobody tells it on, and nobody takes it.
+/// The age at which a broadcast is no longer relayed or accepted.
 pub(crate) const LIFE: Duration = Duration::from_secs(20);
 
-/// A member may send so many in a minute.
+/// The maximum number of broadcasts that this node sends per minute.
 const MOST_OWN: u32 = 100;
 
-/// What is taken of others: more, since they may come in a bunch; and they are remembered for longer than they live.
+/// The limits on broadcasts accepted from other members. `of_one` exceeds `MOST_OWN`, because broadcasts may arrive in
+/// bursts. Ids are remembered for longer than `LIFE`.
 const TAKEN: Bounds = Bounds { seconds: 60, of_one: 128, of_all: 16_384 };
 
-/// No more are on their way at once.
+/// The maximum number of broadcasts that this node spreads at once.
 const MOST_ON_THEIR_WAY: usize = 256;
 
-/// A packet holds the first one however long it is, and more only as far as they fit here.
+/// The room for broadcasts in one packet, in bytes. The first broadcast is included even if it is longer.
 const ROOM: usize = 1_200;
 
-/// What one takes in a packet beside its body, at most.
+/// The maximum number of bytes that a broadcast takes in a packet besides its body.
 const WIRE_OVERHEAD: usize = 40;
 
-/// Messages to all members that this one passes on, and those that it has taken lately.
+/// The broadcasts that this node is spreading, and the ids of those that it accepted recently.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Broadcasts {
     on_their_way: Vec<Passing>,
-    /// Told by their authors, this node included. Apart from what is only relayed: whoever invents broadcasts in a member's
-    /// name uses up nothing of this.
+    /// Broadcasts received directly from their authors, and this node's own. Counted separately from relayed ones, so
+    /// that broadcasts forged in a member's name cannot use up this quota.
     first_hand: Recent,
     relayed: Recent,
 }
@@ -45,14 +46,14 @@ struct Passing {
     id: u64,
     body: Bytes,
     sent_at: Instant,
-    /// Until when its author waits for answers, if it does.
+    /// For a query, the time until which its author waits for answers.
     until: Option<Instant>,
-    /// How often it was told from here.
+    /// How often this node has sent the broadcast.
     told: u32,
 }
 
 impl Broadcasts {
-    /// Sends one of this node's own. False: it has sent too many.
+    /// Starts to spread a broadcast of this node. Returns `false` if the rate limit is reached.
     pub(crate) fn send(
         &mut self,
         (now, active): (Instant, Instant),
@@ -68,11 +69,11 @@ impl Broadcasts {
         true
     }
 
-    /// Another node tells of one. If it is new, it is told on from here.
+    /// Handles a broadcast received from `teller`, and relays it if it is new.
     pub(crate) fn hear(&mut self, (now, active): (Instant, Instant), teller: NodeHash, broadcast: &Broadcast) -> Noted {
         let Broadcast { author, id, age_ms, wait_ms, body } = broadcast;
         let age = Duration::from_millis((*age_ms).into());
-        // Nobody waits for the answers to a query any more whose time is over.
+        // Ignore duplicates, expired broadcasts, and queries whose author no longer waits for answers.
         if age >= LIFE || *wait_ms == Some(0) || self.first_hand.holds(*author, *id) || self.relayed.holds(*author, *id)
         {
             return Noted::Known;
@@ -94,7 +95,7 @@ impl Broadcasts {
         self.on_their_way.push(broadcast);
     }
 
-    /// What the next packet tells, the least told first. Each is told `most` times.
+    /// Returns the broadcasts for the next packet, the least often sent first. Each is sent up to `most` times.
     pub(crate) fn tell(&mut self, now: Instant, most: u32) -> Vec<Broadcast> {
         let is_over =
             |passing: &Passing| passing.until.is_some_and(|until| until <= now) || passing.sent_at + LIFE <= now;

@@ -6,7 +6,7 @@ use super::{Message, weight};
 use crate::id::NodeId;
 use crate::limits::Limits;
 
-/// Messages that wait for the user, in the order in which they came. One member may fill half of it.
+/// Unread messages in order of arrival. One member may fill half of the inbox.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Inbox {

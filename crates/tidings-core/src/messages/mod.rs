@@ -1,9 +1,9 @@
 //! Messages between members: to one member, to all, and queries that collect answers.
 //!
 //! ```text
-//! send ------------> outbox ----- an exchange of its own, again until it is acknowledged ----> inbox --> receive
-//! broadcast, query > broadcasts - told on as news is ----------------------------------------> inbox --> receive
-//! answer ----------> outbox ----- as above --------------------------------------------------> responses of who asked
+//! send ------------> outbox ----- in its own exchange, retried until acknowledged -------------> inbox --> receive
+//! broadcast, query > broadcasts - relayed like news -------------------------------------------> inbox --> receive
+//! answer ----------> outbox ----- like send ---------------------------------------------------> the asker's responses
 //! ```
 //!
 //! Messages are not delivered as events, because a flood of them would push out membership events. They wait in an
@@ -38,14 +38,15 @@ pub(crate) use recent::Noted;
 
 pub use message::{Message, MessageError, MessageId, MessageKind, Response};
 
-/// What a message takes beside its body. The same on every machine, so that a recording plays everywhere.
+/// The bytes that a message counts for besides its body. A constant, so that a recording replays on any machine.
 const OVERHEAD: usize = 128;
 
-/// An exchange may bring a copy for as long as its sender tries, and then as long as an exchange takes. That is 2,000 messages
-/// a second of one member, and 8,000 of all; each is remembered in about 60 bytes.
+/// The limits on remembered ids of direct messages. A duplicate can arrive for as long as the sender retries, plus the
+/// duration of one exchange. The counts allow about 2,000 messages per second from one member, and 8,000 from all. Each
+/// id takes about 60 bytes.
 const SENT: Bounds = Bounds { seconds: 30, of_one: 1 << 16, of_all: 1 << 18 };
 
-/// All that was sent to this node, or by it, and is not over yet.
+/// The state of all incoming and outgoing messages that are still in progress.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Messages {
@@ -54,17 +55,17 @@ pub(crate) struct Messages {
     pub(crate) broadcasts: Broadcasts,
     pub(crate) queries: Queries,
     responses: VecDeque<Response>,
-    /// What single members have sent.
+    /// The ids of recently accepted direct messages.
     taken: Recent,
 }
 
 impl Messages {
-    /// When there is something to do.
+    /// Returns the next time at which a retry or a timeout is due.
     pub(crate) fn next_due(&self) -> Option<crate::time::Instant> {
         [self.outbox.next_due(), self.queries.next_due()].into_iter().flatten().min()
     }
 
-    /// Ends what has waited for long enough.
+    /// Fails the messages and ends the queries that have timed out.
     pub(crate) fn expire(&mut self, at: Moment) {
         for (id, refusal) in self.outbox.expire(at.now) {
             let error = match refusal {
@@ -78,7 +79,8 @@ impl Messages {
         }
     }
 
-    /// The cluster speaks a dialect that has no messages, so nobody acknowledges any more. What waits to be read stays.
+    /// Fails all unacknowledged messages and ends all queries and broadcasts, because the cluster has changed to a
+    /// dialect without messages. The inbox is kept.
     pub(crate) fn end(&mut self) {
         for id in self.outbox.clear() {
             let (message, result) = (MessageId(id), Err(MessageError::NoAnswer));
@@ -90,7 +92,7 @@ impl Messages {
         self.broadcasts.clear();
     }
 
-    /// This member is gone, and gets nothing more.
+    /// Fails all messages to a member that is gone.
     pub(crate) fn give_up(&mut self, to: NodeHash) {
         for id in self.outbox.give_up(to) {
             let result = Err(MessageError::Gone);
@@ -98,14 +100,15 @@ impl Messages {
         }
     }
 
-    /// A member says what it has taken.
+    /// Handles a member's acknowledgement of the messages in `taken`.
     pub(crate) fn acknowledged(&mut self, at: Moment, by: NodeHash, taken: &[u64], refusal: Option<Refusal>) {
         for id in self.outbox.acknowledged(at.now, by, taken, refusal) {
             self.respond(Response::Sent { message: MessageId(id), result: Ok(()) });
         }
     }
 
-    /// Takes in what a member sends to this one. Gives the reason if there is no room for it; whoever sends it tries again.
+    /// Accepts a direct message or an answer to a query. Returns a refusal if there is no room; the sender then
+    /// retries.
     pub(crate) fn take(
         &mut self,
         at: Moment,
@@ -133,7 +136,7 @@ impl Messages {
         Ok(())
     }
 
-    /// Puts a message where the user reads it. False: there is no room, and it is lost.
+    /// Puts a message in the inbox. Returns `false`, and drops the message, if there is no room.
     pub(crate) fn deliver(&mut self, message: Message, limits: &Limits) -> bool {
         let has_room = self.inbox.has_room_for(&message, limits);
         if has_room {
@@ -142,12 +145,12 @@ impl Messages {
         has_room
     }
 
-    /// The next message for the user.
+    /// Takes the next message out of the inbox.
     pub(crate) fn receive(&mut self) -> Option<Message> {
         self.inbox.pop()
     }
 
-    /// How many messages the user has not read.
+    /// Returns the number of messages in the inbox.
     pub(crate) fn unread(&self) -> usize {
         self.inbox.len()
     }
@@ -160,13 +163,13 @@ impl Messages {
         self.responses.pop_front()
     }
 
-    /// What waits to be drained.
+    /// Returns the undrained responses.
     #[cfg(feature = "record")]
     pub(crate) fn responses(&self) -> &VecDeque<Response> {
         &self.responses
     }
 
-    /// What `invariants` holds against them.
+    /// Checks that the counts are consistent and within their limits, for `invariants`.
     pub(crate) fn check(&self, limits: &Limits) -> Result<(), &'static str> {
         self.inbox.check(limits)?;
         self.outbox.check()?;
@@ -175,7 +178,7 @@ impl Messages {
     }
 }
 
-/// What a body takes of a limit.
+/// Returns how many bytes a message with this body counts towards a limit.
 fn weight(body: &Bytes) -> usize {
     body.len() + OVERHEAD
 }

@@ -10,21 +10,21 @@ use super::weight;
 use crate::time::Instant;
 use crate::wire::tidings::{NodeHash, Refusal, UserMessage};
 
-/// All that waits to be acknowledged, in bytes.
+/// The maximum total size of unacknowledged messages, in bytes.
 const MOST_BYTES: usize = 16 << 20;
 
-/// No more messages go in one packet.
+/// The maximum number of messages in one packet.
 const MOST_AT_ONCE: usize = 64;
 
-/// What a message takes in a packet beside its body, at most: two ids, and the lengths of both.
+/// The maximum number of bytes that a message takes in a packet besides its body: two ids and two lengths.
 pub(crate) const WIRE_OVERHEAD: usize = 32;
 
-/// After a failure or a refusal it is tried again, first soon and then more and more seldom.
+/// The wait before the first retry after a failure or a refusal. It doubles up to `LONGEST_PAUSE`.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_PAUSE: Duration = Duration::from_secs(2);
 
-/// Messages to single members, in the order in which they were sent. Each member has one exchange at a time, with as many
-/// messages as fit.
+/// A queue of messages per member, in the order of sending. One exchange per member is open at a time, and carries as
+/// many messages as fit.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Outbox {
@@ -36,28 +36,29 @@ pub(crate) struct Outbox {
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 struct Queue {
     waiting: VecDeque<Outgoing>,
-    /// When the first of them is due: an answer may wait for longer than the messages behind it.
+    /// The earliest deadline in the queue. It need not be the first message's: an answer to a query may have a later
+    /// deadline than the messages behind it.
     due: Instant,
     next_try: Instant,
     pause: Duration,
-    /// An exchange is open, or about to be.
+    /// Whether an exchange with the member is open or about to be opened.
     is_open: bool,
     refusal: Option<Refusal>,
 }
 
-/// A message on its way.
+/// A message that is not acknowledged yet.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Outgoing {
     pub(crate) id: u64,
     pub(crate) body: Bytes,
-    /// The query that it answers. Nobody waits to hear that it has arrived.
+    /// The id of the query that this message answers, if any. The delivery of an answer is not reported to the user.
     pub(crate) answers: Option<u64>,
     pub(crate) due: Instant,
 }
 
 impl Outbox {
-    /// Sends a message from `first_try` on. False: too much waits already.
+    /// Queues a message. A new queue is first tried at `first_try`. Returns `false` if the outbox is full.
     pub(crate) fn push(&mut self, to: NodeHash, message: Outgoing, first_try: Instant) -> bool {
         let bytes = weight(&message.body);
         if self.bytes + bytes > MOST_BYTES {
@@ -82,19 +83,19 @@ impl Outbox {
         self.of.values().map(due).min()
     }
 
-    /// Who is to be dialled now.
+    /// Returns the members to dial now, and marks their exchanges as open.
     pub(crate) fn take_due(&mut self, now: Instant) -> Vec<NodeHash> {
         let due = self.of.iter_mut().filter(|(_, queue)| !queue.is_open && queue.next_try <= now);
         due.map(|(to, queue)| {
             queue.is_open = true;
-            // It may take them after all, and the answer may get lost.
+            // Forget the last refusal: the member may accept this attempt, and its acknowledgement may get lost.
             queue.refusal = None;
             *to
         })
         .collect()
     }
 
-    /// What one packet holds for a member, in so many bytes.
+    /// Returns the next messages for a member that fit in `room` bytes.
     pub(crate) fn batch(&self, to: NodeHash, now: Instant, mut room: usize) -> Vec<UserMessage> {
         let Some(queue) = self.of.get(&to) else { return Vec::new() };
         let mut batch = Vec::new();
@@ -109,7 +110,8 @@ impl Outbox {
         batch
     }
 
-    /// The exchange with a member is over, or was never opened. What it has not acknowledged is tried again after a pause.
+    /// Records that the exchange with a member has ended or could not be opened. Unacknowledged messages are retried
+    /// after a pause.
     pub(crate) fn exchange_over(&mut self, now: Instant, to: NodeHash) {
         if let Some(queue) = self.of.get_mut(&to) {
             queue.is_open = false;
@@ -118,7 +120,7 @@ impl Outbox {
         }
     }
 
-    /// A member has taken these messages. Gives those whose sender waits to hear of it.
+    /// Removes the messages that a member has acknowledged. Returns the ids to report to the user.
     pub(super) fn acknowledged(
         &mut self,
         now: Instant,
@@ -137,8 +139,8 @@ impl Outbox {
         self.over(by, over)
     }
 
-    /// Ends what nobody has acknowledged in time. Gives those whose sender waits to hear of it, and what the member last said
-    /// against them.
+    /// Removes the messages that were not acknowledged in time. Returns the ids to report to the user, each with the
+    /// member's last refusal.
     pub(super) fn expire(&mut self, now: Instant) -> Vec<(u64, Option<Refusal>)> {
         let mut expired = Vec::new();
         let late = self.of.iter().filter(|(_, queue)| queue.due <= now);
@@ -153,7 +155,7 @@ impl Outbox {
         expired
     }
 
-    /// Ends all that is on its way to a member.
+    /// Removes all messages to a member. Returns the ids to report to the user.
     pub(super) fn give_up(&mut self, to: NodeHash) -> Vec<u64> {
         let Some(queue) = self.of.get_mut(&to) else { return Vec::new() };
         let over = core::mem::take(&mut queue.waiting).into();
@@ -165,7 +167,8 @@ impl Outbox {
         members.into_iter().flat_map(|to| self.give_up(to)).collect()
     }
 
-    /// These messages were taken out of a member's queue.
+    /// Updates the byte count and the deadline after `messages` were removed from a member's queue. Returns the ids to
+    /// report to the user: all except those of answers to queries.
     fn over(&mut self, to: NodeHash, messages: Vec<Outgoing>) -> Vec<u64> {
         self.bytes = self.bytes.saturating_sub(messages.iter().map(|message| weight(&message.body)).sum());
         if let Some(queue) = self.of.get_mut(&to) {

@@ -11,7 +11,7 @@ use crate::limits::Limits;
 use crate::time::Instant;
 use crate::wire::tidings::NodeHash;
 
-/// No more queries wait at once.
+/// The maximum number of open queries.
 const MOST_OPEN: usize = 64;
 
 /// The queries that wait for answers.
@@ -24,7 +24,7 @@ pub(crate) struct Queries(BTreeMap<u64, Query>);
 struct Query {
     until: Instant,
     answered: BTreeSet<NodeHash>,
-    /// Of all answers together.
+    /// The total size of all answers so far.
     bytes: usize,
 }
 
@@ -37,7 +37,8 @@ impl Queries {
         self.0.insert(id, Query { until, answered: BTreeSet::new(), bytes: 0 });
     }
 
-    /// A member answers. `None`: nobody waits for it, it has answered before, or the answers are too much by now.
+    /// Records a member's answer. Returns `None` if the query is not open, the member has already answered, or the
+    /// answers would exceed `max_queued_message_bytes`.
     pub(super) fn answered(
         &mut self,
         id: u64,
@@ -54,7 +55,7 @@ impl Queries {
         Some(Response::Answer { query: MessageId(id), from: from.clone(), body: body.clone() })
     }
 
-    /// Nobody waits for more answers.
+    /// Ends a query early. Later answers are dropped.
     pub(crate) fn end(&mut self, id: MessageId) {
         self.0.remove(&id.0);
     }

@@ -6,11 +6,11 @@ use core::time::Duration;
 use crate::time::Instant;
 use crate::wire::tidings::NodeHash;
 
-/// How long messages are remembered, and how many. Past the number nothing new is taken until the oldest are forgotten.
+/// How long message ids are remembered, and how many. At a limit, new messages are refused until the oldest ids expire.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Bounds {
     pub(super) seconds: u64,
-    /// The messages of one member.
+    /// The limit per author.
     pub(super) of_one: u32,
     pub(super) of_all: usize,
 }
@@ -22,8 +22,8 @@ pub(crate) enum Noted {
     TooMany,
 }
 
-/// The messages that were taken lately, by author and id. Time stands still while this process does: copies may wait in its
-/// sockets.
+/// Recently accepted messages, by author and id. They expire by the active clock, because duplicates may wait in the
+/// sockets while this process is paused.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Recent {

@@ -1,4 +1,4 @@
-//! Who may speak on an exchange, and what speaks for it being that node. The same in both dialects.
+//! Decides whether a peer may use the id that it claims, and what proves its identity. Shared by both dialects.
 
 use super::Node;
 use crate::dialect::aiocluster::MOST_AT_ONE_ADDRESS;
@@ -10,8 +10,8 @@ use crate::snapshot::Liveness;
 use crate::time::Moment;
 
 impl Node {
-    /// Whether the peer may go by this id; then whether its certificate says so. First of all: to a peer that is not who it
-    /// says, nothing is answered.
+    /// Checks that the peer may use `id`, and returns whether its certificate proves that id. Call this first: a peer
+    /// with a false identity gets no answer.
     pub(super) fn identify(&mut self, at: Moment, id: &NodeId, peer: &PeerIdentity) -> Result<bool, Rejected> {
         if let Err(held) = peer.check(id) {
             return Err(Rejected::WrongName { claimed_id: id.clone(), held: held.clone() });
@@ -23,7 +23,8 @@ impl Node {
         Ok(is_certified)
     }
 
-    /// Lets a node speak on an exchange that was dialled at `dialled`, or accepted. Gives what speaks for it being that node.
+    /// Admits the peer as `id`, and returns the proof of its identity. `dialled` is the address that this node dialled,
+    /// or `None` on an accepted exchange.
     pub(super) fn admit(
         &mut self,
         dialled: Option<&Address>,
@@ -44,7 +45,7 @@ impl Node {
         Ok(if is_at_its_address { Proof::Address } else { Proof::Presence })
     }
 
-    /// Whoever speaks goes by this node's own id: this node has dialled itself, or another process has its id.
+    /// Handles a peer that uses this node's own id: either this node has dialled itself, or another process has its id.
     pub(super) fn hear_itself(&mut self, at: Moment, dialled: Option<&Address>, said: &Report<'_>) {
         if Run::differ(said.run, Some(self.knowledge.run)) {
             let (members, mut env) = self.knowledge.members(at);
@@ -54,7 +55,7 @@ impl Node {
         }
     }
 
-    /// Whether a node may go by the name that it speaks under with its certificate.
+    /// Checks that a peer with a valid certificate may use the node name in `claimed_id`.
     fn check_name(&mut self, at: Moment, claimed_id: &NodeId) -> Result<(), Rejected> {
         if self.knowledge.config.strict_node_names && claimed_id.tls_name() != Some(claimed_id.name()) {
             return Err(Rejected::NodeNameMismatch { claimed_id: claimed_id.clone() });
@@ -66,8 +67,9 @@ impl Node {
         }
     }
 
-    /// Whether an answer comes from another node than the one known at the dialled address. Seeds may be reached by any name,
-    /// a node may have been restarted at its address, and who was live there and is no more does not count.
+    /// Returns whether the answer came from a different node than the member known at the dialled address. It is not
+    /// wrong if no member is known there (a seed may be reached under any name), or if the node advertises that address
+    /// (it may have restarted). Members that were live there and no longer are do not count.
     fn is_wrong_peer(&self, dialled: &Address, got: &NodeId) -> bool {
         if got.gossip_advertise_addr() == dialled {
             return false;
@@ -79,7 +81,7 @@ impl Node {
         is_known && !is_named()
     }
 
-    /// A node that dials from the IP address that it advertises is there: nobody has invented it.
+    /// Marks a known node's advertised address as proven if the node dialled from that IP: the address is not invented.
     pub(super) fn learn_of_dialler(&mut self, via: Via, id: &NodeId) {
         let address = id.gossip_advertise_addr();
         let advertised = address.to_socket_addr().map(|address| address.ip());
@@ -90,7 +92,7 @@ impl Node {
         }
     }
 
-    /// This node speaks on the exchange from now on.
+    /// Records `id` as the peer of the exchange, and as the sender of the current packet.
     pub(super) fn introduce(&mut self, via: Via, id: &NodeId) {
         self.exchanges.introduce(via, id);
         self.knowledge.speaker = Some(id.clone());

@@ -20,7 +20,7 @@ use crate::snapshot::Liveness;
 use crate::time::{Instant, Moment};
 use crate::wire::tidings::{Kind, decode_known, hash_of};
 
-/// Who makes a claim about the dialect, and when it was written: at `written`, or up to `transit` before.
+/// The sender of a claim about the dialect. The claim was written at `written`, or up to `transit` earlier.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Claimant<'a> {
     pub(super) id: &'a NodeId,
@@ -36,7 +36,8 @@ impl Node {
         self.knowledge.agreement.dialect()
     }
 
-    /// A node says which dialect the cluster speaks; `None`: it speaks aiocluster's alone. True: this node has changed over.
+    /// Handles a peer's claim about the cluster's dialect. `claim` is `None` if the peer speaks only aiocluster's.
+    /// Returns whether this node changed its dialect.
     pub(super) fn hear_claim(&mut self, at: Moment, from: Claimant<'_>, claim: Option<DialectClaim>) -> bool {
         let Claimant { id, proof, written, transit } = from;
         let is_proved = matches!(proof, Proof::Address | Proof::Certificate);
@@ -44,7 +45,7 @@ impl Node {
         let heard = match claim {
             Some(claim) => agreement.hear(at.now, claim, written, transit, is_proved),
             None if is_proved => agreement.hear_aiocluster(at.now),
-            // Whoever merely looks like a Python node changes nothing. It is asked at its own address.
+            // An unproven peer that looks like a Python node changes nothing. Dial its advertised address to check.
             None if agreement.is_open() && agreement.dialect() == Dialect::Tidings => Heard::Doubtful,
             None => Heard::Nothing,
         };
@@ -59,14 +60,14 @@ impl Node {
         heard == Heard::Changed
     }
 
-    /// The cluster speaks the other dialect from now on. Whoever lives is taken for living.
+    /// Switches this node to the dialect that the cluster now speaks. Live members stay live.
     pub(super) fn change_dialect(&mut self, at: Moment) {
         let dialect = self.dialect();
         let (members, mut env) = self.knowledge.members(at);
         match dialect {
             Dialect::Aiocluster => {
                 members.go_by_heartbeats(&mut env);
-                // Each of them has answered somebody's question whether it lives.
+                // Every live member has answered some node's probe or exchange, so its address counts as proven.
                 let live = members.with_liveness(Liveness::Live);
                 live.for_each(|(id, _)| self.dials.answered(id.gossip_advertise_addr()));
                 members.note_changes(false);
@@ -82,11 +83,11 @@ impl Node {
         }
         self.knowledge.settings = Settings::of(&self.knowledge.config, dialect);
         self.knowledge.emit(EventKind::DialectChanged { dialect });
-        // Others are told at once.
+        // Start a round now, so that peers learn of the change at once.
         self.next_round = self.next_round.min(at.now);
     }
 
-    /// Once a round: goes back to the tidings dialect when no Python node needs the other one any more.
+    /// Returns to the tidings dialect when no Python node needs aiocluster's any more. Called once per round.
     pub(super) fn look_back(&mut self, at: Moment) {
         if aiocluster::unmarked::has_unmarked(&self.knowledge.members) {
             self.knowledge.agreement.hear_aiocluster(at.now);
@@ -95,8 +96,8 @@ impl Node {
         }
     }
 
-    /// Dials whoever is at `to`: what it says there counts, as of which dialect the cluster speaks. Anybody can name an address
-    /// here, so that is done seldom.
+    /// Dials `to`, so that the node there can prove itself and its claims count, such as one about the dialect.
+    /// Rate-limited, because any peer can supply the address.
     pub(super) fn call_back(&mut self, at: Moment, to: Address) {
         let is_proven =
             self.dials.is_proven(&to) || self.peer_at(&to).is_some_and(|(_, peer)| peer.has_proved_itself());
@@ -107,8 +108,8 @@ impl Node {
         self.open_exchange(at, to, Purpose::Try);
     }
 
-    /// A packet for somebody of whom it is not known what he understands: a Syn, and `message` behind it. A Python node reads
-    /// the one, and a tidings node the other.
+    /// Builds the opening packet for a peer whose dialect is unknown: a Syn followed by `message`. A Python node reads
+    /// the Syn, and a tidings node reads `message`.
     pub(super) fn greet(&mut self, at: Moment, to: &Address, message: &Bytes) -> Bytes {
         let syn = self.aiocluster.syn(&mut self.knowledge, at, to, false);
         let mut both = BytesMut::with_capacity(syn.len() + message.len());
@@ -117,8 +118,8 @@ impl Node {
         both.freeze()
     }
 
-    /// A message in the tidings dialect came, while the cluster speaks aiocluster's. Its sender learns of that,
-    /// or has a later change to tell of.
+    /// Handles a tidings message that arrives while this node speaks aiocluster's dialect. Either the sender learns of
+    /// the change from the answer, or this node learns of a later change from the sender.
     pub(super) fn take_stray_tidings(
         &mut self,
         at: Moment,
@@ -153,7 +154,7 @@ impl Node {
             self.exchanges.complete(via, None);
             return Ok((None, Next::Close));
         }
-        // Who is named by a hash alone is asked who it is, if it may know of a later change.
+        // If the sender gave only its hash and claims a later change of dialect, ask for its full id.
         let asks = id.is_none() && self.knowledge.agreement.is_later(claim.changes);
         let mut tidings = Tidings::new(&self.knowledge);
         let mut answer = tidings.who_are_you(&mut self.knowledge, Kind::Answer);

@@ -14,8 +14,8 @@ use crate::time::Moment;
 use crate::wire::aiocluster::{Digest, Message, Packet, decode_known};
 
 impl Node {
-    /// Takes one packet in; gives the answer and what the exchange needs next, or why it was rejected and what may be
-    /// answered all the same.
+    /// Handles one packet. Returns the answer and the exchange's next step, or the reason for the rejection and an
+    /// optional answer to send anyway.
     pub(super) fn take_aiocluster(
         &mut self,
         at: Moment,
@@ -25,7 +25,7 @@ impl Node {
         peer: &PeerIdentity,
     ) -> Taken {
         let stage = match stage {
-            // Whoever was greeted has answered in this dialect.
+            // This node opened with both dialects (see `greet`), and the peer answered in aiocluster's.
             Stage::Message { to: Some(to), asked_at, from: None, .. } => Stage::SynAck { to, asked_at },
             stage => stage,
         };
@@ -60,7 +60,7 @@ impl Node {
                 let dialled = if let Stage::SynAck { to, .. } = &stage { Some(to) } else { None };
                 self.hear_itself(at, dialled, &entry.report(sender));
             }
-            // The side that dialled learns from the answer whom it has reached.
+            // Answer anyway, so that the dialler learns which node it has reached.
             let answer = matches!((&stage, &message), (Stage::Syn { .. }, Message::Syn { .. }));
             let answer = answer.then(|| self.aiocluster.introduction(&mut self.knowledge, at));
             return Err((answer, Rejected::OwnPacket));
@@ -70,13 +70,13 @@ impl Node {
             (Stage::Syn { accepted_at, may_have_waited }, Message::Syn { digest }) => {
                 let from = first_of(digest).ok_or_else(|| unexpected(got))?.clone();
                 let proof = self.admit(None, &from, is_certified).map_err(|rejected| (None, rejected))?;
-                // It was written before the connection was made.
+                // The Syn was written before the connection was established.
                 let timeouts = &self.knowledge.config.exchange_timeouts;
                 let under_way = timeouts.total.min(timeouts.connect + timeouts.packet);
                 let (written, transit) = (accepted_at, under_way + may_have_waited);
                 self.hear_claim(at, Claimant { id: &from, proof, written, transit }, dialect);
                 if self.tidings.is_some() && dialect.is_some() {
-                    // It is behind: the answer says so, and it comes again.
+                    // The sender has missed a change of dialect. The answer tells it so, and it dials again.
                     self.exchanges.introduce(via, &from);
                     self.exchanges.complete(via, None);
                     return Ok((Some(self.aiocluster.introduction(&mut self.knowledge, at)), Next::Close));
@@ -122,7 +122,7 @@ impl Node {
         Ok(answer)
     }
 
-    /// A packet was taken: where this node has dialled, it is an answer.
+    /// Records an accepted packet on a dialled exchange as the peer's answer, with its round-trip time.
     pub(super) fn hear_answer(&mut self, at: Moment, via: Via) {
         if let Via::Dialled(exchange) = via
             && let Some((id, round_trip)) = self.exchanges.answered(exchange, at.now)
@@ -153,7 +153,7 @@ fn first_of(digest: &Digest) -> Option<&NodeId> {
     digest.entries.first().map(|entry| &entry.node_id)
 }
 
-/// Whose packet it is, where it says.
+/// Returns the sender's id, if this kind of message contains it.
 fn sender_of(message: &Message) -> Option<&NodeId> {
     match message {
         Message::Syn { digest } | Message::SynAck { digest, .. } => first_of(digest),

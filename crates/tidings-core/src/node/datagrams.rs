@@ -1,7 +1,7 @@
-//! Exchanges in datagrams: what two nodes say each other in short, without a connection.
+//! Short exchanges in datagrams, without a connection.
 //!
-//! The node takes part in such an exchange as in any other. If a question goes unanswered, or a packet is too long, the
-//! exchange moves to a connection.
+//! The node handles such an exchange like any other. If the opening datagram (the *question*) gets no answer, or a
+//! packet is too long, the exchange moves to a connection.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -16,12 +16,13 @@ use crate::time::{Instant, Moment};
 use crate::wire::datagram::{self, Addressee, Body};
 use crate::wire::tidings::{NodeHash, hash_of, signature};
 
-/// A question is asked over a connection after so long, or after a usual round trip and a quarter.
+/// The minimum wait for the answer to a datagram before falling back to a connection. The wait is 1.25 times the peer's
+/// usual round trip if that is longer.
 const PATIENCE: Duration = Duration::from_millis(100);
 
 impl Node {
-    /// Says that the caller sends and receives datagrams of up to `max_bytes` from now on, or none if that is 0. Until
-    /// then, [`Node::poll_datagram`] returns nothing.
+    /// Declares that the caller sends and receives datagrams of up to `max_bytes` from now on, or none if that is 0.
+    /// Until then, [`Node::poll_datagram`] returns nothing.
     ///
     /// Datagrams prove nothing about a peer's identity, so don't use them in a cluster with TLS.
     pub fn set_max_datagram_bytes(&mut self, now: Instant, max_bytes: usize) {
@@ -35,8 +36,8 @@ impl Node {
         self.datagrams.next()
     }
 
-    /// Returns the next exchange that datagrams have carried to its end, for logs and statistics. If this is not drained,
-    /// the oldest are dropped.
+    /// Returns the next exchange that ran entirely in datagrams and has ended, for logs and statistics. If this is not
+    /// drained, the oldest are dropped.
     pub fn poll_carried(&mut self) -> Option<Carried> {
         self.datagrams.next_ended()
     }
@@ -86,8 +87,8 @@ impl Node {
         rejected
     }
 
-    /// Opens an exchange that a peer asks for, if the peer is at the address that it writes from, and does not say again what
-    /// it has said before.
+    /// Accepts an exchange that a peer opens with a datagram, if the source address is proved and the datagram is not a
+    /// replay. If either is in doubt, sends the peer a token to return.
     fn accept_question(
         &mut self,
         at: Moment,
@@ -106,7 +107,8 @@ impl Node {
         }
         let is_fresh = match to {
             Addressee::Token(token) => self.datagrams.is_proved(from.ip(), Some(token)),
-            // The counter rules out a replay only if this node has seen one, and the question was not for another node.
+            // The counter rules out a replay only if this node knows an earlier counter of the sender's run, and the
+            // question is addressed to this node.
             Addressee::Hash(_) => {
                 let own = hash_of(&self.knowledge.cluster_id, self.id());
                 last.is_some() && to == own.into() && self.datagrams.is_proved(from.ip(), None)
@@ -121,7 +123,7 @@ impl Node {
         Some(Via::Accepted(exchange))
     }
 
-    /// How long a node is given to answer a datagram; `None`: it is asked over a connection.
+    /// Returns how long to wait for the answer to a datagram, or `None` if the exchange must use a connection.
     pub(super) fn datagram_patience(
         &self,
         now: Instant,
@@ -134,7 +136,8 @@ impl Node {
         may_be_asked.then(|| usual.max(PATIENCE))
     }
 
-    /// Sends what opens an exchange. `datagram`: if it may be one, whom it is for and how long it is waited for.
+    /// Sends the opening packet of an exchange. If it may go in a datagram, `datagram` holds the recipient's hash and
+    /// the time to wait for the answer.
     pub(super) fn open(&mut self, at: Moment, transmit: Transmit, datagram: Option<(NodeHash, Duration)>) {
         let exchange = transmit.exchange;
         let wait = datagram.map(|(_, wait)| wait).unwrap_or_default();
@@ -149,12 +152,13 @@ impl Node {
         }
     }
 
-    /// Questions in datagrams that are still unanswered are asked over connections.
+    /// Resends over connections the questions whose datagrams got no answer in time.
     pub(super) fn ask_the_silent(&mut self, at: Moment) {
         while let Some(exchange) = self.datagrams.next_silent(at.now) {
             if let Some(Moved { number, transmit }) = self.datagrams.give_up(exchange) {
                 let to = transmit.to.clone();
-                // Probes come in batches, and one that another has overtaken is ignored. That says nothing of the path.
+                // Probes are sent in batches, and the peer ignores one that arrives out of order. So an unanswered
+                // probe does not show that the path drops datagrams.
                 let is_probe = matches!(self.exchanges.purpose(exchange), Some(Purpose::Probe(_)));
                 let connection = self.connect(at, exchange, transmit, false).filter(|_| !is_probe);
                 connection.into_iter().for_each(|exchange| self.datagrams.redial(exchange, number, to.clone()));
@@ -162,7 +166,7 @@ impl Node {
         }
     }
 
-    /// Goes on with an exchange over a connection, with this packet, or to get the answer.
+    /// Continues an exchange over a connection: to send `packet`, or to fetch the peer's answer if `packet` is empty.
     fn resume(&mut self, at: Moment, exchange: ExchangeId, packet: &[u8]) {
         if let Some(Moved { number, transmit }) = self.datagrams.give_up(exchange) {
             let is_answered = packet.is_empty();
@@ -172,7 +176,7 @@ impl Node {
         }
     }
 
-    /// Opens a connection for an exchange that datagrams have carried. It has the id that this gives from now on.
+    /// Opens a connection for an exchange that began in datagrams. Returns the exchange's new id.
     fn connect(
         &mut self,
         at: Moment,
@@ -188,7 +192,8 @@ impl Node {
         Some(exchange)
     }
 
-    /// Handles what a connection carries for an exchange that datagrams have begun.
+    /// Handles a packet that continues, over a connection, an exchange that began in datagrams. Returns `None` for any
+    /// other packet.
     pub(super) fn take_resumed(&mut self, now: Instant, via: Via, packet: &[u8], peer: &PeerIdentity) -> Option<Reply> {
         let (number, body) = datagram::decode(packet).filter(|_| self.datagrams.is_used())?;
         let rest = match (via, body) {

@@ -10,8 +10,9 @@ use crate::time::{Instant, Moment};
 
 impl Node {
     /// Starts to leave gracefully, so that peers report this node as left, not dead. The node notifies several live
-    /// nodes itself and then emits [`EventKind::LeaveFinished`], at once if it knows no other node, and after four
-    /// rounds at the latest. Keep driving the node until then, and stop it afterwards. Further calls have no effect.
+    /// nodes itself and then emits [`EventKind::LeaveFinished`]: at once if it knows no other node, and at the latest
+    /// after four rounds or 4 s, whichever is longer. Keep driving the node until then, and stop it afterwards. Further
+    /// calls have no effect.
     pub fn leave(&mut self, now: Instant) {
         let at = self.moment(now);
         if core::mem::replace(&mut self.has_left, true) {

@@ -8,25 +8,26 @@ use crate::time::{Instant, Moment};
 use crate::wire::tidings::{Kind, Message};
 
 impl Node {
-    /// Lets the node find killed processes sooner than silent hosts, in [`Dialect::Tidings`](crate::Dialect). Off until this
-    /// is called.
+    /// Lets the node detect killed processes sooner than silent hosts, in [`Dialect::Tidings`](crate::Dialect). Off
+    /// until this is called.
     ///
-    /// The node then keeps up to four idle connections: their [`Reply`](crate::Reply) says to read on, and nothing comes for
-    /// minutes. Set no timeout of your own on them, and call [`Node::handle_closed`] as soon as one ends. Report
-    /// [`Outcome::Refused`](crate::Outcome::Refused) only if a host has refused the connection.
+    /// The node then keeps up to four idle connections: their [`Reply`](crate::Reply) says to keep reading, but nothing
+    /// arrives for minutes. Set no timeout of your own on them, and call [`Node::handle_closed`] as soon as one ends.
+    /// Report [`Outcome::Refused`](crate::Outcome::Refused) only if a host has refused the connection.
     pub fn detect_refusals(&mut self, now: Instant, is_on: bool) {
         self.moment(now);
         self.knowledge.detects_refusals = is_on;
     }
 
-    /// Whether this exchange is complete, and its connection stays open; see [`Node::detect_refusals`]. A shutdown need not
-    /// wait for it.
+    /// Returns whether this exchange is complete and its connection stays open; see [`Node::detect_refusals`]. A
+    /// shutdown need not wait for it.
     #[must_use]
     pub fn is_kept(&self, exchange: ExchangeId) -> bool {
         self.kept.peer(exchange).is_some()
     }
 
-    /// Once a round: closes the connections that are of no more use, and dials the watched member if that is due.
+    /// Closes kept connections that are obsolete or expired, and dials the watched member if that is due. Called once
+    /// per round.
     pub(super) fn renew_kept(&mut self, at: Moment) {
         let watched = self.tidings.as_ref().and_then(|tidings| tidings.watched(&self.knowledge));
         let former = self.kept.watch(watched.as_ref().map(|(hash, _)| *hash));
@@ -41,7 +42,8 @@ impl Node {
         }
     }
 
-    /// Keeps the connection if this message asks for that, or agrees to it. `answered`: what it is the first answer to.
+    /// Keeps the connection open if `message` requests that or agrees to it, and returns whether it is kept. `answered`
+    /// is the exchange's purpose if `message` is its first answer.
     pub(super) fn keep(&mut self, via: Via, sender: &NodeId, message: &Message, answered: Option<Purpose>) -> bool {
         if !(message.more && self.knowledge.detects_refusals && self.knowledge.members.is_live(sender)) {
             return false;

@@ -18,7 +18,7 @@ use crate::time::{Instant, Moment};
 /// | | reaches | at most | delivery |
 /// |---|---|---|---|
 /// | [`send`](Node::send) | one live member | about 65,000 bytes | acknowledged, or an error |
-/// | [`broadcast`](Node::broadcast) | all others that are live | 1,200 bytes | nearly always; nobody hears whether |
+/// | [`broadcast`](Node::broadcast) | all other live members | 1,200 bytes | nearly always; not acknowledged |
 /// | [`query`](Node::query) | the same, and gathers answers | 1,200 bytes, answers 65,000 | the same |
 ///
 /// No process receives a message twice. Messages wait in an inbox until [`receive`](Node::receive) takes them.
@@ -109,8 +109,8 @@ impl Node {
         done
     }
 
-    /// A member that has not proved yet who it is sends what only such members may. It is dialled where it says that it is
-    /// reached, and then its next try is taken.
+    /// Dials a sender of user messages that has not proved its identity yet, as only proven members may send them. Once
+    /// the sender answers at its advertised address, its next attempt is accepted.
     pub(super) fn let_prove_itself(&mut self, at: Moment, via: Via, id: &NodeId) {
         let is_proven = self.knowledge.members.get(id).is_none_or(|peer| peer.has_proved_itself());
         if !is_proven {

@@ -49,11 +49,11 @@ impl Node {
         Some(self.view(now).member(id, peer))
     }
 
-    /// The live member whose newer key-values have been missing here for longest, and for how long nothing of them has
+    /// The live member whose newer key-values have been missing here for longest, and how long none of them has
     /// arrived. `None` if there is none. Only in [`Dialect::Tidings`](crate::Dialect).
     ///
-    /// News is under way for moments. If it is missing for longer than that, messages with long values may not arrive,
-    /// for example because of the path's MTU.
+    /// Key-values are normally missing only briefly, while they spread. A longer time suggests that messages with long
+    /// values do not arrive, for example because of the path's MTU.
     #[must_use]
     pub fn missing_key_values(&self, now: Instant) -> Option<(NodeId, Duration)> {
         let at = Moment { now: now.max(self.now), active: self.clock.at(self.now) };
@@ -131,8 +131,9 @@ impl Node {
 
     /// The fraction of members that did not vanish, from 0 to 1, as of the last round. Members that left or were
     /// forgotten do not count, nor does this node. Members that died count for a minute (60 rounds, if that is longer),
-    /// and as long as the value is below 0.5. It is 1 if no other member was known. Below 0.5, this node is
-    /// cut off from most of its cluster, or most of the cluster is down; see [`EventKind::Isolated`](crate::EventKind::Isolated).
+    /// and as long as the value is below 0.5. It is 1 if no other member was known. Below 0.5, this node is cut off
+    /// from most of its cluster, or most of the cluster is down; see
+    /// [`EventKind::Isolated`](crate::EventKind::Isolated).
     #[must_use]
     pub fn reachable_ratio(&self) -> f64 {
         self.reach.share()
@@ -144,8 +145,8 @@ impl Node {
         self.knowledge.members.iter().map(|(id, peer)| (id, peer.pulse.heartbeat()))
     }
 
-    /// The names that are currently in use by two running processes. [`EventKind::NodeConflict`](crate::EventKind::NodeConflict) reports when a
-    /// conflict starts.
+    /// The names that are currently in use by two running processes.
+    /// [`EventKind::NodeConflict`](crate::EventKind::NodeConflict) reports when a conflict starts.
     #[must_use]
     pub fn conflicts(&self, now: Instant) -> Vec<Conflict> {
         self.knowledge.members.conflicts(self.clock.at(now.max(self.now))).collect()
@@ -188,7 +189,7 @@ impl Node {
     }
 }
 
-/// When the other nodes are looked at, and what their silence is held against.
+/// The time and the failure detector's settings with which peers are converted to [`Member`]s.
 struct View {
     now: Instant,
     active: Instant,

@@ -12,7 +12,7 @@ use crate::members::Peer;
 use crate::snapshot::Liveness;
 use crate::time::Moment;
 
-/// While no node is live, seeds that hang are dialled again up to so many open exchanges.
+/// The number of open dialled exchanges up to which hanging seeds are dialled again, while no member is live.
 const MOST_HANGING: usize = 16;
 
 impl Node {
@@ -44,7 +44,7 @@ impl Node {
                 self.open_exchange(at, target, Purpose::Try);
             }
             if self.knowledge.members.live_len() == 0 {
-                // One seed is among the targets.
+                // The targets already include one seed.
                 self.begin_seed_search(at, &avoided, 1);
             }
         }
@@ -54,12 +54,13 @@ impl Node {
         }
     }
 
-    /// Nobody is live here, so seeds are dialled until one answers. `dialled`: how many this round has dialled already.
+    /// Starts to dial seeds until one answers, because no member is live. `dialled` is the number of seeds that this
+    /// round has already dialled.
     fn begin_seed_search(&mut self, at: Moment, avoided: &[Address], dialled: usize) {
         let mut seeds: Vec<Address> = self.seeds.iter().filter(|seed| !avoided.contains(seed)).cloned().collect();
         let others = seeds.len().saturating_sub(1);
         self.knowledge.random.choose(&mut seeds, others);
-        // One that hangs may have lost a packet, or run again. It is dialled again if there is room for that.
+        // A seed whose dial hangs may have lost a packet or restarted. Dial it again, last, if there is room.
         seeds.sort_by_key(|seed| self.exchanges.is_dialling(seed));
         let idle = seeds.iter().filter(|seed| !self.exchanges.is_dialling(seed)).count();
         let room =
@@ -68,14 +69,14 @@ impl Node {
         self.seed_search.begin(at.now, dialled, seeds);
     }
 
-    /// Dials the next seeds, if nobody has answered by now.
+    /// Dials the next seeds if they are due and no node has answered yet.
     pub(super) fn search_seeds(&mut self, at: Moment) {
         for seed in self.seed_search.next(at.now) {
             self.open_exchange(at, seed, Purpose::Try);
         }
     }
 
-    /// Finds out whether this node is cut off from most of those that it knew.
+    /// Checks whether this node is cut off from most of the members that it knew, and emits an event if that changed.
     pub(super) fn look_at_reach(&mut self) {
         let (members, then) = (&self.knowledge.members, self.reach.counts_from(self.now, &self.knowledge.config));
         let by_heartbeats = || (members.live_len(), members.lost_since(then));
@@ -86,7 +87,7 @@ impl Node {
         }
     }
 
-    /// Opens an exchange in the cluster's dialect. False: `dial_allowed` or a limit prevents that.
+    /// Opens an exchange in the cluster's dialect. Returns `false` if `dial_allowed` or a limit prevents that.
     pub(super) fn open_exchange(&mut self, at: Moment, to: Address, purpose: Purpose) -> bool {
         if !self.knowledge.config.allows_dial(&to) {
             self.knowledge.stats.dials_refused += 1;
@@ -101,7 +102,8 @@ impl Node {
         is_opened
     }
 
-    /// Opens an exchange in aiocluster's dialect, unless too many are open, or one with this address.
+    /// Opens an exchange in aiocluster's dialect, unless too many are open. A `Try` is also skipped if an unanswered
+    /// exchange with this address is open.
     fn dial_aiocluster(&mut self, at: Moment, to: Address, purpose: Purpose) -> bool {
         let dialled = self.exchanges.dialled() + self.exchanges.aborts().len();
         let is_full = dialled >= self.knowledge.config.max_concurrent_gossip;
@@ -117,7 +119,7 @@ impl Node {
         let is_overdue = peer.is_some_and(|(_, peer)| peer.is_overdue(at.active, &detector));
         let tls_name = peer.and_then(|(id, _)| id.tls_name()).map(String::from);
         let tls_name = self.knowledge.demanded(tls_name, to_live);
-        // Where a node that may well be dead does not answer, that says nothing of this one.
+        // A failed exchange with a peer that is probably dead says nothing about this node's own health.
         let counts = to_live && !is_overdue;
         let exchange = self.exchanges.dial(patience(&self.knowledge.config, at), to.clone(), purpose, counts);
         let connect_timeout = self.knowledge.config.exchange_timeouts.connect;
@@ -125,7 +127,7 @@ impl Node {
         true
     }
 
-    /// The node at this address: the live one, where there are several.
+    /// Returns the member at this address, preferring a live one if there are several.
     pub(super) fn peer_at(&self, address: &Address) -> Option<(&NodeId, &Peer)> {
         let some = self.knowledge.members.at(address).take(MOST_AT_ONE_ADDRESS);
         some.min_by_key(|(_, peer)| peer.liveness() != Liveness::Live)

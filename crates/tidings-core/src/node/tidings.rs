@@ -24,12 +24,13 @@ use crate::wire::tidings::{Kind, Message, Named, Refusing, decode_known, hash_of
 pub(super) type Taken = Result<(Option<Bytes>, Next), (Option<Bytes>, Rejected)>;
 
 impl Node {
-    /// Whether this dialect is spoken; then how long each step of an exchange may take.
+    /// Returns the timeouts for the steps of an exchange, or `None` if this node does not speak the tidings dialect.
     pub(super) fn tidings_timeouts(&self, is_patient: bool) -> Option<ExchangeTimeouts> {
         const LATE: Duration = Duration::from_secs(2);
         let step = self.tidings.as_ref()?.timeout(&self.knowledge);
         let configured = &self.knowledge.config.exchange_timeouts;
-        // A slow node lives by the exchanges that it opens itself, so its connections need as much patience as its answers.
+        // A slow node stays live through the exchanges that it opens itself, so connecting needs extra time too, not
+        // only the answer.
         let (connect, packet) = if is_patient { (step * 2 + LATE, step + LATE) } else { (step, step) };
         let (connect, packet) = (connect.min(configured.connect), packet.min(configured.packet));
         Some(ExchangeTimeouts { connect, packet, total: configured.total })
@@ -45,7 +46,8 @@ impl Node {
         if let Some(tidings) = &mut self.tidings {
             while let Some(pending) = self.exchanges.next_late(at.now) {
                 tidings.failed(&mut self.knowledge, at, pending, None);
-                // Not where an exchange was refused, or cannot be opened: the next one would fail as soon, without end.
+                // Ask another peer only after a late answer. After a refused or unopened exchange, the next one would
+                // fail just as fast, in an endless loop.
                 if pending.purpose.asks_for_lacking() {
                     let asking = self.exchanges.pending().filter(|purpose| purpose.asks_for_lacking());
                     tidings.ask_another(&mut self.knowledge, asking.count());
@@ -59,8 +61,8 @@ impl Node {
         }
     }
 
-    /// Has the dialect follow what has changed, and opens the exchanges that it wants. After every input and command that can
-    /// change anything.
+    /// Brings the tidings dialect up to date with all changes, and opens the exchanges that it requests. Call this
+    /// after every input and command that can change state.
     pub(super) fn follow_and_dial(&mut self) {
         let at = self.last_moment();
         if let Some(tidings) = &mut self.tidings {
@@ -76,7 +78,7 @@ impl Node {
         }
     }
 
-    /// Whether there is a member at `address` whose failures open a case, so that nobody has to wait before dialling it again.
+    /// Returns whether a proven member is at `address`. A failure there opens a case, so the address needs no backoff.
     pub(super) fn is_looked_into(&self, address: &Address) -> bool {
         self.tidings.is_some() && self.peer_at(address).is_some_and(|(_, peer)| peer.has_proved_itself())
     }
@@ -101,7 +103,7 @@ impl Node {
         let reader = peer.map(|(id, _)| hash_of(&self.knowledge.cluster_id, id));
         let tls_name = peer.and_then(|(id, _)| id.tls_name()).map(String::from);
         let tls_name = self.knowledge.demanded(tls_name, is_live);
-        // Who does not know it after all asks.
+        // Omit this node's full id if the peer probably knows it. A peer that does not will ask for it.
         let delivers = matches!(purpose, Purpose::Deliver(_));
         let is_known = !delivers && is_live && self.tidings.as_ref().is_some_and(|tidings| tidings.is_known());
         let void_after = timeouts.connect + timeouts.packet + silent_after.unwrap_or_default();
@@ -109,12 +111,12 @@ impl Node {
         let Some(tidings) = &mut self.tidings else { return false };
         let is_announced = tidings.has_more(purpose);
         let mut packet = tidings.open(&mut self.knowledge, at, purpose, is_known, void_after);
-        // It may be a Python node that is there, or one that speaks its dialect for one.
+        // The peer may be a Python node, or a tidings node that currently speaks aiocluster's dialect.
         if purpose == Purpose::Try && self.knowledge.agreement.is_open() {
             packet = self.greet(at, &to, &packet);
         }
         let Some(tidings) = &mut self.tidings else { return false };
-        // The connection that follows a datagram in vain needs its time, too: twice as many round trips.
+        // Allow for the fallback after an unanswered datagram: a connection takes twice as many round trips.
         let late_at = at.now + tidings.timeout(&self.knowledge).max(silent_after.unwrap_or_default() * 8 / 3);
         let exchange = self.exchanges.dial_tidings(patience, to.clone(), (purpose, is_announced), late_at);
         let transmit = Transmit { exchange, to, tls_name, packet, connect_timeout: timeouts.connect };
@@ -122,7 +124,7 @@ impl Node {
         true
     }
 
-    /// Takes one message in; gives the answer and what the exchange needs next, or why it was rejected.
+    /// Handles one message. Returns the answer and the exchange's next step, or the reason for the rejection.
     pub(super) fn take_tidings(
         &mut self,
         at: Moment,
@@ -139,7 +141,7 @@ impl Node {
         if message.own.is_some() && cluster_id != self.knowledge.cluster_id {
             let from = message.own.as_ref().and_then(|own| named(&own.node)).cloned();
             self.aiocluster.tell_other_cluster(&mut self.knowledge, &cluster_id, from);
-            // The other side learns of it the same way.
+            // Answer with this node's id and cluster id, so that the peer detects the mismatch too.
             let answer = matches!(stage, Stage::Syn { .. }).then(|| self.who_are_you(Kind::Answer)).flatten();
             return Err((answer, Rejected::OtherCluster { cluster_id }));
         }
@@ -153,14 +155,16 @@ impl Node {
             return Err((None, Rejected::UnexpectedMessage { got: name_of(message.kind) }));
         }
         let sender = self.sender_of_message(&message).map_err(|error| (None, Rejected::Malformed(error)))?;
-        // Whose name belongs to another process is not in the table, but has said who it is.
+        // A sender whose name is held by another process is not in the table, but may have identified itself earlier in
+        // this exchange.
         let is_sender = |id: &&NodeId| hash_of(&self.knowledge.cluster_id, id) == message.sender;
         let met = || match &stage {
             Stage::Message { from, .. } => from.as_ref().filter(is_sender).cloned(),
             _ => None,
         };
         let Some(id) = sender.or_else(met) else {
-            // Whoever dialled may have reached another node than the one it knows at this address.
+            // Ask the unknown sender for its id. A dialler may need to ask too: a different node than the known one may
+            // have answered at the address.
             let (kind, to, asked_at) = match stage {
                 Stage::Syn { .. } => (Kind::Answer, None, at.now),
                 Stage::Message { to: Some(to), asked_at, .. } if message.kind == Kind::Answer => {
@@ -169,7 +173,7 @@ impl Node {
                 _ => return Err((None, Rejected::Malformed(DecodeError::NoSender))),
             };
             let asked = self.who_are_you(kind);
-            // What the sender said is said again when it is known.
+            // Drop this message. The sender repeats its content once it has identified itself.
             let stage = Stage::Message { to, asked_at, from: None, is_announced: false, acknowledged: None };
             self.exchanges.wait_for(via, stage);
             return Ok((asked, Next::Read));
@@ -235,12 +239,13 @@ impl Node {
             self.let_prove_itself(at, via, id);
         }
         let acknowledged = match answered {
-            // Who had to ask who this is has not heard what came before.
+            // A peer that had to ask for this node's id has dropped the farewell, so its answer acknowledges nothing.
             Some(Purpose::Farewell { version }) if !message.who => Some(version),
             _ => acknowledged,
         };
         let next = if reads_on {
-            // What comes next may be a copy of what has come already, so it proves no life later than the first question.
+            // The next message may be a copy of an earlier one, so it only proves that the peer was alive when this
+            // node sent its first packet.
             let asked_at = if is_first { at.now } else { from.lived };
             let from = Some(id.clone());
             self.exchanges.wait_for(via, Stage::Message { to, asked_at, from, is_announced: false, acknowledged });
@@ -259,7 +264,7 @@ impl Node {
         Some(tidings.packet(&mut self.knowledge, message))
     }
 
-    /// Who sent a message; `None`: it is not known, and does not say.
+    /// Returns the sender's id, or `None` if its hash is unknown and the message does not contain the full id.
     fn sender_of_message(&self, message: &Message) -> Result<Option<NodeId>, DecodeError> {
         if let Some(id) = message.own.as_ref().and_then(|own| named(&own.node)) {
             let is_true = hash_of(&self.knowledge.cluster_id, id) == message.sender;
@@ -268,7 +273,7 @@ impl Node {
         Ok(self.tidings.as_ref().and_then(|tidings| tidings.id_of(&self.knowledge, message.sender)).cloned())
     }
 
-    /// A message came from this node's own id. Gives the answer.
+    /// Handles a message that carries this node's own id, and returns the answer.
     fn hear_own_message(&mut self, at: Moment, stage: &Stage, message: &Message) -> Option<Bytes> {
         let id = self.id().clone();
         let report = members::Report {
@@ -287,7 +292,7 @@ impl Node {
         };
         let dialled = if let Stage::Message { to, .. } = stage { to.as_ref() } else { None };
         self.hear_itself(at, dialled, &report);
-        // The side that dialled learns from the answer whom it has reached.
+        // Answer anyway, so that the dialler learns which node it has reached.
         matches!(stage, Stage::Syn { .. }).then(|| self.who_are_you(Kind::Answer)).flatten()
     }
 }

@@ -70,15 +70,15 @@ impl Node {
     /// Applies all changes of a batch, or none of them, and returns this node's new version. Every node that has this
     /// node's keys up to that version has all the changes.
     ///
-    /// Other nodes receive a short batch at once, if its keys and values have about 200 bytes at most. Of a longer one they
-    /// may see a part first.
+    /// Other nodes receive a batch in one step if its keys and values total at most about 200 bytes. They may see a
+    /// longer batch in parts.
     ///
     /// # Errors
     /// Returns an error if a key's version differs from the expected one, or if [`Node::set`] or [`Node::delete`]
     /// would reject a change. Nothing changes in that case.
     pub fn write(&mut self, now: Instant, batch: &Batch) -> Result<u64, SetError> {
         let at = self.moment(now);
-        // Copies share what does not change.
+        // The clone is cheap: it shares all unchanged key-values.
         let mut own = self.knowledge.own.clone();
         for expected in batch.expected() {
             let held = own.state().get_versioned(&expected.key);
@@ -112,7 +112,7 @@ impl Node {
     }
 }
 
-/// Whether `own`, this node's keys as they are or are about to be, may take this one.
+/// Checks that this key-value may be set in `own`: this node's current state, or the copy that a batch is changing.
 pub(super) fn check_set(
     knowledge: &Knowledge,
     own: &OwnState,

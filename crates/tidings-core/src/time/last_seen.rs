@@ -4,41 +4,41 @@ use core::time::Duration;
 
 use crate::time::Instant;
 
-/// The latest instant at which a node is known to have lived.
+/// The latest instant at which a node is known to have been alive.
 ///
-/// Nodes share no clock, so what one tells another is an age: *silent for so long*. The reader takes the longest time
-/// that the message can have been under way into account, so the instant it arrives at is never later than the true
-/// one. Of several accounts the latest is the best. So the silence of a node that has stopped grows at everybody alike,
-/// however often it is told and whoever hears of it for the first time: it never starts anew.
+/// Nodes share no clock, so they report ages: *silent for 3 s*. The receiver adds the message's longest possible
+/// transit time, so the resulting instant is never later than the true one. Of several reports, the latest instant
+/// wins. A stopped node's silence therefore grows equally on all nodes, and never restarts when a report is relayed or
+/// first heard.
 ///
-/// In nanoseconds of this node's clock. It may lie before that clock began: hence the sign.
+/// In nanoseconds of this node's clock. Signed, because the instant may precede the start of that clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct LastSeen(i64);
 
 impl LastSeen {
-    /// It lived at `instant`.
+    /// Creates the value for a node that was alive at `instant`.
     pub(crate) fn at(instant: Instant) -> LastSeen {
         LastSeen(i64::try_from(instant.as_nanos()).unwrap_or(i64::MAX))
     }
 
-    /// It had been silent for `silence` when a message was written, at `written` or later.
+    /// Creates the value from a report: the node had been silent for `silence` when the message was written, at
+    /// `written` or later.
     pub(crate) fn reported(written: Instant, silence: Duration) -> LastSeen {
         let silence = i64::try_from(silence.as_nanos()).unwrap_or(i64::MAX);
         LastSeen(LastSeen::at(written).0.saturating_sub(silence))
     }
 
-    /// So much later.
     pub(crate) fn plus(self, later: Duration) -> LastSeen {
         LastSeen(self.0.saturating_add(i64::try_from(later.as_nanos()).unwrap_or(i64::MAX)))
     }
 
-    /// The same as an instant; the beginning of the clock where it lies before that.
+    /// Converts to an [`Instant`], clamped to the start of the clock.
     pub(crate) fn instant(self) -> Instant {
         Instant::from_nanos(u64::try_from(self.0).unwrap_or(0))
     }
 
-    /// How long it has been silent at `now`, or longer than it has been.
+    /// Returns how long the node has been silent at `now`. This may overestimate, but never underestimates.
     pub(crate) fn silence(self, now: Instant) -> Duration {
         Duration::from_nanos(u64::try_from(LastSeen::at(now).0.saturating_sub(self.0)).unwrap_or(0))
     }

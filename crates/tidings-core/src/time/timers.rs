@@ -5,7 +5,7 @@ use core::borrow::Borrow;
 
 use crate::time::Instant;
 
-/// What is due when. Each key has one deadline at most.
+/// A set of deadlines, at most one per key.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "record", serde(from = "BTreeMap<K, Instant>", into = "BTreeMap<K, Instant>"))]
@@ -21,7 +21,7 @@ impl<K: Ord + Clone> Default for Timers<K> {
 }
 
 impl<K: Ord + Clone> Timers<K> {
-    /// The key is due at `at`, and no longer when it was due before.
+    /// Sets the key's deadline, replacing any previous one.
     pub(crate) fn set(&mut self, key: K, at: Instant) {
         if self.get(&key) != Some(at) {
             self.cancel(&key);
@@ -30,7 +30,7 @@ impl<K: Ord + Clone> Timers<K> {
         }
     }
 
-    /// The key is not due any more.
+    /// Removes the key's deadline.
     pub(crate) fn cancel<Q: Ord + ?Sized>(&mut self, key: &Q)
     where
         K: Borrow<Q>,
@@ -40,22 +40,22 @@ impl<K: Ord + Clone> Timers<K> {
         }
     }
 
-    /// When a key is due.
+    /// Returns the key's deadline.
     pub(crate) fn get(&self, key: &K) -> Option<Instant> {
         self.by_key.get(key).copied()
     }
 
-    /// The key that is due first, and when.
+    /// Returns the earliest deadline and its key.
     pub(crate) fn first(&self) -> Option<&(Instant, K)> {
         self.by_time.first()
     }
 
-    /// When the first key is due.
+    /// Returns the earliest deadline.
     pub(crate) fn next(&self) -> Option<Instant> {
         self.first().map(|(at, _)| *at)
     }
 
-    /// The first key, if it is due by now. It is not due any more.
+    /// Removes and returns the earliest deadline and its key, if it is due by `now`.
     pub(crate) fn pop(&mut self, now: Instant) -> Option<(Instant, K)> {
         self.first().filter(|(at, _)| *at <= now)?;
         let (at, key) = self.by_time.pop_first()?;
@@ -63,7 +63,7 @@ impl<K: Ord + Clone> Timers<K> {
         Some((at, key))
     }
 
-    /// All keys with their deadlines, the soonest first.
+    /// Returns all deadlines with their keys, earliest first.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &(Instant, K)> {
         self.by_time.iter()
     }

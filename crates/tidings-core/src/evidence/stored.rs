@@ -1,7 +1,8 @@
 //! The serialised form of [`Evidence`].
 //!
-//! Binary formats cannot tell that a field is missing, and released recordings have no `port_refuses`. So there it is the
-//! sign of `strength`, which is never negative itself, and minus infinity stands for a refusal without a strength.
+//! Binary formats cannot detect a missing field, and released recordings have no `port_refuses`. So binary formats
+//! store it in the sign of `strength`, which is otherwise never negative. Minus infinity means a refusal without a
+//! strength.
 
 use core::time::Duration;
 

@@ -41,7 +41,7 @@ impl Address {
         Address::of(host.as_ref().as_bytes(), port)
     }
 
-    /// The same from the bytes of a text.
+    /// Creates an address from the UTF-8 bytes of a host, and a port.
     pub(crate) fn of(host: &[u8], port: u16) -> Address {
         Address { host: Host::new(host), port }
     }
@@ -53,7 +53,7 @@ impl Address {
         self.host.as_str()
     }
 
-    /// The same as bytes, which need no check.
+    /// Returns the host as bytes, which avoids the UTF-8 check.
     pub(super) fn host_bytes(&self) -> &[u8] {
         self.host.as_bytes()
     }
@@ -105,7 +105,7 @@ impl fmt::Debug for Address {
 impl From<SocketAddr> for Address {
     fn from(addr: SocketAddr) -> Address {
         match addr {
-            // The address of a link means nothing without the interface.
+            // A link-local address is meaningless without its interface.
             SocketAddr::V6(v6) if v6.scope_id() != 0 => {
                 Address::new(alloc::format!("{}%{}", v6.ip(), v6.scope_id()), v6.port())
             }
@@ -206,7 +206,7 @@ impl fmt::Display for ParseAddressError {
 
 impl core::error::Error for ParseAddressError {}
 
-/// For functions that take whatever an address can be made of: some of it always can.
+/// Lets functions that accept anything convertible to an address also accept types whose conversion cannot fail.
 impl From<Infallible> for ParseAddressError {
     fn from(never: Infallible) -> ParseAddressError {
         match never {}
@@ -220,7 +220,7 @@ impl From<ParseAddressError> for ConfigError {
     }
 }
 
-/// Parses `host:port`; an IPv6 host stands in brackets. Port 0 is allowed (a driver lets the system choose).
+/// Parses `host:port`, with brackets around an IPv6 host. Port 0 is allowed (a driver lets the system choose).
 impl core::str::FromStr for Address {
     type Err = ParseAddressError;
 

@@ -50,7 +50,7 @@ const fn bits_of(ip: IpAddr) -> u8 {
     if ip.is_ipv4() { 32 } else { 128 }
 }
 
-/// The first address of the network of this size that `ip` is in.
+/// Returns the first address of the network with this prefix length that contains `ip`.
 fn masked(ip: IpAddr, prefix_len: u8) -> IpAddr {
     let keep = |bits: u8| u128::MAX.checked_shl(u32::from(bits - prefix_len)).unwrap_or(0);
     match ip {
@@ -83,7 +83,7 @@ const ALL_PORTS: RangeInclusive<u16> = 0..=u16::MAX;
 #[non_exhaustive]
 pub struct ParseDialRuleError {
     text: String,
-    /// The network that it may have meant.
+    /// The network that the user may have meant.
     instead: Option<DialRule>,
 }
 
@@ -126,7 +126,7 @@ impl FromStr for DialRule {
     }
 }
 
-/// The network and the ports.
+/// Splits a rule into its network and its ports.
 fn split(text: &str) -> Option<(&str, Option<&str>)> {
     if let Some(rest) = text.strip_prefix('[') {
         let (network, rest) = rest.split_once(']')?;

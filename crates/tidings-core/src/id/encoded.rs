@@ -11,7 +11,7 @@ use prost::encoding::decode_varint;
 
 use super::Address;
 
-/// The number of an id's own field, the same in all messages.
+/// The field number of an id, the same in all messages.
 pub(crate) const FIELD: u32 = 1;
 
 pub(crate) const NAME: u32 = 1;
@@ -26,14 +26,14 @@ pub(crate) const PORT: u32 = 2;
 const VARINT: u64 = 0;
 const LENGTH_DELIMITED: u64 = 2;
 
-/// Where the parts of an id stand in its field.
+/// The offsets of an id's parts within its encoded field.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Places {
-    /// Where the id itself begins, after its number and length.
+    /// The offset of the id itself, after the field key and length.
     begin: u32,
     name_end: u32,
     name_len: u32,
-    /// Where the `tls_name` begins, which is the last part.
+    /// The offset of `tls_name`, which is the last part.
     tls_name: u32,
 }
 
@@ -51,10 +51,10 @@ impl Places {
     }
 }
 
-/// The id of these parts as a field, and where in it they stand.
+/// Encodes an id as a field, and returns the offsets of its parts.
 ///
-/// `written` is how another node has written the same id, if it wrote the parts in order. Where that is as long as it
-/// would be here, it is the same, and need not be written again.
+/// `written` is another node's encoding of the same id, if that has the parts in order. If it has the expected length,
+/// it is identical to this node's encoding, and is copied.
 pub(super) fn encode(
     name: &[u8],
     generation_id: u64,
@@ -66,7 +66,7 @@ pub(super) fn encode(
     let place_len = string_len(host.len()) + uint_len(port);
     let id_len = string_len(name.len()) + uint_len(generation_id) + nested_len(place_len) + string_len(tls_name.len());
 
-    // Allocated once: most of what a stranger's entry costs is its id.
+    // Allocate only once: the id is most of the cost of decoding a stranger's entry.
     let mut field = Vec::with_capacity(nested_len(id_len));
     put_nested(&mut field, FIELD, id_len);
     let begin = short(field.len());
@@ -86,7 +86,8 @@ pub(super) fn encode(
     (field.into_boxed_slice(), Places { begin, name_end, name_len: short(name.len()), tls_name })
 }
 
-/// The bytes of the name in an id's encoded form. `None`: it does not begin with its name, as the encoded forms here do.
+/// Returns the name in an encoded id. Returns `None` if the id does not start with its name, as this node's encodings
+/// do.
 #[inline]
 pub(crate) fn name(id: &[u8]) -> Option<&[u8]> {
     const KEY: u64 = (NAME as u64) << 3 | LENGTH_DELIMITED;
@@ -103,38 +104,38 @@ pub(crate) fn name(id: &[u8]) -> Option<&[u8]> {
     rest.get(..usize::try_from(len).ok()?)
 }
 
-/// A place in an id. No id has four gigabytes; of one that had, parts would be missing.
+/// Converts an offset to `u32`. No id reaches 4 GiB; one that did would lose parts.
 fn short(place: usize) -> u32 {
     u32::try_from(place).unwrap_or(u32::MAX)
 }
 
-/// The length of a nested message's field. All numbers of fields in here take one byte.
+/// Returns the length of a nested message's field. All field keys in an id take one byte.
 fn nested_len(body_len: usize) -> usize {
     1 + varint_len(body_len as u64) + body_len
 }
 
-/// The length of a string's field.
+/// Returns the length of a string field.
 fn string_len(len: usize) -> usize {
     if len == 0 { 0 } else { nested_len(len) }
 }
 
-/// The length of an integer's field.
+/// Returns the length of an integer field.
 fn uint_len(value: u64) -> usize {
     if value == 0 { 0 } else { 1 + varint_len(value) }
 }
 
-/// Seven bits a byte, at least one byte.
+/// Returns the length of a varint: seven bits per byte, and at least one byte.
 fn varint_len(value: u64) -> usize {
     (70 - (value | 1).leading_zeros() as usize) / 7
 }
 
-/// Begins a nested message of this length: it is there even when its body is empty.
+/// Writes the field key and length of a nested message, even if its body is empty.
 pub(crate) fn put_nested(out: &mut Vec<u8>, tag: u32, body_len: usize) {
     put_varint(out, u64::from(tag) << 3 | LENGTH_DELIMITED);
     put_varint(out, body_len as u64);
 }
 
-/// A string's field; an empty one is left out.
+/// Writes a string field, unless the string is empty.
 pub(crate) fn put_string(out: &mut Vec<u8>, tag: u32, text: &[u8]) {
     if !text.is_empty() {
         put_nested(out, tag, text.len());
@@ -142,7 +143,7 @@ pub(crate) fn put_string(out: &mut Vec<u8>, tag: u32, text: &[u8]) {
     }
 }
 
-/// An integer's field; a zero is left out.
+/// Writes an integer field, unless the value is zero.
 #[inline]
 pub(crate) fn put_uint(out: &mut Vec<u8>, tag: u32, value: u64) {
     if value != 0 {
@@ -150,7 +151,7 @@ pub(crate) fn put_uint(out: &mut Vec<u8>, tag: u32, value: u64) {
     }
 }
 
-/// An optional integer's field; a zero that is there is written.
+/// Writes an optional integer field. `Some(0)` is written too.
 #[inline]
 pub(crate) fn put_optional(out: &mut Vec<u8>, tag: u32, value: Option<u64>) {
     if let Some(value) = value {
@@ -159,7 +160,7 @@ pub(crate) fn put_optional(out: &mut Vec<u8>, tag: u32, value: Option<u64>) {
     }
 }
 
-/// Seven bits a byte, the lowest first.
+/// Writes a varint: seven bits per byte, the lowest first.
 #[inline]
 #[allow(clippy::cast_possible_truncation, reason = "the low seven bits are what is wanted")]
 pub(crate) fn put_varint(out: &mut Vec<u8>, mut value: u64) {

@@ -4,12 +4,12 @@ use alloc::sync::Arc;
 use core::cmp::Ordering;
 use core::hash::{Hash, Hasher};
 
-/// So many bytes stand in the value itself: any IPv4 address, and most names.
+/// The maximum length of a host that is stored inline. It covers any IPv4 address and most names.
 const SHORT: usize = 22;
 
-/// A host name or an IP address, as a text.
+/// A host name or an IP address, as a string.
 ///
-/// Each node keeps one for every member, so a short one takes no memory of its own.
+/// Each node keeps one for every member, so short ones are stored without an allocation.
 #[derive(Clone)]
 pub(super) enum Host {
     Short { len: u8, bytes: [u8; SHORT] },
@@ -17,7 +17,7 @@ pub(super) enum Host {
 }
 
 impl Host {
-    /// Of the bytes of a text.
+    /// Creates a host from UTF-8 bytes.
     pub(super) fn new(text: &[u8]) -> Host {
         let mut bytes = [0; SHORT];
         match (bytes.get_mut(..text.len()), u8::try_from(text.len())) {
@@ -38,7 +38,7 @@ impl Host {
 
     pub(super) fn as_str(&self) -> &str {
         match self {
-            // They are those of a text.
+            // The bytes came from a string, so they are valid UTF-8.
             Host::Short { .. } => core::str::from_utf8(self.as_bytes()).unwrap_or_default(),
             Host::Long(text) => text,
         }
@@ -59,7 +59,7 @@ impl Hash for Host {
     }
 }
 
-/// The order of the texts, which is that of their bytes.
+/// Orders hosts as strings, which is the same as by their bytes.
 impl Ord for Host {
     fn cmp(&self, other: &Host) -> Ordering {
         self.as_bytes().cmp(other.as_bytes())

@@ -32,12 +32,12 @@ pub(crate) use text::{is_plain, refused_char};
 #[derive(Clone)]
 pub struct NodeId(Arc<Parts>);
 
-/// Each node keeps one for every member, so texts stand in it once.
+/// The contents of an id. Each node keeps one for every member, so the name and `tls_name` are stored only in `field`.
 struct Parts {
     generation_id: u64,
     gossip_advertise_addr: Address,
-    /// The id as a field on the wire. An id is sent far more often than it is made, and two are the same exactly when
-    /// these bytes are.
+    /// The id encoded as a protobuf field. Ids are sent far more often than they are created, and two ids are equal
+    /// exactly if these bytes are.
     field: Box<[u8]>,
     places: Places,
 }
@@ -61,7 +61,8 @@ impl NodeId {
         NodeId::of(name.as_bytes(), generation_id, gossip_advertise_addr, tls_name.as_bytes(), None)
     }
 
-    /// The same from the bytes of texts. An empty `tls_name` means that there is none. `written`: see [`encoded::encode`].
+    /// Creates an id from UTF-8 bytes. An empty `tls_name` means that there is none. For `written`, see
+    /// [`encoded::encode`].
     pub(crate) fn of(
         name: &[u8],
         generation_id: u64,
@@ -73,17 +74,17 @@ impl NodeId {
         NodeId(Arc::new(Parts { generation_id, gossip_advertise_addr, field, places }))
     }
 
-    /// The id as it stands on the wire.
+    /// Returns the id's wire encoding.
     pub(crate) fn encoded(&self) -> &[u8] {
         self.0.field.get(self.0.places.id()).unwrap_or_default()
     }
 
-    /// The same with its field's number, which is one in all messages, and its length.
+    /// Returns the wire encoding preceded by its field key, which is the same in all messages, and its length.
     pub(crate) fn encoded_field(&self) -> &[u8] {
         &self.0.field
     }
 
-    /// How much memory it takes, in bytes, by an estimate that is the same on every machine.
+    /// Returns an estimate of the id's memory in bytes, which is the same on every machine.
     pub(crate) fn bytes(&self) -> usize {
         const PARTS: usize = 112;
         PARTS + self.0.gossip_advertise_addr.host_bytes().len() + self.0.field.len()
@@ -113,7 +114,7 @@ impl NodeId {
         Some(self.text(self.0.places.tls_name())).filter(|name| !name.is_empty())
     }
 
-    /// One of the texts in the encoded form.
+    /// Returns the string at `place` in the encoded field.
     fn text(&self, place: impl SliceIndex<[u8], Output = [u8]>) -> &str {
         core::str::from_utf8(self.bytes_at(place)).unwrap_or_default()
     }
@@ -128,9 +129,9 @@ impl NodeId {
         self.bytes_at(self.0.places.name())
     }
 
-    /// The order of the names alone.
+    /// Compares two ids by name only.
     pub(crate) fn cmp_name(&self, other: &NodeId) -> Ordering {
-        // The order of texts is that of their bytes.
+        // Strings have the same order as their bytes.
         self.name_bytes().cmp(other.name_bytes())
     }
 }
@@ -149,12 +150,12 @@ impl Hash for NodeId {
     }
 }
 
-/// An id by its encoded form, to look it up in a map before it is made.
+/// An encoded id, for looking it up in a map without building a `NodeId`.
 pub(crate) struct EncodedId<'a>(pub(crate) &'a [u8]);
 
 impl Hash for EncodedId<'_> {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        // As the id itself does.
+        // Must match the hash of `NodeId`.
         state.write(self.0);
     }
 }
@@ -197,7 +198,7 @@ impl fmt::Debug for NodeId {
     }
 }
 
-/// Its parts by their names, where a person reads them.
+/// The form of an id in human-readable formats, with named fields.
 #[cfg(feature = "serde")]
 #[derive(serde::Serialize, serde::Deserialize)]
 struct Named<'a> {

@@ -14,7 +14,7 @@ impl Run {
     /// One more than the highest run number.
     pub(crate) const END: u32 = 1 << 28;
 
-    /// The run of the number 1.
+    /// The run with the number 1.
     pub(crate) const FIRST: Run = Run(NonZeroU32::MIN);
 
     /// The run with this number, or `None` if the number is 0 or has more than 28 bits.
@@ -26,7 +26,8 @@ impl Run {
         }
     }
 
-    /// Whether these are known to be two processes. Where one is not known, as from a Python relay, they may be the same.
+    /// Returns whether `a` and `b` are known to be different processes. If either is unknown, for example after a
+    /// Python relay, they may be the same.
     pub(crate) fn differ(a: Option<Run>, b: Option<Run>) -> bool {
         matches!((a, b), (Some(a), Some(b)) if a != b)
     }

@@ -1,12 +1,12 @@
 //! The characters allowed in names.
 
-/// A character that a name, a host, a `tls_name` or a cluster id may not hold, if the text has one: a line break forges a
-/// line of a log, and a mark that turns text around or is not seen makes one name look like another.
+/// Returns the first character of `text` that is not allowed in a name, host, `tls_name` or cluster id. A line break
+/// could forge a log line, and a bidirectional or invisible character could make one name look like another.
 pub(crate) fn refused_char(text: &str) -> Option<char> {
     if is_plain(text.as_bytes()) { None } else { text.chars().find(|character| is_refused(*character)) }
 }
 
-/// Whether these bytes are a text of nothing but printable ASCII characters, as nearly all names are.
+/// Returns whether the bytes are all printable ASCII, as in nearly all names.
 pub(crate) fn is_plain(bytes: &[u8]) -> bool {
     bytes.iter().all(|byte| (b' '..=b'~').contains(byte))
 }
@@ -15,15 +15,15 @@ fn is_refused(character: char) -> bool {
     character.is_control()
         || matches!(
             character,
-            // A soft hyphen, the Arabic letter mark, Hangul fillers, the Mongolian vowel separator: not seen.
+            // Invisible: the soft hyphen, the Arabic letter mark, Hangul fillers, the Mongolian vowel separator.
             '\u{ad}' | '\u{61c}' | '\u{115f}' | '\u{1160}' | '\u{180e}' | '\u{3164}' | '\u{ffa0}'
-            // Of no width, and which way text goes.
+            // Zero-width characters and direction marks.
             | '\u{200b}'..='\u{200f}'
-            // Line and paragraph separators, and which way text goes.
+            // Line and paragraph separators, and bidirectional embeddings and overrides.
             | '\u{2028}'..='\u{202e}'
             // Invisible operators, isolates, and deprecated format characters.
             | '\u{2060}'..='\u{206f}'
-            // The byte order mark, and marks of annotations.
+            // The byte order mark, and interlinear annotation marks.
             | '\u{feff}' | '\u{fff9}'..='\u{fffb}'
             // Tags.
             | '\u{e0000}'..='\u{e007f}'

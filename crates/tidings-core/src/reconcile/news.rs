@@ -6,34 +6,34 @@ use crate::id::{NodeId, Run};
 use crate::reconcile::NodeDelta;
 use crate::state::{KeyValueUpdate, NodeState};
 
-/// What a reader holds of one node; nothing by default.
+/// The versions of a reader's replica of one node. The default is an empty replica.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Known {
-    /// Its copy has no holes up to here.
+    /// The version up to which the replica has no holes.
     pub(crate) complete_version: u64,
-    /// Tombstones at or below this version are gone from it.
+    /// The version up to which the replica's tombstones have been collected.
     pub(crate) last_gc_version: u64,
 }
 
-/// What a peer lacks of one node, before it is cut to fit.
+/// The key-values of one node that a peer lacks, before they are truncated to fit a packet.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct News<'a> {
     pub(crate) node_id: &'a NodeId,
-    /// Which process of the node wrote them.
+    /// The owner's process that wrote the key-values.
     pub(crate) run: Option<Run>,
     pub(crate) state: &'a NodeState,
-    /// The peer holds everything up to here; 0 where it must start again.
+    /// The version up to which the peer has everything. 0 if its replica must be reset.
     pub(crate) from: u64,
-    /// The peer may be told everything up to here.
+    /// The highest version that may be sent to the peer.
     pub(crate) up_to: u64,
-    /// What the peer is told of the collected tombstones.
+    /// The `last_gc_version` to send to the peer.
     pub(crate) last_gc: u64,
 }
 
-/// What a peer that knows `known` lacks of one node's state.
+/// Returns what a peer whose replica is at `known` lacks of one node's state.
 ///
-/// It has to start again where it has not seen all tombstones that were collected here. A copy that is itself older
-/// than the tombstones the peer has collected has nothing to tell.
+/// The peer's replica is reset if it has missed tombstones that were collected here. Returns `None` if the peer lacks
+/// nothing, or if this copy is older than the peer's `last_gc_version`.
 pub(crate) fn news_of<'a>(
     node_id: &'a NodeId,
     run: Option<Run>,
@@ -53,7 +53,7 @@ pub(crate) fn news_of<'a>(
 }
 
 impl News<'_> {
-    /// All of it.
+    /// Returns all of the news as one node delta.
     pub(super) fn whole(&self) -> NodeDelta {
         NodeDelta { key_values: self.updates().collect(), ..self.header() }
     }

@@ -7,15 +7,15 @@ use crate::rng::Random;
 use crate::state::{KeyValueUpdate, ValueStatus};
 use crate::work::Work;
 
-/// How long what is told will be once it is encoded, in bytes. They compose, so that a packer stays in linear time.
+/// The encoded lengths of a delta's parts, in bytes. They add up, so packing takes linear time.
 pub(crate) trait Lengths {
-    /// One key-value, as it adds to its node delta.
+    /// Returns the length that one key-value adds to its node delta.
     fn key_value_len(&self, key: &str, value: &str, version: u64, status: ValueStatus) -> usize;
 
-    /// What a node delta holds beside its key-values. It depends on the values of the versions in it.
+    /// Returns the length of a node delta's fields other than its key-values. It depends on the versions in them.
     fn node_delta_header_len(&self, node_delta: &NodeDelta) -> usize;
 
-    /// One node delta, from its header's length and its key-values' lengths together.
+    /// Returns the length of a node delta, given the lengths of its header and of all its key-values.
     fn node_delta_len(&self, header_len: usize, key_values_len: usize) -> usize;
 }
 
@@ -25,33 +25,34 @@ pub(crate) struct Packed {
     pub(crate) delta: Delta,
     /// The encoded length of the delta's body, in bytes.
     pub(crate) len: usize,
-    /// Nodes whose news was cut short or left out.
+    /// The number of nodes whose news was truncated or left out.
     pub(crate) truncated: u64,
-    /// What it cost to find out: the news, and the key-values measured and sent.
+    /// The cost of packing: the nodes considered, and the key-values measured and sent.
     pub(crate) work: Work,
 }
 
 /// The bytes that a delta may take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Budget {
-    /// Of all key-values together.
+    /// The limit for all key-values together.
     pub(crate) usual: usize,
-    /// Of a single key-value that is larger than that.
+    /// The limit for a single key-value that exceeds `usual`.
     pub(crate) single: usize,
 }
 
 impl Budget {
-    /// The same for one key-value as for many.
+    /// Creates a budget with the same limit for one key-value as for many.
     pub(crate) fn of(bytes: usize) -> Budget {
         Budget { usual: bytes, single: bytes }
     }
 }
 
-/// A node's news counts for no more than one in so many parts of the room, so that large ones do not shut out others.
+/// In `draw`, one node's news counts as at most `room / LARGEST_PART`, so that large news does not shut out other
+/// nodes.
 const LARGEST_PART: usize = 8;
 
-/// Of more news than there is room for, that of some nodes, chosen at random. Peers that are asked at the same time then
-/// give different news, and not all the same smallest part of everybody's.
+/// Keeps the news of a random selection of nodes if not all of it fits in `room`. Peers that are asked at the same time
+/// then send different news, instead of all sending the same small part of every node's.
 pub(crate) fn draw(news: &mut Vec<News<'_>>, room: usize, lengths: &impl Lengths, random: &mut Random) {
     let first = random.index(news.len());
     news.rotate_left(first);
@@ -74,20 +75,24 @@ pub(crate) fn draw(news: &mut Vec<News<'_>>, room: usize, lengths: &impl Lengths
     news.truncate(drawn.max(1));
 }
 
-/// Packs news into a budget. Looks at no more key-values than about three times what the budget holds, and
-/// at three of each node.
+/// Packs news into a budget. Visits at most about three times as many key-values as the budget holds, plus three per
+/// node.
 ///
-/// Every node gets an equal share of the room, and what it leaves goes to the larger ones: the smallest news first, so
-/// that a large neighbour starves nobody. Where the room is too little for a key-value of each, fewer nodes share it, the
-/// smallest news first all the same. A random node places its first key-value before all others, so that a value larger
-/// than any share gets its turn as well; that one alone may go beyond the usual budget. Within a node, key-values go in order of version, and a delta cut short says so:
-/// its `max_version` is that of the last key-value in it.
+/// Every node gets an equal share of the room. The smallest news is packed first, and its unused share goes to larger
+/// news, so a node with much news starves no other. If there is no room for one key-value per node, fewer nodes share
+/// it, still smallest first.
+///
+/// Room for one random node's first key-value is reserved in advance, so that a value larger than any share also gets
+/// its turn. Only that key-value may exceed the usual budget.
+///
+/// A node's key-values are packed in order of version. The `max_version` of a truncated delta is that of its last
+/// key-value.
 pub(crate) fn pack(news: &[News<'_>], budget: Budget, lengths: &impl Lengths, random: &mut Random) -> Packed {
     let mut order: Vec<_> = news.iter().map(|news| Measure::new(news, news.lens(lengths), lengths)).collect();
     measure(&mut order, budget.usual, lengths);
     order.sort_by_key(|measure| measure.place(lengths));
 
-    // The smallest first key-value from each place on.
+    // For each position, the minimum of `smallest` over that node and all later ones.
     let mut smallest_from: Vec<usize> = order.iter().map(|measure| measure.smallest).collect();
     for position in (1..smallest_from.len()).rev() {
         smallest_from[position - 1] = smallest_from[position - 1].min(smallest_from[position]);
@@ -96,13 +101,13 @@ pub(crate) fn pack(news: &[News<'_>], budget: Budget, lengths: &impl Lengths, ra
     let mut packed = Packed::default();
     packed.work.visit(order.iter().map(|measure| 1 + measure.measured).sum());
     let lead = random.index(order.len());
-    // Nothing is kept free for what does not fit at all.
+    // Reserve nothing for a key-value that cannot fit at all.
     let most = budget.usual.max(budget.single);
     let mut reserved = order.get(lead).map(|measure| measure.smallest).filter(|len| *len <= most).unwrap_or(0);
     let mut left = budget.usual.saturating_sub(reserved);
     for (position, measure) in order.iter().enumerate() {
         let (news, smallest) = (measure.news, measure.smallest);
-        // No more can have something of what is left.
+        // Share the remaining room only among as many nodes as can fit a key-value in it.
         let sharing = (order.len() - position).min(left / smallest_from[position].max(1)).max(1);
         let room = if position == lead {
             left += core::mem::take(&mut reserved);
@@ -126,7 +131,7 @@ pub(crate) fn pack(news: &[News<'_>], budget: Budget, lengths: &impl Lengths, ra
     packed
 }
 
-/// All news of a node and its encoded length, if it takes no more than `most` bytes.
+/// Returns all news of a node and its encoded length, or `None` if it takes more than `most` bytes.
 pub(crate) fn pack_whole(news: &News<'_>, most: usize, lengths: &impl Lengths) -> Option<(NodeDelta, usize)> {
     let mut measure = Measure::new(news, news.lens(lengths), lengths);
     measure.measure_to(most, lengths);
@@ -134,18 +139,18 @@ pub(crate) fn pack_whole(news: &News<'_>, most: usize, lengths: &impl Lengths) -
     (measure.is_whole && len <= most).then(|| (news.whole(), len))
 }
 
-/// The news of one node, measured as far as it was worth it.
+/// The news of one node, with its length measured only as far as needed.
 struct Measure<'a, I> {
     news: &'a News<'a>,
     /// The lengths of the key-values that are not in `key_values_len` yet.
     lens: I,
     header_len: usize,
     key_values_len: usize,
-    /// How many key-values are in it.
+    /// The number of key-values in `key_values_len`.
     measured: usize,
-    /// The length with the first key-value alone.
+    /// The length of the node delta with only its first key-value.
     smallest: usize,
-    /// All of it was measured.
+    /// Whether all key-values have been measured.
     is_whole: bool,
 }
 
@@ -159,13 +164,13 @@ impl<'a, I: Iterator<Item = usize>> Measure<'a, I> {
         Measure { news, lens, header_len, key_values_len, measured, smallest, is_whole }
     }
 
-    /// The length as far as it was measured.
+    /// Returns the length measured so far.
     fn len(&self, lengths: &impl Lengths) -> usize {
         lengths.node_delta_len(self.header_len, self.key_values_len)
     }
 
-    /// The smallest news come first. Those that were not measured whole are longer than all that were; how much longer is
-    /// guessed from the number of versions in them.
+    /// Returns the sort key that puts the smallest news first. Partly measured news is longer than all fully measured
+    /// news; its length is estimated from the number of versions in it.
     fn place(&self, lengths: &impl Lengths) -> (bool, usize) {
         let versions = usize::try_from(self.news.up_to.saturating_sub(self.news.from)).unwrap_or(usize::MAX);
         let most = versions.min(self.news.state.entries());
@@ -173,7 +178,7 @@ impl<'a, I: Iterator<Item = usize>> Measure<'a, I> {
         if self.is_whole { (false, self.len(lengths)) } else { (true, guess) }
     }
 
-    /// Goes on measuring until it is known whether the whole is longer than `limit`.
+    /// Continues measuring until the length exceeds `limit` or all key-values are measured.
     fn measure_to(&mut self, limit: usize, lengths: &impl Lengths) {
         while !self.is_whole && self.len(lengths) <= limit {
             match self.lens.next() {
@@ -184,10 +189,10 @@ impl<'a, I: Iterator<Item = usize>> Measure<'a, I> {
     }
 }
 
-/// Finds out the smallest news: measures each node's as far as its equal share goes, and again as far as what those left
-/// that need less. So all together are measured as far as the budget goes, and not each by itself.
+/// Finds the smallest news. Measures each node's news up to an equal share of the budget, then repeats with the room
+/// that smaller news left unused. So the budget bounds the measuring of all nodes together, not of each node.
 fn measure<I: Iterator<Item = usize>>(order: &mut [Measure<'_, I>], budget: usize, lengths: &impl Lengths) {
-    // After some rounds those that are left differ by little.
+    // After a few rounds, the remaining news differs little in length.
     const ROUNDS: usize = 8;
     let (mut left, mut waiting) = (budget, order.len());
     for _ in 0..ROUNDS {
@@ -216,7 +221,8 @@ impl News<'_> {
         })
     }
 
-    /// As much of the news, in order of version, as fits `room`, and its length; `None` where not even one key-value does.
+    /// Returns as much of the news as fits in `room`, in order of version, and its length. Returns `None` if not even
+    /// one key-value fits.
     fn cut(&self, lengths: &impl Lengths, room: usize) -> (Option<NodeDelta>, usize) {
         let mut node_delta = self.header();
         let header_len = lengths.node_delta_header_len(&node_delta);

@@ -69,7 +69,7 @@ impl fmt::Display for ReadError {
 
 impl core::error::Error for ReadError {}
 
-/// Says who can replay a recording of this format.
+/// Displays which version can replay a recording of this format.
 struct ReplayedBy(u32);
 
 impl fmt::Display for ReplayedBy {
@@ -83,7 +83,7 @@ impl fmt::Display for ReplayedBy {
     }
 }
 
-/// The commit that first wrote this format, if it is one of a release.
+/// Returns the commit that first wrote this format, if the format was released.
 pub(super) fn first_written_by(format: u32) -> Option<&'static str> {
     FIRST_WRITTEN_BY.iter().find(|(number, _)| *number == format).map(|(_, commit)| *commit)
 }

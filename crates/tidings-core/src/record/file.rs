@@ -13,20 +13,20 @@ use crate::time::Instant;
 
 /// The version of the format. It increases whenever the state of a node changes its shape, but at most once per release.
 ///
-/// Inputs and outputs of all formats in `FIRST_WRITTEN_BY` stay readable. So their enums get new variants at the end,
-/// and a type with a new field is read from older formats by a type without it.
+/// Inputs and outputs of all formats in `FIRST_WRITTEN_BY` must stay readable. So add new enum variants at the end, and
+/// if a type gains a field, read older formats with a type that lacks it.
 pub const FORMAT: u32 = 3;
 
-/// The commit that first wrote each released format. It replays such recordings.
+/// The commit that first wrote each released format. That commit can replay such recordings.
 pub(super) const FIRST_WRITTEN_BY: [(u32, &str); 1] = [(2, "3cc0002")];
 
 pub(super) const MAGIC: [u8; 8] = *b"TIDINGS\n";
-/// Magic and format.
+/// The length of the magic and the format number.
 pub(super) const PREAMBLE_LEN: usize = 12;
-/// Length, inverted length, checksum.
+/// The length of a record's header: length, inverted length and checksum.
 const HEADER_LEN: usize = 16;
 
-/// Every record but the first.
+/// Any record after the checkpoint.
 #[derive(Serialize, Deserialize)]
 pub(super) enum Record<'a> {
     Input {
@@ -35,11 +35,11 @@ pub(super) enum Record<'a> {
         input: Input<'a>,
     },
     Output(Output),
-    /// The same with datagrams.
+    /// The outputs of a step that also sent datagrams.
     OutputAndDatagrams(Output, Vec<SentDatagram>),
 }
 
-/// [`Record`], as it is written.
+/// The borrowed form of [`Record`], for writing.
 #[derive(Serialize)]
 #[serde(rename = "Record")]
 enum RecordRef<'a> {
@@ -48,7 +48,7 @@ enum RecordRef<'a> {
     OutputAndDatagrams(&'a Output, &'a [SentDatagram]),
 }
 
-/// The beginning of a recording; `None`: it is too long for one record.
+/// Encodes the start of a recording. Returns `None` if the checkpoint is too long for one record.
 pub(super) fn encode_checkpoint(node: &Node) -> Option<Vec<u8>> {
     let mut bytes = Vec::new();
     bytes.extend_from_slice(&MAGIC);
@@ -105,7 +105,7 @@ impl Writer {
     }
 }
 
-/// Appends to what there is already.
+/// A postcard flavor that appends to an existing buffer.
 struct Append<'a>(&'a mut Vec<u8>);
 
 impl postcard::ser_flavors::Flavor for Append<'_> {
@@ -126,7 +126,7 @@ impl postcard::ser_flavors::Flavor for Append<'_> {
     }
 }
 
-/// Payloads, one after the other.
+/// Reads the payloads of consecutive records.
 pub(super) struct Frames<'a> {
     pub(super) bytes: &'a [u8],
     pub(super) at: usize,
@@ -134,7 +134,7 @@ pub(super) struct Frames<'a> {
 }
 
 impl<'a> Frames<'a> {
-    /// The next payload; `None`: there is no whole one.
+    /// Returns the next payload, or `None` if no complete record is left.
     pub(super) fn next(&mut self, step: u64) -> Result<Option<&'a [u8]>, ReadError> {
         let rest = self.bytes.get(self.at..).unwrap_or_default();
         let damaged = |why| ReadError::Damaged { step, at_byte: self.at, why };
@@ -142,7 +142,7 @@ impl<'a> Frames<'a> {
         let [l0, l1, l2, l3, i0, i1, i2, i3, sum @ ..] = *header;
         let len = u32::from_le_bytes([l0, l1, l2, l3]);
         if len != !u32::from_le_bytes([i0, i1, i2, i3]) {
-            // A machine that loses its power may leave a file longer than what was written, with zeros at its end.
+            // A power failure can leave a file longer than what was written, with zeros at its end.
             let is_blank = header.iter().chain(rest).all(|byte| *byte == 0);
             return if is_blank { Ok(None) } else { Err(damaged("the length is wrong")) };
         }

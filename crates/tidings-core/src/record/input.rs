@@ -84,7 +84,7 @@ pub enum Input<'a> {
     },
     /// [`Node::set_seeds`].
     SetSeeds {
-        /// The new ones.
+        /// The new seeds.
         seeds: Cow<'a, [Address]>,
     },
     /// [`Node::write`].
@@ -94,29 +94,29 @@ pub enum Input<'a> {
     },
     /// [`Node::dial`].
     Dial {
-        /// Whom to dial.
+        /// The address to dial.
         address: Cow<'a, Address>,
     },
     /// [`Node::send`].
     Send {
-        /// To whom.
+        /// The recipient.
         to: Cow<'a, NodeId>,
-        /// What.
+        /// The payload.
         #[serde(serialize_with = "as_bytes")]
         body: &'a [u8],
     },
     /// [`Node::broadcast`].
     Broadcast {
-        /// What.
+        /// The payload.
         #[serde(serialize_with = "as_bytes")]
         body: &'a [u8],
     },
     /// [`Node::query`].
     Query {
-        /// What.
+        /// The payload.
         #[serde(serialize_with = "as_bytes")]
         body: &'a [u8],
-        /// How long answers are waited for.
+        /// How long to wait for answers.
         timeout: Duration,
     },
     /// [`Node::answer`].
@@ -136,20 +136,20 @@ pub enum Input<'a> {
     },
     /// [`Node::set_max_datagram_bytes`].
     SetMaxDatagramBytes {
-        /// The length.
+        /// The maximum length in bytes.
         bytes: usize,
     },
     /// [`Node::handle_datagram`].
     Datagram {
-        /// Where it came from.
+        /// The source address.
         from: SocketAddr,
-        /// Its payload.
+        /// The payload.
         #[serde(serialize_with = "as_bytes")]
         datagram: &'a [u8],
     },
     /// [`Node::detect_refusals`].
     DetectRefusals {
-        /// Whether it does.
+        /// Whether the detection is enabled.
         is_on: bool,
     },
 }
@@ -158,11 +158,11 @@ fn as_bytes<S: Serializer>(bytes: &&[u8], serializer: S) -> Result<S::Ok, S::Err
     serializer.serialize_bytes(bytes)
 }
 
-/// What a node answered, and the packet in it.
+/// The return value of a call, and the reply packet if there is one.
 pub(super) type Answered = (Answer, Option<bytes::Bytes>);
 
 impl Input<'_> {
-    /// Gives a node this input.
+    /// Applies this input to `node`.
     pub(super) fn apply(&self, node: &mut Node, now: Instant) -> Answered {
         let answer = match self {
             Input::Accept { from } => Answer::from(&node.accept(now, *from)),

@@ -80,7 +80,7 @@ pub struct Recorder {
     log: Option<Log>,
 }
 
-/// What is recorded and not taken yet.
+/// The state of a running recording, with the bytes that have not been taken yet.
 #[derive(Clone, Debug)]
 struct Log {
     writer: Writer,
@@ -141,7 +141,7 @@ impl Recorder {
         self.log.as_ref().map(|log| log.buffer.len())
     }
 
-    // ---- the node's verbs ----
+    // ---- the node's methods ----
 
     /// See [`Node::accept`].
     pub fn accept(&mut self, now: Instant, from: IpAddr) -> Option<ExchangeId> {
@@ -334,7 +334,8 @@ impl Recorder {
         self.node.poll_event()
     }
 
-    /// Every input passes here.
+    /// Calls `act` on the node, and records the input and its outputs if a recording is running. Every input passes
+    /// through here.
     fn step<'a, T>(&mut self, now: Instant, input: impl FnOnce() -> Input<'a>, act: impl FnOnce(&mut Node) -> T) -> T
     where
         Answer: for<'b> From<&'b T>,
@@ -349,7 +350,7 @@ impl Recorder {
     }
 }
 
-/// To look at the node; there is no way around the recorder to change it.
+/// Gives read-only access to the node, so that no change can bypass the recorder.
 impl Deref for Recorder {
     type Target = Node;
 
@@ -359,7 +360,7 @@ impl Deref for Recorder {
 }
 
 impl Log {
-    /// Records something, unless the buffer is full or was before.
+    /// Appends a record, unless the buffer is full or the recording already has a gap.
     fn record(&mut self, write: impl FnOnce(&mut Writer, &mut Vec<u8>) -> Result<(), postcard::Error>) {
         self.has_gap |= self.buffer.len() >= self.max_buffered;
         if !self.has_gap {

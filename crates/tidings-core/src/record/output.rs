@@ -31,12 +31,12 @@ pub struct Output {
     pub aborts: Vec<Abort>,
     /// The events, from [`Node::poll_event`].
     pub events: Vec<Event>,
-    /// As [`Node::poll_response`] gives them.
+    /// The responses, from [`Node::poll_response`].
     pub responses: Vec<Response>,
     /// The next timeout, from [`Node::poll_timeout`].
     pub timeout: Option<Instant>,
     /// The datagrams to send, from [`Node::poll_datagram`].
-    // Released recordings have none, so they are written behind the rest.
+    // Released formats lack this field, so it is written separately, after the other fields.
     #[serde(skip)]
     pub datagrams: Vec<SentDatagram>,
 }
@@ -122,11 +122,11 @@ impl Fingerprint {
     }
 }
 
-/// How far a node had come before an input.
+/// The positions of a node's output queues before an input.
 pub(super) struct Mark {
     sequence: u64,
     exchange: ExchangeId,
-    /// How many wait to be drained.
+    /// The number of aborts waiting to be drained. The next two fields count likewise.
     aborts: usize,
     responses: usize,
     datagrams: usize,
@@ -141,7 +141,7 @@ impl Mark {
         Mark { sequence, exchange: exchanges.last_id(), aborts, responses, datagrams }
     }
 
-    /// What is new. The node's outputs stay where they are, to be drained.
+    /// Returns the outputs produced since this mark, without draining them from the node.
     pub(super) fn output_since(&self, node: &Node, answer: Answer) -> Output {
         Output {
             answer,

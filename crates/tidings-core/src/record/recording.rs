@@ -25,7 +25,7 @@ pub struct Steps<'a> {
     at: usize,
     records: u64,
     steps: u64,
-    /// The input after one without outputs.
+    /// An input that was read ahead, because the input before it had no outputs.
     pending: Option<(Instant, Input<'a>)>,
     end: End,
 }

@@ -1,5 +1,5 @@
-//! A recording that the first released version wrote, with every kind of input and output that it knew: they stay readable,
-//! whatever becomes of a node's state.
+//! Tests that a recording from the first released version stays readable, however a node's state changes. It contains
+//! every kind of input and output of that version.
 
 use alloc::string::ToString;
 use alloc::sync::Arc;
@@ -168,7 +168,7 @@ fn responses() -> Vec<Response> {
     results.map(|result| Response::Sent { message: MessageId(1), result }).chain(others).collect()
 }
 
-/// The outputs of a step: one answer, and the rest of them all with the first.
+/// Returns the expected outputs of a step. Each step has one answer, and the first also has all other kinds of output.
 fn output(number: usize, answer: Answer) -> Output {
     let mut output = Output {
         answer,

@@ -5,11 +5,11 @@ use crate::invariants;
 use crate::limits::MAX_VERSION;
 use crate::node::Node;
 
-/// No honest number comes near this, and it leaves room to count up.
+/// The highest counter value that a checkpoint may contain. No real value comes close, and it leaves room to count up.
 const HIGHEST: u64 = MAX_VERSION + (MAX_VERSION >> 1);
 
 /// # Errors
-/// What does not hold.
+/// Returns the condition that is violated.
 pub(super) fn check(node: &Node) -> Result<(), &'static str> {
     let knowledge = node.knowledge();
     let config = node.config();

@@ -26,12 +26,12 @@ pub struct Batch {
     changes: Vec<Change>,
 }
 
-/// A key that must not have changed since the writer looked at it.
+/// A precondition of a batch: a key that must not have changed since the caller read it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Expected {
     pub(crate) key: String,
-    /// `None`: it cannot be read.
+    /// The expected version. `None` requires that the key does not exist or is deleted.
     pub(crate) version: Option<u64>,
 }
 

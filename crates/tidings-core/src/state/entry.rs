@@ -7,7 +7,7 @@ use super::tree::Order;
 use super::value::VersionedValue;
 use crate::time::Instant;
 
-/// One key with its value. It never changes: a new value is a new entry.
+/// One key with its value. It is immutable: a new value gets a new entry.
 #[derive(Clone, Debug, PartialEq)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Entry {
@@ -16,7 +16,7 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
-    /// The bytes that it counts for: see [`ENTRY_OVERHEAD`].
+    /// Returns the entry's size as counted by the limits; see [`ENTRY_OVERHEAD`].
     pub(super) fn bytes(&self) -> usize {
         entry_bytes(&self.key, &self.value.value)
     }
@@ -29,7 +29,7 @@ impl Entry {
 /// actual allocations.
 pub const ENTRY_OVERHEAD: usize = 224;
 
-/// The bytes that an entry with this key and value counts for.
+/// Returns the size of an entry with this key and value, as counted by the limits.
 pub(super) fn entry_bytes(key: &str, value: &str) -> usize {
     key.len() + value.len() + ENTRY_OVERHEAD
 }
@@ -66,7 +66,7 @@ impl Order for ByVersion {
     }
 }
 
-/// The longest known first; of those, in order of version.
+/// In order of `changed_at`, oldest first, then of version.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum ByAge {}
 

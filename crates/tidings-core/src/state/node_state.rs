@@ -16,10 +16,11 @@ use crate::time::Instant;
 /// [`NodeState::iter`] skips them.
 pub const RESERVED_PREFIX: &str = "tidings.";
 
-/// The reserved key by which a node says that it leaves; it crosses Python relays, which drop unknown fields.
+/// The reserved key with which a node announces that it leaves. A key survives Python relays, which drop unknown
+/// fields.
 pub(crate) const LEFT_KEY: &str = "tidings.left";
 
-/// The longest value of that key that is taken, in bytes. Ours has one byte.
+/// The maximum accepted length of that key's value in bytes. This node writes one byte.
 pub(crate) const LONGEST_FAREWELL: usize = 64;
 
 /// One node's key-values as known here, including tombstones.
@@ -30,24 +31,25 @@ pub(crate) const LONGEST_FAREWELL: usize = 64;
 #[cfg_attr(feature = "record", serde(from = "saved::Saved", into = "saved::Saved"))]
 pub struct NodeState {
     by_key: Tree<ByKey>,
-    /// The same entries, so that news is read in order of version.
+    /// The same entries in order of version, for building deltas.
     by_version: Tree<ByVersion>,
-    /// Those of them that will be deleted or collected.
+    /// The entries that will be deleted or collected: values in their grace period, and tombstones.
     ending: Tree<ByVersion>,
-    /// Those of `ending` whose grace period was not over when that was last looked at.
+    /// The entries of `ending` whose grace period was still running at the last call of `expire`.
     waiting: Tree<ByAge>,
     max_version: u64,
     last_gc_version: u64,
-    /// After a reset: everything up to `max_version` is as the owner had it when it was at this version or later.
+    /// After a reset: all entries up to `max_version` reflect the owner's state at this version or later.
     prefix_as_of: u64,
-    /// The furthest `max_version` ever was. A reset sets that back, not this: whatever the owner held up to here was told
-    /// once, so that what is missing of it is gone for good, and an older copy cannot bring it back.
+    /// The highest `max_version` so far. A reset lowers `max_version`, but normally not this. The replica has received
+    /// everything that the owner held up to here, so a missing entry is gone for good, and an older copy must not bring
+    /// it back.
     known_to: u64,
-    /// What all entries count for.
+    /// The total size of all entries, as counted by the limits.
     bytes: usize,
 }
 
-/// One change a user can see.
+/// A change of one key that users can see.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct KeyChange {
     pub(crate) key: Arc<str>,
@@ -56,7 +58,7 @@ pub(crate) struct KeyChange {
 }
 
 impl KeyChange {
-    /// Whether a user can see it: a new version alone is no change.
+    /// Returns whether users can see the change. A new version alone is not visible.
     fn is_seen(&self) -> bool {
         fn seen(value: &VersionedValue) -> Option<(&str, ValueStatus)> {
             value.is_readable().then_some((&value.value, value.status))
@@ -65,16 +67,16 @@ impl KeyChange {
     }
 }
 
-/// What became of a delta.
+/// The result of applying a delta.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Applied {
-    /// The delta was older than what is held, or did not follow on it.
+    /// Whether the delta was ignored, because it came from an older copy or did not connect to this one.
     pub(crate) ignored: bool,
-    /// The state was started again.
+    /// Whether the delta reset this copy.
     pub(crate) reset: bool,
-    /// Key-values taken.
+    /// The number of key-values accepted.
     pub(crate) taken: u64,
-    /// Key-values left out because of a limit.
+    /// The number of key-values skipped because of a limit.
     pub(crate) over_limit: u64,
 }
 
@@ -152,24 +154,25 @@ impl NodeState {
         self.by_key.len()
     }
 
-    /// The owner's knowledge this copy reflects: in the midst of a reset it is further than `max_version`, since
-    /// what came so far came from a copy that had collected up to `last_gc_version`.
+    /// Returns the owner's version that this copy reflects. During a reset it exceeds `max_version`, because the
+    /// entries received so far came from a copy that had collected tombstones up to `last_gc_version`.
     pub(crate) fn as_of(&self) -> u64 {
         self.max_version.max(self.last_gc_version)
     }
 
-    /// Tombstones up to here need not be seen to be collected: what they deleted is not held any more. In the midst of a
-    /// reset that is further than `as_of`, and a reset by an older copy would bring back what the newer one no longer had.
+    /// Returns the version up to which this copy reflects all deletions, so that it can follow a collection without
+    /// having seen the tombstones. During a reset it can exceed `as_of`: a second reset from an older copy would bring
+    /// back keys that the newer copy no longer had.
     pub(crate) fn knows_deletions_to(&self) -> u64 {
         self.prefix_as_of.max(self.as_of())
     }
 
-    /// The highest version that is held, also of what came ahead of the prefix.
+    /// Returns the highest version held, including entries that arrived ahead of the complete prefix.
     pub(crate) fn last_held(&self) -> u64 {
         self.news(self.max_version, u64::MAX).last().map_or(self.max_version, |entry| entry.value.version)
     }
 
-    /// Entries with versions in `(from, up_to]`, in order of version.
+    /// Returns the entries with versions in `(from, up_to]`, in order of version.
     pub(crate) fn news(&self, from: u64, up_to: u64) -> impl Iterator<Item = &Arc<Entry>> {
         between(&self.by_version, from, up_to)
     }
@@ -189,7 +192,7 @@ impl NodeState {
         version
     }
 
-    /// Takes a peer's word about this node.
+    /// Applies a delta that a peer sent about this state's owner.
     pub(crate) fn apply(
         &mut self,
         now: Instant,
@@ -214,8 +217,8 @@ impl NodeState {
 
         let mut complete_to = claim.complete_to;
         for update in key_values {
-            // What was known once is held or gone; at or below the collected tombstones, a sender with holes has only
-            // what the owner may have deleted since.
+            // Skip versions up to `known_to`: each is either held or deleted. If the delta may have holes, also skip
+            // those up to `last_gc_version`, because the owner may have deleted these keys since.
             let floor =
                 if claim.complete_to.is_some() { self.known_to } else { self.known_to.max(self.last_gc_version) };
             if update.version <= floor {
@@ -246,7 +249,8 @@ impl NodeState {
         applied
     }
 
-    /// The sender collected tombstones that this copy never saw: what it does not list is deleted.
+    /// Resets this copy, because the sender has collected tombstones that this copy never saw. Keys that the sender
+    /// does not list count as deleted.
     fn reset(&mut self, now: Instant, claim: Claim, key_values: &[KeyValueUpdate], changes: &mut Vec<KeyChange>) {
         let listed_to = match claim.complete_to {
             Some(complete_to) if claim.says_if_cut => complete_to.min(claim.last_gc),
@@ -262,8 +266,8 @@ impl NodeState {
         self.drop_unlisted(now, 0, listed_to, key_values, changes);
     }
 
-    /// Moves the prefix forward. An entry that came ahead of it, from a relay, and that the owner no longer lists is
-    /// deleted.
+    /// Extends the complete prefix to `complete_to`. Deletes entries that a relay delivered ahead of the prefix and
+    /// that the owner no longer lists.
     fn advance(&mut self, now: Instant, complete_to: u64, key_values: &[KeyValueUpdate], changes: &mut Vec<KeyChange>) {
         if complete_to > self.max_version {
             self.drop_unlisted(now, self.max_version, complete_to, key_values, changes);
@@ -298,7 +302,8 @@ impl NodeState {
         self.last_gc_version = last_gc;
     }
 
-    /// Removes the tombstones with versions in `(from, up_to]`, and the values that their owner has let end since.
+    /// Removes the tombstones with versions in `(from, up_to]`, and the values in that range whose grace period has
+    /// ended at the owner.
     fn drop_collected(&mut self, now: Instant, from: u64, up_to: u64, changes: &mut Vec<KeyChange>) {
         let doomed: Vec<Arc<Entry>> = between(&self.ending, from, up_to).cloned().collect();
         for entry in doomed {
@@ -306,20 +311,20 @@ impl NodeState {
         }
     }
 
-    /// Whether [`NodeState::expire`] would find anything.
+    /// Returns whether [`NodeState::expire`] has anything to do.
     pub(crate) fn has_expired(&self, now: Instant, grace: Duration) -> bool {
         self.waiting.iter().next().is_some_and(|longest| is_over(longest, now, grace))
     }
 
-    /// When [`NodeState::expire`] will find something next.
+    /// Returns when [`NodeState::expire`] next has something to do.
     pub(crate) fn next_end(&self, grace: Duration) -> Option<Instant> {
         self.waiting.iter().next().map(|entry| entry.value.changed_at + grace)
     }
 
     /// Deletes the values whose grace period is over.
     ///
-    /// A tombstone past its grace period is not looked at again: an owner collects it in its own time, and a replica when
-    /// the owner did.
+    /// An expired tombstone is kept, but not checked again: the owner collects it on its own schedule, and replicas
+    /// follow the owner.
     pub(crate) fn expire(&mut self, now: Instant, grace: Duration, changes: &mut Vec<KeyChange>) {
         let over = self.waiting.iter().take_while(|entry| is_over(entry, now, grace));
         let over: Vec<Arc<Entry>> = over.cloned().collect();
@@ -333,20 +338,21 @@ impl NodeState {
         }
     }
 
-    /// The highest version at or below which every tombstone has had its grace period; `None`: there is no such tombstone.
+    /// Returns the highest tombstone version such that the grace period has ended for all tombstones up to it, or
+    /// `None` if there is none.
     pub(crate) fn collectable(&self, now: Instant, grace: Duration) -> Option<u64> {
         let over = self.ending.iter().take_while(|entry| is_over(entry, now, grace));
         over.last().map(|entry| entry.value.version)
     }
 
-    /// Gives every live key at or below `up_to` a new version. Their values stay, so that users see no change.
-    /// Returns how many there were.
+    /// Gives every live key at or below `up_to` a new version. The values stay the same, so users see no change.
+    /// Returns the number of keys.
     pub(crate) fn reversion(&mut self, up_to: u64) -> usize {
         let live = self.news(0, up_to).filter(|entry| entry.value.is_readable());
         self.renew(live.cloned().collect())
     }
 
-    /// The same, only for the values that are in their grace period.
+    /// Gives new versions like `reversion`, but only to values that are in their grace period.
     pub(crate) fn reversion_fading(&mut self, up_to: u64) {
         let fading = between(&self.ending, 0, up_to).filter(|entry| entry.value.is_readable());
         self.renew(fading.cloned().collect());
@@ -362,8 +368,8 @@ impl NodeState {
         count
     }
 
-    /// Moves every key past `version` and makes every replica that holds anything up to there start again: what
-    /// they hold of this node came from an earlier run, or from nowhere.
+    /// Moves every live key above `version`, and forces a reset of every replica that is at or below it. Such replicas
+    /// hold data from an earlier run of this node, or invented data.
     pub(crate) fn move_past(&mut self, version: u64) {
         let floor = version.max(self.max_version).saturating_add(1);
         let tombstones = self.ending.iter().filter(|entry| !entry.value.is_readable());
@@ -376,8 +382,8 @@ impl NodeState {
         self.reversion(floor);
     }
 
-    /// The owner has said itself that it never had anything above `version`: drops that, and starts again. What is left
-    /// stays readable until the owner's key-values have come once more.
+    /// Drops the entries above `version`, which the owner itself says it never wrote, and restarts replication from
+    /// version 0. The remaining entries stay readable until the owner's key-values arrive again.
     pub(crate) fn distrust(&mut self, now: Instant, version: u64, changes: &mut Vec<KeyChange>) {
         let invented: Vec<Arc<Entry>> = self.news(version, u64::MAX).cloned().collect();
         for entry in invented {
@@ -387,7 +393,7 @@ impl NodeState {
     }
 
     fn has_room_for(&self, update: &KeyValueUpdate, held: Option<&Entry>, limits: &Limits) -> bool {
-        // A farewell is heard also from a node that is full, but not what somebody hides in it.
+        // Accept a farewell even if the owner's state is at its limits, but not an oversized value hidden in it.
         if &*update.key == LEFT_KEY {
             return update.value.len() <= LONGEST_FAREWELL;
         }
@@ -396,8 +402,8 @@ impl NodeState {
         has_place && others + entry_bytes(&update.key, &update.value) <= limits.max_state_bytes_per_node
     }
 
-    /// Takes one key-value. One that the owner has already collected (a tombstone, or a value whose grace period is over)
-    /// only removes.
+    /// Stores one received key-value. If the owner has already collected it (a tombstone, or a value whose grace period
+    /// is over), only removes the key.
     fn take(&mut self, now: Instant, update: &KeyValueUpdate, changes: &mut Vec<KeyChange>) {
         if update.status != ValueStatus::Set && update.version <= self.last_gc_version {
             return self.remove_with_change(now, &update.key, changes);
@@ -411,7 +417,7 @@ impl NodeState {
         self.put(Entry { key: update.key.clone(), value }, changes);
     }
 
-    /// Stores an entry in all orders.
+    /// Stores an entry in all indexes.
     fn put(&mut self, new: Entry, changes: &mut Vec<KeyChange>) {
         let new = Arc::new(new);
         let old = self.by_key.insert(new.clone());
@@ -419,7 +425,7 @@ impl NodeState {
             self.by_version.remove(&old.value.version);
             self.gone(old);
         }
-        // Two keys of one version would be a corrupt owner; the later word stands.
+        // Only a corrupt owner gives two keys the same version. The key received later wins.
         if let Some(other) = self.by_version.insert(new.clone()) {
             self.by_key.remove(&other.key);
             self.gone(&other);
@@ -444,7 +450,7 @@ impl NodeState {
         Some(old)
     }
 
-    /// Follows the removal of an entry from the orders in which all stand.
+    /// Updates `bytes`, `ending` and `waiting` after an entry was removed from `by_key` and `by_version`.
     fn gone(&mut self, old: &Entry) {
         self.bytes -= old.bytes();
         if old.value.status != ValueStatus::Set {
@@ -453,13 +459,13 @@ impl NodeState {
         }
     }
 
-    /// Removes an entry that its owner no longer has; a readable one is seen to be deleted.
+    /// Removes an entry that its owner no longer has. Reports a deletion if it was readable.
     pub(crate) fn remove_with_change(&mut self, now: Instant, key: &str, changes: &mut Vec<KeyChange>) {
         let old = self.remove(key);
         changes.extend(old.and_then(|old| deletion(now, &old)));
     }
 
-    /// What `invariants` holds against this state.
+    /// Checks this state for `invariants`. The error names the violated condition.
     pub(crate) fn check(&self) -> Result<(), &'static str> {
         let by_key = |entry: &Arc<Entry>| self.by_key.get(&entry.key).is_some_and(|held| Arc::ptr_eq(held, entry));
         if self.by_version.len() != self.by_key.len() || !self.by_version.iter().all(by_key) {
@@ -485,7 +491,7 @@ impl NodeState {
     }
 }
 
-/// Entries with versions in `(from, up_to]`.
+/// Returns the entries with versions in `(from, up_to]`.
 fn between(tree: &Tree<ByVersion>, from: u64, up_to: u64) -> impl Iterator<Item = &Arc<Entry>> {
     let entries = (from < up_to).then(|| tree.iter_from(&(from + 1)));
     entries.into_iter().flatten().take_while(move |entry| entry.value.version <= up_to)
@@ -495,7 +501,7 @@ fn is_over(entry: &Entry, now: Instant, grace: Duration) -> bool {
     entry.value.changed_at + grace <= now
 }
 
-/// What a user sees when an entry is removed; `None`: it was a tombstone.
+/// Returns the change that users see when an entry is removed, or `None` if it was a tombstone.
 fn deletion(now: Instant, old: &Entry) -> Option<KeyChange> {
     let old_value = old.value.is_readable().then(|| old.value.clone())?;
     let (version, status) = (old_value.version, ValueStatus::Deleted);
@@ -503,7 +509,8 @@ fn deletion(now: Instant, old: &Entry) -> Option<KeyChange> {
     Some(KeyChange { key: old.key.clone(), old: Some(old_value), new })
 }
 
-/// Makes one change a key of the changes from `start` on: what a reset drops and lists again was not deleted.
+/// Merges the changes from `start` on into one per key, so that a key that a reset drops and adds again is not reported
+/// as deleted.
 fn merge_changes(changes: &mut Vec<KeyChange>, start: usize) {
     let mut merged: Vec<KeyChange> = Vec::new();
     let mut places: BTreeMap<Arc<str>, usize> = BTreeMap::new();

@@ -157,10 +157,10 @@ impl core::error::Error for SetError {}
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct OwnState {
     pub(crate) heartbeat: u64,
-    /// How often this node has refuted what was said of it.
+    /// The number that this node raises to refute accusations.
     pub(crate) incarnation: u64,
     state: Arc<NodeState>,
-    /// When a key with a lifetime of its own is to be deleted.
+    /// The deletion deadlines of keys set with `Lifetime::For`.
     lifetimes: Timers<Arc<str>>,
 }
 
@@ -169,7 +169,7 @@ impl OwnState {
         &self.state
     }
 
-    /// Sets a key and gives its version: the old one where nothing had to change.
+    /// Sets a key and returns its version. The version stays the same if nothing changed.
     pub(crate) fn set(
         &mut self,
         now: Instant,
@@ -186,7 +186,7 @@ impl OwnState {
             Lifetime::For(duration) => self.lifetimes.set(Arc::from(key), now + duration),
             _ => self.lifetimes.cancel(key),
         }
-        // A grace period starts again with a new version, for that is how replicas learn of it.
+        // Restarting a grace period needs a new version, because that is how replicas learn of it.
         let unchanged = self
             .state
             .get_versioned(key)
@@ -197,7 +197,7 @@ impl OwnState {
         }
     }
 
-    /// Deletes a key and gives the tombstone's version; `None` if there was nothing to delete.
+    /// Deletes a key and returns the tombstone's version, or `None` if there was nothing to delete.
     pub(crate) fn delete(&mut self, now: Instant, key: &str, changes: &mut Vec<KeyChange>) -> Option<u64> {
         self.state.get(key)?;
         self.lifetimes.cancel(key);
@@ -205,31 +205,32 @@ impl OwnState {
         Some(state.write(now, Arc::from(key), Arc::from(""), ValueStatus::Deleted, changes))
     }
 
-    /// Lets a key be read until the grace period is over; gives the version, or `None` if the key is not there.
+    /// Keeps a key readable until the grace period ends. Returns its new version, or `None` if the key does not exist
+    /// or is deleted.
     pub(crate) fn delete_after_ttl(&mut self, now: Instant, key: &str, changes: &mut Vec<KeyChange>) -> Option<u64> {
         let value = self.state.get_versioned(key).filter(|held| held.is_readable())?.value.clone();
         Some(self.set(now, key, &value, Lifetime::GracePeriod, changes))
     }
 
-    /// Says in the own key-values that this node leaves; gives the version.
+    /// Writes the reserved key that announces this node's leave, and returns its version.
     pub(crate) fn mark_left(&mut self, now: Instant) -> u64 {
         let state = Arc::make_mut(&mut self.state);
         state.write(now, Arc::from(LEFT_KEY), Arc::from("1"), ValueStatus::Set, &mut Vec::new())
     }
 
-    /// The soonest instant at which a key's own lifetime ends.
+    /// Returns the earliest deadline of a key set with `Lifetime::For`.
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
         self.lifetimes.next()
     }
 
-    /// Deletes the keys whose own lifetime is over.
+    /// Deletes the keys whose `Lifetime::For` has ended.
     pub(crate) fn expire_lifetimes(&mut self, now: Instant, changes: &mut Vec<KeyChange>) {
         while let Some((_, key)) = self.lifetimes.pop(now) {
             self.delete(now, &key, changes);
         }
     }
 
-    /// Ends grace periods and collects the tombstones that have had theirs. True: some were collected.
+    /// Deletes the values and collects the tombstones whose grace period is over. Returns whether any were collected.
     pub(crate) fn collect(&mut self, now: Instant, grace: Duration, changes: &mut Vec<KeyChange>) -> bool {
         if self.state.has_expired(now, grace) {
             Arc::make_mut(&mut self.state).expire(now, grace, changes);
@@ -239,38 +240,39 @@ impl OwnState {
         true
     }
 
-    /// Gives the values that are in their grace period, and have versions up to this one, new versions.
+    /// Gives new versions to the values at or below `up_to` that are in their grace period.
     pub(crate) fn keep_fading(&mut self, up_to: u64) {
         Arc::make_mut(&mut self.state).reversion_fading(up_to);
     }
 
-    /// A peer has collected this node's tombstones up to `last_gc`: does the same.
+    /// Collects this node's tombstones up to `last_gc`, because a peer has already done so.
     pub(crate) fn adopt_gc(&mut self, now: Instant, last_gc: u64, changes: &mut Vec<KeyChange>) {
         Arc::make_mut(&mut self.state).follow_gc(now, last_gc, changes);
     }
 
-    /// Gives live keys at or below the collected tombstones new versions. Returns how many there were.
+    /// Gives new versions to the live keys at or below `last_gc_version`. Returns the number of keys.
     pub(crate) fn reversion_below_gc(&mut self) -> usize {
         let up_to = self.state.last_gc_version();
         Arc::make_mut(&mut self.state).reversion(up_to)
     }
 
-    /// Gives every live key a new version. Returns how many there were.
+    /// Gives every live key a new version. Returns the number of keys.
     pub(crate) fn republish(&mut self) -> usize {
         let up_to = self.state.max_version();
         Arc::make_mut(&mut self.state).reversion(up_to)
     }
 
-    /// Gives the live keys at or below the collected tombstones new versions, where an unmarked peer holds a copy.
+    /// Gives new versions to the live keys at or below `last_gc_version`, for when an unmarked peer holds a replica.
+    /// Returns the number of keys.
     ///
-    /// Unmarked peers collect this node's tombstones on their own clock, pass the version on, and drop live keys at or below
-    /// it at each other (defects 3, 20). Above it the keys are safe. Nearly always there is nothing to do: after one pass
-    /// every live key stands above all tombstones of the next grace period. Returns how many keys there were.
+    /// Unmarked peers collect this node's tombstones on their own clock and pass `last_gc_version` on. The unmarked
+    /// receiver then drops live keys at or below it (defects 3, 20). Keys above it are safe. There is rarely anything
+    /// to do: after one pass, every live key is above all tombstones of the next grace period.
     pub(crate) fn keep_live_above_gc(&mut self) -> usize {
         if self.has_live_below_gc() { self.reversion_below_gc() } else { 0 }
     }
 
-    /// Whether a live key stands at or below the collected tombstones.
+    /// Returns whether any live key has a version at or below `last_gc_version`.
     pub(crate) fn has_live_below_gc(&self) -> bool {
         self.state.news(0, self.state.last_gc_version()).any(|entry| entry.value.is_readable())
     }
@@ -280,7 +282,8 @@ impl OwnState {
         Arc::make_mut(&mut self.state).move_past(version);
     }
 
-    /// Whether a key may be written and its value fits; `packet_bytes` is the packet that carries it alone.
+    /// Checks that the key may be written and that the value fits the limits. `packet_bytes` is the size of a packet
+    /// that carries only this key-value.
     pub(crate) fn check_set(
         &self,
         key: &str,
@@ -319,13 +322,13 @@ impl OwnState {
         Ok(())
     }
 
-    /// What `invariants` holds against this state.
+    /// Checks this state for `invariants`. The error names the violated condition.
     pub(crate) fn check(&self) -> Result<(), &'static str> {
         self.state.check()
     }
 }
 
-/// Fails for a key that belongs to the protocol.
+/// Returns an error if the key is reserved for the protocol.
 pub(crate) fn check_key(key: &str) -> Result<(), SetError> {
     if key.starts_with(RESERVED_PREFIX) {
         return Err(SetError::ReservedKey { key: key.to_string() });

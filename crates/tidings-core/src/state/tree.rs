@@ -12,28 +12,29 @@ use core::slice;
 
 use super::entry::Entry;
 
-/// The most items of one node of the tree.
+/// The maximum number of items in a tree node.
 const MAX: usize = 32;
 
-/// A node with fewer items joins its neighbour. Only the last nodes, where what grows at its end grows, may have fewer.
+/// A node with fewer items is merged with its neighbour. Only the last node of each level, which appends fill, may have
+/// fewer.
 const MIN: usize = 8;
 
 /// An order of entries.
 pub(super) trait Order {
-    /// What an entry is found by.
+    /// The key by which entries are looked up.
     type Key: ?Sized;
 
-    /// Where the entry stands: before the key, at it, or behind it.
+    /// Compares an entry with a key.
     fn against(entry: &Entry, key: &Self::Key) -> Ordering;
 
-    /// Where the left entry stands, seen from the right one.
+    /// Compares two entries.
     fn compare(left: &Entry, right: &Entry) -> Ordering;
 }
 
 /// Entries in the order `O`: a B-tree with all entries in its leaves.
 ///
-/// A copy takes constant time. A change copies the nodes on its path that a copy shares, so that it takes logarithmic time
-/// in any case. The form depends on the changes alone.
+/// Cloning takes constant time. A change copies the nodes on its path that are shared with a clone, so it always takes
+/// logarithmic time. The tree's shape depends only on the sequence of changes.
 pub(super) struct Tree<O> {
     root: Option<Arc<Node>>,
     len: usize,
@@ -68,7 +69,7 @@ impl<O: Order> Tree<O> {
         }
     }
 
-    /// Puts an entry in its place; gives the one that stood there.
+    /// Inserts an entry, and returns the entry that it replaces.
     pub(super) fn insert(&mut self, entry: Arc<Entry>) -> Option<Arc<Entry>> {
         let Some(root) = &mut self.root else {
             self.root = Some(Arc::new(Node::Leaf(vec![entry])));
@@ -99,12 +100,12 @@ impl<O: Order> Tree<O> {
         Some(removed)
     }
 
-    /// All entries in order.
+    /// Returns all entries in order.
     pub(super) fn iter(&self) -> Iter<'_> {
         self.iter_where(&|_| Ordering::Greater)
     }
 
-    /// The entries at `key` and behind it, in order.
+    /// Returns the entries at or after `key`, in order.
     pub(super) fn iter_from(&self, key: &O::Key) -> Iter<'_> {
         self.iter_where(&|entry| O::against(entry, key))
     }
@@ -146,7 +147,7 @@ impl Node {
         }
     }
 
-    /// Gives the entry that stood in the new one's place, and the right half of this node where there was no room.
+    /// Inserts an entry. Returns the entry that it replaces, and the new right sibling if this node had to split.
     fn insert(
         &mut self,
         entry: Arc<Entry>,
@@ -188,12 +189,12 @@ impl Node {
         }
     }
 
-    /// Takes in the node to the right of it; gives what there is no room for.
+    /// Merges the right sibling into this node. Returns a new right sibling if the items do not fit in one node.
     fn join(&mut self, right: Arc<Node>) -> Option<Arc<Node>> {
         match (self, &*right) {
             (Node::Leaf(left), Node::Leaf(right)) => join(left, right).map(|right| Arc::new(Node::Leaf(right))),
             (Node::Branch(left), Node::Branch(right)) => join(left, right).map(|right| Arc::new(Node::Branch(right))),
-            // All leaves are equally deep.
+            // Cannot happen: all leaves have the same depth.
             _ => Some(right),
         }
     }
@@ -204,7 +205,7 @@ impl Child {
         Some(Child { first: node.first()?.clone(), node })
     }
 
-    /// Follows a change of the node.
+    /// Refreshes `first` after the node has changed.
     fn update(&mut self) {
         if let Some(first) = self.node.first().filter(|first| !Arc::ptr_eq(first, &self.first)) {
             self.first = first.clone();
@@ -212,7 +213,7 @@ impl Child {
     }
 }
 
-/// Where the entry stands that is sought, or would stand. What grows at its end is found at once.
+/// Returns the index of the sought entry, or else the index at which to insert it. Appends take a fast path.
 fn find(entries: &[Arc<Entry>], probe: &impl Fn(&Entry) -> Ordering) -> Result<usize, usize> {
     match entries.last() {
         Some(last) if probe(last).is_lt() => Err(entries.len()),
@@ -220,7 +221,7 @@ fn find(entries: &[Arc<Entry>], probe: &impl Fn(&Entry) -> Ordering) -> Result<u
     }
 }
 
-/// The child that has the entry that is sought, if any has.
+/// Returns the index of the only child that can contain the sought entry.
 fn child_at(children: &[Child], probe: &impl Fn(&Entry) -> Ordering) -> usize {
     match children.last() {
         Some(last) if probe(&last.first).is_le() => children.len() - 1,
@@ -228,14 +229,15 @@ fn child_at(children: &[Child], probe: &impl Fn(&Entry) -> Ordering) -> usize {
     }
 }
 
-/// Inserts an item; gives the right half where there is no room. `is_last`: the node is the last of its depth.
+/// Inserts an item, and returns the right part if the node had to split. `is_last` says whether the node is the last of
+/// its level.
 fn insert_at<T>(items: &mut Vec<T>, at: usize, item: T, is_last: bool) -> Option<Vec<T>> {
     if items.len() < MAX {
         make_room(items);
         items.insert(at, item);
         return None;
     }
-    // What grows at its end stays full.
+    // On an append, split at the end, so that a tree that grows by appends keeps its nodes full.
     let middle = if is_last && at == items.len() { at } else { MAX / 2 };
     let mut right = items.split_off(middle);
     match at.checked_sub(middle) {
@@ -248,19 +250,19 @@ fn insert_at<T>(items: &mut Vec<T>, at: usize, item: T, is_last: bool) -> Option
     Some(right)
 }
 
-/// Makes room for one more item; in the end for `MAX`, and never for more.
+/// Reserves room for one more item. The capacity grows up to `MAX`, and never beyond.
 fn make_room<T>(items: &mut Vec<T>) {
     if items.len() == items.capacity() {
         items.reserve_exact(room_for_more(items.len()) - items.len());
     }
 }
 
-/// Room for `len` items and, up to `MAX`, one more.
+/// Returns a capacity for `len` items plus one, but at most `MAX`.
 fn room_for_more(len: usize) -> usize {
     (len + 1).next_power_of_two().clamp(4, MAX)
 }
 
-/// The child at `at` has few items: it and a neighbour become one, or two of about the same length.
+/// Merges the underfull child at `at` with a neighbour, into one node or two of about equal length.
 fn join_neighbour(children: &mut Vec<Child>, at: usize) {
     let left = at.saturating_sub(1);
     let right = (children.len() > left + 1).then(|| children.remove(left + 1));
@@ -280,7 +282,7 @@ fn join<T: Clone>(left: &mut Vec<T>, right: &[T]) -> Option<Vec<T>> {
 }
 
 impl Clone for Node {
-    /// With room for one more item: it is copied because of a change.
+    /// Clones the node with room for one more item, since nodes are cloned only to be changed.
     fn clone(&self) -> Node {
         fn copy<T: Clone>(items: &[T]) -> Vec<T> {
             let mut copy = Vec::with_capacity(room_for_more(items.len()));
@@ -321,7 +323,7 @@ impl<O: Order> fmt::Debug for Tree<O> {
 /// Entries in order.
 #[derive(Clone)]
 pub(super) struct Iter<'a> {
-    /// What is left of the branches above the leaf.
+    /// The unvisited children of each branch above the leaf.
     branches: Vec<slice::Iter<'a, Child>>,
     leaf: slice::Iter<'a, Arc<Entry>>,
 }

@@ -1,25 +1,25 @@
 //! Carries packets in datagrams.
 //!
-//! The first byte is one with which no packet begins, since protobuf has no fields of this type. A number of the peer that
-//! opened the exchange follows, in four bytes, and then what the kind demands.
+//! A datagram starts with a kind byte. No packet can start with that byte, because protobuf has no such wire type. The
+//! dialler's number for the exchange follows in four bytes, and then the fields of that kind.
 
 use bytes::Bytes;
 
 use super::tidings::NodeHash;
 
-/// The length of the kind and the number.
+/// The length of the kind byte and the exchange number.
 pub(crate) const HEADER: usize = 5;
 
 /// The length of a token.
 pub(crate) const TOKEN: usize = 8;
 
-/// Ties a question to one reader. Each reader knows only the counters that it has seen itself, so it would take a replayed
-/// question to another member for a new one.
+/// Binds a question to one reader. A reader knows only the counters that it has seen itself, so it would otherwise
+/// accept a replayed question that was meant for another member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Addressee {
     /// The low bits of the reader's hash.
     Hash(u16),
-    /// What the reader has sent to the address of the writer.
+    /// The token that the reader sent to the dialler's address in a `Prove`.
     Token(u64),
 }
 
@@ -30,22 +30,22 @@ impl From<NodeHash> for Addressee {
     }
 }
 
-/// What one datagram says of an exchange.
+/// The content of a datagram.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Body<'a> {
-    /// Opens the exchange with this packet.
+    /// The packet that opens the exchange.
     Question { to: Addressee, packet: &'a [u8] },
-    /// Answers with this packet.
+    /// A packet from the acceptor.
     Answer(&'a [u8]),
-    /// Goes on with this packet.
+    /// A further packet from the dialler.
     More(&'a [u8]),
-    /// The question is to be asked again, with this token.
+    /// Tells the dialler to repeat the question with this token.
     Prove(u64),
-    /// The answer is too long. The writer of the question gets it over a connection.
+    /// Tells the dialler that the answer is too long for a datagram and must be fetched over a connection.
     Connect,
-    /// On a connection: goes on with this packet. Empty: the answer is to be sent.
+    /// On a connection: continues the exchange with this packet. An empty packet requests the answer.
     Resume(&'a [u8]),
-    /// On a connection: nothing is left to say.
+    /// On a connection: the acceptor has nothing more to send.
     End,
 }
 
@@ -58,7 +58,7 @@ const CONNECT: u8 = 0x2f;
 const RESUME: u8 = 0x37;
 const END: u8 = 0x3f;
 
-/// The bytes of a datagram. `exchange`: the number that its opener gave the exchange.
+/// Encodes a datagram. `exchange` is the number that the dialler gave the exchange.
 pub(crate) fn encode(exchange: u32, body: &Body<'_>) -> Bytes {
     let join =
         |kind: u8, field: &[u8], packet: &[u8]| [&[kind][..], &exchange.to_le_bytes(), field, packet].concat().into();
@@ -74,7 +74,7 @@ pub(crate) fn encode(exchange: u32, body: &Body<'_>) -> Bytes {
     }
 }
 
-/// The number of the exchange, and what is said of it. `None`: it is no tidings datagram.
+/// Returns the exchange number and the body, or `None` if this is not a tidings datagram.
 pub(crate) fn decode(bytes: &[u8]) -> Option<(u32, Body<'_>)> {
     let (&[kind, a, b, c, d], rest) = bytes.split_first_chunk::<HEADER>()?;
     let token = || rest.split_first_chunk().map(|(token, rest)| (u64::from_le_bytes(*token), rest));

@@ -34,7 +34,7 @@ use bytes::Bytes;
 /// The size of the length prefix in bytes.
 pub const HEADER_LEN: usize = 4;
 
-/// The space made for a packet beyond what came of it, in bytes, however long the packet says it is.
+/// The step in which the buffer grows at first, in bytes. Memory follows the bytes received, not the announced length.
 const CHUNK: usize = 4_096;
 
 /// Why a stream cannot continue. Close the connection.
@@ -104,9 +104,9 @@ enum Part {
 impl Part {
     const START: Part = Part::Header { bytes: [0; HEADER_LEN], filled: 0 };
 
-    /// What follows a whole header.
+    /// Returns the state that follows a complete header.
     fn after(header: [u8; HEADER_LEN], max_len: usize) -> Part {
-        // Where usize has 16 bits, what does not fit is over any limit.
+        // If `usize` has 16 bits, a length that does not fit exceeds any limit.
         let len = usize::try_from(u32::from_be_bytes(header)).unwrap_or(usize::MAX);
         match len {
             0 => Part::Failed(FrameError::Empty),
@@ -186,7 +186,7 @@ mod tests {
     use alloc::vec;
     use proptest::prelude::*;
 
-    /// Gives `decoder` what `input` holds, at most `at_most` bytes at a time.
+    /// Feeds `input` to `decoder`, at most `at_most` bytes at a time.
     fn feed(decoder: &mut FrameDecoder, mut input: &[u8], at_most: usize) -> Result<Vec<Bytes>, FrameError> {
         let mut packets = Vec::new();
         while !input.is_empty() {

@@ -14,20 +14,19 @@ pub(in crate::wire) enum Value<'a> {
     Varint(u64),
     /// A string or a nested message.
     Bytes(&'a [u8]),
-    /// 4 bytes, the lowest first.
+    /// 4 bytes, little-endian.
     Fixed32(u32),
-    /// 8 bytes, the lowest first.
+    /// 8 bytes, little-endian.
     Fixed64(u64),
 }
 
-/// So deep may groups lie in each other, as in protobuf's own decoders.
+/// The maximum nesting depth of groups, the same as in protobuf's own decoders.
 const MAX_GROUPS: usize = 100;
 
-/// Hands the fields of `bytes` to `take`, in the order in which they stand there. Errors call the message by its name in
-/// the schema.
+/// Calls `take` for each field of `bytes`, in wire order. `message` is the message's name in the schema, for errors.
 ///
-/// After an error it ends. Groups, which proto3 no longer has, are passed over. So should `take` pass over any field whose
-/// value is of another type than the schema says: to protobuf that is an unknown field.
+/// Stops at the first error. Skips groups, which proto3 no longer has. `take` should skip any field whose wire type
+/// differs from the schema's, because protobuf treats that as an unknown field.
 #[inline]
 pub(in crate::wire) fn read_fields<'a>(
     message: &'static str,
@@ -52,7 +51,7 @@ enum Part<'a> {
     GroupEnd,
 }
 
-/// What is not read yet.
+/// The unread rest of a message.
 struct Fields<'a> {
     rest: &'a [u8],
 }
@@ -76,7 +75,7 @@ impl<'a> Fields<'a> {
         (key >> 3 != 0).then_some((key >> 3, part))
     }
 
-    /// Passes over the rest of the group `tag`, with the groups in it.
+    /// Skips the rest of the group `tag`, including nested groups.
     #[inline(never)]
     fn skip_group(&mut self, tag: u32) -> Option<()> {
         let mut open = [0; MAX_GROUPS];
@@ -100,7 +99,7 @@ impl<'a> Fields<'a> {
 
     #[inline]
     fn varint(&mut self) -> Option<u64> {
-        // Nearly all are this short: field keys, lengths, small numbers.
+        // Fast path: nearly all varints (field keys, lengths, small numbers) take one or two bytes.
         let (value, rest) = match self.rest {
             [first @ ..0x80, rest @ ..] => (u64::from(*first), rest),
             [first, second @ ..0x80, rest @ ..] => (u64::from(*first & 0x7f) | u64::from(*second) << 7, rest),

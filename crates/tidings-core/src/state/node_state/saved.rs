@@ -1,4 +1,4 @@
-//! A node's key-values as a checkpoint has them: each entry once.
+//! The checkpoint form of a node's key-values, which stores each entry only once.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;

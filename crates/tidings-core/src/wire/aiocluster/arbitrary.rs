@@ -51,7 +51,7 @@ pub(in crate::wire) fn settings() -> impl Strategy<Value = Settings> {
     ]
 }
 
-/// At least one entry, and no node twice.
+/// Generates digests with at least one entry and no duplicate nodes.
 fn digest() -> impl Strategy<Value = Digest> {
     (prop::collection::btree_map(node_id(), node_digest(), 1..20), any::<bool>()).prop_map(|(entries, partial)| {
         Digest {
@@ -87,7 +87,7 @@ pub(in crate::wire) fn delta() -> impl Strategy<Value = Delta> {
     prop::collection::vec(node_delta(), 0..6).prop_map(|node_deltas| Delta { node_deltas })
 }
 
-/// The key-values lie above `from_version_excluded`, in increasing order of version.
+/// Generates node deltas whose key-values are above `from_version_excluded`, in increasing order of version.
 fn node_delta() -> impl Strategy<Value = NodeDelta> {
     let versions = (version(), option::of(version()), option::of(version()));
     let key_values = prop::collection::btree_map(version(), key_value(), 0..12);
@@ -128,18 +128,18 @@ pub(in crate::wire) fn node_id() -> impl Strategy<Value = NodeId> {
     )
 }
 
-/// Lengths on both sides of where a length takes a second byte.
+/// Generates strings whose lengths lie on both sides of 128 bytes, where the length prefix needs a second byte.
 fn text(chars: core::ops::Range<usize>) -> impl Strategy<Value = String> {
     let char = prop_oneof![9 => prop::char::range('a', 'z'), 1 => any::<char>()];
     (char, chars).prop_map(|(char, count)| core::iter::repeat_n(char, count).collect())
 }
 
-/// The same without the characters that no name may hold.
+/// Generates strings like `text`, without the characters that names must not contain.
 fn name(chars: core::ops::Range<usize>) -> impl Strategy<Value = String> {
     text(chars).prop_filter("no name", |text| refused_char(text).is_none())
 }
 
-/// Every length of a varint is as likely.
+/// Generates versions so that all varint lengths are equally likely.
 pub(in crate::wire) fn version() -> impl Strategy<Value = u64> {
     (0..=63_u32, any::<u64>()).prop_map(|(bits, value)| (value & MAX_VERSION).checked_shr(63 - bits).unwrap_or(0))
 }

@@ -37,8 +37,10 @@ pub fn decode(bytes: &[u8], limits: &DecodeLimits) -> Result<Decoded, DecodeErro
     decode_known(bytes, limits, &|_| None).map(|(decoded, _)| decoded)
 }
 
-/// The same, where `known` gives the ids that are known already by their encoded form, so that they need not be made anew:
-/// nearly all ids of a digest are. Also whom the digest's entries are about.
+/// Decodes a packet like [`decode`], and also returns the nodes that the digest's entries describe.
+///
+/// `known` looks up ids by their encoded form. Nearly all ids in a digest are already known, and so need not be built
+/// again.
 pub(crate) fn decode_known(
     bytes: &[u8],
     limits: &DecodeLimits,
@@ -56,7 +58,7 @@ pub(crate) fn decode_known(
         match (tag, value) {
             (tag::packet::CLUSTER_ID, Value::Bytes(text)) => cluster_id = read_cluster_id(text, limits)?,
             (arm @ tag::packet::SYN..=tag::packet::BAD_CLUSTER, Value::Bytes(bytes)) => {
-                // As protobuf has it: the last arm of a oneof counts, and the same arm again adds to it.
+                // Protobuf's rule: the last arm of a oneof wins, and repeats of the same arm are merged.
                 let merged = body.take().filter(|body| body.arm == arm);
                 body.insert(merged.unwrap_or_else(|| Body::new(arm))).read(bytes, limits, known)?;
             }
@@ -76,7 +78,7 @@ pub(crate) fn decode_known(
     Ok((Decoded { packet, skipped_entries }, subjects))
 }
 
-/// The message inside the oneof as far as it is read.
+/// The part of the oneof's message that has been read so far.
 struct Body {
     arm: u32,
     digest: DigestReader,
@@ -101,7 +103,7 @@ impl Body {
                     self.digest.read(digest, limits, known)?
                 }
                 (tag::message::DELTA, Value::Bytes(delta)) if has_delta => {
-                    // Where the digest told of strangers, the delta does so too.
+                    // The delta names the same strangers as the digest, so reuse their ids.
                     let is_told = |encoded: &[u8]| Some((self.digest.stranger(encoded)?, Subject::Stranger));
                     self.delta.read(delta, limits, &|encoded| is_told(encoded).or_else(|| known(encoded)))?;
                 }
@@ -139,7 +141,7 @@ fn read_cluster_id(text: &[u8], limits: &DecodeLimits) -> Result<Arc<str>, Decod
     }
 }
 
-/// An integer on the wire as the uint32 of the schema: protobuf keeps the low half.
+/// Converts a varint to the schema's uint32. Protobuf keeps the low 32 bits.
 #[allow(clippy::cast_possible_truncation, reason = "that is the rule")]
 pub(in crate::wire) fn uint32(value: u64) -> u32 {
     value as u32

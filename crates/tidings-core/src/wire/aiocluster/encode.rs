@@ -32,7 +32,7 @@ pub fn encode(packet: &Packet) -> Bytes {
     }
 }
 
-/// A message to be sent, its digest written already.
+/// A message to send, whose digest is already encoded.
 #[derive(Clone, Copy)]
 pub(crate) enum Outgoing<'a> {
     Syn(&'a EncodedDigest),
@@ -63,7 +63,7 @@ impl Outgoing<'_> {
     }
 }
 
-/// What every packet says of its sender.
+/// The fields about the sender that accompany every message.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Envelope<'a> {
     pub(crate) cluster_id: &'a str,
@@ -79,7 +79,7 @@ impl Envelope<'_> {
     }
 }
 
-/// The bytes of a packet with this message.
+/// Encodes a packet from its envelope and its message.
 pub(crate) fn encode_outgoing(envelope: Envelope<'_>, message: Outgoing<'_>) -> Bytes {
     let message_len = message.len();
     let Envelope { cluster_id, protocol_revision, settings, dialect } = envelope;
@@ -104,7 +104,7 @@ pub(crate) fn encode_outgoing(envelope: Envelope<'_>, message: Outgoing<'_>) -> 
     Bytes::from(out.0)
 }
 
-/// Fields, one after the other.
+/// A buffer to which protobuf fields are appended.
 #[derive(Clone, Debug, Default)]
 pub(in crate::wire) struct Writer(pub(in crate::wire) Vec<u8>);
 
@@ -117,7 +117,7 @@ impl Writer {
         self.0.len()
     }
 
-    /// Adds what another one has written.
+    /// Appends a range of another writer's bytes.
     pub(super) fn copy(&mut self, other: &Writer, range: Range<usize>) {
         self.0.extend_from_slice(other.0.get(range).unwrap_or_default());
     }
@@ -140,7 +140,7 @@ impl Writer {
         self.delta_body(delta);
     }
 
-    /// A delta without its field's number and length.
+    /// Writes a delta without its field key and length.
     pub(in crate::wire) fn delta_body(&mut self, delta: &Delta) {
         for node_delta in &delta.node_deltas {
             self.node_delta(node_delta);
@@ -172,8 +172,8 @@ impl Writer {
         self.0.extend_from_slice(node_id.encoded_field());
     }
 
-    /// Opens a nested message that is nearly always shorter than 128 bytes, so that its length is one byte. Gives where
-    /// it begins, for [`Writer::close`].
+    /// Opens a nested message and reserves one byte for its length, since it is nearly always shorter than 128 bytes.
+    /// Returns the offset of its body, for [`Writer::close`].
     fn open(&mut self, tag: u32) -> usize {
         self.nested(tag, 0);
         self.len()
@@ -192,7 +192,7 @@ impl Writer {
         }
     }
 
-    /// Begins a nested message of this length: it is there even when its body is empty.
+    /// Writes the field key and length of a nested message, even if its body is empty.
     pub(super) fn nested(&mut self, tag: u32, body_len: usize) {
         encoded::put_nested(&mut self.0, tag, body_len);
     }

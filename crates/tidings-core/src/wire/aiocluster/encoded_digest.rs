@@ -4,7 +4,7 @@ use crate::wire::aiocluster::encode::Writer;
 use crate::wire::aiocluster::{Digest, NodeDigest};
 use crate::wire::aiocluster::{size, tag};
 
-/// The entries of a digest as they stand on the wire, the sender's own first.
+/// The encoded entries of a digest, starting with the sender's own.
 #[derive(Clone, Debug)]
 pub(crate) struct EncodedDigest {
     entries: Writer,
@@ -12,11 +12,12 @@ pub(crate) struct EncodedDigest {
     partial: bool,
 }
 
-/// By so much another entry may well be longer than the own one.
+/// An estimate of how many bytes longer than the sender's own entry another entry may be.
 const MAX_NUMBER_LEN: usize = 10;
 
 impl EncodedDigest {
-    /// A digest of one entry, the sender's own, which so many others will follow, in `room` bytes or little more.
+    /// Creates a digest with the sender's own entry. Reserves memory for `others` more entries, but for little more
+    /// than `room` bytes.
     pub(crate) fn new(own: &NodeDigest, others: usize, room: usize) -> EncodedDigest {
         let len = size::node_digest_len(own) + MAX_NUMBER_LEN;
         let entries = Writer::with_capacity((len * (others + 1)).min(room + len));
@@ -30,7 +31,7 @@ impl EncodedDigest {
         self.count += 1;
     }
 
-    /// Adds an entry, if there is room for it in `budget` bytes.
+    /// Adds an entry if the digest then still fits in `budget` bytes. Returns whether it was added.
     pub(crate) fn push_within(&mut self, entry: &NodeDigest, budget: usize) -> bool {
         let fits = self.len() + size::node_digest_len(entry) <= budget;
         if fits {
@@ -39,22 +40,22 @@ impl EncodedDigest {
         fits
     }
 
-    /// How many entries it has.
+    /// Returns the number of entries.
     pub(crate) fn count(&self) -> usize {
         self.count
     }
 
-    /// Says that the nodes absent from it were not asked about.
+    /// Marks the digest as partial: the reader must not assume that the sender lacks the nodes missing from it.
     pub(crate) fn into_partial(self) -> EncodedDigest {
         EncodedDigest { partial: true, ..self }
     }
 
-    /// The length of its body, in bytes.
+    /// Returns the length of the digest's body in bytes.
     pub(crate) fn len(&self) -> usize {
         size::digest_len(self.entries.len(), self.partial)
     }
 
-    /// The entries, one after the other, and whether they are all there are.
+    /// Writes the digest as a field: its entries, then the `partial` flag.
     pub(super) fn write_to(&self, out: &mut Writer) {
         out.nested(tag::message::DIGEST, self.len());
         out.copy(&self.entries, 0..self.entries.len());

@@ -1,6 +1,6 @@
 //! Decodes the entries of digests and deltas. Invalid entries are skipped and counted.
 //!
-//! Only one entry at a time is decoded into a generated type, so packets full of empty entries take no memory.
+//! Entries are decoded one at a time, so a packet full of empty entries takes no memory.
 
 use alloc::borrow::Cow;
 use alloc::sync::Arc;
@@ -19,21 +19,22 @@ use crate::wire::aiocluster::tag;
 use crate::wire::aiocluster::{Digest, NodeDigest, Subject, Subjects};
 use crate::wire::reader::{Value, read_fields};
 
-/// Gives the id of an encoded form, and who it is, if it is known already.
+/// Looks up an id by its encoded form. Returns the id and which node it names, if this node already knows it.
 pub(crate) type KnownIds<'a> = &'a dyn Fn(&[u8]) -> Option<(NodeId, Subject)>;
 
-/// No entry that is worth its place is shorter, in bytes: it has a name, a host and a port.
+/// The minimum length of a valid digest entry in bytes: it has a name, a host and a port.
 const MIN_ENTRY_LEN: usize = 16;
 
-/// No key-value is shorter, with its field: it has a version.
+/// The minimum length of a key-value in bytes, including its field key and length: it has at least a version.
 const MIN_KEY_VALUE_LEN: usize = 4;
 
-/// A digest as far as it is read.
+/// The part of a digest that has been read so far.
 #[derive(Default)]
 pub(super) struct DigestReader {
     digest: Digest,
     subjects: Subjects,
-    /// Hashed with a random seed: a peer that knew the seed could choose ids that collide. Nothing depends on their order.
+    /// The digest's ids that this node does not know. The hash seed is random, so that a peer cannot choose ids that
+    /// collide. Nothing depends on their order.
     strangers: IndexSet<NodeId, RandomState>,
     cut_off: bool,
     skipped: usize,
@@ -56,8 +57,8 @@ impl DigestReader {
         })
     }
 
-    /// Makes room for somewhat more than `count` entries. So many there are if all are as long as the first one, which is
-    /// the sender's own, and has more to say than others.
+    /// Reserves room for somewhat more than `count` entries. `count` assumes that all entries are as long as the first,
+    /// but that is the sender's own, which tends to be longer than the others.
     fn expect_entries(&mut self, count: usize, limits: &DecodeLimits) {
         let count = (count + count / 4).min(limits.max_digest_entries);
         self.digest.entries.reserve(count);
@@ -78,11 +79,11 @@ impl DigestReader {
         Ok(())
     }
 
-    /// Takes note of the node that the next entry is about; false: an earlier one is about it.
+    /// Records the node that the next entry describes. Returns `false` if an earlier entry describes the same node.
     fn is_new(&mut self, node_id: &NodeId, subject: Subject) -> bool {
         if subject == Subject::Stranger {
             if self.strangers.is_empty() {
-                // Where one is not known, most are not: this node has just joined, or the sender comes from another part.
+                // If one node is unknown, most are: this node has just joined, or the sender is from another partition.
                 self.strangers.reserve(self.digest.entries.capacity() - self.digest.entries.len());
             }
             if !self.strangers.insert(node_id.clone()) {
@@ -92,25 +93,27 @@ impl DigestReader {
         self.subjects.push(subject)
     }
 
-    /// The id of this encoded form, if an entry is about a stranger of that id. The delta after the digest names it again.
+    /// Returns the id with this encoded form, if the digest listed it as a stranger. The delta that follows the digest
+    /// names the same ids again.
     pub(super) fn stranger(&self, encoded: &[u8]) -> Option<NodeId> {
         self.strangers.get(&EncodedId(encoded)).cloned()
     }
 
-    /// The digest, whom its entries are about, and how many it is without.
+    /// Returns the digest, the nodes that its entries describe, and the number of skipped entries.
     pub(super) fn finish(self) -> Result<(Digest, Subjects, usize), DecodeError> {
         let mut digest = self.digest;
         if digest.entries.is_empty() {
             return Err(DecodeError::NoSender);
         }
-        // Cut off here, an absent node may well have been asked about. Not so where an entry was wrong: we hold no
-        // state of a node that has a wrong id, and its peers would look partial for ever.
+        // If the limit truncated the digest, the sender may have listed nodes that are now missing. An invalid entry
+        // does not make it partial: this node holds no state for an invalid id, and the digests of all peers that relay
+        // that id would look partial for ever.
         digest.partial |= self.cut_off;
         Ok((digest, self.subjects, self.skipped))
     }
 }
 
-/// A delta as far as it is read.
+/// The part of a delta that has been read so far.
 #[derive(Default)]
 pub(in crate::wire) struct DeltaReader {
     delta: Delta,
@@ -147,8 +150,8 @@ impl DeltaReader {
         Ok(())
     }
 
-    /// Takes key-values, of which there are `count`, up to the first that is wrong or over a limit. From there on the
-    /// receiver has holes, so it must not be told where it would stand without them.
+    /// Reads the `count` key-values of a node delta, and stops at the first that is invalid or exceeds a limit. It then
+    /// clears `max_version`, because the receiver would have holes below that version.
     fn read_key_values(
         &mut self,
         node_delta: &mut NodeDelta,
@@ -190,13 +193,13 @@ impl DeltaReader {
         Ok(())
     }
 
-    /// The delta, and how many node deltas and key-values it is without.
+    /// Returns the delta and the number of skipped node deltas and key-values.
     pub(in crate::wire) fn finish(self) -> (Delta, usize) {
         (self.delta, self.skipped)
     }
 }
 
-/// A node delta without its key-values, and how many those are; `None` when it is wrong.
+/// Decodes a node delta without its key-values, and counts those. Returns `None` if it is invalid.
 fn node_delta_header(
     bytes: &[u8],
     limits: &DecodeLimits,
@@ -240,7 +243,7 @@ fn node_delta_header(
     }))
 }
 
-/// An entry of a digest, and whom it is about; `None` when it is wrong.
+/// Decodes a digest entry and finds the node that it describes. Returns `None` if it is invalid.
 fn node_digest(
     bytes: &[u8],
     limits: &DecodeLimits,
@@ -283,8 +286,8 @@ fn node_digest(
     }))
 }
 
-/// Adds to an id's encoded form. It comes in one piece nearly always; protobuf allows several, which are one when put
-/// together.
+/// Appends a piece to an encoded id. An id nearly always comes in one piece, but protobuf allows the field to repeat,
+/// and the pieces are then concatenated.
 pub(in crate::wire) fn add_piece<'a>(encoded: &mut Cow<'a, [u8]>, piece: &'a [u8]) {
     if encoded.is_empty() {
         *encoded = Cow::Borrowed(piece);
@@ -293,7 +296,7 @@ pub(in crate::wire) fn add_piece<'a>(encoded: &mut Cow<'a, [u8]>, piece: &'a [u8
     }
 }
 
-/// The id of this encoded form, and who it is; `None` when it is missing or wrong.
+/// Looks up or decodes an encoded id, and finds the node that it names. Returns `None` if it is missing or invalid.
 pub(in crate::wire) fn find_node_id(
     encoded: &[u8],
     limits: &DecodeLimits,
@@ -303,7 +306,7 @@ pub(in crate::wire) fn find_node_id(
         return Ok(Some(found));
     }
     let node_id = node_id(encoded, limits)?;
-    // Another encoder may have written a known id in another way.
+    // Another encoder may have encoded a known id differently, so look it up again in this node's encoding.
     Ok(node_id.map(|node_id| {
         let found = if node_id.encoded() == encoded { None } else { known(node_id.encoded()) };
         found.unwrap_or((node_id, Subject::Stranger))
@@ -350,7 +353,7 @@ fn text<'a>(message: &'static str, bytes: &'a [u8]) -> Result<&'a str, DecodeErr
     core::str::from_utf8(bytes).map_err(|_| DecodeError::NotProtobuf { message })
 }
 
-/// A key-value; `None` when it is wrong.
+/// Decodes a key-value. Returns `None` if it is invalid or exceeds a limit.
 fn key_value(bytes: &[u8], limits: &DecodeLimits) -> Result<Option<KeyValueUpdate>, DecodeError> {
     const MESSAGE: &str = "KeyValueUpdatePb";
     let (mut key, mut value, mut version, mut status) = ("", "", 0, 0);
@@ -373,7 +376,7 @@ fn key_value(bytes: &[u8], limits: &DecodeLimits) -> Result<Option<KeyValueUpdat
     if !in_range(version) || key.len() > limits.max_key_bytes || value.len() > limits.max_value_bytes {
         return Ok(None);
     }
-    // A tombstone has no value, whatever the peer put there.
+    // A tombstone has no value, whatever the peer sent.
     let value = if status == ValueStatus::Deleted { "" } else { value };
     Ok(Some(KeyValueUpdate { key: Arc::from(key), value: Arc::from(value), version, status }))
 }

@@ -1,4 +1,4 @@
-//! Aiocluster's messages: packets from bytes, and bytes from packets.
+//! The messages of the aiocluster dialect, with their encoding.
 //!
 //! [`decode`] validates each packet once, and nothing after it checks again. An invalid packet is a
 //! [`DecodeError`](super::DecodeError). Invalid entries are skipped and counted in [`Decoded::skipped_entries`],
@@ -19,7 +19,7 @@ mod digest;
 pub(in crate::wire) mod encode;
 mod encoded_digest;
 pub(in crate::wire) mod entry;
-/// The schema's types as prost reads and writes them: the tests' second opinion on our own reader and writer.
+/// The types that prost generates from the schema. Tests check this module's reader and writer against them.
 #[cfg(test)]
 #[rustfmt::skip]
 #[allow(dead_code, clippy::all, unreachable_pub, unused_qualifications, reason = "written by prost-build")]
@@ -87,7 +87,7 @@ pub enum Message {
     BadCluster,
 }
 
-/// A message by its name alone.
+/// The kind of a message, without its content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum MessageKind {
     Syn,

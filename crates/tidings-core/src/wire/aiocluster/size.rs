@@ -1,7 +1,7 @@
 //! Computes exact encoded sizes without encoding.
 //!
-//! They compose, so that a packer can budget entry by entry in linear time. An entry's length is what it adds to the
-//! message it stands in: its field key, its length and its body.
+//! The sizes add up, so a packer can budget entry by entry in linear time. An entry's length is what it adds to the
+//! enclosing message: its field key, its length prefix and its body.
 //!
 //! ```text
 //! digest  = digest_len(sum of node_digest_len, partial)
@@ -24,15 +24,16 @@ pub(crate) enum MessageLen {
     BadCluster,
 }
 
-/// What the lengths of a message and its two parts, one byte each where they are empty, can grow by.
+/// The maximum growth of the three length prefixes (message, digest, delta) beyond the one byte that each takes when
+/// empty.
 pub(crate) const GROWTH_OF_LENGTHS: usize = 3 * 4;
 
-/// The length of a whole packet.
+/// Returns the length of a whole packet.
 pub(crate) fn packet_len(packet: &Packet) -> usize {
     packet_len_of(Envelope::of(packet), message_len_of(&packet.message))
 }
 
-/// The length of a whole packet whose message has these lengths.
+/// Returns the length of a whole packet whose message has these lengths.
 pub(crate) fn packet_len_of(envelope: Envelope<'_>, message: MessageLen) -> usize {
     let Envelope { cluster_id, protocol_revision, settings, dialect } = envelope;
     string_len(tag::packet::CLUSTER_ID, cluster_id)
@@ -55,7 +56,7 @@ impl MessageLen {
         }
     }
 
-    /// The length of the message inside the packet's oneof, without field key and length.
+    /// Returns the length of the message inside the packet's oneof, without field key and length prefix.
     pub(super) fn body_len(self) -> usize {
         match self {
             MessageLen::Syn { digest } => nested_len(tag::message::DIGEST, digest),
@@ -68,7 +69,7 @@ impl MessageLen {
     }
 }
 
-/// The lengths of a message's parts.
+/// Returns the lengths of a message's parts.
 fn message_len_of(message: &Message) -> MessageLen {
     match message {
         Message::Syn { digest } => MessageLen::Syn { digest: digest_len_of(digest) },
@@ -80,7 +81,7 @@ fn message_len_of(message: &Message) -> MessageLen {
     }
 }
 
-/// A digest's body: its entries' lengths together, and its flag.
+/// Returns the length of a digest's body, given the total length of its entries and its `partial` flag.
 pub(crate) fn digest_len(node_digests_len: usize, partial: bool) -> usize {
     node_digests_len + uint_len(tag::digest::PARTIAL, partial.into())
 }
@@ -89,7 +90,7 @@ fn digest_len_of(digest: &Digest) -> usize {
     digest_len(digest.entries.iter().map(node_digest_len).sum(), digest.partial)
 }
 
-/// One entry of a digest.
+/// Returns the length that one entry adds to a digest.
 pub(crate) fn node_digest_len(entry: &NodeDigest) -> usize {
     nested_len(tag::digest::NODE_DIGESTS, node_digest_body_len(entry))
 }
@@ -110,13 +111,13 @@ pub(crate) fn delta_len_of(delta: &Delta) -> usize {
     delta.node_deltas.iter().map(len_of).sum()
 }
 
-/// One node's part of a delta, from its header's length and its key-values' lengths together.
+/// Returns the length that a node delta adds to a delta, given the lengths of its header and of all its key-values.
 pub(crate) fn node_delta_len(header_len: usize, key_values_len: usize) -> usize {
     nested_len(tag::delta::NODE_DELTAS, header_len + key_values_len)
 }
 
-/// What a node delta holds beside its key-values. It depends on the values of its versions: take it anew when one of
-/// them changes, which costs no more than five additions.
+/// Returns the length of a node delta's fields other than its key-values. It depends on the versions in them, so
+/// compute it again when one changes. That costs only five additions.
 pub(crate) fn node_delta_header_len(node_delta: &NodeDelta) -> usize {
     node_delta.node_id.encoded_field().len()
         + uint_len(tag::node_delta::FROM_VERSION_EXCLUDED, node_delta.from_version_excluded)
@@ -126,7 +127,7 @@ pub(crate) fn node_delta_header_len(node_delta: &NodeDelta) -> usize {
         + uint_len(tag::node_delta::RUN, run_number(node_delta.run))
 }
 
-/// A run as its field has it: 0, which is left out, where it is not known.
+/// Returns the wire value of a run. An unknown run is 0, which is omitted.
 pub(super) fn run_number(run: Option<Run>) -> u64 {
     run.map_or(0, Run::number).into()
 }
@@ -140,7 +141,7 @@ fn key_values_len_of(node_delta: &NodeDelta) -> usize {
     node_delta.key_values.iter().map(len_of).sum()
 }
 
-/// One key-value of a node delta.
+/// Returns the length that one key-value adds to a node delta.
 pub(crate) fn key_value_len(key: &str, value: &str, version: u64, status: ValueStatus) -> usize {
     nested_len(tag::node_delta::KEY_VALUES, key_value_body_len_of(key, value, version, status))
 }
@@ -156,7 +157,7 @@ fn key_value_body_len_of(key: &str, value: &str, version: u64, status: ValueStat
         + uint_len(tag::key_value::STATUS, status_number(status))
 }
 
-/// The lengths by which deltas are packed.
+/// The encoded lengths that the packer uses for deltas.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sizes;
 
@@ -174,7 +175,7 @@ impl Lengths for Sizes {
     }
 }
 
-/// A status as it stands on the wire.
+/// Returns the wire value of a status.
 pub(super) const fn status_number(status: ValueStatus) -> u64 {
     match status {
         ValueStatus::Set => 0,
@@ -183,22 +184,22 @@ pub(super) const fn status_number(status: ValueStatus) -> u64 {
     }
 }
 
-/// A nested message's field: it is there even when its body is empty.
+/// Returns the length of a nested message's field, which is written even if its body is empty.
 fn nested_len(tag: u32, body_len: usize) -> usize {
     key_len(tag) + varint_len(body_len as u64) + body_len
 }
 
-/// A string's field; an empty one is left out.
+/// Returns the length of a string field. An empty string is omitted.
 fn string_len(tag: u32, text: &str) -> usize {
     if text.is_empty() { 0 } else { nested_len(tag, text.len()) }
 }
 
-/// An integer's field; a zero is left out.
+/// Returns the length of an integer field. Zero is omitted.
 fn uint_len(tag: u32, value: u64) -> usize {
     if value == 0 { 0 } else { key_len(tag) + varint_len(value) }
 }
 
-/// An optional integer's field; a zero that is there is written.
+/// Returns the length of an optional integer field. `Some(0)` is written.
 fn optional_len(tag: u32, value: Option<u64>) -> usize {
     value.map_or(0, |value| key_len(tag) + varint_len(value))
 }
@@ -207,7 +208,7 @@ fn key_len(tag: u32) -> usize {
     varint_len(u64::from(tag) << 3)
 }
 
-/// Seven bits a byte, at least one byte.
+/// Returns the length of a varint: seven bits per byte, and at least one byte.
 const fn varint_len(value: u64) -> usize {
     (70 - (value | 1).leading_zeros() as usize) / 7
 }

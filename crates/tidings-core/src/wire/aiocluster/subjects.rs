@@ -4,19 +4,19 @@ use alloc::vec::Vec;
 
 use super::digest::{Digest, NodeDigest};
 
-/// Whom an entry of a digest is about, as it is known here.
+/// The node that a digest entry describes, from the reader's point of view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Subject {
     /// The node that reads the digest.
     Reader,
-    /// The peer at this position among its members.
+    /// The peer at this position in the reader's member table.
     Peer(usize),
-    /// A node that it does not know.
+    /// A node that the reader does not know.
     Stranger,
 }
 
 impl Subject {
-    /// The position of the peer, if it is one.
+    /// Returns the position in the member table, if the subject is a peer.
     pub(crate) fn position(self) -> Option<usize> {
         match self {
             Subject::Peer(position) => Some(position),
@@ -25,14 +25,14 @@ impl Subject {
     }
 }
 
-/// Whom the entries of a digest are about. Found out once, while the digest is decoded.
+/// The nodes that the entries of a digest describe. They are looked up once, while the digest is decoded.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Subjects {
-    /// In the order of the entries.
+    /// One subject per entry, in the digest's order.
     of_entries: Vec<Subject>,
-    /// The number of the entry about the reader.
+    /// The index of the entry about the reader.
     reader: Option<usize>,
-    /// A bit for each peer, by its position: whether an entry is about it.
+    /// One bit per peer, indexed by position. It is set if the digest has an entry for that peer.
     peers: Vec<u64>,
 }
 
@@ -41,8 +41,8 @@ impl Subjects {
         self.of_entries.reserve(entries);
     }
 
-    /// Takes note of the next entry, unless an earlier one is about the same node. (A stranger has no place here by
-    /// which to tell; it counts as new.)
+    /// Records the subject of the next entry, unless an earlier entry describes the same node. Returns whether it is
+    /// new. Strangers have no position to compare, so they always count as new.
     #[inline]
     pub(crate) fn push(&mut self, subject: Subject) -> bool {
         let number = self.of_entries.len();
@@ -61,12 +61,12 @@ impl Subjects {
         is_new
     }
 
-    /// What it holds, in bytes.
+    /// Returns the size of the contents in bytes.
     pub(crate) fn bytes(&self) -> usize {
         size_of_val(&self.of_entries[..]) + size_of_val(&self.peers[..])
     }
 
-    /// Takes note that an entry is about this peer; false: it was noted before.
+    /// Sets the bit of the peer at this position. Returns `false` if it was already set.
     fn mark(&mut self, position: usize) -> bool {
         let (word, bit) = (position / 64, 1 << (position % 64));
         if self.peers.len() <= word {
@@ -77,22 +77,22 @@ impl Subjects {
         is_new
     }
 
-    /// Whether an entry is about the peer at this position.
+    /// Returns whether the digest has an entry for the peer at this position.
     pub(crate) fn has_peer(&self, position: usize) -> bool {
         self.peers.get(position / 64).is_some_and(|word| word & (1 << (position % 64)) != 0)
     }
 
-    /// How many entries are about strangers.
+    /// Returns the number of entries about strangers.
     pub(crate) fn strangers(&self) -> usize {
         self.of_entries.iter().filter(|subject| **subject == Subject::Stranger).count()
     }
 
-    /// Whom the entry of this number is about.
+    /// Returns the subject of the entry at this index.
     pub(crate) fn of_entry(&self, number: usize) -> Subject {
         self.of_entries.get(number).copied().unwrap_or(Subject::Stranger)
     }
 
-    /// The stranger of this entry was taken in, and stands at this position from now on.
+    /// Records that the stranger of entry `number` was added to the member table at `position`.
     pub(crate) fn admitted(&mut self, number: usize, position: usize) {
         self.mark(position);
         if let Some(subject) = self.of_entries.get_mut(number) {
@@ -100,7 +100,7 @@ impl Subjects {
         }
     }
 
-    /// The entry about the reader.
+    /// Returns the entry about the reader.
     pub(crate) fn entry_of_reader<'a>(&self, digest: &'a Digest) -> Option<&'a NodeDigest> {
         digest.entries.get(self.reader?)
     }

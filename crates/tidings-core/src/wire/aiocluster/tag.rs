@@ -17,7 +17,7 @@ pub(super) mod packet {
     pub(crate) const AIOCLUSTER_HEARD_MS: u32 = 105;
 }
 
-/// Syn, SynAck and Ack number their parts alike.
+/// Syn, SynAck and Ack use the same field numbers.
 pub(super) mod message {
     pub(crate) const DIGEST: u32 = 2;
     pub(crate) const DELTA: u32 = 3;
@@ -60,5 +60,5 @@ pub(super) mod key_value {
     pub(crate) const STATUS: u32 = 4;
 }
 
-// An id writes its own field, with one number wherever it stands.
+// An id encodes its own field key, so its field number must be the same in every message.
 const _: () = assert!(node_digest::NODE_ID == encoded::FIELD && node_delta::NODE_ID == encoded::FIELD);

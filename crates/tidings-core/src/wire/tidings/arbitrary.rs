@@ -104,7 +104,7 @@ fn status() -> impl Strategy<Value = Status> {
     })
 }
 
-/// Ranges that have no node in common.
+/// Generates ranges that do not overlap.
 fn ranges() -> impl Strategy<Value = Vec<Range>> {
     (vec(hash(), 0..8), vec(vec(entry(), 0..5), 4)).prop_map(|(mut ends, entries)| {
         ends.sort_unstable();

@@ -19,10 +19,10 @@ use crate::wire::tidings::{
     Receipt, Refusal, Report, Status, UserMessage, tag,
 };
 
-/// More nodes than that nobody asks for at once.
+/// The maximum number of hashes in `wants`. No node asks for more at once.
 const MAX_WANTS: usize = 4_096;
 
-/// Nor does anybody send more messages at once, or broadcasts.
+/// The maximum number of application messages, of broadcasts, and of receipt ids in one packet. No node sends more.
 const MAX_MESSAGES: usize = 256;
 
 /// A decoded packet.
@@ -46,7 +46,7 @@ pub fn decode(bytes: &[u8], limits: &DecodeLimits) -> Result<Decoded, DecodeErro
     decode_known(bytes, limits, &|_| None)
 }
 
-/// The same, where `known` gives the ids that are known already by their encoded form.
+/// Decodes a packet like [`decode`]. `known` looks up the ids that this node already knows by their encoded form.
 pub(crate) fn decode_known(bytes: &[u8], limits: &DecodeLimits, known: KnownIds<'_>) -> Result<Decoded, DecodeError> {
     if bytes.len() > limits.max_packet_bytes {
         return Err(DecodeError::TooLong { len: bytes.len(), limit: limits.max_packet_bytes });
@@ -67,7 +67,7 @@ pub(crate) fn decode_known(bytes: &[u8], limits: &DecodeLimits, known: KnownIds<
     Ok(Decoded { packet: Packet { cluster_id, message }, skipped_entries })
 }
 
-/// Whether a packet holds a message of this dialect, however wrong the rest of it may be.
+/// Returns whether a packet contains a message of this dialect, even if the rest of the packet is invalid.
 pub(crate) fn holds_message(bytes: &[u8]) -> bool {
     let mut is_found = false;
     let _ = read_fields(PACKET, bytes, |tag, value| {
@@ -77,7 +77,7 @@ pub(crate) fn holds_message(bytes: &[u8]) -> bool {
     is_found
 }
 
-/// Who has written a packet, and which of its messages it is.
+/// Returns the sender, run and counter of a packet's message, without decoding the rest.
 pub(crate) fn signature(bytes: &[u8]) -> Option<(NodeHash, Run, u64)> {
     let (mut sender, mut run, mut counter) = (None, None, 0);
     read_fields(PACKET, bytes, |tag, value| match (tag, value) {
@@ -105,7 +105,7 @@ struct Reader<'a> {
     parts: Parts,
 }
 
-/// A message as far as it is read.
+/// The fields of a message that have been read so far.
 #[derive(Default)]
 struct Parts {
     kind: u32,
@@ -189,7 +189,7 @@ impl Reader<'_> {
             }
             Ok(())
         })?;
-        // Comparing takes work for each node of a range, so no node is in two.
+        // Comparing a range costs work for each node in it, so ranges must not overlap.
         let overlaps = |range: &Range| from <= range.to && range.from <= to;
         if self.parts.ranges.len() >= BUCKETS || from > to || self.parts.ranges.iter().any(overlaps) {
             self.parts.skipped += 1;
@@ -199,7 +199,7 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// An entry; `None`, and counted, when it is wrong or one too many.
+    /// Decodes an entry. Returns `None` and counts it as skipped if it is invalid or exceeds `max_digest_entries`.
     fn entry(&mut self, body: &[u8]) -> Result<Option<Entry>, DecodeError> {
         let entry = match self.parts.entries < self.limits.max_digest_entries {
             true => entry(body, self.limits, self.known)?,
@@ -262,7 +262,7 @@ impl Reader<'_> {
 }
 
 impl Parts {
-    /// A field that is a number or a list of them.
+    /// Reads a field that is a number or a list of numbers.
     fn plain(&mut self, tag: u32, value: Value<'_>) -> Result<(), DecodeError> {
         match (tag, value) {
             (tag::message::KIND, Value::Varint(kind)) => self.kind = uint32(kind),
@@ -300,7 +300,7 @@ impl Parts {
     }
 }
 
-/// The numbers of eight bytes each, `most` at most, and how many were left out or cut off.
+/// Returns up to `most` eight-byte numbers, and how many were skipped as surplus or truncated.
 fn numbers(bytes: &[u8], most: usize) -> (impl Iterator<Item = u64>, usize) {
     let (whole, rest) = bytes.as_chunks();
     let taken = &whole[..whole.len().min(most)];
@@ -343,7 +343,7 @@ fn entry(body: &[u8], limits: &DecodeLimits, known: KnownIds<'_>) -> Result<Opti
     Ok(parts.map(|(node, run)| Entry { node, run, incarnation, status, max_version, last_gc_version }))
 }
 
-/// `None`: it has no target, or not one outcome.
+/// Decodes a probe report. Returns `None` unless it has a target and exactly one outcome.
 fn report(body: &[u8]) -> Result<Option<Report>, DecodeError> {
     let (mut target, mut alive, mut failed) = (None, None, None);
     read_fields("ReportPb", body, |tag, value| {
@@ -358,7 +358,7 @@ fn report(body: &[u8]) -> Result<Option<Report>, DecodeError> {
     Ok(target.zip(alive.xor(failed)).map(|(target, outcome)| Report { target, outcome }))
 }
 
-/// Adds what is valid, as long as there are not too many. Gives how many were left out.
+/// Appends `item` if it is valid (`Some`) and the list is not full. Returns the number of skipped items, 0 or 1.
 fn add<T>(list: &mut Vec<T>, item: Option<T>) -> usize {
     match item.filter(|_| list.len() < MAX_MESSAGES) {
         Some(item) => {
@@ -369,7 +369,8 @@ fn add<T>(list: &mut Vec<T>, item: Option<T>) -> usize {
     }
 }
 
-/// Takes a part of which there is only one, if it is valid and the first. Gives how many were left out.
+/// Stores a part that may occur only once, if it is valid (`Some`) and the first. Returns the number of skipped parts,
+/// 0 or 1.
 fn put<T>(place: &mut Option<T>, part: Option<T>) -> usize {
     match part.filter(|_| place.is_none()) {
         Some(part) => {
@@ -394,7 +395,7 @@ fn user_message(bytes: &[u8]) -> Result<UserMessage, DecodeError> {
     Ok(message)
 }
 
-/// A receipt, and how many ids it is without.
+/// Decodes a receipt. Also returns the number of skipped ids.
 fn receipt(bytes: &[u8]) -> Result<(Receipt, usize), DecodeError> {
     let mut receipt = Receipt { taken: Vec::new(), refusal: None };
     let mut skipped = 0;
@@ -409,7 +410,8 @@ fn receipt(bytes: &[u8]) -> Result<(Receipt, usize), DecodeError> {
                 receipt.refusal = match uint32(refusal) {
                     0 => None,
                     2 => Some(Refusal::Unproven),
-                    // A reason of a later revision: all that is sure is that trying again later may help.
+                    // An unknown reason is from a later revision. Treat it as `Full`: all that is certain is that a
+                    // retry may help.
                     _ => Some(Refusal::Full),
                 };
             }
@@ -420,7 +422,7 @@ fn receipt(bytes: &[u8]) -> Result<(Receipt, usize), DecodeError> {
     Ok((receipt, skipped))
 }
 
-/// `None`: it is longer than any that is sent.
+/// Decodes a broadcast. Returns `None` if its body is longer than any node may send.
 fn broadcast(bytes: &[u8]) -> Result<Option<Broadcast>, DecodeError> {
     let mut broadcast = Broadcast { author: NodeHash(0), id: 0, age_ms: 0, wait_ms: None, body: Bytes::new() };
     let mut is_too_long = false;

@@ -18,7 +18,7 @@ pub fn encode(packet: &Packet) -> Bytes {
     encode_with(packet, &[])
 }
 
-/// The same, with the nodes whose ports refuse connections.
+/// Encodes a packet like [`encode`], and appends the list of nodes whose ports refuse connections.
 pub(crate) fn encode_with(packet: &Packet, refusing: &[NodeHash]) -> Bytes {
     let body = message(&packet.message);
     let mut out = Vec::with_capacity(body.len() + packet.cluster_id.len() + 16 + 8 * refusing.len());
@@ -28,9 +28,9 @@ pub(crate) fn encode_with(packet: &Packet, refusing: &[NodeHash]) -> Bytes {
     Bytes::from(out)
 }
 
-/// What an entry adds to a list of them, at most, in bytes.
+/// Returns an upper bound for the bytes that an entry adds to a list of entries.
 pub(crate) fn entry_len(entry: &Entry) -> usize {
-    // Its field's number, and up to two bytes of length.
+    // One byte for the field key, and up to two for the length.
     entry_body(entry).len() + 3
 }
 
@@ -65,7 +65,7 @@ fn message(message: &Message) -> Vec<u8> {
     if !message.delta.node_deltas.is_empty() {
         let len = delta_len_of(&message.delta);
         put_nested(&mut out, tag::message::DELTA, len);
-        // With room for the short fields that follow, so that a long delta is not moved.
+        // Reserve room for the short fields that follow too, so that no reallocation copies a long delta.
         out.reserve(len + 64);
         let mut writer = Writer(out);
         writer.delta_body(&message.delta);
@@ -191,14 +191,14 @@ fn nested(out: &mut Vec<u8>, tag: u32, body: &[u8]) {
     out.extend_from_slice(body);
 }
 
-/// Empty ones are left out.
+/// Writes a bytes field, unless it is empty.
 fn put_bytes(out: &mut Vec<u8>, tag: u32, bytes: &[u8]) {
     if !bytes.is_empty() {
         nested(out, tag, bytes);
     }
 }
 
-/// Eight bytes, the lowest first.
+/// Writes a fixed64 field: eight bytes, little-endian.
 fn put_hash(out: &mut Vec<u8>, tag: u32, hash: NodeHash) {
     const FIXED64: u64 = 1;
     put_varint(out, u64::from(tag) << 3 | FIXED64);

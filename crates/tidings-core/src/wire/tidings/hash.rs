@@ -14,7 +14,7 @@ impl NodeHash {
         usize::from(self.0.to_be_bytes()[0] >> 1)
     }
 
-    /// The first and the last hash of a bucket.
+    /// Returns the first and the last hash of a bucket.
     pub(crate) fn range_of(bucket: usize) -> (NodeHash, NodeHash) {
         let first = (bucket as u64) << 57;
         (NodeHash(first), NodeHash(first | (u64::MAX >> 7)))
@@ -30,8 +30,8 @@ pub fn hash_of(cluster_id: &str, id: &NodeId) -> NodeHash {
     NodeHash(mixer.finish())
 }
 
-/// Mixes numbers into one, by folded multiplications. Not against forgers: a clash costs a node its place in the
-/// fingerprint and nothing else.
+/// A hasher based on folded multiplication. It does not resist forgery: a collision only costs a node its place in the
+/// fingerprint.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Mixer(u64);
 

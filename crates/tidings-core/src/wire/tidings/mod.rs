@@ -29,10 +29,10 @@ pub(crate) use hash::Mixer;
 pub use hash::{NodeHash, hash_of};
 pub(crate) use refusing::Refusing;
 
-/// The revision of this dialect's rules that is followed here.
+/// The revision of the dialect that this node speaks.
 pub(crate) const REVISION: u32 = 1;
 
-/// The lowest that is understood.
+/// The lowest revision that this node supports.
 pub(crate) const LOWEST_REVISION: u32 = 1;
 
 /// The number of buckets in the fingerprint. The first seven bits of a hash select the bucket.
@@ -112,7 +112,7 @@ pub struct Message {
     pub dialect_changes: u32,
     /// Application messages for the receiver.
     pub messages: Vec<UserMessage>,
-    /// Which application messages the sender accepted of those in the message that this one answers.
+    /// The receipt for the application messages in the message that this one answers.
     pub receipt: Option<Receipt>,
     /// Application messages for all members.
     pub broadcasts: Vec<Broadcast>,

@@ -1,4 +1,5 @@
-//! The list of nodes whose ports refuse connections. It stands beside the message, and older nodes skip it.
+//! The list of nodes whose ports refuse connections. It is a field of the packet, outside the message. Older nodes skip
+//! it.
 
 use alloc::vec::Vec;
 
@@ -6,7 +7,7 @@ use crate::id::encoded::put_nested;
 use crate::wire::reader::{Value, read_fields};
 use crate::wire::tidings::{NodeHash, tag};
 
-/// A packet names no more nodes than this. Any others are judged by their silence.
+/// The maximum number of nodes in the list. Any further nodes are judged by their silence.
 const MOST: usize = 8;
 
 /// The list in one packet.

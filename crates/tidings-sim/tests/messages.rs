@@ -72,6 +72,23 @@ fn each_message_arrives_once_and_in_order_whatever_is_lost() {
 }
 
 #[test]
+fn a_message_arrives_once_if_its_sender_moves_between_two_attempts() {
+    for seed in 1..=5 {
+        let mut world = cluster(seed, 4, 0.0);
+        world.send(2, &id(1), b"once").expect("it runs").expect("it is live");
+        while world.node(1).expect("it runs").unread_messages() == 0 {
+            world.step(Instant::from_secs(21)).expect("the first attempt arrives");
+        }
+        // The acknowledgement is under way, and does not arrive in time.
+        world.stall(2, world.now() + 3 * SECOND);
+        world.break_connections(2);
+        world.set_advertise_addr(2, address(500)).expect("it runs").expect("a valid address");
+        pass(&mut world, 15 * SECOND);
+        assert_eq!(texts(&read(&mut world, 4)[1]), ["once"], "seed {seed}");
+    }
+}
+
+#[test]
 fn the_longest_message_arrives_and_a_longer_one_is_refused() {
     let mut world = cluster(5, 3, 0.0);
     let Some(Err(MessageError::TooLong { limit, .. })) = world.send(0, &id(1), &[0; 70_000]) else { panic!("taken") };

@@ -82,6 +82,18 @@ fn what_it_sets_after_it_has_moved_arrives_and_it_may_move_again_and_back() {
 }
 
 #[test]
+fn failed_dials_to_the_old_address_are_not_shown_for_the_new_one() {
+    let mut world = cluster(1, 6, |config| config.dialect = None);
+    move_to(&mut world, 2, 500);
+    let (moved, until) = (id_of(&world, 2), world.now() + Duration::from_secs(20));
+    while let Some(index) = world.step(until) {
+        let snapshot = world.node(index).expect("it runs").snapshot(world.local_now(index));
+        assert_eq!(snapshot.get(&moved).and_then(|member| member.contact.failure), None, "node {index}");
+    }
+    assert!(agree(&world, &[0, 1, 2, 3, 4, 5]));
+}
+
+#[test]
 fn two_nodes_swap_their_addresses() {
     for seed in 1..=10 {
         let mut world = with_roles(seed, 6);

@@ -222,6 +222,7 @@ impl Peer {
                 accusation: None,
                 replaced: None,
                 evidence: None,
+                failure: None,
                 ..aside
             })),
             // The proof and the doubt applied to the old address.

@@ -23,10 +23,11 @@ use alloc::collections::VecDeque;
 
 use bytes::Bytes;
 
+use crate::config::Config;
 use crate::id::NodeId;
 use crate::limits::Limits;
 use crate::time::Moment;
-use crate::wire::tidings::{NodeHash, Refusal, UserMessage};
+use crate::wire::tidings::{NodeHash, Refusal, UserMessage, hash_of_name};
 use broadcasts::Broadcasts;
 use inbox::Inbox;
 use outbox::Outbox;
@@ -42,8 +43,8 @@ pub use message::{Message, MessageError, MessageId, MessageKind, Response};
 const OVERHEAD: usize = 128;
 
 /// The limits on remembered ids of direct messages. A duplicate can arrive for as long as the sender retries, plus the
-/// duration of one exchange. The counts allow about 2,000 messages per second from one member, and 8,000 from all. Each
-/// id takes about 60 bytes.
+/// duration of one exchange. So a longer `exchange_timeouts.total` keeps ids longer, as far as there is room. The counts
+/// allow about 2,000 messages per second from one member, and 8,000 from all. Each id takes about 60 bytes.
 const SENT: Bounds = Bounds { seconds: 30, of_one: 1 << 16, of_all: 1 << 18 };
 
 /// The state of all incoming and outgoing messages that are still in progress.
@@ -112,10 +113,12 @@ impl Messages {
     pub(crate) fn take(
         &mut self,
         at: Moment,
-        (hash, from): (NodeHash, &NodeId),
+        from: &NodeId,
         message: &UserMessage,
-        limits: &Limits,
+        config: &Config,
     ) -> Result<(), Refusal> {
+        // The sender may move between two attempts, and its id changes with its address.
+        let (hash, limits) = (hash_of_name(from), &config.limits);
         if self.taken.holds(hash, message.id) {
             return Ok(());
         }
@@ -128,7 +131,12 @@ impl Messages {
         if !self.inbox.has_room_for(&incoming, limits) {
             return Err(Refusal::Full);
         }
-        match self.taken.note(at.active, &SENT, hash, message.id) {
+        let seconds = SENT.seconds.max(3 * config.exchange_timeouts.total.as_secs());
+        let noted = match self.taken.note(at.active, &Bounds { seconds, ..SENT }, hash, message.id) {
+            Noted::TooMany => self.taken.note(at.active, &SENT, hash, message.id),
+            noted => noted,
+        };
+        match noted {
             Noted::New => self.inbox.push(incoming),
             Noted::Known => {}
             Noted::TooMany => return Err(Refusal::Full),

@@ -163,7 +163,7 @@ impl Tidings {
             return Some(receipt);
         }
         for message in &message.messages {
-            match knowledge.messages.take(at, (from.hash, from.id), message, &knowledge.config.limits) {
+            match knowledge.messages.take(at, from.id, message, &knowledge.config) {
                 Ok(()) => receipt.taken.push(message.id),
                 Err(refusal) => {
                     receipt.refusal = Some(refusal);

@@ -30,8 +30,15 @@ pub fn hash_of(cluster_id: &str, id: &NodeId) -> NodeHash {
     NodeHash(mixer.finish())
 }
 
-/// A hasher based on folded multiplication. It does not resist forgery: a collision only costs a node its place in the
-/// fingerprint.
+/// Computes the hash of a node's name, which stays the same when the node moves.
+pub(crate) fn hash_of_name(id: &NodeId) -> NodeHash {
+    let mut mixer = Mixer::default();
+    mixer.bytes(id.name().as_bytes());
+    NodeHash(mixer.finish())
+}
+
+/// A hasher based on folded multiplication. It does not resist forgery. Of two nodes with the same hash, only the first
+/// is in the fingerprint and can be looked up by that hash.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Mixer(u64);
 

@@ -25,7 +25,7 @@ pub use decode::{Decoded, decode};
 pub(crate) use decode::{decode_known, holds_message, signature};
 pub use encode::encode;
 pub(crate) use encode::{encode_with, entry_len};
-pub(crate) use hash::Mixer;
+pub(crate) use hash::{Mixer, hash_of_name};
 pub use hash::{NodeHash, hash_of};
 pub(crate) use refusing::Refusing;
 

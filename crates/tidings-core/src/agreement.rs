@@ -172,7 +172,7 @@ impl Agreement {
     }
 
     /// Returns to the tidings dialect if no node has needed aiocluster's for long enough. Called once per round.
-    pub(crate) fn look_back(&mut self, now: Instant) -> Heard {
+    pub(crate) fn return_if_quiet(&mut self, now: Instant) -> Heard {
         let is_quiet = self.aiocluster_heard.is_none_or(|heard| heard.silence(now) >= QUIET);
         if !self.is_open() || self.dialect() == Dialect::Tidings || !is_quiet || now < self.stays_until {
             return Heard::Nothing;
@@ -212,8 +212,8 @@ mod tests {
         assert_eq!(agreement.hear_aiocluster(secs(10)), Heard::Changed);
         assert_eq!(agreement.hear_aiocluster(secs(20)), Heard::Nothing);
         assert_eq!(agreement.dialect(), Dialect::Aiocluster);
-        assert_eq!(agreement.look_back(secs(79)), Heard::Nothing);
-        assert_eq!(agreement.look_back(secs(80)), Heard::Changed);
+        assert_eq!(agreement.return_if_quiet(secs(79)), Heard::Nothing);
+        assert_eq!(agreement.return_if_quiet(secs(80)), Heard::Changed);
         assert_eq!((agreement.dialect(), agreement.changes()), (Dialect::Tidings, 2));
     }
 
@@ -226,7 +226,7 @@ mod tests {
             if now % 100 == 0 {
                 agreement.hear_aiocluster(secs(now));
             }
-            if agreement.look_back(secs(now)) == Heard::Changed {
+            if agreement.return_if_quiet(secs(now)) == Heard::Changed {
                 returns.push(now);
             }
         }
@@ -238,8 +238,8 @@ mod tests {
         let mut agreement = Agreement::new(None);
         let relayed = DialectClaim { changes: 1, aiocluster_heard_ms: Some(55_000) };
         assert_eq!(agreement.hear(secs(100), relayed, secs(100), Duration::from_secs(10), true), Heard::Changed);
-        assert_eq!(agreement.look_back(secs(159)), Heard::Nothing);
-        assert_eq!(agreement.look_back(secs(160)), Heard::Changed);
+        assert_eq!(agreement.return_if_quiet(secs(159)), Heard::Nothing);
+        assert_eq!(agreement.return_if_quiet(secs(160)), Heard::Changed);
     }
 
     #[test]
@@ -289,8 +289,8 @@ mod tests {
         assert_eq!(told, DialectClaim { changes: 1, aiocluster_heard_ms: Some(30_000) });
         two.hear(secs(900), claim(1), secs(900), NO_TRANSIT, true);
         two.hear(secs(1_000), told, secs(1_000), Duration::from_secs(6), true);
-        assert_eq!(two.look_back(secs(1_023)), Heard::Nothing);
-        assert_eq!(two.look_back(secs(1_024)), Heard::Changed);
+        assert_eq!(two.return_if_quiet(secs(1_023)), Heard::Nothing);
+        assert_eq!(two.return_if_quiet(secs(1_024)), Heard::Changed);
     }
 
     #[test]
@@ -299,7 +299,7 @@ mod tests {
             let mut agreement = Agreement::new(Some(dialect));
             agreement.hear_aiocluster(secs(1));
             agreement.hear(secs(1), claim(1), secs(1), NO_TRANSIT, true);
-            agreement.look_back(secs(1_000));
+            agreement.return_if_quiet(secs(1_000));
             assert_eq!(agreement.dialect(), dialect);
         }
     }

@@ -91,7 +91,7 @@ impl Dials {
     }
 
     /// Records that the known member that advertises `address` has dialled this node from there.
-    pub(crate) fn has_dialled(&mut self, address: &Address) {
+    pub(crate) fn note_inbound(&mut self, address: &Address) {
         self.record(address).has_dialled = true;
     }
 
@@ -206,7 +206,7 @@ mod tests {
         (1..=2).for_each(|number| {
             (0..8).for_each(|second| dials.failed(secs(second), &host(number), SECOND, &mut random(1)));
         });
-        dials.has_dialled(&host(1));
+        dials.note_inbound(&host(1));
         (1..=2).for_each(|number| dials.wait_no_longer(&host(number), secs(9)));
         let is_held_back = |second, number| dials.is_held_back(secs(second), &host(number), false);
         assert!(is_held_back(8, 1) && !is_held_back(9, 1) && is_held_back(9, 2));
@@ -230,7 +230,7 @@ mod tests {
     #[test]
     fn who_dials_from_its_address_costs_nothing_and_what_fails_under_way_is_bounded() {
         let mut dials = Dials::default();
-        dials.has_dialled(&host(1));
+        dials.note_inbound(&host(1));
         dials.failed(secs(1), &host(1), SECOND, &mut random(1));
         assert_eq!(dials.allowance(), ALLOWANCE as usize);
         assert!(dials.is_held_back(secs(1), &host(1), true), "it waits all the same");

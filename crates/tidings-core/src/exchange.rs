@@ -138,7 +138,7 @@ pub(crate) struct Exchanges {
 
 /// The current time, also on the active clock, and the timeouts to apply from now on. Deadlines use the active clock.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Patience<'a> {
+pub(crate) struct Timing<'a> {
     pub(crate) now: Instant,
     pub(crate) active: Instant,
     pub(crate) timeouts: &'a ExchangeTimeouts,
@@ -146,21 +146,21 @@ pub(crate) struct Patience<'a> {
 
 impl Exchange {
     /// Creates an exchange that begins now and waits for a packet.
-    fn new(patience: Patience<'_>, stage: Stage) -> Exchange {
+    fn new(timing: Timing<'_>, stage: Stage) -> Exchange {
         Exchange {
             stage,
-            opened_at: patience.active,
+            opened_at: timing.active,
             step: Deadline::Packet,
-            step_began_at: patience.active,
-            total_due: patience.active + patience.timeouts.total,
+            step_began_at: timing.active,
+            total_due: timing.active + timing.timeouts.total,
             stale_after: Instant::FAR_FUTURE,
             accepted_from: None,
             purpose: None,
             measures_reach: false,
-            sent: patience.now,
+            sent: timing.now,
             wait: Wait::Over,
             unanswered: None,
-            asked_at: patience.now,
+            asked_at: timing.now,
             is_answered: false,
             peer: None,
         }
@@ -171,7 +171,7 @@ impl Exchange {
     /// While at least half of the places for accepted exchanges are taken, those exchanges get a third of the time.
     /// Under heavy packet loss, or if a peer only holds connections open, most slower exchanges fail anyway and keep
     /// other peers out.
-    fn due(&self, Patience { active, timeouts, .. }: Patience<'_>) -> Due {
+    fn due(&self, Timing { active, timeouts, .. }: Timing<'_>) -> Due {
         let usual = if self.step == Deadline::Connect { timeouts.connect } else { timeouts.packet };
         let crowded = if self.accepted_from.is_some() { usual / 3 } else { usual };
         Due { usual: self.total_due.min(active + usual), crowded: self.total_due.min(active + crowded) }
@@ -182,7 +182,7 @@ impl Exchanges {
     /// Opens an exchange by dialling `to`.
     pub(crate) fn dial(
         &mut self,
-        patience: Patience<'_>,
+        timing: Timing<'_>,
         to: Address,
         purpose: Purpose,
         measures_reach: bool,
@@ -190,30 +190,25 @@ impl Exchanges {
         let exchange = Exchange {
             unanswered: Some(to.clone()),
             step: Deadline::Connect,
-            stale_after: patience.now + patience.timeouts.connect,
+            stale_after: timing.now + timing.timeouts.connect,
             purpose: Some(purpose),
             measures_reach,
-            ..Exchange::new(patience, Stage::SynAck { to, asked_at: patience.now })
+            ..Exchange::new(timing, Stage::SynAck { to, asked_at: timing.now })
         };
-        self.insert(patience, exchange)
+        self.insert(timing, exchange)
     }
 
     /// Opens an exchange in the tidings dialect by dialling `to`. An answer after `late_at` is late.
     pub(crate) fn dial_tidings(
         &mut self,
-        patience: Patience<'_>,
+        timing: Timing<'_>,
         to: Address,
         (purpose, is_announced): (Purpose, bool),
         late_at: Instant,
     ) -> ExchangeId {
-        let stage = Stage::Message {
-            to: Some(to.clone()),
-            asked_at: patience.now,
-            from: None,
-            is_announced,
-            acknowledged: None,
-        };
-        let id = self.dial(patience, to, purpose, matches!(purpose, Purpose::Round(_)));
+        let stage =
+            Stage::Message { to: Some(to.clone()), asked_at: timing.now, from: None, is_announced, acknowledged: None };
+        let id = self.dial(timing, to, purpose, matches!(purpose, Purpose::Round(_)));
         if let Some(exchange) = self.open.get_mut(&id) {
             (exchange.stage, exchange.wait) = (stage, Wait::InTime);
             self.late.set(id, late_at);
@@ -271,7 +266,7 @@ impl Exchanges {
     /// greedy peers cannot lock the others out.
     pub(crate) fn accept(
         &mut self,
-        patience: Patience<'_>,
+        timing: Timing<'_>,
         may_have_waited: Duration,
         from: IpAddr,
         max: usize,
@@ -284,12 +279,12 @@ impl Exchanges {
         if self.accepted + self.aborts.len() >= places || its_own >= max_per_ip {
             return None;
         }
-        let exchange = Exchange::new(patience, Stage::Syn { accepted_at: patience.now, may_have_waited });
-        Some(self.insert(patience, Exchange { accepted_from: Some(from), ..exchange }))
+        let exchange = Exchange::new(timing, Stage::Syn { accepted_at: timing.now, may_have_waited });
+        Some(self.insert(timing, Exchange { accepted_from: Some(from), ..exchange }))
     }
 
     /// Adds an exchange under a new id. Only this and [`Exchanges::remove`] change the counts.
-    fn insert(&mut self, patience: Patience<'_>, exchange: Exchange) -> ExchangeId {
+    fn insert(&mut self, timing: Timing<'_>, exchange: Exchange) -> ExchangeId {
         self.last_id += 1;
         let id = ExchangeId(self.last_id);
         if let Some(ip) = exchange.accepted_from {
@@ -297,32 +292,32 @@ impl Exchanges {
             *self.accepted_by_ip.entry(caller_network(ip)).or_default() += 1;
         }
         self.probes += usize::from(exchange.purpose.is_some_and(Purpose::is_probe));
-        self.deadlines.set(id, exchange.due(patience));
+        self.deadlines.set(id, exchange.due(timing));
         self.open.insert(id, exchange);
         id
     }
 
     /// Records that a dialled exchange is connected, and starts the packet timeout. Returns whether to send the opening
     /// packet.
-    pub(crate) fn connected(&mut self, patience: Patience<'_>, id: ExchangeId) -> bool {
+    pub(crate) fn connected(&mut self, timing: Timing<'_>, id: ExchangeId) -> bool {
         let Some(exchange) = self.open.get_mut(&id).filter(|exchange| exchange.step == Deadline::Connect) else {
             return false;
         };
         // The receiver assumes that the packet is no older than connecting may take. The connect deadline cannot
         // enforce that, because the active clock leaves out pauses.
-        if patience.now > exchange.stale_after {
+        if timing.now > exchange.stale_after {
             // The delay is local, so it counts against neither the network nor the peer.
             exchange.measures_reach = false;
             exchange.unanswered = None;
             return false;
         }
         if !exchange.is_answered {
-            exchange.asked_at = patience.now;
+            exchange.asked_at = timing.now;
             if let Stage::Message { asked_at, .. } = &mut exchange.stage {
-                *asked_at = patience.now;
+                *asked_at = timing.now;
             }
         }
-        self.begin_step(patience, id);
+        self.begin_step(timing, id);
         true
     }
 
@@ -341,10 +336,10 @@ impl Exchanges {
     }
 
     /// Restarts the packet timeout for the next packet, in either direction.
-    pub(crate) fn begin_step(&mut self, patience: Patience<'_>, id: ExchangeId) {
+    pub(crate) fn begin_step(&mut self, timing: Timing<'_>, id: ExchangeId) {
         if let Some(exchange) = self.open.get_mut(&id) {
-            (exchange.step, exchange.step_began_at) = (Deadline::Packet, patience.active);
-            self.deadlines.set(id, exchange.due(patience));
+            (exchange.step, exchange.step_began_at) = (Deadline::Packet, timing.active);
+            self.deadlines.set(id, exchange.due(timing));
         }
     }
 
@@ -436,11 +431,11 @@ impl Exchanges {
 
     /// Moves a dialled exchange from datagrams to a connection, and returns its new id. `is_answered`: the connection
     /// only fetches an answer that the peer has already written.
-    pub(crate) fn redial(&mut self, patience: Patience<'_>, id: ExchangeId, is_answered: bool) -> Option<ExchangeId> {
+    pub(crate) fn redial(&mut self, timing: Timing<'_>, id: ExchangeId, is_answered: bool) -> Option<ExchangeId> {
         let late_at = self.late.get(&id);
         let exchange = self.remove(id)?;
-        let exchange = Exchange { step: Deadline::Connect, step_began_at: patience.active, is_answered, ..exchange };
-        let id = self.insert(patience, exchange);
+        let exchange = Exchange { step: Deadline::Connect, step_began_at: timing.active, is_answered, ..exchange };
+        let id = self.insert(timing, exchange);
         late_at.into_iter().for_each(|late_at| self.late.set(id, late_at));
         Some(id)
     }

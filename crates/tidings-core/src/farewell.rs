@@ -158,7 +158,7 @@ impl Farewell {
         if !live.is_empty() {
             return live;
         }
-        members.iter().filter(|(_, peer)| peer.is_unproven()).filter(stays).map(|(id, _)| id).collect()
+        members.iter().filter(|(_, peer)| peer.was_never_live()).filter(stays).map(|(id, _)| id).collect()
     }
 }
 

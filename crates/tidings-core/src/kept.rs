@@ -62,7 +62,7 @@ impl Kept {
 
     /// Returns whether to dial the watched member now, and if so schedules the next dial. The wait doubles while the
     /// member keeps no connection, for example because it runs an older version.
-    pub(crate) fn take_turn(&mut self, now: Instant, round: Duration) -> bool {
+    pub(crate) fn schedule_dial(&mut self, now: Instant, round: Duration) -> bool {
         let is_due = self.dial_at <= now;
         if is_due {
             self.backoff = self.backoff.saturating_mul(2).max(round / 2).min(RENEWAL);

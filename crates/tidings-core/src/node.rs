@@ -16,7 +16,7 @@ use crate::dials::Dials;
 use crate::error::ConfigError;
 use crate::event::{Event, EventKind};
 use crate::exchange::{
-    Abort, Closed, ExchangeId, Exchanges, Next, Outcome, Patience, Pending, Purpose, Rejected, Reply, Stage, Transmit,
+    Abort, Closed, ExchangeId, Exchanges, Next, Outcome, Pending, Purpose, Rejected, Reply, Stage, Timing, Transmit,
     Via,
 };
 use crate::farewell::Farewell;
@@ -119,7 +119,7 @@ impl Node {
         let (max, max_per_ip) = (limits.max_accepted_exchanges, limits.max_accepted_exchanges_per_ip);
         self.knowledge.own.heartbeat += 1;
         let accepted =
-            self.exchanges.accept(patience(&self.knowledge.config, at), may_have_waited, from, max, max_per_ip);
+            self.exchanges.accept(timing(&self.knowledge.config, at), may_have_waited, from, max, max_per_ip);
         match accepted {
             Some(_) => self.knowledge.stats.exchanges_accepted += 1,
             None => self.knowledge.stats.exchanges_refused += 1,
@@ -137,9 +137,9 @@ impl Node {
     pub fn handle_connected(&mut self, now: Instant, exchange: ExchangeId) -> bool {
         let at = self.moment(now);
         let timeouts = self.tidings_timeouts(self.exchanges.is_patient(exchange));
-        let patience = patience(&self.knowledge.config, at);
-        let patience = timeouts.as_ref().map_or(patience, |timeouts| Patience { timeouts, ..patience });
-        let is_to_be_sent = self.exchanges.connected(patience, exchange);
+        let timing = timing(&self.knowledge.config, at);
+        let timing = timeouts.as_ref().map_or(timing, |timeouts| Timing { timeouts, ..timing });
+        let is_to_be_sent = self.exchanges.connected(timing, exchange);
         if !is_to_be_sent {
             self.forget_answer(at, exchange);
         }
@@ -164,7 +164,7 @@ impl Node {
         };
         let stage = self.exchanges.take_stage(via).ok_or((None, Rejected::UnknownExchange));
         let taken = stage.and_then(|stage| {
-            self.exchanges.begin_step(patience(&self.knowledge.config, at), via.exchange());
+            self.exchanges.begin_step(timing(&self.knowledge.config, at), via.exchange());
             match (is_message, &self.tidings) {
                 (true, Some(_)) => self.take_tidings(at, via, stage, packet, peer),
                 (true, None) => self.take_stray_tidings(at, via, stage, packet, peer),
@@ -208,7 +208,7 @@ impl Node {
         let deadline = self.poll_timeout().unwrap_or(Instant::FAR_FUTURE);
         let at = self.moment(now);
         self.clock.timer_came(at.now, deadline, self.knowledge.config.shortest_suspicion() / 4);
-        self.ask_the_silent(at);
+        self.fall_back_to_connections(at);
         self.end_overdue(at);
         if self.knowledge.own.next_deadline().is_some_and(|deadline| deadline <= at.now) {
             self.knowledge.expire_lifetimes(at);
@@ -435,7 +435,7 @@ impl Node {
             self.seed_search.hurry(self.now);
         }
         if let Some(address) =
-            unanswered.filter(|address| !self.seeds.contains(address) && !self.is_looked_into(address))
+            unanswered.filter(|address| !self.seeds.contains(address) && !self.failure_opens_case(address))
         {
             let Knowledge { config, random, .. } = &mut self.knowledge;
             self.dials.failed(self.now, &address, config.gossip_interval, random);
@@ -495,8 +495,8 @@ impl Node {
     }
 }
 
-fn patience(config: &Config, at: Moment) -> Patience<'_> {
-    Patience { now: at.now, active: at.active, timeouts: &config.exchange_timeouts }
+fn timing(config: &Config, at: Moment) -> Timing<'_> {
+    Timing { now: at.now, active: at.active, timeouts: &config.exchange_timeouts }
 }
 
 mod admission;

@@ -7,7 +7,7 @@ use crate::id::Address;
 use crate::time::Instant;
 
 /// The number of consecutive unanswered datagrams after which only connections are used with a node.
-const VAIN: u32 = 4;
+const MOST_MISSES: u32 = 4;
 
 /// How long only connections are used. Doubles with each further miss, at most `MOST_DOUBLINGS` times.
 const WITHOUT: Duration = Duration::from_secs(60);
@@ -46,7 +46,7 @@ impl Unheard {
         }
         let record = self.0.entry(node).or_insert(Record { times: 0, until: now });
         record.times = record.times.saturating_add(1);
-        if let Some(again) = record.times.checked_sub(VAIN) {
+        if let Some(again) = record.times.checked_sub(MOST_MISSES) {
             record.until = now + WITHOUT * (1 << again.min(MOST_DOUBLINGS));
         }
     }

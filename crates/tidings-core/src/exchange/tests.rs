@@ -15,8 +15,8 @@ const TIMEOUTS: ExchangeTimeouts = ExchangeTimeouts {
     total: Duration::from_secs(10),
 };
 
-fn at(secs: u64) -> Patience<'static> {
-    Patience { now: Instant::from_secs(secs), active: Instant::from_secs(secs), timeouts: &TIMEOUTS }
+fn at(secs: u64) -> Timing<'static> {
+    Timing { now: Instant::from_secs(secs), active: Instant::from_secs(secs), timeouts: &TIMEOUTS }
 }
 
 fn secs(secs: u64) -> Option<Instant> {
@@ -64,7 +64,7 @@ fn a_few_that_take_all_they_can_get_keep_nobody_out() {
 #[test]
 fn while_half_of_the_places_are_taken_a_silent_peer_has_a_third_of_the_time() {
     let timeouts = ExchangeTimeouts { packet: Duration::from_secs(6), ..TIMEOUTS };
-    let at = |secs| Patience { timeouts: &timeouts, ..at(secs) };
+    let at = |secs| Timing { timeouts: &timeouts, ..at(secs) };
     let mut exchanges = Exchanges::default();
     let mut accept = || exchanges.accept(at(0), Duration::ZERO, A, 4, 9).unwrap();
     let (first, second) = (accept(), accept());
@@ -80,7 +80,7 @@ fn while_half_of_the_places_are_taken_a_silent_peer_has_a_third_of_the_time() {
 
     // All steps together may have less time than one.
     let timeouts = ExchangeTimeouts { packet: Duration::from_secs(600), ..TIMEOUTS };
-    let at = |secs| Patience { timeouts: &timeouts, ..at(secs) };
+    let at = |secs| Timing { timeouts: &timeouts, ..at(secs) };
     let mut exchanges = Exchanges::default();
     let accepted = [A, B].map(|ip| exchanges.accept(at(0), Duration::ZERO, ip, 2, 9).unwrap());
     assert_eq!(exchanges.next_due(), secs(10));
@@ -167,7 +167,7 @@ fn all_steps_of_an_exchange_have_their_time_together() {
 
     // Also where connecting alone could take longer.
     let hasty = ExchangeTimeouts { total: Duration::from_secs(1), ..TIMEOUTS };
-    let now = Patience { now: Instant::from_secs(20), active: Instant::from_secs(20), timeouts: &hasty };
+    let now = Timing { now: Instant::from_secs(20), active: Instant::from_secs(20), timeouts: &hasty };
     let dialled = exchanges.dial(now, Address::new("h", 1), Purpose::Try, false);
     exchanges.connected(now, dialled);
     assert_eq!(aborted(&mut exchanges, Instant::from_secs(21)), [(dialled, Deadline::Total)]);

@@ -43,12 +43,12 @@ impl Knowledge {
         if version.saturating_sub(own_version) > FARTHEST_CLAIM {
             self.refuse_claim(own_version, version);
         } else if is_of_earlier_run || version > own_version {
-            if self.may_publish_again(at) {
+            if self.try_republish(at) {
                 let reached = version.min(own_version + OWN_VERSIONS_STEP);
                 self.own.move_past(reached + MOST_UNHEARD_VERSIONS);
                 self.stats.republished += 1;
             }
-        } else if held.last_gc_version > own_gc && self.may_publish_again(at) {
+        } else if held.last_gc_version > own_gc && self.try_republish(at) {
             // This node never collected that far. At most, an aiocluster node did so by its own clock.
             if self.agreement.dialect() == Dialect::Tidings {
                 self.own.keep_fading(held.last_gc_version);
@@ -69,7 +69,7 @@ impl Knowledge {
         }
     }
 
-    fn may_publish_again(&mut self, at: Moment) -> bool {
+    fn try_republish(&mut self, at: Moment) -> bool {
         let pause = self.config.gossip_interval * ROUNDS_BETWEEN;
         if self.claims.published_at.is_some_and(|published_at| at.now < published_at + pause) {
             return false;

@@ -381,7 +381,7 @@ impl Peer {
     }
 
     /// Returns whether the peer was heard of but has not been live yet.
-    pub(crate) fn is_unproven(&self) -> bool {
+    pub(crate) fn was_never_live(&self) -> bool {
         self.liveness == Liveness::Dead && !self.announced
     }
 
@@ -489,7 +489,7 @@ impl Peer {
     /// and still shows no signs of life.
     pub(super) fn is_over(&self, env: &Env<'_>) -> bool {
         // A newly heard-of peer gets time to send a heartbeat, however long the report may have been in transit.
-        let is_gone = match self.is_unproven() {
+        let is_gone = match self.was_never_live() {
             true => self.pulse.is_spent(env) || self.pulse.is_over(env),
             false => self.gone_for(env.now) >= env.config.failure_detector.dead_node_grace_period,
         };

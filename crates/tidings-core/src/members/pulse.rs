@@ -141,7 +141,7 @@ impl Pulse {
     }
 
     /// Returns when the run will no longer have [just beaten](Pulse::beats_now) (in active time).
-    pub(super) fn pauses_at(&self, env: &Env<'_>) -> Option<Instant> {
+    pub(super) fn stops_beating_at(&self, env: &Env<'_>) -> Option<Instant> {
         if self.verdict.is_some() {
             return None;
         }

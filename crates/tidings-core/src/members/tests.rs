@@ -471,7 +471,7 @@ fn a_node_that_never_joined_is_reported_forgotten_only_if_its_keys_were_told_of(
     let mut world = World::new();
     world.hear(&entry(&with_keys, 1));
     world.hear(&entry(&without, 1));
-    let claim = Claim { from: 0, complete_to: Some(1), as_of: 1, last_gc: 0, says_if_cut: true };
+    let claim = Claim { from: 0, complete_to: Some(1), as_of: 1, last_gc: 0, marks_truncation: true };
     let (members, mut env) = world.env();
     assert!(
         members

@@ -198,7 +198,7 @@ impl Members {
             return;
         }
         let until = env.active + env.config.gossip_interval;
-        let at = if peer.has_left { peer.pulse.pauses_at(env) } else { peer.pulse.suspect_at(env) };
+        let at = if peer.has_left { peer.pulse.stops_beating_at(env) } else { peer.pulse.suspect_at(env) };
         if let Some(at) = at.filter(|at| *at > env.active && *at < until) {
             self.due.insert((at, id.clone()));
         }

@@ -31,8 +31,8 @@ fn limits(max_queued_message_bytes: usize) -> Limits {
     Limits { max_queued_message_bytes, ..Limits::default() }
 }
 
-fn with(limits: Limits) -> Config {
-    Config { limits, ..Config::new(id("own", 1)) }
+fn with(limits: &Limits) -> Config {
+    Config { limits: limits.clone(), ..Config::new(id("own", 1)) }
 }
 
 #[derive(Clone, Debug)]
@@ -65,7 +65,7 @@ proptest! {
                     let sender = &id(NAMES[from], 1);
                     let body = Bytes::from(vec![0, u8::try_from(number).unwrap()]);
                     let message = UserMessage { id: number, body, answers: None };
-                    refused += usize::from(messages.take(at(now), sender, &message, &with(limits)).is_err());
+                    refused += usize::from(messages.take(at(now), sender, &message, &with(&limits)).is_err());
                 }
                 Step::Told { from, id: number } => {
                     let body = Bytes::from(vec![1, u8::try_from(number).unwrap()]);
@@ -90,7 +90,7 @@ proptest! {
 
 #[test]
 fn a_copy_is_known_for_as_long_as_its_sender_retries() {
-    let (mut messages, from, mut config) = (Messages::default(), id("a", 1), with(Limits::default()));
+    let (mut messages, from, mut config) = (Messages::default(), id("a", 1), with(&Limits::default()));
     config.exchange_timeouts.total = Duration::from_secs(120);
     for (second, number) in [(1, 1), (100, 2), (110, 1)] {
         assert_eq!(messages.take(at(secs(second)), &from, &message(number, "body"), &config), Ok(()));
@@ -100,7 +100,7 @@ fn a_copy_is_known_for_as_long_as_its_sender_retries() {
 
 #[test]
 fn long_retries_do_not_lower_the_rate_of_messages() {
-    let (mut messages, from, mut config) = (Messages::default(), id("a", 1), with(Limits::default()));
+    let (mut messages, from, mut config) = (Messages::default(), id("a", 1), with(&Limits::default()));
     config.exchange_timeouts.total = Duration::from_secs(3_600);
     for number in 0..=u64::from(SENT.of_one) {
         assert_eq!(messages.take(at(secs(number / 1_000)), &from, &message(number, "body"), &config), Ok(()));
@@ -113,11 +113,11 @@ fn what_was_refused_is_taken_later() {
     let limits = limits(400);
     let (mut messages, from) = (Messages::default(), id("a", 1));
     let sender = &from;
-    assert_eq!(messages.take(at(secs(1)), sender, &message(1, "first"), &with(limits)), Ok(()));
-    assert_eq!(messages.take(at(secs(1)), sender, &message(2, "second"), &with(limits)), Err(Refusal::Full));
+    assert_eq!(messages.take(at(secs(1)), sender, &message(1, "first"), &with(&limits)), Ok(()));
+    assert_eq!(messages.take(at(secs(1)), sender, &message(2, "second"), &with(&limits)), Err(Refusal::Full));
     assert_eq!(messages.receive().map(|message| message.body), Some(Bytes::from_static(b"first")));
-    assert_eq!(messages.take(at(secs(2)), sender, &message(2, "second"), &with(limits)), Ok(()));
-    assert_eq!(messages.take(at(secs(2)), sender, &message(1, "first"), &with(limits)), Ok(()), "a copy, and no news");
+    assert_eq!(messages.take(at(secs(2)), sender, &message(2, "second"), &with(&limits)), Ok(()));
+    assert_eq!(messages.take(at(secs(2)), sender, &message(1, "first"), &with(&limits)), Ok(()), "a copy, and no news");
     assert_eq!(messages.unread(), 1);
 }
 
@@ -254,10 +254,10 @@ fn each_member_answers_once_and_in_time() {
     messages.queries.begin(7, secs(5));
     let answer = |id| UserMessage { answers: Some(7), ..message(id, "answer") };
     for id in 1..=3 {
-        assert_eq!(messages.take(at(secs(1)), &from, &answer(id), &with(Limits::default())), Ok(()));
+        assert_eq!(messages.take(at(secs(1)), &from, &answer(id), &with(&Limits::default())), Ok(()));
     }
     messages.expire(at(secs(5)));
-    messages.take(at(secs(5)), &id("b", 1), &answer(4), &with(Limits::default())).unwrap();
+    messages.take(at(secs(5)), &id("b", 1), &answer(4), &with(&Limits::default())).unwrap();
     let responses: Vec<Response> = core::iter::from_fn(|| messages.next_response()).collect();
     let query = MessageId(7);
     let body = Bytes::from_static(b"answer");

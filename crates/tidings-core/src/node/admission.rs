@@ -88,7 +88,7 @@ impl Node {
         if advertised.is_some_and(|ip| self.exchanges.accepted_from(via) == Some(ip))
             && self.knowledge.members.has_heard_of(id)
         {
-            self.dials.has_dialled(address);
+            self.dials.note_inbound(address);
         }
     }
 

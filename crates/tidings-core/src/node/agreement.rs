@@ -88,10 +88,10 @@ impl Node {
     }
 
     /// Returns to the tidings dialect when no Python node needs aiocluster's any more. Called once per round.
-    pub(super) fn look_back(&mut self, at: Moment) {
+    pub(super) fn return_if_quiet(&mut self, at: Moment) {
         if aiocluster::unmarked::has_unmarked(&self.knowledge.members) {
             self.knowledge.agreement.hear_aiocluster(at.now);
-        } else if self.knowledge.agreement.look_back(at.now) == Heard::Changed {
+        } else if self.knowledge.agreement.return_if_quiet(at.now) == Heard::Changed {
             self.change_dialect(at);
         }
     }

@@ -6,15 +6,15 @@
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use super::{Node, patience};
+use super::{Node, timing};
 use crate::datagrams::{Carried, Datagram, Moved};
-use crate::exchange::{ExchangeId, Next, Outcome, Patience, Purpose, Rejected, Reply, Transmit, Via};
+use crate::exchange::{ExchangeId, Next, Outcome, Purpose, Rejected, Reply, Timing, Transmit, Via};
 use crate::id::Address;
 use crate::identity::PeerIdentity;
 use crate::members::Peer;
 use crate::time::{Instant, Moment};
 use crate::wire::datagram::{self, Addressee, Body};
-use crate::wire::tidings::{NodeHash, hash_of, signature};
+use crate::wire::tidings::{NodeHash, hash_of, peek_sender};
 
 /// The minimum wait for the answer to a datagram before falling back to a connection. The wait is 1.25 times the peer's
 /// usual round trip if that is longer.
@@ -97,7 +97,7 @@ impl Node {
         to: Addressee,
         packet: &[u8],
     ) -> Option<Via> {
-        let Some((sender, run, counter)) = signature(packet) else {
+        let Some((sender, run, counter)) = peek_sender(packet) else {
             self.knowledge.stats.rejected.malformed += 1;
             return None;
         };
@@ -148,12 +148,12 @@ impl Node {
         };
         match unsent {
             Some(transmit) => self.transmits.push_back(transmit),
-            None => drop(self.exchanges.connected(patience(&self.knowledge.config, at), exchange)),
+            None => drop(self.exchanges.connected(timing(&self.knowledge.config, at), exchange)),
         }
     }
 
     /// Resends over connections the questions whose datagrams got no answer in time.
-    pub(super) fn ask_the_silent(&mut self, at: Moment) {
+    pub(super) fn fall_back_to_connections(&mut self, at: Moment) {
         while let Some(exchange) = self.datagrams.next_silent(at.now) {
             if let Some(Moved { number, transmit }) = self.datagrams.give_up(exchange) {
                 let to = transmit.to.clone();
@@ -186,8 +186,8 @@ impl Node {
     ) -> Option<ExchangeId> {
         let timeouts = self.tidings_timeouts(self.exchanges.is_patient(exchange));
         let timeouts = timeouts.as_ref().unwrap_or(&self.knowledge.config.exchange_timeouts);
-        let patience = Patience { now: at.now, active: at.active, timeouts };
-        let exchange = self.exchanges.redial(patience, exchange, is_answered)?;
+        let timing = Timing { now: at.now, active: at.active, timeouts };
+        let exchange = self.exchanges.redial(timing, exchange, is_answered)?;
         self.transmits.push_back(Transmit { exchange, connect_timeout: timeouts.connect, ..transmit });
         Some(exchange)
     }

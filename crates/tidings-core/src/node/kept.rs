@@ -36,7 +36,7 @@ impl Node {
         }
         if let Some((hash, id)) = watched
             && self.tidings.as_ref().is_some_and(|tidings| tidings.is_settled(&self.knowledge))
-            && self.kept.take_turn(at.now, self.knowledge.config.gossip_interval)
+            && self.kept.schedule_dial(at.now, self.knowledge.config.gossip_interval)
         {
             self.open_exchange(at, id.gossip_advertise_addr().clone(), Purpose::Keep(hash));
         }

@@ -3,7 +3,7 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{Node, patience};
+use super::{Node, timing};
 use crate::dialect::aiocluster::{MOST_AT_ONE_ADDRESS, round};
 use crate::exchange::{Purpose, Transmit};
 use crate::id::{Address, NodeId};
@@ -27,7 +27,7 @@ impl Node {
         self.knowledge.first_rounds = self.knowledge.first_rounds.saturating_add(1);
         if self.tidings.is_none() {
             self.aiocluster.maintain(&mut self.knowledge, at);
-            self.look_back(at);
+            self.return_if_quiet(at);
         }
         let mut avoided = self.self_reach.avoided(at.now);
         avoided.push(self.id().gossip_advertise_addr().clone());
@@ -121,7 +121,7 @@ impl Node {
         let tls_name = self.knowledge.demanded(tls_name, to_live);
         // A failed exchange with a peer that is probably dead says nothing about this node's own health.
         let counts = to_live && !is_overdue;
-        let exchange = self.exchanges.dial(patience(&self.knowledge.config, at), to.clone(), purpose, counts);
+        let exchange = self.exchanges.dial(timing(&self.knowledge.config, at), to.clone(), purpose, counts);
         let connect_timeout = self.knowledge.config.exchange_timeouts.connect;
         self.transmits.push_back(Transmit { exchange, to, tls_name, packet, connect_timeout });
         true

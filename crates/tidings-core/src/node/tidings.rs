@@ -12,7 +12,7 @@ use crate::config::ExchangeTimeouts;
 use crate::dialect::aiocluster;
 use crate::dialect::tidings::{Dial, Sender, Step};
 use crate::exchange::Rejected;
-use crate::exchange::{Next, Patience, Purpose, Stage, Transmit, Via};
+use crate::exchange::{Next, Purpose, Stage, Timing, Transmit, Via};
 use crate::id::{Address, NodeId};
 use crate::identity::{PeerIdentity, Proof};
 use crate::members::{self, Word};
@@ -79,7 +79,7 @@ impl Node {
     }
 
     /// Returns whether a proven member is at `address`. A failure there opens a case, so the address needs no backoff.
-    pub(super) fn is_looked_into(&self, address: &Address) -> bool {
+    pub(super) fn failure_opens_case(&self, address: &Address) -> bool {
         self.tidings.is_some() && self.peer_at(address).is_some_and(|(_, peer)| peer.has_proved_itself())
     }
 
@@ -107,7 +107,7 @@ impl Node {
         let delivers = matches!(purpose, Purpose::Deliver(_));
         let is_known = !delivers && is_live && self.tidings.as_ref().is_some_and(|tidings| tidings.is_known());
         let void_after = timeouts.connect + timeouts.packet + silent_after.unwrap_or_default();
-        let patience = Patience { now: at.now, active: at.active, timeouts: &timeouts };
+        let timing = Timing { now: at.now, active: at.active, timeouts: &timeouts };
         let Some(tidings) = &mut self.tidings else { return false };
         let is_announced = tidings.has_more(purpose);
         let mut packet = tidings.open(&mut self.knowledge, at, purpose, is_known, void_after);
@@ -118,7 +118,7 @@ impl Node {
         let Some(tidings) = &mut self.tidings else { return false };
         // Allow for the fallback after an unanswered datagram: a connection takes twice as many round trips.
         let late_at = at.now + tidings.timeout(&self.knowledge).max(silent_after.unwrap_or_default() * 8 / 3);
-        let exchange = self.exchanges.dial_tidings(patience, to.clone(), (purpose, is_announced), late_at);
+        let exchange = self.exchanges.dial_tidings(timing, to.clone(), (purpose, is_announced), late_at);
         let transmit = Transmit { exchange, to, tls_name, packet, connect_timeout: timeouts.connect };
         self.open(at, transmit, reader.zip(silent_after));
         true
@@ -229,8 +229,8 @@ impl Node {
         let answered = pending.map(|pending| pending.purpose);
         let Step { message: answer, reads_on } = match via {
             Via::Accepted(_) if is_opening => tidings.answer(knowledge, at, from, message),
-            Via::Accepted(_) => tidings.reply(knowledge, at, from, message),
-            Via::Dialled(_) => tidings.go_on(knowledge, at, from, message, (answered, is_announced)),
+            Via::Accepted(_) => tidings.continue_accepted(knowledge, at, from, message),
+            Via::Dialled(_) => tidings.continue_dialled(knowledge, at, from, message, (answered, is_announced)),
         };
         let is_kept = !reads_on && self.keep(via, id, message, answered);
         let answer = answer.map(|answer| Message { more: answer.more || is_kept, ..answer }).zip(self.tidings.as_mut());

@@ -13,5 +13,5 @@ pub(crate) struct Claim {
     /// The sender had collected the tombstones up to this version.
     pub(crate) last_gc: u64,
     /// Whether the sender marks truncated deltas. If not, a reset treats missing keys as deleted.
-    pub(crate) says_if_cut: bool,
+    pub(crate) marks_truncation: bool,
 }

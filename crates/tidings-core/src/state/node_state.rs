@@ -253,10 +253,10 @@ impl NodeState {
     /// does not list count as deleted.
     fn reset(&mut self, now: Instant, claim: Claim, key_values: &[KeyValueUpdate], changes: &mut Vec<KeyChange>) {
         let listed_to = match claim.complete_to {
-            Some(complete_to) if claim.says_if_cut => complete_to.min(claim.last_gc),
+            Some(complete_to) if claim.marks_truncation => complete_to.min(claim.last_gc),
             _ => claim.last_gc,
         };
-        if !claim.says_if_cut {
+        if !claim.marks_truncation {
             self.known_to = self.known_to.min(claim.complete_to.unwrap_or(0));
         }
         self.max_version = 0;
@@ -347,12 +347,12 @@ impl NodeState {
 
     /// Gives every live key at or below `up_to` a new version. The values stay the same, so users see no change.
     /// Returns the number of keys.
-    pub(crate) fn reversion(&mut self, up_to: u64) -> usize {
+    pub(crate) fn assign_new_versions(&mut self, up_to: u64) -> usize {
         let live = self.news(0, up_to).filter(|entry| entry.value.is_readable());
         self.renew(live.cloned().collect())
     }
 
-    /// Gives new versions like `reversion`, but only to values that are in their grace period.
+    /// Gives new versions like `assign_new_versions`, but only to values that are in their grace period.
     pub(crate) fn reversion_fading(&mut self, up_to: u64) {
         let fading = between(&self.ending, 0, up_to).filter(|entry| entry.value.is_readable());
         self.renew(fading.cloned().collect());
@@ -379,7 +379,7 @@ impl NodeState {
         }
         self.max_version = floor;
         self.last_gc_version = floor;
-        self.reversion(floor);
+        self.assign_new_versions(floor);
     }
 
     /// Drops the entries above `version`, which the owner itself says it never wrote, and restarts replication from

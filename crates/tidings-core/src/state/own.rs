@@ -253,13 +253,13 @@ impl OwnState {
     /// Gives new versions to the live keys at or below `last_gc_version`. Returns the number of keys.
     pub(crate) fn reversion_below_gc(&mut self) -> usize {
         let up_to = self.state.last_gc_version();
-        Arc::make_mut(&mut self.state).reversion(up_to)
+        Arc::make_mut(&mut self.state).assign_new_versions(up_to)
     }
 
     /// Gives every live key a new version. Returns the number of keys.
     pub(crate) fn republish(&mut self) -> usize {
         let up_to = self.state.max_version();
-        Arc::make_mut(&mut self.state).reversion(up_to)
+        Arc::make_mut(&mut self.state).assign_new_versions(up_to)
     }
 
     /// Gives new versions to the live keys at or below `last_gc_version`, for when an unmarked peer holds a replica.

@@ -303,7 +303,7 @@ impl Cases {
     /// Records a probe whose connection the peer closed without an answer. A node at its connection limit does that to
     /// all probes of a moment, so together they count as one failure. They do count, because a proxy does the same when
     /// the node behind it has crashed.
-    pub(crate) fn fail_cut_off(&mut self, who: u64, sent: Instant) {
+    pub(crate) fn fail_closed_by_peer(&mut self, who: u64, sent: Instant) {
         if self.open.get(&who).is_some_and(|case| case.instants & instant_of(sent) == 0) {
             self.fail(who, sent, 0);
         }

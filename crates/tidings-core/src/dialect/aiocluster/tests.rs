@@ -231,7 +231,7 @@ fn a_copy_in_the_midst_of_a_reset_starts_a_peer_of_a_higher_version_again() {
         &digest_of([entry(&asker, 1), NodeDigest { max_version: 9, ..entry(&owner, 1) }]),
         ours(&asker),
     );
-    let claim = Claim { from: 0, complete_to: Some(3), as_of: 9, last_gc: 7, says_if_cut: true };
+    let claim = Claim { from: 0, complete_to: Some(3), as_of: 9, last_gc: 7, marks_truncation: true };
     a.apply_claim(at(1), &owner, None, claim, &[set("k", "v", 3)], Word::Relay);
     let sent = |a: &mut Gossip, max_version, last_gc_version| {
         let known = NodeDigest { max_version, last_gc_version, ..entry(&owner, 1) };

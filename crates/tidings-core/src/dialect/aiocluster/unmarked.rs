@@ -31,13 +31,13 @@ pub(crate) fn claim_of(delta: &NodeDelta, sender: Sender<'_>) -> Claim {
     if sender.is_marked() {
         let complete_to = delta.max_version.unwrap_or(last_sent);
         let as_of = delta.sender_complete_version.unwrap_or(complete_to);
-        return Claim { from, complete_to: Some(complete_to), as_of, last_gc, says_if_cut: true };
+        return Claim { from, complete_to: Some(complete_to), as_of, last_gc, marks_truncation: true };
     }
     let as_of = delta.max_version.unwrap_or(last_sent).max(last_gc);
     if *sender.id == delta.node_id {
-        return Claim { from, complete_to: Some(last_sent), as_of, last_gc, says_if_cut: false };
+        return Claim { from, complete_to: Some(last_sent), as_of, last_gc, marks_truncation: false };
     }
-    Claim { from, complete_to: None, as_of, last_gc: 0, says_if_cut: false }
+    Claim { from, complete_to: None, as_of, last_gc: 0, marks_truncation: false }
 }
 
 /// Returns the (`max_version`, `complete_version`) that a digest shows for a member.
@@ -78,7 +78,7 @@ pub(crate) fn claim_of_silence<'a>(
         return None;
     }
     let (as_of, last_gc) = (own.max_version, own.last_gc_version);
-    Some((&own.node_id, Claim { from: 0, complete_to: Some(0), as_of, last_gc, says_if_cut: false }))
+    Some((&own.node_id, Claim { from: 0, complete_to: Some(0), as_of, last_gc, marks_truncation: false }))
 }
 
 /// The delta gets an eighth of a SynAck if digest and delta do not both fit. The share is small because an unmarked

@@ -58,7 +58,7 @@ impl Tidings {
             Purpose::Round(hash) if hash != by => self.open_case(knowledge, at, hash, pending.sent, false),
             Purpose::Probe(hash) if hash != by => {
                 self.cases.fail(hash.0, pending.sent, 0);
-                self.look_into(knowledge, at, hash);
+                self.accuse_if_complete(knowledge, at, hash);
             }
             Purpose::Round(_) => {
                 self.unanswered /= 2;
@@ -98,25 +98,25 @@ impl Tidings {
         match purpose {
             Purpose::Round(hash) => {
                 // A missing answer from an unreachable member proves nothing.
-                if self.cases.is_about(hash.0) || self.one_way.is_vain(hash) {
+                if self.cases.is_about(hash.0) || self.one_way.is_unreachable(hash) {
                     return;
                 }
                 if self.table.id_of(hash).is_some() {
                     self.one_way.missed(hash);
-                    if self.one_way.is_vain(hash) {
-                        let failures = self.one_way.cannot_dial(hash);
+                    if self.one_way.is_unreachable(hash) {
+                        let failures = self.one_way.mark_unreachable(hash);
                         let id = self.table.id_of(hash).cloned();
                         return id.iter().for_each(|id| self.discount(knowledge, id, failures - 1));
                     }
                 }
                 // A refusal says nothing about packet loss.
                 let is_counted = outcome.is_none_or(|outcome| outcome.shows_loss().is_some());
-                let was_next = self.next_behind(knowledge, self.own, 0).is_some_and(|(next, _)| next == hash);
+                let was_next = self.answering_successor(knowledge, self.own, 0).is_some_and(|(next, _)| next == hash);
                 self.open_case(knowledge, at, hash, sent, is_counted);
                 // Try the following member at once. If several neighbours end together, each would otherwise take
                 // another round to be missed.
                 if was_next && self.cases.is_about(hash.0) {
-                    let next = self.next_behind(knowledge, self.own, 0);
+                    let next = self.answering_successor(knowledge, self.own, 0);
                     self.dials.extend(next.map(|(hash, id)| Dial::to(&id, Purpose::Round(hash))));
                 }
             }
@@ -126,10 +126,10 @@ impl Tidings {
             }
             Purpose::Probe(hash) => {
                 match outcome {
-                    Some(Outcome::Failed) => self.cases.fail_cut_off(hash.0, sent),
+                    Some(Outcome::Failed) => self.cases.fail_closed_by_peer(hash.0, sent),
                     _ => self.cases.fail(hash.0, sent, 0),
                 }
-                self.look_into(knowledge, at, hash);
+                self.accuse_if_complete(knowledge, at, hash);
             }
             Purpose::Relay { target, asked_by } => self.report(target, asked_by, false, sent),
             Purpose::Report { to, target, is_alive, at: then } => {
@@ -159,12 +159,12 @@ impl Tidings {
         let peer = self.peer(knowledge, hash);
         let Some(seen) = peer.map(|peer| peer.pulse.last_seen()) else { return };
         // If this node can dial no member, it learns of deaths from its callers instead.
-        if self.one_way.is_unheeded(at.now, knowledge.config.gossip_interval) {
+        if self.one_way.cannot_dial_out(at.now, knowledge.config.gossip_interval) {
             return;
         }
         if seen <= LastSeen::at(sent) {
             self.cases.open(at.now, hash.0, sent, is_counted, &knowledge.config);
-            self.look_into(knowledge, at, hash);
+            self.accuse_if_complete(knowledge, at, hash);
         } else if is_counted {
             self.cases.exchange_failed();
         }
@@ -217,13 +217,13 @@ impl Tidings {
         if at.now >= stopped_at + knowledge.config.failure_detector.dead_node_grace_period {
             self.stopped_at = Some(stopped_at);
             for (id, _) in knowledge.members.iter() {
-                self.look_at(knowledge, at, id);
+                self.sync_member(knowledge, at, id);
             }
         }
     }
 
     /// Accuses a member if the evidence of its case is complete.
-    fn look_into(&mut self, knowledge: &mut Knowledge, at: Moment, hash: NodeHash) {
+    fn accuse_if_complete(&mut self, knowledge: &mut Knowledge, at: Moment, hash: NodeHash) {
         let live = self.known_live(knowledge);
         let is_called = self.one_way.is_called(at.now, knowledge.config.gossip_interval);
         let complete = self.cases.complete(at.now, hash.0, live, is_called, &knowledge.config);
@@ -278,7 +278,7 @@ impl Tidings {
             for number in 0..=through_others {
                 // When most members have vanished at once, few of those listed as live can relay a probe.
                 let helper = match number {
-                    1 | 2 if asks_next => self.next_behind(knowledge, hash, number - 1),
+                    1 | 2 if asks_next => self.answering_successor(knowledge, hash, number - 1),
                     _ if number % 2 == 0 => self.draw_answerer(knowledge, at, hash),
                     _ => None,
                 };
@@ -373,7 +373,7 @@ impl Tidings {
             self.refusals.confirm(target, from.hash, sent);
         }
         self.cases.fail(target.0, sent, from.hash.0);
-        self.look_into(knowledge, at, target);
+        self.accuse_if_complete(knowledge, at, target);
     }
 
     /// Declares a member dead.

@@ -328,7 +328,7 @@ impl Tidings {
 
     /// Handles a message in an exchange that this node opened. `answered` is the exchange's purpose if this is the
     /// first answer.
-    pub(crate) fn go_on(
+    pub(crate) fn continue_dialled(
         &mut self,
         knowledge: &mut Knowledge,
         at: Moment,
@@ -391,7 +391,13 @@ impl Tidings {
     }
 
     /// Handles a follow-up message in an exchange that the peer opened.
-    pub(crate) fn reply(&mut self, knowledge: &mut Knowledge, at: Moment, from: Sender<'_>, message: &Message) -> Step {
+    pub(crate) fn continue_accepted(
+        &mut self,
+        knowledge: &mut Knowledge,
+        at: Moment,
+        from: Sender<'_>,
+        message: &Message,
+    ) -> Step {
         self.take(knowledge, at, from, message, (false, &BTreeSet::new(), false));
         let mut more = self.blank(knowledge, Kind::More);
         if message.who {

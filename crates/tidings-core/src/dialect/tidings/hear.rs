@@ -189,11 +189,11 @@ impl Tidings {
             self.spread(at, hash, Topic::Silence);
         }
         self.follow_account(knowledge, at, hash, peer, by);
-        let shut_at = peer.shut_at().filter(|_| knowledge.detects_refusals && !self.one_way.is_vain(hash));
+        let shut_at = peer.shut_at().filter(|_| knowledge.detects_refusals && !self.one_way.is_unreachable(hash));
         let was_shut = shut_at.is_some_and(|then| was_suspected || peer.pulse.last_seen() > LastSeen::at(then));
         if (unanswered >= UNANSWERED || was_shut) && !self.cases.is_about(hash.0) {
             // The member is alive but unreachable, or was unreachable until now.
-            let failures = self.one_way.cannot_dial(hash);
+            let failures = self.one_way.mark_unreachable(hash);
             self.discount(knowledge, id, failures);
             self.probe_once(knowledge, at, hash, id);
         }
@@ -225,7 +225,7 @@ impl Tidings {
             return;
         }
         let is_behind = || knowledge.members.get(&id).is_some_and(|peer| peer.complete_version < entry.max_version);
-        if !is_news && is_behind() && self.refused_version(knowledge, at, hash).is_none() {
+        if !is_news && is_behind() && self.declined_version(knowledge, at, hash).is_none() {
             heard.wants.push(hash);
         }
     }
@@ -341,7 +341,7 @@ impl Tidings {
     fn note_lacking(&mut self, knowledge: &Knowledge, at: Moment, (hash, id): (NodeHash, &NodeId), is_sure: bool) {
         let peer = knowledge.members.get(id).filter(|peer| peer.liveness() == Liveness::Live);
         let is_behind = peer.is_some_and(|peer| peer.heard_version > peer.complete_version);
-        if is_behind && self.refused_version(knowledge, at, hash).is_none() {
+        if is_behind && self.declined_version(knowledge, at, hash).is_none() {
             self.lacking.entry(hash).or_insert(Lacking { since: at.now, is_sure }).is_sure |= is_sure;
         }
     }
@@ -445,6 +445,6 @@ fn claim_of(delta: &NodeDelta) -> Claim {
         complete_to: Some(complete_to),
         as_of: delta.sender_complete_version.unwrap_or(complete_to),
         last_gc: delta.last_gc_version,
-        says_if_cut: true,
+        marks_truncation: true,
     }
 }

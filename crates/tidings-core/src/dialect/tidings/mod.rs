@@ -199,7 +199,7 @@ impl Tidings {
     pub(crate) fn resume(knowledge: &Knowledge, at: Moment) -> Tidings {
         let mut tidings = Tidings::new(knowledge);
         for (id, _) in knowledge.members.iter() {
-            tidings.look_at(knowledge, at, id);
+            tidings.sync_member(knowledge, at, id);
         }
         if tidings.table.live() > 1 {
             tidings.cursor = None;
@@ -260,7 +260,7 @@ impl Tidings {
     pub(crate) fn follow(&mut self, knowledge: &mut Knowledge, at: Moment, is_news: bool) {
         self.follow_own(knowledge, at);
         for id in knowledge.members.take_changed() {
-            if self.look_at(knowledge, at, &id) && is_news {
+            if self.sync_member(knowledge, at, &id) && is_news {
                 self.spread(at, hash_of(&knowledge.cluster_id, &id), Topic::Member);
             }
         }
@@ -291,7 +291,7 @@ impl Tidings {
 
     /// Updates the table and the detection state for one node. Returns whether the node is a member that was not in the
     /// table before.
-    fn look_at(&mut self, knowledge: &Knowledge, at: Moment, id: &NodeId) -> bool {
+    fn sync_member(&mut self, knowledge: &Knowledge, at: Moment, id: &NodeId) -> bool {
         let hash = hash_of(&knowledge.cluster_id, id);
         let was_known = self.table.id_of(hash).is_some();
         match knowledge.members.get(id) {

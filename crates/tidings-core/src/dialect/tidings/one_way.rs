@@ -12,10 +12,10 @@ use crate::time::Instant;
 use crate::wire::tidings::NodeHash;
 
 /// A live member counts as unreachable after this many unanswered exchanges in a row.
-const VAIN: u8 = 3;
+const UNREACHABLE_AFTER: u8 = 3;
 
 /// If no peer has answered for this many rounds while peers still call, this node concludes that it can dial no member.
-const UNHEEDED: u8 = 6;
+const MOST_UNANSWERED_ROUNDS: u8 = 6;
 
 /// A member that has called this many times, once per round, is a regular caller and is missed when it stops.
 const OFTEN: u8 = 8;
@@ -42,14 +42,14 @@ pub(super) struct OneWay {
     /// When a member last called.
     called_at: Option<Instant>,
     /// The number of rounds that began since a peer last answered this node.
-    unheeded: u8,
+    unanswered_rounds: u8,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 struct Caller {
     /// The number of regular exchanges that the member has not answered.
-    vain: u8,
+    misses: u8,
     /// The number of calls since then. The next fields hold the time of the last call, and the mean and deviation of
     /// the gaps.
     calls: u8,
@@ -99,14 +99,14 @@ impl Caller {
 
 impl OneWay {
     pub(super) fn begin_round(&mut self) {
-        self.unheeded = self.unheeded.saturating_add(1);
+        self.unanswered_rounds = self.unanswered_rounds.saturating_add(1);
     }
 
     /// Replaces the set of members that should call this node every round.
     pub(super) fn expect(&mut self, now: Instant, callers: &[NodeHash]) {
         self.callers.retain(|hash, caller| {
             caller.is_expected &= callers.contains(hash);
-            caller.is_expected || caller.vain > 0
+            caller.is_expected || caller.misses > 0
         });
         for hash in callers {
             let caller = self.callers.entry(*hash).or_default();
@@ -126,22 +126,23 @@ impl OneWay {
 
     /// Records that a member has answered.
     pub(super) fn answered(&mut self, by: NodeHash) {
-        self.unheeded = 0;
-        let was_shut = |caller: &Caller| caller.is_expected && (caller.vain >= VAIN || caller.has_reopened);
+        self.unanswered_rounds = 0;
+        let was_shut =
+            |caller: &Caller| caller.is_expected && (caller.misses >= UNREACHABLE_AFTER || caller.has_reopened);
         if let Some(caller) = self.callers.remove(&by).filter(was_shut) {
-            self.callers.insert(by, Caller { vain: 0, has_reopened: true, ..caller });
+            self.callers.insert(by, Caller { misses: 0, has_reopened: true, ..caller });
         }
     }
 
     /// Records that a live member has not answered a regular exchange.
     pub(super) fn missed(&mut self, hash: NodeHash) {
         let caller = self.callers.entry(hash).or_default();
-        caller.vain = caller.vain.saturating_add(1);
+        caller.misses = caller.misses.saturating_add(1);
     }
 
     /// Marks a live member as unreachable. Returns how many regular exchanges it had left unanswered.
-    pub(super) fn cannot_dial(&mut self, hash: NodeHash) -> u8 {
-        core::mem::replace(&mut self.callers.entry(hash).or_default().vain, VAIN)
+    pub(super) fn mark_unreachable(&mut self, hash: NodeHash) -> u8 {
+        core::mem::replace(&mut self.callers.entry(hash).or_default().misses, UNREACHABLE_AFTER)
     }
 
     pub(super) fn forget(&mut self, hash: NodeHash) {
@@ -154,13 +155,15 @@ impl OneWay {
     }
 
     /// Returns whether a member is alive but unreachable from this node.
-    pub(super) fn is_vain(&self, hash: NodeHash) -> bool {
-        self.callers.get(&hash).is_some_and(|caller| caller.vain >= VAIN)
+    pub(super) fn is_unreachable(&self, hash: NodeHash) -> bool {
+        self.callers.get(&hash).is_some_and(|caller| caller.misses >= UNREACHABLE_AFTER)
     }
 
     /// Returns whether a member is unreachable, is expected to call in each round, and has called.
     pub(super) fn is_awaited(&self, hash: NodeHash) -> bool {
-        self.callers.get(&hash).is_some_and(|caller| caller.vain >= VAIN && caller.is_expected && caller.calls > 0)
+        self.callers
+            .get(&hash)
+            .is_some_and(|caller| caller.misses >= UNREACHABLE_AFTER && caller.is_expected && caller.calls > 0)
     }
 
     /// Returns whether an expected caller was unreachable and is now reachable again.
@@ -169,8 +172,8 @@ impl OneWay {
     }
 
     /// Returns the unreachable members.
-    pub(super) fn vain(&self) -> impl Iterator<Item = NodeHash> {
-        self.callers.iter().filter(|(_, caller)| caller.vain >= VAIN).map(|(hash, _)| *hash)
+    pub(super) fn unreachable(&self) -> impl Iterator<Item = NodeHash> {
+        self.callers.iter().filter(|(_, caller)| caller.misses >= UNREACHABLE_AFTER).map(|(hash, _)| *hash)
     }
 
     /// Returns whether a member has called lately. If so, this node is not cut off, even if its own dials go
@@ -180,20 +183,20 @@ impl OneWay {
     }
 
     /// Returns whether peers can dial this node although it can dial none of them.
-    pub(super) fn is_unheeded(&self, now: Instant, interval: Duration) -> bool {
-        self.unheeded >= UNHEEDED && self.is_called(now, interval)
+    pub(super) fn cannot_dial_out(&self, now: Instant, interval: Duration) -> bool {
+        self.unanswered_rounds >= MOST_UNANSWERED_ROUNDS && self.is_called(now, interval)
     }
 
     /// Returns the callers that have been silent for longer than chance explains. If this node can dial no member, only
     /// regular callers count, because it does not know which members the others can dial.
     pub(super) fn missing(&self, now: Instant, interval: Duration) -> Vec<Missing> {
-        let is_unheeded = self.is_unheeded(now, interval);
-        let callers = self.callers.iter().filter(|(_, caller)| !is_unheeded || caller.is_regular(interval));
+        let cannot_dial_out = self.cannot_dial_out(now, interval);
+        let callers = self.callers.iter().filter(|(_, caller)| !cannot_dial_out || caller.is_regular(interval));
         let missing = callers.filter_map(|(hash, caller)| {
             let (patience, silence) = (caller.patience(interval), now.saturating_duration_since(caller.called_at));
             let is_missing = silence > patience;
             let is_long = caller.is_regular(interval) || silence > patience * 3 / 2;
-            (is_missing && (caller.is_expected || caller.vain >= VAIN && caller.is_regular(interval)))
+            (is_missing && (caller.is_expected || caller.misses >= UNREACHABLE_AFTER && caller.is_regular(interval)))
                 .then_some(Missing { hash: *hash, called_at: caller.called_at, is_long })
         });
         missing.collect()
@@ -238,7 +241,7 @@ mod tests {
     fn only_a_node_that_cannot_be_dialled_is_missed_and_sooner_the_more_regularly_it_calls() {
         let mut links = OneWay::default();
         assert_eq!(missed_after(&mut links, 1..=40), None, "it can be dialled");
-        links.cannot_dial(OTHER);
+        links.mark_unreachable(OTHER);
         assert_eq!(missed_after(&mut links, 101..=140), Some(4));
         links.excuse(secs(200), OTHER);
         assert_eq!(links.missing(secs(300), SECOND), [], "it calls others");
@@ -252,19 +255,19 @@ mod tests {
         let irregular = (300..400).filter(|second| [0, 1, 5, 6].contains(&(second % 12)));
         assert_eq!(missed_after(&mut links, irregular), None, "it may call others most of the time");
         links.answered(OTHER);
-        assert!(links.is_empty() && !links.is_vain(OTHER));
+        assert!(links.is_empty() && !links.is_unreachable(OTHER));
     }
 
     #[test]
     fn a_node_finds_out_in_which_direction_its_links_work() {
         let mut links = OneWay::default();
-        (0..UNHEEDED).for_each(|_| links.begin_round());
-        assert!(!links.is_unheeded(secs(5), SECOND), "nobody calls it");
+        (0..MOST_UNANSWERED_ROUNDS).for_each(|_| links.begin_round());
+        assert!(!links.cannot_dial_out(secs(5), SECOND), "nobody calls it");
         links.called(secs(5), OTHER, SECOND);
-        assert!(links.is_unheeded(secs(8), SECOND), "nobody answers it");
-        assert!(!links.is_unheeded(secs(9), SECOND), "nor does anybody call any more");
+        assert!(links.cannot_dial_out(secs(8), SECOND), "nobody answers it");
+        assert!(!links.cannot_dial_out(secs(9), SECOND), "nor does anybody call any more");
         links.called(secs(9), OTHER, SECOND);
         links.answered(OTHER);
-        assert!(!links.is_unheeded(secs(9), SECOND));
+        assert!(!links.cannot_dial_out(secs(9), SECOND));
     }
 }

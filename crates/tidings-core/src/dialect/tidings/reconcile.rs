@@ -77,7 +77,7 @@ impl Tidings {
     /// Returns the version up to which this node declines a member's key-values, because they exceed its limits or do
     /// not arrive. Returns `None` if it declines none, or if later versions exist, which may be small or be the
     /// member's farewell.
-    pub(super) fn refused_version(&self, knowledge: &Knowledge, at: Moment, hash: NodeHash) -> Option<u64> {
+    pub(super) fn declined_version(&self, knowledge: &Knowledge, at: Moment, hash: NodeHash) -> Option<u64> {
         if self.is_given_up(knowledge, at, hash) {
             return self.peer(knowledge, hash).map(|peer| peer.heard_version);
         }
@@ -101,7 +101,7 @@ impl Tidings {
             let mut entry = self.entry(knowledge, at, hash, false)?;
             // Claim to hold declined versions, so that peers do not send them. Only the owner has to know that they did
             // not arrive.
-            if let Some(refused) = self.refused_version(knowledge, at, hash).filter(|_| hash != reader) {
+            if let Some(refused) = self.declined_version(knowledge, at, hash).filter(|_| hash != reader) {
                 entry.max_version = refused;
             }
             Some((hash, entry))
@@ -190,7 +190,7 @@ impl Tidings {
         let mut room = (USUAL - ENVELOPE) / 2;
         let first = knowledge.random.index(self.lacking.len());
         for hash in self.lacking.keys().skip(first).chain(self.lacking.keys().take(first)) {
-            if self.refused_version(knowledge, at, *hash).is_some() {
+            if self.declined_version(knowledge, at, *hash).is_some() {
                 continue;
             }
             let entry = self.entry(knowledge, at, *hash, false);

@@ -159,7 +159,7 @@ impl Tidings {
             } else {
                 usize::from(knowledge.detects_refusals && self.cases.is_time_for_watchers(member.0))
             };
-            let behind: Vec<_> = self.table.some_behind(member, count).map(|(hash, id)| (hash, id.clone())).collect();
+            let behind: Vec<_> = self.table.successors(member, count).map(|(hash, id)| (hash, id.clone())).collect();
             for helper in behind {
                 if ![self.own, member].contains(&helper.0) {
                     self.ask_about(knowledge, at, member, Some(helper));
@@ -207,15 +207,15 @@ impl Tidings {
             // The member is unreachable but calls the sender, which will notice if the calls stop.
             if self.cases.unanswered(member.0) > 0
                 && self.hangup(knowledge, at, member).is_none()
-                && !self.one_way.is_vain(member)
+                && !self.one_way.is_unreachable(member)
             {
                 self.cases.close(member.0);
-                self.one_way.cannot_dial(member);
+                self.one_way.mark_unreachable(member);
             }
             return;
         }
         let may_hurry = knowledge.detects_refusals && self.cases.may_hurry(at.now, member.0, &knowledge.config);
-        if !may_hurry || self.one_way.is_vain(member) {
+        if !may_hurry || self.one_way.is_unreachable(member) {
             return;
         }
         if !self.refusals.roles.contains_key(&member) && self.cases.len() <= FEW {

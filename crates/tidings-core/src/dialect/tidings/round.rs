@@ -87,8 +87,8 @@ impl Tidings {
             self.dials.push_back(Dial::to(watcher, Purpose::News(hash_of(&knowledge.cluster_id, watcher))));
         }
         self.try_dead(knowledge);
-        self.try_next_vain(knowledge);
-        let is_alone = !has_peers && !self.one_way.vain().any(|hash| self.table.is_live(hash));
+        self.try_next_unreachable(knowledge);
+        let is_alone = !has_peers && !self.one_way.unreachable().any(|hash| self.table.is_live(hash));
         self.fetch_short(knowledge, at);
         if is_alone {
             self.cursor = Some(NodeHash(0));
@@ -174,7 +174,7 @@ impl Tidings {
             if peer.is_to_confirm_farewell(&knowledge.config) {
                 self.probe_once(knowledge, at, hash, &id);
             }
-            if !knowledge.config.allows_dial(id.gossip_advertise_addr()) || self.one_way.is_vain(hash) {
+            if !knowledge.config.allows_dial(id.gossip_advertise_addr()) || self.one_way.is_unreachable(hash) {
                 self.look_after_unreachable(knowledge, at, &id);
             }
         }
@@ -216,7 +216,7 @@ impl Tidings {
             } else if is_long {
                 self.cases.open_missing(at.now, hash.0, seen.instant(), &knowledge.config);
             } else {
-                let next = self.next_behind(knowledge, hash, 0);
+                let next = self.answering_successor(knowledge, hash, 0);
                 self.ask_about(knowledge, at, hash, next);
             }
         }
@@ -227,15 +227,15 @@ impl Tidings {
     /// all members in between are unreachable.
     fn expected_callers(&self, knowledge: &Knowledge) -> Vec<NodeHash> {
         let mut expected = Vec::new();
-        for (hash, id) in self.table.some_before(self.own, MOST_LOOKED_AT).take_while(|(hash, _)| *hash != self.own) {
+        for (hash, id) in self.table.predecessors(self.own, MOST_LOOKED_AT).take_while(|(hash, _)| *hash != self.own) {
             let peer =
                 knowledge.members.get(id).filter(|peer| peer.liveness() == Liveness::Live && peer.run().is_some());
             let Some(peer) = peer else { continue };
-            let is_vain = self.one_way.is_vain(hash);
-            if is_vain || self.one_way.has_reopened(hash) || peer.round_trip().is_none() {
+            let is_unreachable = self.one_way.is_unreachable(hash);
+            if is_unreachable || self.one_way.has_reopened(hash) || peer.round_trip().is_none() {
                 expected.push(hash);
             }
-            if !is_vain {
+            if !is_unreachable {
                 break;
             }
         }
@@ -244,9 +244,9 @@ impl Tidings {
 
     /// Returns the first member after `of` in hash order that answers this node, skipping `skipped` such members. `of`
     /// calls the first member that answers its own dials, which may be a different one.
-    pub(super) fn next_behind(&self, knowledge: &Knowledge, of: NodeHash, skipped: usize) -> Option<Drawn> {
-        let mut answering = self.table.some_behind(of, MOST_LOOKED_AT).filter(|(hash, id)| {
-            let is_other = ![self.own, of].contains(hash) && !self.one_way.is_vain(*hash);
+    pub(super) fn answering_successor(&self, knowledge: &Knowledge, of: NodeHash, skipped: usize) -> Option<Drawn> {
+        let mut answering = self.table.successors(of, MOST_LOOKED_AT).filter(|(hash, id)| {
+            let is_other = ![self.own, of].contains(hash) && !self.one_way.is_unreachable(*hash);
             let answers = is_other && !self.cases.is_about(hash.0);
             answers && knowledge.members.get(id).is_some_and(|peer| is_wanted(&knowledge.config, id, peer))
         });
@@ -255,12 +255,12 @@ impl Tidings {
 
     /// Returns this node's watcher: the member that it calls in each round, and that keeps a connection to it.
     pub(crate) fn watcher(&self, knowledge: &Knowledge) -> Option<NodeId> {
-        self.next_behind(knowledge, self.own, 0).filter(|_| knowledge.detects_refusals).map(|(_, id)| id)
+        self.answering_successor(knowledge, self.own, 0).filter(|_| knowledge.detects_refusals).map(|(_, id)| id)
     }
 
     /// Returns the member that this node watches.
     pub(crate) fn watched(&self, knowledge: &Knowledge) -> Option<Drawn> {
-        let mut before = self.table.some_before(self.own, MOST_LOOKED_AT).take_while(|_| knowledge.detects_refusals);
+        let mut before = self.table.predecessors(self.own, MOST_LOOKED_AT).take_while(|_| knowledge.detects_refusals);
         let is_live = |id| knowledge.members.get(id).is_some_and(|peer| is_wanted(&knowledge.config, id, peer));
         before.find(|(_, id)| is_live(id)).map(|(hash, id)| (hash, id.clone()))
     }
@@ -276,7 +276,7 @@ impl Tidings {
         purpose: fn(NodeHash) -> Purpose,
     ) -> bool {
         let trusts_order = self.is_settled(knowledge) && !self.is_misled(knowledge);
-        let mut next = if trusts_order { self.next_behind(knowledge, self.own, 0) } else { None };
+        let mut next = if trusts_order { self.answering_successor(knowledge, self.own, 0) } else { None };
         let mut drawn: Vec<NodeHash> = Vec::new();
         for _ in 0..count {
             let Some((hash, id)) = next.take().or_else(|| self.draw_live(knowledge, &drawn, one_in)) else { break };
@@ -292,7 +292,7 @@ impl Tidings {
         self.judge(knowledge, at);
         self.judge_refusing(knowledge, at);
         while let Some(id) = self.table.next_faded(at.now) {
-            self.look_at(knowledge, at, &id);
+            self.sync_member(knowledge, at, &id);
         }
         self.deliver(knowledge, at);
         if self.throttle.due().is_some_and(|news_at| news_at <= at.now) {
@@ -304,13 +304,13 @@ impl Tidings {
 
     /// Occasionally dials the next member in hash order if it is unreachable. Once it answers, it has to be asked in
     /// each round again.
-    fn try_next_vain(&mut self, knowledge: &mut Knowledge) {
-        if self.one_way.vain().next().is_none() || !knowledge.random.chance(1, SELDOM) {
+    fn try_next_unreachable(&mut self, knowledge: &mut Knowledge) {
+        if self.one_way.unreachable().next().is_none() || !knowledge.random.chance(1, SELDOM) {
             return;
         }
-        let next = self.table.some_behind(self.own, 1).next();
-        let vain = next.filter(|(hash, _)| self.one_way.is_vain(*hash));
-        self.dials.extend(vain.map(|(hash, id)| Dial::to(id, Purpose::Round(hash))));
+        let next = self.table.successors(self.own, 1).next();
+        let unreachable = next.filter(|(hash, _)| self.one_way.is_unreachable(*hash));
+        self.dials.extend(unreachable.map(|(hash, id)| Dial::to(id, Purpose::Round(hash))));
     }
 
     /// Occasionally dials a dead member in case it is back. The more dead members there are, the more often.
@@ -343,8 +343,9 @@ impl Tidings {
         const DRAWS: usize = 24;
         let cluster_id = knowledge.cluster_id.clone();
         let len = knowledge.members.len();
-        let takes_vain = one_in > 0 && !self.one_way.is_empty() && knowledge.random.chance(1, one_in);
-        let is_drawn = |hash: &NodeHash| !but.contains(hash) && (takes_vain || !self.one_way.is_vain(*hash));
+        let takes_unreachable = one_in > 0 && !self.one_way.is_empty() && knowledge.random.chance(1, one_in);
+        let is_drawn =
+            |hash: &NodeHash| !but.contains(hash) && (takes_unreachable || !self.one_way.is_unreachable(*hash));
         let is_wanted = |config: &Config, id: &NodeId, peer: &Peer| {
             (!is_proved || peer.has_proved_itself()) && is_wanted(config, id, peer)
         };

@@ -143,13 +143,13 @@ impl Table {
     }
 
     /// Returns up to `count` live nodes after `hash` in hash order, wrapping around at the end.
-    pub(super) fn some_behind(&self, hash: NodeHash, count: usize) -> impl Iterator<Item = (NodeHash, &NodeId)> {
+    pub(super) fn successors(&self, hash: NodeHash, count: usize) -> impl Iterator<Item = (NodeHash, &NodeId)> {
         let behind = self.rows.range(hash..).filter(move |(other, _)| **other != hash);
         live(behind.chain(self.rows.range(..=hash))).take(count)
     }
 
     /// Returns up to `count` live nodes before `hash`, nearest first, wrapping around at the start.
-    pub(super) fn some_before(&self, hash: NodeHash, count: usize) -> impl Iterator<Item = (NodeHash, &NodeId)> {
+    pub(super) fn predecessors(&self, hash: NodeHash, count: usize) -> impl Iterator<Item = (NodeHash, &NodeId)> {
         let before = self.rows.range(..hash).rev();
         live(before.chain(self.rows.range(hash..).rev())).take(count)
     }

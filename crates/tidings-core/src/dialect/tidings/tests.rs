@@ -179,10 +179,10 @@ impl World {
         let Party { knowledge, tidings, .. } = &mut self.parties[to];
         let Step { message: reply, reads_on } = match (opens, is_to_dialler) {
             (true, _) => tidings.answer(knowledge, at, from_sender, &message),
-            (false, false) => tidings.reply(knowledge, at, from_sender, &message),
+            (false, false) => tidings.continue_accepted(knowledge, at, from_sender, &message),
             (false, true) => {
                 let (purpose, is_announced) = answers.unzip();
-                tidings.go_on(knowledge, at, from_sender, &message, (purpose, is_announced.unwrap_or(false)))
+                tidings.continue_dialled(knowledge, at, from_sender, &message, (purpose, is_announced.unwrap_or(false)))
             }
         };
         let Some(reply) = reply.filter(|_| letter.is_reply_read) else { return };

@@ -66,7 +66,7 @@ fn reads(state: &NodeState) -> String {
 
 /// The word of the owner, or of one of us, with no tombstones collected.
 fn whole(from: u64, complete_to: u64) -> Claim {
-    Claim { from, complete_to: Some(complete_to), as_of: complete_to, last_gc: 0, says_if_cut: true }
+    Claim { from, complete_to: Some(complete_to), as_of: complete_to, last_gc: 0, marks_truncation: true }
 }
 
 fn collected(from: u64, complete_to: u64, last_gc: u64) -> Claim {
@@ -75,11 +75,11 @@ fn collected(from: u64, complete_to: u64, last_gc: u64) -> Claim {
 
 /// The word of an unmarked owner: it says where it ends, but not that it was cut short.
 fn unmarked_owner(from: u64, last_sent: u64, last_gc: u64) -> Claim {
-    Claim { says_if_cut: false, ..collected(from, last_sent, last_gc) }
+    Claim { marks_truncation: false, ..collected(from, last_sent, last_gc) }
 }
 
 /// The word of an unmarked relay: key-values, and no promise at all.
-const RELAY: Claim = Claim { from: 0, complete_to: None, as_of: 1_000, last_gc: 0, says_if_cut: false };
+const RELAY: Claim = Claim { from: 0, complete_to: None, as_of: 1_000, last_gc: 0, marks_truncation: false };
 
 fn write(state: &mut NodeState, now: Instant, key: &str, value: &str, status: ValueStatus) -> u64 {
     state.write(now, Arc::from(key), Arc::from(value), status, &mut Vec::new())
@@ -378,7 +378,7 @@ fn a_new_version_of_a_live_key_changes_nothing_that_a_user_can_see() {
     write(&mut owner, secs(0), "b", "", ValueStatus::Deleted);
     write(&mut owner, secs(0), "c", "3", ValueStatus::DeleteAfterTtl);
     write(&mut owner, secs(0), "d", "4", ValueStatus::Set);
-    assert_eq!(owner.reversion(3), 2);
+    assert_eq!(owner.assign_new_versions(3), 2);
     assert_eq!(reads(&owner), "a=1@5 c=3@6 d=4@4");
     assert_eq!(owner.get_versioned("c").unwrap().status, ValueStatus::DeleteAfterTtl);
     assert_eq!((owner.get_versioned("b").unwrap().version, owner.max_version()), (2, 6));

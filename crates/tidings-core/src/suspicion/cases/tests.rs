@@ -92,9 +92,9 @@ fn probes_that_are_cut_off_together_are_one_failure() {
     let evidence = |cases: &Cases| cases.open[&X].evidence;
     let mut cases = with_case();
     let (before, worth) = (evidence(&cases), cases.worth());
-    (0..12).for_each(|_| cases.fail_cut_off(X, at(10_000)));
+    (0..12).for_each(|_| cases.fail_closed_by_peer(X, at(10_000)));
     assert!((evidence(&cases) - before).abs() < 1e-9, "the exchange that opened the case failed then too");
-    (0..12).for_each(|_| cases.fail_cut_off(X, at(10_250)));
+    (0..12).for_each(|_| cases.fail_closed_by_peer(X, at(10_250)));
     assert!((evidence(&cases) - before - worth).abs() < 1e-9);
     // One that gets no answer in time is a failure of its own.
     cases.fail(X, at(10_250), 0);

@@ -78,7 +78,7 @@ pub(crate) fn holds_message(bytes: &[u8]) -> bool {
 }
 
 /// Returns the sender, run and counter of a packet's message, without decoding the rest.
-pub(crate) fn signature(bytes: &[u8]) -> Option<(NodeHash, Run, u64)> {
+pub(crate) fn peek_sender(bytes: &[u8]) -> Option<(NodeHash, Run, u64)> {
     let (mut sender, mut run, mut counter) = (None, None, 0);
     read_fields(PACKET, bytes, |tag, value| match (tag, value) {
         (tag::TIDINGS, Value::Bytes(body)) => read_fields(MESSAGE, body, |tag, value| {

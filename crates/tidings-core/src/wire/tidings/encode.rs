@@ -39,10 +39,10 @@ fn message(message: &Message) -> Vec<u8> {
     put_uint(&mut out, tag::message::KIND, kind_number(message.kind));
     put_uint(&mut out, tag::message::REVISION, message.revision.into());
     put_uint(&mut out, tag::message::LOWEST_REVISION, message.lowest_revision.into());
-    put_hash(&mut out, tag::message::SENDER, message.sender);
+    put_fixed64(&mut out, tag::message::SENDER, message.sender);
     put_uint(&mut out, tag::message::RUN, message.run.number().into());
     put_uint(&mut out, tag::message::COUNTER, message.counter);
-    put_hash(&mut out, tag::message::FINGERPRINT, NodeHash(message.fingerprint));
+    put_fixed64(&mut out, tag::message::FINGERPRINT, NodeHash(message.fingerprint));
     put_uint(&mut out, tag::message::VOID_AFTER_MS, message.void_after_ms.into());
     put_uint(&mut out, tag::message::KNOWN, message.known.into());
     if let Some(own) = &message.own {
@@ -72,17 +72,17 @@ fn message(message: &Message) -> Vec<u8> {
         out = writer.0;
     }
     if let Some(ask) = message.ask {
-        put_hash(&mut out, tag::message::ASK, ask);
+        put_fixed64(&mut out, tag::message::ASK, ask);
     }
     if let Some(report) = &message.report {
         nested(&mut out, tag::message::REPORT, &report_body(report));
     }
     if let Some(cursor) = message.cursor {
-        put_hash(&mut out, tag::message::CURSOR, cursor);
+        put_fixed64(&mut out, tag::message::CURSOR, cursor);
     }
     put_uint(&mut out, tag::message::WHO, message.who.into());
     if let Some(next) = message.next {
-        put_hash(&mut out, tag::message::NEXT, next);
+        put_fixed64(&mut out, tag::message::NEXT, next);
     }
     put_uint(&mut out, tag::message::MORE, message.more.into());
     put_uint(&mut out, tag::message::GOSSIP_INTERVAL_MS, message.settings.gossip_interval_ms.into());
@@ -103,10 +103,10 @@ fn message(message: &Message) -> Vec<u8> {
 
 fn user_message_body(message: &UserMessage) -> Vec<u8> {
     let mut out = Vec::with_capacity(message.body.len() + 32);
-    put_hash(&mut out, tag::user_message::ID, NodeHash(message.id));
+    put_fixed64(&mut out, tag::user_message::ID, NodeHash(message.id));
     put_bytes(&mut out, tag::user_message::BODY, &message.body);
     if let Some(query) = message.answers {
-        put_hash(&mut out, tag::user_message::ANSWERS, NodeHash(query));
+        put_fixed64(&mut out, tag::user_message::ANSWERS, NodeHash(query));
     }
     out
 }
@@ -126,8 +126,8 @@ fn receipt_body(receipt: &Receipt) -> Vec<u8> {
 
 fn broadcast_body(broadcast: &Broadcast) -> Vec<u8> {
     let mut out = Vec::with_capacity(broadcast.body.len() + 40);
-    put_hash(&mut out, tag::broadcast::AUTHOR, broadcast.author);
-    put_hash(&mut out, tag::broadcast::ID, NodeHash(broadcast.id));
+    put_fixed64(&mut out, tag::broadcast::AUTHOR, broadcast.author);
+    put_fixed64(&mut out, tag::broadcast::ID, NodeHash(broadcast.id));
     put_uint(&mut out, tag::broadcast::AGE_MS, broadcast.age_ms.into());
     put_optional(&mut out, tag::broadcast::WAIT_MS, broadcast.wait_ms.map(u64::from));
     put_bytes(&mut out, tag::broadcast::BODY, &broadcast.body);
@@ -138,7 +138,7 @@ fn entry_body(entry: &Entry) -> Vec<u8> {
     let mut out = Vec::with_capacity(96);
     match &entry.node {
         Named::Id(id) => out.extend_from_slice(id.encoded_field()),
-        Named::Hash(hash) => put_hash(&mut out, tag::entry::HASH, *hash),
+        Named::Hash(hash) => put_fixed64(&mut out, tag::entry::HASH, *hash),
     }
     put_uint(&mut out, tag::entry::RUN, entry.run.number().into());
     put_uint(&mut out, tag::entry::INCARNATION, entry.incarnation);
@@ -159,8 +159,8 @@ fn entry_body(entry: &Entry) -> Vec<u8> {
 
 fn range_body(range: &Range) -> Vec<u8> {
     let mut out = Vec::new();
-    put_hash(&mut out, tag::range::FROM, range.from);
-    put_hash(&mut out, tag::range::TO, range.to);
+    put_fixed64(&mut out, tag::range::FROM, range.from);
+    put_fixed64(&mut out, tag::range::TO, range.to);
     for entry in &range.entries {
         nested(&mut out, tag::range::ENTRIES, &entry_body(entry));
     }
@@ -169,7 +169,7 @@ fn range_body(range: &Range) -> Vec<u8> {
 
 fn report_body(report: &Report) -> Vec<u8> {
     let mut out = Vec::new();
-    put_hash(&mut out, tag::report::TARGET, report.target);
+    put_fixed64(&mut out, tag::report::TARGET, report.target);
     match report.outcome {
         ProbeOutcome::Alive { age_ms } => put_optional(&mut out, tag::report::ALIVE_MS, Some(age_ms)),
         ProbeOutcome::Failed { age_ms } => put_optional(&mut out, tag::report::FAILED_MS, Some(age_ms)),
@@ -199,7 +199,7 @@ fn put_bytes(out: &mut Vec<u8>, tag: u32, bytes: &[u8]) {
 }
 
 /// Writes a fixed64 field: eight bytes, little-endian.
-fn put_hash(out: &mut Vec<u8>, tag: u32, hash: NodeHash) {
+fn put_fixed64(out: &mut Vec<u8>, tag: u32, hash: NodeHash) {
     const FIXED64: u64 = 1;
     put_varint(out, u64::from(tag) << 3 | FIXED64);
     out.extend_from_slice(&hash.0.to_le_bytes());

@@ -22,7 +22,7 @@ mod refusing;
 mod tag;
 
 pub use decode::{Decoded, decode};
-pub(crate) use decode::{decode_known, holds_message, signature};
+pub(crate) use decode::{decode_known, holds_message, peek_sender};
 pub use encode::encode;
 pub(crate) use encode::{encode_with, entry_len};
 pub(crate) use hash::{Mixer, hash_of_name};

@@ -45,7 +45,7 @@ fn one_of_us_and_whoever_speaks_of_itself_are_trusted() {
 #[test]
 fn defect_1_an_unmarked_owner_is_complete_only_up_to_the_last_key_value_it_sent() {
     let claim = claim_of(&cut_short(), sender(&id("owner", 1), 0));
-    assert_eq!(claim, Claim { from: 5, complete_to: Some(7), as_of: 20, last_gc: 3, says_if_cut: false });
+    assert_eq!(claim, Claim { from: 5, complete_to: Some(7), as_of: 20, last_gc: 3, marks_truncation: false });
     let empty = NodeDelta { key_values: Vec::new(), ..cut_short() };
     assert_eq!(claim_of(&empty, sender(&id("owner", 1), 0)).complete_to, Some(5));
 }
@@ -60,7 +60,7 @@ fn defects_1_3_and_20_an_unmarked_relay_says_nothing_of_where_it_stands() {
 fn one_of_us_is_taken_at_its_word() {
     let delta = NodeDelta { max_version: Some(7), sender_complete_version: Some(20), ..cut_short() };
     let claim = claim_of(&delta, sender(&id("relay", 1), 1));
-    assert_eq!(claim, Claim { from: 5, complete_to: Some(7), as_of: 20, last_gc: 3, says_if_cut: true });
+    assert_eq!(claim, Claim { from: 5, complete_to: Some(7), as_of: 20, last_gc: 3, marks_truncation: true });
     // What was over a limit of ours ended the delta, and it says no more where it goes.
     let skipped = NodeDelta { max_version: None, sender_complete_version: None, ..cut_short() };
     let claim = claim_of(&skipped, sender(&id("relay", 1), 1));
@@ -80,7 +80,7 @@ fn defect_1_a_relay_with_holes_is_shown_the_highest_version_heard_and_the_owner_
     peer.heard_version = 20;
     assert_eq!(versions_to_show(peer, || false), (20, Some(0)));
     assert_eq!(versions_to_show(peer, || true), (0, None));
-    let claim = Claim { from: 0, complete_to: Some(7), as_of: 7, last_gc: 0, says_if_cut: true };
+    let claim = Claim { from: 0, complete_to: Some(7), as_of: 7, last_gc: 0, marks_truncation: true };
     peer.change_state(|state| state.apply(NOW, claim, &[set("a", "1", 7)], &Limits::default(), &mut Vec::new()));
     assert_eq!(versions_to_show(peer, || false), (20, Some(7)));
     assert_eq!(versions_to_show(peer, || true), (7, None));

@@ -126,7 +126,7 @@ pub async fn honest_exchanges_succeed_beside_silent_connections<R: Runtime>() {
     let most = (SILENT + 2 * CLIENTS + 10) as u64;
     until::<R>("all exchanges are over", || {
         let open = victim.stats().driver.exchanges_open;
-        assert!((SILENT as u64..=most).contains(&open), "{open} are open");
+        assert!(open <= most, "{open} are open");
         tally.succeeded.load(Ordering::SeqCst) + tally.failed.load(Ordering::SeqCst) == CLIENTS * EACH
     })
     .await;
@@ -134,6 +134,7 @@ pub async fn honest_exchanges_succeed_beside_silent_connections<R: Runtime>() {
     let (busy, quiet) = (now[0] - before[0], now[1] - before[1]);
 
     assert_eq!(tally.failed.load(Ordering::SeqCst), 0, "{after:?}");
+    assert!(after.driver.exchanges_open >= SILENT as u64, "the silent ones still hang: {after:?}");
     // How many there are in these seconds depends on the machine, but it treats both nodes alike.
     assert!(busy.abs_diff(quiet) <= 2 + quiet / 4, "{busy} rounds, and {quiet} of the other node");
     // The two nodes give up earlier what they dial themselves, and a busy machine may be too slow for that.

@@ -1,7 +1,7 @@
 //! Plants bugs in the core, and counts how many of them the tests find that speak to it only as its users do.
 //!
 //! All mutants are in one build, and a variable of the environment says which one is alive. Each is tried with the tests
-//! that come by it.
+//! that reach it, the quickest first.
 
 mod places;
 mod plant;
@@ -12,6 +12,7 @@ use std::num::NonZero;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::thread;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use clap::Parser;
@@ -46,6 +47,10 @@ struct Args {
     #[arg(long, default_value = "")]
     tests: String,
 
+    /// Leave out tests that take more seconds of processor time than this. A survivor has to pass all others.
+    #[arg(long, default_value_t = 1)]
+    longest: u64,
+
     /// Number of tests that run at once. By default, the number of processors.
     #[arg(long)]
     jobs: Option<NonZero<usize>>,
@@ -64,17 +69,21 @@ fn main() -> Result<()> {
     let count = left.len();
     println!("seed {}: {count} mutants of {} places; {not_viable} more do not compile", args.seed, drawn.len());
 
-    for test in build(&tree)?.into_iter().filter(|test| test.name.starts_with(&args.tests)) {
-        if left.is_empty() {
-            break;
-        }
-        let measured = test.measure(&tree)?;
+    let mut tests = build(&tree)?;
+    tests.retain(|test| test.name.starts_with(&args.tests));
+    let measured = tests.iter().map(|test| test.measure(&tree, Duration::from_secs(args.longest)));
+    let mut quick: Vec<_> = measured.filter_map(Result::transpose).collect::<Result<_>>()?;
+    quick.sort_by_key(|measured| measured.took);
+    let total: Duration = quick.iter().map(|measured| measured.took).sum();
+    println!("{} of {} tests take at most {} s, and {total:.0?} together", quick.len(), tests.len(), args.longest);
+
+    for measured in quick {
         let those = left.iter().copied().filter(|number| measured.reaches.contains(number));
         let tried = in_parallel(jobs, those, |number| {
             let is_caught = measured.catches(number)?;
             if is_caught {
                 let Place { file, line, change, .. } = &drawn[number];
-                println!("{number}: {}:{line}: {change}: caught by {}", file.display(), test.name);
+                println!("{number}: {}:{line}: {change}: caught by {}", file.display(), measured.test.name);
             }
             Ok((number, is_caught))
         })?;

@@ -12,10 +12,7 @@ use serde_json::Value;
 use crate::plant::Tree;
 
 /// These read the sources, where the mutants are, or count what large clusters cost, which takes long.
-const LEFT_OUT: [&str; 4] = ["arrows", "memory", "no_std", "work"];
-
-/// These take longer than the others, so they come when fewer mutants are left.
-const LATER: [&str; 4] = ["key_values", "clusters runtime::conformance", "model", "clusters"];
+const LEFT_OUT: [&str; 5] = ["allocation", "arrows", "memory", "no_std", "work"];
 
 /// A mutant is caught when a test takes so many times as long as without it, and this long more. All times are those of the
 /// processor, so it does not matter what else the machine does.
@@ -39,13 +36,13 @@ pub(crate) struct Test {
 
 /// A test that passes where no mutant is alive.
 pub(crate) struct Measured<'a> {
-    test: &'a Test,
-    took: Duration,
+    pub(crate) test: &'a Test,
+    pub(crate) took: Duration,
     /// The mutants that it comes by.
     pub(crate) reaches: BTreeSet<usize>,
 }
 
-/// Builds all tests. Gives them in the order in which they catch most in the least time.
+/// Builds all tests.
 pub(crate) fn build(tree: &Tree) -> Result<Vec<Test>> {
     let mut cargo = tree.cargo("test");
     cargo.args(["--message-format", "json-render-diagnostics", "--no-run", "--test", "*"]);
@@ -69,19 +66,22 @@ pub(crate) fn build(tree: &Tree) -> Result<Vec<Test>> {
         let test = |name| Test { name: format!("{target} {name}"), program: program.into(), folder: folder.into() };
         tests.extend(names.map(test));
     }
-    tests.sort_by_key(|test| LATER.iter().position(|beginning| test.name.starts_with(beginning)));
     Ok(tests)
 }
 
 impl Test {
-    /// Runs it without a mutant, to see how long that takes and which ones it comes by.
-    pub(crate) fn measure(&self, tree: &Tree) -> Result<Measured<'_>> {
+    /// Runs the test without a mutant, to see how long it takes and which mutants it reaches. Returns `None` if it takes
+    /// longer than `longest`.
+    pub(crate) fn measure(&self, tree: &Tree, longest: Duration) -> Result<Option<Measured<'_>>> {
         let log = tree.target.join("reached");
         fs::write(&log, "")?;
-        let (passes, took) = self.run(("MUTANTS_REACHED", log.as_os_str()), Duration::from_secs(3_600))?;
+        let (passes, took) = self.run(("MUTANTS_REACHED", log.as_os_str()), longest + Duration::from_secs(1))?;
+        if took > longest {
+            return Ok(None);
+        }
         ensure!(passes, "{} fails without any mutant", self.name);
         let reaches = fs::read_to_string(&log)?.lines().map(str::parse).collect::<Result<_, _>>()?;
-        Ok(Measured { test: self, took, reaches })
+        Ok(Some(Measured { test: self, took, reaches }))
     }
 
     /// Whether it passes with this variable, and how long it takes.

@@ -1,0 +1,70 @@
+//! Two runs under one name: when the second takes the place of the first, and what users are told.
+
+use std::time::Duration;
+
+use tidings_core::wire::tidings::Status;
+use tidings_core::{Address, EventKind, NodeId, Run};
+
+use crate::peers::*;
+
+/// The node, a relay, and the holder of the name "b".
+fn relay_and_holder() -> (World, NodeId) {
+    let holder = id("b", 5);
+    (World::new(vec![Peer::new(id("relay", 1), 1), Peer::new(holder.clone(), 2)]), holder)
+}
+
+/// The relay says that another run of "b" was alive so long ago. Returns that run's id.
+fn hear_of_rival(world: &mut World, seen_ms: u64) -> NodeId {
+    let rival = NodeId::new("b", 4, Address::new("elsewhere", 7000));
+    world.peers[0].says = vec![entry(&rival, Run::new(3).expect("the number of a run"), 0, Status::Live { seen_ms })];
+    world.call(0);
+    rival
+}
+
+/// The holder calls for the last time, and the relay accuses it. Returns after the verdict is due.
+fn crash_holder(world: &mut World) {
+    world.call(1);
+    world.peers[1].is_silent = true;
+    world.pass(Duration::from_secs(2));
+    let accused = Status::Suspect { silent_ms: 2_000, failed_ms: 0 };
+    world.peers[0].says = vec![entry(&world.peers[1].id, world.peers[1].run, 0, accused)];
+    world.call(0);
+    world.pass(Duration::from_secs(4));
+}
+
+/// Otherwise users would keep the dead run and its key-values for ever.
+#[test]
+fn a_dead_run_is_reported_as_forgotten_when_its_successor_joins() {
+    let (mut world, holder) = relay_and_holder();
+    crash_holder(&mut world);
+    assert_eq!(world.node.dead_nodes(), std::slice::from_ref(&holder));
+    world.events();
+    let successor = id("b", 6);
+    world.peers[1] = Peer::new(successor.clone(), 3);
+    world.call(1);
+    assert_eq!(world.events(), [EventKind::NodeForgotten { node: holder }, EventKind::NodeJoined { node: successor }]);
+}
+
+/// The relay may have missed that the holder replaced the rival.
+#[test]
+fn hearsay_gives_a_dead_holders_name_only_to_a_run_that_was_seen_after_it() {
+    // The holder was last seen six seconds before the relay speaks.
+    for (seen_ms, takes_the_name) in [(8_000, false), (3_000, true)] {
+        let (mut world, holder) = relay_and_holder();
+        crash_holder(&mut world);
+        assert_eq!(world.node.dead_nodes(), std::slice::from_ref(&holder));
+        let rival = hear_of_rival(&mut world, seen_ms);
+        assert_eq!(world.node.is_live(&rival), takes_the_name, "seen {seen_ms} ms ago");
+        assert_eq!(world.node.node_state(&holder).is_none(), takes_the_name, "seen {seen_ms} ms ago");
+    }
+}
+
+#[test]
+fn a_rival_that_cannot_take_the_name_does_not_delay_the_holders_death() {
+    let (mut world, holder) = relay_and_holder();
+    let rival = hear_of_rival(&mut world, 2_000);
+    crash_holder(&mut world);
+    let told = world.events();
+    assert!(matches!(told.last(), Some(EventKind::NodeDied { node, .. }) if *node == holder), "{told:?}");
+    assert!(!world.node.is_live(&holder) && !world.node.is_live(&rival));
+}

@@ -24,6 +24,7 @@ mod refusals;
 mod regressions;
 mod released;
 mod replay;
+mod rivals;
 mod runs;
 mod runtime;
 mod settings;

@@ -25,8 +25,8 @@ use crate::tests::build;
 /// What is mutated, in the core's `src`.
 const FOLDERS: [&str; 5] = ["dialect", "members", "reconcile", "state", "suspicion"];
 
-/// Mutants that change nothing that anybody could notice: their [key](Place::key), and the reason.
-const EQUIVALENT: &str = include_str!("../equivalent.txt");
+/// Mutants that deserve no test: their [key](Place::key), and the reason. They still count as survivors.
+const SURVIVORS: &str = include_str!("../survivors.txt");
 
 /// Plants bugs in the core, and counts how many the tests of its public API and the simulator's find.
 #[derive(Parser)]
@@ -89,14 +89,11 @@ fn main() -> Result<()> {
         })?;
         left.retain(|number| !tried.contains(&(*number, true)));
     }
-    let is_equivalent = |number: &usize| {
-        let key = drawn[*number].key();
-        EQUIVALENT.lines().any(|line| line.strip_prefix(&key).is_some_and(|reason| reason.starts_with(" | ")))
-    };
-    let (equivalent, survived): (Vec<usize>, Vec<usize>) = left.iter().partition(|number| is_equivalent(number));
-    println!("{} caught, {} survived, {} equivalent", count - left.len(), survived.len(), equivalent.len());
-    for number in survived {
-        println!("{number}: {}", drawn[number].key());
+    println!("{} caught, {} survived", count - left.len(), left.len());
+    for number in left {
+        let key = drawn[number].key();
+        let reason = SURVIVORS.lines().find_map(|line| line.strip_prefix(&key)?.strip_prefix(" | "));
+        println!("{number}: {key} | {}", reason.unwrap_or("NEEDS A TEST, or a reason in survivors.txt"));
     }
     Ok(())
 }

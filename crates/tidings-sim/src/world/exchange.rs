@@ -141,7 +141,9 @@ impl World {
             let is_held_back = self.hosts[to].stalled_until > again
                 || self.hosts[from].stalled_until > self.now
                 || self.network.is_narrow() && again > self.now + Duration::from_millis(500);
-            let copy = if is_syn && self.random.chance(0.5) && !is_held_back { Copy::Anew } else { Copy::Again };
+            // TLS rules out a replay: only the sender itself can show its certificate on a new connection.
+            let is_replayable = !is_held_back && self.hosts[from].identity == PeerIdentity::Plaintext;
+            let copy = if is_syn && self.random.chance(0.5) && is_replayable { Copy::Anew } else { Copy::Again };
             self.queue.push(self.hosts[to].passes(again), arrival(copy));
         }
     }

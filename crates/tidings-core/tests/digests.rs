@@ -132,6 +132,27 @@ fn a_node_that_cuts_its_digest_reports_how_many_members_it_left_out() {
     assert_eq!(reported.collect::<Vec<_>>(), [(missing, 1_000)]);
 }
 
+/// The missing key-value may be the member's farewell, and peers send it only if the digest lists the member.
+#[test]
+fn a_partial_digest_still_lists_a_silent_member_whose_key_values_are_missing() {
+    let mut node = node(|config| config.max_payload_size = 1_000);
+    let (relay, silent, others) = (id("relay"), id("silent"), members(40));
+    let mut times_listed = 0;
+    for tenth in 0..70 {
+        let now = Instant::from_millis(100 * tenth);
+        node.handle_timeout(now);
+        let mut told = digest(&relay, &others, 1 + tenth / 10);
+        let has_stopped = tenth >= 20;
+        told.entries.push(NodeDigest { max_version: has_stopped.into(), ..entry(&silent, 1 + tenth.min(20) / 10) });
+        let (answer, _) = dial_in(&mut node, now, told, Delta::default());
+        let is_listed = answer.entries.iter().any(|entry| entry.node_id == silent);
+        // Its last heartbeat is no longer news.
+        times_listed += usize::from(tenth >= 52 && answer.partial && is_listed);
+    }
+    assert!(node.is_live(&silent));
+    assert!(times_listed > 0);
+}
+
 /// For one delta, a node examines only about a thousand of the members that the reader's digest omits. Members without
 /// keys must not use up that number.
 #[test]

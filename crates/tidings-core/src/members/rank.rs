@@ -6,7 +6,7 @@ use crate::snapshot::Liveness;
 /// How important it is to tell others about a node, most important first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Rank {
-    /// Live, and its heartbeat has just risen here.
+    /// Live, and its heartbeat has just risen here, or this node lacks some of its key-values.
     News,
     /// Live, without a recent heartbeat.
     Live,
@@ -35,7 +35,10 @@ impl Peer {
         if self.liveness == Liveness::Live {
             let news = env.config.gossip_interval * NEWS_ROUNDS;
             let is_news = self.pulse.last_beat().is_some_and(|at| env.active <= at + news);
-            return if is_news { Rank::News } else { Rank::Live };
+            // Peers send key-values only for the members that a partial digest lists. A member that has left no longer
+            // beats, so its farewell would never be asked for.
+            let is_behind = self.heard_version > self.complete_version;
+            return if is_news || is_behind { Rank::News } else { Rank::Live };
         }
         let suspect = || env.config.max_interval() * SUSPECT_INTERVALS;
         if self.announced && env.now <= self.since + suspect() { Rank::Suspect } else { Rank::Rest }

@@ -21,7 +21,10 @@ use crate::time::{Instant, Moment};
 /// | [`broadcast`](Node::broadcast) | all other live members | 1,200 bytes | nearly always; not acknowledged |
 /// | [`query`](Node::query) | the same, and gathers answers | 1,200 bytes, answers 65,000 | the same |
 ///
-/// No process receives a message twice. Messages wait in an inbox until [`receive`](Node::receive) takes them.
+/// By default, no message arrives twice. Messages wait in an inbox until [`receive`](Node::receive) takes them.
+///
+/// The receiver recognises a copy for 30 s or, while it has room, for three times its own exchange timeout. So a
+/// sender whose timeout is far above the default can deliver a message twice.
 impl Node {
     /// Sends a message to one member, and retries until it is acknowledged or times out. The timeout is that of an
     /// exchange, 10 s by default. [`poll_response`](Node::poll_response) returns the result. Messages to the same

@@ -24,9 +24,12 @@ use crate::shared::Shared;
 /// | [`broadcast`](Cluster::broadcast) | all other live members | 1,200 bytes | best effort, not acknowledged |
 /// | [`query`](Cluster::query) | all other live members, and collects their answers | 1,200 bytes, answers 65,000 | best effort |
 ///
-/// No process receives a message twice. Messages wait in the member's inbox until its program takes them with
+/// By default, no message arrives twice. Messages wait in the member's inbox until its program takes them with
 /// [`receive`](Cluster::receive). If a program does not read its messages, its inbox fills up and senders get an
 /// error. While a Python node is live in the cluster, all of these methods return [`MessageError::OtherDialect`].
+///
+/// The receiver recognises a copy for 30 s or, while it has room, for three times its own exchange timeout. So a
+/// sender whose timeout is far above the default can deliver a message twice.
 ///
 /// ```
 /// # use std::time::Duration;

@@ -12,12 +12,16 @@ mod reload;
 mod sse;
 
 use std::path::Path;
-use std::sync::LazyLock;
+use std::sync::{Mutex, PoisonError};
+use std::task::Poll;
 
 use axum::Router;
+use axum::body::Body;
 use axum::extract::Request;
+use axum::http::header::CONTENT_TYPE;
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
+use futures_lite::{StreamExt, stream};
 use hyper::server::conn::http1;
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
@@ -87,12 +91,35 @@ pub fn agent_events(data: &[u8]) {
     assert_eq!(read(usize::from(*piece).max(1)), whole);
 }
 
-/// An agent that is alone, and a runtime for it.
-static AGENT: LazyLock<(Runtime, Cluster)> = LazyLock::new(|| {
-    let runtime = runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-    let cluster = runtime.block_on(Cluster::builder("fuzz").listen("127.0.0.1:0").start()).expect("a free port");
-    (runtime, cluster)
-});
+/// An agent without peers. Dropping its runtime ends its tasks.
+struct Agent {
+    app: Router,
+    cluster: Cluster,
+    runtime: Runtime,
+}
+
+impl Agent {
+    fn start() -> Agent {
+        let runtime = runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+        let (app, cluster) = runtime.block_on(async {
+            let cluster = Cluster::builder("fuzz").listen("127.0.0.1:0").start().await.expect("a free port");
+            let api = ClusterApi::new(cluster.clone(), 2, None, Views::new(None));
+            let app = http::access::for_this_machine(http::router(api.clone()));
+            let app = http::counted(app, &api).layer(middleware::from_fn(without_joining));
+            (app.layer(middleware::map_response(without_waiting)), cluster)
+        });
+        Agent { app, cluster, runtime }
+    }
+
+    /// Returns the version of its own key-values, which rises with each write.
+    fn version(&self) -> Option<u64> {
+        let snapshot = self.cluster.snapshot();
+        snapshot.get(&snapshot.self_id).map(|own| own.state.max_version())
+    }
+}
+
+/// An agent that no input has written to. Starting one takes longer than most requests.
+static UNCHANGED: Mutex<Option<Agent>> = Mutex::new(None);
 
 /// Whatever a caller sends, the agent answers without an error of its own, and goes on.
 ///
@@ -102,24 +129,31 @@ static AGENT: LazyLock<(Runtime, Cluster)> = LazyLock::new(|| {
 ///
 /// When that does not hold.
 pub fn agent_http(data: &[u8]) {
-    let (runtime, cluster) = &*AGENT;
-    let answers = runtime.block_on(async {
-        let api = ClusterApi::new(cluster.clone(), 2, None, Views::new(None));
-        let app = http::access::for_this_machine(http::router(api.clone()));
-        let answers = converse(http::counted(app, &api).layer(middleware::from_fn(without_joining)), data).await;
-        // The next input finds it as this one did.
-        let snapshot = cluster.snapshot();
-        for (key, _) in snapshot.get(&snapshot.self_id).into_iter().flat_map(|own| own.state.iter()) {
-            let _ = cluster.delete(key);
-        }
-        answers
-    });
+    let mut unchanged = UNCHANGED.lock().unwrap_or_else(PoisonError::into_inner);
+    let agent = unchanged.take().unwrap_or_else(Agent::start);
+    let version = agent.version();
+    let answers = agent.runtime.block_on(converse(agent.app.clone(), data));
+    *unchanged = (agent.version() == version).then_some(agent);
     let text = String::from_utf8_lossy(&answers);
     assert!(!text.starts_with("HTTP/1.1 500"), "{text}");
 }
 
 async fn without_joining(request: Request, next: Next) -> Response {
     if request.uri().path().contains("join") { ().into_response() } else { next.run(request).await }
+}
+
+/// Ends an event stream after the events that are ready. Otherwise it would last for as long as the caller reads.
+async fn without_waiting(response: Response) -> Response {
+    if response.headers().get(CONTENT_TYPE).is_none_or(|kind| kind != "text/event-stream") {
+        return response;
+    }
+    response.map(|body| {
+        let mut events = body.into_data_stream();
+        Body::from_stream(stream::poll_fn(move |context| match events.poll_next(context) {
+            Poll::Pending => Poll::Ready(None),
+            ready => ready,
+        }))
+    })
 }
 
 /// What a server answers to these bytes, after which the caller says no more.

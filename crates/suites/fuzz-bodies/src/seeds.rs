@@ -58,7 +58,7 @@ fn texts() -> Vec<(&'static str, &'static str, &'static [u8])> {
         (
             "agent_http",
             "set",
-            b"PUT /v1/keys/a%2Fb?ttl=5s HTTP/1.1\r\nhost: localhost\r\ncontent-length: 3\r\n\r\none\
+            b"PUT /v1/keys/a%2Fb?ttl_s=5.5 HTTP/1.1\r\nhost: localhost\r\ncontent-length: 3\r\n\r\none\
               GET /v1/nodes/fuzz/keys/a%2Fb HTTP/1.1\r\nhost: localhost\r\n\r\n\
               DELETE /v1/keys/a%2Fb HTTP/1.1\r\nhost: localhost\r\n\r\n",
         ),
@@ -73,6 +73,31 @@ fn texts() -> Vec<(&'static str, &'static str, &'static [u8])> {
             b"GET /metrics HTTP/1.1\r\nhost: localhost\r\n\r\nGET /v1/state HTTP/1.1\r\nhost: localhost\r\n\r\n\
               GET /v1/stats HTTP/1.1\r\nhost: localhost\r\n\r\nGET /v1/views HTTP/1.1\r\nhost: localhost\r\n\r\n\
               POST /v1/nodes/a/forget HTTP/1.1\r\nhost: localhost\r\norigin: http://localhost\r\n\r\n",
+        ),
+        (
+            "agent_http",
+            "chunked",
+            b"PUT /v1/keys/a HTTP/1.1\r\nhost: localhost\r\nexpect: 100-continue\r\ntransfer-encoding: chunked\r\n\r\n\
+              3;x=y\r\none\r\n0\r\ntrailer: z\r\n\r\n\
+              GET /v1/keys/a HTTP/1.1\r\nhost: localhost\r\n\r\nGET /v1/keys HTTP/1.1\r\nhost: localhost\r\n\r\n\
+              GET /v1/nodes/fuzz/keys HTTP/1.1\r\nhost: localhost\r\n\r\n\
+              GET /v1/members?show=a HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n",
+        ),
+        (
+            "agent_http",
+            "probes",
+            b"GET /healthz HTTP/1.1\r\nhost: 127.0.0.1\r\n\r\nHEAD /readyz HTTP/1.1\r\nhost: 127.0.0.1\r\n\r\n\
+              GET /v1/liveness HTTP/1.1\r\nhost: localhost\r\n\r\n\
+              GET /v1/exchanges?after=1 HTTP/1.1\r\nhost: localhost\r\n\r\n\
+              GET /metrics HTTP/1.1\r\nhost: localhost\r\naccept: application/openmetrics-text;q=0.5,*/*\r\n\r\n",
+        ),
+        (
+            "agent_http",
+            "commands",
+            b"POST /v1/reload HTTP/1.1\r\nhost: localhost\r\n\r\nPOST /v1/leave HTTP/1.1\r\nhost: localhost\r\n\r\n\
+              POST /v1/nodes/fuzz/forget HTTP/1.1\r\nhost: localhost\r\n\r\n\
+              PATCH /v1/openapi.json HTTP/1.1\r\nhost: localhost\r\n\r\n\
+              GET /v1/events?after=1-0 HTTP/1.1\r\nhost: localhost\r\n\r\n",
         ),
         ("agent_http", "foreign", b"GET /%ff HTTP/1.0\r\nhost: evil.example\r\norigin: null\r\n\r\n"),
         (

@@ -153,6 +153,21 @@ fn the_majority_decides_between_two_running_processes_and_the_later_one_wins_a_t
     }
 }
 
+#[test]
+fn a_later_process_that_was_voted_out_returns_only_with_a_majority() {
+    let (later, earlier) = (Peer::new("twin", 5, 100), Peer::new("twin", 4, 200));
+    let mut observer = Observer::new(1, |config| config.gossip_count = 5);
+    observer.seconds(5, std::slice::from_ref(&later));
+    for (loser, winner) in [(&later, &earlier), (&earlier, &later)] {
+        let voters = peers("voter", 2).into_iter().map(|voter| Peer { lists: vec![winner.clone()], ..voter });
+        let running: Vec<Peer> = voters.chain([later.clone(), earlier.clone()]).collect();
+        observer.seconds(60, &running);
+        let mut told = observer.events();
+        told.retain(|event| matches!(event, EventKind::NodeRestarted { .. }));
+        assert_eq!(told, [EventKind::NodeRestarted { old: loser.id.clone(), new: winner.id.clone() }]);
+    }
+}
+
 /// Extra dials are for members about which there is doubt.
 #[test]
 fn new_members_cause_no_extra_dials() {

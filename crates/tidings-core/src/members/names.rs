@@ -76,6 +76,7 @@ impl Members {
         let history = History {
             was_replaced: challenger.was_replaced,
             both_beat_on,
+            is_put_to_vote: challenger.conflict_reported && !challenger.pulse.is_by_verdict(),
             has_majority: challenger.has_majority(is_later(other, standing)),
         };
         let ruling = rule(standing, other, history);

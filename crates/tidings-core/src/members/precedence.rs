@@ -48,6 +48,8 @@ pub(super) struct History {
     pub(super) was_replaced: bool,
     /// Both runs have kept showing signs of life for a long time.
     pub(super) both_beat_on: bool,
+    /// The two runs are known to be in conflict, and the dialect lets members vote on it.
+    pub(super) is_put_to_vote: bool,
     /// More members vote for the challenger than for the holder.
     pub(super) has_majority: bool,
 }
@@ -70,7 +72,7 @@ pub(super) enum Ruling {
 ///   later run with a certificate, or to a stronger proof than its own. Any proof beats hearsay.
 /// - If both have proved themselves, a former holder wins only if it is the later run, so that two processes behind one
 ///   address do not alternate. At two addresses without certificates the majority decides, because anybody can answer
-///   under any name at an address of their own.
+///   under any name at an address of their own. A run that was voted out needs a majority to return.
 pub(super) fn rule(holder: Standing<'_>, challenger: Standing<'_>, history: History) -> Ruling {
     let yields = |yields| if yields { Ruling::Yields } else { Ruling::Holds };
     let proof = challenger.proof.filter(|proof| *proof > Proof::Presence);
@@ -81,10 +83,11 @@ pub(super) fn rule(holder: Standing<'_>, challenger: Standing<'_>, history: Hist
         return yields(!history.was_replaced || history.both_beat_on || proof.is_some());
     }
     let Some(proof) = proof else { return Ruling::Holds };
-    if history.was_replaced && holder.proof > Some(Proof::Presence) {
+    let is_there_instead = challenger.id.gossip_advertise_addr() == holder.id.gossip_advertise_addr();
+    let is_up_to_votes = history.is_put_to_vote && !is_there_instead && proof != Proof::Certificate;
+    if history.was_replaced && holder.proof > Some(Proof::Presence) && !is_up_to_votes {
         return yields(is_later(challenger, holder));
     }
-    let is_there_instead = challenger.id.gossip_advertise_addr() == holder.id.gossip_advertise_addr();
     let is_better = Some(proof) > holder.proof.filter(|proof| *proof > Proof::Presence);
     let is_certified_successor = proof == Proof::Certificate && is_later(challenger, holder);
     yields(is_there_instead || is_better || is_certified_successor || (history.both_beat_on && history.has_majority))
@@ -109,7 +112,8 @@ mod tests {
     }
 
     const PROVED: Option<Proof> = Some(Proof::Address);
-    const NEW: History = History { was_replaced: false, both_beat_on: false, has_majority: false };
+    const NEW: History =
+        History { was_replaced: false, both_beat_on: false, is_put_to_vote: false, has_majority: false };
 
     #[test]
     fn hearsay_never_takes_the_place_of_a_run_that_beats() {

@@ -211,7 +211,7 @@ fn node_delta_header(
     let mut key_values = 0;
     read_fields("NodeDeltaPb", bytes, |tag, value| {
         match (tag, value) {
-            (tag::node_delta::NODE_ID, Value::Bytes(bytes)) => add_piece(&mut id, bytes),
+            (tag::node_delta::NODE_ID, Value::Bytes(bytes)) => add_piece(&mut id, bytes)?,
             (tag::node_delta::FROM_VERSION_EXCLUDED, Value::Varint(version)) => from_version_excluded = version,
             (tag::node_delta::LAST_GC_VERSION, Value::Varint(version)) => last_gc_version = version,
             (tag::node_delta::MAX_VERSION, Value::Varint(version)) => max_version = Some(version),
@@ -254,7 +254,7 @@ fn node_digest(
     let (mut complete_version, mut released_version, mut run, mut silence_ms) = (None, None, None, None);
     read_fields("NodeDigestPb", bytes, |tag, value| {
         match (tag, value) {
-            (tag::node_digest::NODE_ID, Value::Bytes(bytes)) => add_piece(&mut id, bytes),
+            (tag::node_digest::NODE_ID, Value::Bytes(bytes)) => add_piece(&mut id, bytes)?,
             (tag::node_digest::HEARTBEAT, Value::Varint(value)) => heartbeat = value,
             (tag::node_digest::LAST_GC_VERSION, Value::Varint(value)) => last_gc_version = value,
             (tag::node_digest::MAX_VERSION, Value::Varint(value)) => max_version = value,
@@ -288,12 +288,19 @@ fn node_digest(
 
 /// Appends a piece to an encoded id. An id nearly always comes in one piece, but protobuf allows the field to repeat,
 /// and the pieces are then concatenated.
-pub(in crate::wire) fn add_piece<'a>(encoded: &mut Cow<'a, [u8]>, piece: &'a [u8]) {
+pub(in crate::wire) fn add_piece<'a>(encoded: &mut Cow<'a, [u8]>, piece: &'a [u8]) -> Result<(), DecodeError> {
     if encoded.is_empty() {
         *encoded = Cow::Borrowed(piece);
-    } else {
-        encoded.to_mut().extend_from_slice(piece);
+        return Ok(());
     }
+    // Each piece must be a message by itself. Otherwise two malformed pieces could form a valid id.
+    let check = |piece| read_fields("NodeIdPb", piece, |_, _| Ok(()));
+    if let Cow::Borrowed(first) = *encoded {
+        check(first)?;
+    }
+    check(piece)?;
+    encoded.to_mut().extend_from_slice(piece);
+    Ok(())
 }
 
 /// Looks up or decodes an encoded id, and finds the node that it names. Returns `None` if it is missing or invalid.

@@ -79,6 +79,18 @@ fn a_sender_with_a_wrong_entry_is_none() {
 }
 
 #[test]
+fn an_id_may_be_split_between_its_fields_but_not_within_one() {
+    let whole = id("a").encode_to_vec();
+    for cut in 0..=whole.len() {
+        let (first, second) = whole.split_at(cut);
+        let entry = [first, second].map(|piece| nested(tag::node_digest::NODE_ID, piece)).concat();
+        let digest = nested(tag::message::DIGEST, &nested(tag::digest::NODE_DIGESTS, &entry));
+        let bytes = nested(tag::packet::SYN, &digest);
+        assert_eq!(decode(&bytes, &wide()).is_ok(), NodeIdPb::decode(first).is_ok(), "cut at {cut}");
+    }
+}
+
+#[test]
 fn a_wrong_entry_further_on_is_left_out_and_counted() {
     for wrong in wrong_entries() {
         let bytes = syn(vec![entry("a"), wrong.clone(), entry("b")]).encode_to_vec();

@@ -313,7 +313,7 @@ fn entry(body: &[u8], limits: &DecodeLimits, known: KnownIds<'_>) -> Result<Opti
     let (mut seen_ms, mut failed_ms, mut max_version, mut last_gc_version) = (0, 0, 0, 0);
     read_fields("EntryPb", body, |tag, value| {
         match (tag, value) {
-            (tag::entry::NODE_ID, Value::Bytes(bytes)) => add_piece(&mut id, bytes),
+            (tag::entry::NODE_ID, Value::Bytes(bytes)) => add_piece(&mut id, bytes)?,
             (tag::entry::HASH, Value::Fixed64(value)) => hash = NodeHash(value),
             (tag::entry::RUN, Value::Varint(value)) => run = Run::new(uint32(value)),
             (tag::entry::INCARNATION, Value::Varint(value)) => incarnation = value,

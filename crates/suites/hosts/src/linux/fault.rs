@@ -26,7 +26,8 @@ pub(crate) enum Rule<'a> {
     Long { host: &'a str, bytes: u16 },
     /// UDP between the first hosts and the second, as firewalls do that let only TCP pass.
     OnlyTcp { between: &'a [&'a str], and: &'a [&'a str] },
-    /// What would open a TCP connection from this host. Those that others open to it work in both directions.
+    /// All that could open an exchange from this host: its datagrams, and its requests for a TCP connection.
+    /// Connections that others open to it work in both directions.
     NoDialling(&'a str),
     /// So many of 100, drawn at random.
     Loss { percent: u8 },
@@ -87,7 +88,9 @@ impl Rule<'_> {
             Rule::OnlyTcp { between, and } => [(between, and), (and, between)]
                 .map(|(from, to)| format!("iifname {} oifname {} meta l4proto udp", set(from), set(to)))
                 .to_vec(),
-            Rule::NoDialling(host) => vec![format!("iifname {} tcp flags & (syn | ack) == syn", set(&[host]))],
+            Rule::NoDialling(host) => ["tcp flags & (syn | ack) == syn", "meta l4proto udp"]
+                .map(|opening| format!("iifname {} {opening}", set(&[host])))
+                .to_vec(),
             Rule::Loss { percent } => vec![format!("numgen random mod 100 < {percent}")],
         }
     }
@@ -134,6 +137,7 @@ mod tests {
             "ether type { ip, ip6 } iifname { \"e\" } counter name dropped drop",
             "ether type { ip, ip6 } oifname { \"e\" } counter name dropped drop",
             "iifname { \"f\" } tcp flags & (syn | ack) == syn counter name dropped drop",
+            "iifname { \"f\" } meta l4proto udp counter name dropped drop",
             "iifname { \"g\" } meta length > 1400 counter name dropped drop",
             "oifname { \"g\" } meta length > 1400 counter name dropped drop",
             "iifname { \"h\" } oifname { \"i\" } meta l4proto udp counter name dropped drop",

@@ -12,7 +12,7 @@ pub(super) fn by_name(cluster: &mut Cluster<'_>) -> Result<()> {
     let generation_id = cluster.generation_id("host-3")?;
 
     // Else the others would hear of it without ever looking up its name again.
-    cluster.break_network("no connection that host-3 opens comes about", &[Rule::NoDialling("host-3")])?;
+    cluster.break_network("host-3 can open no exchange", &[Rule::NoDialling("host-3")])?;
     cluster.renumber("host-3", Ipv4Addr::new(10, 77, 0, 203))?;
     cluster.set("host-3", "moved", "yes")?;
     cluster.reads(&cluster.others(&[]), "host-3", "moved", "yes")?;

@@ -206,7 +206,10 @@ impl Tidings {
         let interval = knowledge.config.gossip_interval;
         let expected = if self.is_settled(knowledge) { self.expected_callers(knowledge) } else { Vec::new() };
         self.one_way.expect(at.now, &expected);
-        for Missing { hash, called_at, is_long } in self.one_way.missing(at.now, interval) {
+        // A predecessor that has never sent this node a message may be unable to reach it.
+        let has_called = |hash: &NodeHash| self.peer(knowledge, *hash).is_some_and(|peer| peer.pulse.heartbeat() > 0);
+        let predecessor = expected.first().copied().filter(has_called);
+        for Missing { hash, called_at, is_long } in self.one_way.missing(at.now, interval, predecessor) {
             let peer = self.peer(knowledge, hash);
             let Some(peer) = peer.filter(|peer| peer.liveness() == Liveness::Live) else { continue };
             let seen = peer.pulse.last_seen();

@@ -215,7 +215,7 @@ fn nodes_that_can_only_dial_cost_little_and_their_end_is_seen() {
     }
 }
 
-/// Only the seed can be dialled, so it cannot ask anybody. The member before it has not called regularly yet.
+/// Only the seed can be dialled, so it cannot ask anybody. The crashed member has not called regularly yet.
 #[test]
 fn an_early_crash_is_seen_when_only_the_seed_can_be_dialled() {
     for crashed in 1..=6 {
@@ -223,6 +223,22 @@ fn an_early_crash_is_seen_when_only_the_seed_can_be_dialled() {
         scenario.faults = vec![
             Fault { at: Duration::from_millis(1), ..fault(0, (1..=6).collect(), FaultKind::Undialable {}) },
             fault(6, vec![crashed], FaultKind::Crash { power: false }),
+        ];
+        let report = clean_run(&scenario);
+        assert_eq!((report.detection_s.count, report.false_positives), (6, 0), "node {crashed}");
+        assert!(report.detection_s.max < 40.0, "node {crashed}: {:?}", report.detection_s);
+    }
+}
+
+/// The seed is the only node that the crashed member called, and its next run knows nothing of those calls.
+#[test]
+fn a_crash_is_seen_when_the_only_node_that_can_be_dialled_restarts_with_it() {
+    for crashed in 1..=6 {
+        let mut scenario = Scenario { seed: 7, seeds: 1, ..scenario(7, 100) };
+        scenario.faults = vec![
+            Fault { at: Duration::from_millis(1), ..fault(0, (1..=6).collect(), FaultKind::Undialable {}) },
+            fault(40, vec![0], FaultKind::Restart { down: Duration::from_secs(1), generation: Generation::New }),
+            fault(40, vec![crashed], FaultKind::Crash { power: false }),
         ];
         let report = clean_run(&scenario);
         assert_eq!((report.detection_s.count, report.false_positives), (6, 0), "node {crashed}");

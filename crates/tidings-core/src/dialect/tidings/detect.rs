@@ -336,10 +336,11 @@ impl Tidings {
             return None;
         }
         let Some(id) = self.table.id_of(target).filter(|id| knowledge.members.get(id).is_some()) else {
-            // This node has the whole table, so an unknown target is not a member, or has only just joined. It may have
-            // moved, or another run may have its name. Report a failure, or a requester that missed the change would
-            // wait for relayed failures for ever.
-            return self.has_joined().then(|| Tidings::report_of(target, false, at.now, at.now));
+            // A node that can dial nobody never fetches the table, but its callers have supplied it.
+            let has_table = self.has_joined() || self.one_way.cannot_dial_out(at.now, knowledge.config.gossip_interval);
+            // Then an unknown target is not a member, or has only just joined. It may have moved, or another run may
+            // have its name. Report a failure, or a requester that missed the change would wait for one for ever.
+            return has_table.then(|| Tidings::report_of(target, false, at.now, at.now));
         };
         self.spend(knowledge, at.now, Dial::to(id, Purpose::Relay { target, asked_by }));
         None

@@ -187,16 +187,11 @@ impl OneWay {
         self.unanswered_rounds >= MOST_UNANSWERED_ROUNDS && self.is_called(now, interval)
     }
 
-    /// Returns the callers that have been silent for longer than chance explains.
-    ///
-    /// If this node can dial no member, it does not know which members the others can dial. Then only regular callers
-    /// count, and `predecessor`, which calls this node first in any case.
-    pub(super) fn missing(&self, now: Instant, interval: Duration, predecessor: Option<NodeHash>) -> Vec<Missing> {
+    /// Returns the callers that have been silent for longer than chance explains. If this node can dial no member, only
+    /// regular callers count, because it does not know which members the others can dial.
+    pub(super) fn missing(&self, now: Instant, interval: Duration) -> Vec<Missing> {
         let cannot_dial_out = self.cannot_dial_out(now, interval);
-        let callers = self
-            .callers
-            .iter()
-            .filter(|(hash, caller)| !cannot_dial_out || caller.is_regular(interval) || predecessor == Some(**hash));
+        let callers = self.callers.iter().filter(|(_, caller)| !cannot_dial_out || caller.is_regular(interval));
         let missing = callers.filter_map(|(hash, caller)| {
             let (patience, silence) = (caller.patience(interval), now.saturating_duration_since(caller.called_at));
             let is_missing = silence > patience;
@@ -239,7 +234,7 @@ mod tests {
             links.called(secs(second), OTHER, SECOND);
             last = second;
         }
-        (1..60).find(|silence| !links.missing(secs(last + silence), SECOND, None).is_empty())
+        (1..60).find(|silence| !links.missing(secs(last + silence), SECOND).is_empty())
     }
 
     #[test]
@@ -249,35 +244,18 @@ mod tests {
         links.mark_unreachable(OTHER);
         assert_eq!(missed_after(&mut links, 101..=140), Some(4));
         links.excuse(secs(200), OTHER);
-        assert_eq!(links.missing(secs(300), SECOND, None), [], "it calls others");
+        assert_eq!(links.missing(secs(300), SECOND), [], "it calls others");
         links.expect(secs(200), &[OTHER]);
-        assert_eq!(
-            (links.missing(secs(208), SECOND, None).len(), links.missing(secs(209), SECOND, None).len()),
-            (0, 1)
-        );
-        let is_long = |second| links.missing(secs(second), SECOND, None).iter().any(|missing| missing.is_long);
+        assert_eq!((links.missing(secs(208), SECOND).len(), links.missing(secs(209), SECOND).len()), (0, 1));
+        let is_long = |second| links.missing(secs(second), SECOND).iter().any(|missing| missing.is_long);
         assert_eq!((is_long(212), is_long(213)), (false, true));
         links.excuse(secs(213), OTHER);
-        assert_eq!(
-            (links.missing(secs(229), SECOND, None).len(), links.missing(secs(230), SECOND, None).len()),
-            (0, 1)
-        );
+        assert_eq!((links.missing(secs(229), SECOND).len(), links.missing(secs(230), SECOND).len()), (0, 1));
         links.expect(secs(300), &[]);
         let irregular = (300..400).filter(|second| [0, 1, 5, 6].contains(&(second % 12)));
         assert_eq!(missed_after(&mut links, irregular), None, "it may call others most of the time");
         links.answered(OTHER);
         assert!(links.is_empty() && !links.is_unreachable(OTHER));
-    }
-
-    #[test]
-    fn a_node_that_can_dial_nobody_misses_its_predecessor_but_no_other_irregular_caller() {
-        const EARLIER: NodeHash = NodeHash(6);
-        let mut links = OneWay::default();
-        (0..MOST_UNANSWERED_ROUNDS).for_each(|_| links.begin_round());
-        links.expect(secs(0), &[OTHER, EARLIER]);
-        links.called(secs(20), NodeHash(9), SECOND);
-        let missing = links.missing(secs(20), SECOND, Some(OTHER));
-        assert_eq!(missing, [Missing { hash: OTHER, called_at: secs(0), is_long: true }]);
     }
 
     #[test]

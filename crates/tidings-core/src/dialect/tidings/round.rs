@@ -58,6 +58,14 @@ const FIRST_FULL_ROUNDS: u8 = 20;
 /// The most members to examine when searching for the next member that answers, or for this node's callers.
 const MOST_LOOKED_AT: usize = 16;
 
+/// This node asks about an unreachable member after this many silent rounds per member. So the questions about all of
+/// them cost about half an exchange per round at most.
+const ASK_ROUNDS_PER_MEMBER: usize = 2;
+
+/// An unreachable member is dead after a silence of this many times the mean time between its random calls to this
+/// node. Chance hardly ever causes a gap that long.
+const MOST_MISSED_CALLS: u32 = 20;
+
 impl Tidings {
     /// Runs one round: expires old state and opens exchanges. Returns whether there is no peer to gossip with, in which
     /// case the caller has to search for a seed that answers.
@@ -175,29 +183,37 @@ impl Tidings {
                 self.probe_once(knowledge, at, hash, &id);
             }
             if !knowledge.config.allows_dial(id.gossip_advertise_addr()) || self.one_way.is_unreachable(hash) {
-                self.look_after_unreachable(knowledge, at, &id);
+                self.look_after_unreachable(knowledge, at, hash, &id);
             }
         }
     }
 
-    /// Checks a member that this node may not or cannot dial. A live member dials this node or others now and then. So
-    /// after a long silence this node asks a peer about the member, and after twice that silence declares it dead.
-    fn look_after_unreachable(&mut self, knowledge: &mut Knowledge, at: Moment, id: &NodeId) {
-        // The silence limit, as a multiple of the mean time between two calls from one member. Chance hardly ever
-        // causes a gap that long.
-        const TIMES: usize = 10;
+    /// Checks a member that this node may not or cannot dial, in case the node that it calls has not reported its end.
+    /// That node may have restarted, or may not have expected the calls yet.
+    ///
+    /// After a long silence, this node asks peers about the member. They ask in the same way, so any sign of life
+    /// reaches it. If none does, it opens a case. A node that can ask nobody has to wait much longer for a call.
+    fn look_after_unreachable(&mut self, knowledge: &mut Knowledge, at: Moment, hash: NodeHash, id: &NodeId) {
         let Some(peer) = knowledge.members.get(id).filter(|peer| peer.liveness() == Liveness::Live) else { return };
-        let silence = peer.silence(at.now);
-        let rounds = (knowledge.members.len() * TIMES * RANDOM_ROUNDS).div_ceil(knowledge.config.gossip_count);
-        let longest = knowledge.config.gossip_interval.saturating_mul(u32::try_from(rounds).unwrap_or(u32::MAX));
-        let longest = longest.max(knowledge.config.max_interval() * 2);
-        // This node may have only just learned of the member, and may know few other members so far.
-        let is_known_for_long = at.active > peer.pulse.first_heard() + longest;
-        if silence > longest * 2 && is_known_for_long && !self.cases.is_before_pause(at.now - longest * 2) {
+        let (config, members, seen) = (&knowledge.config, knowledge.members.len(), peer.pulse.last_seen());
+        let rounds = |count| config.gossip_interval.saturating_mul(u32::try_from(count).unwrap_or(u32::MAX));
+        let until_asked = rounds(members * ASK_ROUNDS_PER_MEMBER).max(config.max_interval());
+        let between_calls = rounds((members * RANDOM_ROUNDS).div_ceil(config.gossip_count));
+        let until_dead = between_calls.saturating_mul(MOST_MISSED_CALLS).max(config.max_interval() * 4);
+        // Time does not count if this node was paused, or did not know the member yet.
+        let known_for = at.active.saturating_duration_since(peer.pulse.first_heard());
+        let silence = seen.silence(at.now);
+        let is_missed_for = |time| silence.min(known_for) > time && !self.cases.is_before_pause(at.now - time);
+        if is_missed_for(until_dead) {
             self.declare_dead(knowledge, at, id);
-        } else if silence > longest {
-            let target = hash_of(&knowledge.cluster_id, id);
-            self.ask_about(knowledge, at, target, None);
+        } else if silence > until_asked && !self.one_way.cannot_dial_out(at.now, config.gossip_interval) {
+            if is_missed_for(until_asked.saturating_add(until_asked / 2)) {
+                self.cases.open_missing(at.now, hash.0, seen.instant(), config);
+            }
+            // The member most likely calls its successor, but it may be unable to.
+            let asks_successor = knowledge.random.chance(1, 2);
+            let helper = self.answering_successor(knowledge, hash, 0).filter(|_| asks_successor);
+            self.ask_about(knowledge, at, hash, helper);
         }
     }
 
@@ -206,10 +222,7 @@ impl Tidings {
         let interval = knowledge.config.gossip_interval;
         let expected = if self.is_settled(knowledge) { self.expected_callers(knowledge) } else { Vec::new() };
         self.one_way.expect(at.now, &expected);
-        // A predecessor that has never sent this node a message may be unable to reach it.
-        let has_called = |hash: &NodeHash| self.peer(knowledge, *hash).is_some_and(|peer| peer.pulse.heartbeat() > 0);
-        let predecessor = expected.first().copied().filter(has_called);
-        for Missing { hash, called_at, is_long } in self.one_way.missing(at.now, interval, predecessor) {
+        for Missing { hash, called_at, is_long } in self.one_way.missing(at.now, interval) {
             let peer = self.peer(knowledge, hash);
             let Some(peer) = peer.filter(|peer| peer.liveness() == Liveness::Live) else { continue };
             let seen = peer.pulse.last_seen();

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tidings_core::wire::tidings::{Entry, Kind, Message, Named, NodeHash, ProbeOutcome, Report, hash_of};
-use tidings_core::{ExchangeId, Lifetime, Liveness, Outcome, PeerIdentity, Via};
+use tidings_core::{Config, ExchangeId, Lifetime, Liveness, Outcome, PeerIdentity, Via};
 
 use crate::peers::*;
 
@@ -13,10 +13,14 @@ const ROUND: Duration = Duration::from_secs(1);
 /// A node that detects refusals, with its peers in the order of hashes. So the node calls the first peer in each round,
 /// and watches the last one.
 fn ring(peers: u32) -> World {
+    ring_with(peers, |_| ())
+}
+
+fn ring_with(peers: u32, change: impl Fn(&mut Config)) -> World {
     let own = hash_of(CLUSTER, &id("node", 1));
     let mut peers: Vec<Peer> = (1..=peers).map(|n| Peer::new(id(&format!("peer{n}"), 1), n)).collect();
     peers.sort_by_key(|peer| (peer.hash() < own, peer.hash()));
-    let mut world = World::new(peers);
+    let mut world = World::with(peers, change);
     world.node.detect_refusals(world.now, true);
     world
 }
@@ -59,7 +63,8 @@ const CALLER: usize = 1;
 
 /// The node cannot dial the member that it watches. That member has called it at this interval, last of all just now.
 fn called_every(interval: Duration) -> World {
-    let mut world = ring(2);
+    // After `max_interval` of silence, the node would ask about the member even if it did not watch it.
+    let mut world = ring_with(2, |config| config.failure_detector.max_interval = Some(ROUND * 30));
     world.peers[CALLER].is_silent = true;
     for _ in 0..60 {
         world.pass(interval);

@@ -147,11 +147,6 @@ pub struct Network {
 }
 
 impl Network {
-    /// Whether packets may have to queue.
-    pub(crate) fn is_narrow(&self) -> bool {
-        self.config.bandwidth > 0
-    }
-
     /// Creates links with these properties. `random` decides about losses and latencies.
     #[must_use]
     pub fn new(config: LinkConfig, random: Random) -> Network {

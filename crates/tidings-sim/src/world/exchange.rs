@@ -136,15 +136,14 @@ impl World {
         };
         self.queue.push(at, arrival(Copy::Original));
         if let Some(again) = again {
-            // What a stall or a narrow link has held back comes on its own connection, if that is still there: it may be
-            // seconds old, and only the network's owner could play it on a new one.
-            let is_held_back = self.hosts[to].stalled_until > again
-                || self.hosts[from].stalled_until > self.now
-                || self.network.is_narrow() && again > self.now + Duration::from_millis(500);
+            // A copy that is long under way comes on its own connection, if that is still there. A new connection shows
+            // that its sender lives, so only the network's owner could play an old message on one.
+            let again = self.hosts[to].passes(again);
+            let is_recent = again <= self.now + Duration::from_millis(500);
             // TLS rules out a replay: only the sender itself can show its certificate on a new connection.
-            let is_replayable = !is_held_back && self.hosts[from].identity == PeerIdentity::Plaintext;
+            let is_replayable = is_recent && self.hosts[from].identity == PeerIdentity::Plaintext;
             let copy = if is_syn && self.random.chance(0.5) && is_replayable { Copy::Anew } else { Copy::Again };
-            self.queue.push(self.hosts[to].passes(again), arrival(copy));
+            self.queue.push(again, arrival(copy));
         }
     }
 

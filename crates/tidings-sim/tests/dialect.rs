@@ -215,33 +215,27 @@ fn nodes_that_can_only_dial_cost_little_and_their_end_is_seen() {
     }
 }
 
-/// Only the seed can be dialled, so it cannot ask anybody. The crashed member has not called regularly yet.
-#[test]
-fn an_early_crash_is_seen_when_only_the_seed_can_be_dialled() {
+/// Of seven nodes, only the seed can be dialled. Crashes each of the others in a run of its own, at the second `at`.
+fn assert_crashes_behind_firewalls_are_seen(at: u64, further: &[Fault]) {
     for crashed in 1..=6 {
-        let mut scenario = Scenario { seed: 7, seeds: 1, ..scenario(7, 60) };
-        scenario.faults = vec![
-            Fault { at: Duration::from_millis(1), ..fault(0, (1..=6).collect(), FaultKind::Undialable {}) },
-            fault(6, vec![crashed], FaultKind::Crash { power: false }),
-        ];
+        let mut scenario = Scenario { seed: 7, seeds: 1, ..scenario(7, at + 60) };
+        let wall = Fault { at: Duration::from_millis(1), ..fault(0, (1..=6).collect(), FaultKind::Undialable {}) };
+        scenario.faults = [&[wall], further, &[fault(at, vec![crashed], FaultKind::Crash { power: false })]].concat();
         let report = clean_run(&scenario);
         assert_eq!((report.detection_s.count, report.false_positives), (6, 0), "node {crashed}");
         assert!(report.detection_s.max < 40.0, "node {crashed}: {:?}", report.detection_s);
     }
 }
 
+/// The seed cannot ask anybody, and the crashed member has not called it regularly yet.
+#[test]
+fn an_early_crash_is_seen_when_only_the_seed_can_be_dialled() {
+    assert_crashes_behind_firewalls_are_seen(6, &[]);
+}
+
 /// The seed is the only node that the crashed member called, and its next run knows nothing of those calls.
 #[test]
 fn a_crash_is_seen_when_the_only_node_that_can_be_dialled_restarts_with_it() {
-    for crashed in 1..=6 {
-        let mut scenario = Scenario { seed: 7, seeds: 1, ..scenario(7, 100) };
-        scenario.faults = vec![
-            Fault { at: Duration::from_millis(1), ..fault(0, (1..=6).collect(), FaultKind::Undialable {}) },
-            fault(40, vec![0], FaultKind::Restart { down: Duration::from_secs(1), generation: Generation::New }),
-            fault(40, vec![crashed], FaultKind::Crash { power: false }),
-        ];
-        let report = clean_run(&scenario);
-        assert_eq!((report.detection_s.count, report.false_positives), (6, 0), "node {crashed}");
-        assert!(report.detection_s.max < 40.0, "node {crashed}: {:?}", report.detection_s);
-    }
+    let restart = FaultKind::Restart { down: Duration::from_secs(1), generation: Generation::New };
+    assert_crashes_behind_firewalls_are_seen(40, &[fault(40, vec![0], restart)]);
 }

@@ -15,6 +15,7 @@ use indexmap::Equivalent;
 mod address;
 mod dial_rule;
 pub(crate) mod encoded;
+pub(crate) mod hash;
 mod host;
 mod run;
 mod text;

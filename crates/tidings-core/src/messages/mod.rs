@@ -25,9 +25,10 @@ use bytes::Bytes;
 
 use crate::config::Config;
 use crate::id::NodeId;
+use crate::id::hash::hash_of_name;
 use crate::limits::Limits;
 use crate::time::Moment;
-use crate::wire::tidings::{NodeHash, Refusal, UserMessage, hash_of_name};
+use crate::wire::tidings::{NodeHash, Refusal, UserMessage};
 use broadcasts::Broadcasts;
 use inbox::Inbox;
 use outbox::Outbox;

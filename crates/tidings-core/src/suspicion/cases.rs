@@ -7,13 +7,12 @@
 //! when the member has been silent, and when it last failed to answer. That is part of the member's [`Account`], which
 //! nodes tell each other. While it stands, each node suspects the member, and declares it dead once it has been silent
 //! for long enough.
-//!
-//! This module identifies nodes by opaque numbers.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use core::time::Duration;
 
 use crate::config::Config;
+use crate::id::hash::NodeHash;
 use crate::suspicion::{Account, Accuser};
 use crate::time::{Instant, LastSeen, Timers};
 
@@ -72,7 +71,8 @@ struct Case {
     start: Instant,
     failed_at: Instant,
     evidence: f64,
-    paths: BTreeSet<u64>,
+    /// The nodes whose probes have failed. The default hash stands for this node.
+    paths: BTreeSet<NodeHash>,
     instants: u64,
     /// The instants at which this node's own probes failed, as a bit set.
     own_instants: u64,
@@ -111,20 +111,20 @@ pub(crate) struct Complete {
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Cases {
-    open: BTreeMap<u64, Case>,
-    suspicions: BTreeMap<u64, Suspicion>,
+    open: BTreeMap<NodeHash, Case>,
+    suspicions: BTreeMap<NodeHash, Suspicion>,
     /// When each suspect's verdict is due.
-    verdicts: Timers<u64>,
+    verdicts: Timers<NodeHash>,
     /// When to ask other nodes whether a suspect has refuted.
-    last_calls: Timers<u64>,
+    last_calls: Timers<NodeHash>,
     /// When the next probes of a case are due.
-    batches: Timers<u64>,
+    batches: Timers<NodeHash>,
     succeeded: f64,
     failed: f64,
-    answers: VecDeque<(Instant, u64)>,
+    answers: VecDeque<(Instant, NodeHash)>,
     woke_at: Option<Instant>,
     /// The members that were wrongly declared dead: how often, and until when they get extra time.
-    false_verdicts: BTreeMap<u64, (u32, Instant)>,
+    false_verdicts: BTreeMap<NodeHash, (u32, Instant)>,
 }
 
 impl Default for Cases {
@@ -170,7 +170,7 @@ impl Cases {
     }
 
     /// Records that `who` has answered this node.
-    pub(crate) fn answered(&mut self, now: Instant, who: u64) {
+    pub(crate) fn answered(&mut self, now: Instant, who: NodeHash) {
         while self.answers.front().is_some_and(|(at, _)| *at + ANSWERS <= now) || self.answers.len() >= MAX_ANSWERS {
             self.answers.pop_front();
         }
@@ -180,7 +180,7 @@ impl Cases {
     }
 
     /// Returns the peers that have answered recently.
-    pub(crate) fn answerers(&self, now: Instant) -> impl Iterator<Item = u64> {
+    pub(crate) fn answerers(&self, now: Instant) -> impl Iterator<Item = NodeHash> {
         self.answers.iter().filter(move |(at, _)| *at + ANSWERS > now).map(|(_, who)| *who)
     }
 
@@ -197,27 +197,27 @@ impl Cases {
     }
 
     /// Returns whether there is a case or an accusation against `who`.
-    pub(crate) fn is_about(&self, who: u64) -> bool {
+    pub(crate) fn is_about(&self, who: NodeHash) -> bool {
         self.open.contains_key(&who) || self.is_suspected(who)
     }
 
     /// Returns whether an accusation stands against `who`, with or without a verdict.
-    pub(crate) fn is_suspected(&self, who: u64) -> bool {
+    pub(crate) fn is_suspected(&self, who: NodeHash) -> bool {
         self.suspicions.contains_key(&who)
     }
 
     /// Returns whether only this node accuses `who`, while no peer answers this node. Such an accusation is not spread.
-    pub(crate) fn is_lone(&self, who: u64) -> bool {
+    pub(crate) fn is_lone(&self, who: NodeHash) -> bool {
         self.suspicions.get(&who).is_some_and(|suspicion| suspicion.is_lone)
     }
 
     /// Returns whether `who` was declared dead.
-    pub(crate) fn is_dead(&self, who: u64) -> bool {
+    pub(crate) fn is_dead(&self, who: NodeHash) -> bool {
         self.suspicions.get(&who).is_some_and(|suspicion| suspicion.decided.is_some())
     }
 
     /// Returns the suspects that await a verdict, except those with a lone accusation (see `is_lone`).
-    pub(crate) fn suspects(&self) -> impl Iterator<Item = u64> {
+    pub(crate) fn suspects(&self) -> impl Iterator<Item = NodeHash> {
         self.verdicts.iter().map(|(_, who)| *who).filter(|who| !self.is_lone(*who))
     }
 
@@ -232,12 +232,12 @@ impl Cases {
     }
 
     /// Returns the members that were declared dead.
-    pub(crate) fn dead(&self) -> impl Iterator<Item = u64> {
+    pub(crate) fn dead(&self) -> impl Iterator<Item = NodeHash> {
         self.suspicions.iter().filter(|(_, suspicion)| suspicion.decided.is_some()).map(|(who, _)| *who)
     }
 
     /// Opens a case for a failed exchange that was sent at `sent`. If `is_counted`, it counts in the failure ratio.
-    pub(crate) fn open(&mut self, now: Instant, who: u64, sent: Instant, is_counted: bool, config: &Config) {
+    pub(crate) fn open(&mut self, now: Instant, who: NodeHash, sent: Instant, is_counted: bool, config: &Config) {
         let most = (config.detection.probe_budget as usize / PROBES_A_CASE).max(1);
         if self.is_about(who) || self.open.len() >= most {
             return;
@@ -258,11 +258,11 @@ impl Cases {
         };
         self.open.insert(who, case);
         self.batches.set(who, now);
-        self.fail(who, sent, 0);
+        self.fail(who, sent, None);
     }
 
     /// Opens a case for a member that cannot be dialled and has stopped its regular calls, the last at `called_at`.
-    pub(crate) fn open_missing(&mut self, now: Instant, who: u64, called_at: Instant, config: &Config) {
+    pub(crate) fn open_missing(&mut self, now: Instant, who: NodeHash, called_at: Instant, config: &Config) {
         if !self.is_about(who) {
             self.open(now, who, called_at, false, config);
             self.open.get_mut(&who).into_iter().for_each(|case| case.is_missing = true);
@@ -275,27 +275,27 @@ impl Cases {
     }
 
     /// Returns at how many instants of its open case `who` failed to answer this node's own probes.
-    pub(crate) fn unanswered(&self, who: u64) -> u32 {
+    pub(crate) fn unanswered(&self, who: NodeHash) -> u32 {
         self.open.get(&who).map_or(0, |case| case.own_instants.count_ones())
     }
 
     /// Returns whether to ask the member's watchers now: the nodes that it calls even if it cannot be dialled. Most
     /// cases close before then.
-    pub(crate) fn is_time_for_watchers(&self, who: u64) -> bool {
+    pub(crate) fn is_time_for_watchers(&self, who: NodeHash) -> bool {
         self.open.get(&who).is_some_and(|case| (3..=6).contains(&case.batches))
     }
 
-    /// Records a failed probe that was sent at `sent`. `path` is the node that reported it, or 0 for this node.
-    pub(crate) fn fail(&mut self, who: u64, sent: Instant, path: u64) {
+    /// Records a failed probe that was sent at `sent`. `relay` is the node that sent it, unless this node did.
+    pub(crate) fn fail(&mut self, who: NodeHash, sent: Instant, relay: Option<NodeHash>) {
         let worth = self.worth();
         let Some(case) = self.open.get_mut(&who).filter(|case| sent >= case.start) else { return };
         case.evidence += worth;
         case.failed_at = case.failed_at.max(sent);
         if case.paths.len() < MAX_ANSWERS {
-            case.paths.insert(path);
+            case.paths.insert(relay.unwrap_or_default());
         }
         case.instants |= instant_of(sent);
-        if path == 0 {
+        if relay.is_none() {
             case.own_instants |= instant_of(sent);
         }
     }
@@ -303,9 +303,9 @@ impl Cases {
     /// Records a probe whose connection the peer closed without an answer. A node at its connection limit does that to
     /// all probes of a moment, so together they count as one failure. They do count, because a proxy does the same when
     /// the node behind it has crashed.
-    pub(crate) fn fail_closed_by_peer(&mut self, who: u64, sent: Instant) {
+    pub(crate) fn fail_closed_by_peer(&mut self, who: NodeHash, sent: Instant) {
         if self.open.get(&who).is_some_and(|case| case.instants & instant_of(sent) == 0) {
-            self.fail(who, sent, 0);
+            self.fail(who, sent, None);
         }
     }
 
@@ -314,7 +314,7 @@ impl Cases {
     pub(crate) fn complete(
         &self,
         now: Instant,
-        who: u64,
+        who: NodeHash,
         live: usize,
         is_called: bool,
         config: &Config,
@@ -336,13 +336,13 @@ impl Cases {
     }
 
     /// Returns the case's evidence so far, for a caller that accuses on other grounds.
-    pub(crate) fn so_far(&self, who: u64) -> Option<Complete> {
+    pub(crate) fn so_far(&self, who: NodeHash) -> Option<Complete> {
         let Case { start, failed_at, evidence, .. } = *self.open.get(&who)?;
         Some(Complete { start, failed_at, evidence, is_lone: false })
     }
 
     /// Closes a case, whatever its outcome. Returns whether its failure counts in the failure ratio.
-    pub(crate) fn close(&mut self, who: u64) -> bool {
+    pub(crate) fn close(&mut self, who: NodeHash) -> bool {
         let Some(case) = self.open.remove(&who) else { return false };
         self.batches.cancel(&who);
         case.is_counted
@@ -353,7 +353,7 @@ impl Cases {
     pub(crate) fn follow(
         &mut self,
         now: Instant,
-        who: u64,
+        who: NodeHash,
         (account, is_dead): (&Account, bool),
         by: Option<Accuser<'_>>,
         config: &Config,
@@ -399,7 +399,7 @@ impl Cases {
 
     /// Ends the suspicion of a member that was last seen at `seen`, and records any false verdict. Returns whether it
     /// was suspected.
-    fn refute(&mut self, who: u64, seen: Instant) -> bool {
+    fn refute(&mut self, who: NodeHash, seen: Instant) -> bool {
         // An isolated node declares all members dead, which says nothing about them.
         let verdict = self.suspicions.get(&who).filter(|suspicion| !suspicion.is_lone).and_then(|of| of.decided);
         if verdict.is_some_and(|decided| seen < decided + WRONGLY) {
@@ -412,12 +412,12 @@ impl Cases {
     }
 
     /// Returns the time until a verdict, in multiples of `suspicion_time`.
-    fn patience(&self, now: Instant, who: u64, is_lone: bool) -> u32 {
+    fn patience(&self, now: Instant, who: NodeHash, is_lone: bool) -> u32 {
         let false_verdicts = self.false_verdicts.get(&who).filter(|(_, until)| now < *until);
         (1 + false_verdicts.map_or(0, |(times, _)| *times)) * if is_lone { 2 } else { 1 }
     }
 
-    fn end_suspicion(&mut self, who: u64) -> bool {
+    fn end_suspicion(&mut self, who: NodeHash) -> bool {
         let Some(suspicion) = self.suspicions.remove(&who) else { return false };
         if suspicion.is_uncounted {
             self.exchange_failed();
@@ -433,8 +433,8 @@ impl Cases {
         &mut self,
         now: Instant,
         config: &Config,
-        seen: impl Fn(u64) -> Option<LastSeen>,
-    ) -> Option<u64> {
+        seen: impl Fn(NodeHash) -> Option<LastSeen>,
+    ) -> Option<NodeHash> {
         while let Some((due, who)) = self.verdicts.pop(now) {
             let Some(seen) = seen(who) else { continue };
             let usual = due_of(Instant::ZERO, seen, self.patience(now, who, self.is_lone(who)), config);
@@ -452,7 +452,7 @@ impl Cases {
 
     /// Returns whether a suspect may be declared dead early: the accusation is fresh, and the suspect gets no extra
     /// time.
-    pub(crate) fn may_hurry(&self, now: Instant, who: u64, config: &Config) -> bool {
+    pub(crate) fn may_hurry(&self, now: Instant, who: NodeHash, config: &Config) -> bool {
         self.suspicions.get(&who).is_some_and(|suspicion| {
             let is_fresh = suspicion.failed_at.silence(now) < config.detection.suspicion_time;
             is_fresh && suspicion.decided.is_none() && self.patience(now, who, suspicion.is_lone) == 1
@@ -460,21 +460,21 @@ impl Cases {
     }
 
     /// Records the verdict that a suspect is dead as of `at`.
-    pub(crate) fn decide(&mut self, who: u64, at: Instant) {
+    pub(crate) fn decide(&mut self, who: NodeHash, at: Instant) {
         self.verdicts.cancel(&who);
         self.suspicions.get_mut(&who).into_iter().for_each(|suspicion| suspicion.decided = Some(at));
     }
 
     /// Returns the next suspect whose verdict is near, and how many nodes to ask about it so that one is likely to
     /// answer.
-    pub(crate) fn next_last_call(&mut self, now: Instant) -> Option<(u64, u32)> {
+    pub(crate) fn next_last_call(&mut self, now: Instant) -> Option<(NodeHash, u32)> {
         let (_, who) = self.last_calls.pop(now)?;
         let enough = (1..8).find(|asked| f64::from(*asked) * self.worth() >= 2.0).unwrap_or(8);
         Some((who, if self.is_dead(who) { 0 } else { enough }))
     }
 
     /// Returns the next case whose batch of probes is due.
-    pub(crate) fn next_batch(&mut self, now: Instant) -> Option<u64> {
+    pub(crate) fn next_batch(&mut self, now: Instant) -> Option<NodeHash> {
         while let Some((_, who)) = self.batches.pop(now) {
             let Some(case) = self.open.get_mut(&who) else { continue };
             case.batches = case.batches.saturating_add(1);
@@ -489,7 +489,7 @@ impl Cases {
     }
 
     /// Returns the number of probes for the next batch, including those through other nodes.
-    pub(crate) fn probes(&self, who: u64, config: &Config) -> usize {
+    pub(crate) fn probes(&self, who: NodeHash, config: &Config) -> usize {
         let first = self.open.get(&who).is_some_and(|case| case.batches == 1);
         // With few cases, each gets a large batch at once. With many, each spreads its probes over the batches that a
         // case needs anyway.
@@ -505,7 +505,7 @@ impl Cases {
     }
 
     /// Forgets a node.
-    pub(crate) fn forget(&mut self, who: u64) {
+    pub(crate) fn forget(&mut self, who: NodeHash) {
         self.false_verdicts.remove(&who);
         self.close(who);
         self.end_suspicion(who);

@@ -46,7 +46,7 @@ impl Tidings {
         by: NodeHash,
         asked_at: Instant,
     ) {
-        self.cases.answered(at.now, by.0);
+        self.cases.answered(at.now, by);
         self.one_way.answered(by);
         self.is_isolated = false;
         let Some(pending) = pending else { return };
@@ -57,7 +57,7 @@ impl Tidings {
             // replace it.
             Purpose::Round(hash) if hash != by => self.open_case(knowledge, at, hash, pending.sent, false),
             Purpose::Probe(hash) if hash != by => {
-                self.cases.fail(hash.0, pending.sent, 0);
+                self.cases.fail(hash, pending.sent, None);
                 self.accuse_if_complete(knowledge, at, hash);
             }
             Purpose::Round(_) => {
@@ -98,7 +98,7 @@ impl Tidings {
         match purpose {
             Purpose::Round(hash) => {
                 // A missing answer from an unreachable member proves nothing.
-                if self.cases.is_about(hash.0) || self.one_way.is_unreachable(hash) {
+                if self.cases.is_about(hash) || self.one_way.is_unreachable(hash) {
                     return;
                 }
                 if self.table.id_of(hash).is_some() {
@@ -115,7 +115,7 @@ impl Tidings {
                 self.open_case(knowledge, at, hash, sent, is_counted);
                 // Try the following member at once. If several neighbours end together, each would otherwise take
                 // another round to be missed.
-                if was_next && self.cases.is_about(hash.0) {
+                if was_next && self.cases.is_about(hash) {
                     let next = self.answering_successor(knowledge, self.own, 0);
                     self.dials.extend(next.map(|(hash, id)| Dial::to(&id, Purpose::Round(hash))));
                 }
@@ -126,8 +126,8 @@ impl Tidings {
             }
             Purpose::Probe(hash) => {
                 match outcome {
-                    Some(Outcome::Failed) => self.cases.fail_closed_by_peer(hash.0, sent),
-                    _ => self.cases.fail(hash.0, sent, 0),
+                    Some(Outcome::Failed) => self.cases.fail_closed_by_peer(hash, sent),
+                    _ => self.cases.fail(hash, sent, None),
                 }
                 self.accuse_if_complete(knowledge, at, hash);
             }
@@ -163,7 +163,7 @@ impl Tidings {
             return;
         }
         if seen <= LastSeen::at(sent) {
-            self.cases.open(at.now, hash.0, sent, is_counted, &knowledge.config);
+            self.cases.open(at.now, hash, sent, is_counted, &knowledge.config);
             self.accuse_if_complete(knowledge, at, hash);
         } else if is_counted {
             self.cases.exchange_failed();
@@ -196,8 +196,8 @@ impl Tidings {
     /// Returns how many live members this node reaches, and how many formerly live members have died since `then`.
     pub(crate) fn reach(&self, knowledge: &Knowledge, then: Instant) -> (usize, usize) {
         let live = self.known_live(knowledge).saturating_sub(1);
-        let was_live = |who: &u64| {
-            let peer = self.peer(knowledge, NodeHash(*who));
+        let was_live = |hash: &NodeHash| {
+            let peer = self.peer(knowledge, *hash);
             peer.is_some_and(|peer| peer.was_live() && peer.liveness() == Liveness::Dead && peer.since() >= then)
         };
         let lost = self.cases.dead().filter(was_live).count();
@@ -226,14 +226,14 @@ impl Tidings {
     fn accuse_if_complete(&mut self, knowledge: &mut Knowledge, at: Moment, hash: NodeHash) {
         let live = self.known_live(knowledge);
         let is_called = self.one_way.is_called(at.now, knowledge.config.gossip_interval);
-        let complete = self.cases.complete(at.now, hash.0, live, is_called, &knowledge.config);
+        let complete = self.cases.complete(at.now, hash, live, is_called, &knowledge.config);
         let port_refuses = self.is_refused_by(knowledge, hash);
         // Refusals are immediate, so they would add up before a live member has had its turn to call.
         let least =
             if port_refuses { (knowledge.config.gossip_interval * 2).min(LONGEST_REFUSED) } else { Duration::ZERO };
         let complete = complete.filter(|complete| complete.failed_at >= complete.start + least);
         let verdict_at = self.early_verdict_at(knowledge, at, hash);
-        let Some(complete) = verdict_at.and_then(|_| self.cases.so_far(hash.0)).or(complete) else { return };
+        let Some(complete) = verdict_at.and_then(|_| self.cases.so_far(hash)).or(complete) else { return };
         self.is_isolated |= complete.is_lone && !is_called;
         knowledge.stats.accusations += 1;
         let Some(id) = self.table.id_of(hash).cloned() else { return };
@@ -244,7 +244,7 @@ impl Tidings {
         let accusation = Some(Accusation::new(known.incarnation, silent_since, failed_at));
         let by = Accuser { id: &own, strength: Some(complete.evidence), is_lone: complete.is_lone, port_refuses };
         self.hear_account(knowledge, at, (hash, &id), Account { accusation, ..known }, Some(by));
-        self.cases.close(hash.0);
+        self.cases.close(hash);
         verdict_at.into_iter().for_each(|due| self.await_call(hash, due));
     }
 
@@ -260,11 +260,10 @@ impl Tidings {
 
     /// Sends the probes of the cases that are due, directly and through relays.
     pub(super) fn probe(&mut self, knowledge: &mut Knowledge, at: Moment) {
-        while let Some(who) = self.cases.next_batch(at.now) {
-            let hash = NodeHash(who);
-            let wanted = self.cases.probes(who, &knowledge.config);
+        while let Some(hash) = self.cases.next_batch(at.now) {
+            let wanted = self.cases.probes(hash, &knowledge.config);
             let Some(id) = self.table.id_of(hash).cloned() else {
-                self.cases.forget(who);
+                self.cases.forget(hash);
                 continue;
             };
             // A relayed probe counts only if both the request and the report arrive. On a lossy network, most of the
@@ -274,7 +273,7 @@ impl Tidings {
                 self.probe_once(knowledge, at, hash, &id);
             }
             // If the member is unreachable but still dials out, its successor in hash order has heard from it since.
-            let asks_next = through_others > 0 && self.cases.is_time_for_watchers(who);
+            let asks_next = through_others > 0 && self.cases.is_time_for_watchers(hash);
             for number in 0..=through_others {
                 // When most members have vanished at once, few of those listed as live can relay a probe.
                 let helper = match number {
@@ -290,7 +289,7 @@ impl Tidings {
 
     /// Returns a random live member that has answered lately, other than `but`.
     fn draw_answerer(&self, knowledge: &mut Knowledge, at: Moment, but: NodeHash) -> Option<Drawn> {
-        let answerers: Vec<NodeHash> = self.cases.answerers(at.now).map(NodeHash).filter(|hash| *hash != but).collect();
+        let answerers: Vec<NodeHash> = self.cases.answerers(at.now).filter(|hash| *hash != but).collect();
         let drawn = *answerers.get(knowledge.random.index(answerers.len()))?;
         self.table.id_of(drawn).filter(|_| self.table.is_live(drawn)).map(|id| (drawn, id.clone()))
     }
@@ -362,7 +361,7 @@ impl Tidings {
         has_dialled: bool,
     ) {
         let Some(id) = self.table.id_of(target).cloned() else { return };
-        self.cases.answered(at.now, from.hash.0);
+        self.cases.answered(at.now, from.hash);
         let sent = match outcome {
             ProbeOutcome::Alive { age_ms } => {
                 return self.hear_alive(knowledge, at, (target, &id), from.instant(age_ms));
@@ -373,7 +372,7 @@ impl Tidings {
         if has_dialled && from.refusing.contains(target) {
             self.refusals.confirm(target, from.hash, sent);
         }
-        self.cases.fail(target.0, sent, from.hash.0);
+        self.cases.fail(target, sent, Some(from.hash));
         self.accuse_if_complete(knowledge, at, target);
     }
 
@@ -385,14 +384,14 @@ impl Tidings {
 
     /// Declares dead the members that have been suspect for long enough.
     pub(super) fn judge(&mut self, knowledge: &mut Knowledge, at: Moment) {
-        while let Some((who, helpers)) = self.cases.next_last_call(at.now) {
-            (0..helpers).for_each(|_| self.ask_about(knowledge, at, NodeHash(who), None));
+        while let Some((hash, helpers)) = self.cases.next_last_call(at.now) {
+            (0..helpers).for_each(|_| self.ask_about(knowledge, at, hash, None));
         }
         loop {
-            let peer = |who| knowledge.members.get(self.table.id_of(NodeHash(who))?);
-            let seen = |who| Some(peer(who)?.pulse.last_seen());
-            let Some(who) = self.cases.next_verdict(at.now, &knowledge.config, seen) else { return };
-            if let Some(id) = self.table.id_of(NodeHash(who)).cloned() {
+            let peer = |hash| knowledge.members.get(self.table.id_of(hash)?);
+            let seen = |hash| Some(peer(hash)?.pulse.last_seen());
+            let Some(hash) = self.cases.next_verdict(at.now, &knowledge.config, seen) else { return };
+            if let Some(id) = self.table.id_of(hash).cloned() {
                 self.declare_dead(knowledge, at, &id);
                 self.follow(knowledge, at, true);
             }

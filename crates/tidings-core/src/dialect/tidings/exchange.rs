@@ -191,7 +191,7 @@ impl Tidings {
             }
         }
         if is_aged {
-            let suspects: Vec<NodeHash> = self.cases.suspects().map(NodeHash).collect();
+            let suspects: Vec<NodeHash> = self.cases.suspects().collect();
             for hash in suspects.into_iter().filter(|hash| !named.contains(hash)) {
                 let entry = self.entry(knowledge, at, hash, false).filter(|entry| !is_heard(hash, entry));
                 let successor = self.successor_of(knowledge, at, hash);
@@ -315,7 +315,7 @@ impl Tidings {
         // An opening message may be a second old. If the sender is unreachable, only a reply shows that it is alive
         // now.
         let is_unreached = knowledge.members.get(from.id).is_some_and(|peer| peer.has_failed());
-        answer.more = knowledge.detects_refusals && (is_unreached || self.cases.is_about(from.hash.0));
+        answer.more = knowledge.detects_refusals && (is_unreached || self.cases.is_about(from.hash));
         let reads_on = message.more || answer.more || !answer.sums.is_empty() || answer.next.is_some();
         Step { message: Some(answer), reads_on }
     }
@@ -434,7 +434,7 @@ impl Tidings {
             // Hearsay about newer versions may have been a lie. If it is true, some peer's table will differ.
             self.lacking.retain(|_, lacking| lacking.is_sure);
             // An early verdict has to reach the nodes that wait for it, however many know it already.
-            let is_dead = |hash: NodeHash| self.cases.is_dead(hash.0) && !self.refusals.is_urgent();
+            let is_dead = |hash: NodeHash| self.cases.is_dead(hash) && !self.refusals.is_urgent();
             // Until this node has passed its news on, the next member may lack it, whatever others know.
             if self.throttle.due().is_none() {
                 self.rumours.known_elsewhere(at.now, rumours::times(self.table.live()), is_dead);

@@ -138,7 +138,7 @@ impl Tidings {
         }
         let is_known = members.get(report.id).is_some_and(|peer| !peer.is_other_run(report.run));
         if is_known && Run::differ(run_before, report.run) {
-            self.cases.forget(hash.0);
+            self.cases.forget(hash);
         }
         // The callers spread new members themselves.
         self.follow(knowledge, at, false);
@@ -179,7 +179,7 @@ impl Tidings {
         told: Account,
         by: Option<Accuser<'_>>,
     ) {
-        let (unanswered, was_suspected) = (self.cases.unanswered(hash.0), self.cases.is_suspected(hash.0));
+        let (unanswered, was_suspected) = (self.cases.unanswered(hash), self.cases.is_suspected(hash));
         let (members, mut env) = knowledge.members(at);
         members.hear_account(&mut env, id, told, by);
         let Some(peer) = knowledge.members.get(id) else { return };
@@ -191,7 +191,7 @@ impl Tidings {
         self.follow_account(knowledge, at, hash, peer, by);
         let shut_at = peer.shut_at().filter(|_| knowledge.detects_refusals && !self.one_way.is_unreachable(hash));
         let was_shut = shut_at.is_some_and(|then| was_suspected || peer.pulse.last_seen() > LastSeen::at(then));
-        if (unanswered >= UNANSWERED || was_shut) && !self.cases.is_about(hash.0) {
+        if (unanswered >= UNANSWERED || was_shut) && !self.cases.is_about(hash) {
             // The member is alive but unreachable, or was unreachable until now.
             let failures = self.one_way.mark_unreachable(hash);
             self.discount(knowledge, id, failures);

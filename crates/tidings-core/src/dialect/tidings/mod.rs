@@ -306,11 +306,11 @@ impl Tidings {
                 !was_known
             }
             None => {
-                let is_told = was_known && !self.cases.is_lone(hash.0);
+                let is_told = was_known && !self.cases.is_lone(hash);
                 self.lacking.remove(&hash);
                 self.without_room.remove(&hash);
                 self.table.remove(hash);
-                self.cases.forget(hash.0);
+                self.cases.forget(hash);
                 self.one_way.forget(hash);
                 self.refusals.forget(hash);
                 if let Some(former) = knowledge.members.former(id).filter(|_| is_told) {
@@ -379,7 +379,7 @@ impl Tidings {
         let id = self.table.id_of(hash)?;
         let peer = knowledge.members.get(id)?;
         let seen_ms = millis(peer.silence(at.now));
-        let accusation = peer.account().standing().filter(|_| peer.was_live() && !self.cases.is_lone(hash.0));
+        let accusation = peer.account().standing().filter(|_| peer.was_live() && !self.cases.is_lone(hash));
         let ages = accusation.map(|accusation| {
             // A silence that starts after the failure would read as a newer accusation, which the refutation would not
             // cover.
@@ -426,7 +426,7 @@ impl Tidings {
         if let Some(Obituary { id, .. }) = self.obituaries.get(&hash) {
             return self.namesake_of(knowledge, at, id);
         }
-        let accused = self.table.id_of(hash).filter(|_| self.cases.is_suspected(hash.0))?;
+        let accused = self.table.id_of(hash).filter(|_| self.cases.is_suspected(hash))?;
         let is_replaced = knowledge.members.get(accused)?.account().is_replaced();
         let is_later = |node: &Named| matches!(node, Named::Id(id) if id.generation_id() > accused.generation_id());
         self.namesake_of(knowledge, at, accused).filter(|entry| is_replaced || is_later(&entry.node))
@@ -457,11 +457,11 @@ impl Tidings {
     ) {
         let account = (&peer.account(), peer.liveness() == Liveness::Dead);
         if peer.liveness() == Liveness::Left {
-            self.cases.forget(hash.0);
-        } else if self.cases.follow(at.now, hash.0, account, by, &knowledge.config) {
+            self.cases.forget(hash);
+        } else if self.cases.follow(at.now, hash, account, by, &knowledge.config) {
             self.spread(at, hash, Topic::Silence);
         }
-        if !self.cases.is_suspected(hash.0) {
+        if !self.cases.is_suspected(hash) {
             self.refusals.forget(hash);
         }
     }

@@ -157,7 +157,7 @@ impl Tidings {
             let count = if self.is_refused_by(knowledge, member) {
                 CALLED
             } else {
-                usize::from(knowledge.detects_refusals && self.cases.is_time_for_watchers(member.0))
+                usize::from(knowledge.detects_refusals && self.cases.is_time_for_watchers(member))
             };
             let behind: Vec<_> = self.table.successors(member, count).map(|(hash, id)| (hash, id.clone())).collect();
             for helper in behind {
@@ -189,7 +189,7 @@ impl Tidings {
 
     /// Starts the wait for a call from the watched member, which this node has just accused.
     pub(super) fn await_call(&mut self, member: NodeHash, due: Instant) {
-        if self.cases.is_suspected(member.0) {
+        if self.cases.is_suspected(member) {
             self.refusals.roles.insert(member, Role::Watcher { due });
             self.refusals.verdicts.set(member, due);
         }
@@ -205,16 +205,16 @@ impl Tidings {
     ) {
         if let Status::Live { .. } = status {
             // The member is unreachable but calls the sender, which will notice if the calls stop.
-            if self.cases.unanswered(member.0) > 0
+            if self.cases.unanswered(member) > 0
                 && self.hangup(knowledge, at, member).is_none()
                 && !self.one_way.is_unreachable(member)
             {
-                self.cases.close(member.0);
+                self.cases.close(member);
                 self.one_way.mark_unreachable(member);
             }
             return;
         }
-        let may_hurry = knowledge.detects_refusals && self.cases.may_hurry(at.now, member.0, &knowledge.config);
+        let may_hurry = knowledge.detects_refusals && self.cases.may_hurry(at.now, member, &knowledge.config);
         if !may_hurry || self.one_way.is_unreachable(member) {
             return;
         }
@@ -255,10 +255,10 @@ impl Tidings {
         // A challenger for the member's name may be the same process at another port.
         let is_unclaimed = self.peer(knowledge, member).is_some_and(|peer| peer.challenger().is_none());
         if is_unclaimed
-            && self.cases.may_hurry(at.now, member.0, &knowledge.config)
+            && self.cases.may_hurry(at.now, member, &knowledge.config)
             && let Some(id) = self.table.id_of(member).cloned()
         {
-            self.cases.decide(member.0, at.now);
+            self.cases.decide(member, at.now);
             self.declare_dead(knowledge, at, &id);
             self.follow(knowledge, at, true);
             self.spread(at, member, Topic::Silence);
@@ -282,7 +282,7 @@ impl Tidings {
             let refuses = match entry.status {
                 Status::Suspect { .. } | Status::Dead { .. } => peer(&member)?.evidence()?.port_refuses,
                 Status::Live { .. } => {
-                    knowledge.detects_refusals && self.one_way.is_awaited(member) && !self.cases.is_about(member.0)
+                    knowledge.detects_refusals && self.one_way.is_awaited(member) && !self.cases.is_about(member)
                 }
                 _ => false,
             };

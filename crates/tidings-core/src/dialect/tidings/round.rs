@@ -208,7 +208,7 @@ impl Tidings {
             self.declare_dead(knowledge, at, id);
         } else if silence > until_asked && !self.one_way.cannot_dial_out(at.now, config.gossip_interval) {
             if is_missed_for(until_asked.saturating_add(until_asked / 2)) {
-                self.cases.open_missing(at.now, hash.0, seen.instant(), config);
+                self.cases.open_missing(at.now, hash, seen.instant(), config);
             }
             // The member most likely calls its successor, but it may be unable to.
             let asks_successor = knowledge.random.chance(1, 2);
@@ -230,7 +230,7 @@ impl Tidings {
             if seen > LastSeen::at(called_at + interval * 2) {
                 self.one_way.excuse(at.now, hash);
             } else if is_long {
-                self.cases.open_missing(at.now, hash.0, seen.instant(), &knowledge.config);
+                self.cases.open_missing(at.now, hash, seen.instant(), &knowledge.config);
             } else {
                 let next = self.answering_successor(knowledge, hash, 0);
                 self.ask_about(knowledge, at, hash, next);
@@ -263,7 +263,7 @@ impl Tidings {
     pub(super) fn answering_successor(&self, knowledge: &Knowledge, of: NodeHash, skipped: usize) -> Option<Drawn> {
         let mut answering = self.table.successors(of, MOST_LOOKED_AT).filter(|(hash, id)| {
             let is_other = ![self.own, of].contains(hash) && !self.one_way.is_unreachable(*hash);
-            let answers = is_other && !self.cases.is_about(hash.0);
+            let answers = is_other && !self.cases.is_about(*hash);
             answers && knowledge.members.get(id).is_some_and(|peer| is_wanted(&knowledge.config, id, peer))
         });
         answering.nth(skipped).map(|(hash, id)| (hash, id.clone()))
@@ -331,7 +331,7 @@ impl Tidings {
 
     /// Occasionally dials a dead member in case it is back. The more dead members there are, the more often.
     fn try_dead(&mut self, knowledge: &mut Knowledge) {
-        let dead: Vec<NodeHash> = self.cases.dead().map(NodeHash).collect();
+        let dead: Vec<NodeHash> = self.cases.dead().collect();
         if dead.is_empty() || !knowledge.random.chance(4 * dead.len(), self.table.live().max(1)) {
             return;
         }

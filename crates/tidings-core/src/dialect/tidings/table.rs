@@ -9,9 +9,10 @@ use alloc::vec;
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use crate::id::hash::Mixer;
 use crate::id::{NodeId, Run};
 use crate::time::Instant;
-use crate::wire::tidings::{BUCKETS, Mixer, NodeHash};
+use crate::wire::tidings::{BUCKETS, NodeHash};
 
 /// How long a dead member stays in the fingerprint after its silence began. By then every node has heard of the death.
 /// Reports carry ages, so all nodes drop the member at about the same time.

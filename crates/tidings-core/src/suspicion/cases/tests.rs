@@ -3,7 +3,7 @@
 use super::*;
 use crate::suspicion::Accusation;
 
-const X: u64 = 7;
+const X: NodeHash = NodeHash(7);
 
 fn config() -> Config {
     crate::testing::config("a")
@@ -20,7 +20,7 @@ fn lived(millis: u64) -> LastSeen {
 /// A node whose peers 1 to 5 answer, with a case against X that was opened at 10 s.
 fn with_case() -> Cases {
     let mut cases = Cases::default();
-    (1..=5).for_each(|other| cases.answered(at(12_000), other));
+    (1..=5).for_each(|other| cases.answered(at(12_000), NodeHash(other)));
     cases.open(at(10_500), X, at(10_000), true, &config());
     cases
 }
@@ -77,11 +77,11 @@ fn the_logarithm_and_the_root_are_those_of_the_books() {
 #[test]
 fn evidence_needs_others_and_instants_and_not_only_a_sum() {
     let mut cases = with_case();
-    (0..100).for_each(|_| cases.fail(X, at(10_000), 0));
+    (0..100).for_each(|_| cases.fail(X, at(10_000), None));
     assert_eq!(complete(&mut cases), None, "one path, one instant");
-    (0..6).for_each(|instant| cases.fail(X, at(10_000 + 250 * instant), 0));
+    (0..6).for_each(|instant| cases.fail(X, at(10_000 + 250 * instant), None));
     assert_eq!(complete(&mut cases), None, "one path");
-    (1..=4).for_each(|path| cases.fail(X, at(11_000), path));
+    (1..=4).for_each(|path| cases.fail(X, at(11_000), Some(NodeHash(path))));
     let complete = complete(&mut cases).expect("five paths at six instants");
     assert_eq!((complete.start, complete.failed_at, complete.is_lone), (at(10_000), at(11_250), false));
     assert!(complete.evidence >= config().detection.threshold);
@@ -97,7 +97,7 @@ fn probes_that_are_cut_off_together_are_one_failure() {
     (0..12).for_each(|_| cases.fail_closed_by_peer(X, at(10_250)));
     assert!((evidence(&cases) - before - worth).abs() < 1e-9);
     // One that gets no answer in time is a failure of its own.
-    cases.fail(X, at(10_250), 0);
+    cases.fail(X, at(10_250), None);
     assert!((evidence(&cases) - before - 2.0 * worth).abs() < 1e-9);
 }
 
@@ -105,9 +105,9 @@ fn probes_that_are_cut_off_together_are_one_failure() {
 fn failures_of_what_was_sent_before_the_case_began_are_no_evidence() {
     let mut cases = with_case();
     for path in 1..=5 {
-        (0..6).for_each(|instant| cases.fail(X, at(8_000 + 250 * instant), path));
+        (0..6).for_each(|instant| cases.fail(X, at(8_000 + 250 * instant), Some(NodeHash(path))));
     }
-    (0..6).for_each(|instant| cases.fail(X, at(10_000 + 250 * instant), 0));
+    (0..6).for_each(|instant| cases.fail(X, at(10_000 + 250 * instant), None));
     assert_eq!(complete(&mut cases), None);
 }
 
@@ -123,7 +123,7 @@ fn whom_nobody_answers_waits_twice_as_long_unless_there_are_only_two() {
     for (live, is_lone) in [(10, true), (2, false)] {
         let mut suspect = Suspect::seen_at(9_000);
         suspect.cases.open(at(10_500), X, at(10_000), false, &config());
-        (0..12).for_each(|instant| suspect.cases.fail(X, at(10_000 + 250 * instant), 0));
+        (0..12).for_each(|instant| suspect.cases.fail(X, at(10_000 + 250 * instant), None));
         let complete = suspect.cases.complete(at(13_500), X, live, false, &config()).expect("no other path can be had");
         assert_eq!(complete.is_lone, is_lone);
         assert_eq!(suspect.is_accused(13_500, (10_000, 12_750), is_lone), !is_lone, "nobody else is told");
@@ -227,9 +227,9 @@ fn that_an_ended_node_does_not_answer_says_nothing_of_the_links() {
 #[test]
 fn no_more_cases_are_open_than_there_are_probes_for() {
     let mut cases = Cases::default();
-    (1..=100).for_each(|who| cases.open(at(10_500), who, at(10_000), true, &config()));
+    (1..=100).for_each(|who| cases.open(at(10_500), NodeHash(who), at(10_000), true, &config()));
     assert_eq!(cases.len(), 8);
-    assert!(cases.probes(1, &config()) < with_case().probes(X, &config()));
+    assert!(cases.probes(NodeHash(1), &config()) < with_case().probes(X, &config()));
 }
 
 #[test]

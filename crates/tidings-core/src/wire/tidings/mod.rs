@@ -17,16 +17,14 @@ use crate::settings::Settings;
 
 mod decode;
 mod encode;
-mod hash;
 mod refusing;
 mod tag;
 
+pub use crate::id::hash::{NodeHash, hash_of};
 pub use decode::{Decoded, decode};
 pub(crate) use decode::{decode_known, holds_message, peek_sender};
 pub use encode::encode;
 pub(crate) use encode::{encode_with, entry_len};
-pub(crate) use hash::{Mixer, hash_of_name};
-pub use hash::{NodeHash, hash_of};
 pub(crate) use refusing::Refusing;
 
 /// The revision of the dialect that this node speaks.

@@ -476,9 +476,8 @@ impl Node {
             Outcome::Done => Outcome::Rejected,
             _ => outcome,
         };
-        let id = self.peer_at(address).map(|(id, _)| id.clone());
-        if let Some(peer) = id.and_then(|id| self.knowledge.members.get_mut(&id)) {
-            peer.failed(self.now, outcome);
+        if let Some(id) = self.peer_at(address).map(|(id, _)| id.clone()) {
+            self.knowledge.members.failed(&id, self.now, outcome);
         }
     }
 

@@ -6,7 +6,8 @@ use core::time::Duration;
 use crate::config::Config;
 use crate::evidence::Evidence;
 use crate::exchange::Outcome;
-use crate::members::Peer;
+use crate::id::NodeId;
+use crate::members::{Members, Peer};
 use crate::snapshot::{Contact, DialFailure};
 use crate::time::Instant;
 
@@ -19,23 +20,29 @@ pub(super) struct Failure {
     consecutive_failures: u32,
 }
 
+impl Members {
+    /// Records the answer to a dial. Returns whether `id` is a member.
+    pub(crate) fn answered(&mut self, id: &NodeId, round_trip: Duration) -> bool {
+        let Some(peer) = self.peers.get_mut(id) else { return false };
+        let micros = u32::try_from(round_trip.as_micros()).unwrap_or(u32::MAX);
+        peer.round_trip = Some(NonZeroU32::new(micros).unwrap_or(NonZeroU32::MIN));
+        peer.forget_failure();
+        true
+    }
+
+    /// Records a dial that a member did not answer.
+    pub(crate) fn failed(&mut self, id: &NodeId, now: Instant, outcome: Outcome) {
+        let Some(peer) = self.peers.get_mut(id) else { return };
+        let failure = &mut peer.aside_mut().failure;
+        let before = failure.map_or(0, |failure| failure.consecutive_failures);
+        *failure = Some(Failure { outcome, at: now, consecutive_failures: before.saturating_add(1) });
+    }
+}
+
 impl Peer {
     /// Returns the round-trip time of the last answered exchange.
     pub(crate) fn round_trip(&self) -> Option<Duration> {
         self.round_trip.map(|micros| Duration::from_micros(micros.get().into()))
-    }
-
-    pub(crate) fn answered(&mut self, round_trip: Duration) {
-        let micros = u32::try_from(round_trip.as_micros()).unwrap_or(u32::MAX);
-        self.round_trip = Some(NonZeroU32::new(micros).unwrap_or(NonZeroU32::MIN));
-        self.forget_failure();
-    }
-
-    /// Records a dial that the peer did not answer.
-    pub(crate) fn failed(&mut self, now: Instant, outcome: Outcome) {
-        let failure = &mut self.aside_mut().failure;
-        let before = failure.map_or(0, |failure| failure.consecutive_failures);
-        *failure = Some(Failure { outcome, at: now, consecutive_failures: before.saturating_add(1) });
     }
 
     /// Returns whether the last dial failed.

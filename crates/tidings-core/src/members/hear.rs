@@ -5,10 +5,12 @@ use alloc::sync::Arc;
 use crate::id::NodeId;
 use crate::identity::Proof;
 use crate::limits::{HEARSAY_STEP, HEARSAY_STEP_PER_SEC, OWN_VERSIONS_STEP};
+use crate::members::peer::Holding;
 use crate::members::pulse::{Heard, UNPROVEN_INTERVALS};
 use crate::members::{Env, Members, Peer, Report, Word};
 use crate::settings::Settings;
 use crate::snapshot::Liveness;
+use crate::time::Instant;
 
 impl Members {
     /// Handles a report about an unknown node. Returns the node's position if it is admitted or replaces another run,
@@ -92,6 +94,22 @@ impl Members {
             }
             peer.settings = settings.if_known().map(|_| self.usual_settings.clone());
         }
+    }
+
+    /// Records a member's own report that it has `version` of this node's state, which is at `own_version`.
+    pub(crate) fn hear_holding(&mut self, id: &NodeId, active: Instant, version: u64, own_version: u64) {
+        let Some(peer) = self.peers.get_mut(id) else { return };
+        let unmoved = peer.holding().filter(|before| before.version >= version);
+        let since = unmoved.and_then(|before| before.behind_since).unwrap_or(active);
+        let behind_since = (version < own_version).then_some(since);
+        peer.aside_mut().holding = Some(Holding { version, said_at: active, behind_since });
+    }
+
+    /// Records a version that a proved member has reported of itself. Returns whether `id` is a member.
+    pub(crate) fn hear_own_version(&mut self, id: &NodeId, max_version: u64) -> bool {
+        let Some(peer) = self.peers.get_mut(id) else { return false };
+        peer.heard_version = peer.heard_version.max(max_version);
+        true
     }
 
     /// Drops the tombstones of the peer at `position` up to `last_gc_version`, as their owner has done. Returns whether

@@ -164,6 +164,8 @@ impl Members {
         self.peers.at(self.peers.position(id)?)
     }
 
+    /// Only tests may alter a member from outside this module.
+    #[cfg(test)]
     pub(crate) fn get_mut(&mut self, id: &NodeId) -> Option<&mut Peer> {
         self.peers.get_mut(id)
     }

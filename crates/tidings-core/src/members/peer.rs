@@ -448,14 +448,6 @@ impl Peer {
         self.run.is_some()
     }
 
-    /// Records the peer's own report that it has `version` of this node's state, which is at `own_version`.
-    pub(crate) fn shows_holding(&mut self, active: Instant, version: u64, own_version: u64) {
-        let unmoved = self.holding().filter(|before| before.version >= version);
-        let since = unmoved.and_then(|before| before.behind_since).unwrap_or(active);
-        let behind_since = (version < own_version).then_some(since);
-        self.aside_mut().holding = Some(Holding { version, said_at: active, behind_since });
-    }
-
     /// Returns whether the peer is still running: it has a recent sign of life and, if it is listed as left, has
     /// outlived its farewell. Earlier signs of life prove nothing: they may be relayed late, and a leaving node keeps
     /// answering until its farewell is over.

@@ -126,10 +126,9 @@ impl Node {
     pub(super) fn hear_answer(&mut self, at: Moment, via: Via) {
         if let Via::Dialled(exchange) = via
             && let Some((id, round_trip)) = self.exchanges.answered(exchange, at.now)
-            && let Some(peer) = self.knowledge.members.get_mut(&id)
+            && self.knowledge.members.answered(&id, round_trip)
         {
             self.seed_search.end();
-            peer.answered(round_trip);
         }
     }
 

@@ -400,11 +400,10 @@ impl Aiocluster {
             knowledge.members.take_votes(sender.id, digest.entries.iter().map(|entry| &entry.node_id));
         }
         let of_me = subjects.entry_of_reader(digest);
-        if (of_me.is_some() || !digest.partial)
-            && let Some(peer) = knowledge.members.get_mut(sender.id)
-        {
-            let own_version = knowledge.own.state().max_version();
-            peer.shows_holding(at.active, of_me.map_or(0, NodeDigest::complete_version), own_version);
+        if of_me.is_some() || !digest.partial {
+            let (version, own_version) =
+                (of_me.map_or(0, NodeDigest::complete_version), knowledge.own.state().max_version());
+            knowledge.members.hear_holding(sender.id, at.active, version, own_version);
         }
         if !sender.is_marked() {
             if of_me.is_some() {

@@ -260,10 +260,7 @@ impl Tidings {
         if members.follow_gc(&mut env, position, entry.last_gc_version) && is_news {
             self.spread(at, hash, Topic::Numbers);
         }
-        if from.is_proved()
-            && let Some(peer) = knowledge.members.get_mut(id)
-        {
-            peer.heard_version = peer.heard_version.max(entry.max_version);
+        if from.is_proved() && knowledge.members.hear_own_version(id, entry.max_version) {
             self.note_lacking(knowledge, at, (hash, id), true);
         }
     }

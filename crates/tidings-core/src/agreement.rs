@@ -37,7 +37,7 @@ impl DialectClaim {
 
 /// The result of processing a claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Heard {
+pub(crate) enum ClaimEffect {
     /// Nothing is to be done.
     Nothing,
     /// The cluster speaks the other dialect from now on.
@@ -113,20 +113,20 @@ impl Agreement {
         written: Instant,
         transit: Duration,
         is_proved: bool,
-    ) -> Heard {
+    ) -> ClaimEffect {
         if !self.is_open() {
-            return Heard::Nothing;
+            return ClaimEffect::Nothing;
         }
         let is_later = self.is_later(claim.changes);
         if !is_proved {
-            return if is_later { Heard::Doubtful } else { Heard::Nothing };
+            return if is_later { ClaimEffect::Doubtful } else { ClaimEffect::Nothing };
         }
         if let Some(silence_ms) = claim.aiocluster_heard_ms {
             let silence = Duration::from_millis(silence_ms).saturating_add(transit);
             self.aiocluster_heard = self.aiocluster_heard.max(Some(LastSeen::reported(written, silence)));
         }
         if !is_later {
-            return Heard::Nothing;
+            return ClaimEffect::Nothing;
         }
         self.change_to(now, claim.changes)
     }
@@ -136,7 +136,7 @@ impl Agreement {
         self.is_open() && (1..1 << 31).contains(&changes.wrapping_sub(self.changes))
     }
 
-    fn change_to(&mut self, now: Instant, changes: u32) -> Heard {
+    fn change_to(&mut self, now: Instant, changes: u32) -> ClaimEffect {
         let before = self.dialect();
         self.changes = changes;
         // Each relay adds the longest transit time to an age, so news of a Python node may seem a minute old at once.
@@ -152,35 +152,35 @@ impl Agreement {
             self.aiocluster_heard = Some(LastSeen::at(now));
         }
         if self.dialect() == before {
-            return Heard::Nothing;
+            return ClaimEffect::Nothing;
         }
         if is_return {
             self.returns = [Some(now), self.returns[0]];
         }
-        Heard::Changed
+        ClaimEffect::Changed
     }
 
     /// Handles a sign of life from a node that speaks only aiocluster's dialect: it has proved itself, or is live by
     /// its heartbeats.
-    pub(crate) fn hear_aiocluster(&mut self, now: Instant) -> Heard {
+    pub(crate) fn hear_aiocluster(&mut self, now: Instant) -> ClaimEffect {
         self.aiocluster_heard = Some(LastSeen::at(now));
         if self.is_open() && self.dialect() == Dialect::Tidings {
             self.changes = self.changes.wrapping_add(1);
-            return Heard::Changed;
+            return ClaimEffect::Changed;
         }
-        Heard::Nothing
+        ClaimEffect::Nothing
     }
 
     /// Returns to the tidings dialect if no node has needed aiocluster's for long enough. Called once per round.
-    pub(crate) fn return_if_quiet(&mut self, now: Instant) -> Heard {
+    pub(crate) fn return_if_quiet(&mut self, now: Instant) -> ClaimEffect {
         let is_quiet = self.aiocluster_heard.is_none_or(|heard| heard.silence(now) >= QUIET);
         if !self.is_open() || self.dialect() == Dialect::Tidings || !is_quiet || now < self.stays_until {
-            return Heard::Nothing;
+            return ClaimEffect::Nothing;
         }
         self.stays_until = now + BETWEEN_RETURNS;
         self.returns = [Some(now), self.returns[0]];
         self.changes = self.changes.wrapping_add(1);
-        Heard::Changed
+        ClaimEffect::Changed
     }
 
     /// Returns whether a peer may be asked about the dialect now, and if so starts the wait for the next question.
@@ -209,11 +209,11 @@ mod tests {
     fn a_python_node_brings_its_dialect_and_takes_it_away_after_a_minute() {
         let mut agreement = Agreement::new(None);
         assert_eq!(agreement.dialect(), Dialect::Tidings);
-        assert_eq!(agreement.hear_aiocluster(secs(10)), Heard::Changed);
-        assert_eq!(agreement.hear_aiocluster(secs(20)), Heard::Nothing);
+        assert_eq!(agreement.hear_aiocluster(secs(10)), ClaimEffect::Changed);
+        assert_eq!(agreement.hear_aiocluster(secs(20)), ClaimEffect::Nothing);
         assert_eq!(agreement.dialect(), Dialect::Aiocluster);
-        assert_eq!(agreement.return_if_quiet(secs(79)), Heard::Nothing);
-        assert_eq!(agreement.return_if_quiet(secs(80)), Heard::Changed);
+        assert_eq!(agreement.return_if_quiet(secs(79)), ClaimEffect::Nothing);
+        assert_eq!(agreement.return_if_quiet(secs(80)), ClaimEffect::Changed);
         assert_eq!((agreement.dialect(), agreement.changes()), (Dialect::Tidings, 2));
     }
 
@@ -226,7 +226,7 @@ mod tests {
             if now % 100 == 0 {
                 agreement.hear_aiocluster(secs(now));
             }
-            if agreement.return_if_quiet(secs(now)) == Heard::Changed {
+            if agreement.return_if_quiet(secs(now)) == ClaimEffect::Changed {
                 returns.push(now);
             }
         }
@@ -237,27 +237,27 @@ mod tests {
     fn a_change_holds_for_a_minute_however_old_its_news_seems() {
         let mut agreement = Agreement::new(None);
         let relayed = DialectClaim { changes: 1, aiocluster_heard_ms: Some(55_000) };
-        assert_eq!(agreement.hear(secs(100), relayed, secs(100), Duration::from_secs(10), true), Heard::Changed);
-        assert_eq!(agreement.return_if_quiet(secs(159)), Heard::Nothing);
-        assert_eq!(agreement.return_if_quiet(secs(160)), Heard::Changed);
+        assert_eq!(agreement.hear(secs(100), relayed, secs(100), Duration::from_secs(10), true), ClaimEffect::Changed);
+        assert_eq!(agreement.return_if_quiet(secs(159)), ClaimEffect::Nothing);
+        assert_eq!(agreement.return_if_quiet(secs(160)), ClaimEffect::Changed);
     }
 
     #[test]
     fn a_proved_claim_is_followed_and_another_only_asked_about() {
         let mut agreement = Agreement::new(None);
-        assert_eq!(agreement.hear(secs(1), claim(1), secs(1), NO_TRANSIT, false), Heard::Doubtful);
+        assert_eq!(agreement.hear(secs(1), claim(1), secs(1), NO_TRANSIT, false), ClaimEffect::Doubtful);
         assert_eq!(agreement.dialect(), Dialect::Tidings);
-        assert_eq!(agreement.hear(secs(1), claim(1), secs(1), NO_TRANSIT, true), Heard::Changed);
-        assert_eq!(agreement.hear(secs(1), claim(0), secs(1), NO_TRANSIT, true), Heard::Nothing);
+        assert_eq!(agreement.hear(secs(1), claim(1), secs(1), NO_TRANSIT, true), ClaimEffect::Changed);
+        assert_eq!(agreement.hear(secs(1), claim(0), secs(1), NO_TRANSIT, true), ClaimEffect::Nothing);
         assert_eq!(agreement.dialect(), Dialect::Aiocluster);
         assert_eq!(
             agreement.hear(secs(2), claim(3), secs(2), NO_TRANSIT, true),
-            Heard::Nothing,
+            ClaimEffect::Nothing,
             "it went there and back"
         );
         // No claim is the last.
-        assert_eq!(agreement.hear(secs(3), claim(2 + (1 << 31)), secs(3), NO_TRANSIT, true), Heard::Changed);
-        assert_eq!(agreement.hear(secs(4), claim(1), secs(4), NO_TRANSIT, true), Heard::Changed);
+        assert_eq!(agreement.hear(secs(3), claim(2 + (1 << 31)), secs(3), NO_TRANSIT, true), ClaimEffect::Changed);
+        assert_eq!(agreement.hear(secs(4), claim(1), secs(4), NO_TRANSIT, true), ClaimEffect::Changed);
     }
 
     #[test]
@@ -266,7 +266,7 @@ mod tests {
         let mut changed = Vec::new();
         for now in 1..=600 {
             let next = agreement.changes() + 1;
-            if agreement.hear(secs(now), claim(next), secs(now), NO_TRANSIT, true) == Heard::Changed {
+            if agreement.hear(secs(now), claim(next), secs(now), NO_TRANSIT, true) == ClaimEffect::Changed {
                 changed.push(now);
             }
         }
@@ -289,8 +289,8 @@ mod tests {
         assert_eq!(told, DialectClaim { changes: 1, aiocluster_heard_ms: Some(30_000) });
         two.hear(secs(900), claim(1), secs(900), NO_TRANSIT, true);
         two.hear(secs(1_000), told, secs(1_000), Duration::from_secs(6), true);
-        assert_eq!(two.return_if_quiet(secs(1_023)), Heard::Nothing);
-        assert_eq!(two.return_if_quiet(secs(1_024)), Heard::Changed);
+        assert_eq!(two.return_if_quiet(secs(1_023)), ClaimEffect::Nothing);
+        assert_eq!(two.return_if_quiet(secs(1_024)), ClaimEffect::Changed);
     }
 
     #[test]

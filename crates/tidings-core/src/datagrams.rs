@@ -98,7 +98,7 @@ enum Side {
 }
 
 /// An exchange that moves to a connection.
-pub(crate) struct Moved {
+pub(crate) struct Handover {
     pub(crate) number: u32,
     pub(crate) transmit: Transmit,
 }
@@ -257,9 +257,9 @@ impl Datagrams {
     }
 
     /// Stops using datagrams for an exchange. If this node dialled it, returns what is needed to open a connection.
-    pub(crate) fn give_up(&mut self, exchange: ExchangeId) -> Option<Moved> {
+    pub(crate) fn give_up(&mut self, exchange: ExchangeId) -> Option<Handover> {
         match self.remove(exchange)? {
-            Open { number, side: Side::Dialled { transmit, .. }, .. } => Some(Moved { number, transmit }),
+            Open { number, side: Side::Dialled { transmit, .. }, .. } => Some(Handover { number, transmit }),
             Open { side: Side::Accepted { .. }, .. } => None,
         }
     }

@@ -5,7 +5,7 @@ use core::time::Duration;
 use crate::config::{Config, DetectionConfig, ExchangeTimeouts, FailureDetectorConfig};
 
 /// What each of these sets; all else stays as it is. Give all nodes of a cluster the same.
-struct Pace {
+struct Preset {
     gossip_interval: Duration,
     exchange_timeouts: ExchangeTimeouts,
     phi_threshold: f64,
@@ -13,9 +13,9 @@ struct Pace {
     detection: DetectionConfig,
 }
 
-impl Pace {
-    fn lan() -> Pace {
-        Pace {
+impl Preset {
+    fn lan() -> Preset {
+        Preset {
             gossip_interval: Duration::from_secs(1),
             exchange_timeouts: ExchangeTimeouts::default(),
             phi_threshold: FailureDetectorConfig::default().phi_threshold,
@@ -25,7 +25,7 @@ impl Pace {
     }
 
     fn of(self, config: Config) -> Config {
-        let Pace { gossip_interval, exchange_timeouts, phi_threshold, initial_interval, detection } = self;
+        let Preset { gossip_interval, exchange_timeouts, phi_threshold, initial_interval, detection } = self;
         let failure_detector = FailureDetectorConfig { phi_threshold, initial_interval, ..config.failure_detector };
         Config { gossip_interval, exchange_timeouts, failure_detector, detection, ..config }
     }
@@ -43,15 +43,15 @@ impl Config {
     pub fn local(self) -> Config {
         // The expected interval stays half of the mean: with four rounds, two to three seconds of silence are a death.
         let round = Duration::from_millis(200);
-        let pace = Pace { gossip_interval: round, initial_interval: Some(round * 4), ..Pace::lan() };
-        Pace { detection: DetectionConfig::local(), ..pace }.of(self)
+        let preset = Preset { gossip_interval: round, initial_interval: Some(round * 4), ..Preset::lan() };
+        Preset { detection: DetectionConfig::local(), ..preset }.of(self)
     }
 
     /// For nodes in one data centre. This is the default. A round takes place every second, and a member is dead after a
     /// silence of 4 s (with a Python node, 4 to 8 s).
     #[must_use]
     pub fn lan(self) -> Config {
-        Pace::lan().of(self)
+        Preset::lan().of(self)
     }
 
     /// For nodes that are far apart. A round takes place every second, and a member is dead after a silence of 8 s
@@ -61,7 +61,7 @@ impl Config {
         // Enough for a connection whose first packets are lost three times.
         let step = Duration::from_secs(8);
         let exchange_timeouts = ExchangeTimeouts { connect: step, packet: step, total: step * 3 };
-        Pace { exchange_timeouts, phi_threshold: 12.0, detection: DetectionConfig::wan(), ..Pace::lan() }.of(self)
+        Preset { exchange_timeouts, phi_threshold: 12.0, detection: DetectionConfig::wan(), ..Preset::lan() }.of(self)
     }
 }
 

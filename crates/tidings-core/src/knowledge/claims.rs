@@ -6,7 +6,7 @@ use crate::config::Dialect;
 use crate::event::EventKind;
 use crate::knowledge::Knowledge;
 use crate::limits::{FARTHEST_CLAIM, OWN_VERSIONS_STEP};
-use crate::members::Report;
+use crate::members::NodeReport;
 use crate::time::{Instant, Moment};
 
 /// The margin added when moving past a claim. Another peer may know an earlier run of this node up to a higher version
@@ -33,7 +33,7 @@ impl Knowledge {
     /// Only this node writes them, so a higher version is from an earlier run, forged or corrupt. This node then moves
     /// past the claim, in steps that all peers believe, which supersedes the false data. `is_of_earlier_run` means that
     /// the peer knows an earlier run of this node and cannot tell the two apart.
-    pub(crate) fn own_is_held(&mut self, at: Moment, held: &Report<'_>, is_of_earlier_run: bool) {
+    pub(crate) fn own_is_held(&mut self, at: Moment, held: &NodeReport<'_>, is_of_earlier_run: bool) {
         let state = self.own.state();
         let version = held.max_version.max(held.complete_version).max(held.last_gc_version);
         let (own_version, own_gc) = (state.max_version(), state.last_gc_version());

@@ -8,7 +8,7 @@ use crate::identity::Proof;
 use crate::members::precedence::{Standing, Word};
 use crate::members::proof::LastProof;
 use crate::members::pulse::Pulse;
-use crate::members::{Env, Report};
+use crate::members::{Env, NodeReport};
 use crate::time::Instant;
 
 /// The maximum number of members whose votes on a conflict are remembered.
@@ -37,7 +37,12 @@ pub(crate) struct Challenger {
 }
 
 impl Challenger {
-    pub(super) fn new(env: &Env<'_>, report: &Report<'_>, was_replaced: bool, conflict_reported: bool) -> Challenger {
+    pub(super) fn new(
+        env: &Env<'_>,
+        report: &NodeReport<'_>,
+        was_replaced: bool,
+        conflict_reported: bool,
+    ) -> Challenger {
         let mut challenger = Challenger {
             id: report.id.clone(),
             run: report.run,
@@ -76,16 +81,16 @@ impl Challenger {
     }
 
     /// Returns whether the report is about this same process, which has moved to yet another address.
-    pub(super) fn goes_on_as(&self, report: &Report<'_>) -> bool {
+    pub(super) fn goes_on_as(&self, report: &NodeReport<'_>) -> bool {
         self.run.is_some() && self.run == report.run && report.id.generation_id() > self.id.generation_id()
     }
 
     /// Returns whether the report is about exactly this run. aiocluster relays carry no run numbers.
-    pub(super) fn is(&self, report: &Report<'_>) -> bool {
+    pub(super) fn is(&self, report: &NodeReport<'_>) -> bool {
         self.id == *report.id && !Run::differ(self.run, report.run)
     }
 
-    pub(super) fn hear(&mut self, env: &mut Env<'_>, report: &Report<'_>) {
+    pub(super) fn hear(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>) {
         let before = self.pulse.last_seen();
         self.pulse.hear(env, report);
         if self.pulse.last_seen() > before {

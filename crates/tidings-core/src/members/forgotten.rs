@@ -7,7 +7,7 @@ use crate::id::{NodeId, Run};
 use crate::limits::HEARSAY_STEP;
 use crate::members::peer::Former;
 use crate::members::precedence::Word;
-use crate::members::{Env, Peer, Report};
+use crate::members::{Env, NodeReport, Peer};
 use crate::time::{Instant, LastSeen, Timers};
 
 /// The number of consecutive heartbeats that bring a forgotten node back. A single one proves nothing.
@@ -137,7 +137,7 @@ impl Forgotten {
     /// It is back if it is another run, reports a higher heartbeat itself, is reported alive since, or has had enough
     /// heartbeats. An earlier generation of a forgotten node must show the same. By heartbeats alone it returns only if
     /// they go on for a long time, because its last ones may still be in transit.
-    pub(super) fn lets_return(&mut self, env: &mut Env<'_>, report: &Report<'_>) -> bool {
+    pub(super) fn lets_return(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>) -> bool {
         let Some(memory) = self.nodes.get_mut(report.id) else {
             let is_welcome = matches!(report.word, Word::Own(_)) || !self.has_later(report.id);
             if !is_welcome {
@@ -164,7 +164,7 @@ impl Forgotten {
         let is_back = has_returned || (has_beaten && (has_gone_on || !self.has_later(report.id)));
         env.stats.forgotten_ignored += u64::from(!is_back);
         if report.word == Word::UnmarkedRelay {
-            let Report { max_version, last_gc_version, .. } = *report;
+            let NodeReport { max_version, last_gc_version, .. } = *report;
             self.relayed.insert(report.id.clone(), Relayed { at: env.active, max_version, last_gc_version });
         }
         is_back
@@ -185,7 +185,7 @@ impl Forgotten {
     }
 
     /// Returns whether the report says nothing newer than what was known when the node was forgotten.
-    pub(super) fn is_old_news(&self, report: &Report<'_>) -> bool {
+    pub(super) fn is_old_news(&self, report: &NodeReport<'_>) -> bool {
         self.nodes.get(report.id).is_some_and(|memory| {
             let is_of_run = !Run::differ(memory.run, report.run) && report.heartbeat <= memory.heartbeat;
             is_of_run || memory.is_of_former(report)
@@ -234,7 +234,7 @@ impl Memory {
     }
 
     /// Returns whether the report is an old one about the previous run, rather than about a third run.
-    fn is_of_former(&self, report: &Report<'_>) -> bool {
+    fn is_of_former(&self, report: &NodeReport<'_>) -> bool {
         self.former.is_some_and(|(run, end)| report.run == Some(run) && report.heartbeat <= end)
     }
 

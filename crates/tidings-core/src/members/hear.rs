@@ -6,8 +6,8 @@ use crate::id::NodeId;
 use crate::identity::Proof;
 use crate::limits::{HEARSAY_STEP, HEARSAY_STEP_PER_SEC, OWN_VERSIONS_STEP};
 use crate::members::peer::Holding;
-use crate::members::pulse::{Heard, UNPROVEN_INTERVALS};
-use crate::members::{Env, Members, Peer, Report, Word};
+use crate::members::pulse::{LifeSign, UNPROVEN_INTERVALS};
+use crate::members::{Env, Members, NodeReport, Peer, Word};
 use crate::settings::Settings;
 use crate::snapshot::Liveness;
 use crate::time::Instant;
@@ -15,7 +15,7 @@ use crate::time::Instant;
 impl Members {
     /// Handles a report about an unknown node. Returns the node's position if it is admitted or replaces another run,
     /// and `None` otherwise.
-    pub(crate) fn hear_of_stranger(&mut self, env: &mut Env<'_>, report: &Report<'_>) -> Option<usize> {
+    pub(crate) fn hear_of_stranger(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>) -> Option<usize> {
         if report.id.name_bytes() == self.self_id.name_bytes() {
             self.hear_of_namesake(env, report);
             return None;
@@ -39,7 +39,7 @@ impl Members {
     }
 
     /// Handles a report about the node that was at `position` when the message was decoded.
-    pub(crate) fn hear_of_peer(&mut self, env: &mut Env<'_>, position: usize, report: &Report<'_>) {
+    pub(crate) fn hear_of_peer(&mut self, env: &mut Env<'_>, position: usize, report: &NodeReport<'_>) {
         let Some((id, peer)) = self.peers.at_mut(position) else { return };
         if id != report.id || peer.is_other_run(report.run) {
             // If the names differ, an earlier entry of the same message has evicted the node from this position.
@@ -49,7 +49,7 @@ impl Members {
             return;
         }
         let heard = peer.change_pulse(env, |pulse, env| pulse.hear(env, report));
-        if heard == Heard::Doubtful {
+        if heard == LifeSign::Doubtful {
             peer.is_doubted = true;
             return;
         }
@@ -74,10 +74,10 @@ impl Members {
         // Fast path: nearly always this is just another heartbeat of a live node, and nothing else changes.
         let is_plain = peer.liveness == Liveness::Live && !peer.has_left && peer.challenger().is_none();
         match heard {
-            Heard::Beat if is_plain => self.note_beat(position),
-            Heard::Beat => self.refresh(env, position),
-            Heard::Nothing if is_relayed => self.note_relayed(env, position),
-            Heard::Nothing | Heard::Doubtful => {}
+            LifeSign::Beat if is_plain => self.note_beat(position),
+            LifeSign::Beat => self.refresh(env, position),
+            LifeSign::Nothing if is_relayed => self.note_relayed(env, position),
+            LifeSign::Nothing | LifeSign::Doubtful => {}
         }
     }
 
@@ -142,7 +142,7 @@ impl Members {
     }
 
     /// Returns whether an unknown node may be admitted: it has not ended, and if it was forgotten, it may return.
-    fn is_welcome(&mut self, env: &mut Env<'_>, report: &Report<'_>) -> bool {
+    fn is_welcome(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>) -> bool {
         if is_ended(env, report) {
             env.stats.departed_ignored += 1;
             return false;
@@ -164,7 +164,7 @@ impl Members {
 impl Peer {
     /// Records the reported version. Hearsay can only raise it, and only within limits; the peer's own proved word can
     /// also lower it.
-    fn hear_version(&mut self, env: &mut Env<'_>, report: &Report<'_>) {
+    fn hear_version(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>) {
         if report.word.is_proved() {
             self.heard_version = report.max_version.max(self.complete_version);
         } else if report.max_version > self.heard_version {
@@ -205,7 +205,7 @@ impl Peer {
 ///
 /// The limit is more than `max_interval`, because a reported silence includes the time that messages may have been in
 /// transit. A node that hears of another only through Syns overestimates its silence by about twelve seconds.
-pub(super) fn is_ended(env: &Env<'_>, report: &Report<'_>) -> bool {
+pub(super) fn is_ended(env: &Env<'_>, report: &NodeReport<'_>) -> bool {
     let allowed = env.detector.max_interval() * UNPROVEN_INTERVALS + report.allowance;
     let is_silent = report.silence.is_some_and(|silence| silence > allowed);
     is_silent && !matches!(report.word, Word::Own(_)) && report.lives != Some(true)

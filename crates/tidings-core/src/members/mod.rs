@@ -31,6 +31,7 @@ mod in_order;
 mod listed;
 mod names;
 mod peer;
+mod peers;
 mod places;
 mod positions;
 mod precedence;
@@ -38,7 +39,6 @@ mod proof;
 mod pulse;
 mod rank;
 mod report;
-mod table;
 mod unproven;
 mod upkeep;
 mod verdict;
@@ -53,10 +53,10 @@ use listed::Listed;
 #[cfg(test)]
 pub(crate) use peer::Holding;
 pub(crate) use peer::{Former, Peer};
+use peers::Peers;
 pub(crate) use precedence::Word;
 pub(crate) use rank::Rank;
-pub(crate) use report::Report;
-use table::Table;
+pub(crate) use report::NodeReport;
 use unproven::Unproven;
 pub(crate) use verdict::followed;
 
@@ -93,7 +93,7 @@ impl Env<'_> {
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Members {
     self_id: NodeId,
-    peers: Table,
+    peers: Peers,
     addresses: Addresses,
     forgotten: Forgotten,
     bindings: Bindings,
@@ -126,7 +126,7 @@ impl Members {
     pub(crate) fn new(self_id: NodeId, hash_seed: u64) -> Members {
         Members {
             self_id,
-            peers: Table::new(hash_seed),
+            peers: Peers::new(hash_seed),
             addresses: Addresses::new(hash_seed),
             forgotten: Forgotten::default(),
             bindings: Bindings::default(),

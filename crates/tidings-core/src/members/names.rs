@@ -14,14 +14,14 @@ use crate::members::challenger::Challenger;
 use crate::members::hear::is_ended;
 use crate::members::peer::Former;
 use crate::members::precedence::{History, Ruling, is_later, rule};
-use crate::members::{Env, Members, Peer, Report};
+use crate::members::{Env, Members, NodeReport, Peer};
 use crate::snapshot::Liveness;
 use crate::suspicion::Detector;
 use crate::time::Instant;
 
 impl Members {
     /// Handles a report about a run that does not hold its name. Returns whether the run has become the holder.
-    pub(super) fn hear_of_challenger(&mut self, env: &mut Env<'_>, position: usize, report: &Report<'_>) -> bool {
+    pub(super) fn hear_of_challenger(&mut self, env: &mut Env<'_>, position: usize, report: &NodeReport<'_>) -> bool {
         // The holder and the challenger.
         env.stats.work.visit(2);
         let Some((id, peer)) = self.peers.at_mut(position) else { return false };
@@ -136,7 +136,7 @@ impl Members {
 
     /// Handles a report about another process with this node's own name. Locally, this node always keeps the name,
     /// whatever others say. Emits `NodeConflict` if both keep running.
-    pub(crate) fn hear_of_namesake(&mut self, env: &mut Env<'_>, report: &Report<'_>) {
+    pub(crate) fn hear_of_namesake(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>) {
         match &mut self.namesake {
             Some(namesake) if namesake.is(report) => namesake.hear(env, report),
             Some(namesake) if !namesake.gives_way(env, report.word) => return,

@@ -15,7 +15,7 @@ use crate::members::contact::Failure;
 use crate::members::precedence::{Standing, Word};
 use crate::members::proof::LastProof;
 use crate::members::pulse::Pulse;
-use crate::members::{Env, Report};
+use crate::members::{Env, NodeReport};
 use crate::reconcile::Known;
 use crate::settings::Settings;
 use crate::snapshot::Liveness;
@@ -143,7 +143,7 @@ pub(crate) struct Former {
 
 impl Peer {
     /// Creates the record of a newly heard-of node. `no_state` is the shared empty state.
-    pub(super) fn new(env: &Env<'_>, report: &Report<'_>, no_state: Arc<NodeState>) -> Peer {
+    pub(super) fn new(env: &Env<'_>, report: &NodeReport<'_>, no_state: Arc<NodeState>) -> Peer {
         Peer::with_pulse(env, Pulse::new(env, report), report.run, no_state)
     }
 
@@ -421,7 +421,7 @@ impl Peer {
     }
 
     /// Updates the peer's run number and proof from a report, first-hand or relayed.
-    pub(super) fn hear_who_it_is(&mut self, env: &Env<'_>, report: &Report<'_>) {
+    pub(super) fn hear_who_it_is(&mut self, env: &Env<'_>, report: &NodeReport<'_>) {
         let is_own_word = matches!(report.word, Word::Own(_));
         self.proof.hear(env.active, env.detector.max_interval(), report.word);
         self.is_doubted &= !report.word.is_proved();

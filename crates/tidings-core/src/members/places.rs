@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use crate::config::Config;
 use crate::event::EventKind;
 use crate::id::Run;
-use crate::members::{Env, Members, Peer, Report, Word};
+use crate::members::{Env, Members, NodeReport, Peer, Word};
 use crate::snapshot::Liveness;
 
 /// Nodes that were never live here get at most one in this many places.
@@ -32,7 +32,7 @@ impl Members {
     }
 
     /// Gives an unknown node a place, evicting an unproven node if none is free. Returns `None` if it gets no place.
-    pub(super) fn take_place(&mut self, env: &mut Env<'_>, report: &Report<'_>) -> Option<usize> {
+    pub(super) fn take_place(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>) -> Option<usize> {
         let spoke = matches!(report.word, Word::Own(_));
         let has_room =
             self.peers.len() < env.config.limits.max_nodes && self.unproven.len() < most_unproven(env.config);

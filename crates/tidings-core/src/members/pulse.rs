@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use crate::limits::{HEARSAY_STEP, HEARSAY_STEP_PER_SEC};
-use crate::members::{Env, Report};
+use crate::members::{Env, NodeReport};
 use crate::suspicion::{Detector, HeartbeatWindow};
 use crate::time::{Instant, LastSeen};
 
@@ -22,7 +22,7 @@ pub(crate) struct Pulse {
 
 /// What a report said about the signs of life.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Heard {
+pub(super) enum LifeSign {
     /// A new heartbeat.
     Beat,
     /// Nothing new.
@@ -33,7 +33,7 @@ pub(super) enum Heard {
 
 impl Pulse {
     /// Creates a pulse from the first report. Its heartbeat is no proof of life, because it may be old.
-    pub(super) fn new(env: &Env<'_>, report: &Report<'_>) -> Pulse {
+    pub(super) fn new(env: &Env<'_>, report: &NodeReport<'_>) -> Pulse {
         let told = report.silence.map(|silence| LastSeen::reported(report.written, silence));
         Pulse {
             heartbeat: report.heartbeat,
@@ -47,7 +47,7 @@ impl Pulse {
 
     /// Applies a report. Hearsay can only raise the heartbeat, and only within limits; the node's own proved word can
     /// also lower it.
-    pub(super) fn hear(&mut self, env: &mut Env<'_>, report: &Report<'_>) -> Heard {
+    pub(super) fn hear(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>) -> LifeSign {
         let is_proved = report.word.is_proved();
         let ahead = report.heartbeat.saturating_sub(self.heartbeat);
         // The node's own answer may be overtaken by a later, relayed heartbeat, but never by this much. So the known
@@ -58,7 +58,7 @@ impl Pulse {
         let is_first = self.heartbeat == 0;
         if ahead > HEARSAY_STEP && !is_proved && !is_first && ahead > self.believable_step(env.active) {
             env.stats.versions_refused += 1;
-            return Heard::Doubtful;
+            return LifeSign::Doubtful;
         }
         match report.silence {
             Some(silence) => self.last_seen = self.last_seen.max(LastSeen::reported(report.written, silence)),
@@ -67,11 +67,11 @@ impl Pulse {
         }
         self.verdict = self.verdict.or(report.lives);
         if !is_beat {
-            return Heard::Nothing;
+            return LifeSign::Nothing;
         }
         self.heartbeat = report.heartbeat;
         self.window.report_heartbeat(env.active, &env.detector);
-        Heard::Beat
+        LifeSign::Beat
     }
 
     /// Returns how far a relayed heartbeat may be ahead of the known one: as far as the node can have advanced since. A

@@ -9,7 +9,7 @@ use crate::time::Instant;
 /// What a sender says about one node's signs of life and versions, without key-values. Each dialect builds reports from
 /// its own messages.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Report<'a> {
+pub(crate) struct NodeReport<'a> {
     /// The node that this is about.
     pub(crate) id: &'a NodeId,
     /// The node's run number; `None` if unknown, as for an aiocluster node.

@@ -5,7 +5,7 @@ use crate::dialect::aiocluster::MOST_AT_ONE_ADDRESS;
 use crate::exchange::{Rejected, Via};
 use crate::id::{Address, NodeId, Run};
 use crate::identity::{PeerIdentity, Proof};
-use crate::members::{Peer, Report};
+use crate::members::{NodeReport, Peer};
 use crate::snapshot::Liveness;
 use crate::time::Moment;
 
@@ -46,7 +46,7 @@ impl Node {
     }
 
     /// Handles a peer that uses this node's own id: either this node has dialled itself, or another process has its id.
-    pub(super) fn hear_itself(&mut self, at: Moment, dialled: Option<&Address>, said: &Report<'_>) {
+    pub(super) fn hear_itself(&mut self, at: Moment, dialled: Option<&Address>, said: &NodeReport<'_>) {
         if Run::differ(said.run, Some(self.knowledge.run)) {
             let (members, mut env) = self.knowledge.members(at);
             members.hear_of_namesake(&mut env, said);

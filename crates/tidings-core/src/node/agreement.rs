@@ -7,7 +7,7 @@ use bytes::{Bytes, BytesMut};
 
 use super::Node;
 use super::tidings::{Taken, named};
-use crate::agreement::{DialectClaim, Heard};
+use crate::agreement::{ClaimEffect, DialectClaim};
 use crate::config::Dialect;
 use crate::dialect::aiocluster;
 use crate::dialect::tidings::Tidings;
@@ -46,18 +46,18 @@ impl Node {
             Some(claim) => agreement.hear(at.now, claim, written, transit, is_proved),
             None if is_proved => agreement.hear_aiocluster(at.now),
             // An unproven peer that looks like a Python node changes nothing. Dial its advertised address to check.
-            None if agreement.is_open() && agreement.dialect() == Dialect::Tidings => Heard::Doubtful,
-            None => Heard::Nothing,
+            None if agreement.is_open() && agreement.dialect() == Dialect::Tidings => ClaimEffect::Doubtful,
+            None => ClaimEffect::Nothing,
         };
         match heard {
-            Heard::Nothing => {}
-            Heard::Changed => self.change_dialect(at),
-            Heard::Doubtful => {
+            ClaimEffect::Nothing => {}
+            ClaimEffect::Changed => self.change_dialect(at),
+            ClaimEffect::Doubtful => {
                 let to = id.gossip_advertise_addr().clone();
                 self.call_back(at, to);
             }
         }
-        heard == Heard::Changed
+        heard == ClaimEffect::Changed
     }
 
     /// Switches this node to the dialect that the cluster now speaks. Live members stay live.
@@ -91,7 +91,7 @@ impl Node {
     pub(super) fn return_if_quiet(&mut self, at: Moment) {
         if aiocluster::unmarked::has_unmarked(&self.knowledge.members) {
             self.knowledge.agreement.hear_aiocluster(at.now);
-        } else if self.knowledge.agreement.return_if_quiet(at.now) == Heard::Changed {
+        } else if self.knowledge.agreement.return_if_quiet(at.now) == ClaimEffect::Changed {
             self.change_dialect(at);
         }
     }

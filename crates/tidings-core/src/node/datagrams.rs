@@ -7,7 +7,7 @@ use core::net::SocketAddr;
 use core::time::Duration;
 
 use super::{Node, timing};
-use crate::datagrams::{Carried, Datagram, Moved};
+use crate::datagrams::{Carried, Datagram, Handover};
 use crate::exchange::{ExchangeId, Next, Outcome, Purpose, Rejected, Reply, Timing, Transmit, Via};
 use crate::id::Address;
 use crate::identity::PeerIdentity;
@@ -155,7 +155,7 @@ impl Node {
     /// Resends over connections the questions whose datagrams got no answer in time.
     pub(super) fn fall_back_to_connections(&mut self, at: Moment) {
         while let Some(exchange) = self.datagrams.next_silent(at.now) {
-            if let Some(Moved { number, transmit }) = self.datagrams.give_up(exchange) {
+            if let Some(Handover { number, transmit }) = self.datagrams.give_up(exchange) {
                 let to = transmit.to.clone();
                 // Probes are sent in batches, and the peer ignores one that arrives out of order. So an unanswered
                 // probe does not show that the path drops datagrams.
@@ -168,7 +168,7 @@ impl Node {
 
     /// Continues an exchange over a connection: to send `packet`, or to fetch the peer's answer if `packet` is empty.
     fn resume(&mut self, at: Moment, exchange: ExchangeId, packet: &[u8]) {
-        if let Some(Moved { number, transmit }) = self.datagrams.give_up(exchange) {
+        if let Some(Handover { number, transmit }) = self.datagrams.give_up(exchange) {
             let is_answered = packet.is_empty();
             self.exchanges.keep_fresh(exchange, at.now + transmit.connect_timeout);
             let packet = datagram::encode(number, &Body::Resume(packet));

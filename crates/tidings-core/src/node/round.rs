@@ -38,9 +38,10 @@ impl Node {
             }
             self.follow_and_dial();
         } else {
-            let reach = round::Reach { avoided: &avoided, dials: &self.dials, detector: self.knowledge.detector() };
+            let dialling =
+                round::Dialling { avoided: &avoided, dials: &self.dials, detector: self.knowledge.detector() };
             let Knowledge { members, config, random, stats, .. } = &mut self.knowledge;
-            for target in round::targets(members, &self.seeds, reach, at, config, random, stats) {
+            for target in round::targets(members, &self.seeds, dialling, at, config, random, stats) {
                 self.open_exchange(at, target, Purpose::Try);
             }
             if self.knowledge.members.live_len() == 0 {

@@ -15,7 +15,7 @@ use crate::exchange::Rejected;
 use crate::exchange::{Next, Purpose, Stage, Timing, Transmit, Via};
 use crate::id::{Address, NodeId};
 use crate::identity::{PeerIdentity, Proof};
-use crate::members::{self, Word};
+use crate::members::{NodeReport, Word};
 use crate::snapshot::Liveness;
 use crate::time::Moment;
 use crate::wire::DecodeError;
@@ -276,7 +276,7 @@ impl Node {
     /// Handles a message that carries this node's own id, and returns the answer.
     fn hear_own_message(&mut self, at: Moment, stage: &Stage, message: &Message) -> Option<Bytes> {
         let id = self.id().clone();
-        let report = members::Report {
+        let report = NodeReport {
             id: &id,
             run: Some(message.run),
             word: Word::Own(Proof::Presence),

@@ -10,7 +10,7 @@ use crate::id::{Address, NodeId, Run};
 use crate::identity::Proof;
 use crate::knowledge::Knowledge;
 use crate::limits::MAX_VERSION;
-use crate::members::{Challenger, Echo, Env, Members, Peer, Rank, Report, Word};
+use crate::members::{Challenger, Echo, Env, Members, NodeReport, Peer, Rank, Word};
 use crate::reconcile::Known;
 use crate::settings::Settings;
 use crate::snapshot::Liveness;
@@ -101,7 +101,7 @@ impl NodeDigest {
     }
 
     /// Converts the entry to a report for the members.
-    pub(crate) fn report(&self, sender: Sender<'_>) -> Report<'_> {
+    pub(crate) fn report(&self, sender: Sender<'_>) -> NodeReport<'_> {
         let word = sender.word_about(&self.node_id);
         let (said, unsaid) = match (word, self.silence_ms) {
             (Word::Own(_), _) => (Some(0), 0),
@@ -110,7 +110,7 @@ impl NodeDigest {
             (Word::UnmarkedRelay, _) => (None, 0),
         };
         let allowance = Duration::from_millis(unsaid) + sender.transit;
-        Report {
+        NodeReport {
             id: &self.node_id,
             // Python peers know nothing of run numbers.
             run: self.run.filter(|_| sender.is_marked()),

@@ -4,14 +4,14 @@ use core::time::Duration;
 
 use crate::knowledge::Knowledge;
 use crate::limits::{FARTHEST_CLAIM, OWN_STEP};
-use crate::members::Report;
+use crate::members::NodeReport;
 use crate::time::Moment;
 
 use super::Aiocluster;
 
 impl Aiocluster {
     /// Handles a peer's report about this node, and refutes it where it is false.
-    pub(super) fn refute(&mut self, knowledge: &mut Knowledge, at: Moment, said: &Report<'_>) {
+    pub(super) fn refute(&mut self, knowledge: &mut Knowledge, at: Moment, said: &NodeReport<'_>) {
         if said.run.is_some_and(|run| run != knowledge.run) {
             let (members, mut env) = knowledge.members(at);
             return members.hear_of_namesake(&mut env, said);

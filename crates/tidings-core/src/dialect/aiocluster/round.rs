@@ -38,13 +38,13 @@ const SEED_ROUNDS: usize = 60;
 pub(crate) fn targets(
     members: &Members,
     seeds: &[Address],
-    reach: Reach<'_>,
+    dialling: Dialling<'_>,
     at: Moment,
     config: &Config,
     random: &mut Random,
     stats: &mut Stats,
 ) -> Vec<Address> {
-    let Reach { avoided, dials, detector } = reach;
+    let Dialling { avoided, dials, detector } = dialling;
     let active = at.active;
     let (held_back, refused) = (Cell::new(0), Cell::new(0));
     let may_dial = |address: &Address| config.allows_dial(address);
@@ -135,7 +135,7 @@ pub(crate) fn targets(
 
 /// The inputs to a round's choice of peers, besides the members.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Reach<'a> {
+pub(crate) struct Dialling<'a> {
     /// The addresses at which this node has just reached itself.
     pub(crate) avoided: &'a [Address],
     /// The results of earlier dials.

@@ -7,7 +7,7 @@ use core::time::Duration;
 use crate::id::{NodeId, Run};
 use crate::identity::Proof;
 use crate::knowledge::Knowledge;
-use crate::members::{self, Former, Word};
+use crate::members::{self, Former, NodeReport, Peer, Word};
 use crate::reconcile::{Delta, NodeDelta};
 use crate::snapshot::Liveness;
 use crate::state::Claim;
@@ -55,11 +55,11 @@ impl Tidings {
         }
         // Without the sender's own entry, keep the known versions. During a reset, `last_gc_version` can be ahead of
         // the versions that have arrived.
-        let last = |peer: &members::Peer| (peer.heard_version.max(peer.last_gc_version), peer.last_gc_version);
+        let last = |peer: &Peer| (peer.heard_version.max(peer.last_gc_version), peer.last_gc_version);
         let versions = known.filter(|_| is_same_run).map_or((0, 0), last);
         let (max_version, last_gc_version) =
             message.own.as_ref().map_or(versions, |own| (own.max_version, own.last_gc_version));
-        let report = members::Report {
+        let report = NodeReport {
             id: from.id,
             run: Some(message.run),
             word: Word::Own(from.proof),
@@ -94,7 +94,7 @@ impl Tidings {
     /// Probes a member that is listed as left but still opens exchanges long afterwards. Its farewell may have been
     /// forged.
     pub(super) fn doubt_farewell(&mut self, knowledge: &Knowledge, at: Moment, from: Sender<'_>) {
-        let outlives = |peer: &members::Peer| peer.outlives_farewell(&knowledge.config);
+        let outlives = |peer: &Peer| peer.outlives_farewell(&knowledge.config);
         if knowledge.members.get(from.id).is_some_and(outlives) {
             self.probe_once(knowledge, at, from.hash, from.id);
         }
@@ -121,14 +121,8 @@ impl Tidings {
     }
 
     /// Passes a report to the members. Returns whether its subject is now a member, with the reported run.
-    fn hear_report(
-        &mut self,
-        knowledge: &mut Knowledge,
-        at: Moment,
-        hash: NodeHash,
-        report: &members::Report<'_>,
-    ) -> bool {
-        let run_before = knowledge.members.get(report.id).and_then(members::Peer::run);
+    fn hear_report(&mut self, knowledge: &mut Knowledge, at: Moment, hash: NodeHash, report: &NodeReport<'_>) -> bool {
+        let run_before = knowledge.members.get(report.id).and_then(Peer::run);
         let (members, mut env) = knowledge.members(at);
         match members.position_of(report.id) {
             Some(position) => members.hear_of_peer(&mut env, position, report),
@@ -245,7 +239,7 @@ impl Tidings {
             return;
         }
         if knowledge.members.hear_incarnation(id, entry.incarnation, from.is_proved()) {
-            let known = knowledge.members.get(id).map(members::Peer::account);
+            let known = knowledge.members.get(id).map(Peer::account);
             known.into_iter().for_each(|known| self.hear_account(knowledge, at, (hash, id), known, None));
             if is_news {
                 self.spread(at, hash, Topic::Numbers);
@@ -286,11 +280,11 @@ impl Tidings {
             return false;
         }
         let lives = (!was_known).then_some(true);
-        let report = members::Report { lives, ..report_of(entry, id, from, seen_ms) };
+        let report = NodeReport { lives, ..report_of(entry, id, from, seen_ms) };
         if !self.hear_report(knowledge, at, hash, &report) {
             return false;
         }
-        let Some(known) = knowledge.members.get(id).map(members::Peer::account) else { return false };
+        let Some(known) = knowledge.members.get(id).map(Peer::account) else { return false };
         // One message raises an incarnation by at most one step, however often it repeats the entry.
         let may_rise = !heard.raised.contains(&hash);
         let incarnation = members::followed(known.incarnation, entry.incarnation);
@@ -417,8 +411,8 @@ impl Tidings {
 }
 
 /// Converts the entry of `from` about the node `id` to a report. `seen_ms` is the age of that node's last sign of life.
-fn report_of<'a>(entry: &Entry, id: &'a NodeId, from: Sender<'_>, seen_ms: Option<u64>) -> members::Report<'a> {
-    members::Report {
+fn report_of<'a>(entry: &Entry, id: &'a NodeId, from: Sender<'_>, seen_ms: Option<u64>) -> NodeReport<'a> {
+    NodeReport {
         id,
         run: Some(entry.run),
         word: Word::Relay,

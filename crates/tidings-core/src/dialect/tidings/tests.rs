@@ -6,7 +6,7 @@ use core::time::Duration;
 use super::*;
 use crate::config::{Config, Dialect};
 use crate::limits::DecodeLimits;
-use crate::members::{Report, Word};
+use crate::members::{NodeReport, Word};
 use crate::rng::Random;
 use crate::suspicion::{Account, Accusation};
 use crate::testing::{id, random, secs};
@@ -61,7 +61,7 @@ impl World {
         let at = Moment { now, active: now };
         for Party { id: own, knowledge, tidings } in &mut parties {
             for (id, run) in known.iter().filter(|(id, _)| id != own) {
-                let report = Report {
+                let report = NodeReport {
                     id,
                     run: Some(*run),
                     word: Word::Own(Proof::Address),

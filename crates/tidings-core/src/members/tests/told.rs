@@ -4,8 +4,8 @@ use super::*;
 use crate::id::Run;
 
 /// What another node says: this run was seen so long ago.
-fn told(id: &NodeId, run: Run, seen_ago: u64, now: Instant) -> Report<'_> {
-    Report {
+fn told(id: &NodeId, run: Run, seen_ago: u64, now: Instant) -> NodeReport<'_> {
+    NodeReport {
         id,
         run: Some(run),
         word: Word::Relay,
@@ -29,11 +29,11 @@ impl World {
 
     /// The node answers where it says that it is reached.
     fn is_answered_by(&mut self, id: &NodeId, run: Run, counter: u64) {
-        let report = Report { word: Word::Own(Proof::Address), heartbeat: counter, ..told(id, run, 0, self.now) };
+        let report = NodeReport { word: Word::Own(Proof::Address), heartbeat: counter, ..told(id, run, 0, self.now) };
         self.takes(&report);
     }
 
-    fn takes(&mut self, report: &Report<'_>) {
+    fn takes(&mut self, report: &NodeReport<'_>) {
         let (members, mut env) = self.env();
         match members.position_of(report.id) {
             Some(position) => members.hear_of_peer(&mut env, position, report),

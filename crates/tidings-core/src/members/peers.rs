@@ -13,7 +13,7 @@ use crate::members::Peer;
 /// time.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub(super) struct Table {
+pub(super) struct Peers {
     /// In insertion order, except where removals moved entries. The order is the same on every machine.
     #[cfg_attr(feature = "record", serde(with = "crate::members::in_order"))]
     peers: IndexMap<ByName, Peer, FixedState>,
@@ -31,10 +31,10 @@ fn note(changed: &mut Option<Vec<NodeId>>, id: &NodeId) {
     }
 }
 
-impl Table {
+impl Peers {
     /// `hash_seed` keeps peers from choosing names that collide.
-    pub(super) fn new(hash_seed: u64) -> Table {
-        Table { peers: IndexMap::with_hasher(FixedState::with_seed(hash_seed)), changed: None }
+    pub(super) fn new(hash_seed: u64) -> Peers {
+        Peers { peers: IndexMap::with_hasher(FixedState::with_seed(hash_seed)), changed: None }
     }
 
     /// Turns change tracking on or off.

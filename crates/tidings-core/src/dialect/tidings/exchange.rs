@@ -1,6 +1,6 @@
 //! Creates and processes the messages of an exchange.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
@@ -19,7 +19,7 @@ use crate::time::Moment;
 use crate::wire::aiocluster::size::{Sizes, delta_len_of};
 use crate::wire::tidings::{Entry, Kind, Message, Named, NodeHash, Packet, encode_with, entry_len};
 
-use super::hear::Heard;
+use super::hear::{Asked, Heard};
 use super::messages::longest_message;
 use super::reconcile::range_len;
 use super::{Sender, Tidings, rumours};
@@ -254,7 +254,7 @@ impl Tidings {
         from: Sender<'_>,
         message: &Message,
     ) -> Step {
-        let heard = self.take(knowledge, at, from, message, (true, &BTreeSet::new(), false));
+        let heard = self.take(knowledge, at, from, message, &Asked::Nothing);
         self.note_agreement(message);
         if knowledge.members.is_live(from.id) {
             self.one_way.called(at.now, from.hash, knowledge.config.gossip_interval);
@@ -339,10 +339,13 @@ impl Tidings {
         if let Some(Purpose::Deliver(to)) = answered {
             knowledge.messages.outbox.exchange_over(at.now, to);
         }
-        let has_asked = answered.is_some_and(Purpose::asks_for_lacking);
-        let asked_for = if has_asked { self.lacking.keys().copied().collect() } else { BTreeSet::new() };
-        let may_skip = matches!(answered, Some(Purpose::Fetch(_)));
-        self.take(knowledge, at, from, message, (message.kind == Kind::Answer, &asked_for, may_skip));
+        let asked = match answered {
+            _ if message.kind != Kind::Answer => Asked::All,
+            Some(Purpose::Fetch(_)) => Asked::ShortKeys,
+            Some(purpose) if purpose.asks_for_lacking() => Asked::KeysOf(self.lacking.keys().copied().collect()),
+            _ => Asked::Nothing,
+        };
+        self.take(knowledge, at, from, message, &asked);
         self.note_agreement(message);
         if let Some(Purpose::Probe(hash)) = answered {
             self.hear_no_farewell(knowledge, at, hash, from, message);
@@ -398,7 +401,7 @@ impl Tidings {
         from: Sender<'_>,
         message: &Message,
     ) -> Step {
-        self.take(knowledge, at, from, message, (false, &BTreeSet::new(), false));
+        self.take(knowledge, at, from, message, &Asked::All);
         let mut more = self.blank(knowledge, Kind::More);
         if message.who {
             more.own = Some(self.own_entry(knowledge, true));
@@ -417,15 +420,14 @@ impl Tidings {
         Step { message: None, reads_on: false }
     }
 
-    /// Processes the parts that any message may hold. With `is_news`, anything new is passed on, except the key-values
-    /// of the owners in `asked_for`. See `hear_delta` for `may_skip`.
+    /// Processes the parts that any message may hold.
     fn take(
         &mut self,
         knowledge: &mut Knowledge,
         at: Moment,
         from: Sender<'_>,
         message: &Message,
-        (is_news, asked_for, may_skip): (bool, &BTreeSet<NodeHash>, bool),
+        asked: &Asked,
     ) -> Heard {
         let mut heard = Heard::default();
         self.hear_sender(knowledge, at, from, message);
@@ -441,13 +443,11 @@ impl Tidings {
             }
             knowledge.own_is_confirmed(at, knowledge.own.state().max_version());
         }
-        // Table pieces and messages after the answer were requested, so they are not news: other nodes request their
-        // own.
-        let is_news = is_news && message.next.is_none();
+        let asked = if message.next.is_some() { &Asked::All } else { asked };
         for entry in &message.rumours {
-            self.hear_entry(knowledge, at, from, entry, is_news, &mut heard);
+            self.hear_entry(knowledge, at, from, entry, *asked != Asked::All, &mut heard);
         }
-        self.hear_delta(knowledge, at, from, &message.delta, (is_news, asked_for, may_skip));
+        self.hear_delta(knowledge, at, from, &message.delta, asked);
         if let Some(target) = message.ask {
             heard.report = self.relay(knowledge, at, target, from.hash);
         }

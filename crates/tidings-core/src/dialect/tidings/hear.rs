@@ -29,6 +29,20 @@ const ROUNDS_WITHOUT_ROOM: u32 = 60;
 /// A live member counts as unreachable once probes at this many instants have gone unanswered.
 const UNANSWERED: u32 = 3;
 
+/// The part of a message that this node had asked for. That part is not passed on as news: other nodes ask for
+/// themselves.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Asked {
+    Nothing,
+    /// The key-values of these members.
+    KeysOf(BTreeSet<NodeHash>),
+    /// The whole message: it is a piece of the sender's table, or follows the answer.
+    All,
+    /// The sender's own short key-values. The sender may have skipped longer ones before them. These are passed on
+    /// although they were asked for.
+    ShortKeys,
+}
+
 /// The results of processing a message.
 #[derive(Debug, Default)]
 pub(super) struct Heard {
@@ -358,16 +372,14 @@ impl Tidings {
         self.spread(at, self.own, Topic::Numbers);
     }
 
-    /// Applies a delta. With `is_news`, the key-values are passed on, except those of the owners in `asked_for`.
-    /// `may_skip` means that the sender was asked for its own short key-values, and may have skipped longer ones before
-    /// them.
+    /// Applies a delta, and passes on the key-values that are news.
     pub(super) fn hear_delta(
         &mut self,
         knowledge: &mut Knowledge,
         at: Moment,
         from: Sender<'_>,
         delta: &Delta,
-        (is_news, asked_for, may_skip): (bool, &BTreeSet<NodeHash>, bool),
+        asked: &Asked,
     ) {
         for node_delta in &delta.node_deltas {
             let id = &node_delta.node_id;
@@ -379,15 +391,20 @@ impl Tidings {
             let word = if id == from.id { Word::Own(from.proof) } else { Word::Relay };
             let mut claim = claim_of(node_delta);
             let follows = before.is_some_and(|before| claim.from <= before);
-            if may_skip && word.is_proved() && !follows {
+            if *asked == Asked::ShortKeys && word.is_proved() && !follows {
                 claim.complete_to = None;
             }
             let is_over_limit = knowledge.apply_claim(at, id, node_delta.run, claim, &node_delta.key_values, word);
             let Some((before, peer)) = before.zip(knowledge.members.get(id)) else { continue };
             let has_advanced = peer.complete_version > before;
             let hash = hash_of(&knowledge.cluster_id, id);
+            let is_news = match asked {
+                Asked::Nothing | Asked::ShortKeys => true,
+                Asked::KeysOf(owners) => !owners.contains(&hash),
+                Asked::All => false,
+            };
             // A farewell is always news, however it arrived: a node that misses it declares the member dead.
-            if has_advanced && (peer.is_leaving() || is_news && !asked_for.contains(&hash)) {
+            if has_advanced && (peer.is_leaving() || is_news) {
                 self.rumours.add_keys(hash, before);
                 self.throttle.hurry(at.now);
             }

@@ -28,7 +28,7 @@ use core::fmt;
 use bytes::Bytes;
 
 use crate::config::Dialect;
-use crate::exchange::{Abort, Reply, Transmit, Via};
+use crate::exchange::{Reply, Via};
 use crate::id::{NodeId, Run};
 use crate::identity::PeerIdentity;
 use crate::node::Node;
@@ -250,17 +250,19 @@ pub fn isolation(a: &Node, b: &Node) -> Result<(), Violation> {
 /// # Errors
 /// Returns the first difference.
 pub fn determinism(now: Instant, a: &Node, b: &Node) -> Result<(), Violation> {
-    let (mut a, mut b) = (a.clone(), b.clone());
-    let differs = |what: &str, a: String, b: String| ensure(9, a == b, || format!("{what} differ: {a} and {b}"));
-    differs("counters", format!("{:?}", a.stats()), format!("{:?}", b.stats()))?;
-    differs("snapshots", format!("{:?}", a.snapshot(now)), format!("{:?}", b.snapshot(now)))?;
-    differs("deadlines", format!("{:?}", a.poll_timeout()), format!("{:?}", b.poll_timeout()))?;
-    let transmits = |node: &mut Node| core::iter::from_fn(|| node.poll_transmit()).collect::<Vec<Transmit>>();
-    differs("packets", format!("{:?}", transmits(&mut a)), format!("{:?}", transmits(&mut b)))?;
-    let aborts = |node: &mut Node| core::iter::from_fn(|| node.poll_abort()).collect::<Vec<Abort>>();
-    differs("aborts", format!("{:?}", aborts(&mut a)), format!("{:?}", aborts(&mut b)))?;
-    let events = |node: &mut Node| core::iter::from_fn(|| node.poll_event()).collect::<Vec<_>>();
-    differs("events", format!("{:?}", events(&mut a)), format!("{:?}", events(&mut b)))
+    fn same<T: PartialEq + fmt::Debug>(what: &str, [a, b]: [T; 2]) -> Result<(), Violation> {
+        ensure(9, a == b, || format!("{what} differ: {a:?} and {b:?}"))
+    }
+    fn drained<T>(nodes: &mut [Node; 2], poll: fn(&mut Node) -> Option<T>) -> [Vec<T>; 2] {
+        nodes.each_mut().map(|node| core::iter::from_fn(|| poll(node)).collect())
+    }
+    same("counters", [a.stats(), b.stats()])?;
+    same("snapshots", [a.snapshot(now), b.snapshot(now)])?;
+    same("deadlines", [a.poll_timeout(), b.poll_timeout()])?;
+    let mut nodes = [a.clone(), b.clone()];
+    same("packets", drained(&mut nodes, Node::poll_transmit))?;
+    same("aborts", drained(&mut nodes, Node::poll_abort))?;
+    same("events", drained(&mut nodes, Node::poll_event))
 }
 
 /// 10. Passes `packet` to a copy of `node`, and checks that it does not panic and that a rejected packet changes
@@ -278,10 +280,10 @@ pub fn rejection(now: Instant, node: &Node, via: Via, packet: &[u8]) -> Result<(
             let mut members = node.snapshot(now).members;
             // Ignore the node's own heartbeat: it rises with each message sent, and the node may have answered.
             members.iter_mut().filter(|member| member.id == *node.id()).for_each(|own| own.heartbeat = 0);
-            format!("{members:?}")
+            members
         };
         let (was, is) = (view(node), view(&after));
-        ensure(10, was == is, || format!("a packet rejected ({rejected}) turned {was} into {is}"))?;
+        ensure(10, was == is, || format!("a packet rejected ({rejected}) turned {was:?} into {is:?}"))?;
     }
     if let Some(answer) = &reply.packet {
         budget(&after, answer)?;

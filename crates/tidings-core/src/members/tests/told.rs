@@ -167,3 +167,20 @@ fn who_is_forgotten_while_it_says_goodbye_to_others_does_not_come_back() {
     world.is_told(&a, run_of(1), 0);
     assert!(world.liveness(&a).is_some(), "it goes on");
 }
+
+/// The tidings dialect carries no votes, so a run that waited for a majority would wait for ever.
+#[test]
+fn the_later_of_two_runs_in_conflict_takes_its_name_back_without_a_vote() {
+    let (mut world, later) = (World::new(), id("a", 2));
+    let earlier = NodeId::new("a", 1, Address::new("elsewhere", 7000));
+    for counter in 1..40 {
+        world.is_answered_by(&later, run_of(2), counter);
+        world.is_answered_by(&earlier, run_of(1), counter);
+        world.silence(1);
+    }
+    world.is_found_dead(&later);
+    assert_eq!(world.members.holder("a"), Some(&earlier));
+
+    world.is_answered_by(&later, run_of(2), 41);
+    assert_eq!(world.members.holder("a"), Some(&later));
+}

@@ -212,7 +212,7 @@ impl Datagrams {
     fn send_question(&mut self, exchange: ExchangeId, to: Addressee) {
         if let Some(Open { number, sent, side: Side::Dialled { transmit, .. }, .. }) = self.open.get_mut(&exchange) {
             let payload = encode(*number, &Body::Question { to, packet: &transmit.packet });
-            *sent += payload.len() as u64;
+            *sent = sent.saturating_add(payload.len() as u64);
             self.waiting.push_back(Datagram { to: Recipient::Node(transmit.to.clone()), payload });
         }
     }
@@ -319,7 +319,7 @@ impl Datagrams {
     /// Counts the bytes of a datagram received for an exchange.
     pub(crate) fn received(&mut self, exchange: ExchangeId, bytes: usize) {
         if let Some(open) = self.open.get_mut(&exchange) {
-            open.received += bytes as u64;
+            open.received = open.received.saturating_add(bytes as u64);
         }
     }
 
@@ -337,7 +337,7 @@ impl Datagrams {
             }
         };
         let payload = encode(*number, &body);
-        *sent += payload.len() as u64;
+        *sent = sent.saturating_add(payload.len() as u64);
         self.waiting.push_back(Datagram { to, payload });
         fits
     }

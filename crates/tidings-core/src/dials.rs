@@ -67,7 +67,7 @@ impl Dials {
     /// Starts a round. `is_known` says whether a node is known at an address; the records of other addresses are
     /// eventually dropped.
     pub(crate) fn begin_round(&mut self, now: Instant, is_known: impl Fn(&Address) -> bool) {
-        self.rounds += 1;
+        self.rounds = self.rounds.wrapping_add(1);
         if self.rounds.is_multiple_of(ROUNDS_PER_DIAL) {
             self.spent = self.spent.saturating_sub(1);
         }
@@ -106,7 +106,7 @@ impl Dials {
     /// Records that a dial to `address` got no valid answer, and starts its backoff.
     pub(crate) fn failed(&mut self, now: Instant, address: &Address, interval: Duration, random: &mut Random) {
         if !self.is_proven(address) {
-            self.spent = (self.spent + 1).min(MOST_SPENT);
+            self.spent = self.spent.saturating_add(1).min(MOST_SPENT);
         }
         let record = self.record(address);
         let most = if record.has_answered { MAX_DOUBLINGS_ANSWERED } else { MAX_DOUBLINGS };

@@ -33,7 +33,11 @@ pub(crate) enum Stage {
     /// Dialled: waits for the answer from `to` to this node's Syn.
     SynAck { to: Address, asked_at: Instant },
     /// Accepted: waits for the opening packet, in either dialect.
-    Syn { accepted_at: Instant, may_have_waited: Duration },
+    Syn {
+        accepted_at: Instant,
+        #[cfg_attr(feature = "record", serde(deserialize_with = "crate::time::span"))]
+        may_have_waited: Duration,
+    },
     /// Accepted: waits for the Ack to this node's SynAck, from the node that sent the Syn.
     Ack { from: NodeId, protocol_revision: u32, proof: Proof, asked_at: Instant },
     /// Waits for the next message in the tidings dialect.

@@ -97,7 +97,7 @@ impl Farewell {
     /// Returns the addresses to dial now: members that stay and were not tried yet, as many as still have to be
     /// notified.
     pub(crate) fn targets(&mut self, members: &Members, random: &mut Random) -> Vec<Address> {
-        let tries_left = (self.enough * TRIES).saturating_sub(self.tried.len());
+        let tries_left = self.enough.saturating_mul(TRIES).saturating_sub(self.tried.len());
         let missing = self.missing(members).saturating_sub(self.pending).min(tries_left);
         if missing == 0 {
             return Vec::new();

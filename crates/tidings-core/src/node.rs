@@ -403,7 +403,8 @@ impl Node {
     /// Advances the node's time, never backwards, and detects a pause of this process. Every input calls this first.
     fn moment(&mut self, now: Instant) -> Moment {
         let before = self.now;
-        self.now = self.now.max(now);
+        // Time stops just before its end, so that a timer set for later is never due at once.
+        self.now = self.now.max(now).min(Instant::FAR_FUTURE - Duration::from_nanos(1));
         (self.knowledge.source, self.knowledge.speaker) = Default::default();
         self.attention.input(self.now);
         let tolerance = self.knowledge.config.gossip_interval.max(MIN_PAUSE);

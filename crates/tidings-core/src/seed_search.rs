@@ -56,7 +56,7 @@ impl SeedSearch {
             return Vec::new();
         }
         let count = self.dialled.max(1).min(self.waiting.len());
-        self.dialled += count;
+        self.dialled = self.dialled.saturating_add(count);
         self.next_at = now + STEP;
         self.waiting.drain(..count).collect()
     }

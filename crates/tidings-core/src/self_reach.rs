@@ -38,7 +38,7 @@ impl SelfReach {
             return;
         }
         let before = self.addresses.get(address);
-        let doublings = before.map_or(0, |wait| (wait.doublings + 1).min(MAX_DOUBLINGS));
+        let doublings = before.map_or(0, |wait| wait.doublings.saturating_add(1).min(MAX_DOUBLINGS));
         if before.is_none() && self.addresses.len() >= MAX_ADDRESSES {
             let soonest = self.addresses.iter().min_by_key(|(_, wait)| wait.until).map(|(address, _)| address.clone());
             soonest.and_then(|address| self.addresses.remove(&address));

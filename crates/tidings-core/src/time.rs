@@ -66,6 +66,13 @@ fn nanos_of(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
+/// Reads a duration of a node's state, and limits it to the longest time between two instants. The code adds and
+/// multiplies such durations without checks.
+#[cfg(feature = "record")]
+pub(crate) fn span<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
+    serde::Deserialize::deserialize(deserializer).map(|duration| Duration::from_nanos(nanos_of(duration)))
+}
+
 impl Add<Duration> for Instant {
     type Output = Instant;
 

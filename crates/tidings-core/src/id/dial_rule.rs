@@ -52,7 +52,7 @@ const fn bits_of(ip: IpAddr) -> u8 {
 
 /// Returns the first address of the network with this prefix length that contains `ip`.
 fn masked(ip: IpAddr, prefix_len: u8) -> IpAddr {
-    let keep = |bits: u8| u128::MAX.checked_shl(u32::from(bits - prefix_len)).unwrap_or(0);
+    let keep = |bits: u8| u128::MAX.checked_shl(u32::from(bits.saturating_sub(prefix_len))).unwrap_or(0);
     match ip {
         IpAddr::V4(v4) => {
             let kept = u128::from(v4.to_bits()) & keep(32);

@@ -339,6 +339,9 @@ impl Members {
         if self.state_bytes != self.peers.peers().map(|peer| peer.state.bytes()).sum::<usize>() {
             return Err("the key-values are not as many bytes as are counted");
         }
+        if *self.no_state != NodeState::default() {
+            return Err("the shared empty state is not empty");
+        }
         self.check_listed()?;
         self.forgotten.check()
     }
@@ -346,9 +349,11 @@ impl Members {
     /// Returns the highest counter value, so that a restore can reject one that might overflow.
     #[cfg(feature = "record")]
     pub(crate) fn highest_number(&self) -> u64 {
-        let of_state = |state: &NodeState| state.max_version().max(state.last_gc_version());
-        let of_peer = |peer: &Peer| peer.pulse.heartbeat().max(peer.heard_version).max(of_state(&peer.state));
-        let numbers = self.peers.peers().map(of_peer);
+        let of_peer = |peer: &Peer| {
+            let challenger = peer.challenger().map_or(0, |of| of.pulse().heartbeat().max(of.heard_version()));
+            [peer.pulse.heartbeat(), peer.heard_version, peer.state.highest_number(), challenger]
+        };
+        let numbers = self.peers.peers().flat_map(of_peer);
         numbers
             .chain([self.forgotten.highest_number(), self.unproven.highest_number(), self.state_bytes as u64])
             .max()

@@ -108,7 +108,7 @@ impl Broadcasts {
                 break;
             }
             room = room.saturating_sub(len);
-            passing.told += 1;
+            passing.told = passing.told.saturating_add(1);
             told.push(Broadcast {
                 author: passing.author,
                 id: passing.id,

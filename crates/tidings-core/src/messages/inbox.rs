@@ -50,7 +50,7 @@ impl Inbox {
 
     pub(super) fn check(&self, limits: &Limits) -> Result<(), &'static str> {
         let bytes: usize = self.queue.iter().map(bytes_of).sum();
-        if bytes != self.bytes || self.bytes_of.values().sum::<usize>() != bytes {
+        if bytes != self.bytes || self.bytes_of.values().copied().fold(0, usize::saturating_add) != bytes {
             return Err("the inbox does not hold what is counted");
         }
         let is_within = self.queue.len() <= 1 || bytes <= limits.max_queued_message_bytes;

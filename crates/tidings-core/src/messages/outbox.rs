@@ -40,6 +40,7 @@ struct Queue {
     /// deadline than the messages behind it.
     due: Instant,
     next_try: Instant,
+    #[cfg_attr(feature = "record", serde(deserialize_with = "crate::time::span"))]
     pause: Duration,
     /// Whether an exchange with the member is open or about to be opened.
     is_open: bool,

@@ -47,7 +47,7 @@ impl Queries {
         limits: &Limits,
     ) -> Option<Response> {
         let query = self.0.get_mut(&id)?;
-        let bytes = query.bytes + weight(body);
+        let bytes = query.bytes.saturating_add(weight(body));
         if bytes > limits.max_queued_message_bytes || !query.answered.insert(hash) {
             return None;
         }

@@ -20,11 +20,9 @@ pub(super) fn check(node: &Node) -> Result<(), &'static str> {
     if !knowledge.events.is_within(&config.limits) {
         return Err("its limits of events are not the config's");
     }
-    let own = knowledge.own.state();
     let numbers = [
         knowledge.own.heartbeat,
-        own.max_version(),
-        own.last_gc_version(),
+        knowledge.own.state().highest_number(),
         knowledge.members.highest_number(),
         knowledge.events.last_sequence(),
         node.exchanges().last_id().number(),

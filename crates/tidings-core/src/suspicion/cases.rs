@@ -161,7 +161,9 @@ impl Cases {
     pub(crate) fn failure_ratio(&self) -> f64 {
         let all = self.succeeded + self.failed;
         let share = self.failed / all;
-        (share + sqrt(share * (1.0 - share) / all) + 0.01).clamp(0.03, 0.98)
+        let ratio = share + sqrt(share * (1.0 - share) / all) + 0.01;
+        // Unlike `clamp`, this replaces NaN.
+        if ratio > 0.03 { ratio.min(0.98) } else { 0.03 }
     }
 
     /// Returns the evidence that one failure is worth.
@@ -403,10 +405,9 @@ impl Cases {
         // An isolated node declares all members dead, which says nothing about them.
         let verdict = self.suspicions.get(&who).filter(|suspicion| !suspicion.is_lone).and_then(|of| of.decided);
         if verdict.is_some_and(|decided| seen < decided + WRONGLY) {
-            let before =
-                self.false_verdicts.get(&who).filter(|(_, until)| seen < *until).map_or(0, |(times, _)| *times);
+            let times = self.patience(seen, who, false);
             self.false_verdicts.retain(|_, (_, until)| seen < *until);
-            self.false_verdicts.insert(who, ((before + 1).min(MOST_LENIENCY - 1), seen + LENIENCY));
+            self.false_verdicts.insert(who, (times, seen + LENIENCY));
         }
         self.end_suspicion(who)
     }
@@ -414,7 +415,7 @@ impl Cases {
     /// Returns the time until a verdict, in multiples of `suspicion_time`.
     fn patience(&self, now: Instant, who: NodeHash, is_lone: bool) -> u32 {
         let false_verdicts = self.false_verdicts.get(&who).filter(|(_, until)| now < *until);
-        (1 + false_verdicts.map_or(0, |(times, _)| *times)) * if is_lone { 2 } else { 1 }
+        false_verdicts.map_or(1, |(times, _)| times.saturating_add(1).min(MOST_LENIENCY)) * if is_lone { 2 } else { 1 }
     }
 
     fn end_suspicion(&mut self, who: NodeHash) -> bool {

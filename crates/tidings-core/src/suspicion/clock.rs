@@ -15,9 +15,11 @@ use crate::time::Instant;
 #[derive(Clone, Copy, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct ActiveClock {
+    #[cfg_attr(feature = "record", serde(deserialize_with = "crate::time::span"))]
     paused: Duration,
     last_input: Instant,
     /// The average lateness of timers.
+    #[cfg_attr(feature = "record", serde(deserialize_with = "crate::time::span"))]
     usual_lateness: Duration,
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tidings_core::wire::tidings::{Kind, Message, ProbeOutcome, Report};
-use tidings_core::{Address, EventKind, Evidence, Liveness, NodeId};
+use tidings_core::{Address, EventKind, Evidence, Instant, Liveness, NodeId};
 
 use crate::peers::*;
 
@@ -123,4 +123,17 @@ fn who_is_accused_and_answers_has_recovered_and_has_been_live_since() {
     let told = world.events();
     let [EventKind::NodeSuspected { .. }, EventKind::NodeRecovered { node }] = &told[..] else { panic!("{told:?}") };
     assert_eq!(*node, accused);
+}
+
+/// The dead member's timer was set again and again for the last instant.
+#[test]
+fn a_member_that_dies_just_before_time_ends_does_not_stop_the_node() {
+    let mut world = World::new(vec![Peer::new(id("peer", 1), 1)]);
+    world.pass(Duration::from_secs(20));
+    world.now = Instant::FAR_FUTURE - Duration::from_secs(60);
+    world.pass(Duration::from_secs(40));
+    world.peers[0].is_silent = true;
+    until_dead(&mut world, Duration::from_secs(19)).expect("it is found out");
+    world.node.handle_timeout(Instant::FAR_FUTURE);
+    assert_eq!(world.node.live_nodes().len(), 1);
 }

@@ -106,7 +106,7 @@ impl Tidings {
                     if self.one_way.is_unreachable(hash) {
                         let failures = self.one_way.mark_unreachable(hash);
                         let id = self.table.id_of(hash).cloned();
-                        return id.iter().for_each(|id| self.discount(knowledge, id, failures - 1));
+                        return id.iter().for_each(|id| self.discount(knowledge, id, failures.saturating_sub(1)));
                     }
                 }
                 // A refusal says nothing about packet loss.

@@ -274,7 +274,7 @@ impl Tidings {
             let state = knowledge.own.state();
             if let Some(farewell) = state.get_versioned(LEFT_KEY) {
                 // Start the delta at the farewell: a node that has left must never answer a probe without it.
-                let (above, room) = (farewell.version - 1, knowledge.config.max_payload_size / 2);
+                let (above, room) = (farewell.version.saturating_sub(1), knowledge.config.max_payload_size / 2);
                 answer.delta = self.keys_above(knowledge, self.own, above, room).unwrap_or_default().0;
             }
             return Step { message: Some(answer), reads_on: false };

@@ -331,6 +331,9 @@ impl Tidings {
         if !self.table.ids().all(is_known) {
             return Err("it has a node that is no member");
         }
+        if !self.table.is_consistent() || !self.rumours.is_consistent() {
+            return Err("the live nodes or the aged rumours are not as many as are counted");
+        }
         // A live member's part of the fingerprint does not depend on the time.
         let at = Moment { now: Instant::ZERO, active: Instant::ZERO };
         let is_up_to_date =

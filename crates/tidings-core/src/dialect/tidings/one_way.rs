@@ -54,7 +54,9 @@ struct Caller {
     /// the gaps.
     calls: u8,
     called_at: Instant,
+    #[cfg_attr(feature = "record", serde(deserialize_with = "crate::time::span"))]
     mean: Duration,
+    #[cfg_attr(feature = "record", serde(deserialize_with = "crate::time::span"))]
     deviation: Duration,
     /// Whether the member should call this node every round, whether or not it answers.
     is_expected: bool,

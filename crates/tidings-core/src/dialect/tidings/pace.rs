@@ -6,7 +6,9 @@ use core::time::Duration;
 #[derive(Clone, Copy, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Pace {
+    #[cfg_attr(feature = "record", serde(deserialize_with = "crate::time::span"))]
     mean: Duration,
+    #[cfg_attr(feature = "record", serde(deserialize_with = "crate::time::span"))]
     deviation: Duration,
 }
 

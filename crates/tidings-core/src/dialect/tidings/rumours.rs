@@ -133,6 +133,11 @@ impl Rumours {
         self.take(hash);
     }
 
+    /// Returns whether the count of aged rumours matches the queue.
+    pub(super) fn is_consistent(&self) -> bool {
+        self.aged == self.of.values().filter(|rumour| rumour.is_aged).count()
+    }
+
     /// Returns how many queued rumours depend on an exact age.
     pub(super) fn aged(&self) -> usize {
         self.aged

@@ -42,7 +42,7 @@ impl Service {
             return self.left;
         }
         let taken = self.taken.get(&host).copied().unwrap_or(0);
-        ((self.left + taken) / PART_OF_A_HOST).saturating_sub(taken)
+        (self.left.saturating_add(taken) / PART_OF_A_HOST).saturating_sub(taken)
     }
 
     /// Returns how many bytes of table pieces a host may still be sent.
@@ -57,7 +57,8 @@ impl Service {
 
     /// Records that a host made a request and was sent `bytes`.
     pub(super) fn serve(&mut self, host: Source, bytes: usize) {
-        *self.taken.entry(host).or_default() += bytes;
+        let taken = self.taken.entry(host).or_default();
+        *taken = taken.saturating_add(bytes);
         self.tell(bytes);
     }
 

@@ -127,6 +127,11 @@ impl Table {
         self.rows.values().map(|row| &row.id)
     }
 
+    /// Returns whether the count of live nodes matches the rows.
+    pub(super) fn is_consistent(&self) -> bool {
+        self.live == self.rows.values().filter(|row| row.is_live()).count()
+    }
+
     /// Returns whether a node's row matches `counted`.
     pub(super) fn has(&self, hash: NodeHash, counted: Option<Counted>) -> bool {
         self.rows.get(&hash).is_some_and(|row| row.digest == counted.map_or(0, |counted| digest_of(hash, counted)))

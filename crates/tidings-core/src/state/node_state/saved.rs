@@ -15,6 +15,14 @@ pub(super) struct Saved {
     known_to: u64,
 }
 
+impl NodeState {
+    /// Returns the highest version of any kind, so that a restore can reject one that might overflow.
+    pub(crate) fn highest_number(&self) -> u64 {
+        let of_entries = self.by_key.iter().map(|entry| entry.value.version);
+        of_entries.chain([self.max_version, self.last_gc_version, self.prefix_as_of, self.known_to]).max().unwrap_or(0)
+    }
+}
+
 impl From<NodeState> for Saved {
     fn from(state: NodeState) -> Saved {
         let NodeState { max_version, last_gc_version, prefix_as_of, known_to, .. } = state;

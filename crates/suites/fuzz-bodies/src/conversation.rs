@@ -1,11 +1,12 @@
 //! Two nodes that send each other messages, one of them recorded.
 
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::time::Duration;
 
 use tidings_core::record::Recorder;
 use tidings_core::{
-    Address, Config, Dialect, Instant, MessageKind, Next, Node, NodeId, Outcome, PeerIdentity, Transmit, Via,
+    Address, Batch, Config, Dialect, Instant, Lifetime, MessageKind, Next, Node, NodeId, Outcome, PeerIdentity,
+    Transmit, Via,
 };
 
 const HOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
@@ -32,8 +33,69 @@ pub(crate) fn recording() -> Vec<u8> {
     recording
 }
 
+/// A recording in which both nodes have small limits, and most commands are refused.
+pub(crate) fn refusals() -> Vec<u8> {
+    let mut nodes = [("a", 3), ("b", 9)].map(|(name, max_keys)| {
+        node_with(name, |config| {
+            config.dial_allowed =
+                ["10.0.0.0/8:7000", "[fd00::/8]:7000-7009"].map(|rule| rule.parse().expect("a rule")).into();
+            config.max_concurrent_gossip = 3;
+            config.limits.max_keys_per_node = max_keys;
+            config.limits.max_state_bytes_per_node = 500 * max_keys;
+            config.limits.decode.max_key_bytes = 20;
+            config.limits.decode.max_value_bytes = 500;
+        })
+    });
+    let now = run(&mut nodes, Instant::ZERO, 6);
+    let mut recording = nodes[0].begin(usize::MAX).encode().expect("a small state");
+    let [a, b] = &mut nodes;
+    let long = "v".repeat(450);
+    for batch in [
+        Batch::new().if_version("one", None).set("one", &long).delete("two"),
+        Batch::new().if_version("one", 9),
+        Batch::new().if_version("one", None),
+        Batch::new().if_version("two", 1),
+        Batch::new().delete("tidings.left"),
+        Batch::new().set("a key that is too long", ""),
+        Batch::new().set("two", long.repeat(2)),
+        Batch::new().set("two", &long).set("three", &long),
+        Batch::new().set("two", "").set("three", "").set("four", ""),
+        Batch::new().set_with("two", "", Lifetime::For(Duration::ZERO)),
+    ] {
+        let _ = a.write(now, &batch);
+    }
+    for key in ["1", "2", "3", "4", "5"] {
+        b.set(now, key, "more than the other node holds", Lifetime::Forever).expect("it is within the limits");
+    }
+    for host in ["10.0.0.1", "10.0.0.1", "192.0.2.1", "fd00::1", "10.0.0.2", "10.0.0.3"] {
+        let _ = a.dial(now, &Address::new(host, 7_000));
+    }
+    let stranger = NodeId::new("c", 1, Address::new("c", 7_000));
+    for id in [a.id().clone(), b.id().clone(), stranger] {
+        let _ = a.forget(now, &id);
+        let _ = a.send(now, &id, b"");
+    }
+    let _ = a.set_seeds(vec![Address::new("192.0.2.1", 7_000)]);
+    let _ = a.set_advertise_addr(now, Address::new("0.0.0.0", 7_000));
+    let _ = a.broadcast(now, &[0; 1_100]);
+    let _ = a.query(now, b"", Duration::from_secs(1));
+    a.accept(now, Ipv6Addr::LOCALHOST.into());
+    let now = run(&mut nodes, now, 3);
+    nodes[1].leave(now);
+    let now = run(&mut nodes, now, 2);
+    let left = nodes[1].id().clone();
+    let _ = nodes[0].forget(now, &left);
+    recording.extend(nodes[0].take().bytes);
+    recording
+}
+
 fn node(name: &str) -> Recorder {
+    node_with(name, |_| {})
+}
+
+fn node_with(name: &str, change: impl FnOnce(&mut Config)) -> Recorder {
     let mut config = Config::new(NodeId::new(name, 1, Address::new(name, 7_000)));
+    change(&mut config);
     config.dialect = Some(Dialect::Tidings);
     config.seeds = vec![Address::new("a", 7_000)];
     Recorder::new(Node::new(config, Instant::ZERO, [name.as_bytes()[0]; 32]).expect("a valid config"))

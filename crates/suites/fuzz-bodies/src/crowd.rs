@@ -26,9 +26,14 @@ pub fn member(number: usize) -> NodeId {
     NodeId::new(format!("n{number}"), 1, Address::new("h", 7_000))
 }
 
+/// The id of the node under test, which has generation 1.
+fn own_id(generation: u64) -> NodeId {
+    NodeId::new("me", generation, Address::new("me", 7_000))
+}
+
 /// The node, and when it is.
 static NODE: LazyLock<(Node, Instant)> = LazyLock::new(|| {
-    let mut config = Config::new(NodeId::new("me", 1, Address::new("me", 7_000)));
+    let mut config = Config::new(own_id(1));
     config.dialect = Some(Dialect::Aiocluster);
     config.cluster_id = CLUSTER_ID.into();
     config.limits.max_nodes = NODES + 100;
@@ -83,9 +88,14 @@ fn news(number: usize) -> NodeDelta {
 /// A packet of the crowd's cluster.
 #[must_use]
 pub fn packet(message: Message) -> Vec<u8> {
+    packet_of_revision(1, message)
+}
+
+/// Revision 0 is that of Python's aiocluster.
+fn packet_of_revision(protocol_revision: u32, message: Message) -> Vec<u8> {
     encode(&Packet {
         cluster_id: CLUSTER_ID.into(),
-        protocol_revision: 1,
+        protocol_revision,
         settings: Settings::default(),
         dialect: None,
         message,
@@ -93,15 +103,20 @@ pub fn packet(message: Message) -> Vec<u8> {
     .to_vec()
 }
 
-/// Seeds: what once cost a look at everybody.
+/// Seeds: what once cost a look at everybody, and packets that reach the rules for unusual entries and deltas.
 #[must_use]
 pub fn seeds() -> Vec<(&'static str, Vec<u8>)> {
     let digest = |entries, partial| Digest { entries, partial };
     let short = |partial| digest(vec![entry(member(NODES - 1), 9)], partial);
     let generations = (0..400).map(|number| entry(NodeId::new("n7", 2 + number, Address::new("h", 7_000)), 1));
-    let claims = vec![entry(member(3), 9), entry(NodeId::new("me", 1, Address::new("me", 7_000)), 1 << 20)];
+    let claims = vec![entry(member(3), 9), entry(own_id(1), 1 << 20)];
     let of_kind = |kind: u8, message| [&[kind][..], &packet(message)].concat();
     let syn_ack = |digest| Message::SynAck { digest, delta: Delta::default() };
+    let odd = |digest| Message::SynAck { digest, delta: odd_delta() };
+    let from_aiocluster = |kind: u8, message| [&[kind][..], &packet_of_revision(0, message)].concat();
+    let unmarked = || odd_entries().into_iter().map(|entry| NodeDigest { run: None, ..entry }).collect();
+    let strangers = || (NODES..NODES + 110).map(|number| entry(member(number), 1)).collect();
+    let own = || digest(vec![entry(own_id(1), 9)], true);
     vec![
         ("short_syn", of_kind(0, Message::Syn { digest: short(false) })),
         ("short_partial_syn", of_kind(0, Message::Syn { digest: short(true) })),
@@ -110,7 +125,78 @@ pub fn seeds() -> Vec<(&'static str, Vec<u8>)> {
         ("generations", of_kind(0, Message::Syn { digest: digest(generations.collect(), true) })),
         ("claims", of_kind(1, syn_ack(digest(claims, false)))),
         ("ack", of_kind(2, Message::Ack { delta: Delta { node_deltas: vec![news(5), news(6)] } })),
+        ("odd_syn", of_kind(0, Message::Syn { digest: digest(odd_entries(), false) })),
+        ("odd_synack", of_kind(1, odd(digest(odd_entries(), false)))),
+        ("odd_ack", of_kind(2, Message::Ack { delta: odd_delta() })),
+        ("unmarked_syn", from_aiocluster(0, Message::Syn { digest: digest(unmarked(), false) })),
+        ("unmarked_synack", from_aiocluster(1, odd(digest(unmarked(), false)))),
+        ("unmarked_ack", from_aiocluster(2, Message::Ack { delta: odd_delta() })),
+        ("strangers_syn", of_kind(0, Message::Syn { digest: digest(strangers(), true) })),
+        ("strangers_synack", of_kind(1, syn_ack(digest(strangers(), true)))),
+        ("own_syn", of_kind(0, Message::Syn { digest: own() })),
+        ("own_synack", of_kind(1, syn_ack(own()))),
+        ("bad_cluster", of_kind(1, Message::BadCluster)),
     ]
+}
+
+/// The sender, followed by entries with implausible numbers, other runs of known names, and nodes that have ended.
+fn odd_entries() -> Vec<NodeDigest> {
+    let run_of = |name, generation| entry(NodeId::new(name, generation, Address::new("h", 7_000)), 9);
+    let ended = |entry| NodeDigest { silence_ms: Some(1 << 30), ..entry };
+    vec![
+        entry(member(0), 9),
+        entry(member(1), 1 << 40),
+        NodeDigest { max_version: 1 << 40, ..entry(member(2), 9) },
+        NodeDigest { max_version: 0, ..entry(member(3), 9) },
+        NodeDigest { last_gc_version: 1, ..entry(member(4), 9) },
+        NodeDigest { run: Run::new(2), ..entry(member(5), 9) },
+        run_of("n6", 2),
+        NodeDigest { heartbeat: 10, ..run_of("n6", 2) },
+        ended(run_of("n7", 2)),
+        ended(run_of("stranger", 1)),
+        ended(entry(own_id(3), 9)),
+        entry(own_id(2), 9),
+        entry(own_id(0), 9),
+        NodeDigest { max_version: 1 << 40, run: None, ..entry(own_id(1), 9) },
+    ]
+}
+
+/// Deltas that fill and empty a tree of several levels, reset a replica, say farewell, or cannot be applied.
+fn odd_delta() -> Delta {
+    let delta = |node_id, from: u64, last_gc_version, updates: Vec<(String, ValueStatus)>| {
+        let update = |(version, (key, status)): (u64, (String, _))| KeyValueUpdate {
+            key: key.into(),
+            value: "1".into(),
+            version,
+            status,
+        };
+        let key_values: Vec<_> = (from.max(last_gc_version) + 1..).zip(updates).map(update).collect();
+        let last = key_values.last().map(|last| last.version);
+        NodeDelta {
+            node_id,
+            from_version_excluded: from,
+            last_gc_version,
+            key_values,
+            max_version: last,
+            sender_complete_version: last,
+            run: Run::new(1),
+        }
+    };
+    let keys = |count: usize, status| (0..count).map(|number| ((number * 37 % 101).to_string(), status)).collect();
+    let farewell = || vec![("tidings.left".to_owned(), ValueStatus::Set)];
+    let node_deltas = vec![
+        delta(member(0), 1, 0, keys(80, ValueStatus::DeleteAfterTtl)),
+        delta(member(0), 81, 0, keys(70, ValueStatus::Deleted)),
+        delta(member(0), 0, 200, keys(2, ValueStatus::Set)),
+        delta(member(0), 202, 200, farewell()),
+        delta(member(8), 1, 0, farewell()),
+        delta(member(9), 0, 5, keys(2, ValueStatus::Set)),
+        delta(member(10), 7, 0, keys(2, ValueStatus::Set)),
+        delta(member(11), 1 << 40, 0, keys(1, ValueStatus::Set)),
+        delta(member(NODES), 0, 0, keys(1, ValueStatus::Set)),
+        delta(own_id(1), 0, 0, keys(1, ValueStatus::Set)),
+    ];
+    Delta { node_deltas }
 }
 
 /// Whatever a peer sends to a node that knows a crowd, it costs no more than its bytes and those of the answer allow.

@@ -62,8 +62,10 @@ pub fn datagrams(mut data: &[u8]) {
         let (bytes, rest) = rest.split_at(if what >= REPLACE_END { rest.len().min(b.into()) } else { 0 });
         data = rest;
         net.step(what, which, (a, b), bytes);
+        net.check();
     }
     net.settle();
+    net.check();
 }
 
 #[derive(Clone)]
@@ -112,7 +114,14 @@ impl Net {
         }
     }
 
-    /// Gives a node an input, takes what it sends, and checks it.
+    /// Checks the invariants of all nodes. After each input, this would take more time than the inputs do.
+    fn check(&self) {
+        for node in &self.nodes {
+            invariants::check(node).unwrap_or_else(|violation| panic!("{violation}"));
+        }
+    }
+
+    /// Gives a node an input, and takes what it sends.
     fn input<T>(&mut self, number: u8, input: impl FnOnce(&mut Node, Instant) -> T) -> T {
         let node = &mut self.nodes[usize::from(number)];
         let output = input(node, self.now);
@@ -126,7 +135,6 @@ impl Net {
         }
         self.transmits.extend(from_fn(|| node.poll_transmit()).map(|transmit| (number, transmit)));
         while node.poll_event().is_some() || node.poll_abort().is_some() || node.poll_carried().is_some() {}
-        invariants::check(node).unwrap_or_else(|violation| panic!("{violation}"));
         output
     }
 

@@ -21,21 +21,49 @@ const HEADER_LEN: usize = 16;
 /// The records in `data` with the beginning, lengths and checksums that they would have to have.
 #[must_use]
 pub fn repaired(data: &[u8]) -> Vec<u8> {
-    let preamble = [MAGIC, &FORMAT.to_le_bytes()].concat();
-    let mut rest = data.get(preamble.len()..).unwrap_or_default();
-    let mut repaired = preamble;
-    for number in 0.. {
-        let Some((header, behind)) = rest.split_first_chunk::<HEADER_LEN>() else { break };
-        let [a, b, c, d, ..] = *header;
-        let len = usize::try_from(u32::from_le_bytes([a, b, c, d])).unwrap_or(usize::MAX).min(behind.len());
-        let (payload, behind) = behind.split_at(len);
-        rest = behind;
+    framed(payloads(data))
+}
+
+/// The node's state that a recording begins with.
+#[must_use]
+pub fn state(data: &[u8]) -> &[u8] {
+    payloads(data).next().unwrap_or_default()
+}
+
+/// The recording with another state at its beginning.
+#[must_use]
+pub fn with_state(data: &[u8], state: &[u8]) -> Vec<u8> {
+    framed(std::iter::once(state).chain(payloads(data).skip(1)))
+}
+
+fn payloads(data: &[u8]) -> impl Iterator<Item = &[u8]> {
+    records(data).map(|record| &record[HEADER_LEN..])
+}
+
+fn framed<'a>(payloads: impl Iterator<Item = &'a [u8]>) -> Vec<u8> {
+    let mut bytes = [MAGIC, &FORMAT.to_le_bytes()].concat();
+    for (number, payload) in (0..).zip(payloads) {
         let len = u32::try_from(payload.len()).expect("inputs are short");
-        repaired.extend([len, !len].iter().flat_map(|len| len.to_le_bytes()));
-        repaired.extend(xxh3_64_with_seed(payload, number).to_le_bytes());
-        repaired.extend(payload);
+        bytes.extend([len, !len].iter().flat_map(|len| len.to_le_bytes()));
+        bytes.extend(xxh3_64_with_seed(payload, number).to_le_bytes());
+        bytes.extend(payload);
     }
-    repaired
+    bytes
+}
+
+/// The records that hold inputs, each with its header.
+pub fn inputs(data: &[u8]) -> impl Iterator<Item = &[u8]> {
+    records(data).skip(1).filter(|record| record.get(HEADER_LEN) == Some(&0))
+}
+
+/// All records, each with its header. The last one ends with `data`, whatever length it states.
+fn records(data: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let mut rest = data.get(MAGIC.len() + size_of_val(&FORMAT)..).unwrap_or_default();
+    std::iter::from_fn(move || {
+        let (&[a, b, c, d, ..], behind) = rest.split_first_chunk::<HEADER_LEN>()?;
+        let len = usize::try_from(u32::from_le_bytes([a, b, c, d])).unwrap_or(usize::MAX).min(behind.len());
+        rest.split_off(..HEADER_LEN + len)
+    })
 }
 
 /// A name and a recording each.
@@ -53,6 +81,7 @@ pub(crate) fn seeds() -> Vec<(&'static str, Vec<u8>)> {
         ("from_its_start", begun),
         ("from_later_on", late),
         ("messages", conversation::recording()),
+        ("refusals", conversation::refusals()),
         ("no_step", fresh),
         ("other_format", [MAGIC, &u32::MAX.to_le_bytes()].concat()),
         ("empty", vec![]),

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use chacha20::ChaCha8Rng;
 use chacha20::rand_core::{Rng as _, SeedableRng};
-use tidings_core::record::{FORMAT, ReadError, Recording};
+use tidings_core::record::{self, FORMAT, ReadError, Recording};
 use tidings_fuzz_bodies::{TARGETS, against_prost, dearest_packet, packet_decode, recordings, seeds};
 
 /// More would make every clone slow.
@@ -73,6 +73,23 @@ fn a_changed_encoding_of_recordings_has_another_number() {
     }
 }
 
+/// A fuzzer needs minutes to hit each of these.
+#[test]
+fn no_number_in_a_recorded_state_is_too_high_to_play() {
+    const HIGHEST: [&[u8]; 2] = [b"\xff\xff\xff\xff\x0f", b"\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01"];
+    for name in ["messages", "from_later_on"] {
+        let seed = fs::read(seeds::corpus("recording").join(name)).expect("the seed is there");
+        let state = recordings::state(&seed);
+        // A number ends with the first byte whose highest bit is clear.
+        let numbers: Vec<&[u8]> = state.split_inclusive(|byte| *byte < 0x80).collect();
+        for (at, highest) in (0..numbers.len()).flat_map(|at| HIGHEST.map(|highest| (at, highest))) {
+            let state = [&numbers[..at], &[highest], &numbers[at + 1..]].concat().concat();
+            let input = recordings::with_state(&seed, &state);
+            assert!(panic::catch_unwind(|| drop(record::play(&input))).is_ok(), "{name}: number {at} is {highest:?}");
+        }
+    }
+}
+
 #[test]
 fn recordings_are_framed_as_is_written() {
     for name in ["from_its_start", "from_later_on"] {
@@ -81,7 +98,7 @@ fn recordings_are_framed_as_is_written() {
         let mut wrong = input.clone();
         wrong[20] ^= 1;
         assert_eq!(recordings::repaired(&wrong), input, "{name}: the checksum is");
-        let replayed = tidings_core::record::replay(&input).expect("the seed can be played");
+        let replayed = record::replay(&input).expect("the seed can be played");
         assert!(replayed.steps > 50, "{name}: {}", replayed.steps);
     }
 }

@@ -7,8 +7,8 @@ use std::time::Duration;
 use tidings_core::reconcile::{Delta, NodeDelta};
 use tidings_core::wire::aiocluster::{Digest, Message, NodeDigest, Packet, encode};
 use tidings_core::{
-    Address, Config, Dialect, ExchangeId, Instant, KeyValueUpdate, Node, NodeId, Outcome, PeerIdentity, Run, Settings,
-    ValueStatus, Via, Work, invariants,
+    Address, Config, Dialect, ExchangeId, Instant, KeyValueUpdate, MAX_VERSION, Node, NodeId, Outcome, PeerIdentity,
+    Run, Settings, ValueStatus, Via, Work, invariants,
 };
 
 /// So many nodes are known: one visit to each is more than any packet may cost beside its bytes.
@@ -135,8 +135,20 @@ pub fn seeds() -> Vec<(&'static str, Vec<u8>)> {
         ("strangers_synack", of_kind(1, syn_ack(digest(strangers(), true)))),
         ("own_syn", of_kind(0, Message::Syn { digest: own() })),
         ("own_synack", of_kind(1, syn_ack(own()))),
+        ("moved", of_kind(1, syn_ack(digest(successors(1, Run::new(1)), true)))),
+        ("restarted", of_kind(1, syn_ack(digest(successors(9, Run::new(2)), true)))),
+        // Field 104 is `dialect_changes`.
+        ("dialect_changes", [of_kind(0, Message::Syn { digest: short(true) }), vec![0xc0, 6, 3]].concat()),
         ("bad_cluster", of_kind(1, Message::BadCluster)),
     ]
+}
+
+/// The sender under a later generation than the known one, followed by still later ones.
+fn successors(heartbeat: u64, run: Option<Run>) -> Vec<NodeDigest> {
+    let id = |generation| NodeId::new("n0", generation, Address::new("h", 7_000));
+    (2..5)
+        .flat_map(|generation| [0, 1].map(|more| NodeDigest { run, ..entry(id(generation), heartbeat + more) }))
+        .collect()
 }
 
 /// The sender, followed by entries with implausible numbers, other runs of known names, and nodes that have ended.
@@ -158,6 +170,10 @@ fn odd_entries() -> Vec<NodeDigest> {
         entry(own_id(2), 9),
         entry(own_id(0), 9),
         NodeDigest { max_version: 1 << 40, run: None, ..entry(own_id(1), 9) },
+        NodeDigest { max_version: MAX_VERSION, run: None, ..entry(own_id(1), 9) },
+        NodeDigest { run: Some(NODE.0.run()), ..entry(own_id(0), 9) },
+        entry(member(12), u64::MAX),
+        entry(NodeId::new("far", 1, Address::new("h".repeat(60), 7_000)), 9),
     ]
 }
 
@@ -193,6 +209,7 @@ fn odd_delta() -> Delta {
         delta(member(9), 0, 5, keys(2, ValueStatus::Set)),
         delta(member(10), 7, 0, keys(2, ValueStatus::Set)),
         delta(member(11), 1 << 40, 0, keys(1, ValueStatus::Set)),
+        delta(member(12), u64::MAX - 9, 0, Vec::new()),
         delta(member(NODES), 0, 0, keys(1, ValueStatus::Set)),
         delta(own_id(1), 0, 0, keys(1, ValueStatus::Set)),
     ];

@@ -160,7 +160,11 @@ async fn without_waiting(response: Response) -> Response {
 async fn converse(app: Router, data: &[u8]) -> Vec<u8> {
     let (caller, server) = duplex(64 << 10);
     let (mut answers, mut requests) = tokio::io::split(caller);
-    let serve = http1::Builder::new().serve_connection(TokioIo::new(server), TowerToHyperService::new(app));
+    // With vectored writes, hyper 1.12 fails a debug assertion if it rejects a pipelined request while an earlier body is
+    // still queued. In a release build, the rejection overtakes that body, and the connection closes. The agent keeps
+    // vectored writes, because without them each connection holds a buffer as large as its largest answer.
+    let serve =
+        http1::Builder::new().writev(false).serve_connection(TokioIo::new(server), TowerToHyperService::new(app));
     let write = async {
         // The server may close before it has read everything.
         let _ = requests.write_all(data).await;

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::future::Future;
 use std::io;
 use std::marker::PhantomData;
-use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::sync::{Mutex, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant, SystemTime};
@@ -76,7 +76,9 @@ pub async fn one_port_serves_both<R: Runtime>() {
 
 /// Somebody else has the UDP port. The node goes without, unless it must not.
 pub async fn a_taken_udp_port_is_done_without<R: Runtime>() {
-    let held = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).expect("a free port");
+    // The node needs the TCP port of the same number, so the system has to choose among those.
+    let hold = |_| UdpSocket::bind(TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).ok()?.local_addr().ok()?).ok();
+    let held = (0..100).find_map(hold).expect("a port that is free for TCP and UDP");
     let address = held.local_addr().expect("its address");
     let error = node::<R>("strict").listen(address).transport(Transport::Udp).start().await.expect_err("no port");
     assert!(matches!(error, StartError::Datagrams { .. }), "{error:?}");

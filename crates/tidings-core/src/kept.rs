@@ -31,7 +31,6 @@ pub(crate) struct Kept {
     dialled: Option<Connection>,
     /// When to dial the watched member next, and the length of the last wait.
     dial_at: Instant,
-    #[cfg_attr(feature = "record", serde(deserialize_with = "crate::time::span"))]
     backoff: Duration,
     /// The watchers' connections, oldest first.
     accepted: VecDeque<Connection>,

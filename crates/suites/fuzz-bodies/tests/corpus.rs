@@ -73,7 +73,7 @@ fn a_changed_encoding_of_recordings_has_another_number() {
     }
 }
 
-/// A fuzzer needs minutes to hit each of these.
+/// Sets each number in turn, which a fuzzer does only by chance.
 #[test]
 fn no_number_in_a_recorded_state_is_too_high_to_play() {
     const HIGHEST: [&[u8]; 2] = [b"\xff\xff\xff\xff\x0f", b"\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01"];
@@ -82,11 +82,14 @@ fn no_number_in_a_recorded_state_is_too_high_to_play() {
         let state = recordings::state(&seed);
         // A number ends with the first byte whose highest bit is clear.
         let numbers: Vec<&[u8]> = state.split_inclusive(|byte| *byte < 0x80).collect();
+        let mut played = 0;
         for (at, highest) in (0..numbers.len()).flat_map(|at| HIGHEST.map(|highest| (at, highest))) {
             let state = [&numbers[..at], &[highest], &numbers[at + 1..]].concat().concat();
             let input = recordings::with_state(&seed, &state);
-            assert!(panic::catch_unwind(|| drop(record::play(&input))).is_ok(), "{name}: number {at} is {highest:?}");
+            let is_played = panic::catch_unwind(|| record::play(&input).is_ok());
+            played += usize::from(is_played.unwrap_or_else(|_| panic!("{name}: number {at} is {highest:?}")));
         }
+        assert!(played > 100, "{name}: only {played} states were accepted, so the search proves little");
     }
 }
 

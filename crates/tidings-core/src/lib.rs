@@ -147,6 +147,7 @@ mod members;
 mod messages;
 mod node;
 mod presets;
+mod protobuf;
 mod reach;
 #[cfg(feature = "serde")]
 mod readable;

@@ -1,4 +1,4 @@
-//! The wire encoding of an id and the protobuf fields it consists of.
+//! The wire encoding of an id.
 //!
 //! Ids are sent far more often than they are created, and two ids are equal exactly if their encodings are. So each
 //! id is encoded once, when it is created.
@@ -10,6 +10,7 @@ use core::ops::{Range, RangeFrom};
 use prost::encoding::decode_varint;
 
 use super::Address;
+use crate::protobuf::{Fields, LENGTH_DELIMITED, Length, Sink, nested_len};
 
 /// The field number of an id, the same in all messages.
 pub(crate) const FIELD: u32 = 1;
@@ -21,10 +22,6 @@ pub(crate) const TLS_NAME: u32 = 4;
 
 pub(crate) const HOST: u32 = 1;
 pub(crate) const PORT: u32 = 2;
-
-/// Protobuf's wire types.
-const VARINT: u64 = 0;
-const LENGTH_DELIMITED: u64 = 2;
 
 /// The offsets of an id's parts within its encoded field.
 #[derive(Clone, Copy, Debug)]
@@ -62,25 +59,16 @@ pub(super) fn encode(
     tls_name: &[u8],
     written: Option<&[u8]>,
 ) -> (Box<[u8]>, Places) {
-    let (host, port) = (address.host_bytes(), u64::from(address.port()));
-    let place_len = string_len(host.len()) + uint_len(port);
-    let id_len = string_len(name.len()) + uint_len(generation_id) + nested_len(place_len) + string_len(tls_name.len());
-
+    let id = Id { name, generation_id, address, tls_name };
+    let id_len = id.body_len();
     // Allocate only once: the id is most of the cost of decoding a stranger's entry.
-    let mut field = Vec::with_capacity(nested_len(id_len));
-    put_nested(&mut field, FIELD, id_len);
+    let mut field = Vec::with_capacity(nested_len(FIELD, id_len));
+    field.head(FIELD, id_len);
     let begin = short(field.len());
-    let name_end = begin + short(string_len(name.len()));
+    let name_end = begin + short(Length::of(|out| out.bytes(NAME, name)));
     match written.filter(|written| written.len() == id_len) {
-        Some(written) => field.extend_from_slice(written),
-        None => {
-            put_string(&mut field, NAME, name);
-            put_uint(&mut field, GENERATION_ID, generation_id);
-            put_nested(&mut field, GOSSIP_ADVERTISE_ADDR, place_len);
-            put_string(&mut field, HOST, host);
-            put_uint(&mut field, PORT, port);
-            put_string(&mut field, TLS_NAME, tls_name);
-        }
+        Some(written) => field.raw(written),
+        None => id.write(&mut field),
     }
     let tls_name = short(field.len() - tls_name.len());
     (field.into_boxed_slice(), Places { begin, name_end, name_len: short(name.len()), tls_name })
@@ -109,66 +97,29 @@ fn short(place: usize) -> u32 {
     u32::try_from(place).unwrap_or(u32::MAX)
 }
 
-/// Returns the length of a nested message's field. All field keys in an id take one byte.
-fn nested_len(body_len: usize) -> usize {
-    1 + varint_len(body_len as u64) + body_len
+struct Id<'a> {
+    name: &'a [u8],
+    generation_id: u64,
+    address: &'a Address,
+    tls_name: &'a [u8],
 }
 
-/// Returns the length of a string field.
-fn string_len(len: usize) -> usize {
-    if len == 0 { 0 } else { nested_len(len) }
-}
-
-/// Returns the length of an integer field.
-fn uint_len(value: u64) -> usize {
-    if value == 0 { 0 } else { 1 + varint_len(value) }
-}
-
-/// Returns the length of a varint: seven bits per byte, and at least one byte.
-fn varint_len(value: u64) -> usize {
-    (70 - (value | 1).leading_zeros() as usize) / 7
-}
-
-/// Writes the field key and length of a nested message, even if its body is empty.
-pub(crate) fn put_nested(out: &mut Vec<u8>, tag: u32, body_len: usize) {
-    put_varint(out, u64::from(tag) << 3 | LENGTH_DELIMITED);
-    put_varint(out, body_len as u64);
-}
-
-/// Writes a string field, unless the string is empty.
-pub(crate) fn put_string(out: &mut Vec<u8>, tag: u32, text: &[u8]) {
-    if !text.is_empty() {
-        put_nested(out, tag, text.len());
-        out.extend_from_slice(text);
+impl Fields for Id<'_> {
+    #[inline]
+    fn write(&self, out: &mut impl Sink) {
+        out.bytes(NAME, self.name);
+        out.uint(GENERATION_ID, self.generation_id);
+        out.nested(GOSSIP_ADVERTISE_ADDR, self.address);
+        out.bytes(TLS_NAME, self.tls_name);
     }
 }
 
-/// Writes an integer field, unless the value is zero.
-#[inline]
-pub(crate) fn put_uint(out: &mut Vec<u8>, tag: u32, value: u64) {
-    if value != 0 {
-        put_optional(out, tag, Some(value));
+impl Fields for Address {
+    #[inline]
+    fn write(&self, out: &mut impl Sink) {
+        out.bytes(HOST, self.host_bytes());
+        out.uint(PORT, self.port());
     }
-}
-
-/// Writes an optional integer field. `Some(0)` is written too.
-#[inline]
-pub(crate) fn put_optional(out: &mut Vec<u8>, tag: u32, value: Option<u64>) {
-    if let Some(value) = value {
-        put_varint(out, u64::from(tag) << 3 | VARINT);
-        put_varint(out, value);
-    }
-}
-
-/// Writes a varint: seven bits per byte, the lowest first.
-#[inline]
-#[allow(clippy::cast_possible_truncation, reason = "the low seven bits are what is wanted")]
-pub(crate) fn put_varint(out: &mut Vec<u8>, mut value: u64) {
-    while value >= 0x80 {
-        out.push(value as u8 | 0x80);
-        value >>= 7;
-    }
-    out.push(value as u8);
 }
 
 #[cfg(test)]
@@ -184,7 +135,7 @@ mod tests {
                 let (field, places) = encode(text.as_bytes(), number, &address, text.as_bytes(), None);
                 let mut head = Vec::new();
                 let begin = places.id().start;
-                put_nested(&mut head, FIELD, field.len() - begin);
+                head.head(FIELD, field.len() - begin);
                 assert_eq!(field[..begin], head[..], "{len} {number}");
                 if len > 0 {
                     assert_eq!(name(&field[places.id()]), Some(text.as_bytes()));

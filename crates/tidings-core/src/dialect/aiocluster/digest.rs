@@ -3,8 +3,7 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use crate::agreement::DialectClaim;
-use crate::config::{Config, Dialect};
+use crate::config::Config;
 use crate::event::EventKind;
 use crate::id::{Address, NodeId, Run};
 use crate::identity::Proof;
@@ -12,13 +11,12 @@ use crate::knowledge::Knowledge;
 use crate::limits::MAX_VERSION;
 use crate::members::{Challenger, Echo, Env, Members, NodeReport, Peer, Rank, Word};
 use crate::reconcile::Known;
-use crate::settings::Settings;
 use crate::snapshot::Liveness;
 use crate::time::{Instant, Moment};
-use crate::wire::aiocluster::size::{self, MessageLen};
-use crate::wire::aiocluster::{Digest, EncodedDigest, Envelope, FRESH_MS, NodeDigest, Subject, Subjects};
+use crate::wire::aiocluster::size;
+use crate::wire::aiocluster::{Digest, EncodedDigest, FRESH_MS, NodeDigest, Subject, Subjects};
 
-use super::{Aiocluster, MOST_TO_RELEASE_AT_ONCE, PROTOCOL_REVISION, Sender, unmarked};
+use super::{Aiocluster, MOST_TO_RELEASE_AT_ONCE, Sender, unmarked};
 
 /// The most members that the first packet to an unproven address mentions.
 const MOST_AT_FIRST: usize = 4;
@@ -35,20 +33,6 @@ const SHORTEST_ENTRY: usize = 16;
 
 /// The most members to examine among those that advertise one address.
 pub(crate) const MOST_AT_ONE_ADDRESS: usize = 64;
-
-/// Returns the minimum `max_payload_size`. A digest must hold this node's own entry and another of the same length, or
-/// this node could never ask about a member.
-pub(crate) fn smallest_payload(config: &Config) -> usize {
-    let message = MessageLen::SynAck { digest: 0, delta: 0 };
-    let envelope = Envelope {
-        cluster_id: &config.cluster_id,
-        protocol_revision: PROTOCOL_REVISION,
-        settings: Settings::of(config, Dialect::Aiocluster),
-        dialect: (config.dialect != Some(Dialect::Aiocluster)).then_some(DialectClaim::LONGEST),
-    };
-    let envelope = size::packet_len_of(envelope, message) + size::GROWTH_OF_LENGTHS;
-    (envelope + room_for_two(config)).max(512)
-}
 
 /// Returns the size of a digest with two entries, each as long as this node's own entry can become.
 pub(super) fn room_for_two(config: &Config) -> usize {

@@ -14,17 +14,19 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use crate::agreement::DialectClaim;
+use crate::config::{Config, Dialect};
 use crate::event::EventKind;
 use crate::id::{Address, NodeId};
 use crate::knowledge::Knowledge;
 use crate::members::Peer;
-use crate::reconcile::{Budget, Delta, News, NodeDelta, Packed, news_of, pack};
+use crate::protobuf::Fields;
+use crate::reconcile::{Budget, Delta, Lengths, News, NodeDelta, Packed, news_of, pack};
 use crate::settings::Settings;
 use crate::snapshot::Liveness;
 use crate::state::{LEFT_KEY, ValueStatus};
 use crate::time::{Instant, Moment};
-use crate::wire::aiocluster::size::{self, MessageLen, Sizes};
-use crate::wire::aiocluster::{Digest, EncodedDigest, Envelope, NodeDigest, Outgoing, Subjects, encode_outgoing};
+use crate::wire::aiocluster::size::{self, Sizes};
+use crate::wire::aiocluster::{Digest, EncodedDigest, Envelope, NodeDigest, Outgoing, Subjects};
 
 mod digest;
 mod refute;
@@ -34,7 +36,7 @@ pub(crate) mod unmarked;
 
 use digest::Reader;
 use digest::room_for_two;
-pub(crate) use digest::{MOST_AT_ONE_ADDRESS, known_id, smallest_payload};
+pub(crate) use digest::{MOST_AT_ONE_ADDRESS, known_id};
 pub(crate) use sender::{PROTOCOL_REVISION, Sender};
 
 /// The most foreign cluster ids to report to the user. Further ones cause no event.
@@ -79,7 +81,7 @@ impl Aiocluster {
     /// Builds the Syn for the address `to`. Unless the address `is_proven`, the Syn does not list the other members,
     /// because the node there may be invented.
     pub(crate) fn syn(&mut self, knowledge: &mut Knowledge, at: Moment, to: &Address, is_proven: bool) -> Bytes {
-        let room = room(knowledge, MessageLen::Syn { digest: 0 });
+        let room = room(knowledge, Outgoing::Syn(&EncodedDigest::default()));
         if !is_proven {
             let digest = self.first_digest(knowledge, at, to, room);
             return packet(knowledge, at, Outgoing::Syn(&digest));
@@ -99,7 +101,7 @@ impl Aiocluster {
         sender: Sender<'_>,
     ) -> Bytes {
         self.hear(knowledge, at, digest, &mut subjects, sender);
-        let (room, reader) = (room(knowledge, MessageLen::SynAck { digest: 0, delta: 0 }), Reader::Node(sender.id));
+        let (room, reader) = (room_in_syn_ack(knowledge), Reader::Node(sender.id));
         let whole = self.whole_digest(knowledge, at, reader, room);
         // If digest and delta do not both fit, each gets its share. A larger value may take all the room except this
         // node's own entry, because a node that is never dialled receives key-values only in SynAcks.
@@ -132,7 +134,7 @@ impl Aiocluster {
         if let Some((owner, claim)) = unmarked::claim_of_silence(dialled, digest, delta, sender) {
             knowledge.apply_claim(at, owner, None, claim, &[], sender.word_about(owner));
         }
-        let room = room(knowledge, MessageLen::Ack { delta: 0 });
+        let room = room(knowledge, Outgoing::Ack(&Delta::default()));
         let budget = Budget::of(room);
         let Packed { delta, .. } = self.delta(knowledge, at, digest, &subjects, sender, budget);
         let own_id = &knowledge.config.node_id;
@@ -276,25 +278,45 @@ fn packet(knowledge: &mut Knowledge, at: Moment, message: Outgoing<'_>) -> Bytes
     let is_introduced = matches!(message, Outgoing::Syn(_) | Outgoing::SynAck(..));
     let settings = if is_introduced { knowledge.settings } else { Settings::default() };
     let dialect = knowledge.agreement.claim(at.now).filter(|_| is_introduced);
-    let bytes = encode_outgoing(envelope(knowledge, settings, dialect), message);
+    knowledge.stats.packets_sent.count(message.kind());
+    let bytes = Bytes::from(envelope(&knowledge.config, message, settings, dialect).to_vec());
     let stats = &mut knowledge.stats;
     stats.work.touch(bytes.len());
-    stats.packets_sent.count(message.kind());
     stats.bytes_sent += bytes.len() as u64;
     stats.max_packet_bytes_sent = stats.max_packet_bytes_sent.max(bytes.len() as u64);
     bytes
 }
 
-fn envelope(knowledge: &Knowledge, settings: Settings, dialect: Option<DialectClaim>) -> Envelope<'_> {
-    Envelope { cluster_id: &knowledge.cluster_id, protocol_revision: PROTOCOL_REVISION, settings, dialect }
+fn envelope<'a>(
+    config: &'a Config,
+    message: Outgoing<'a>,
+    settings: Settings,
+    dialect: Option<DialectClaim>,
+) -> Envelope<'a> {
+    Envelope { cluster_id: &config.cluster_id, message, protocol_revision: PROTOCOL_REVISION, settings, dialect }
 }
 
-/// Returns the room that a packet has for its digest and delta: what the envelope leaves when its length fields are at
-/// their longest.
-fn room(knowledge: &Knowledge, empty: MessageLen) -> usize {
-    let dialect = knowledge.agreement.claim(Instant::ZERO).map(|_| DialectClaim::LONGEST);
-    let envelope = size::packet_len_of(envelope(knowledge, knowledge.settings, dialect), empty);
-    knowledge.config.max_payload_size.saturating_sub(envelope + size::GROWTH_OF_LENGTHS)
+/// Returns the length of a packet around an `empty` message, with all length prefixes at their longest.
+fn envelope_len(config: &Config, settings: Settings, empty: Outgoing<'_>) -> usize {
+    let dialect = config.speaks_tidings().then_some(DialectClaim::LONGEST);
+    envelope(config, empty, settings, dialect).body_len() + size::GROWTH_OF_LENGTHS
+}
+
+/// Returns the room for digest and delta in a packet with a message of this kind.
+fn room(knowledge: &Knowledge, empty: Outgoing<'_>) -> usize {
+    knowledge.config.max_payload_size.saturating_sub(envelope_len(&knowledge.config, knowledge.settings, empty))
+}
+
+fn room_in_syn_ack(knowledge: &Knowledge) -> usize {
+    room(knowledge, Outgoing::SynAck(&EncodedDigest::default(), &Delta::default()))
+}
+
+/// Returns the minimum `max_payload_size`. A digest must hold this node's own entry and another of the same length, or
+/// this node could never ask about a member.
+pub(crate) fn smallest_payload(config: &Config) -> usize {
+    let settings = Settings::of(config, Dialect::Aiocluster);
+    let envelope = envelope_len(config, settings, Outgoing::SynAck(&EncodedDigest::default(), &Delta::default()));
+    (envelope + room_for_two(config)).max(512)
 }
 
 /// Returns the size of the largest packet that must be able to carry this key-value of this node: a SynAck whose digest
@@ -310,9 +332,9 @@ pub(crate) fn packet_len_with(knowledge: &Knowledge, key: &str, value: &str) -> 
         sender_complete_version: Some(max),
         run: Some(knowledge.run),
     };
-    let key_value = size::key_value_len(key, value, max, ValueStatus::DeleteAfterTtl);
-    let delta = size::node_delta_len(size::node_delta_header_len(&header), key_value);
-    let envelope = knowledge.config.max_payload_size - room(knowledge, MessageLen::SynAck { digest: 0, delta: 0 });
+    let key_value = Sizes.key_value_len(key, value, max, ValueStatus::DeleteAfterTtl);
+    let delta = Sizes.node_delta_len(Sizes.node_delta_header_len(&header), key_value);
+    let envelope = knowledge.config.max_payload_size - room_in_syn_ack(knowledge);
     envelope + room_for_two(&knowledge.config) + delta
 }
 

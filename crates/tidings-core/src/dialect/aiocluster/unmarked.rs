@@ -9,11 +9,11 @@
 use crate::config::Config;
 use crate::id::{Address, NodeId};
 use crate::members::{Members, Peer};
-use crate::reconcile::{Delta, Known, News, NodeDelta};
+use crate::reconcile::{Delta, Known, Lengths, News, NodeDelta};
 use crate::snapshot::Liveness;
 use crate::state::{Claim, NodeState};
 use crate::time::Instant;
-use crate::wire::aiocluster::size;
+use crate::wire::aiocluster::size::Sizes;
 
 use super::Sender;
 use crate::wire::aiocluster::Digest;
@@ -130,7 +130,7 @@ pub(crate) fn version_to_release(own: &NodeState, members: &Members, active: Ins
     let mut released = floor;
     for entry in own.news(floor, own.max_version()).take(MAX_VERSIONS_AHEAD) {
         let value = &entry.value;
-        bytes += size::key_value_len(&entry.key, &value.value, value.version, value.status);
+        bytes += Sizes.key_value_len(&entry.key, &value.value, value.version, value.status);
         // The first key-value is always released, however large.
         if bytes > config.max_payload_size / 2 && released > floor {
             return Some(released);

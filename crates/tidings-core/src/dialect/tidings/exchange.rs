@@ -12,11 +12,12 @@ use crate::exchange::Purpose;
 use crate::id::NodeId;
 use crate::knowledge::Knowledge;
 use crate::messages::WIRE_OVERHEAD;
+use crate::protobuf::Fields;
 use crate::reconcile::{Budget, Delta, Known, news_of, pack, pack_whole};
 use crate::settings::Settings;
 use crate::state::LEFT_KEY;
 use crate::time::Moment;
-use crate::wire::aiocluster::size::{Sizes, delta_len_of};
+use crate::wire::aiocluster::size::Sizes;
 use crate::wire::tidings::{Entry, Kind, Message, Named, NodeHash, Packet, encode_with, entry_len};
 
 use super::hear::{Asked, Heard};
@@ -146,7 +147,7 @@ impl Tidings {
         let ranges_len = message.ranges.iter().map(range_len).sum::<usize>();
         let entries_len = message.rumours.iter().map(entry_len).sum::<usize>();
         // If key-values make the message long anyway, they do not count against the room for news.
-        let keys_len = Some(delta_len_of(&message.delta)).filter(|len| *len < USUAL).unwrap_or(0);
+        let keys_len = Some(message.delta.body_len()).filter(|len| *len < USUAL).unwrap_or(0);
         let taken = own_len + 4 * message.sums.len() + 8 * message.wants.len() + ranges_len + entries_len + keys_len;
         let all = most_bytes.saturating_sub(ENVELOPE + knowledge.cluster_id.len() + taken);
         let mut room = all;

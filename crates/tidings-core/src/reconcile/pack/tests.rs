@@ -13,7 +13,7 @@ use crate::id::NodeId;
 use crate::settings::Settings;
 use crate::state::NodeState;
 use crate::testing::{id, random, secs};
-use crate::wire::aiocluster::size::{self, Sizes};
+use crate::wire::aiocluster::size::Sizes;
 use crate::wire::aiocluster::{Message, Packet};
 
 std::thread_local! {
@@ -79,7 +79,7 @@ fn encoded_len(delta: &Delta) -> usize {
         dialect: None,
         message: Message::Ack { delta },
     };
-    let body = size::delta_len_of(delta);
+    let body = crate::protobuf::Fields::body_len(delta);
     let packet = packet(delta.clone());
     assert_eq!(crate::wire::aiocluster::encode(&packet).len(), packet.encoded_len());
     body

@@ -11,12 +11,13 @@
 use alloc::sync::Arc;
 
 use crate::agreement::DialectClaim;
+use crate::protobuf::Fields;
 use crate::reconcile::Delta;
 use crate::settings::Settings;
 
 mod decode;
 mod digest;
-pub(in crate::wire) mod encode;
+mod encode;
 mod encoded_digest;
 pub(in crate::wire) mod entry;
 /// The types that prost generates from the schema. Tests check this module's reader and writer against them.
@@ -33,7 +34,7 @@ pub(in crate::wire) use decode::uint32;
 pub use decode::{Decoded, decode};
 pub use digest::{Digest, FRESH_MS, NodeDigest};
 pub use encode::encode;
-pub(crate) use encode::{Envelope, Outgoing, encode_outgoing};
+pub(crate) use encode::{Envelope, Outgoing};
 pub(crate) use encoded_digest::EncodedDigest;
 pub(crate) use entry::KnownIds;
 pub(crate) use subjects::{Subject, Subjects};
@@ -59,7 +60,7 @@ impl Packet {
     /// The exact length of the output of [`encode`] in bytes.
     #[must_use]
     pub fn encoded_len(&self) -> usize {
-        size::packet_len(self)
+        Envelope::of(self).body_len()
     }
 }
 

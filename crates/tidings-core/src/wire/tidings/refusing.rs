@@ -3,7 +3,7 @@
 
 use alloc::vec::Vec;
 
-use crate::id::encoded::put_nested;
+use crate::protobuf::Sink;
 use crate::wire::reader::{Value, read_fields};
 use crate::wire::tidings::{NodeHash, tag};
 
@@ -32,9 +32,6 @@ impl<'a> Refusing<'a> {
     }
 
     pub(super) fn put(packet: &mut Vec<u8>, nodes: &[NodeHash]) {
-        if !nodes.is_empty() {
-            put_nested(packet, tag::REFUSING, 8 * nodes.len().min(MOST));
-            nodes.iter().take(MOST).for_each(|node| packet.extend_from_slice(&node.0.to_le_bytes()));
-        }
+        packet.packed(tag::REFUSING, nodes.iter().take(MOST).map(|node| node.0.to_le_bytes()));
     }
 }

@@ -1,0 +1,146 @@
+//! Writes protobuf fields. The same code measures a message and encodes it, so the two cannot disagree.
+
+use alloc::vec::Vec;
+
+/// Protobuf's wire types.
+const VARINT: u64 = 0;
+const FIXED64: u64 = 1;
+pub(crate) const LENGTH_DELIMITED: u64 = 2;
+
+/// A protobuf message.
+pub(crate) trait Fields {
+    /// Writes the fields in order of their numbers, as Python's protobuf does.
+    fn write(&self, out: &mut impl Sink);
+
+    /// Returns the length of the fields in bytes.
+    #[inline]
+    fn body_len(&self) -> usize {
+        Length::of(|out| self.write(out))
+    }
+
+    /// Returns the encoded fields. Allocates once.
+    fn to_vec(&self) -> Vec<u8> {
+        let mut out = Vec::with_capacity(self.body_len());
+        self.write(&mut out);
+        out
+    }
+}
+
+/// What fields are written to: a buffer, or a [`Length`].
+pub(crate) trait Sink: Sized {
+    /// Writes bytes that are encoded already.
+    fn raw(&mut self, bytes: &[u8]);
+
+    /// Writes a varint: seven bits per byte, the lowest first.
+    fn varint(&mut self, value: u64);
+
+    /// Writes a nested message, even if it is empty.
+    fn nested(&mut self, tag: u32, body: &impl Fields);
+
+    /// Writes the key and the length of a field whose `len` bytes follow.
+    #[inline]
+    fn head(&mut self, tag: u32, len: usize) {
+        self.varint(u64::from(tag) << 3 | LENGTH_DELIMITED);
+        self.varint(len as u64);
+    }
+
+    /// Writes a string or bytes, unless they are empty.
+    #[inline]
+    fn bytes(&mut self, tag: u32, bytes: &[u8]) {
+        if !bytes.is_empty() {
+            self.head(tag, bytes.len());
+            self.raw(bytes);
+        }
+    }
+
+    /// Writes a list of numbers of `N` bytes each, unless it is empty.
+    fn packed<const N: usize>(&mut self, tag: u32, numbers: impl ExactSizeIterator<Item = [u8; N]>) {
+        if numbers.len() > 0 {
+            self.head(tag, N * numbers.len());
+            numbers.for_each(|number| self.raw(&number));
+        }
+    }
+
+    /// Writes an integer, unless it is zero.
+    #[inline]
+    fn uint(&mut self, tag: u32, value: impl Into<u64>) {
+        self.optional(tag, Some(value.into()).filter(|value| *value != 0));
+    }
+
+    /// Writes an optional integer. `Some(0)` is written too.
+    #[inline]
+    fn optional(&mut self, tag: u32, value: Option<u64>) {
+        if let Some(value) = value {
+            self.varint(u64::from(tag) << 3 | VARINT);
+            self.varint(value);
+        }
+    }
+
+    /// Writes eight bytes, little-endian, unless `value` is `None`.
+    #[inline]
+    fn fixed64(&mut self, tag: u32, value: impl Into<Option<u64>>) {
+        if let Some(value) = value.into() {
+            self.varint(u64::from(tag) << 3 | FIXED64);
+            self.raw(&value.to_le_bytes());
+        }
+    }
+}
+
+impl Sink for Vec<u8> {
+    #[inline]
+    fn raw(&mut self, bytes: &[u8]) {
+        self.extend_from_slice(bytes);
+    }
+
+    #[inline]
+    #[allow(clippy::cast_possible_truncation, reason = "the low seven bits are what is wanted")]
+    fn varint(&mut self, mut value: u64) {
+        while value >= 0x80 {
+            self.push(value as u8 | 0x80);
+            value >>= 7;
+        }
+        self.push(value as u8);
+    }
+
+    #[inline]
+    fn nested(&mut self, tag: u32, body: &impl Fields) {
+        self.head(tag, body.body_len());
+        body.write(self);
+    }
+}
+
+/// Counts the bytes that a buffer would receive.
+pub(crate) struct Length(usize);
+
+impl Length {
+    /// Returns the number of bytes that `write` writes.
+    #[inline]
+    pub(crate) fn of(write: impl FnOnce(&mut Length)) -> usize {
+        let mut length = Length(0);
+        write(&mut length);
+        length.0
+    }
+}
+
+impl Sink for Length {
+    #[inline]
+    fn raw(&mut self, bytes: &[u8]) {
+        self.0 += bytes.len();
+    }
+
+    #[inline]
+    fn varint(&mut self, value: u64) {
+        self.0 += (70 - (value | 1).leading_zeros() as usize) / 7;
+    }
+
+    #[inline]
+    fn nested(&mut self, tag: u32, body: &impl Fields) {
+        self.0 += nested_len(tag, body.body_len());
+    }
+}
+
+/// Returns the length of a nested message with its key and its length prefix.
+#[inline]
+pub(crate) fn nested_len(tag: u32, body_len: usize) -> usize {
+    Length::of(|out| out.head(tag, body_len)) + body_len
+}

@@ -3,9 +3,16 @@
 //! Messages with repeated entries are read this way instead of as a whole, so that limits apply before anything is
 //! allocated. An empty entry takes 2 bytes in a packet, but 160 as a generated type.
 
+use alloc::sync::Arc;
+
 use prost::encoding::decode_varint;
 
+use crate::id::refused_char;
+use crate::limits::DecodeLimits;
 use crate::wire::DecodeError;
+
+/// The field number of the cluster id, the same in the packets of both dialects.
+pub(in crate::wire) const CLUSTER_ID: u32 = 1;
 
 /// One field's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,6 +49,40 @@ pub(in crate::wire) fn read_fields<'a>(
         }
     }
     Ok(())
+}
+
+/// Reads a packet of either dialect, and returns its cluster id. Calls `take` for all other fields.
+pub(in crate::wire) fn read_packet<'a>(
+    message: &'static str,
+    bytes: &'a [u8],
+    limits: &DecodeLimits,
+    mut take: impl FnMut(u32, Value<'a>) -> Result<(), DecodeError>,
+) -> Result<Arc<str>, DecodeError> {
+    if bytes.len() > limits.max_packet_bytes {
+        return Err(DecodeError::TooLong { len: bytes.len(), limit: limits.max_packet_bytes });
+    }
+    let mut cluster_id = "";
+    read_fields(message, bytes, |tag, value| {
+        let (CLUSTER_ID, Value::Bytes(id)) = (tag, value) else { return take(tag, value) };
+        if id.len() > limits.max_name_bytes {
+            return Err(DecodeError::ClusterIdTooLong { len: id.len(), limit: limits.max_name_bytes });
+        }
+        cluster_id = text(message, id)?;
+        refused_char(cluster_id).map_or(Ok(()), |character| Err(DecodeError::ClusterIdRefused { character }))
+    })?;
+    // Most packets of the tidings dialect have none, and the default allocates nothing.
+    Ok(if cluster_id.is_empty() { Arc::default() } else { Arc::from(cluster_id) })
+}
+
+/// Checks that a string in `message` is UTF-8.
+pub(in crate::wire) fn text<'a>(message: &'static str, bytes: &'a [u8]) -> Result<&'a str, DecodeError> {
+    core::str::from_utf8(bytes).map_err(|_| DecodeError::NotProtobuf { message })
+}
+
+/// Converts a varint to the schema's uint32. Protobuf keeps the low 32 bits.
+#[allow(clippy::cast_possible_truncation, reason = "that is the rule")]
+pub(in crate::wire) fn uint32(value: u64) -> u32 {
+    value as u32
 }
 
 /// What follows a field's number.

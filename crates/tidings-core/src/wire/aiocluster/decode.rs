@@ -1,16 +1,13 @@
 //! Decodes and validates packets.
 
-use alloc::sync::Arc;
-
 use crate::agreement::DialectClaim;
-use crate::id::refused_char;
 use crate::limits::DecodeLimits;
 use crate::settings::Settings;
 use crate::wire::DecodeError;
 use crate::wire::aiocluster::entry::{DeltaReader, DigestReader, KnownIds};
 use crate::wire::aiocluster::{Message, Packet, tag};
 use crate::wire::aiocluster::{Subject, Subjects};
-use crate::wire::reader::{Value, read_fields};
+use crate::wire::reader::{Value, read_fields, read_packet, uint32};
 
 /// A decoded packet.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,17 +43,12 @@ pub(crate) fn decode_known(
     limits: &DecodeLimits,
     known: KnownIds<'_>,
 ) -> Result<(Decoded, Subjects), DecodeError> {
-    if bytes.len() > limits.max_packet_bytes {
-        return Err(DecodeError::TooLong { len: bytes.len(), limit: limits.max_packet_bytes });
-    }
-    let mut cluster_id: Arc<str> = Arc::default();
     let mut protocol_revision = 0;
     let mut settings = Settings::default();
     let (mut dialect_changes, mut aiocluster_heard_ms) = (None, None);
     let mut body: Option<Body> = None;
-    read_fields("PacketPb", bytes, |tag, value| {
+    let cluster_id = read_packet("PacketPb", bytes, limits, |tag, value| {
         match (tag, value) {
-            (tag::packet::CLUSTER_ID, Value::Bytes(text)) => cluster_id = read_cluster_id(text, limits)?,
             (arm @ tag::packet::SYN..=tag::packet::BAD_CLUSTER, Value::Bytes(bytes)) => {
                 // Protobuf's rule: the last arm of a oneof wins, and repeats of the same arm are merged.
                 let merged = body.take().filter(|body| body.arm == arm);
@@ -128,21 +120,4 @@ impl Body {
         };
         Ok((message, subjects, skipped_from_digest + skipped_from_delta))
     }
-}
-
-fn read_cluster_id(text: &[u8], limits: &DecodeLimits) -> Result<Arc<str>, DecodeError> {
-    if text.len() > limits.max_name_bytes {
-        return Err(DecodeError::ClusterIdTooLong { len: text.len(), limit: limits.max_name_bytes });
-    }
-    let text = core::str::from_utf8(text).map_err(|_| DecodeError::NotProtobuf { message: "PacketPb" })?;
-    match refused_char(text) {
-        Some(character) => Err(DecodeError::ClusterIdRefused { character }),
-        None => Ok(Arc::from(text)),
-    }
-}
-
-/// Converts a varint to the schema's uint32. Protobuf keeps the low 32 bits.
-#[allow(clippy::cast_possible_truncation, reason = "that is the rule")]
-pub(in crate::wire) fn uint32(value: u64) -> u32 {
-    value as u32
 }

@@ -14,10 +14,9 @@ use crate::limits::{DecodeLimits, MAX_VERSION};
 use crate::reconcile::{Delta, NodeDelta};
 use crate::state::{KeyValueUpdate, ValueStatus};
 use crate::wire::DecodeError;
-use crate::wire::aiocluster::decode::uint32;
 use crate::wire::aiocluster::tag;
 use crate::wire::aiocluster::{Digest, NodeDigest, Subject, Subjects};
-use crate::wire::reader::{Value, read_fields};
+use crate::wire::reader::{Value, read_fields, text, uint32};
 
 /// Looks up an id by its encoded form. Returns the id and which node it names, if this node already knows it.
 pub(crate) type KnownIds<'a> = &'a dyn Fn(&[u8]) -> Option<(NodeId, Subject)>;
@@ -354,10 +353,6 @@ fn node_id(encoded: &[u8], limits: &DecodeLimits) -> Result<Option<NodeId>, Deco
     }
     let written = is_in_order.then_some(encoded);
     Ok(is_right.then(|| NodeId::of(name, generation_id, Address::of(host, port), tls_name, written)))
-}
-
-fn text<'a>(message: &'static str, bytes: &'a [u8]) -> Result<&'a str, DecodeError> {
-    core::str::from_utf8(bytes).map_err(|_| DecodeError::NotProtobuf { message })
 }
 
 /// Decodes a key-value. Returns `None` if it is invalid or exceeds a limit.

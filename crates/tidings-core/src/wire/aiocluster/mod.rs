@@ -30,7 +30,6 @@ mod subjects;
 mod tag;
 
 pub(crate) use decode::decode_known;
-pub(in crate::wire) use decode::uint32;
 pub use decode::{Decoded, decode};
 pub use digest::{Digest, FRESH_MS, NodeDigest};
 pub use encode::encode;

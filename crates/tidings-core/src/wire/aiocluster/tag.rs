@@ -4,7 +4,8 @@
 use crate::id::encoded;
 
 pub(super) mod packet {
-    pub(crate) const CLUSTER_ID: u32 = 1;
+    pub(in crate::wire) use crate::wire::reader::CLUSTER_ID;
+
     pub(crate) const SYN: u32 = 2;
     pub(crate) const SYNACK: u32 = 3;
     pub(crate) const ACK: u32 = 4;

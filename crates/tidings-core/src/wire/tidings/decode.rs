@@ -1,19 +1,16 @@
 //! Decodes and validates messages.
 
 use alloc::borrow::Cow;
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::id::{NodeId, Run, refused_char};
+use crate::id::{NodeId, Run};
 use crate::limits::{DecodeLimits, MAX_BROADCAST_BYTES};
-use crate::reconcile::Delta;
-use crate::settings::Settings;
 use crate::wire::DecodeError;
+use crate::wire::aiocluster::KnownIds;
 use crate::wire::aiocluster::entry::{DeltaReader, add_piece, find_node_id, in_range};
-use crate::wire::aiocluster::{KnownIds, uint32};
-use crate::wire::reader::{Value, read_fields};
+use crate::wire::reader::{Value, read_fields, read_packet, uint32};
 use crate::wire::tidings::{
     BUCKETS, Broadcast, Entry, Kind, LOWEST_REVISION, Message, Named, NodeHash, Packet, ProbeOutcome, REVISION, Range,
     Receipt, Refusal, Report, Status, UserMessage, tag,
@@ -48,22 +45,22 @@ pub fn decode(bytes: &[u8], limits: &DecodeLimits) -> Result<Decoded, DecodeErro
 
 /// Decodes a packet like [`decode`]. `known` looks up the ids that this node already knows by their encoded form.
 pub(crate) fn decode_known(bytes: &[u8], limits: &DecodeLimits, known: KnownIds<'_>) -> Result<Decoded, DecodeError> {
-    if bytes.len() > limits.max_packet_bytes {
-        return Err(DecodeError::TooLong { len: bytes.len(), limit: limits.max_packet_bytes });
-    }
-    let mut cluster_id: Arc<str> = Arc::default();
-    let mut reader = None;
-    read_fields(PACKET, bytes, |tag, value| {
-        match (tag, value) {
-            (tag::CLUSTER_ID, Value::Bytes(text)) => cluster_id = read_cluster_id(text, limits)?,
-            (tag::TIDINGS, Value::Bytes(body)) => {
-                reader.get_or_insert_with(|| Reader { limits, known, parts: Parts::default() }).read(body)?;
-            }
-            _ => {}
-        }
-        Ok(())
+    let mut reader = Reader {
+        limits,
+        known,
+        message: Message { revision: 0, lowest_revision: 0, ..Message::new(Kind::Open, NodeHash(0), Run::FIRST, 0) },
+        kind: 0,
+        sender: None,
+        run: None,
+        delta: DeltaReader::default(),
+        entries: 0,
+        skipped: 0,
+    };
+    let cluster_id = read_packet(PACKET, bytes, limits, |tag, value| match (tag, value) {
+        (tag::TIDINGS, Value::Bytes(body)) => read_fields(MESSAGE, body, |tag, value| reader.field(tag, value)),
+        _ => Ok(()),
     })?;
-    let (message, skipped_entries) = reader.ok_or(DecodeError::NoMessage)?.finish()?;
+    let (message, skipped_entries) = reader.finish()?;
     Ok(Decoded { packet: Packet { cluster_id, message }, skipped_entries })
 }
 
@@ -99,81 +96,52 @@ pub(crate) fn peek_sender(bytes: &[u8]) -> Option<(NodeHash, Run, u64)> {
 const PACKET: &str = "TidingsPacketPb";
 const MESSAGE: &str = "TidingsPb";
 
+/// The part of a message that has been read so far.
 struct Reader<'a> {
     limits: &'a DecodeLimits,
     known: KnownIds<'a>,
-    parts: Parts,
-}
-
-/// The fields of a message that have been read so far.
-#[derive(Default)]
-struct Parts {
+    /// Its `kind`, `sender`, `run` and `delta` are placeholders until `finish` has checked the next four fields.
+    message: Message,
     kind: u32,
-    revision: u32,
-    lowest_revision: u32,
     sender: Option<NodeHash>,
     run: Option<Run>,
-    counter: u64,
-    fingerprint: u64,
-    void_after_ms: u32,
-    known: u32,
-    who: bool,
-    own: Option<Entry>,
-    rumours: Vec<Entry>,
-    sums: Vec<u32>,
-    ranges: Vec<Range>,
-    wants: Vec<NodeHash>,
     delta: DeltaReader,
-    ask: Option<NodeHash>,
-    report: Option<Report>,
-    cursor: Option<NodeHash>,
-    next: Option<NodeHash>,
-    more: bool,
-    settings: Settings,
-    dialect_changes: u32,
-    messages: Vec<UserMessage>,
-    receipt: Option<Receipt>,
-    broadcasts: Vec<Broadcast>,
     entries: usize,
     skipped: usize,
 }
 
 impl Reader<'_> {
-    fn read(&mut self, body: &[u8]) -> Result<(), DecodeError> {
-        read_fields(MESSAGE, body, |tag, value| self.field(tag, value))
-    }
-
     fn field(&mut self, tag: u32, value: Value<'_>) -> Result<(), DecodeError> {
         match (tag, value) {
             (tag::message::OWN, Value::Bytes(body)) => {
                 if let Some(own) = self.entry(body)? {
                     let own = Some(own).filter(|own| matches!(own.node, Named::Id(_)));
-                    self.parts.skipped += put(&mut self.parts.own, own);
+                    self.skipped += put(&mut self.message.own, own);
                 }
             }
             (tag::message::RUMOURS, Value::Bytes(body)) => {
                 let entry = self.entry(body)?;
-                self.parts.rumours.extend(entry);
+                self.message.rumours.extend(entry);
             }
             (tag::message::RANGES, Value::Bytes(body)) => self.range(body)?,
-            (tag::message::DELTA, Value::Bytes(body)) => self.parts.delta.read(body, self.limits, self.known)?,
+            (tag::message::DELTA, Value::Bytes(body)) => self.delta.read(body, self.limits, self.known)?,
             (tag::message::REPORT, Value::Bytes(body)) => {
                 let report = report(body)?;
-                self.parts.skipped += put(&mut self.parts.report, report);
+                self.skipped += put(&mut self.message.report, report);
             }
             (tag::message::MESSAGES, Value::Bytes(body)) => {
                 let message = user_message(body)?;
-                self.parts.skipped += add(&mut self.parts.messages, Some(message));
+                self.skipped += add(&mut self.message.messages, Some(message));
             }
             (tag::message::RECEIPT, Value::Bytes(body)) => {
                 let (receipt, skipped) = receipt(body)?;
-                self.parts.skipped += put(&mut self.parts.receipt, Some(receipt)) + skipped;
+                self.skipped += put(&mut self.message.receipt, Some(receipt)) + skipped;
             }
             (tag::message::BROADCASTS, Value::Bytes(body)) => {
                 let broadcast = broadcast(body)?;
-                self.parts.skipped += add(&mut self.parts.broadcasts, broadcast);
+                self.skipped += add(&mut self.message.broadcasts, broadcast);
             }
-            _ => self.parts.plain(tag, value)?,
+            _ => self.plain(tag, value),
         }
         Ok(())
     }
@@ -191,27 +159,27 @@ impl Reader<'_> {
         })?;
         // Comparing a range costs work for each node in it, so ranges must not overlap.
         let overlaps = |range: &Range| from <= range.to && range.from <= to;
-        if self.parts.ranges.len() >= BUCKETS || from > to || self.parts.ranges.iter().any(overlaps) {
-            self.parts.skipped += 1;
+        if self.message.ranges.len() >= BUCKETS || from > to || self.message.ranges.iter().any(overlaps) {
+            self.skipped += 1;
         } else {
-            self.parts.ranges.push(Range { from, to, entries });
+            self.message.ranges.push(Range { from, to, entries });
         }
         Ok(())
     }
 
     /// Decodes an entry. Returns `None` and counts it as skipped if it is invalid or exceeds `max_digest_entries`.
     fn entry(&mut self, body: &[u8]) -> Result<Option<Entry>, DecodeError> {
-        let entry = match self.parts.entries < self.limits.max_digest_entries {
+        let entry = match self.entries < self.limits.max_digest_entries {
             true => entry(body, self.limits, self.known)?,
             false => None,
         };
-        self.parts.entries += usize::from(entry.is_some());
-        self.parts.skipped += usize::from(entry.is_none());
+        self.entries += usize::from(entry.is_some());
+        self.skipped += usize::from(entry.is_none());
         Ok(entry)
     }
 
     fn finish(self) -> Result<(Message, usize), DecodeError> {
-        let Parts { kind, revision, lowest_revision, sender, run, .. } = self.parts;
+        let Reader { message, kind, sender, run, .. } = self;
         let kind = match kind {
             1 => Kind::Open,
             2 => Kind::Probe,
@@ -219,84 +187,50 @@ impl Reader<'_> {
             4 => Kind::More,
             _ => return Err(DecodeError::NoMessage),
         };
-        if revision < LOWEST_REVISION || lowest_revision > REVISION {
-            let (lowest, highest) = (lowest_revision, revision);
+        let (lowest, highest) = (message.lowest_revision, message.revision);
+        if highest < LOWEST_REVISION || lowest > REVISION {
             return Err(DecodeError::OtherRevision { lowest, highest, own: REVISION });
         }
-        let (sender, run) = sender.zip(run).ok_or(DecodeError::NoSender)?;
-        let parts = self.parts;
-        if !in_range(parts.counter) {
-            return Err(DecodeError::NoSender);
-        }
-        let (delta, skipped): (Delta, usize) = parts.delta.finish();
-        let message = Message {
-            kind,
-            revision,
-            lowest_revision,
-            sender,
-            run,
-            counter: parts.counter,
-            fingerprint: parts.fingerprint,
-            void_after_ms: parts.void_after_ms,
-            known: parts.known,
-            who: parts.who,
-            own: parts.own,
-            rumours: parts.rumours,
-            sums: parts.sums,
-            ranges: parts.ranges,
-            wants: parts.wants,
-            delta,
-            ask: parts.ask,
-            report: parts.report,
-            cursor: parts.cursor,
-            next: parts.next,
-            more: parts.more,
-            settings: parts.settings,
-            dialect_changes: parts.dialect_changes,
-            messages: parts.messages,
-            receipt: parts.receipt,
-            broadcasts: parts.broadcasts,
-        };
-        Ok((message, parts.skipped + skipped))
+        let (sender, run) = sender.zip(run).filter(|_| in_range(message.counter)).ok_or(DecodeError::NoSender)?;
+        let (delta, skipped) = self.delta.finish();
+        Ok((Message { kind, sender, run, delta, ..message }, self.skipped + skipped))
     }
-}
 
-impl Parts {
     /// Reads a field that is a number or a list of numbers.
-    fn plain(&mut self, tag: u32, value: Value<'_>) -> Result<(), DecodeError> {
+    fn plain(&mut self, tag: u32, value: Value<'_>) {
+        let message = &mut self.message;
         match (tag, value) {
             (tag::message::KIND, Value::Varint(kind)) => self.kind = uint32(kind),
-            (tag::message::REVISION, Value::Varint(revision)) => self.revision = uint32(revision),
-            (tag::message::LOWEST_REVISION, Value::Varint(revision)) => self.lowest_revision = uint32(revision),
+            (tag::message::REVISION, Value::Varint(revision)) => message.revision = uint32(revision),
+            (tag::message::LOWEST_REVISION, Value::Varint(revision)) => message.lowest_revision = uint32(revision),
             (tag::message::SENDER, Value::Fixed64(hash)) => self.sender = Some(NodeHash(hash)),
             (tag::message::RUN, Value::Varint(run)) => self.run = Run::new(uint32(run)),
-            (tag::message::COUNTER, Value::Varint(counter)) => self.counter = counter,
-            (tag::message::FINGERPRINT, Value::Fixed64(fingerprint)) => self.fingerprint = fingerprint,
-            (tag::message::VOID_AFTER_MS, Value::Varint(millis)) => self.void_after_ms = uint32(millis),
-            (tag::message::KNOWN, Value::Varint(known)) => self.known = uint32(known),
+            (tag::message::COUNTER, Value::Varint(counter)) => message.counter = counter,
+            (tag::message::FINGERPRINT, Value::Fixed64(fingerprint)) => message.fingerprint = fingerprint,
+            (tag::message::VOID_AFTER_MS, Value::Varint(millis)) => message.void_after_ms = uint32(millis),
+            (tag::message::KNOWN, Value::Varint(known)) => message.known = uint32(known),
             (tag::message::SUMS, Value::Bytes(bytes)) if bytes.len() == 4 * BUCKETS => {
-                self.sums = bytes.as_chunks().0.iter().copied().map(u32::from_le_bytes).collect();
+                message.sums = bytes.as_chunks().0.iter().copied().map(u32::from_le_bytes).collect();
             }
             (tag::message::SUMS, Value::Bytes(_)) => self.skipped += 1,
             (tag::message::WANTS, Value::Bytes(bytes)) => {
                 let (hashes, skipped) = numbers(bytes, MAX_WANTS);
-                self.wants = hashes.map(NodeHash).collect();
+                message.wants = hashes.map(NodeHash).collect();
                 self.skipped += skipped;
             }
-            (tag::message::ASK, Value::Fixed64(hash)) => self.ask = Some(NodeHash(hash)),
-            (tag::message::CURSOR, Value::Fixed64(hash)) => self.cursor = Some(NodeHash(hash)),
-            (tag::message::WHO, Value::Varint(who)) => self.who = who != 0,
-            (tag::message::NEXT, Value::Fixed64(hash)) => self.next = Some(NodeHash(hash)),
-            (tag::message::MORE, Value::Varint(more)) => self.more = more != 0,
+            (tag::message::ASK, Value::Fixed64(hash)) => message.ask = Some(NodeHash(hash)),
+            (tag::message::CURSOR, Value::Fixed64(hash)) => message.cursor = Some(NodeHash(hash)),
+            (tag::message::WHO, Value::Varint(who)) => message.who = who != 0,
+            (tag::message::NEXT, Value::Fixed64(hash)) => message.next = Some(NodeHash(hash)),
+            (tag::message::MORE, Value::Varint(more)) => message.more = more != 0,
             (tag::message::GOSSIP_INTERVAL_MS, Value::Varint(millis)) => {
-                self.settings.gossip_interval_ms = uint32(millis);
+                message.settings.gossip_interval_ms = uint32(millis);
             }
-            (tag::message::SUSPICION_MS, Value::Varint(millis)) => self.settings.suspicion_ms = uint32(millis),
-            (tag::message::DEAD_NODE_GRACE_PERIOD_MS, Value::Varint(millis)) => self.settings.grace_ms = millis,
-            (tag::message::DIALECT_CHANGES, Value::Varint(changes)) => self.dialect_changes = uint32(changes),
+            (tag::message::SUSPICION_MS, Value::Varint(millis)) => message.settings.suspicion_ms = uint32(millis),
+            (tag::message::DEAD_NODE_GRACE_PERIOD_MS, Value::Varint(millis)) => message.settings.grace_ms = millis,
+            (tag::message::DIALECT_CHANGES, Value::Varint(changes)) => message.dialect_changes = uint32(changes),
             _ => {}
         }
-        Ok(())
     }
 }
 
@@ -439,15 +373,4 @@ fn broadcast(bytes: &[u8]) -> Result<Option<Broadcast>, DecodeError> {
         Ok(())
     })?;
     Ok(Some(broadcast).filter(|_| !is_too_long))
-}
-
-fn read_cluster_id(text: &[u8], limits: &DecodeLimits) -> Result<Arc<str>, DecodeError> {
-    if text.len() > limits.max_name_bytes {
-        return Err(DecodeError::ClusterIdTooLong { len: text.len(), limit: limits.max_name_bytes });
-    }
-    let text = core::str::from_utf8(text).map_err(|_| DecodeError::NotProtobuf { message: PACKET })?;
-    match refused_char(text) {
-        Some(character) => Err(DecodeError::ClusterIdRefused { character }),
-        None => Ok(Arc::from(text)),
-    }
 }

@@ -1,6 +1,7 @@
 //! The field numbers of `proto/tidings.proto`, for decoding and encoding.
 
-pub(super) const CLUSTER_ID: u32 = 1;
+pub(super) use crate::wire::reader::CLUSTER_ID;
+
 pub(super) const TIDINGS: u32 = 110;
 pub(super) const REFUSING: u32 = 111;
 

@@ -362,9 +362,15 @@ impl Config {
         Ok(())
     }
 
-    /// Whether `dial_allowed` holds this address.
+    /// Returns whether `dial_allowed` includes this address. For a host name, only the port is checked: the caller that
+    /// resolves the name has to ask [`Config::allows_dial_to`].
     pub(crate) fn allows_dial(&self, address: &Address) -> bool {
-        allows_dial(&self.dial_allowed, address)
+        let rules = &self.dial_allowed;
+        rules.is_empty()
+            || match address.to_socket_addr() {
+                Some(address) => self.allows_dial_to(address),
+                None => rules.iter().any(|rule| rule.contains_port(address.port())),
+            }
     }
 
     /// Whether `dial_allowed` permits this address. Drivers call this after they resolve a host name.
@@ -429,16 +435,6 @@ fn text(field: &'static str, value: &str, max: usize) -> Result<(), ConfigError>
         None => format!("{value:?}"),
     };
     Err(ConfigError { field, value, allowed })
-}
-
-/// Whether rules for dialling hold this address. Of a host name they can hold the port alone: what the name stands for, who
-/// resolves it has to ask [`Config::allows_dial_to`].
-pub(crate) fn allows_dial(rules: &[DialRule], address: &Address) -> bool {
-    rules.is_empty()
-        || match address.to_socket_addr() {
-            Some(address) => rules.iter().any(|rule| rule.contains(address)),
-            None => rules.iter().any(|rule| rule.contains_port(address.port())),
-        }
 }
 
 #[cfg(test)]

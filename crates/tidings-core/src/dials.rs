@@ -41,7 +41,6 @@ pub(crate) struct Dials {
     records: BTreeMap<Address, Record>,
     /// How much of the allowance is used.
     spent: u32,
-    rounds: u64,
     /// The latest time at which any backoff ends.
     longest_wait: Instant,
 }
@@ -64,14 +63,13 @@ impl Default for Record {
 }
 
 impl Dials {
-    /// Starts a round. `is_known` says whether a node is known at an address; the records of other addresses are
+    /// Starts the round with this number. `is_known` says whether a node is known at an address; the records of other addresses are
     /// eventually dropped.
-    pub(crate) fn begin_round(&mut self, now: Instant, is_known: impl Fn(&Address) -> bool) {
-        self.rounds = self.rounds.wrapping_add(1);
-        if self.rounds.is_multiple_of(ROUNDS_PER_DIAL) {
+    pub(crate) fn begin_round(&mut self, now: Instant, round: u64, is_known: impl Fn(&Address) -> bool) {
+        if round.is_multiple_of(ROUNDS_PER_DIAL) {
             self.spent = self.spent.saturating_sub(1);
         }
-        if self.rounds.is_multiple_of(ROUNDS_BETWEEN_PRUNES) {
+        if round.is_multiple_of(ROUNDS_BETWEEN_PRUNES) {
             self.records.retain(|address, record| now < record.not_before || is_known(address));
         }
     }
@@ -216,7 +214,7 @@ mod tests {
     fn whatever_is_invented_few_unproven_addresses_are_dialled() {
         let (mut dials, mut random, mut dialled) = (Dials::default(), random(1), 0);
         for round in 0..3_600 {
-            dials.begin_round(secs(round), |_| false);
+            dials.begin_round(secs(round), round, |_| false);
             // Addresses that nobody has heard of before, in each round.
             for _ in 0..dials.allowance().min(3) {
                 dialled += 1;

@@ -370,34 +370,23 @@ impl Event {
 const USUAL_EVENTS: usize = 16;
 
 /// Events that wait to be drained, bounded: past a limit the oldest give way. The last one is always kept.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct EventQueue {
     queue: VecDeque<Event>,
     last_sequence: u64,
-    limit: usize,
     bytes: usize,
-    max_bytes: usize,
 }
 
 impl EventQueue {
-    pub(crate) fn new(limits: &Limits) -> EventQueue {
-        let Limits { max_queued_events, max_queued_event_bytes, .. } = *limits;
-        EventQueue {
-            queue: VecDeque::new(),
-            last_sequence: 0,
-            limit: max_queued_events,
-            bytes: 0,
-            max_bytes: max_queued_event_bytes,
-        }
-    }
-
-    pub(crate) fn push(&mut self, kind: EventKind, stats: &mut Stats) {
+    pub(crate) fn push(&mut self, kind: EventKind, limits: &Limits, stats: &mut Stats) {
         self.last_sequence += 1;
         stats.events += 1;
         let event = Event { sequence: self.last_sequence, kind };
         let bytes = event.bytes();
-        while self.queue.len() >= self.limit || self.bytes.saturating_add(bytes) > self.max_bytes {
+        while self.queue.len() >= limits.max_queued_events
+            || self.bytes.saturating_add(bytes) > limits.max_queued_event_bytes
+        {
             if self.pop().is_none() {
                 break;
             }
@@ -411,18 +400,19 @@ impl EventQueue {
         let event = self.queue.pop_front()?;
         self.bytes = self.bytes.saturating_sub(event.bytes());
         if self.queue.is_empty() {
-            // What a burst took, as when thousands join, is not kept for ever.
+            // Release the memory of a burst, such as thousands of nodes joining.
             self.queue.shrink_to(USUAL_EVENTS);
         }
         Some(event)
     }
 
-    /// What `invariants` holds against the queue.
-    pub(crate) fn check(&self) -> Result<(), &'static str> {
+    /// Checks the byte count and the limits, for `invariants`.
+    pub(crate) fn check(&self, limits: &Limits) -> Result<(), &'static str> {
         if self.bytes != self.queue.iter().map(Event::bytes).sum::<usize>() {
             return Err("the bytes are not those of the events");
         }
-        if self.queue.len() > self.limit || (self.queue.len() > 1 && self.bytes > self.max_bytes) {
+        let len = self.queue.len();
+        if len > limits.max_queued_events || (len > 1 && self.bytes > limits.max_queued_event_bytes) {
             return Err("more wait than may");
         }
         Ok(())
@@ -432,13 +422,7 @@ impl EventQueue {
         self.last_sequence
     }
 
-    /// Whether these are its limits.
-    #[cfg(feature = "record")]
-    pub(crate) fn is_within(&self, limits: &Limits) -> bool {
-        (self.limit, self.max_bytes) == (limits.max_queued_events, limits.max_queued_event_bytes)
-    }
-
-    /// What waits to be drained of the events after this one, in order.
+    /// Returns the undrained events after `sequence`, in order.
     #[cfg(feature = "record")]
     pub(crate) fn after(&self, sequence: u64) -> impl Iterator<Item = &Event> {
         self.queue.iter().skip(self.queue.partition_point(|event| event.sequence <= sequence))
@@ -452,9 +436,9 @@ mod tests {
     #[test]
     fn past_the_limit_the_oldest_give_way_and_the_gap_shows() {
         let mut stats = Stats::default();
-        let mut events = EventQueue::new(&Limits { max_queued_events: 2, ..Limits::default() });
+        let (mut events, limits) = (EventQueue::default(), Limits { max_queued_events: 2, ..Limits::default() });
         for notified in 0..3 {
-            events.push(EventKind::LeaveFinished { notified, missing: 0 }, &mut stats);
+            events.push(EventKind::LeaveFinished { notified, missing: 0 }, &limits, &mut stats);
         }
         let drained: alloc::vec::Vec<u64> = core::iter::from_fn(|| events.pop()).map(|event| event.sequence).collect();
         assert_eq!(drained, [2, 3]);
@@ -464,16 +448,17 @@ mod tests {
     #[test]
     fn large_events_give_way_before_there_are_many() {
         let mut stats = Stats::default();
-        let mut events = EventQueue::new(&Limits { max_queued_event_bytes: 1 << 20, ..Limits::default() });
+        let (mut events, limits) =
+            (EventQueue::default(), Limits { max_queued_event_bytes: 1 << 20, ..Limits::default() });
         let large = |len| EventKind::OtherCluster { cluster_id: "c".repeat(len).into(), from: None };
         for _ in 0..2_000 {
-            events.push(large(60_000), &mut stats);
-            events.check().unwrap();
+            events.push(large(60_000), &limits, &mut stats);
+            events.check(&limits).unwrap();
         }
         assert_eq!((events.queue.len(), stats.events_dropped), (17, 1_983));
         // One that is larger than all may be is not lost.
-        events.push(large(2 << 20), &mut stats);
-        events.check().unwrap();
+        events.push(large(2 << 20), &limits, &mut stats);
+        events.check(&limits).unwrap();
         assert_eq!((events.queue.len(), events.pop().map(|event| event.sequence)), (1, Some(2_001)));
         assert_eq!(events.bytes, 0);
     }

@@ -117,7 +117,6 @@ pub(crate) struct Pending {
 #[derive(Clone, Debug)]
 pub(crate) struct Closed {
     pub(crate) stage: Stage,
-    pub(crate) purpose: Option<Purpose>,
     pub(crate) measures_reach: bool,
     pub(crate) unanswered: Option<Address>,
     pub(crate) pending: Option<Pending>,
@@ -251,6 +250,11 @@ impl Exchanges {
     /// Returns the purposes of the exchanges that wait for their first answer, late or not.
     pub(crate) fn pending(&self) -> impl Iterator<Item = Purpose> {
         self.open.values().filter(|exchange| exchange.wait != Wait::Over).filter_map(|exchange| exchange.purpose)
+    }
+
+    /// Returns the number of open exchanges with this purpose.
+    pub(crate) fn opened_for(&self, purpose: Purpose) -> usize {
+        self.open.values().filter(|exchange| exchange.purpose == Some(purpose)).count()
     }
 
     /// Returns why an open exchange was dialled.
@@ -536,8 +540,8 @@ impl Exchanges {
     /// Removes an exchange and returns its final state.
     pub(crate) fn close(&mut self, id: ExchangeId) -> Option<Closed> {
         let pending = self.take_pending(id);
-        let Exchange { stage, purpose, measures_reach, unanswered, .. } = self.remove(id)?;
-        Some(Closed { stage, purpose, measures_reach, unanswered, pending })
+        let Exchange { stage, measures_reach, unanswered, .. } = self.remove(id)?;
+        Some(Closed { stage, measures_reach, unanswered, pending })
     }
 
     fn remove(&mut self, id: ExchangeId) -> Option<Exchange> {

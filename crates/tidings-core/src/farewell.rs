@@ -4,8 +4,8 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use crate::config::{Config, allows_dial};
-use crate::id::{Address, DialRule, NodeId};
+use crate::config::Config;
+use crate::id::{Address, NodeId};
 use crate::members::{Members, Peer};
 use crate::rng::Random;
 use crate::snapshot::Liveness;
@@ -44,34 +44,17 @@ impl Config {
 pub(crate) struct Farewell {
     /// The version of this node's farewell key.
     version: u64,
-    /// The addresses that this node may dial; see [`Config::dial_allowed`].
-    dial_allowed: Vec<DialRule>,
-    /// The number of members to notify if many stay.
-    enough: usize,
+    /// The watcher, which is notified first: it would take the end of the process for a crash at once.
     first: Option<Address>,
     notified: BTreeSet<NodeId>,
     tried: BTreeSet<Address>,
-    pending: usize,
     deadline: Instant,
 }
 
 impl Farewell {
-    pub(crate) fn new(now: Instant, version: u64, config: &Config) -> Farewell {
-        Farewell {
-            version,
-            dial_allowed: config.dial_allowed.clone(),
-            enough: config.gossip_count.max(MIN_TOLD),
-            first: None,
-            notified: BTreeSet::new(),
-            tried: BTreeSet::new(),
-            pending: 0,
-            deadline: now + config.longest_farewell(),
-        }
-    }
-
-    /// Notifies the watcher before the other members, because it would take the end of the process for a crash at once.
-    pub(crate) fn first_to(self, watcher: Option<NodeId>) -> Farewell {
-        Farewell { first: watcher.map(|id| id.gossip_advertise_addr().clone()), ..self }
+    pub(crate) fn new(now: Instant, version: u64, config: &Config, watcher: Option<NodeId>) -> Farewell {
+        let (first, deadline) = (watcher.map(|id| id.gossip_advertise_addr().clone()), now + config.longest_farewell());
+        Farewell { version, first, notified: BTreeSet::new(), tried: BTreeSet::new(), deadline }
     }
 
     /// Returns the version of this node's farewell key.
@@ -83,40 +66,38 @@ impl Farewell {
         self.deadline
     }
 
-    /// Returns the number of open farewell exchanges.
-    #[cfg(feature = "record")]
-    pub(crate) fn pending(&self) -> usize {
-        self.pending
-    }
-
     /// Returns how many of the members that stay have been notified.
-    pub(crate) fn notified(&self, members: &Members) -> usize {
-        self.candidates(members).iter().filter(|id| self.notified.contains(*id)).count()
+    pub(crate) fn notified(&self, members: &Members, config: &Config) -> usize {
+        candidates(members, config).iter().filter(|id| self.notified.contains(*id)).count()
     }
 
     /// Returns the addresses to dial now: members that stay and were not tried yet, as many as still have to be
-    /// notified.
-    pub(crate) fn targets(&mut self, members: &Members, random: &mut Random) -> Vec<Address> {
-        let tries_left = self.enough.saturating_mul(TRIES).saturating_sub(self.tried.len());
-        let missing = self.missing(members).saturating_sub(self.pending).min(tries_left);
+    /// notified. `open` is the number of open farewell exchanges.
+    pub(crate) fn targets(
+        &mut self,
+        members: &Members,
+        config: &Config,
+        open: usize,
+        random: &mut Random,
+    ) -> Vec<Address> {
+        let tries_left = enough(config).saturating_mul(TRIES).saturating_sub(self.tried.len());
+        let missing = self.missing(members, config).saturating_sub(open).min(tries_left);
         if missing == 0 {
             return Vec::new();
         }
-        let untold = self.candidates(members).into_iter().filter(|id| !self.notified.contains(*id));
+        let untold = candidates(members, config).into_iter().filter(|id| !self.notified.contains(*id));
         let mut targets: Vec<Address> = untold.map(|id| id.gossip_advertise_addr().clone()).collect();
         targets.retain(|address| !self.tried.contains(address));
         random.choose(&mut targets, missing);
         targets.sort_by_key(|address| Some(address) != self.first.as_ref());
         targets.truncate(missing);
         self.tried.extend(targets.iter().cloned());
-        self.pending += targets.len();
         targets
     }
 
     /// Records the end of an exchange of any purpose. `notified` is the peer and the version of this node that it now
-    /// holds. `was_pending` means that the exchange was opened for the farewell.
-    pub(crate) fn exchange_over(&mut self, notified: Option<(NodeId, u64)>, was_pending: bool) {
-        self.pending -= usize::from(was_pending).min(self.pending);
+    /// holds.
+    pub(crate) fn exchange_over(&mut self, notified: Option<(NodeId, u64)>) {
         // An exchange that was under way when this node began to leave carried an older version.
         let notified = notified.filter(|(_, version)| *version >= self.version);
         self.notified.extend(notified.map(|(node, _)| node));
@@ -127,39 +108,41 @@ impl Farewell {
         self.tried.clear();
     }
 
-    pub(crate) fn is_over(&self, now: Instant, members: &Members) -> bool {
+    pub(crate) fn is_over(&self, now: Instant, members: &Members, config: &Config) -> bool {
         // If this node may dial no member, it waits, so that members can dial it and learn of the farewell.
         let mut staying = members.with_liveness(Liveness::Live).filter(|(_, peer)| !peer.is_leaving());
-        let mut is_waiting = || staying.next().is_some() && self.candidates(members).is_empty();
-        now >= self.deadline || (self.missing(members) == 0 && !is_waiting())
+        let mut is_waiting = || staying.next().is_some() && candidates(members, config).is_empty();
+        now >= self.deadline || (self.missing(members, config) == 0 && !is_waiting())
     }
 
     /// Returns how many live members should have been notified and were not.
-    pub(crate) fn missing_live(&self, members: &Members) -> usize {
+    pub(crate) fn missing_live(&self, members: &Members, config: &Config) -> usize {
         let is_live = |id: &&NodeId| members.get(id).is_some_and(|peer| peer.liveness() == Liveness::Live);
-        if self.candidates(members).iter().any(is_live) { self.missing(members) } else { 0 }
+        if candidates(members, config).iter().any(is_live) { self.missing(members, config) } else { 0 }
     }
 
     /// Returns how many of the members that stay still have to be notified.
-    fn missing(&self, members: &Members) -> usize {
-        let stay = self.candidates(members).len();
-        let wanted = if stay <= FEW { stay } else { stay.min(self.enough) };
-        wanted.saturating_sub(self.notified(members))
+    fn missing(&self, members: &Members, config: &Config) -> usize {
+        let stay = candidates(members, config).len();
+        let wanted = if stay <= FEW { stay } else { stay.min(enough(config)) };
+        wanted.saturating_sub(self.notified(members, config))
     }
+}
 
-    /// Returns the members that may be dialled and are not known to be leaving: the live ones or, if there are none,
-    /// the newly discovered ones, which may already list this node as live.
-    fn candidates<'a>(&self, members: &'a Members) -> Vec<&'a NodeId> {
-        let stays = |(id, peer): &(&NodeId, &Peer)| {
-            !peer.is_leaving() && allows_dial(&self.dial_allowed, id.gossip_advertise_addr())
-        };
-        let live = members.with_liveness(Liveness::Live).filter(stays);
-        let live: Vec<&NodeId> = live.map(|(id, _)| id).collect();
-        if !live.is_empty() {
-            return live;
-        }
-        members.iter().filter(|(_, peer)| peer.was_never_live()).filter(stays).map(|(id, _)| id).collect()
+/// Returns the number of members to notify if many stay.
+fn enough(config: &Config) -> usize {
+    config.gossip_count.max(MIN_TOLD)
+}
+
+/// Returns the members that may be dialled and are not known to be leaving: the live ones or, if there are none, the
+/// newly discovered ones, which may already list this node as live.
+fn candidates<'a>(members: &'a Members, config: &Config) -> Vec<&'a NodeId> {
+    let stays = |(id, peer): &(&NodeId, &Peer)| !peer.is_leaving() && config.allows_dial(id.gossip_advertise_addr());
+    let live: Vec<&NodeId> = members.with_liveness(Liveness::Live).filter(stays).map(|(id, _)| id).collect();
+    if !live.is_empty() {
+        return live;
     }
+    members.iter().filter(|(_, peer)| peer.was_never_live()).filter(stays).map(|(id, _)| id).collect()
 }
 
 #[cfg(test)]
@@ -173,15 +156,47 @@ mod tests {
 
     const VERSION: u64 = 7;
 
+    /// A farewell, and what its node knows besides.
+    struct Leaving {
+        farewell: Farewell,
+        config: Config,
+        open: usize,
+    }
+
+    impl Leaving {
+        fn new(config: &Config) -> Leaving {
+            Leaving { farewell: Farewell::new(NOW, VERSION, config, None), config: config.clone(), open: 0 }
+        }
+
+        fn targets(&mut self, members: &Members, random: &mut Random) -> Vec<Address> {
+            let targets = self.farewell.targets(members, &self.config, self.open, random);
+            self.open += targets.len();
+            targets
+        }
+
+        fn exchange_over(&mut self, notified: Option<(NodeId, u64)>, was_for_farewell: bool) {
+            self.open -= usize::from(was_for_farewell);
+            self.farewell.exchange_over(notified);
+        }
+
+        fn notified(&self, members: &Members) -> usize {
+            self.farewell.notified(members, &self.config)
+        }
+
+        fn is_over(&self, now: Instant, members: &Members) -> bool {
+            self.farewell.is_over(now, members, &self.config)
+        }
+    }
+
     fn nodes(count: usize) -> Vec<NodeId> {
         (0..count).map(|number| id(&format!("n{number}"), 1)).collect()
     }
 
     /// A farewell to so many live nodes; a dead one is about as well.
-    fn farewell_to(live: usize) -> (Farewell, Members) {
+    fn farewell_to(live: usize) -> (Leaving, Members) {
         let config = config("me");
         let members = testing::members(&config, &nodes(live), &[id("dead", 1)]);
-        (Farewell::new(NOW, VERSION, &config), members)
+        (Leaving::new(&config), members)
     }
 
     fn at(address: &Address) -> NodeId {
@@ -208,10 +223,13 @@ mod tests {
     fn whom_this_node_may_not_dial_it_neither_tells_nor_misses() {
         let config = Config { dial_allowed: alloc::vec!["10.0.0.0/8:1".parse().unwrap()], ..config("me") };
         let members = testing::members(&config, &nodes(8), &[]);
-        let mut farewell = Farewell::new(NOW, VERSION, &config);
+        let mut farewell = Leaving::new(&config);
         assert_eq!(farewell.targets(&members, &mut random(1)), []);
         assert!(!farewell.is_over(NOW, &members), "they may dial this one, and hear of it");
-        assert!(farewell.is_over(farewell.deadline(), &members) && farewell.missing_live(&members) == 0);
+        assert!(
+            farewell.is_over(farewell.farewell.deadline(), &members)
+                && farewell.farewell.missing_live(&members, &config) == 0
+        );
     }
 
     #[test]
@@ -230,7 +248,7 @@ mod tests {
         assert_eq!(farewell.targets(&members, &mut random).len(), 1);
         assert_eq!(farewell.targets(&members, &mut random), []);
         farewell.exchange_over(None, true);
-        farewell.try_again();
+        farewell.farewell.try_again();
         let again = farewell.targets(&members, &mut random);
         assert_eq!(again.len(), 2);
         assert!(!again.contains(&second[0]));
@@ -252,11 +270,11 @@ mod tests {
     fn it_is_over_at_once_with_nobody_known_and_after_four_rounds_at_the_latest() {
         let config = config("me");
         let nobody = testing::members(&config, &[], &[]);
-        assert!(Farewell::new(NOW, VERSION, &config).is_over(NOW, &nobody));
+        assert!(Leaving::new(&config).is_over(NOW, &nobody));
         let (farewell, members) = farewell_to(2);
-        assert_eq!(farewell.deadline(), NOW + Duration::from_secs(4));
+        assert_eq!(farewell.farewell.deadline(), NOW + Duration::from_secs(4));
         assert!(!farewell.is_over(NOW + Duration::from_millis(3_999), &members));
-        assert!(farewell.is_over(farewell.deadline(), &members));
+        assert!(farewell.is_over(farewell.farewell.deadline(), &members));
     }
 
     #[test]
@@ -305,7 +323,7 @@ mod tests {
         let mut config = config("me");
         config.gossip_count = 6;
         let members = testing::members(&config, &nodes(8), &[]);
-        let mut farewell = Farewell::new(NOW, VERSION, &config);
+        let mut farewell = Leaving::new(&config);
         assert_eq!(farewell.targets(&members, &mut random(1)).len(), 6);
     }
 }

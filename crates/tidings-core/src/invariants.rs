@@ -70,8 +70,8 @@ pub fn check(node: &Node) -> Result<(), Violation> {
         ("exchanges", node.exchanges().check()),
         ("datagrams", node.datagrams().check(|exchange| node.exchanges().is_open(exchange))),
         ("own state", knowledge.own.check()),
-        ("members", knowledge.members.check()),
-        ("events", knowledge.events.check()),
+        ("members", knowledge.members.check(node.id())),
+        ("events", knowledge.events.check(limits)),
         ("messages", knowledge.messages.check(limits)),
         ("table", node.tidings().map_or(Ok(()), |tidings| tidings.check(knowledge))),
     ];

@@ -3,7 +3,6 @@
 pub(crate) mod claims;
 
 use alloc::string::String;
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::agreement::Agreement;
@@ -11,6 +10,7 @@ use crate::config::Config;
 use crate::confirmation::Confirmation;
 use crate::event::{EventKind, EventQueue};
 use crate::exchange::Source;
+use crate::id::hash::{NodeHash, hash_of};
 use crate::id::{NodeId, Run};
 use crate::members::{Env, Members, Word};
 use crate::messages::Messages;
@@ -27,9 +27,6 @@ use claims::Claims;
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Knowledge {
     pub(crate) config: Config,
-    pub(crate) cluster_id: Arc<str>,
-    /// The part of its config that this node tells others.
-    pub(crate) settings: Settings,
     /// This process's run number.
     pub(crate) run: Run,
     pub(crate) own: OwnState,
@@ -41,8 +38,8 @@ pub(crate) struct Knowledge {
     /// The sender of the current message, once known.
     pub(crate) speaker: Option<NodeId>,
     pub(crate) events: EventQueue,
-    /// The number of rounds so far, saturating at 255.
-    pub(crate) first_rounds: u8,
+    /// The number of rounds so far.
+    pub(crate) rounds: u64,
     /// See [`Node::detect_refusals`](crate::Node::detect_refusals).
     pub(crate) detects_refusals: bool,
     /// Counters. They affect no decision, so checkpoints omit them.
@@ -62,21 +59,18 @@ pub(crate) struct Knowledge {
 
 impl Knowledge {
     pub(crate) fn new(config: Config, mut random: Random) -> Knowledge {
-        let agreement = Agreement::new(config.dialect);
         let hash_seed = random.below(u64::MAX);
         let run = random.run();
         Knowledge {
-            cluster_id: Arc::from(config.cluster_id.as_str()),
-            settings: Settings::of(&config, agreement.dialect()),
-            agreement,
+            agreement: Agreement::new(config.dialect),
             run,
             own: OwnState::default(),
-            members: Members::new(config.node_id.clone(), hash_seed),
+            members: Members::new(hash_seed),
             hash_seed,
             source: Source::default(),
             speaker: None,
-            events: EventQueue::new(&config.limits),
-            first_rounds: 0,
+            events: EventQueue::default(),
+            rounds: 0,
             detects_refusals: false,
             stats: Stats::default(),
             confirmation: Confirmation::default(),
@@ -97,13 +91,23 @@ impl Knowledge {
         (members, Env { now: at.now, active: at.active, detector, source, speaker, config, events, stats })
     }
 
+    /// Returns the hash of a node in this cluster.
+    pub(crate) fn hash_of(&self, id: &NodeId) -> NodeHash {
+        hash_of(&self.config.cluster_id, id)
+    }
+
+    /// Returns the part of its config that this node tells others.
+    pub(crate) fn settings(&self) -> Settings {
+        Settings::of(&self.config, self.agreement.dialect())
+    }
+
     /// Returns the failure detector's current parameters, adjusted for local health and digest coverage.
     pub(crate) fn detector(&self) -> Detector {
         Detector::new(&self.config, self.health.failure_ratio()).with_coverage(self.coverage.share())
     }
 
     pub(crate) fn emit(&mut self, kind: EventKind) {
-        self.events.push(kind, &mut self.stats);
+        self.events.push(kind, &self.config.limits, &mut self.stats);
     }
 
     pub(crate) fn emit_own_changes(&mut self, at: Moment, changes: Vec<KeyChange>) {

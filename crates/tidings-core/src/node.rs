@@ -61,7 +61,6 @@ pub struct Node {
     attention: Attention,
     next_round: Instant,
     farewell: Option<Farewell>,
-    has_left: bool,
 }
 
 impl Node {
@@ -100,10 +99,9 @@ impl Node {
             started_at: now,
             now,
             clock: ActiveClock::default(),
-            attention: Attention::new(now),
+            attention: Attention::default(),
             next_round: first_round,
             farewell: None,
-            has_left: false,
         })
     }
 
@@ -304,7 +302,6 @@ impl Node {
         let config = Config { node_id: new.clone(), ..self.knowledge.config.clone() };
         config.validate()?;
         self.knowledge.config = config;
-        self.knowledge.members.set_self_id(new.clone());
         if let Some(tidings) = &mut self.tidings {
             tidings.moved(&self.knowledge, at);
         }
@@ -381,12 +378,6 @@ impl Node {
         &mut self.knowledge
     }
 
-    /// Exposes internal state to `record`.
-    #[cfg(feature = "record")]
-    pub(crate) fn farewell(&self) -> Option<&Farewell> {
-        self.farewell.as_ref()
-    }
-
     /// Exposes internal state to `invariants`.
     pub(crate) fn datagrams(&self) -> &Datagrams {
         &self.datagrams
@@ -406,11 +397,13 @@ impl Node {
         // Time stops just before its end, so that a timer set for later is never due at once.
         self.now = self.now.max(now).min(Instant::FAR_FUTURE - Duration::from_nanos(1));
         (self.knowledge.source, self.knowledge.speaker) = Default::default();
-        self.attention.input(self.now);
+        self.attention.input(before, self.now);
         let tolerance = self.knowledge.config.gossip_interval.max(MIN_PAUSE);
-        let may_have_paused = self.clock.may_have_paused(self.now, tolerance);
-        let deadline = if may_have_paused { self.poll_timeout() } else { None };
-        if self.clock.notice(self.now, deadline.unwrap_or(Instant::FAR_FUTURE), tolerance) {
+        // Of several inputs after a pause, only the first is late.
+        if self.now > before + tolerance
+            && let Some(deadline) = self.poll_timeout()
+            && self.clock.notice(self.now, deadline.max(before), tolerance)
+        {
             self.knowledge.stats.pauses += 1;
             // Delay exchange timeouts: answers may be waiting in sockets, which are read only after the timers run.
             self.exchanges.spare_until(self.clock.at(self.now) + MIN_PAUSE);
@@ -430,7 +423,7 @@ impl Node {
     fn close(&mut self, exchange: ExchangeId, outcome: Outcome) {
         self.datagrams.close(exchange, self.exchanges.peer(exchange), outcome);
         let Some(closed) = self.exchanges.close(exchange) else { return };
-        let Closed { stage, purpose, measures_reach, unanswered, pending } = closed;
+        let Closed { stage, measures_reach, unanswered, pending } = closed;
         if let Some(address) = &unanswered {
             self.miss_answer(address, outcome);
             self.seed_search.hurry(self.now);
@@ -458,7 +451,7 @@ impl Node {
                 None
             }
         };
-        self.go_on_with_farewell(acknowledged, matches!(purpose, Some(Purpose::Farewell { .. })));
+        self.go_on_with_farewell(acknowledged);
     }
 
     /// Stops waiting for an answer, without counting a failure against the peer. Used when the opening message was not

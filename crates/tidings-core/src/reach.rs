@@ -10,7 +10,7 @@ use crate::time::Instant;
 const TOGETHER_ROUNDS: u32 = 60;
 const TOGETHER: Duration = Duration::from_secs(60);
 
-/// How many members this node reaches, and whether it has reported `Isolated`.
+/// How many members this node reaches.
 ///
 /// Members that stop one after another and are replaced under other names do not indicate a broken network. So dead
 /// members count only for a while, unless so many died that this node may be cut off. Then they count until it reaches
@@ -20,7 +20,6 @@ const TOGETHER: Duration = Duration::from_secs(60);
 pub(crate) struct Reach {
     reachable: usize,
     known: usize,
-    is_isolated: bool,
     counts_from: Instant,
 }
 
@@ -32,12 +31,12 @@ impl Reach {
 
     /// Returns whether fewer than half of the known members are reachable.
     pub(crate) fn is_isolated(self) -> bool {
-        self.is_isolated
+        self.reachable.saturating_mul(2) < self.known
     }
 
     /// Returns the instant from which deaths count as lost members. It does not advance while this node is isolated.
     pub(crate) fn counts_from(&mut self, now: Instant, config: &Config) -> Instant {
-        if !self.is_isolated {
+        if !self.is_isolated() {
             let together = TOGETHER.max(config.gossip_interval.saturating_mul(TOGETHER_ROUNDS));
             self.counts_from = self.counts_from.max(now - together);
         }
@@ -47,11 +46,10 @@ impl Reach {
     /// Records the numbers of live and lost members. Returns the event to emit if this node became isolated or
     /// reconnected.
     pub(crate) fn note(&mut self, live: usize, lost: usize) -> Option<EventKind> {
+        let was_isolated = self.is_isolated();
         (self.reachable, self.known) = (live, live + lost);
-        let is_isolated = self.reachable * 2 < self.known;
-        let was_isolated = core::mem::replace(&mut self.is_isolated, is_isolated);
         let Reach { reachable, known, .. } = *self;
-        match (was_isolated, is_isolated) {
+        match (was_isolated, self.is_isolated()) {
             (false, true) => Some(EventKind::Isolated { reachable, known }),
             (true, false) => Some(EventKind::Reconnected { reachable, known }),
             _ => None,

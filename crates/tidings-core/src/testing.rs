@@ -116,7 +116,7 @@ pub(crate) fn hear(members: &mut Members, env: &mut Env<'_>, entry: &NodeDigest,
 /// Lets the members hear one entry from this sender, now.
 pub(crate) fn hear_from(members: &mut Members, env: &mut Env<'_>, entry: &NodeDigest, from: Sender<'_>) {
     let report = entry.report(Sender { written: env.now, ..from });
-    match subject(members, &entry.node_id) {
+    match subject(members, &env.config.node_id, &entry.node_id) {
         Subject::Peer(position) => members.hear_of_peer(env, position, &report),
         Subject::Stranger => drop(members.hear_of_stranger(env, &report)),
         Subject::Reader => panic!("an entry about the reader itself"),
@@ -124,21 +124,21 @@ pub(crate) fn hear_from(members: &mut Members, env: &mut Env<'_>, entry: &NodeDi
 }
 
 /// Who that is to these members.
-fn subject(members: &Members, id: &NodeId) -> Subject {
-    known_id(members, id.encoded()).map_or(Subject::Stranger, |(_, subject)| subject)
+fn subject(members: &Members, own: &NodeId, id: &NodeId) -> Subject {
+    known_id(members, own, id.encoded()).map_or(Subject::Stranger, |(_, subject)| subject)
 }
 
 /// Whom the entries of `digest` are about, as decoding finds out.
-pub(crate) fn subjects(members: &Members, digest: &Digest) -> Subjects {
+pub(crate) fn subjects(members: &Members, own: &NodeId, digest: &Digest) -> Subjects {
     let mut subjects = Subjects::default();
-    assert!(digest.entries.iter().all(|entry| subjects.push(subject(members, &entry.node_id))));
+    assert!(digest.entries.iter().all(|entry| subjects.push(subject(members, own, &entry.node_id))));
     subjects
 }
 
 /// Members of which the first ones are live and the others were heard of once, as of [`NOW`].
 pub(crate) fn members(config: &Config, live: &[NodeId], dead: &[NodeId]) -> Members {
-    let mut members = Members::new(config.node_id.clone(), 1);
-    let (mut events, mut stats) = (EventQueue::new(&config.limits), Stats::default());
+    let mut members = Members::new(1);
+    let (mut events, mut stats) = (EventQueue::default(), Stats::default());
     for (ago, heartbeat) in [(2, 1), (1, 2), (0, 3)] {
         let now = NOW - Duration::from_secs(ago);
         let mut env = Env {

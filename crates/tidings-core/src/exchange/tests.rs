@@ -111,12 +111,10 @@ fn what_an_exchange_waits_for_is_what_it_is_when_it_is_closed() {
     );
     let closed = exchanges.close(accepted).unwrap();
     assert_eq!(exchanges.peer(accepted), None);
-    assert!(matches!(closed, Closed { stage: Stage::Ack { .. }, purpose: None, measures_reach: false, .. }));
+    assert!(matches!(closed, Closed { stage: Stage::Ack { .. }, measures_reach: false, .. }));
 
     let dialled = exchanges.dial(at(0), Address::new("h", 1), Purpose::Try, true);
-    assert!(
-        exchanges.close(dialled).is_some_and(|closed| closed.purpose == Some(Purpose::Try) && closed.measures_reach)
-    );
+    assert!(exchanges.close(dialled).is_some_and(|closed| closed.measures_reach));
     assert_eq!((exchanges.dialled(), exchanges.accepted()), (0, 0));
     // Of what is closed nothing is expected, and nothing is kept.
     exchanges.wait_for(Via::Dialled(dialled), Stage::Syn { accepted_at: NOW, may_have_waited: Duration::ZERO });

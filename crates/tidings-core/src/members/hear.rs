@@ -16,7 +16,7 @@ impl Members {
     /// Handles a report about an unknown node. Returns the node's position if it is admitted or replaces another run,
     /// and `None` otherwise.
     pub(crate) fn hear_of_stranger(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>) -> Option<usize> {
-        if report.id.name_bytes() == self.self_id.name_bytes() {
+        if report.id.name_bytes() == env.config.node_id.name_bytes() {
             self.hear_of_namesake(env, report);
             return None;
         }

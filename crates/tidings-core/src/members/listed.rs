@@ -147,7 +147,7 @@ impl Members {
             let (id, peer) = self.peers.at(position)?;
             Some((id, peer.challenger()?))
         });
-        let own = self.namesake.as_deref().map(|namesake| (&self.self_id, namesake));
+        let own = self.namesake.as_deref().map(|namesake| (&env.config.node_id, namesake));
         let others = of_peers.chain(own).filter(|(holder, challenger)| *challenger.id() != **holder);
         others.map(|(_, challenger)| challenger).filter(|challenger| challenger.is_told_of(env))
     }

@@ -77,7 +77,7 @@ pub(crate) struct Env<'a> {
 
 impl Env<'_> {
     pub(crate) fn emit(&mut self, kind: EventKind) {
-        self.events.push(kind, self.stats);
+        self.events.push(kind, &self.config.limits, self.stats);
     }
 
     /// Emits `KeyChanged` for each change, except for the protocol's reserved keys.
@@ -92,7 +92,6 @@ impl Env<'_> {
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Members {
-    self_id: NodeId,
     peers: Peers,
     addresses: Addresses,
     forgotten: Forgotten,
@@ -123,9 +122,8 @@ pub(crate) struct Members {
 
 impl Members {
     /// `hash_seed` keeps peers from choosing ids that collide.
-    pub(crate) fn new(self_id: NodeId, hash_seed: u64) -> Members {
+    pub(crate) fn new(hash_seed: u64) -> Members {
         Members {
-            self_id,
             peers: Peers::new(hash_seed),
             addresses: Addresses::new(hash_seed),
             forgotten: Forgotten::default(),
@@ -142,11 +140,6 @@ impl Members {
             no_state: Arc::default(),
             usual_settings: Arc::default(),
         }
-    }
-
-    /// Updates this node's id after its advertised address changed.
-    pub(crate) fn set_self_id(&mut self, self_id: NodeId) {
-        self.self_id = self_id;
     }
 
     /// Returns whether `id` is the holder of its name or its challenger.
@@ -307,8 +300,8 @@ impl Members {
     }
 
     /// Checks internal consistency, for `invariants`.
-    pub(crate) fn check(&self) -> Result<(), &'static str> {
-        if self.peers.position(&self.self_id).is_some() {
+    pub(crate) fn check(&self, own: &NodeId) -> Result<(), &'static str> {
+        if self.peers.position(own).is_some() {
             return Err("this node stands among its own peers");
         }
         if self.peers.ids().enumerate().any(|(position, id)| self.peers.position(id) != Some(position)) {
@@ -362,11 +355,6 @@ impl Members {
 
     pub(crate) fn bindings_len(&self) -> usize {
         self.bindings.len()
-    }
-
-    /// Returns this node's id.
-    pub(crate) fn self_id(&self) -> &NodeId {
-        &self.self_id
     }
 }
 

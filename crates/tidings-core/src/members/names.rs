@@ -154,7 +154,7 @@ impl Members {
         namesake.conflict_reported &= namesake.is_alive(env);
         let runs = namesake.pulse.has_beaten_on_since(namesake.since, env);
         if runs && !core::mem::replace(&mut namesake.conflict_reported, true) {
-            env.emit(EventKind::NodeConflict { node: self.self_id.clone(), other: namesake.id.clone() });
+            env.emit(EventKind::NodeConflict { node: env.config.node_id.clone(), other: namesake.id.clone() });
         }
         if namesake.is_spent(env) {
             self.namesake = None;
@@ -163,8 +163,8 @@ impl Members {
 
     /// Returns the names that two running processes use, this node's own first. Each entry has the holder, the
     /// challenger and the duration of the conflict.
-    pub(crate) fn conflicts(&self, active: Instant) -> impl Iterator<Item = Conflict> {
-        let with_namesake = self.namesake.as_deref().map(|namesake| (&self.self_id, namesake));
+    pub(crate) fn conflicts<'a>(&'a self, own: &'a NodeId, active: Instant) -> impl Iterator<Item = Conflict> {
+        let with_namesake = self.namesake.as_deref().map(|namesake| (own, namesake));
         let of_others = self.conflicts.iter().filter_map(|id| Some((id, self.peers.get(id)?.challenger()?)));
         let all = with_namesake.into_iter().chain(of_others).filter(|(_, challenger)| challenger.conflict_reported);
         all.map(move |(holder, challenger)| Conflict {

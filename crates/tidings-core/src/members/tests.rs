@@ -38,12 +38,12 @@ struct World {
 impl World {
     fn new() -> World {
         World {
-            members: Members::new(id("me", 1), 1),
+            members: Members::new(1),
             config: Config {
                 failure_detector: FailureDetectorConfig { dead_node_grace_period: DAY, ..Default::default() },
                 ..config("me")
             },
-            events: EventQueue::new(&config("me").limits),
+            events: EventQueue::default(),
             stats: Stats::default(),
             now: secs(1_000),
             paused: Duration::ZERO,
@@ -78,7 +78,7 @@ impl World {
     fn hear(&mut self, entry: &NodeDigest) {
         let (members, mut env) = self.env();
         hear(members, &mut env, entry, true);
-        self.members.check().unwrap();
+        self.members.check(&id("me", 1)).unwrap();
     }
 
     /// The same without a look at all that is known afterwards.
@@ -96,7 +96,7 @@ impl World {
         let (members, mut env) = self.env();
         let node = entry.node_id.clone();
         hear_from(members, &mut env, entry, Sender { proof, ..sender(&node, entry.run.is_some().into()) });
-        self.members.check().unwrap();
+        self.members.check(&id("me", 1)).unwrap();
     }
 
     /// A second passes, in which these nodes' heartbeats reached the given values.
@@ -107,7 +107,7 @@ impl World {
         }
         let (members, mut env) = self.env();
         members.refresh_all(&mut env);
-        self.members.check().unwrap();
+        self.members.check(&id("me", 1)).unwrap();
     }
 
     /// So many seconds in each of which these nodes beat; in the first their hearts stand at `from`.
@@ -146,7 +146,7 @@ impl World {
         let (members, mut env) = self.env();
         let position = members.position_of(node).unwrap();
         members.apply(&mut env, position, claim, &delta.key_values, word).unwrap();
-        self.members.check().unwrap();
+        self.members.check(&id("me", 1)).unwrap();
     }
 
     fn in_question(&self) -> impl Iterator<Item = &Address> {
@@ -197,7 +197,7 @@ fn a_value_ends_with_its_grace_period_whichever_members_a_round_looks_at() {
         let (members, mut env) = world.env();
         members.refresh_some(&mut env, 1, 8);
         // The room that it took is free at once.
-        world.members.check().unwrap();
+        world.members.check(&id("me", 1)).unwrap();
         world.members.get(&a).unwrap().state.get("lease").is_some()
     };
     assert!(has_lease_after(&mut world, grace - Duration::from_secs(1)));

@@ -35,7 +35,7 @@ impl Members {
         let has_died = peer.liveness == Liveness::Live && liveness == Liveness::Dead;
         if has_died && peer.evidence().is_none() {
             let (silent_for, strength) = (peer.silence(env.now), peer.pulse.phi(env.active, &env.detector));
-            peer.aside_mut().evidence = Some(Evidence::new(silent_for, self.self_id.clone(), strength));
+            peer.aside_mut().evidence = Some(Evidence::new(silent_for, env.config.node_id.clone(), strength));
         }
         let evidence = peer.evidence().filter(|_| has_died).cloned();
         if !is_alive {

@@ -15,10 +15,9 @@ use crate::event::EventKind;
 use crate::exchange::{Next, Purpose, Rejected, Stage, Via};
 use crate::id::{Address, NodeId};
 use crate::identity::{PeerIdentity, Proof};
-use crate::settings::Settings;
 use crate::snapshot::Liveness;
 use crate::time::{Instant, Moment};
-use crate::wire::tidings::{Kind, decode_known, hash_of};
+use crate::wire::tidings::{Kind, decode_known};
 
 /// The sender of a claim about the dialect. The claim was written at `written`, or up to `transit` earlier.
 #[derive(Clone, Copy, Debug)]
@@ -81,7 +80,6 @@ impl Node {
                 self.tidings = Some(Box::new(Tidings::resume(&self.knowledge, at)));
             }
         }
-        self.knowledge.settings = Settings::of(&self.knowledge.config, dialect);
         self.knowledge.emit(EventKind::DialectChanged { dialect });
         // Start a round now, so that peers learn of the change at once.
         self.next_round = self.next_round.min(at.now);
@@ -128,16 +126,16 @@ impl Node {
         packet: &[u8],
         peer: &PeerIdentity,
     ) -> Taken {
-        let known = |encoded: &[u8]| aiocluster::known_id(&self.knowledge.members, encoded);
+        let known = |encoded: &[u8]| aiocluster::known_id(&self.knowledge.members, self.id(), encoded);
         let decoded = decode_known(packet, &self.knowledge.config.limits.decode, &known);
         let decoded = decoded.map_err(|error| (None, Rejected::Malformed(error)))?;
         let (cluster_id, message) = (decoded.packet.cluster_id, decoded.packet.message);
         let id = message.own.as_ref().and_then(|own| named(&own.node)).cloned();
-        if id.is_some() && cluster_id != self.knowledge.cluster_id {
+        if id.is_some() && *cluster_id != *self.config().cluster_id {
             self.aiocluster.tell_other_cluster(&mut self.knowledge, &cluster_id, id);
             return Err((None, Rejected::OtherCluster { cluster_id }));
         }
-        let id = id.filter(|id| hash_of(&self.knowledge.cluster_id, id) == message.sender && id != self.id());
+        let id = id.filter(|id| self.knowledge.hash_of(id) == message.sender && id != self.id());
         let claim = DialectClaim { changes: message.dialect_changes, aiocluster_heard_ms: None };
         let dialled = match &stage {
             Stage::Message { to: Some(to), .. } | Stage::SynAck { to, .. } => Some(to.clone()),

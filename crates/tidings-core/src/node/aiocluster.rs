@@ -30,7 +30,7 @@ impl Node {
             stage => stage,
         };
         self.forget_answer(at, via.exchange());
-        let known = |encoded: &[u8]| aiocluster::known_id(&self.knowledge.members, encoded);
+        let known = |encoded: &[u8]| aiocluster::known_id(&self.knowledge.members, self.id(), encoded);
         let decoded = decode_known(packet, &self.knowledge.config.limits.decode, &known);
         let (decoded, subjects) = decoded.map_err(|error| (None, Rejected::Malformed(error)))?;
         self.knowledge.stats.work.touch(subjects.bytes());
@@ -43,7 +43,7 @@ impl Node {
         };
 
         if matches!((&stage, &message), (Stage::SynAck { .. }, Message::BadCluster))
-            || cluster_id != self.knowledge.cluster_id
+            || *cluster_id != *self.config().cluster_id
         {
             let from = sender_of(&message).cloned();
             self.aiocluster.tell_other_cluster(&mut self.knowledge, &cluster_id, from);

@@ -14,7 +14,7 @@ use crate::identity::PeerIdentity;
 use crate::members::Peer;
 use crate::time::{Instant, Moment};
 use crate::wire::datagram::{self, Addressee, Body};
-use crate::wire::tidings::{NodeHash, hash_of, peek_sender};
+use crate::wire::tidings::{NodeHash, peek_sender};
 
 /// The minimum wait for the answer to a datagram before falling back to a connection. The wait is 1.25 times the peer's
 /// usual round trip if that is longer.
@@ -110,7 +110,7 @@ impl Node {
             // The counter rules out a replay only if this node knows an earlier counter of the sender's run, and the
             // question is addressed to this node.
             Addressee::Hash(_) => {
-                let own = hash_of(&self.knowledge.cluster_id, self.id());
+                let own = self.knowledge.hash_of(self.id());
                 last.is_some() && to == own.into() && self.datagrams.is_proved(from.ip(), None)
             }
         };

@@ -15,44 +15,39 @@ impl Node {
     /// calls have no effect.
     pub fn leave(&mut self, now: Instant) {
         let at = self.moment(now);
-        if core::mem::replace(&mut self.has_left, true) {
+        if self.knowledge.own.has_left() {
             return;
         }
         let version = self.knowledge.own.mark_left(at.now);
         let watcher = self.tidings.as_ref().and_then(|tidings| tidings.watcher(&self.knowledge));
-        self.farewell = Some(Farewell::new(at.now, version, &self.knowledge.config).first_to(watcher));
+        self.farewell = Some(Farewell::new(at.now, version, &self.knowledge.config, watcher));
         self.follow_and_dial();
         self.dial_for_farewell(at);
         self.finish_farewell();
     }
 
     pub(super) fn dial_for_farewell(&mut self, at: Moment) {
-        let Knowledge { members, random, .. } = &mut self.knowledge;
+        let Knowledge { members, config, random, .. } = &mut self.knowledge;
         let Some(farewell) = &mut self.farewell else { return };
-        let targets = farewell.targets(members, random);
-        let version = farewell.version();
-        for target in targets {
-            let purpose = Purpose::Farewell { version };
-            let is_dialled = self.open_exchange(at, target, purpose);
-            if !is_dialled && let Some(farewell) = &mut self.farewell {
-                farewell.exchange_over(None, true);
-            }
+        let purpose = Purpose::Farewell { version: farewell.version() };
+        for target in farewell.targets(members, config, self.exchanges.opened_for(purpose), random) {
+            self.open_exchange(at, target, purpose);
         }
     }
 
-    pub(super) fn go_on_with_farewell(&mut self, acknowledged: Option<(NodeId, u64)>, tells_farewell: bool) {
+    pub(super) fn go_on_with_farewell(&mut self, acknowledged: Option<(NodeId, u64)>) {
         let at = self.last_moment();
         if let Some(farewell) = &mut self.farewell {
-            farewell.exchange_over(acknowledged, tells_farewell);
+            farewell.exchange_over(acknowledged);
             self.dial_for_farewell(at);
             self.finish_farewell();
         }
     }
 
     pub(super) fn finish_farewell(&mut self) {
-        let members = &self.knowledge.members;
-        if let Some(farewell) = self.farewell.take_if(|farewell| farewell.is_over(self.now, members)) {
-            let (notified, missing) = (farewell.notified(members), farewell.missing_live(members));
+        let Knowledge { members, config, .. } = &self.knowledge;
+        if let Some(farewell) = self.farewell.take_if(|farewell| farewell.is_over(self.now, members, config)) {
+            let (notified, missing) = (farewell.notified(members, config), farewell.missing_live(members, config));
             self.knowledge.emit(EventKind::LeaveFinished { notified, missing });
         }
     }

@@ -103,7 +103,7 @@ impl Node {
         act: impl FnOnce(&mut Tidings, &mut Knowledge, Moment) -> Result<T, MessageError>,
     ) -> Result<T, MessageError> {
         let at = self.moment(now);
-        if self.has_left {
+        if self.knowledge.own.has_left() {
             return Err(MessageError::Stopped);
         }
         let tidings = self.tidings.as_mut().ok_or(MessageError::OtherDialect)?;

@@ -25,7 +25,7 @@ impl Node {
         Snapshot {
             sequence: self.knowledge.events.last_sequence(),
             at: now,
-            cluster_id: self.knowledge.cluster_id.clone(),
+            cluster_id: self.knowledge.config.cluster_id.as_str().into(),
             self_id: self.id().clone(),
             members,
         }
@@ -64,7 +64,7 @@ impl Node {
     /// Whether this run of a node is live, as far as this node knows. For this node itself, whether it has not left.
     #[must_use]
     pub fn is_live(&self, id: &NodeId) -> bool {
-        if id == self.id() { !self.has_left } else { self.knowledge.members.is_live(id) }
+        if id == self.id() { !self.knowledge.own.has_left() } else { self.knowledge.members.is_live(id) }
     }
 
     /// The value of one of this node's keys.
@@ -82,7 +82,7 @@ impl Node {
     /// The live nodes, starting with this one.
     #[must_use]
     pub fn live_nodes(&self) -> Vec<NodeId> {
-        let own = core::iter::once(self.id().clone()).filter(|_| !self.has_left);
+        let own = core::iter::once(self.id().clone()).filter(|_| !self.knowledge.own.has_left());
         own.chain(self.ids_with(Liveness::Live)).collect()
     }
 
@@ -95,7 +95,7 @@ impl Node {
     /// The nodes that have left gracefully.
     #[must_use]
     pub fn left_nodes(&self) -> Vec<NodeId> {
-        let own = core::iter::once(self.id().clone()).filter(|_| self.has_left);
+        let own = core::iter::once(self.id().clone()).filter(|_| self.knowledge.own.has_left());
         own.chain(self.ids_with(Liveness::Left)).collect()
     }
 
@@ -149,7 +149,7 @@ impl Node {
     /// [`EventKind::NodeConflict`](crate::EventKind::NodeConflict) reports when a conflict starts.
     #[must_use]
     pub fn conflicts(&self, now: Instant) -> Vec<Conflict> {
-        self.knowledge.members.conflicts(self.clock.at(now.max(self.now))).collect()
+        self.knowledge.members.conflicts(self.id(), self.clock.at(now.max(self.now))).collect()
     }
 
     /// How long this node's oldest unconfirmed write has been waiting for another node to confirm it. `None` if there
@@ -168,10 +168,10 @@ impl Node {
 
     fn as_member(&self, now: Instant) -> Member {
         let state = self.knowledge.own.state();
-        let left_at = state.get_versioned(LEFT_KEY).filter(|_| self.has_left).map(|value| value.changed_at);
+        let left_at = state.get_versioned(LEFT_KEY).map(|value| value.changed_at);
         Member {
             id: self.id().clone(),
-            liveness: if self.has_left { Liveness::Left } else { Liveness::Live },
+            liveness: if left_at.is_some() { Liveness::Left } else { Liveness::Live },
             unchanged_for: now.saturating_duration_since(left_at.unwrap_or(self.started_at)),
             evidence: None,
             silent_for: None,
@@ -179,7 +179,7 @@ impl Node {
             phi: None,
             run: Some(self.knowledge.run),
             heartbeat: self.knowledge.own.heartbeat,
-            settings: Some(self.knowledge.settings),
+            settings: Some(self.knowledge.settings()),
             state: state.clone(),
         }
     }

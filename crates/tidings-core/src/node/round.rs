@@ -24,14 +24,15 @@ impl Node {
         }
         self.knowledge.own.heartbeat += 1;
         self.knowledge.stats.rounds += 1;
-        self.knowledge.first_rounds = self.knowledge.first_rounds.saturating_add(1);
+        self.knowledge.rounds = self.knowledge.rounds.saturating_add(1);
         if self.tidings.is_none() {
             self.aiocluster.maintain(&mut self.knowledge, at);
             self.return_if_quiet(at);
         }
         let mut avoided = self.self_reach.avoided(at.now);
         avoided.push(self.id().gossip_advertise_addr().clone());
-        self.dials.begin_round(at.now, |address| self.knowledge.members.at(address).next().is_some());
+        self.dials
+            .begin_round(at.now, self.knowledge.rounds, |address| self.knowledge.members.at(address).next().is_some());
         if let Some(tidings) = &mut self.tidings {
             if tidings.round(&mut self.knowledge, at, &self.seeds, &avoided) {
                 self.begin_seed_search(at, &avoided, 0);
@@ -83,7 +84,7 @@ impl Node {
         let by_heartbeats = || (members.live_len(), members.lost_since(then));
         let tidings = self.tidings.as_ref();
         let (live, lost) = tidings.map_or_else(by_heartbeats, |tidings| tidings.reach(&self.knowledge, then));
-        if let Some(news) = self.reach.note(live, lost).filter(|_| !self.has_left) {
+        if let Some(news) = self.reach.note(live, lost).filter(|_| !self.knowledge.own.has_left()) {
             self.knowledge.emit(news);
         }
     }

@@ -555,3 +555,13 @@ fn whoever_poses_as_python_nodes_neither_chooses_the_dialect_nor_has_many_addres
 fn where_tidings_dialect_is_demanded_no_python_node_is_taken_in() {
     assert_eq!(dials_for_invented(Some(Dialect::Tidings), 5), (0, 1));
 }
+
+#[test]
+fn a_pause_counts_once_however_many_inputs_come_before_the_timer() {
+    let mut a = node("a");
+    let before = a.poll_timeout().unwrap();
+    a.accept(secs(60), PEER).unwrap();
+    assert_eq!(a.clock.at(secs(60)), before, "the first minute is left out");
+    a.accept(secs(65), PEER).unwrap();
+    assert_eq!(a.clock.at(secs(65)), before, "and then only five more seconds");
+}

@@ -19,7 +19,7 @@ use crate::members::{NodeReport, Word};
 use crate::snapshot::Liveness;
 use crate::time::Moment;
 use crate::wire::DecodeError;
-use crate::wire::tidings::{Kind, Message, Named, Refusing, decode_known, hash_of};
+use crate::wire::tidings::{Kind, Message, Named, Refusing, decode_known};
 
 pub(super) type Taken = Result<(Option<Bytes>, Next), (Option<Bytes>, Rejected)>;
 
@@ -100,7 +100,7 @@ impl Node {
         let peer = chosen.or_else(|| self.peer_at(&to));
         let is_live = peer.is_some_and(|(_, peer)| peer.liveness() == Liveness::Live);
         let silent_after = self.datagram_patience(at.now, &to, purpose, peer.map(|(_, peer)| peer));
-        let reader = peer.map(|(id, _)| hash_of(&self.knowledge.cluster_id, id));
+        let reader = peer.map(|(id, _)| self.knowledge.hash_of(id));
         let tls_name = peer.and_then(|(id, _)| id.tls_name()).map(String::from);
         let tls_name = self.knowledge.demanded(tls_name, is_live);
         // Omit this node's full id if the peer probably knows it. A peer that does not will ask for it.
@@ -133,12 +133,12 @@ impl Node {
         packet: &[u8],
         peer: &PeerIdentity,
     ) -> Taken {
-        let known = |encoded: &[u8]| aiocluster::known_id(&self.knowledge.members, encoded);
+        let known = |encoded: &[u8]| aiocluster::known_id(&self.knowledge.members, self.id(), encoded);
         let decoded = decode_known(packet, &self.knowledge.config.limits.decode, &known);
         let decoded = decoded.map_err(|error| (None, Rejected::Malformed(error)))?;
         self.knowledge.stats.entries_skipped += decoded.skipped_entries as u64;
         let (cluster_id, message) = (decoded.packet.cluster_id, decoded.packet.message);
-        if message.own.is_some() && cluster_id != self.knowledge.cluster_id {
+        if message.own.is_some() && *cluster_id != *self.config().cluster_id {
             let from = message.own.as_ref().and_then(|own| named(&own.node)).cloned();
             self.aiocluster.tell_other_cluster(&mut self.knowledge, &cluster_id, from);
             // Answer with this node's id and cluster id, so that the peer detects the mismatch too.
@@ -157,7 +157,7 @@ impl Node {
         let sender = self.sender_of_message(&message).map_err(|error| (None, Rejected::Malformed(error)))?;
         // A sender whose name is held by another process is not in the table, but may have identified itself earlier in
         // this exchange.
-        let is_sender = |id: &&NodeId| hash_of(&self.knowledge.cluster_id, id) == message.sender;
+        let is_sender = |id: &&NodeId| self.knowledge.hash_of(id) == message.sender;
         let met = || match &stage {
             Stage::Message { from, .. } => from.as_ref().filter(is_sender).cloned(),
             _ => None,
@@ -267,7 +267,7 @@ impl Node {
     /// Returns the sender's id, or `None` if its hash is unknown and the message does not contain the full id.
     fn sender_of_message(&self, message: &Message) -> Result<Option<NodeId>, DecodeError> {
         if let Some(id) = message.own.as_ref().and_then(|own| named(&own.node)) {
-            let is_true = hash_of(&self.knowledge.cluster_id, id) == message.sender;
+            let is_true = self.knowledge.hash_of(id) == message.sender;
             return if is_true { Ok(Some(id.clone())) } else { Err(DecodeError::NoSender) };
         }
         Ok(self.tidings.as_ref().and_then(|tidings| tidings.id_of(&self.knowledge, message.sender)).cloned())

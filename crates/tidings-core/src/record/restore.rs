@@ -12,21 +12,13 @@ const HIGHEST: u64 = MAX_VERSION + (MAX_VERSION >> 1);
 /// Returns the condition that is violated.
 pub(super) fn check(node: &Node) -> Result<(), &'static str> {
     let knowledge = node.knowledge();
-    let config = node.config();
-    config.validate().map_err(|_| "its config is not valid")?;
-    if *knowledge.cluster_id != *config.cluster_id || *knowledge.members.self_id() != config.node_id {
-        return Err("it is not who its config says");
-    }
-    if !knowledge.events.is_within(&config.limits) {
-        return Err("its limits of events are not the config's");
-    }
+    node.config().validate().map_err(|_| "its config is not valid")?;
     let numbers = [
         knowledge.own.heartbeat,
         knowledge.own.state().highest_number(),
         knowledge.members.highest_number(),
         knowledge.events.last_sequence(),
         node.exchanges().last_id().number(),
-        node.farewell().map_or(0, |farewell| farewell.pending() as u64),
     ];
     if numbers.iter().any(|number| *number > HIGHEST) {
         return Err("a number is higher than anything can be counted");

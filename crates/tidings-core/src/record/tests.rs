@@ -508,11 +508,10 @@ fn a_state_that_no_node_can_have_is_refused() {
         Recording::new(&file::encode_checkpoint(&node).unwrap()).map(drop)
     };
     assert_eq!(checkpoint(|_| ()), Ok(()));
-    let breaks: [fn(&mut Node); 4] = [
+    let breaks: [fn(&mut Node); 3] = [
         |node| node.knowledge_mut().own.heartbeat = u64::MAX,
         |node| node.knowledge_mut().config.gossip_count = 0,
-        |node| node.knowledge_mut().config.cluster_id.push('x'),
-        |node| node.knowledge_mut().config.limits.max_queued_events = 7,
+        |node| node.knowledge_mut().config.limits.max_nodes = 0,
     ];
     for break_it in breaks {
         let refused = checkpoint(break_it);

@@ -218,6 +218,11 @@ impl OwnState {
         state.write(now, Arc::from(LEFT_KEY), Arc::from("1"), ValueStatus::Set, &mut Vec::new())
     }
 
+    /// Returns whether this node has announced its leave.
+    pub(crate) fn has_left(&self) -> bool {
+        self.state.get(LEFT_KEY).is_some()
+    }
+
     /// Returns the earliest deadline of a key set with `Lifetime::For`.
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
         self.lifetimes.next()

@@ -11,10 +11,9 @@ use crate::time::Instant;
 /// when it was written, so the reader needs to know how long it may have been queued. Any gap between two inputs may
 /// have been a pause, even if no timer was late. The backlog then arrives one input at a time, which also takes a
 /// while.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Attention {
-    last_input: Instant,
     /// The recently ended gaps between inputs, as (start, end).
     gaps: VecDeque<(Instant, Instant)>,
 }
@@ -26,17 +25,11 @@ const CATCHING_UP: Duration = Duration::from_secs(3);
 const SHORT: Duration = Duration::from_millis(250);
 
 impl Attention {
-    /// Starts without gaps: nothing can be queued for a node before it starts.
-    pub(crate) fn new(now: Instant) -> Attention {
-        Attention { last_input: now, gaps: VecDeque::new() }
-    }
-
-    /// Records an input.
-    pub(crate) fn input(&mut self, now: Instant) {
-        if now.saturating_duration_since(self.last_input) > SHORT {
-            self.gaps.push_back((self.last_input, now));
+    /// Records an input. The previous one, or the start of the node, was at `before`.
+    pub(crate) fn input(&mut self, before: Instant, now: Instant) {
+        if now.saturating_duration_since(before) > SHORT {
+            self.gaps.push_back((before, now));
         }
-        self.last_input = now;
         while self.gaps.front().is_some_and(|(_, end)| *end + CATCHING_UP < now) {
             self.gaps.pop_front();
         }
@@ -54,37 +47,40 @@ mod tests {
     use super::*;
     use crate::testing::secs;
 
+    const TENTH: Duration = Duration::from_millis(100);
+
     #[test]
     fn what_is_handed_in_after_a_stop_may_have_waited_since_it_began() {
-        let mut attention = Attention::new(Instant::ZERO);
+        let mut attention = Attention::default();
         for tenth in 0..100 {
-            attention.input(Instant::from_millis(100 * tenth));
+            attention.input(Instant::from_millis(100 * tenth) - TENTH, Instant::from_millis(100 * tenth));
         }
         assert_eq!(attention.longest_wait(secs(10)), SHORT * 2, "it was there all the time");
         // The process was paused from 9.9 s to 40 s, and now works off its backlog.
         for tenth in 0..30 {
             let now = secs(40) + Duration::from_millis(100 * tenth);
-            attention.input(now);
+            attention.input(if tenth == 0 { Instant::from_millis(9_900) } else { now - TENTH }, now);
             assert!(attention.longest_wait(now) >= now.saturating_duration_since(Instant::from_millis(9_900)));
         }
         for tenth in 31..40 {
-            attention.input(secs(40) + Duration::from_millis(100 * tenth));
+            let now = secs(40) + Duration::from_millis(100 * tenth);
+            attention.input(now - TENTH, now);
         }
         assert_eq!(attention.longest_wait(secs(44)), SHORT * 2, "that is over");
     }
 
     #[test]
     fn nothing_has_waited_for_a_node_that_has_only_just_begun() {
-        let mut attention = Attention::new(secs(1_000));
-        attention.input(Instant::from_millis(1_000_100));
+        let mut attention = Attention::default();
+        attention.input(secs(1_000), Instant::from_millis(1_000_100));
         assert_eq!(attention.longest_wait(Instant::from_millis(1_000_100)), SHORT * 2);
     }
 
     #[test]
     fn what_is_remembered_is_bounded() {
-        let mut attention = Attention::new(Instant::ZERO);
+        let mut attention = Attention::default();
         for number in 0..1_000 {
-            attention.input(Instant::from_millis(251 * number));
+            attention.input(Instant::from_millis(251 * number), Instant::from_millis(251 * (number + 1)));
             assert!(attention.gaps.len() <= 13, "{}", attention.gaps.len());
         }
     }

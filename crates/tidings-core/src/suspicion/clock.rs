@@ -17,7 +17,6 @@ use crate::time::Instant;
 pub(crate) struct ActiveClock {
     #[cfg_attr(feature = "record", serde(deserialize_with = "crate::time::span"))]
     paused: Duration,
-    last_input: Instant,
     /// The average lateness of timers.
     #[cfg_attr(feature = "record", serde(deserialize_with = "crate::time::span"))]
     usual_lateness: Duration,
@@ -27,18 +26,9 @@ pub(crate) struct ActiveClock {
 const WEIGHT: u32 = 8;
 
 impl ActiveClock {
-    /// Returns whether an input at `now` may follow a pause. Only then does the previous deadline matter. Lateness of
-    /// up to `tolerance` beyond the usual is no pause.
-    pub(crate) fn may_have_paused(&self, now: Instant, tolerance: Duration) -> bool {
-        now.saturating_duration_since(self.last_input) > tolerance
-    }
-
-    /// Compares an input's time with the previous deadline. Returns whether it found a pause, which the clock then
-    /// omits.
-    pub(crate) fn notice(&mut self, now: Instant, deadline: Instant, tolerance: Duration) -> bool {
-        // Of several inputs after a pause, only the first is late.
-        let expected = deadline.max(self.last_input);
-        self.last_input = now;
+    /// Compares an input's time with the time at which one was `expected`. Returns whether it found a pause, which the
+    /// clock then omits. Lateness of up to `tolerance` beyond the usual is no pause.
+    pub(crate) fn notice(&mut self, now: Instant, expected: Instant, tolerance: Duration) -> bool {
         let late = now.saturating_duration_since(expected);
         let pause = late.saturating_sub(self.usual_lateness);
         if pause <= tolerance {
@@ -84,7 +74,7 @@ mod tests {
         let mut clock = ActiveClock::default();
         assert!(!clock.notice(at(4_000), at(4_000), TOLERANCE));
         assert!(clock.notice(at(65_000), at(5_000), TOLERANCE));
-        assert!(!clock.notice(at(66_000), at(5_000), TOLERANCE), "the same pause must not count twice");
+        assert!(!clock.notice(at(66_000), at(65_000), TOLERANCE));
         assert_eq!(clock.at(at(66_000)), at(6_000));
         assert_eq!(clock.when(at(6_000)), at(66_000));
     }

@@ -70,11 +70,10 @@ fn echo_entry(echo: Echo<'_>) -> NodeDigest {
 }
 
 /// Looks up a known id by its encoded form. Also returns whether it belongs to a member or to this node.
-pub(crate) fn known_id(members: &Members, encoded: &[u8]) -> Option<(NodeId, Subject)> {
+pub(crate) fn known_id(members: &Members, own: &NodeId, encoded: &[u8]) -> Option<(NodeId, Subject)> {
     if let Some((position, id)) = members.by_encoded(encoded) {
         return Some((id.clone(), Subject::Peer(position)));
     }
-    let own = members.self_id();
     (encoded == own.encoded()).then(|| (own.clone(), Subject::Reader))
 }
 

@@ -70,7 +70,7 @@ impl Aiocluster {
         cluster_id: &Arc<str>,
         from: Option<NodeId>,
     ) {
-        if *cluster_id == knowledge.cluster_id {
+        if **cluster_id == *knowledge.config.cluster_id {
             return;
         }
         if self.other_clusters.len() < MAX_OTHER_CLUSTERS && self.other_clusters.insert(cluster_id.clone()) {
@@ -276,7 +276,7 @@ fn apply(knowledge: &mut Knowledge, at: Moment, delta: &Delta, sender: Sender<'_
 
 fn packet(knowledge: &mut Knowledge, at: Moment, message: Outgoing<'_>) -> Bytes {
     let is_introduced = matches!(message, Outgoing::Syn(_) | Outgoing::SynAck(..));
-    let settings = if is_introduced { knowledge.settings } else { Settings::default() };
+    let settings = if is_introduced { knowledge.settings() } else { Settings::default() };
     let dialect = knowledge.agreement.claim(at.now).filter(|_| is_introduced);
     knowledge.stats.packets_sent.count(message.kind());
     let bytes = Bytes::from(envelope(&knowledge.config, message, settings, dialect).to_vec());
@@ -304,7 +304,7 @@ fn envelope_len(config: &Config, settings: Settings, empty: Outgoing<'_>) -> usi
 
 /// Returns the room for digest and delta in a packet with a message of this kind.
 fn room(knowledge: &Knowledge, empty: Outgoing<'_>) -> usize {
-    knowledge.config.max_payload_size.saturating_sub(envelope_len(&knowledge.config, knowledge.settings, empty))
+    knowledge.config.max_payload_size.saturating_sub(envelope_len(&knowledge.config, knowledge.settings(), empty))
 }
 
 fn room_in_syn_ack(knowledge: &Knowledge) -> usize {

@@ -93,13 +93,13 @@ fn python(id: &NodeId) -> Sender<'_> {
 }
 
 fn hear(gossip: &mut Gossip, at: Moment, digest: &Digest, sender: Sender<'_>) {
-    let mut subjects = subjects(&gossip.members, digest);
+    let mut subjects = subjects(&gossip.members, &gossip.config.node_id, digest);
     let sender = Sender { written: at.now, ..sender };
     gossip.dialect.hear(&mut gossip.knowledge, at, digest, &mut subjects, sender);
 }
 
 fn answer_syn(gossip: &mut Gossip, at: Moment, digest: &Digest, sender: Sender<'_>) -> Bytes {
-    let subjects = subjects(&gossip.members, digest);
+    let subjects = subjects(&gossip.members, &gossip.config.node_id, digest);
     let sender = Sender { written: at.now, ..sender };
     gossip.dialect.answer_syn(&mut gossip.knowledge, at, digest, subjects, sender)
 }
@@ -112,7 +112,7 @@ fn answer_syn_ack(
     delta: &Delta,
     sender: Sender<'_>,
 ) -> (Bytes, Option<u64>) {
-    let subjects = subjects(&gossip.members, digest);
+    let subjects = subjects(&gossip.members, &gossip.config.node_id, digest);
     let proof = if sender.id.gossip_advertise_addr() == dialled { Proof::Address } else { Proof::Presence };
     let sender = Sender { proof, written: at.now, ..sender };
     gossip.dialect.answer_syn_ack(&mut gossip.knowledge, at, dialled, (digest, subjects), delta, sender)
@@ -148,7 +148,7 @@ fn exchange_as(revision: u32, now: u64, a: &mut Gossip, b: &mut Gossip) {
     let Message::Ack { delta } = sent(a, &ack) else { panic!("{ack:?}") };
     b.apply(at(now), &delta, sender(&a_id));
     for gossip in [a, b] {
-        gossip.members.check().unwrap();
+        gossip.members.check(&gossip.config.node_id).unwrap();
         gossip.own.state().check().unwrap();
     }
 }
@@ -614,7 +614,7 @@ fn of_other_clusters_each_is_told_once_and_only_so_many() {
         a.tell_other_cluster(&cluster_id);
         a.tell_other_cluster(&cluster_id);
     }
-    a.tell_other_cluster(&a.cluster_id.clone());
+    a.tell_other_cluster(&a.config.cluster_id.as_str().into());
     assert_eq!(events(&mut a).len(), MAX_OTHER_CLUSTERS);
 }
 

@@ -63,9 +63,9 @@ impl Tidings {
     /// Encodes a message. A message that introduces this node also carries the cluster id.
     pub(crate) fn packet(&self, knowledge: &mut Knowledge, message: Message) -> Bytes {
         let is_introduced = message.own.is_some();
-        let cluster_id = if is_introduced { knowledge.cluster_id.clone() } else { Arc::default() };
+        let cluster_id = if is_introduced { knowledge.config.cluster_id.as_str().into() } else { Arc::default() };
         let tells_settings = is_introduced || message.counter.is_multiple_of(TELLS_SETTINGS);
-        let settings = if tells_settings { knowledge.settings } else { Settings::default() };
+        let settings = if tells_settings { knowledge.settings() } else { Settings::default() };
         let mut packet = Packet { cluster_id, message: Message { settings, ..message } };
         let refusing = self.refusing(knowledge, &packet.message);
         let mut bytes = encode_with(&packet, &refusing);
@@ -149,7 +149,7 @@ impl Tidings {
         // If key-values make the message long anyway, they do not count against the room for news.
         let keys_len = Some(message.delta.body_len()).filter(|len| *len < USUAL).unwrap_or(0);
         let taken = own_len + 4 * message.sums.len() + 8 * message.wants.len() + ranges_len + entries_len + keys_len;
-        let all = most_bytes.saturating_sub(ENVELOPE + knowledge.cluster_id.len() + taken);
+        let all = most_bytes.saturating_sub(ENVELOPE + knowledge.config.cluster_id.len() + taken);
         let mut room = all;
         let mut keys_room = NEWS_KEYS.min(room);
         let mut told = Vec::new();

@@ -13,7 +13,7 @@ use crate::snapshot::Liveness;
 use crate::state::Claim;
 use crate::suspicion::{Account, Accusation, Accuser};
 use crate::time::{LastSeen, Moment};
-use crate::wire::tidings::{Entry, Message, Named, NodeHash, Receipt, Report, Status, hash_of};
+use crate::wire::tidings::{Entry, Message, Named, NodeHash, Receipt, Report, Status};
 
 use super::rumours::Topic;
 use super::short::Lacking;
@@ -218,7 +218,7 @@ impl Tidings {
         heard: &mut Heard,
     ) {
         let (hash, id) = match &entry.node {
-            Named::Id(id) => (hash_of(&knowledge.cluster_id, id), id.clone()),
+            Named::Id(id) => (knowledge.hash_of(id), id.clone()),
             Named::Hash(hash) => match self.id_of(knowledge, *hash) {
                 Some(id) => (*hash, id.clone()),
                 None => return heard.wants.push(*hash),
@@ -397,7 +397,7 @@ impl Tidings {
             let is_over_limit = knowledge.apply_claim(at, id, node_delta.run, claim, &node_delta.key_values, word);
             let Some((before, peer)) = before.zip(knowledge.members.get(id)) else { continue };
             let has_advanced = peer.complete_version > before;
-            let hash = hash_of(&knowledge.cluster_id, id);
+            let hash = knowledge.hash_of(id);
             let is_news = match asked {
                 Asked::Nothing | Asked::ShortKeys => true,
                 Asked::KeysOf(owners) => !owners.contains(&hash),

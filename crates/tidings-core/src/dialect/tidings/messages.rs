@@ -13,7 +13,7 @@ use crate::messages::{
     Message as Incoming, MessageError, MessageId, MessageKind, Noted, Outgoing, Response, WIRE_OVERHEAD,
 };
 use crate::time::Moment;
-use crate::wire::tidings::{Entry, Message, Named, NodeHash, Receipt, Refusal, Status, entry_len, hash_of};
+use crate::wire::tidings::{Entry, Message, Named, NodeHash, Receipt, Refusal, Status, entry_len};
 
 use super::exchange::ENVELOPE;
 use super::{Dial, Sender, Tidings};
@@ -51,7 +51,7 @@ impl Tidings {
             return Err(MessageError::NotLive { node: to.clone() });
         }
         let due = at.now + knowledge.config.exchange_timeouts.total;
-        let hash = hash_of(&knowledge.cluster_id, to);
+        let hash = knowledge.hash_of(to);
         let message = Outgoing { id, body, answers: None, due };
         if !knowledge.messages.outbox.push(hash, message, at.now) {
             return Err(MessageError::TooMany);
@@ -115,7 +115,7 @@ impl Tidings {
         let wait = knowledge.random.below(u64::try_from(spread.as_nanos()).unwrap_or(u64::MAX));
         let id = knowledge.random.below(u64::MAX);
         let message = Outgoing { id, body: Bytes::copy_from_slice(body), answers: Some(answers), due: until };
-        let hash = hash_of(&knowledge.cluster_id, &query.from);
+        let hash = knowledge.hash_of(&query.from);
         if !knowledge.messages.outbox.push(hash, message, at.now + Duration::from_nanos(wait)) {
             return Err(MessageError::TooMany);
         }
@@ -220,6 +220,6 @@ pub(super) fn longest_message(knowledge: &Knowledge) -> usize {
         max_version: u64::MAX,
         last_gc_version: u64::MAX,
     };
-    let taken = ENVELOPE + knowledge.cluster_id.len() + entry_len(&own) + WIRE_OVERHEAD;
+    let taken = ENVELOPE + knowledge.config.cluster_id.len() + entry_len(&own) + WIRE_OVERHEAD;
     knowledge.config.max_payload_size.saturating_sub(taken)
 }

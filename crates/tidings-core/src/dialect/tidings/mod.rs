@@ -39,10 +39,9 @@ use crate::identity::Proof;
 use crate::knowledge::Knowledge;
 use crate::members::{Peer, Word};
 use crate::snapshot::Liveness;
-use crate::state::LEFT_KEY;
 use crate::suspicion::{Accuser, Cases};
 use crate::time::{Instant, LastSeen, Moment};
-use crate::wire::tidings::{Entry, Named, NodeHash, Refusing, Report, Status, hash_of};
+use crate::wire::tidings::{Entry, Named, NodeHash, Refusing, Report, Status};
 
 pub(crate) use exchange::Step;
 use one_way::OneWay;
@@ -188,7 +187,7 @@ fn millis(age: Duration) -> u64 {
 
 impl Tidings {
     pub(crate) fn new(knowledge: &Knowledge) -> Tidings {
-        let own = hash_of(&knowledge.cluster_id, &knowledge.config.node_id);
+        let own = knowledge.hash_of(&knowledge.config.node_id);
         let mut tidings = Tidings { own, cursor: Some(NodeHash(0)), ..Tidings::default() };
         tidings.count_own(knowledge);
         tidings
@@ -261,7 +260,7 @@ impl Tidings {
         self.follow_own(knowledge, at);
         for id in knowledge.members.take_changed() {
             if self.sync_member(knowledge, at, &id) && is_news {
-                self.spread(at, hash_of(&knowledge.cluster_id, &id), Topic::Member);
+                self.spread(at, knowledge.hash_of(&id), Topic::Member);
             }
         }
     }
@@ -271,7 +270,7 @@ impl Tidings {
         let counted = Counted {
             run: knowledge.run,
             incarnation: knowledge.own.incarnation,
-            life: if state.get(LEFT_KEY).is_some() { Life::Left } else { Life::Live },
+            life: if knowledge.own.has_left() { Life::Left } else { Life::Live },
             complete_version: state.max_version(),
             last_gc_version: state.last_gc_version(),
         };
@@ -284,7 +283,7 @@ impl Tidings {
         self.moved = Some(Moved { watcher: self.watcher(knowledge), until });
         self.table.remove(self.own);
         self.rumours.remove(self.own);
-        self.own = hash_of(&knowledge.cluster_id, &knowledge.config.node_id);
+        self.own = knowledge.hash_of(&knowledge.config.node_id);
         self.count_own(knowledge);
         self.spread(at, self.own, Topic::Member);
     }
@@ -292,7 +291,7 @@ impl Tidings {
     /// Updates the table and the detection state for one node. Returns whether the node is a member that was not in the
     /// table before.
     fn sync_member(&mut self, knowledge: &Knowledge, at: Moment, id: &NodeId) -> bool {
-        let hash = hash_of(&knowledge.cluster_id, id);
+        let hash = knowledge.hash_of(id);
         let was_known = self.table.id_of(hash).is_some();
         match knowledge.members.get(id) {
             Some(peer) => {
@@ -337,7 +336,7 @@ impl Tidings {
         // A live member's part of the fingerprint does not depend on the time.
         let at = Moment { now: Instant::ZERO, active: Instant::ZERO };
         let is_up_to_date =
-            |(id, peer): (&NodeId, &Peer)| self.table.has(hash_of(&knowledge.cluster_id, id), self.counted(at, peer));
+            |(id, peer): (&NodeId, &Peer)| self.table.has(knowledge.hash_of(id), self.counted(at, peer));
         let mut live = knowledge.members.with_liveness(Liveness::Live);
         if live.all(is_up_to_date) { Ok(()) } else { Err("it says of a live member what is not so") }
     }
@@ -414,7 +413,7 @@ impl Tidings {
         let holder = knowledge.members.holder(id.name())?;
         let challenger = knowledge.members.get(holder)?.challenger();
         if holder != id || challenger.is_some_and(|challenger| challenger.id() == id) {
-            return self.entry(knowledge, at, hash_of(&knowledge.cluster_id, holder), true);
+            return self.entry(knowledge, at, knowledge.hash_of(holder), true);
         }
         let challenger = challenger?;
         let run = challenger.run()?;

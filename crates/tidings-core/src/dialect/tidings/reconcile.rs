@@ -8,7 +8,6 @@ use crate::exchange::Purpose;
 use crate::id::NodeId;
 use crate::knowledge::Knowledge;
 use crate::reconcile::{Budget, Delta, Known, News, Packed, draw, news_of, pack, pack_whole};
-use crate::state::LEFT_KEY;
 use crate::time::Moment;
 use crate::wire::aiocluster::size::Sizes;
 use crate::wire::tidings::{Entry, Message, NodeHash, Range, Status, entry_len};
@@ -56,7 +55,7 @@ impl Tidings {
         let mut room = if is_far { PIECE.min(knowledge.config.max_payload_size / 2) } else { USUAL - ENVELOPE };
         let first = knowledge.random.index(buckets.len());
         buckets.rotate_left(first);
-        if knowledge.own.state().get(LEFT_KEY).is_some() {
+        if knowledge.own.has_left() {
             buckets.sort_by_key(|bucket| *bucket != self.own.bucket());
         }
         // A node that is far behind asks several peers at once, each for a different part.
@@ -112,7 +111,7 @@ impl Tidings {
             return vec![whole];
         }
         // A leaving node starts with its own entry, because it has no later chance to show it.
-        let is_leaving = knowledge.own.state().get(LEFT_KEY).is_some();
+        let is_leaving = knowledge.own.has_left();
         let own = all.iter().position(|(hash, _)| is_leaving && *hash == self.own);
         let (before, behind) = all.split_at(own.unwrap_or_else(|| knowledge.random.index(all.len())));
         let from = before.last().map_or(first, |(hash, _)| NodeHash(hash.0.saturating_add(1)));

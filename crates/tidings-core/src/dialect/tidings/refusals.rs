@@ -19,7 +19,7 @@ use crate::knowledge::Knowledge;
 use crate::members::Peer;
 use crate::suspicion::{BATCH, time_to_refute};
 use crate::time::{Instant, LastSeen, Moment, Timers};
-use crate::wire::tidings::{Message, Named, NodeHash, ProbeOutcome, Status, hash_of};
+use crate::wire::tidings::{Message, Named, NodeHash, ProbeOutcome, Status};
 
 use super::round::NEVER;
 use super::rumours::Topic;
@@ -271,7 +271,7 @@ impl Tidings {
         let peer = |member: &NodeHash| self.peer(knowledge, *member);
         let hash = |node: &Named| match node {
             Named::Hash(hash) => *hash,
-            Named::Id(id) => hash_of(&knowledge.cluster_id, id),
+            Named::Id(id) => knowledge.hash_of(id),
         };
         let failed = message.report.filter(|report| matches!(report.outcome, ProbeOutcome::Failed { .. }));
         let probed = failed.map(|report| report.target).filter(|of| peer(of).and_then(Peer::refused_at).is_some());

@@ -9,7 +9,7 @@ use crate::knowledge::Knowledge;
 use crate::members::Peer;
 use crate::snapshot::Liveness;
 use crate::time::{LastSeen, Moment};
-use crate::wire::tidings::{NodeHash, hash_of};
+use crate::wire::tidings::NodeHash;
 
 use super::exchange::Drawn;
 use super::one_way::Missing;
@@ -38,7 +38,7 @@ const MOST_UNANSWERED: u8 = 5;
 
 /// `MOST_UNANSWERED` does not apply in this many first rounds. If a cluster starts under heavy packet loss, all nodes
 /// would otherwise turn to the seed.
-const FIRST_ROUNDS: u8 = 60;
+const FIRST_ROUNDS: u64 = 60;
 
 /// The most challengers that one round dials to check whether they are running.
 const MOST_ASKED: usize = 2;
@@ -53,7 +53,7 @@ const QUIET_ROUNDS: u8 = 3;
 const RANDOM_ROUNDS: usize = 5;
 
 /// A node is never quiet in this many first rounds, in which it measures its links.
-const FIRST_FULL_ROUNDS: u8 = 20;
+const FIRST_FULL_ROUNDS: u64 = 20;
 
 /// The most members to examine when searching for the next member that answers, or for this node's callers.
 const MOST_LOOKED_AT: usize = 16;
@@ -92,7 +92,7 @@ impl Tidings {
         let has_peers = self.dial_next_and_random(knowledge, count, SELDOM, Purpose::Round);
         self.moved.take_if(|moved| moved.until <= at.now);
         if let Some(watcher) = self.moved.as_ref().and_then(|moved| moved.watcher.as_ref()) {
-            self.dials.push_back(Dial::to(watcher, Purpose::News(hash_of(&knowledge.cluster_id, watcher))));
+            self.dials.push_back(Dial::to(watcher, Purpose::News(knowledge.hash_of(watcher))));
         }
         self.try_dead(knowledge);
         self.try_next_unreachable(knowledge);
@@ -111,11 +111,11 @@ impl Tidings {
     /// Returns whether this node calls the next member in each round. It does not while many nodes join at once: a node
     /// that knows few members would call the same one again and again.
     pub(crate) fn is_settled(&self, knowledge: &Knowledge) -> bool {
-        self.agreed >= QUIET_ROUNDS || knowledge.first_rounds >= FIRST_FULL_ROUNDS
+        self.agreed >= QUIET_ROUNDS || knowledge.rounds >= FIRST_FULL_ROUNDS
     }
 
     fn is_quiet(&self, knowledge: &Knowledge) -> bool {
-        self.agreed >= QUIET_ROUNDS && knowledge.first_rounds >= FIRST_FULL_ROUNDS
+        self.agreed >= QUIET_ROUNDS && knowledge.rounds >= FIRST_FULL_ROUNDS
     }
 
     /// Returns how many exchanges this round opens. The first is with the next member, so every member is asked in
@@ -150,7 +150,7 @@ impl Tidings {
     fn purpose_at_seed(&self, knowledge: &Knowledge, seed: &Address) -> Purpose {
         let mut there = knowledge.members.at(seed).take(MOST_AT_A_SEED);
         match there.find(|(id, peer)| is_wanted(&knowledge.config, id, peer) && peer.has_proved_itself()) {
-            Some((id, _)) if self.is_quiet(knowledge) => Purpose::Round(hash_of(&knowledge.cluster_id, id)),
+            Some((id, _)) if self.is_quiet(knowledge) => Purpose::Round(knowledge.hash_of(id)),
             _ => Purpose::Try,
         }
     }
@@ -177,7 +177,7 @@ impl Tidings {
                 self.dials.push_back(Dial::to(challenger.id(), Purpose::Try));
             }
             let id = id.clone();
-            let hash = hash_of(&knowledge.cluster_id, &id);
+            let hash = knowledge.hash_of(&id);
             // The first probe may have been lost, and the member may never call this node.
             if peer.is_to_confirm_farewell(&knowledge.config) {
                 self.probe_once(knowledge, at, hash, &id);
@@ -343,7 +343,7 @@ impl Tidings {
 
     /// Returns whether so few exchanges are answered that most members may be invented.
     fn is_misled(&self, knowledge: &Knowledge) -> bool {
-        self.unanswered >= MOST_UNANSWERED && knowledge.first_rounds > FIRST_ROUNDS
+        self.unanswered >= MOST_UNANSWERED && knowledge.rounds > FIRST_ROUNDS
     }
 
     /// Returns a random live member that is not in `but`. Unreachable members are eligible in one of `one_in` draws, or
@@ -357,7 +357,6 @@ impl Tidings {
     fn draw(&self, knowledge: &mut Knowledge, but: &[NodeHash], one_in: usize, is_proved: bool) -> Option<Drawn> {
         // Nearly all members are usually live, so the first draw usually succeeds.
         const DRAWS: usize = 24;
-        let cluster_id = knowledge.cluster_id.clone();
         let len = knowledge.members.len();
         let takes_unreachable = one_in > 0 && !self.one_way.is_empty() && knowledge.random.chance(1, one_in);
         let is_drawn =
@@ -370,7 +369,7 @@ impl Tidings {
             let (id, peer) = knowledge.members.at_position(position)?;
             knowledge.stats.dials_refused += u64::from(!knowledge.config.allows_dial(id.gossip_advertise_addr()));
             if is_wanted(&knowledge.config, id, peer) {
-                let hash = hash_of(&cluster_id, id);
+                let hash = knowledge.hash_of(id);
                 if is_drawn(&hash) {
                     return Some((hash, id.clone()));
                 }
@@ -379,7 +378,7 @@ impl Tidings {
         let first = knowledge.random.index(len);
         let all = (first..len).chain(0..first).filter_map(|position| knowledge.members.at_position(position));
         let live = all.filter(|(id, peer)| is_wanted(&knowledge.config, id, peer));
-        let mut live = live.map(|(id, _)| (hash_of(&cluster_id, id), id));
+        let mut live = live.map(|(id, _)| (knowledge.hash_of(id), id));
         live.find(|(hash, _)| is_drawn(hash)).map(|(hash, id)| (hash, id.clone()))
     }
 }

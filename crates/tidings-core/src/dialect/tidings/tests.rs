@@ -5,6 +5,7 @@ use core::time::Duration;
 
 use super::*;
 use crate::config::{Config, Dialect};
+use crate::id::hash::hash_of;
 use crate::limits::DecodeLimits;
 use crate::members::{NodeReport, Word};
 use crate::rng::Random;

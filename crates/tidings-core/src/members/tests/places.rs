@@ -4,7 +4,7 @@ use super::*;
 
 fn invent(world: &mut World, count: usize) {
     (0..count).for_each(|number| world.hear_quickly(&entry(&id(&format!("invented{number}"), 1), 1)));
-    world.members.check().unwrap();
+    world.members.check(&id("me", 1)).unwrap();
 }
 
 #[test]
@@ -94,7 +94,7 @@ fn what_a_message_says_of_a_node_whose_place_was_given_up_meanwhile_is_passed_ov
     let relay = id("relay", 1);
     let report = said.report(Sender { written: env.now, ..sender(&relay, 1) });
     members.hear_of_peer(&mut env, position, &report);
-    world.members.check().unwrap();
+    world.members.check(&id("me", 1)).unwrap();
     assert_eq!(world.liveness(&first), None);
 }
 
@@ -104,7 +104,7 @@ fn thousands_of_generations_of_one_name_are_one_node_and_one_challenger() {
     for generation in 0..5_500 {
         world.hear_quickly(&NodeDigest { run: Some(run(generation + 1)), ..entry(&id("a", generation.into()), 1) });
     }
-    world.members.check().unwrap();
+    world.members.check(&id("me", 1)).unwrap();
     let addresses = world.members.addresses.len();
     assert_eq!((world.members.len(), addresses, world.members.forgotten_len()), (1, 1, 0));
     let known = world.members.iter().filter(|(_, peer)| peer.challenger().is_some()).count();

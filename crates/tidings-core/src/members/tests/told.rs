@@ -39,7 +39,7 @@ impl World {
             Some(position) => members.hear_of_peer(&mut env, position, report),
             None => drop(members.hear_of_stranger(&mut env, report)),
         }
-        self.members.check().unwrap();
+        self.members.check(&id("me", 1)).unwrap();
     }
 
     fn is_found_dead(&mut self, id: &NodeId) {

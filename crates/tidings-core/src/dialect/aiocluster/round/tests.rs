@@ -159,7 +159,7 @@ fn two_nodes_at_one_address_are_dialled_once() {
 fn of_the_dead_those_that_were_live_are_tried_first_however_many_are_invented() {
     let mut members = members(&config("me"), &nodes("live", 2), &nodes("invented", 100));
     let after = Instant::from_secs(1_008);
-    let (config, mut events, mut stats) = (config("me"), EventQueue::new(&config("me").limits), Stats::default());
+    let (config, mut events, mut stats) = (config("me"), EventQueue::default(), Stats::default());
     let detector = Detector::new(&config, 0.0);
     let mut env = Env {
         now: after,
@@ -182,7 +182,7 @@ fn of_the_dead_those_that_were_live_are_tried_first_however_many_are_invented() 
 #[test]
 fn one_of_three_has_answered_lately_however_many_invented_ones_beat() {
     let mut members = members(&config("me"), &[nodes("invented", 150), nodes("real", 2)].concat(), &[]);
-    let (config, mut events, mut stats) = (config("me"), EventQueue::new(&config("me").limits), Stats::default());
+    let (config, mut events, mut stats) = (config("me"), EventQueue::default(), Stats::default());
     let detector = Detector::new(&config, 0.0);
     let mut env = Env {
         now: NOW,

@@ -12,6 +12,8 @@ use alloc::vec::Vec;
 use core::net::IpAddr;
 use core::time::Duration;
 
+use bytes::Bytes;
+
 use crate::config::ExchangeTimeouts;
 use crate::id::{Address, NodeId};
 use crate::identity::Proof;
@@ -30,8 +32,8 @@ pub use source::caller_network;
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) enum Stage {
-    /// Dialled: waits for the answer from `to` to this node's Syn.
-    SynAck { to: Address, asked_at: Instant },
+    /// Dialled: waits for the answer to this node's Syn.
+    SynAck { asked_at: Instant },
     /// Accepted: waits for the opening packet, in either dialect.
     Syn {
         accepted_at: Instant,
@@ -42,21 +44,21 @@ pub(crate) enum Stage {
     Ack { from: NodeId, protocol_revision: u32, proof: Proof, asked_at: Instant },
     /// Waits for the next message in the tidings dialect.
     ///
-    /// - `to`: the dialled address, or `None` on an accepted exchange.
     /// - `asked_at`: when this node sent its first packet. The next message proves that the peer was alive then.
     /// - `from`: the peer, once it has identified itself.
     /// - `is_announced`: this node, as the dialler, announced that it has more to send.
     /// - `acknowledged`: the version up to which the peer has this node's key-values. Only tracked for farewells.
-    Message {
-        to: Option<Address>,
-        asked_at: Instant,
-        from: Option<NodeId>,
-        is_announced: bool,
-        acknowledged: Option<u64>,
-    },
+    Message { asked_at: Instant, from: Option<NodeId>, is_announced: bool, acknowledged: Option<u64> },
     /// Waits only to be closed. `acknowledged`: the peer, and the version up to which it has this node's key-values
     /// once the last packet is sent.
     Close { completed: bool, acknowledged: Option<(NodeId, u64)> },
+}
+
+impl Stage {
+    /// Returns the stage of an exchange in the tidings dialect whose peer has yet to identify itself.
+    pub(crate) fn unintroduced(asked_at: Instant) -> Stage {
+        Stage::Message { asked_at, from: None, is_announced: false, acknowledged: None }
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -74,7 +76,8 @@ struct Exchange {
     stale_after: Instant,
     /// The peer's IP address on an accepted exchange. `None` on a dialled one.
     accepted_from: Option<IpAddr>,
-    /// Why this node dialled. `None` on an accepted exchange.
+    /// Where and why this node dialled. `None` on an accepted exchange.
+    to: Option<Address>,
     purpose: Option<Purpose>,
     /// Whether the outcome counts towards this node's local health. It does for gossip with a peer that is believed
     /// live and has not been silent for long.
@@ -82,8 +85,8 @@ struct Exchange {
     /// When this node dialled.
     sent: Instant,
     wait: Wait,
-    /// The dialled address, until a node answers there.
-    unanswered: Option<Address>,
+    /// Whether no node has answered at the dialled address yet.
+    is_unanswered: bool,
     /// When this node last sent a packet. Round trips are measured from here.
     asked_at: Instant,
     /// Whether the peer may already have written its answer, so that the connection only fetches it.
@@ -158,11 +161,12 @@ impl Exchange {
             total_due: timing.active + timing.timeouts.total,
             stale_after: Instant::FAR_FUTURE,
             accepted_from: None,
+            to: None,
             purpose: None,
             measures_reach: false,
             sent: timing.now,
             wait: Wait::Over,
-            unanswered: None,
+            is_unanswered: false,
             asked_at: timing.now,
             is_answered: false,
             peer: None,
@@ -191,12 +195,13 @@ impl Exchanges {
         measures_reach: bool,
     ) -> ExchangeId {
         let exchange = Exchange {
-            unanswered: Some(to.clone()),
+            to: Some(to),
+            is_unanswered: true,
             step: Deadline::Connect,
             stale_after: timing.now + timing.timeouts.connect,
             purpose: Some(purpose),
             measures_reach,
-            ..Exchange::new(timing, Stage::SynAck { to, asked_at: timing.now })
+            ..Exchange::new(timing, Stage::SynAck { asked_at: timing.now })
         };
         self.insert(timing, exchange)
     }
@@ -209,8 +214,7 @@ impl Exchanges {
         (purpose, is_announced): (Purpose, bool),
         late_at: Instant,
     ) -> ExchangeId {
-        let stage =
-            Stage::Message { to: Some(to.clone()), asked_at: timing.now, from: None, is_announced, acknowledged: None };
+        let stage = Stage::Message { asked_at: timing.now, from: None, is_announced, acknowledged: None };
         let id = self.dial(timing, to, purpose, matches!(purpose, Purpose::Round(_)));
         if let Some(exchange) = self.open.get_mut(&id) {
             (exchange.stage, exchange.wait) = (stage, Wait::InTime);
@@ -316,7 +320,7 @@ impl Exchanges {
         if timing.now > exchange.stale_after {
             // The delay is local, so it counts against neither the network nor the peer.
             exchange.measures_reach = false;
-            exchange.unanswered = None;
+            exchange.is_unanswered = false;
             return false;
         }
         if !exchange.is_answered {
@@ -458,11 +462,9 @@ impl Exchanges {
 
     /// Returns an open exchange that this node dialled to `address` and that has no answer yet.
     pub(crate) fn dialling(&self, address: &Address) -> Option<ExchangeId> {
-        let is_there = |stage: &Stage| match stage {
-            Stage::SynAck { to, .. } | Stage::Message { to: Some(to), from: None, .. } => to == address,
-            _ => false,
-        };
-        self.open.iter().find(|(_, exchange)| is_there(&exchange.stage)).map(|(id, _)| *id)
+        let mut there = self.open.iter().filter(|(_, exchange)| exchange.to.as_ref() == Some(address));
+        let waits = |stage: &Stage| matches!(stage, Stage::SynAck { .. } | Stage::Message { from: None, .. });
+        there.find(|(_, exchange)| waits(&exchange.stage)).map(|(id, _)| *id)
     }
 
     /// Returns whether an unanswered exchange with `address` is open.
@@ -474,31 +476,28 @@ impl Exchanges {
         self.open.contains_key(&id)
     }
 
-    /// Takes the exchange's stage, if it is open and this node has the role in `via`. The exchange then expects no
-    /// packet until [`Exchanges::wait_for`] sets a new stage.
-    pub(crate) fn take_stage(&mut self, via: Via) -> Option<Stage> {
-        let (id, is_dialled) = match via {
-            Via::Dialled(id) => (id, true),
-            Via::Accepted(id) => (id, false),
-        };
-        let exchange = self.open.get_mut(&id)?;
-        if exchange.accepted_from.is_none() != is_dialled {
-            return None;
-        }
+    /// Takes the exchange's stage, and returns it with the dialled address. Returns `None` unless the exchange is open
+    /// and this node has the role in `via`. The exchange then expects no packet until [`Exchanges::wait_for`] is called.
+    pub(crate) fn take_stage(&mut self, via: Via) -> Option<(Stage, Option<Address>)> {
+        let is_dialled = matches!(via, Via::Dialled(_));
+        let exchange = self.open.get_mut(&via.exchange()).filter(|exchange| exchange.to.is_some() == is_dialled)?;
         let idle = Stage::Close { completed: false, acknowledged: None };
-        Some(core::mem::replace(&mut exchange.stage, idle))
+        Some((core::mem::replace(&mut exchange.stage, idle), exchange.to.clone()))
     }
 
-    pub(crate) fn wait_for(&mut self, via: Via, stage: Stage) {
+    /// Sets what the exchange waits for after `packet`, and returns the reply that says so to the caller.
+    pub(crate) fn wait_for(&mut self, via: Via, stage: Stage, packet: Option<Bytes>) -> Reply {
+        let next = if matches!(stage, Stage::Close { .. }) { Next::Close } else { Next::Read };
         if let Some(exchange) = self.open.get_mut(&via.exchange()) {
             exchange.stage = stage;
         }
+        Reply { packet, next, rejected: None }
     }
 
-    /// Marks the exchange as complete. `acknowledged`: the peer, and the version up to which it holds this node's
+    /// Completes the exchange with `packet`. `acknowledged`: the peer, and the version up to which it holds this node's
     /// key-values.
-    pub(crate) fn complete(&mut self, via: Via, acknowledged: Option<(NodeId, u64)>) {
-        self.wait_for(via, Stage::Close { completed: true, acknowledged });
+    pub(crate) fn complete(&mut self, via: Via, acknowledged: Option<(NodeId, u64)>, packet: Option<Bytes>) -> Reply {
+        self.wait_for(via, Stage::Close { completed: true, acknowledged }, packet)
     }
 
     /// Records the id that the peer has identified itself with.
@@ -512,7 +511,7 @@ impl Exchanges {
     /// itself.
     pub(crate) fn answered(&mut self, id: ExchangeId, now: Instant) -> Option<(NodeId, Duration)> {
         let exchange = self.open.get_mut(&id)?;
-        exchange.unanswered = None;
+        exchange.is_unanswered = false;
         let asked_at = core::mem::replace(&mut exchange.asked_at, now);
         Some((exchange.peer.clone()?, now.saturating_duration_since(asked_at)))
     }
@@ -524,12 +523,11 @@ impl Exchanges {
 
     /// Returns the host at the other end of an exchange.
     pub(crate) fn source(&self, via: Via, seed: u64) -> Source {
-        let exchange = self.open.get(&via.exchange());
-        exchange.map_or(Source::default(), |exchange| match (exchange.accepted_from, &exchange.stage) {
-            (Some(ip), _) => Source::of_ip(seed, ip),
-            (None, Stage::SynAck { to, .. } | Stage::Message { to: Some(to), .. }) => Source::of_host(seed, to.host()),
-            (None, _) => Source::default(),
-        })
+        match self.open.get(&via.exchange()) {
+            Some(Exchange { accepted_from: Some(ip), .. }) => Source::of_ip(seed, *ip),
+            Some(Exchange { to: Some(to), .. }) => Source::of_host(seed, to.host()),
+            _ => Source::default(),
+        }
     }
 
     /// Returns the peer of an open exchange, if it has identified itself.
@@ -540,8 +538,8 @@ impl Exchanges {
     /// Removes an exchange and returns its final state.
     pub(crate) fn close(&mut self, id: ExchangeId) -> Option<Closed> {
         let pending = self.take_pending(id);
-        let Exchange { stage, measures_reach, unanswered, .. } = self.remove(id)?;
-        Some(Closed { stage, measures_reach, unanswered, pending })
+        let Exchange { stage, measures_reach, to, is_unanswered, .. } = self.remove(id)?;
+        Some(Closed { stage, measures_reach, unanswered: to.filter(|_| is_unanswered), pending })
     }
 
     fn remove(&mut self, id: ExchangeId) -> Option<Exchange> {

@@ -1,13 +1,14 @@
 //! The protocol state of one member, with all its methods.
 
 use alloc::boxed::Box;
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeSet, VecDeque};
 use alloc::string::{String, ToString};
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::net::IpAddr;
 use core::time::Duration;
 
-use crate::config::{Config, Dialect};
+use crate::config::Config;
 use crate::datagrams::Datagrams;
 use crate::dialect;
 use crate::dialect::aiocluster::Aiocluster;
@@ -15,13 +16,9 @@ use crate::dialect::tidings::Tidings;
 use crate::dials::Dials;
 use crate::error::ConfigError;
 use crate::event::{Event, EventKind};
-use crate::exchange::{
-    Abort, Closed, ExchangeId, Exchanges, Next, Outcome, Pending, Purpose, Rejected, Reply, Stage, Timing, Transmit,
-    Via,
-};
+use crate::exchange::{Abort, Closed, ExchangeId, Exchanges, Outcome, Pending, Purpose, Stage, Timing, Transmit};
 use crate::farewell::Farewell;
 use crate::id::{Address, NodeId, Run};
-use crate::identity::PeerIdentity;
 use crate::kept::Kept;
 use crate::knowledge::Knowledge;
 use crate::members::ForgetError;
@@ -32,7 +29,6 @@ use crate::self_reach::SelfReach;
 use crate::stats::Stats;
 use crate::suspicion::{ActiveClock, Attention};
 use crate::time::{Instant, Moment};
-use crate::wire::tidings::holds_message;
 
 /// The shortest delay that counts as a pause of this process. Shorter ones are normal scheduler jitter.
 const MIN_PAUSE: Duration = Duration::from_millis(250);
@@ -55,6 +51,8 @@ pub struct Node {
     self_reach: SelfReach,
     reach: Reach,
     dials: Dials,
+    /// The foreign cluster ids that were reported to the user.
+    other_clusters: BTreeSet<Arc<str>>,
     started_at: Instant,
     now: Instant,
     clock: ActiveClock,
@@ -96,6 +94,7 @@ impl Node {
             self_reach: SelfReach::default(),
             reach: Reach::default(),
             dials: Dials::default(),
+            other_clusters: BTreeSet::new(),
             started_at: now,
             now,
             clock: ActiveClock::default(),
@@ -111,18 +110,19 @@ impl Node {
     ///
     /// This raises the heartbeat, as in aiocluster.
     pub fn accept(&mut self, now: Instant, from: IpAddr) -> Option<ExchangeId> {
-        let at = self.moment(now);
-        let may_have_waited = self.attention.longest_wait(at.now);
-        let limits = &self.knowledge.config.limits;
-        let (max, max_per_ip) = (limits.max_accepted_exchanges, limits.max_accepted_exchanges_per_ip);
-        self.knowledge.own.heartbeat += 1;
-        let accepted =
-            self.exchanges.accept(timing(&self.knowledge.config, at), may_have_waited, from, max, max_per_ip);
-        match accepted {
-            Some(_) => self.knowledge.stats.exchanges_accepted += 1,
-            None => self.knowledge.stats.exchanges_refused += 1,
-        }
-        accepted
+        self.input(now, |node, at| {
+            let may_have_waited = node.attention.longest_wait(at.now);
+            let limits = &node.knowledge.config.limits;
+            let (max, max_per_ip) = (limits.max_accepted_exchanges, limits.max_accepted_exchanges_per_ip);
+            node.knowledge.own.heartbeat += 1;
+            let accepted =
+                node.exchanges.accept(timing(&node.knowledge.config, at), may_have_waited, from, max, max_per_ip);
+            match accepted {
+                Some(_) => node.knowledge.stats.exchanges_accepted += 1,
+                None => node.knowledge.stats.exchanges_refused += 1,
+            }
+            accepted
+        })
     }
 
     /// Reports that the connection of a dialled exchange is established, including TLS. Returns `true` if the packet
@@ -133,94 +133,51 @@ impl Node {
     /// [`Outcome::Failed`].
     #[must_use]
     pub fn handle_connected(&mut self, now: Instant, exchange: ExchangeId) -> bool {
-        let at = self.moment(now);
-        let timeouts = self.tidings_timeouts(self.exchanges.is_patient(exchange));
-        let timing = timing(&self.knowledge.config, at);
-        let timing = timeouts.as_ref().map_or(timing, |timeouts| Timing { timeouts, ..timing });
-        let is_to_be_sent = self.exchanges.connected(timing, exchange);
-        if !is_to_be_sent {
-            self.forget_answer(at, exchange);
-        }
-        is_to_be_sent
-    }
-
-    /// Handles a packet on an open exchange. `peer` is what the connection proves about the peer's identity. Do what
-    /// the reply says.
-    pub fn handle_packet(&mut self, now: Instant, via: Via, packet: &[u8], peer: &PeerIdentity) -> Reply {
-        let at = self.moment(now);
-        if let Some(reply) = self.take_resumed(now, via, packet, peer) {
-            return reply;
-        }
-        self.knowledge.stats.bytes_received += packet.len() as u64;
-        self.knowledge.stats.work.touch(packet.len());
-        self.knowledge.source = self.exchanges.source(via, self.knowledge.hash_seed);
-        self.knowledge.speaker = self.exchanges.peer(via.exchange()).cloned();
-        // A packet may hold messages of both dialects. Read the tidings one, unless `dialect` is set to aiocluster.
-        let is_message = match self.knowledge.config.dialect {
-            Some(demanded) => demanded == Dialect::Tidings,
-            None => holds_message(packet),
-        };
-        let stage = self.exchanges.take_stage(via).ok_or((None, Rejected::UnknownExchange));
-        let taken = stage.and_then(|stage| {
-            self.exchanges.begin_step(timing(&self.knowledge.config, at), via.exchange());
-            match (is_message, &self.tidings) {
-                (true, Some(_)) => self.take_tidings(at, via, stage, packet, peer),
-                (true, None) => self.take_stray_tidings(at, via, stage, packet, peer),
-                (false, _) => self.take_aiocluster(at, via, stage, packet, peer),
+        self.input(now, |node, at| {
+            let timeouts = node.tidings_timeouts(node.exchanges.is_patient(exchange));
+            let timing = timing(&node.knowledge.config, at);
+            let timing = timeouts.as_ref().map_or(timing, |timeouts| Timing { timeouts, ..timing });
+            let is_to_be_sent = node.exchanges.connected(timing, exchange);
+            if !is_to_be_sent {
+                node.forget_answer(at, exchange);
             }
-        });
-        if taken.is_ok() {
-            self.hear_answer(at, via);
-            let is_unheard = self.datagrams.answered_over_connection(at.now, via.exchange());
-            self.knowledge.stats.datagrams_unanswered += u64::from(is_unheard);
-        }
-        let is_kept = self.is_kept(via.exchange());
-        if is_kept {
-            self.close(via.exchange(), Outcome::Done);
-        }
-        self.follow_and_dial();
-        match taken {
-            Ok((packet, _)) if is_kept => Reply { packet, next: Next::Read, rejected: None },
-            Ok((packet, next)) => Reply { packet, next, rejected: None },
-            Err((packet, rejected)) => {
-                self.count_rejected(&rejected);
-                Reply { packet, next: Next::Close, rejected: Some(rejected) }
-            }
-        }
+            is_to_be_sent
+        })
     }
 
     /// Reports that an exchange has ended, because its connection is closed or was never established. Call this
     /// exactly once per exchange. After an [`Abort`] it has no effect.
     pub fn handle_closed(&mut self, now: Instant, exchange: ExchangeId, outcome: Outcome) {
-        let at = self.moment(now);
-        self.close(exchange, outcome);
-        let watched = self.kept.remove(exchange).filter(|_| outcome != Outcome::Cancelled);
-        if let Some((tidings, member)) = self.tidings.as_mut().zip(watched) {
-            tidings.hung_up(&mut self.knowledge, at, member);
-        }
-        self.follow_and_dial();
+        self.input(now, |node, at| {
+            node.close(exchange, outcome);
+            let watched = node.kept.remove(exchange).filter(|_| outcome != Outcome::Cancelled);
+            if let Some((tidings, member)) = node.tidings.as_mut().zip(watched) {
+                tidings.hung_up(&mut node.knowledge, at, member);
+            }
+        });
     }
 
     /// Call this at the time that [`Node::poll_timeout`] returned. Earlier calls have no effect.
     pub fn handle_timeout(&mut self, now: Instant) {
         let deadline = self.poll_timeout().unwrap_or(Instant::FAR_FUTURE);
-        let at = self.moment(now);
-        self.clock.timer_came(at.now, deadline, self.knowledge.config.shortest_suspicion() / 4);
-        self.fall_back_to_connections(at);
-        self.end_overdue(at);
-        if self.knowledge.own.next_deadline().is_some_and(|deadline| deadline <= at.now) {
-            self.knowledge.expire_lifetimes(at);
-        }
-        if at.now >= self.next_round {
-            self.run_round(at);
-            self.renew_kept(at);
-            self.look_at_reach();
-        } else {
-            self.knowledge.refresh_due(at);
-        }
-        self.search_seeds(at);
-        self.wake_tidings(at);
-        self.finish_farewell();
+        self.input(now, |node, at| {
+            node.clock.timer_came(at.now, deadline, node.knowledge.config.shortest_suspicion() / 4);
+            node.fall_back_to_connections(at);
+            node.end_overdue(at);
+            if node.knowledge.own.next_deadline().is_some_and(|deadline| deadline <= at.now) {
+                node.knowledge.expire_lifetimes(at);
+            }
+            if at.now >= node.next_round {
+                node.run_round(at);
+                node.renew_kept(at);
+                node.look_at_reach();
+            } else {
+                node.knowledge.refresh_due(at);
+            }
+            node.search_seeds(at);
+            node.wake_tidings(at);
+            node.finish_farewell();
+        });
     }
 
     // ---- outputs ----
@@ -289,27 +246,29 @@ impl Node {
     /// # Errors
     /// Returns an error if the address is invalid, or the generation cannot increase. Nothing changes in that case.
     pub fn set_advertise_addr(&mut self, now: Instant, address: Address) -> Result<NodeId, ConfigError> {
-        let at = self.moment(now);
-        let old = self.id().clone();
-        if *old.gossip_advertise_addr() == address {
-            return Ok(old);
-        }
-        let Some(generation) = old.generation_id().checked_add(1) else {
-            let (value, allowed) = (old.generation_id().to_string(), String::from("less, so that it can go up by one"));
-            return Err(ConfigError { field: "node_id.generation_id", value, allowed });
-        };
-        let new = NodeId::with_tls_name(old.name(), generation, address, old.tls_name().map(String::from));
-        let config = Config { node_id: new.clone(), ..self.knowledge.config.clone() };
-        config.validate()?;
-        self.knowledge.config = config;
-        if let Some(tidings) = &mut self.tidings {
-            tidings.moved(&self.knowledge, at);
-        }
-        self.exchanges.make_stale();
-        self.knowledge.emit(EventKind::NodeMoved { old, new: new.clone() });
-        // Start a round now, so that peers learn the new address at once.
-        self.next_round = self.next_round.min(at.now);
-        Ok(new)
+        self.input(now, |node, at| {
+            let old = node.id().clone();
+            if *old.gossip_advertise_addr() == address {
+                return Ok(old);
+            }
+            let Some(generation) = old.generation_id().checked_add(1) else {
+                let (value, allowed) =
+                    (old.generation_id().to_string(), String::from("less, so that it can go up by one"));
+                return Err(ConfigError { field: "node_id.generation_id", value, allowed });
+            };
+            let new = NodeId::with_tls_name(old.name(), generation, address, old.tls_name().map(String::from));
+            let config = Config { node_id: new.clone(), ..node.knowledge.config.clone() };
+            config.validate()?;
+            node.knowledge.config = config;
+            if let Some(tidings) = &mut node.tidings {
+                tidings.moved(&node.knowledge, at);
+            }
+            node.exchanges.make_stale();
+            node.knowledge.emit(EventKind::NodeMoved { old, new: new.clone() });
+            // Start a round now, so that peers learn the new address at once.
+            node.next_round = node.next_round.min(at.now);
+            Ok(new)
+        })
     }
 
     /// Forgets a dead node before its grace period ends, and releases its name from its certificate. A name stays
@@ -321,14 +280,13 @@ impl Node {
     /// Returns an error if a node with this name is live, or if neither the node nor its name is known. Nothing
     /// changes in that case.
     pub fn forget(&mut self, now: Instant, id: &NodeId) -> Result<(), ForgetError> {
-        let at = self.moment(now);
-        if id.name() == self.id().name() {
-            return Err(ForgetError::Live { node: self.id().clone() });
-        }
-        let (members, mut env) = self.knowledge.members(at);
-        let result = members.forget_for_good(&mut env, id);
-        self.follow_and_dial();
-        result
+        self.input(now, |node, at| {
+            if id.name() == node.id().name() {
+                return Err(ForgetError::Live { node: node.id().clone() });
+            }
+            let (members, mut env) = node.knowledge.members(at);
+            members.forget_for_good(&mut env, id)
+        })
     }
 
     // ---- getters ----
@@ -391,7 +349,15 @@ impl Node {
 
     // ---- wiring ----
 
-    /// Advances the node's time, never backwards, and detects a pause of this process. Every input calls this first.
+    /// Runs an input or a command. Time enters here, and afterwards the fingerprint and the news follow all changes.
+    fn input<T>(&mut self, now: Instant, act: impl FnOnce(&mut Node, Moment) -> T) -> T {
+        let at = self.moment(now);
+        let done = act(self, at);
+        self.follow_and_dial();
+        done
+    }
+
+    /// Advances the node's time, never backwards, and detects a pause of this process.
     fn moment(&mut self, now: Instant) -> Moment {
         let before = self.now;
         // Time stops just before its end, so that a timer set for later is never due at once.
@@ -500,6 +466,7 @@ mod dial;
 mod farewell;
 mod kept;
 mod messages;
+mod packet;
 mod read;
 mod round;
 mod tidings;

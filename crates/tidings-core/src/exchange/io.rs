@@ -102,6 +102,13 @@ pub struct Reply {
     pub rejected: Option<Rejected>,
 }
 
+impl Reply {
+    /// Creates the reply to a rejected packet. Some rejections are answered, so that the peer notices too.
+    pub(crate) fn rejecting(rejected: Rejected, packet: Option<Bytes>) -> Reply {
+        Reply { packet, next: Next::Close, rejected: Some(rejected) }
+    }
+}
+
 /// How an exchange continues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]

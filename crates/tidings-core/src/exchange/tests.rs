@@ -92,8 +92,8 @@ fn a_stage_is_given_only_to_its_own_role_and_only_once() {
     let mut exchanges = Exchanges::default();
     let dialled = exchanges.dial(at(0), Address::new("h", 1), Purpose::Try, false);
     assert!(exchanges.take_stage(Via::Accepted(dialled)).is_none());
-    assert!(matches!(exchanges.take_stage(Via::Dialled(dialled)), Some(Stage::SynAck { .. })));
-    assert!(matches!(exchanges.take_stage(Via::Dialled(dialled)), Some(Stage::Close { .. })));
+    assert!(matches!(exchanges.take_stage(Via::Dialled(dialled)), Some((Stage::SynAck { .. }, _))));
+    assert!(matches!(exchanges.take_stage(Via::Dialled(dialled)), Some((Stage::Close { .. }, _))));
     assert_eq!((exchanges.dialled(), exchanges.accepted()), (1, 0));
 }
 
@@ -101,13 +101,14 @@ fn a_stage_is_given_only_to_its_own_role_and_only_once() {
 fn what_an_exchange_waits_for_is_what_it_is_when_it_is_closed() {
     let mut exchanges = Exchanges::default();
     let accepted = exchanges.accept(at(0), Duration::ZERO, A, 9, 9).unwrap();
-    assert!(matches!(exchanges.take_stage(Via::Accepted(accepted)), Some(Stage::Syn { .. })));
+    assert!(matches!(exchanges.take_stage(Via::Accepted(accepted)), Some((Stage::Syn { .. }, _))));
     let from = id("a", 1);
     exchanges.introduce(Via::Accepted(accepted), &from);
     assert_eq!(exchanges.peer(accepted), Some(&from));
     exchanges.wait_for(
         Via::Accepted(accepted),
         Stage::Ack { from, protocol_revision: 1, proof: Proof::Presence, asked_at: NOW },
+        None,
     );
     let closed = exchanges.close(accepted).unwrap();
     assert_eq!(exchanges.peer(accepted), None);
@@ -117,7 +118,7 @@ fn what_an_exchange_waits_for_is_what_it_is_when_it_is_closed() {
     assert!(exchanges.close(dialled).is_some_and(|closed| closed.measures_reach));
     assert_eq!((exchanges.dialled(), exchanges.accepted()), (0, 0));
     // Of what is closed nothing is expected, and nothing is kept.
-    exchanges.wait_for(Via::Dialled(dialled), Stage::Syn { accepted_at: NOW, may_have_waited: Duration::ZERO });
+    exchanges.wait_for(Via::Dialled(dialled), Stage::Syn { accepted_at: NOW, may_have_waited: Duration::ZERO }, None);
     assert!(exchanges.take_stage(Via::Dialled(dialled)).is_none() && exchanges.close(dialled).is_none());
 }
 

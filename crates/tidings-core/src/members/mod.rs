@@ -178,10 +178,10 @@ impl Members {
         all.into_iter()
     }
 
-    /// The peers at this address.
+    /// Returns the peers at this address. Any number may claim one address, so only the first 64 count.
     pub(crate) fn at(&self, address: &Address) -> impl Iterator<Item = (&NodeId, &Peer)> {
         let found = self.addresses.at(address).filter_map(|position| self.peers.at(position));
-        found.filter(move |(id, _)| id.gossip_advertise_addr() == address)
+        found.filter(move |(id, _)| id.gossip_advertise_addr() == address).take(64)
     }
 
     /// Returns the distinct addresses of the peers that match `is_wanted`.

@@ -1,7 +1,9 @@
 //! Decides whether a peer may use the id that it claims, and what proves its identity. Shared by both dialects.
 
+use alloc::sync::Arc;
+
 use super::Node;
-use crate::dialect::aiocluster::MOST_AT_ONE_ADDRESS;
+use crate::event::EventKind;
 use crate::exchange::{Rejected, Via};
 use crate::id::{Address, NodeId, Run};
 use crate::identity::{PeerIdentity, Proof};
@@ -9,7 +11,19 @@ use crate::members::{NodeReport, Peer};
 use crate::snapshot::Liveness;
 use crate::time::Moment;
 
+/// The most foreign cluster ids to report to the user. Further ones cause no event.
+const MAX_OTHER_CLUSTERS: usize = 64;
+
 impl Node {
+    /// Rejects a packet of another cluster. Emits `OtherCluster` once for each foreign cluster id.
+    pub(super) fn reject_cluster(&mut self, cluster_id: Arc<str>, from: Option<&NodeId>) -> Rejected {
+        let is_reported = *cluster_id != *self.config().cluster_id && self.other_clusters.len() < MAX_OTHER_CLUSTERS;
+        if is_reported && self.other_clusters.insert(cluster_id.clone()) {
+            self.knowledge.emit(EventKind::OtherCluster { cluster_id: cluster_id.clone(), from: from.cloned() });
+        }
+        Rejected::OtherCluster { cluster_id }
+    }
+
     /// Checks that the peer may use `id`, and returns whether its certificate proves that id. Call this first: a peer
     /// with a false identity gets no answer.
     pub(super) fn identify(&mut self, at: Moment, id: &NodeId, peer: &PeerIdentity) -> Result<bool, Rejected> {
@@ -76,7 +90,7 @@ impl Node {
         }
         let members = &self.knowledge.members;
         let is_former = |peer: &Peer| peer.was_live() && peer.liveness() != Liveness::Live;
-        let is_known = members.at(dialled).take(MOST_AT_ONE_ADDRESS).any(|(_, peer)| !is_former(peer));
+        let is_known = members.at(dialled).any(|(_, peer)| !is_former(peer));
         let is_named = || members.holder(got.name()).is_some_and(|holder| holder.gossip_advertise_addr() == dialled);
         is_known && !is_named()
     }

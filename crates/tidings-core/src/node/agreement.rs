@@ -3,21 +3,22 @@
 use alloc::boxed::Box;
 use core::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 
 use super::Node;
-use super::tidings::{Taken, named};
+use super::packet::Incoming;
+use super::tidings::introduced;
 use crate::agreement::{ClaimEffect, DialectClaim};
 use crate::config::Dialect;
 use crate::dialect::aiocluster;
 use crate::dialect::tidings::Tidings;
 use crate::event::EventKind;
-use crate::exchange::{Next, Purpose, Rejected, Stage, Via};
+use crate::exchange::{Purpose, Rejected, Reply, Stage};
 use crate::id::{Address, NodeId};
-use crate::identity::{PeerIdentity, Proof};
+use crate::identity::Proof;
 use crate::snapshot::Liveness;
 use crate::time::{Instant, Moment};
-use crate::wire::tidings::{Kind, decode_known};
+use crate::wire::tidings::{Kind, Message};
 
 /// The sender of a claim about the dialect. The claim was written at `written`, or up to `transit` earlier.
 #[derive(Clone, Copy, Debug)]
@@ -110,10 +111,7 @@ impl Node {
     /// the Syn, and a tidings node reads `message`.
     pub(super) fn greet(&mut self, at: Moment, to: &Address, message: &Bytes) -> Bytes {
         let syn = self.aiocluster.syn(&mut self.knowledge, at, to, false);
-        let mut both = BytesMut::with_capacity(syn.len() + message.len());
-        both.extend_from_slice(&syn);
-        both.extend_from_slice(message);
-        both.freeze()
+        [&syn[..], message].concat().into()
     }
 
     /// Handles a tidings message that arrives while this node speaks aiocluster's dialect. Either the sender learns of
@@ -121,36 +119,21 @@ impl Node {
     pub(super) fn take_stray_tidings(
         &mut self,
         at: Moment,
-        via: Via,
-        stage: Stage,
-        packet: &[u8],
-        peer: &PeerIdentity,
-    ) -> Taken {
-        let known = |encoded: &[u8]| aiocluster::known_id(&self.knowledge.members, self.id(), encoded);
-        let decoded = decode_known(packet, &self.knowledge.config.limits.decode, &known);
-        let decoded = decoded.map_err(|error| (None, Rejected::Malformed(error)))?;
-        let (cluster_id, message) = (decoded.packet.cluster_id, decoded.packet.message);
-        let id = message.own.as_ref().and_then(|own| named(&own.node)).cloned();
-        if id.is_some() && *cluster_id != *self.config().cluster_id {
-            self.aiocluster.tell_other_cluster(&mut self.knowledge, &cluster_id, id);
-            return Err((None, Rejected::OtherCluster { cluster_id }));
-        }
-        let id = id.filter(|id| self.knowledge.hash_of(id) == message.sender && id != self.id());
+        incoming: Incoming<'_>,
+        message: &Message,
+    ) -> Result<Reply, Rejected> {
+        let Incoming { via, dialled, peer, .. } = incoming;
+        let id = introduced(message).filter(|id| self.knowledge.hash_of(id) == message.sender && *id != self.id());
         let claim = DialectClaim { changes: message.dialect_changes, aiocluster_heard_ms: None };
-        let dialled = match &stage {
-            Stage::Message { to: Some(to), .. } | Stage::SynAck { to, .. } => Some(to.clone()),
-            _ => None,
-        };
-        if let Some(id) = &id {
-            let is_certified = self.identify(at, id, peer).map_err(|rejected| (None, rejected))?;
-            let proof = self.admit(dialled.as_ref(), id, is_certified).map_err(|rejected| (None, rejected))?;
+        if let Some(id) = id {
+            let is_certified = self.identify(at, id, peer)?;
+            let proof = self.admit(dialled, id, is_certified)?;
             self.exchanges.introduce(via, id);
             let from = Claimant { id, proof, written: at.now, transit: Duration::ZERO };
             self.hear_claim(at, from, Some(claim));
         }
         if dialled.is_some() || message.kind == Kind::More {
-            self.exchanges.complete(via, None);
-            return Ok((None, Next::Close));
+            return Ok(self.exchanges.complete(via, None, None));
         }
         // If the sender gave only its hash and claims a later change of dialect, ask for its full id.
         let asks = id.is_none() && self.knowledge.agreement.is_later(claim.changes);
@@ -158,13 +141,9 @@ impl Node {
         let mut answer = tidings.who_are_you(&mut self.knowledge, Kind::Answer);
         answer.who = asks;
         let answer = tidings.packet(&mut self.knowledge, answer);
-        if asks {
-            let stage =
-                Stage::Message { to: None, asked_at: at.now, from: None, is_announced: false, acknowledged: None };
-            self.exchanges.wait_for(via, stage);
-            return Ok((Some(answer), Next::Read));
-        }
-        self.exchanges.complete(via, None);
-        Ok((Some(answer), Next::Close))
+        Ok(match asks {
+            true => self.exchanges.wait_for(via, Stage::unintroduced(at.now), Some(answer)),
+            false => self.exchanges.complete(via, None, Some(answer)),
+        })
     }
 }

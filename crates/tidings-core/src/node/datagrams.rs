@@ -26,8 +26,7 @@ impl Node {
     ///
     /// Datagrams prove nothing about a peer's identity, so don't use them in a cluster with TLS.
     pub fn set_max_datagram_bytes(&mut self, now: Instant, max_bytes: usize) {
-        self.moment(now);
-        self.datagrams.set_max_bytes(max_bytes);
+        self.input(now, |node, _| node.datagrams.set_max_bytes(max_bytes));
     }
 
     /// Returns the next datagram to send. Drain it after every input and command. Datagrams may get lost, so ignore
@@ -44,47 +43,48 @@ impl Node {
 
     /// Handles a datagram that came from `from`. Returns why the packet in it was rejected, if it was. Log this.
     pub fn handle_datagram(&mut self, now: Instant, from: SocketAddr, datagram: &[u8]) -> Option<Rejected> {
-        let at = self.moment(now);
-        self.knowledge.stats.datagrams_received += 1;
-        if !self.datagrams.is_used() {
-            return None;
-        }
-        let Some((number, body)) = datagram::decode(datagram) else {
-            self.knowledge.stats.rejected.malformed += 1;
-            return None;
-        };
-        let (via, packet) = match body {
-            Body::Question { to, packet } => (self.accept_question(at, from, number, to, packet)?, packet),
-            Body::More(packet) => (Via::Accepted(self.datagrams.accepted(number, from.ip())?), packet),
-            Body::Answer(packet) => (Via::Dialled(self.datagrams.answered(number)?), packet),
-            Body::Connect => {
-                let exchange = self.datagrams.answered(number)?;
-                self.resume(at, exchange, b"");
+        self.input(now, |node, at| {
+            node.knowledge.stats.datagrams_received += 1;
+            if !node.datagrams.is_used() {
                 return None;
             }
-            Body::Prove(token) => {
-                self.datagrams.prove(number, token, |exchange| self.exchanges.is_fresh(exchange, at.now));
+            let Some((number, body)) = datagram::decode(datagram) else {
+                node.knowledge.stats.rejected.malformed += 1;
                 return None;
+            };
+            let (via, packet) = match body {
+                Body::Question { to, packet } => (node.accept_question(at, from, number, to, packet)?, packet),
+                Body::More(packet) => (Via::Accepted(node.datagrams.accepted(number, from.ip())?), packet),
+                Body::Answer(packet) => (Via::Dialled(node.datagrams.answered(number)?), packet),
+                Body::Connect => {
+                    let exchange = node.datagrams.answered(number)?;
+                    node.resume(at, exchange, b"");
+                    return None;
+                }
+                Body::Prove(token) => {
+                    node.datagrams.prove(number, token, |exchange| node.exchanges.is_fresh(exchange, at.now));
+                    return None;
+                }
+                Body::Resume(_) | Body::End => {
+                    node.knowledge.stats.rejected.malformed += 1;
+                    return None;
+                }
+            };
+            let exchange = via.exchange();
+            node.datagrams.received(exchange, datagram.len());
+            let Reply { packet, next, rejected } = node.handle_packet(now, via, packet, &PeerIdentity::Plaintext);
+            if let Some(packet) = packet
+                && !node.datagrams.go_on(exchange, &packet, next)
+            {
+                if let Via::Dialled(exchange) = via {
+                    node.resume(at, exchange, &packet);
+                }
+            } else if next == Next::Close {
+                let outcome = if rejected.is_some() { Outcome::Rejected } else { Outcome::Done };
+                node.handle_closed(now, exchange, outcome);
             }
-            Body::Resume(_) | Body::End => {
-                self.knowledge.stats.rejected.malformed += 1;
-                return None;
-            }
-        };
-        let exchange = via.exchange();
-        self.datagrams.received(exchange, datagram.len());
-        let Reply { packet, next, rejected } = self.handle_packet(now, via, packet, &PeerIdentity::Plaintext);
-        if let Some(packet) = packet
-            && !self.datagrams.go_on(exchange, &packet, next)
-        {
-            if let Via::Dialled(exchange) = via {
-                self.resume(at, exchange, &packet);
-            }
-        } else if next == Next::Close {
-            let outcome = if rejected.is_some() { Outcome::Rejected } else { Outcome::Done };
-            self.handle_closed(now, exchange, outcome);
-        }
-        rejected
+            rejected
+        })
     }
 
     /// Accepts an exchange that a peer opens with a datagram, if the source address is proved and the datagram is not a

@@ -38,12 +38,14 @@ impl Node {
     /// # Errors
     /// Returns an error if no exchange was opened.
     pub fn dial(&mut self, now: Instant, address: &Address) -> Result<ExchangeId, DialError> {
-        let at = self.moment(now);
-        if let Some(exchange) = self.exchanges.dialling(address) {
-            return Ok(exchange);
-        }
-        let error = if self.knowledge.config.allows_dial(address) { DialError::Busy } else { DialError::NotAllowed };
-        let is_opened = self.open_exchange(at, address.clone(), Purpose::Try);
-        self.transmits.back().filter(|_| is_opened).map(|transmit| transmit.exchange).ok_or(error)
+        self.input(now, |node, at| {
+            if let Some(exchange) = node.exchanges.dialling(address) {
+                return Ok(exchange);
+            }
+            let error =
+                if node.knowledge.config.allows_dial(address) { DialError::Busy } else { DialError::NotAllowed };
+            let is_opened = node.open_exchange(at, address.clone(), Purpose::Try);
+            node.transmits.back().filter(|_| is_opened).map(|transmit| transmit.exchange).ok_or(error)
+        })
     }
 }

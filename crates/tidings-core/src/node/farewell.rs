@@ -14,16 +14,17 @@ impl Node {
     /// after four rounds or 4 s, whichever is longer. Keep driving the node until then, and stop it afterwards. Further
     /// calls have no effect.
     pub fn leave(&mut self, now: Instant) {
-        let at = self.moment(now);
-        if self.knowledge.own.has_left() {
-            return;
-        }
-        let version = self.knowledge.own.mark_left(at.now);
-        let watcher = self.tidings.as_ref().and_then(|tidings| tidings.watcher(&self.knowledge));
-        self.farewell = Some(Farewell::new(at.now, version, &self.knowledge.config, watcher));
-        self.follow_and_dial();
-        self.dial_for_farewell(at);
-        self.finish_farewell();
+        self.input(now, |node, at| {
+            if node.knowledge.own.has_left() {
+                return;
+            }
+            let version = node.knowledge.own.mark_left(at.now);
+            let watcher = node.tidings.as_ref().and_then(|tidings| tidings.watcher(&node.knowledge));
+            node.farewell = Some(Farewell::new(at.now, version, &node.knowledge.config, watcher));
+            node.follow_and_dial();
+            node.dial_for_farewell(at);
+            node.finish_farewell();
+        });
     }
 
     pub(super) fn dial_for_farewell(&mut self, at: Moment) {

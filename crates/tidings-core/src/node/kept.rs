@@ -15,8 +15,7 @@ impl Node {
     /// arrives for minutes. Set no timeout of your own on them, and call [`Node::handle_closed`] as soon as one ends.
     /// Report [`Outcome::Refused`](crate::Outcome::Refused) only if a host has refused the connection.
     pub fn detect_refusals(&mut self, now: Instant, is_on: bool) {
-        self.moment(now);
-        self.knowledge.detects_refusals = is_on;
+        self.input(now, |node, _| node.knowledge.detects_refusals = is_on);
     }
 
     /// Returns whether this exchange is complete and its connection stays open; see [`Node::detect_refusals`]. A

@@ -66,8 +66,7 @@ impl Node {
     /// Ends a query before its timeout, and makes room for another one. Its later answers are dropped, and
     /// [`Response::QueryEnded`] does not follow. Does nothing if the query has ended.
     pub fn end_query(&mut self, now: Instant, query: MessageId) {
-        self.moment(now);
-        self.knowledge.messages.queries.end(query);
+        self.input(now, |node, _| node.knowledge.messages.queries.end(query));
     }
 
     /// Answers a query that [`receive`](Node::receive) returned. Only the first answer counts.
@@ -82,8 +81,7 @@ impl Node {
     /// Takes the next message out of the inbox. [`max_queued_message_bytes`](crate::Limits::max_queued_message_bytes)
     /// limits the size of the inbox. While it is full, senders get an error.
     pub fn receive(&mut self, now: Instant) -> Option<Message> {
-        self.moment(now);
-        self.knowledge.messages.receive()
+        self.input(now, |node, _| node.knowledge.messages.receive())
     }
 
     /// The number of messages that wait for [`receive`](Node::receive).
@@ -102,14 +100,13 @@ impl Node {
         now: Instant,
         act: impl FnOnce(&mut Tidings, &mut Knowledge, Moment) -> Result<T, MessageError>,
     ) -> Result<T, MessageError> {
-        let at = self.moment(now);
-        if self.knowledge.own.has_left() {
-            return Err(MessageError::Stopped);
-        }
-        let tidings = self.tidings.as_mut().ok_or(MessageError::OtherDialect)?;
-        let done = act(tidings, &mut self.knowledge, at);
-        self.follow_and_dial();
-        done
+        self.input(now, |node, at| {
+            if node.knowledge.own.has_left() {
+                return Err(MessageError::Stopped);
+            }
+            let tidings = node.tidings.as_mut().ok_or(MessageError::OtherDialect)?;
+            act(tidings, &mut node.knowledge, at)
+        })
     }
 
     /// Dials a sender of user messages that has not proved its identity yet, as only proven members may send them. Once

@@ -4,7 +4,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::{Node, timing};
-use crate::dialect::aiocluster::{MOST_AT_ONE_ADDRESS, round};
+use crate::dialect::aiocluster::round;
 use crate::exchange::{Purpose, Transmit};
 use crate::id::{Address, NodeId};
 use crate::knowledge::Knowledge;
@@ -131,7 +131,6 @@ impl Node {
 
     /// Returns the member at this address, preferring a live one if there are several.
     pub(super) fn peer_at(&self, address: &Address) -> Option<(&NodeId, &Peer)> {
-        let some = self.knowledge.members.at(address).take(MOST_AT_ONE_ADDRESS);
-        some.min_by_key(|(_, peer)| peer.liveness() != Liveness::Live)
+        self.knowledge.members.at(address).min_by_key(|(_, peer)| peer.liveness() != Liveness::Live)
     }
 }

@@ -12,8 +12,10 @@ use chacha20::ChaCha8Rng;
 use chacha20::rand_core::SeedableRng;
 
 use super::*;
+use crate::config::Dialect;
 use crate::dialect::aiocluster::PROTOCOL_REVISION;
-use crate::exchange::Rejected;
+use crate::exchange::{Next, Rejected, Reply, Via};
+use crate::identity::PeerIdentity;
 use crate::reconcile::Delta;
 use crate::settings::Settings;
 use crate::snapshot::Liveness;

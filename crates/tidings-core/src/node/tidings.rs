@@ -7,21 +7,19 @@ use bytes::Bytes;
 
 use super::Node;
 use super::agreement::Claimant;
+use super::packet::Incoming;
 use crate::agreement::DialectClaim;
 use crate::config::ExchangeTimeouts;
 use crate::dialect::aiocluster;
 use crate::dialect::tidings::{Dial, Sender, Step};
-use crate::exchange::Rejected;
-use crate::exchange::{Next, Purpose, Stage, Timing, Transmit, Via};
+use crate::exchange::{Purpose, Rejected, Reply, Stage, Timing, Transmit, Via};
 use crate::id::{Address, NodeId};
-use crate::identity::{PeerIdentity, Proof};
+use crate::identity::Proof;
 use crate::members::{NodeReport, Word};
 use crate::snapshot::Liveness;
 use crate::time::Moment;
 use crate::wire::DecodeError;
-use crate::wire::tidings::{Kind, Message, Named, Refusing, decode_known};
-
-pub(super) type Taken = Result<(Option<Bytes>, Next), (Option<Bytes>, Rejected)>;
+use crate::wire::tidings::{Kind, Message, Named, Packet, Refusing, decode_known};
 
 impl Node {
     /// Returns the timeouts for the steps of an exchange, or `None` if this node does not speak the tidings dialect.
@@ -61,8 +59,7 @@ impl Node {
         }
     }
 
-    /// Brings the tidings dialect up to date with all changes, and opens the exchanges that it requests. Call this
-    /// after every input and command that can change state.
+    /// Brings the tidings dialect up to date with all changes, and opens the exchanges that it requests.
     pub(super) fn follow_and_dial(&mut self) {
         let at = self.last_moment();
         if let Some(tidings) = &mut self.tidings {
@@ -124,103 +121,85 @@ impl Node {
         true
     }
 
-    /// Handles one message. Returns the answer and the exchange's next step, or the reason for the rejection.
-    pub(super) fn take_tidings(
-        &mut self,
-        at: Moment,
-        via: Via,
-        stage: Stage,
-        packet: &[u8],
-        peer: &PeerIdentity,
-    ) -> Taken {
+    /// Handles one packet of this dialect, and finds its sender.
+    pub(super) fn take_tidings(&mut self, at: Moment, incoming: Incoming<'_>, stage: Stage) -> Result<Reply, Rejected> {
         let known = |encoded: &[u8]| aiocluster::known_id(&self.knowledge.members, self.id(), encoded);
-        let decoded = decode_known(packet, &self.knowledge.config.limits.decode, &known);
-        let decoded = decoded.map_err(|error| (None, Rejected::Malformed(error)))?;
+        let decoded =
+            decode_known(incoming.packet, &self.config().limits.decode, &known).map_err(Rejected::Malformed)?;
         self.knowledge.stats.entries_skipped += decoded.skipped_entries as u64;
-        let (cluster_id, message) = (decoded.packet.cluster_id, decoded.packet.message);
-        if message.own.is_some() && *cluster_id != *self.config().cluster_id {
-            let from = message.own.as_ref().and_then(|own| named(&own.node)).cloned();
-            self.aiocluster.tell_other_cluster(&mut self.knowledge, &cluster_id, from);
-            // Answer with this node's id and cluster id, so that the peer detects the mismatch too.
-            let answer = matches!(stage, Stage::Syn { .. }).then(|| self.who_are_you(Kind::Answer)).flatten();
-            return Err((answer, Rejected::OtherCluster { cluster_id }));
-        }
+        let Packet { cluster_id, message } = decoded.packet;
         let opens = matches!(stage, Stage::Syn { .. });
-        let expected = match via {
+        if message.own.is_some() && *cluster_id != *self.config().cluster_id {
+            let rejected = self.reject_cluster(cluster_id, introduced(&message));
+            // Answer with this node's id and cluster id, so that the peer detects the mismatch too.
+            return Ok(Reply::rejecting(rejected, opens.then(|| self.who_are_you(Kind::Answer)).flatten()));
+        }
+        if self.tidings.is_none() {
+            return self.take_stray_tidings(at, incoming, &message);
+        }
+        let is_expected = match incoming.via {
             Via::Accepted(_) if opens => matches!(message.kind, Kind::Open | Kind::Probe),
             Via::Accepted(_) => message.kind == Kind::More,
             Via::Dialled(_) => matches!(message.kind, Kind::Answer | Kind::More),
         };
-        if !expected {
-            return Err((None, Rejected::UnexpectedMessage { got: name_of(message.kind) }));
+        if !is_expected {
+            return Err(unexpected(message.kind));
         }
-        let sender = self.sender_of_message(&message).map_err(|error| (None, Rejected::Malformed(error)))?;
-        // A sender whose name is held by another process is not in the table, but may have identified itself earlier in
-        // this exchange.
-        let is_sender = |id: &&NodeId| self.knowledge.hash_of(id) == message.sender;
-        let met = || match &stage {
-            Stage::Message { from, .. } => from.as_ref().filter(is_sender).cloned(),
-            _ => None,
+        if let Some(id) = self.sender_of_message(&stage, &message).map_err(Rejected::Malformed)? {
+            return self.take_tidings_from(at, incoming, stage, &id, &message);
+        }
+        // Ask the unknown sender for its id. A dialler may need to ask too: a different node than the known one may have
+        // answered at the address. Drop this message; the sender repeats its content once it has identified itself.
+        let (kind, asked_at) = match stage {
+            Stage::Syn { .. } => (Kind::Answer, at.now),
+            Stage::Message { asked_at, .. } if message.kind == Kind::Answer => (Kind::More, asked_at),
+            _ => return Err(Rejected::Malformed(DecodeError::NoSender)),
         };
-        let Some(id) = sender.or_else(met) else {
-            // Ask the unknown sender for its id. A dialler may need to ask too: a different node than the known one may
-            // have answered at the address.
-            let (kind, to, asked_at) = match stage {
-                Stage::Syn { .. } => (Kind::Answer, None, at.now),
-                Stage::Message { to: Some(to), asked_at, .. } if message.kind == Kind::Answer => {
-                    (Kind::More, Some(to), asked_at)
-                }
-                _ => return Err((None, Rejected::Malformed(DecodeError::NoSender))),
-            };
-            let asked = self.who_are_you(kind);
-            // Drop this message. The sender repeats its content once it has identified itself.
-            let stage = Stage::Message { to, asked_at, from: None, is_announced: false, acknowledged: None };
-            self.exchanges.wait_for(via, stage);
-            return Ok((asked, Next::Read));
-        };
-        self.take_tidings_from(at, via, stage, &id, (&message, Refusing::of(packet)), peer)
+        let question = self.who_are_you(kind);
+        Ok(self.exchanges.wait_for(incoming.via, Stage::unintroduced(asked_at), question))
     }
 
+    /// Admits `id` as the sender of `message`, and answers it.
     fn take_tidings_from(
         &mut self,
         at: Moment,
-        via: Via,
+        Incoming { via, dialled, packet, peer }: Incoming<'_>,
         stage: Stage,
         id: &NodeId,
-        (message, refusing): (&Message, Refusing<'_>),
-        peer: &PeerIdentity,
-    ) -> Taken {
-        let is_certified = self.identify(at, id, peer).map_err(|rejected| (None, rejected))?;
-        if id == self.id() {
-            return Err((self.hear_own_message(at, &stage, message), Rejected::OwnPacket));
-        }
-        let hash = message.sender;
-        let unexpected = || (None, Rejected::UnexpectedMessage { got: name_of(message.kind) });
+        message: &Message,
+    ) -> Result<Reply, Rejected> {
+        let is_certified = self.identify(at, id, peer)?;
         let is_first = matches!(stage, Stage::Syn { .. });
-        let (to, (lived, slack, transit), is_opening, is_announced, acknowledged) = match stage {
-            Stage::Syn { accepted_at, may_have_waited } => {
-                let transit = Duration::from_millis(message.void_after_ms.into()) + may_have_waited;
-                let slack = may_have_waited + self.datagrams.transit(via.exchange());
-                (None, (accepted_at, slack, transit), true, false, None)
-            }
-            Stage::Message { from: Some(from), .. } if from != *id => return Err(unexpected()),
-            Stage::Message { to, asked_at, from, is_announced, acknowledged } => {
-                let is_opening = to.is_none() && from.is_none();
-                (to, (asked_at, Duration::ZERO, Duration::ZERO), is_opening, is_announced, acknowledged)
-            }
-            _ => return Err(unexpected()),
-        };
-        let proof = self.admit(to.as_ref(), id, is_certified).map_err(|rejected| (None, rejected))?;
-        to.iter().for_each(|to| self.dials.answered_again(to));
-        self.introduce(via, id);
-        let from = Sender { id, hash, proof, lived, slack, transit, refusing };
-        let claimant = Claimant { id, proof: from.proof, written: from.lived, transit: from.transit };
-        let claim = DialectClaim { changes: message.dialect_changes, aiocluster_heard_ms: None };
-        if self.hear_claim(at, claimant, Some(claim)) {
-            self.exchanges.complete(via, None);
-            return Ok((None, Next::Close));
+        if id == self.id() {
+            self.hear_own_message(at, dialled, message);
+            // Answer anyway, so that the dialler learns which node it has reached.
+            return Ok(Reply::rejecting(
+                Rejected::OwnPacket,
+                is_first.then(|| self.who_are_you(Kind::Answer)).flatten(),
+            ));
         }
-        let Some(tidings) = &mut self.tidings else { return Err((None, Rejected::UnknownExchange)) };
+        let (lived, is_opening, is_announced, acknowledged) = match stage {
+            Stage::Syn { accepted_at, .. } => (accepted_at, true, false, None),
+            Stage::Message { asked_at, ref from, is_announced, acknowledged } if from.iter().all(|from| from == id) => {
+                (asked_at, from.is_none(), is_announced, acknowledged)
+            }
+            _ => return Err(unexpected(message.kind)),
+        };
+        let proof = self.admit(dialled, id, is_certified)?;
+        dialled.into_iter().for_each(|to| self.dials.answered_again(to));
+        self.introduce(via, id);
+        // An answer was written after this node's question. An opening message may be older than its exchange.
+        let (hash, refusing) = (message.sender, Refusing::of(packet));
+        let mut from = Sender { id, hash, proof, lived, slack: Duration::ZERO, transit: Duration::ZERO, refusing };
+        if let Stage::Syn { may_have_waited, .. } = stage {
+            from.slack = may_have_waited + self.datagrams.transit(via.exchange());
+            from.transit = may_have_waited + Duration::from_millis(message.void_after_ms.into());
+        }
+        let claim = DialectClaim { changes: message.dialect_changes, aiocluster_heard_ms: None };
+        if self.hear_claim(at, Claimant { id, proof, written: lived, transit: from.transit }, Some(claim)) {
+            return Ok(self.exchanges.complete(via, None, None));
+        }
+        let Some(tidings) = &mut self.tidings else { return Err(Rejected::UnknownExchange) };
         let knowledge = &mut self.knowledge;
         let pending = if message.kind == Kind::Answer { self.exchanges.take_pending(via.exchange()) } else { None };
         if message.kind == Kind::Answer {
@@ -243,19 +222,14 @@ impl Node {
             Some(Purpose::Farewell { version }) if !message.who => Some(version),
             _ => acknowledged,
         };
-        let next = if reads_on {
-            // The next message may be a copy of an earlier one, so it only proves that the peer was alive when this
-            // node sent its first packet.
-            let asked_at = if is_first { at.now } else { from.lived };
-            let from = Some(id.clone());
-            self.exchanges.wait_for(via, Stage::Message { to, asked_at, from, is_announced: false, acknowledged });
-            Next::Read
-        } else {
-            let acknowledged = acknowledged.map(|version| (id.clone(), version));
-            self.exchanges.complete(via, acknowledged);
-            Next::Close
-        };
-        Ok((answer, next))
+        if !reads_on {
+            return Ok(self.exchanges.complete(via, acknowledged.map(|version| (id.clone(), version)), answer));
+        }
+        // The next message may be a copy of an earlier one, so it only proves that the peer was alive when this node
+        // sent its first packet.
+        let asked_at = if is_first { at.now } else { lived };
+        let stage = Stage::Message { asked_at, from: Some(id.clone()), is_announced: false, acknowledged };
+        Ok(self.exchanges.wait_for(via, stage, answer))
     }
 
     fn who_are_you(&mut self, kind: Kind) -> Option<Bytes> {
@@ -265,16 +239,20 @@ impl Node {
     }
 
     /// Returns the sender's id, or `None` if its hash is unknown and the message does not contain the full id.
-    fn sender_of_message(&self, message: &Message) -> Result<Option<NodeId>, DecodeError> {
-        if let Some(id) = message.own.as_ref().and_then(|own| named(&own.node)) {
-            let is_true = self.knowledge.hash_of(id) == message.sender;
-            return if is_true { Ok(Some(id.clone())) } else { Err(DecodeError::NoSender) };
+    fn sender_of_message(&self, stage: &Stage, message: &Message) -> Result<Option<NodeId>, DecodeError> {
+        let is_sender = |id: &&NodeId| self.knowledge.hash_of(id) == message.sender;
+        if let Some(id) = introduced(message) {
+            return if is_sender(&id) { Ok(Some(id.clone())) } else { Err(DecodeError::NoSender) };
         }
-        Ok(self.tidings.as_ref().and_then(|tidings| tidings.id_of(&self.knowledge, message.sender)).cloned())
+        // A sender whose name is held by another process is not in the table, but may have identified itself earlier in
+        // this exchange.
+        let met = if let Stage::Message { from, .. } = stage { from.as_ref() } else { None };
+        let known = self.tidings.as_ref().and_then(|tidings| tidings.id_of(&self.knowledge, message.sender));
+        Ok(known.or_else(|| met.filter(is_sender)).cloned())
     }
 
-    /// Handles a message that carries this node's own id, and returns the answer.
-    fn hear_own_message(&mut self, at: Moment, stage: &Stage, message: &Message) -> Option<Bytes> {
+    /// Handles a message that carries this node's own id.
+    fn hear_own_message(&mut self, at: Moment, dialled: Option<&Address>, message: &Message) {
         let id = self.id().clone();
         let report = NodeReport {
             id: &id,
@@ -290,25 +268,21 @@ impl Node {
             last_gc_version: 0,
             released_version: None,
         };
-        let dialled = if let Stage::Message { to, .. } = stage { to.as_ref() } else { None };
         self.hear_itself(at, dialled, &report);
-        // Answer anyway, so that the dialler learns which node it has reached.
-        matches!(stage, Stage::Syn { .. }).then(|| self.who_are_you(Kind::Answer)).flatten()
     }
 }
 
-pub(super) fn named(node: &Named) -> Option<&NodeId> {
-    match node {
-        Named::Id(id) => Some(id),
-        Named::Hash(_) => None,
-    }
+/// Returns the id that the sender introduces itself with, if it does.
+pub(super) fn introduced(message: &Message) -> Option<&NodeId> {
+    if let Named::Id(id) = &message.own.as_ref()?.node { Some(id) } else { None }
 }
 
-fn name_of(kind: Kind) -> &'static str {
-    match kind {
+fn unexpected(kind: Kind) -> Rejected {
+    let got = match kind {
         Kind::Open => "Open",
         Kind::Probe => "Probe",
         Kind::Answer => "Answer",
         Kind::More => "More",
-    }
+    };
+    Rejected::UnexpectedMessage { got }
 }

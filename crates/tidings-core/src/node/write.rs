@@ -16,13 +16,13 @@ impl Node {
     /// # Errors
     /// Returns an error if the key is reserved, or if the key or value exceeds a limit. Nothing changes in that case.
     pub fn set(&mut self, now: Instant, key: &str, value: &str, lifetime: Lifetime) -> Result<u64, SetError> {
-        let at = self.moment(now);
-        check_set(&self.knowledge, &self.knowledge.own, key, value, lifetime)?;
-        let mut changes = Vec::new();
-        let version = self.knowledge.own.set(at.now, key, value, lifetime, &mut changes);
-        self.knowledge.emit_own_changes(at, changes);
-        self.follow_and_dial();
-        Ok(version)
+        self.input(now, |node, at| {
+            check_set(&node.knowledge, &node.knowledge.own, key, value, lifetime)?;
+            let mut changes = Vec::new();
+            let version = node.knowledge.own.set(at.now, key, value, lifetime, &mut changes);
+            node.knowledge.emit_own_changes(at, changes);
+            Ok(version)
+        })
     }
 
     /// Deletes one of this node's keys and returns the version of its tombstone, or `None` if the key does not exist.
@@ -31,12 +31,12 @@ impl Node {
     /// Returns [`SetError::ReservedKey`] for reserved keys.
     pub fn delete(&mut self, now: Instant, key: &str) -> Result<Option<u64>, SetError> {
         check_key(key)?;
-        let at = self.moment(now);
-        let mut changes = Vec::new();
-        let version = self.knowledge.own.delete(at.now, key, &mut changes);
-        self.knowledge.emit_own_changes(at, changes);
-        self.follow_and_dial();
-        Ok(version)
+        self.input(now, |node, at| {
+            let mut changes = Vec::new();
+            let version = node.knowledge.own.delete(at.now, key, &mut changes);
+            node.knowledge.emit_own_changes(at, changes);
+            Ok(version)
+        })
     }
 
     /// Schedules one of this node's keys for deletion after the grace period, and returns its version, or `None` if
@@ -46,12 +46,12 @@ impl Node {
     /// Returns [`SetError::ReservedKey`] for reserved keys.
     pub fn delete_after_ttl(&mut self, now: Instant, key: &str) -> Result<Option<u64>, SetError> {
         check_key(key)?;
-        let at = self.moment(now);
-        let mut changes = Vec::new();
-        let version = self.knowledge.own.delete_after_ttl(at.now, key, &mut changes);
-        self.knowledge.emit_own_changes(at, changes);
-        self.follow_and_dial();
-        Ok(version)
+        self.input(now, |node, at| {
+            let mut changes = Vec::new();
+            let version = node.knowledge.own.delete_after_ttl(at.now, key, &mut changes);
+            node.knowledge.emit_own_changes(at, changes);
+            Ok(version)
+        })
     }
 
     /// Gives each of this node's live keys a new version, with its value unchanged, so that every node receives it
@@ -61,10 +61,7 @@ impl Node {
     /// keys (see docs/protocol-aiocluster.md). It sends all keys through the cluster again. Between tidings nodes it is
     /// never needed.
     pub fn republish(&mut self, now: Instant) -> usize {
-        let at = self.moment(now);
-        let count = self.aiocluster.republish(&mut self.knowledge, at);
-        self.follow_and_dial();
-        count
+        self.input(now, |node, at| node.aiocluster.republish(&mut node.knowledge, at))
     }
 
     /// Applies all changes of a batch, or none of them, and returns this node's new version. Every node that has this
@@ -77,38 +74,38 @@ impl Node {
     /// Returns an error if a key's version differs from the expected one, or if [`Node::set`] or [`Node::delete`]
     /// would reject a change. Nothing changes in that case.
     pub fn write(&mut self, now: Instant, batch: &Batch) -> Result<u64, SetError> {
-        let at = self.moment(now);
-        // The clone is cheap: it shares all unchanged key-values.
-        let mut own = self.knowledge.own.clone();
-        for expected in batch.expected() {
-            let held = own.state().get_versioned(&expected.key);
-            let is_as_expected = match expected.version {
-                Some(version) => held.is_some_and(|held| held.version == version),
-                None => !held.is_some_and(VersionedValue::is_readable),
-            };
-            if !is_as_expected {
-                let (expected, held) = (expected.clone(), held.map(|held| held.version));
-                return Err(SetError::VersionMismatch { key: expected.key, expected: expected.version, held });
-            }
-        }
-        let mut changes = Vec::new();
-        for change in batch.changes() {
-            match change {
-                Change::Set { key, value, lifetime } => {
-                    check_set(&self.knowledge, &own, key, value, *lifetime)?;
-                    own.set(at.now, key, value, *lifetime, &mut changes);
-                }
-                Change::Delete { key } => {
-                    check_key(key)?;
-                    own.delete(at.now, key, &mut changes);
+        self.input(now, |node, at| {
+            // The clone is cheap: it shares all unchanged key-values.
+            let mut own = node.knowledge.own.clone();
+            for expected in batch.expected() {
+                let held = own.state().get_versioned(&expected.key);
+                let is_as_expected = match expected.version {
+                    Some(version) => held.is_some_and(|held| held.version == version),
+                    None => !held.is_some_and(VersionedValue::is_readable),
+                };
+                if !is_as_expected {
+                    let (expected, held) = (expected.clone(), held.map(|held| held.version));
+                    return Err(SetError::VersionMismatch { key: expected.key, expected: expected.version, held });
                 }
             }
-        }
-        let version = own.state().max_version();
-        self.knowledge.own = own;
-        self.knowledge.emit_own_changes(at, changes);
-        self.follow_and_dial();
-        Ok(version)
+            let mut changes = Vec::new();
+            for change in batch.changes() {
+                match change {
+                    Change::Set { key, value, lifetime } => {
+                        check_set(&node.knowledge, &own, key, value, *lifetime)?;
+                        own.set(at.now, key, value, *lifetime, &mut changes);
+                    }
+                    Change::Delete { key } => {
+                        check_key(key)?;
+                        own.delete(at.now, key, &mut changes);
+                    }
+                }
+            }
+            let version = own.state().max_version();
+            node.knowledge.own = own;
+            node.knowledge.emit_own_changes(at, changes);
+            Ok(version)
+        })
     }
 }
 

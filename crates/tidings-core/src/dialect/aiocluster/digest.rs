@@ -31,9 +31,6 @@ pub(super) enum Reader<'a> {
 /// A lower bound on the bytes of a digest entry, which has a name, a host and a port.
 const SHORTEST_ENTRY: usize = 16;
 
-/// The most members to examine among those that advertise one address.
-pub(crate) const MOST_AT_ONE_ADDRESS: usize = 64;
-
 /// Returns the size of a digest with two entries, each as long as this node's own entry can become.
 pub(super) fn room_for_two(config: &Config) -> usize {
     let entry = NodeDigest {
@@ -148,18 +145,18 @@ impl<'a> Page<'a> {
     /// Returns whether the reader is known and is not a tidings node.
     fn is_for_python(&self, members: &Members) -> bool {
         match self.reader {
-            Reader::At(address) => members.at(address).take(MOST_AT_ONE_ADDRESS).any(|(_, peer)| !peer.is_marked()),
+            Reader::At(address) => members.at(address).any(|(_, peer)| !peer.is_marked()),
             Reader::Node(node) => members.get(node).is_some_and(|peer| !peer.is_marked()),
         }
     }
 
-    /// Returns the reader if it is known, or the members at its address, up to `MOST_AT_ONE_ADDRESS`.
+    /// Returns the reader if it is known, or the members at its address.
     fn readers<'m>(&self, members: &'m Members) -> impl Iterator<Item = (&'m NodeId, &'m Peer)> {
         let (at, node) = match self.reader {
             Reader::At(address) => (Some(members.at(address)), None),
             Reader::Node(node) => (None, members.get_full(node)),
         };
-        at.into_iter().flatten().take(MOST_AT_ONE_ADDRESS).chain(node)
+        at.into_iter().flatten().chain(node)
     }
 
     /// Returns the reader if digests for other peers no longer list it.
@@ -328,8 +325,7 @@ impl Aiocluster {
         let (members, env) = knowledge.members(at);
         let page = Page::new(members, &env, Reader::At(to));
         let mut digest = EncodedDigest::new(&own_entry, MOST_AT_FIRST, room).into_partial();
-        let some = members.at(to).take(MOST_AT_ONE_ADDRESS);
-        for (id, peer) in some.filter(|(id, _)| members.is_listed(id)).take(MOST_AT_FIRST) {
+        for (id, peer) in members.at(to).filter(|(id, _)| members.is_listed(id)).take(MOST_AT_FIRST) {
             digest.push_within(&page.entry(id, peer), room);
         }
         digest

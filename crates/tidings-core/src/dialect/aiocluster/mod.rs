@@ -7,15 +7,12 @@
 //!     | -- Ack: delta -------------> |   takes what it lacks
 //! ```
 
-use alloc::collections::BTreeSet;
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
 use crate::agreement::DialectClaim;
 use crate::config::{Config, Dialect};
-use crate::event::EventKind;
 use crate::id::{Address, NodeId};
 use crate::knowledge::Knowledge;
 use crate::members::Peer;
@@ -35,12 +32,9 @@ mod sender;
 pub(crate) mod unmarked;
 
 use digest::Reader;
+pub(crate) use digest::known_id;
 use digest::room_for_two;
-pub(crate) use digest::{MOST_AT_ONE_ADDRESS, known_id};
 pub(crate) use sender::{PROTOCOL_REVISION, Sender};
-
-/// The most foreign cluster ids to report to the user. Further ones cause no event.
-const MAX_OTHER_CLUSTERS: usize = 64;
 
 /// The most members absent from a digest to examine for one delta, beyond the digest's length. The next delta examines
 /// others.
@@ -56,28 +50,12 @@ const MOST_TO_RELEASE_AT_ONCE: usize = 1_024;
 pub(crate) struct Aiocluster {
     /// The version up to which this node's key-values may be sent to unmarked peers. `None` means no bound.
     released: Option<u64>,
-    other_clusters: BTreeSet<Arc<str>>,
     digest_truncation_reported: bool,
     /// When this node last moved its heartbeat past a claim.
     stepped_at: Option<Instant>,
 }
 
 impl Aiocluster {
-    /// Emits `OtherCluster`, once for each foreign cluster id.
-    pub(crate) fn tell_other_cluster(
-        &mut self,
-        knowledge: &mut Knowledge,
-        cluster_id: &Arc<str>,
-        from: Option<NodeId>,
-    ) {
-        if **cluster_id == *knowledge.config.cluster_id {
-            return;
-        }
-        if self.other_clusters.len() < MAX_OTHER_CLUSTERS && self.other_clusters.insert(cluster_id.clone()) {
-            knowledge.emit(EventKind::OtherCluster { cluster_id: cluster_id.clone(), from });
-        }
-    }
-
     /// Builds the Syn for the address `to`. Unless the address `is_proven`, the Syn does not list the other members,
     /// because the node there may be invented.
     pub(crate) fn syn(&mut self, knowledge: &mut Knowledge, at: Moment, to: &Address, is_proven: bool) -> Bytes {
@@ -143,11 +121,6 @@ impl Aiocluster {
         let knew = |entry: &NodeDigest| entry.complete_version() >= own_version;
         let is_told_all = delta.node_deltas.iter().any(told) || subjects.entry_of_reader(digest).is_some_and(knew);
         (packet(knowledge, at, Outgoing::Ack(&delta)), is_told_all.then_some(own_version))
-    }
-
-    /// Handles an Ack.
-    pub(crate) fn take_ack(&mut self, knowledge: &mut Knowledge, at: Moment, delta: &Delta, sender: Sender<'_>) {
-        apply(knowledge, at, delta, sender);
     }
 
     /// Builds a SynAck that only introduces this node.
@@ -251,8 +224,8 @@ impl Aiocluster {
     }
 }
 
-/// Applies a delta.
-fn apply(knowledge: &mut Knowledge, at: Moment, delta: &Delta, sender: Sender<'_>) {
+/// Applies the delta of a SynAck or an Ack.
+pub(crate) fn apply(knowledge: &mut Knowledge, at: Moment, delta: &Delta, sender: Sender<'_>) {
     for node_delta in &delta.node_deltas {
         knowledge.stats.work.visit(1 + node_delta.key_values.len());
         if node_delta.node_id == knowledge.config.node_id {

@@ -5,6 +5,8 @@ use alloc::string::{String, ToString};
 use alloc::vec;
 use core::time::Duration;
 
+use alloc::collections::BTreeSet;
+
 use super::*;
 use crate::DecodeLimits;
 use crate::config::Config;
@@ -52,7 +54,7 @@ impl Gossip {
     }
 
     fn apply(&mut self, at: Moment, delta: &Delta, sender: Sender<'_>) {
-        self.dialect.take_ack(&mut self.knowledge, at, delta, sender);
+        apply(&mut self.knowledge, at, delta, sender);
     }
 
     fn maintain(&mut self, at: Moment) {
@@ -61,10 +63,6 @@ impl Gossip {
 
     fn republish(&mut self, at: Moment) -> usize {
         self.dialect.republish(&mut self.knowledge, at)
-    }
-
-    fn tell_other_cluster(&mut self, cluster_id: &Arc<str>) {
-        self.dialect.tell_other_cluster(&mut self.knowledge, cluster_id, None);
     }
 }
 
@@ -604,18 +602,6 @@ fn a_tombstone_travels_and_is_collected_everywhere_without_a_word_to_the_user() 
     hear(&mut c, at(1), &digest_of([entry(&id("b", 1), 1)]), ours(&id("b", 1)));
     exchange(4 + 7_200, &mut b, &mut c);
     assert_eq!((keys(&c, &id("a", 1)).as_str(), c.stats.resets), ("", 1));
-}
-
-#[test]
-fn of_other_clusters_each_is_told_once_and_only_so_many() {
-    let mut a = node("a");
-    for number in 0..100 {
-        let cluster_id: Arc<str> = Arc::from(format!("c{number}"));
-        a.tell_other_cluster(&cluster_id);
-        a.tell_other_cluster(&cluster_id);
-    }
-    a.tell_other_cluster(&a.config.cluster_id.as_str().into());
-    assert_eq!(events(&mut a).len(), MAX_OTHER_CLUSTERS);
 }
 
 #[test]

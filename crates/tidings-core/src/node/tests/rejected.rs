@@ -375,3 +375,15 @@ fn nobody_speaks_as_a_node_whose_tls_name_its_certificate_does_not_hold() {
         }
     }
 }
+
+#[test]
+fn each_other_cluster_is_reported_once_and_only_64_are() {
+    let mut a = node("a");
+    for number in 0..200 {
+        let via = Via::Accepted(a.accept(Instant::ZERO, PEER).unwrap());
+        let syn = packet(&format!("c{}", number / 2), Message::Syn { digest: digest_from("b") });
+        a.handle_packet(Instant::ZERO, via, &syn, &PeerIdentity::Plaintext);
+        a.handle_closed(Instant::ZERO, via.exchange(), Outcome::Rejected);
+        assert_eq!(events(&mut a).len(), usize::from(number % 2 == 0 && number < 2 * 64), "packet {number}");
+    }
+}

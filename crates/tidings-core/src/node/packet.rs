@@ -1,0 +1,84 @@
+//! Passes each packet to its dialect, and records the result.
+
+use super::{Node, timing};
+use crate::config::Dialect;
+use crate::exchange::{Next, Outcome, Rejected, Reply, Via};
+use crate::id::Address;
+use crate::identity::PeerIdentity;
+use crate::time::{Instant, Moment};
+use crate::wire::tidings::holds_message;
+
+/// A packet, and the exchange that it arrived on.
+#[derive(Clone, Copy)]
+pub(super) struct Incoming<'a> {
+    pub(super) via: Via,
+    /// The address that this node dialled, or `None` on an accepted exchange.
+    pub(super) dialled: Option<&'a Address>,
+    pub(super) packet: &'a [u8],
+    pub(super) peer: &'a PeerIdentity,
+}
+
+impl Node {
+    /// Handles a packet on an open exchange. `peer` is what the connection proves about the peer's identity. Do what
+    /// the reply says.
+    pub fn handle_packet(&mut self, now: Instant, via: Via, packet: &[u8], peer: &PeerIdentity) -> Reply {
+        self.input(now, |node, at| {
+            if let Some(reply) = node.take_resumed(now, via, packet, peer) {
+                return reply;
+            }
+            let reply = node.take_packet(at, via, packet, peer).unwrap_or_else(|why| Reply::rejecting(why, None));
+            match &reply.rejected {
+                Some(rejected) => node.count_rejected(rejected),
+                None => node.hear_answer(at, via),
+            }
+            if !node.is_kept(via.exchange()) {
+                return reply;
+            }
+            node.close(via.exchange(), Outcome::Done);
+            Reply { next: if reply.rejected.is_none() { Next::Read } else { Next::Close }, ..reply }
+        })
+    }
+
+    fn take_packet(&mut self, at: Moment, via: Via, packet: &[u8], peer: &PeerIdentity) -> Result<Reply, Rejected> {
+        self.knowledge.stats.bytes_received += packet.len() as u64;
+        self.knowledge.stats.work.touch(packet.len());
+        self.knowledge.source = self.exchanges.source(via, self.knowledge.hash_seed);
+        self.knowledge.speaker = self.exchanges.peer(via.exchange()).cloned();
+        let (stage, dialled) = self.exchanges.take_stage(via).ok_or(Rejected::UnknownExchange)?;
+        self.exchanges.begin_step(timing(&self.knowledge.config, at), via.exchange());
+        let incoming = Incoming { via, dialled: dialled.as_ref(), packet, peer };
+        // A packet may hold messages of both dialects. Read the tidings one, unless `dialect` is set to aiocluster.
+        match self.knowledge.config.dialect {
+            Some(Dialect::Tidings) => self.take_tidings(at, incoming, stage),
+            None if holds_message(packet) => self.take_tidings(at, incoming, stage),
+            _ => self.take_aiocluster(at, incoming, stage),
+        }
+    }
+
+    /// Records an accepted packet on a dialled exchange as the peer's answer, with its round-trip time.
+    fn hear_answer(&mut self, at: Moment, via: Via) {
+        if let Via::Dialled(exchange) = via
+            && let Some((id, round_trip)) = self.exchanges.answered(exchange, at.now)
+            && self.knowledge.members.answered(&id, round_trip)
+        {
+            self.seed_search.end();
+        }
+        let is_unheard = self.datagrams.answered_over_connection(at.now, via.exchange());
+        self.knowledge.stats.datagrams_unanswered += u64::from(is_unheard);
+    }
+
+    fn count_rejected(&mut self, rejected: &Rejected) {
+        let counts = &mut self.knowledge.stats.rejected;
+        *match rejected {
+            Rejected::Malformed(_) => &mut counts.malformed,
+            Rejected::OtherCluster { .. } => &mut counts.other_cluster,
+            Rejected::UnexpectedMessage { .. } => &mut counts.unexpected_message,
+            Rejected::UnknownExchange => &mut counts.unknown_exchange,
+            Rejected::WrongPeer { .. } => &mut counts.wrong_peer,
+            Rejected::OwnPacket => &mut counts.own_packet,
+            Rejected::WrongName { .. } | Rejected::NameTaken { .. } | Rejected::NodeNameMismatch { .. } => {
+                &mut counts.wrong_name
+            }
+        } += 1;
+    }
+}

@@ -8,8 +8,7 @@
 use core::time::Duration;
 
 use crate::config::Dialect;
-use crate::time::Instant;
-use crate::time::LastSeen;
+use crate::time::{Instant, LastSeen, millis};
 
 /// The cluster returns to the tidings dialect when no node has needed aiocluster's for this long.
 const QUIET: Duration = Duration::from_secs(60);
@@ -92,9 +91,7 @@ impl Agreement {
             Some(Dialect::Tidings) => Some(DialectClaim::default()),
             None => {
                 let silence = self.aiocluster_heard.map(|heard| heard.silence(now)).filter(|silence| *silence < QUIET);
-                let aiocluster_heard_ms =
-                    silence.map(|silence| u64::try_from(silence.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX));
-                Some(DialectClaim { changes: self.changes, aiocluster_heard_ms })
+                Some(DialectClaim { changes: self.changes, aiocluster_heard_ms: silence.map(millis) })
             }
         }
     }

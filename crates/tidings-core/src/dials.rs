@@ -45,7 +45,7 @@ pub(crate) struct Dials {
     longest_wait: Instant,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 struct Record {
     has_answered: bool,
@@ -54,12 +54,6 @@ struct Record {
     /// Failures in a row.
     failures: u32,
     not_before: Instant,
-}
-
-impl Default for Record {
-    fn default() -> Record {
-        Record { has_answered: false, has_dialled: false, failures: 0, not_before: Instant::ZERO }
-    }
 }
 
 impl Dials {
@@ -111,9 +105,8 @@ impl Dials {
         let wait = interval * (1 << record.failures.min(most));
         record.failures = record.failures.saturating_add(1);
         // Wait 0.5 to 1.5 times as long, so that nodes that failed together do not retry together.
-        let jitter = random.below(u64::try_from(wait.as_nanos()).unwrap_or(u64::MAX));
-        record.not_before = now + wait / 2 + Duration::from_nanos(jitter);
-        let not_before = record.not_before;
+        let not_before = now + wait / 2 + random.within(wait);
+        record.not_before = not_before;
         self.longest_wait = self.longest_wait.max(not_before);
     }
 

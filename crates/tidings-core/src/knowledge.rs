@@ -110,13 +110,20 @@ impl Knowledge {
         self.events.push(kind, &self.config.limits, &mut self.stats);
     }
 
-    pub(crate) fn emit_own_changes(&mut self, at: Moment, changes: Vec<KeyChange>) {
+    /// Changes this node's own key-values, and emits the changes that users can see.
+    pub(crate) fn change_own<T>(
+        &mut self,
+        at: Moment,
+        change: impl FnOnce(&mut OwnState, &mut Vec<KeyChange>) -> T,
+    ) -> T {
+        let mut changes = Vec::new();
+        let result = change(&mut self.own, &mut changes);
         if !changes.is_empty() {
             self.confirmation.wrote(at.now, self.own.state().max_version());
+            let node = self.config.node_id.clone();
+            self.members(at).1.emit_changes(&node, changes);
         }
-        let node = self.config.node_id.clone();
-        let (_, mut env) = self.members(at);
-        env.emit_changes(&node, changes);
+        result
     }
 
     /// Returns the name to demand of the certificate at a peer's address. If the peer is not live, its name is demanded
@@ -130,11 +137,15 @@ impl Knowledge {
         self.confirmation.heard(at.now, version, &mut self.stats);
     }
 
-    /// Deletes this node's keys whose lifetime is over.
-    pub(crate) fn expire_lifetimes(&mut self, at: Moment) {
-        let mut changes = Vec::new();
-        self.own.expire_lifetimes(at.now, &mut changes);
-        self.emit_own_changes(at, changes);
+    /// Deletes this node's values and collects its tombstones whose grace period is over. Called once per round. With
+    /// `has_unmarked`, a collection is followed by [`OwnState::keep_live_above_gc`].
+    pub(crate) fn collect_own(&mut self, at: Moment, has_unmarked: bool) {
+        let grace = self.config.marked_for_deletion_grace_period;
+        self.change_own(at, |own, changes| {
+            if own.collect(at.now, grace, changes) && has_unmarked {
+                own.keep_live_above_gc();
+            }
+        });
     }
 
     /// Refreshes the members that time out between rounds.
@@ -143,7 +154,7 @@ impl Knowledge {
         members.refresh_due(&mut env);
     }
 
-    /// Applies a peer's delta for one owner other than this node. Returns whether any of it exceeded a local limit.
+    /// Applies a peer's delta for one owner. Returns whether any of it exceeded a local limit.
     pub(crate) fn apply_claim(
         &mut self,
         at: Moment,
@@ -153,6 +164,10 @@ impl Knowledge {
         key_values: &[KeyValueUpdate],
         word: Word,
     ) -> bool {
+        if *id == self.config.node_id {
+            self.stats.own_deltas_rejected += 1;
+            return false;
+        }
         let (members, mut env) = self.members(at);
         let found = members.position_of(id).and_then(|position| Some((position, members.at_position(position)?.1)));
         let Some((position, peer)) = found.filter(|(_, peer)| !peer.is_other_run(run)) else {

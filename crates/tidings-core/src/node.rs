@@ -73,8 +73,7 @@ impl Node {
     pub fn new(config: Config, now: Instant, seed: [u8; 32]) -> Result<Node, ConfigError> {
         config.validate()?;
         let mut random = Random::from_seed(seed);
-        let interval_nanos = u64::try_from(config.gossip_interval.as_nanos()).unwrap_or(u64::MAX);
-        let first_round = now + Duration::from_nanos(random.below(interval_nanos));
+        let first_round = now + random.within(config.gossip_interval);
         let seeds = config.seeds.clone();
         let mut knowledge = Knowledge::new(config, random);
         // aiocluster's first heartbeat is 1, and 0 means that none was heard.
@@ -164,9 +163,7 @@ impl Node {
             node.clock.timer_came(at.now, deadline, node.knowledge.config.shortest_suspicion() / 4);
             node.fall_back_to_connections(at);
             node.end_overdue(at);
-            if node.knowledge.own.next_deadline().is_some_and(|deadline| deadline <= at.now) {
-                node.knowledge.expire_lifetimes(at);
-            }
+            node.knowledge.change_own(at, |own, changes| own.expire_lifetimes(at.now, changes));
             if at.now >= node.next_round {
                 node.run_round(at);
                 node.renew_kept(at);

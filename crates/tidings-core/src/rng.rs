@@ -1,5 +1,8 @@
 //! The node's random numbers, from a fixed and portable generator, so that a seed produces the same run everywhere.
 
+use alloc::vec::Vec;
+use core::time::Duration;
+
 use chacha20::ChaCha8Rng;
 use chacha20::rand_core::{Rng as _, SeedableRng};
 
@@ -47,6 +50,11 @@ impl Random {
         u64::try_from(wide >> 64).unwrap_or(0)
     }
 
+    /// Returns a duration below `bound`.
+    pub(crate) fn within(&mut self, bound: Duration) -> Duration {
+        Duration::from_nanos(self.below(u64::try_from(bound.as_nanos()).unwrap_or(u64::MAX)))
+    }
+
     /// Returns a run number, which another process is very unlikely to have.
     pub(crate) fn run(&mut self) -> Run {
         let number = 1 + self.below(u64::from(Run::END) - 1);
@@ -62,6 +70,12 @@ impl Random {
     /// 1 or more.
     pub(crate) fn chance(&mut self, numerator: usize, denominator: usize) -> bool {
         self.index(denominator.max(1)) < numerator
+    }
+
+    /// Keeps `count` elements, chosen with equal chances (all of them if there are fewer).
+    pub(crate) fn keep<T>(&mut self, items: &mut Vec<T>, count: usize) {
+        self.choose(items, count);
+        items.truncate(count);
     }
 
     /// Moves `count` elements, chosen with equal chances, to the front of `items` (all of them if there are fewer).

@@ -66,6 +66,11 @@ fn nanos_of(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
+/// Converts an age to milliseconds for the wire. Rounds up, so that no age is understated.
+pub(crate) fn millis(age: Duration) -> u64 {
+    u64::try_from(age.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
+}
+
 /// Reads a duration of a node's state, and limits it to the longest time between two instants. The code adds and
 /// multiplies such durations without checks.
 #[cfg(feature = "record")]

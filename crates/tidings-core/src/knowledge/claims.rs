@@ -1,7 +1,5 @@
 //! Answers what peers claim to hold of this node's own key-values.
 
-use alloc::vec::Vec;
-
 use crate::config::Dialect;
 use crate::event::EventKind;
 use crate::knowledge::Knowledge;
@@ -53,9 +51,7 @@ impl Knowledge {
             if self.agreement.dialect() == Dialect::Tidings {
                 self.own.keep_fading(held.last_gc_version);
             }
-            let mut changes = Vec::new();
-            self.own.adopt_gc(at.now, held.last_gc_version, &mut changes);
-            self.emit_own_changes(at, changes);
+            self.change_own(at, |own, changes| own.adopt_gc(at.now, held.last_gc_version, changes));
             // A peer that dropped the tombstones up to that version may have dropped live keys too.
             self.own.keep_live_above_gc();
         }

@@ -102,7 +102,7 @@ pub(crate) struct Members {
     conflicts: BTreeSet<NodeId>,
     /// Live peers that will time out before the next `refresh_all`, and when (in active time). A new heartbeat does not
     /// remove an entry; it stays until it is due.
-    due: BTreeSet<(Instant, NodeId)>,
+    due: Timers<NodeId>,
     /// Bytes of all peers' keys and values.
     state_bytes: usize,
     /// When each peer's next key-value expires. Most peers have no entry.
@@ -130,7 +130,7 @@ impl Members {
             bindings: Bindings::default(),
             namesake: None,
             conflicts: BTreeSet::new(),
-            due: BTreeSet::new(),
+            due: Timers::default(),
             state_bytes: 0,
             ending: Timers::default(),
             unproven: Unproven::default(),

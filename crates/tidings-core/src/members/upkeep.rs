@@ -8,7 +8,7 @@ use crate::id::NodeId;
 use crate::members::{Env, Members};
 use crate::snapshot::Liveness;
 use crate::state::LEFT_KEY;
-use crate::time::Instant;
+use crate::time::{Instant, Timers};
 
 impl Members {
     /// Re-evaluates the liveness of the node at `position` from its signs of life and its farewell, and emits events.
@@ -94,7 +94,7 @@ impl Members {
     /// Refreshes every member, expires key-values, and forgets members whose time is up. Called once per round.
     pub(crate) fn refresh_all(&mut self, env: &mut Env<'_>) {
         let mut over = Vec::new();
-        self.due.clear();
+        self.due = Timers::default();
         env.stats.work.visit(self.peers.len());
         self.live = 0;
         for position in 0..self.peers.len() {
@@ -174,16 +174,12 @@ impl Members {
 
     /// Returns when the next peer times out (in active time), if that is before the next round.
     pub(crate) fn next_due(&self) -> Option<Instant> {
-        self.due.first().map(|(at, _)| *at)
+        self.due.next()
     }
 
     /// Refreshes the peers whose timeout is due. Those with a new heartbeat stay live.
     pub(crate) fn refresh_due(&mut self, env: &mut Env<'_>) {
-        while let Some((at, id)) = self.due.pop_first() {
-            if at > env.active {
-                self.due.insert((at, id));
-                return;
-            }
+        while let Some((_, id)) = self.due.pop(env.active) {
             let Some(position) = self.peers.position(&id) else { continue };
             self.refresh(env, position);
             self.settle(env, position);
@@ -200,7 +196,7 @@ impl Members {
         let until = env.active + env.config.gossip_interval;
         let at = if peer.has_left { peer.pulse.stops_beating_at(env) } else { peer.pulse.suspect_at(env) };
         if let Some(at) = at.filter(|at| *at > env.active && *at < until) {
-            self.due.insert((at, id.clone()));
+            self.due.set(id.clone(), at);
         }
     }
 }

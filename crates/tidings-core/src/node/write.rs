@@ -18,10 +18,7 @@ impl Node {
     pub fn set(&mut self, now: Instant, key: &str, value: &str, lifetime: Lifetime) -> Result<u64, SetError> {
         self.input(now, |node, at| {
             check_set(&node.knowledge, &node.knowledge.own, key, value, lifetime)?;
-            let mut changes = Vec::new();
-            let version = node.knowledge.own.set(at.now, key, value, lifetime, &mut changes);
-            node.knowledge.emit_own_changes(at, changes);
-            Ok(version)
+            Ok(node.knowledge.change_own(at, |own, changes| own.set(at.now, key, value, lifetime, changes)))
         })
     }
 
@@ -31,12 +28,7 @@ impl Node {
     /// Returns [`SetError::ReservedKey`] for reserved keys.
     pub fn delete(&mut self, now: Instant, key: &str) -> Result<Option<u64>, SetError> {
         check_key(key)?;
-        self.input(now, |node, at| {
-            let mut changes = Vec::new();
-            let version = node.knowledge.own.delete(at.now, key, &mut changes);
-            node.knowledge.emit_own_changes(at, changes);
-            Ok(version)
-        })
+        self.input(now, |node, at| Ok(node.knowledge.change_own(at, |own, changes| own.delete(at.now, key, changes))))
     }
 
     /// Schedules one of this node's keys for deletion after the grace period, and returns its version, or `None` if
@@ -47,10 +39,7 @@ impl Node {
     pub fn delete_after_ttl(&mut self, now: Instant, key: &str) -> Result<Option<u64>, SetError> {
         check_key(key)?;
         self.input(now, |node, at| {
-            let mut changes = Vec::new();
-            let version = node.knowledge.own.delete_after_ttl(at.now, key, &mut changes);
-            node.knowledge.emit_own_changes(at, changes);
-            Ok(version)
+            Ok(node.knowledge.change_own(at, |own, changes| own.delete_after_ttl(at.now, key, changes)))
         })
     }
 
@@ -102,8 +91,7 @@ impl Node {
                 }
             }
             let version = own.state().max_version();
-            node.knowledge.own = own;
-            node.knowledge.emit_own_changes(at, changes);
+            node.knowledge.change_own(at, |state, made| (*state, *made) = (own, changes));
             Ok(version)
         })
     }

@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use crate::id::{NodeId, Run};
-use crate::state::KeyValueUpdate;
+use crate::state::{Claim, KeyValueUpdate};
 
 /// Updates of several nodes for one peer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -30,4 +30,20 @@ pub struct NodeDelta {
     pub sender_complete_version: Option<u64>,
     /// The owner's process that wrote the key-values. `None` if unknown.
     pub run: Option<Run>,
+}
+
+impl NodeDelta {
+    /// Returns the version of the last key-value, or the version that the delta starts above.
+    pub(crate) fn last_sent(&self) -> u64 {
+        self.key_values.last().map_or(self.from_version_excluded, |last| last.version)
+    }
+
+    /// Returns what the delta claims if a tidings node sent it. Such a node says where it cut a delta, and relays only
+    /// versions without gaps.
+    pub(crate) fn claim(&self) -> Claim {
+        let complete_to = self.max_version.unwrap_or(self.last_sent());
+        let as_of = self.sender_complete_version.unwrap_or(complete_to);
+        let (from, last_gc) = (self.from_version_excluded, self.last_gc_version);
+        Claim { from, complete_to: Some(complete_to), as_of, last_gc, marks_truncation: true }
+    }
 }

@@ -12,7 +12,7 @@ use crate::limits::MAX_VERSION;
 use crate::members::{Challenger, Echo, Env, Members, NodeReport, Peer, Rank, Word};
 use crate::reconcile::Known;
 use crate::snapshot::Liveness;
-use crate::time::{Instant, Moment};
+use crate::time::{Instant, Moment, millis};
 use crate::wire::aiocluster::size;
 use crate::wire::aiocluster::{Digest, EncodedDigest, FRESH_MS, NodeDigest, Subject, Subjects};
 
@@ -48,8 +48,7 @@ pub(super) fn room_for_two(config: &Config) -> usize {
 
 /// Converts a silence to its digest form: rounded up, and omitted if it is short.
 fn silence_ms(silence: Duration) -> Option<u64> {
-    let millis = u64::try_from(silence.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX);
-    (millis > FRESH_MS).then_some(millis)
+    Some(millis(silence)).filter(|millis| *millis > FRESH_MS)
 }
 
 /// Builds the entry for a forgotten node, with the numbers that a Python relay showed for it.

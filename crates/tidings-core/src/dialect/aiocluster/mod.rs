@@ -133,17 +133,10 @@ impl Aiocluster {
         packet(knowledge, at, Outgoing::BadCluster)
     }
 
-    /// Expires lifetimes and grace periods, refreshes every member, and forgets those that are due. Called once per
+    /// Expires grace periods, refreshes every member, and forgets those that are due. Called once per
     /// round.
     pub(crate) fn maintain(&mut self, knowledge: &mut Knowledge, at: Moment) {
-        knowledge.expire_lifetimes(at);
-        let mut changes = Vec::new();
-        let grace = knowledge.config.marked_for_deletion_grace_period;
-        let collected = knowledge.own.collect(at.now, grace, &mut changes);
-        if collected && unmarked::has_unmarked(&knowledge.members) {
-            knowledge.own.keep_live_above_gc();
-        }
-        knowledge.emit_own_changes(at, changes);
+        knowledge.collect_own(at, unmarked::has_unmarked(&knowledge.members));
         let (members, mut env) = knowledge.members(at);
         members.refresh_all(&mut env);
         self.update_released(knowledge, at);
@@ -228,10 +221,6 @@ impl Aiocluster {
 pub(crate) fn apply(knowledge: &mut Knowledge, at: Moment, delta: &Delta, sender: Sender<'_>) {
     for node_delta in &delta.node_deltas {
         knowledge.stats.work.visit(1 + node_delta.key_values.len());
-        if node_delta.node_id == knowledge.config.node_id {
-            knowledge.stats.own_deltas_rejected += 1;
-            continue;
-        }
         let (id, run) = (&node_delta.node_id, node_delta.run);
         let (mut claim, word) = (unmarked::claim_of(node_delta, sender), sender.word_about(id));
         let mut key_values = &*node_delta.key_values;

@@ -88,8 +88,7 @@ pub(crate) fn targets(
     others.retain(|other| !targets.contains(other));
     let rest = count - targets.len();
     ration(&mut others, rest, dials, random);
-    random.choose(&mut others, rest);
-    others.truncate(rest);
+    random.keep(&mut others, rest);
     targets.extend(others);
     // If most live members are invented, a node that dials few would otherwise reach no real peer for several rounds.
     if !targets.iter().any(|target| dials.is_proven(target)) {
@@ -114,8 +113,7 @@ pub(crate) fn targets(
     let mut in_question: Vec<&Address> =
         members.in_question(active, detector, config.max_interval()).filter(|to| !avoided.contains(to)).collect();
     in_question.retain(|to| may_dial(to) && !dials.is_held_back(at.now, to, true));
-    random.choose(&mut in_question, MOST_IN_QUESTION);
-    in_question.truncate(MOST_IN_QUESTION);
+    random.keep(&mut in_question, MOST_IN_QUESTION);
     targets.extend(in_question.into_iter().filter(|_| random.chance(ASKED_BY, live.len() + 1)));
     let mut seen = Vec::with_capacity(targets.len());
     let mut allowance = dials.allowance();
@@ -151,8 +149,7 @@ fn ration(addresses: &mut Vec<&Address>, wanted: usize, dials: &Dials, random: &
         return;
     }
     let (proven, mut unproven): (Vec<_>, Vec<_>) = addresses.drain(..).partition(|address| dials.is_proven(address));
-    random.choose(&mut unproven, allowance);
-    unproven.truncate(allowance);
+    random.keep(&mut unproven, allowance);
     addresses.extend(proven.into_iter().chain(unproven));
 }
 

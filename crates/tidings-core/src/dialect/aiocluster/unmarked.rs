@@ -20,19 +20,15 @@ use crate::wire::aiocluster::Digest;
 
 /// Returns what a delta can be trusted to claim, given its sender.
 ///
-/// - A tidings node says where it cut a delta, and relays only versions without gaps. Its claim is accepted as it is.
+/// - The claim of a tidings node is accepted as it is.
 /// - An unmarked owner sends its own key-values in order, but with its full `max_version` even if it cut the delta
 ///   (defect 1). The delta is complete only up to its last key-value.
 /// - An unmarked relay may have gaps. Its key-values are accepted, but its versions are not (defects 1, 3, 20).
 pub(crate) fn claim_of(delta: &NodeDelta, sender: Sender<'_>) -> Claim {
-    let last_sent = delta.key_values.last().map_or(delta.from_version_excluded, |last| last.version);
-    let from = delta.from_version_excluded;
-    let last_gc = delta.last_gc_version;
     if sender.is_marked() {
-        let complete_to = delta.max_version.unwrap_or(last_sent);
-        let as_of = delta.sender_complete_version.unwrap_or(complete_to);
-        return Claim { from, complete_to: Some(complete_to), as_of, last_gc, marks_truncation: true };
+        return delta.claim();
     }
+    let (from, last_sent, last_gc) = (delta.from_version_excluded, delta.last_sent(), delta.last_gc_version);
     let as_of = delta.max_version.unwrap_or(last_sent).max(last_gc);
     if *sender.id == delta.node_id {
         return Claim { from, complete_to: Some(last_sent), as_of, last_gc, marks_truncation: false };

@@ -8,9 +8,8 @@ use crate::id::{NodeId, Run};
 use crate::identity::Proof;
 use crate::knowledge::Knowledge;
 use crate::members::{self, Former, NodeReport, Peer, Word};
-use crate::reconcile::{Delta, NodeDelta};
+use crate::reconcile::Delta;
 use crate::snapshot::Liveness;
-use crate::state::Claim;
 use crate::suspicion::{Account, Accusation, Accuser};
 use crate::time::{LastSeen, Moment};
 use crate::wire::tidings::{Entry, Message, Named, NodeHash, Receipt, Report, Status};
@@ -383,13 +382,9 @@ impl Tidings {
     ) {
         for node_delta in &delta.node_deltas {
             let id = &node_delta.node_id;
-            if *id == knowledge.config.node_id {
-                knowledge.stats.own_deltas_rejected += 1;
-                continue;
-            }
             let before = knowledge.members.get(id).map(|peer| peer.complete_version);
             let word = if id == from.id { Word::Own(from.proof) } else { Word::Relay };
-            let mut claim = claim_of(node_delta);
+            let mut claim = node_delta.claim();
             let follows = before.is_some_and(|before| claim.from <= before);
             if *asked == Asked::ShortKeys && word.is_proved() && !follows {
                 claim.complete_to = None;
@@ -421,7 +416,7 @@ impl Tidings {
             }
             if !has_advanced && is_over_limit {
                 let until = at.now + knowledge.config.gossip_interval * ROUNDS_WITHOUT_ROOM;
-                self.without_room.insert(hash, (until, claim_of(node_delta).as_of));
+                self.without_room.insert(hash, (until, claim.as_of));
             }
         }
     }
@@ -442,17 +437,5 @@ fn report_of<'a>(entry: &Entry, id: &'a NodeId, from: Sender<'_>, seen_ms: Optio
         complete_version: entry.max_version,
         last_gc_version: entry.last_gc_version,
         released_version: None,
-    }
-}
-
-fn claim_of(delta: &NodeDelta) -> Claim {
-    let last_sent = delta.key_values.last().map_or(delta.from_version_excluded, |last| last.version);
-    let complete_to = delta.max_version.unwrap_or(last_sent);
-    Claim {
-        from: delta.from_version_excluded,
-        complete_to: Some(complete_to),
-        as_of: delta.sender_complete_version.unwrap_or(complete_to),
-        last_gc: delta.last_gc_version,
-        marks_truncation: true,
     }
 }

@@ -112,11 +112,11 @@ impl Tidings {
         let members = u32::try_from(self.table.live()).unwrap_or(u32::MAX);
         let spread = BETWEEN_ANSWERS.saturating_mul(members).min(Duration::from_secs(1));
         let spread = spread.min(until.saturating_duration_since(at.now) / 4);
-        let wait = knowledge.random.below(u64::try_from(spread.as_nanos()).unwrap_or(u64::MAX));
+        let wait = knowledge.random.within(spread);
         let id = knowledge.random.below(u64::MAX);
         let message = Outgoing { id, body: Bytes::copy_from_slice(body), answers: Some(answers), due: until };
         let hash = knowledge.hash_of(&query.from);
-        if !knowledge.messages.outbox.push(hash, message, at.now + Duration::from_nanos(wait)) {
+        if !knowledge.messages.outbox.push(hash, message, at.now + wait) {
             return Err(MessageError::TooMany);
         }
         Ok(())

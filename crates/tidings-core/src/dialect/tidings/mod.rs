@@ -40,7 +40,7 @@ use crate::knowledge::Knowledge;
 use crate::members::{Peer, Word};
 use crate::snapshot::Liveness;
 use crate::suspicion::{Accuser, Cases};
-use crate::time::{Instant, LastSeen, Moment};
+use crate::time::{Instant, LastSeen, Moment, millis};
 use crate::wire::tidings::{Entry, Named, NodeHash, Refusing, Report, Status};
 
 pub(crate) use exchange::Step;
@@ -178,11 +178,6 @@ impl Sender<'_> {
         let age = Duration::from_millis(age_ms).saturating_add(self.transit);
         LastSeen::reported(self.lived, age)
     }
-}
-
-/// Converts an age to milliseconds for the wire, rounding up.
-fn millis(age: Duration) -> u64 {
-    u64::try_from(age.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
 }
 
 impl Tidings {

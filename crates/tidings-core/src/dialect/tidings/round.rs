@@ -155,13 +155,9 @@ impl Tidings {
         }
     }
 
-    /// Expires lifetimes and grace periods, and sweeps a few members.
+    /// Expires grace periods, and sweeps a few members.
     fn maintain(&mut self, knowledge: &mut Knowledge, at: Moment) {
-        knowledge.expire_lifetimes(at);
-        let mut changes = Vec::new();
-        let grace = knowledge.config.marked_for_deletion_grace_period;
-        knowledge.own.collect(at.now, grace, &mut changes);
-        knowledge.emit_own_changes(at, changes);
+        knowledge.collect_own(at, false);
         let from = if self.swept < knowledge.members.len() { self.swept } else { 0 };
         let (members, mut env) = knowledge.members(at);
         members.refresh_some(&mut env, from, SWEEP);

@@ -108,9 +108,8 @@ impl NodeDigest {
 }
 
 /// Returns whether an entry is about this process, at an address that it advertised before.
-fn is_former_self(knowledge: &Knowledge, entry: &NodeDigest) -> bool {
-    let own = &knowledge.config.node_id;
-    entry.run == Some(knowledge.run)
+fn is_former_self(own: &NodeId, run: Run, entry: &NodeDigest) -> bool {
+    entry.run == Some(run)
         && entry.node_id.name_bytes() == own.name_bytes()
         && entry.node_id.generation_id() < own.generation_id()
 }
@@ -351,21 +350,24 @@ impl Aiocluster {
         let mut live_told = 0;
         knowledge.stats.work.visit(digest.entries.len());
         knowledge.members.expect(subjects.strangers(), &knowledge.config);
+        let run = knowledge.run;
+        let (mut members, mut env) = knowledge.members(at);
         for (number, entry) in digest.entries.iter().enumerate() {
             let report = entry.report(sender);
-            let subject = subjects.of_entry(number);
-            let is_former_self = matches!(subject, Subject::Stranger) && is_former_self(knowledge, entry);
-            let (members, mut env) = knowledge.members(at);
-            live_told += usize::from(matches!(subject, Subject::Peer(position) if members.is_live_at(position)));
-            match subject {
-                Subject::Reader => self.refute(knowledge, at, &report),
-                Subject::Peer(position) => members.hear_of_peer(&mut env, position, &report),
-                // An entry about a former address of this process is about this node.
-                Subject::Stranger if is_former_self => self.refute(knowledge, at, &report),
-                Subject::Stranger => {
+            match subjects.of_entry(number) {
+                Subject::Peer(position) => {
+                    live_told += usize::from(members.is_live_at(position));
+                    members.hear_of_peer(&mut env, position, &report);
+                }
+                Subject::Stranger if !is_former_self(&env.config.node_id, run, entry) => {
                     if let Some(position) = members.hear_of_stranger(&mut env, &report) {
                         subjects.admitted(number, position);
                     }
+                }
+                // An entry about a former address of this process is about this node.
+                Subject::Reader | Subject::Stranger => {
+                    self.refute(knowledge, at, &report);
+                    (members, env) = knowledge.members(at);
                 }
             }
         }

@@ -35,8 +35,8 @@ pub(crate) struct World {
     make: Box<dyn Fn(usize, u64) -> Config>,
     monitors: Vec<Monitor>,
     in_flight: Vec<InFlight>,
-    /// Packets that were delivered, to be delivered again.
-    delivered: Vec<InFlight>,
+    /// Packets that were delivered and when, to be delivered again.
+    delivered: Vec<(Instant, InFlight)>,
     /// Every packet was written by the node that sent it, so nobody holds anything of a node that it did not say.
     is_honest: bool,
     rng: ChaCha8Rng,
@@ -148,7 +148,7 @@ impl World {
         let packet = self.in_flight.swap_remove(position);
         const MAX_REPLAYS: usize = 64;
         if self.delivered.len() < MAX_REPLAYS {
-            self.delivered.push(packet.clone());
+            self.delivered.push((self.now, packet.clone()));
         }
         self.hand_in(packet)
     }
@@ -158,7 +158,11 @@ impl World {
         if self.delivered.is_empty() {
             return Ok(());
         }
-        let packet = self.delivered[position % self.delivered.len()].clone();
+        let (delivered_at, packet) = self.delivered[position % self.delivered.len()].clone();
+        // Nodes remember the forgotten only for a while. So a packet this old may bring one back, and spread it.
+        if self.now > delivered_at + self.nodes[packet.to].config().failure_detector.dead_node_grace_period {
+            self.monitors.fill(Monitor::default());
+        }
         let old = packet.receiver.filter(|_| position.is_multiple_of(2));
         self.hand_in_alone(packet.to, old, &packet.packet)
     }

@@ -57,8 +57,8 @@ struct Record {
 }
 
 impl Dials {
-    /// Starts the round with this number. `is_known` says whether a node is known at an address; the records of other addresses are
-    /// eventually dropped.
+    /// Starts the round with this number. `is_known` says whether a node is known at an address; the records of other
+    /// addresses are eventually dropped.
     pub(crate) fn begin_round(&mut self, now: Instant, round: u64, is_known: impl Fn(&Address) -> bool) {
         if round.is_multiple_of(ROUNDS_PER_DIAL) {
             self.spent = self.spent.saturating_sub(1);

@@ -477,7 +477,7 @@ impl Exchanges {
     }
 
     /// Takes the exchange's stage, and returns it with the dialled address. Returns `None` unless the exchange is open
-    /// and this node has the role in `via`. The exchange then expects no packet until [`Exchanges::wait_for`] is called.
+    /// and this node has the role in `via`. The exchange then expects no packet until [`Exchanges::wait_for`].
     pub(crate) fn take_stage(&mut self, via: Via) -> Option<(Stage, Option<Address>)> {
         let is_dialled = matches!(via, Via::Dialled(_));
         let exchange = self.open.get_mut(&via.exchange()).filter(|exchange| exchange.to.is_some() == is_dialled)?;

@@ -346,7 +346,7 @@ impl Node {
 
     // ---- wiring ----
 
-    /// Runs an input or a command. Time enters here, and afterwards the fingerprint and the news follow all changes.
+    /// Runs a call that brings the time. Afterwards, the fingerprint and the news follow all changes.
     fn input<T>(&mut self, now: Instant, act: impl FnOnce(&mut Node, Moment) -> T) -> T {
         let at = self.moment(now);
         let done = act(self, at);

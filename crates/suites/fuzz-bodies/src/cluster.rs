@@ -77,7 +77,10 @@ impl Run {
             (13..=15, _) => holds(world.run(Duration::from_millis(u64::from(a) * 100))),
             (16..=24, Some(position)) => holds(world.deliver(position)),
             (25, Some(position)) => world.lose(position),
-            (26, _) => holds(world.replay(number)),
+            (26, _) => {
+                world.excuse_replay(number);
+                holds(world.replay(number));
+            }
             (27..=30, Some(position)) => world.alter(position, node, b),
             (INJECT, _) => holds(world.inject(index, packet)),
             _ => {}

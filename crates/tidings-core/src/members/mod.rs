@@ -60,6 +60,9 @@ pub(crate) use report::NodeReport;
 use unproven::Unproven;
 pub(crate) use verdict::followed;
 
+/// The most members to examine among those that advertise one address. Any number of them may claim it.
+const MOST_AT_ONE_ADDRESS: usize = 64;
+
 /// The context of a change to the members: time, config, and where events and counters go. `active` is the time this
 /// process has been running; see [`ActiveClock`](crate::suspicion::ActiveClock).
 pub(crate) struct Env<'a> {
@@ -178,10 +181,10 @@ impl Members {
         all.into_iter()
     }
 
-    /// Returns the peers at this address. Any number may claim one address, so only the first 64 count.
+    /// Returns the peers at this address, up to `MOST_AT_ONE_ADDRESS`.
     pub(crate) fn at(&self, address: &Address) -> impl Iterator<Item = (&NodeId, &Peer)> {
         let found = self.addresses.at(address).filter_map(|position| self.peers.at(position));
-        found.filter(move |(id, _)| id.gossip_advertise_addr() == address).take(64)
+        found.filter(move |(id, _)| id.gossip_advertise_addr() == address).take(MOST_AT_ONE_ADDRESS)
     }
 
     /// Returns the distinct addresses of the peers that match `is_wanted`.

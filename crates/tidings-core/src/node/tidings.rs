@@ -126,7 +126,6 @@ impl Node {
         let known = |encoded: &[u8]| aiocluster::known_id(&self.knowledge.members, self.id(), encoded);
         let decoded =
             decode_known(incoming.packet, &self.config().limits.decode, &known).map_err(Rejected::Malformed)?;
-        self.knowledge.stats.entries_skipped += decoded.skipped_entries as u64;
         let Packet { cluster_id, message } = decoded.packet;
         let opens = matches!(stage, Stage::Syn { .. });
         if message.own.is_some() && *cluster_id != *self.config().cluster_id {
@@ -137,6 +136,7 @@ impl Node {
         if self.tidings.is_none() {
             return self.take_stray_tidings(at, incoming, &message);
         }
+        self.knowledge.stats.entries_skipped += decoded.skipped_entries as u64;
         let is_expected = match incoming.via {
             Via::Accepted(_) if opens => matches!(message.kind, Kind::Open | Kind::Probe),
             Via::Accepted(_) => message.kind == Kind::More,
@@ -148,8 +148,8 @@ impl Node {
         if let Some(id) = self.sender_of_message(&stage, &message).map_err(Rejected::Malformed)? {
             return self.take_tidings_from(at, incoming, stage, &id, &message);
         }
-        // Ask the unknown sender for its id. A dialler may need to ask too: a different node than the known one may have
-        // answered at the address. Drop this message; the sender repeats its content once it has identified itself.
+        // Ask the unknown sender for its id. A dialler may need to ask too: a different node than the known one may
+        // have answered at the address. Drop this message; the sender repeats its content when it identifies itself.
         let (kind, asked_at) = match stage {
             Stage::Syn { .. } => (Kind::Answer, at.now),
             Stage::Message { asked_at, .. } if message.kind == Kind::Answer => (Kind::More, asked_at),

@@ -158,13 +158,21 @@ impl World {
         if self.delivered.is_empty() {
             return Ok(());
         }
-        let (delivered_at, packet) = self.delivered[position % self.delivered.len()].clone();
-        // Nodes remember the forgotten only for a while. So a packet this old may bring one back, and spread it.
-        if self.now > delivered_at + self.nodes[packet.to].config().failure_detector.dead_node_grace_period {
-            self.monitors.fill(Monitor::default());
-        }
+        let (_, packet) = self.delivered[position % self.delivered.len()].clone();
         let old = packet.receiver.filter(|_| position.is_multiple_of(2));
         self.hand_in_alone(packet.to, old, &packet.packet)
+    }
+
+    /// Starts the monitors again if the packet that `replay` would deliver is older than a grace period. A node is
+    /// remembered for two after it was forgotten, and others may have listed it for longer. So the packet may bring it
+    /// back.
+    #[allow(dead_code, reason = "most tests end before nodes forget the forgotten")]
+    pub(crate) fn excuse_replay(&mut self, position: usize) {
+        let grace = self.nodes[0].config().failure_detector.dead_node_grace_period;
+        let delivered = position.checked_rem(self.delivered.len()).map(|position| self.delivered[position].0);
+        if delivered.is_some_and(|at| self.now > at + grace) {
+            self.monitors.fill(Monitor::default());
+        }
     }
 
     /// Changes a packet on its way: the byte at this place, counted round and round.

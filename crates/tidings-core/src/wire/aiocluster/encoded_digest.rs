@@ -74,3 +74,24 @@ impl Fields for EncodedDigest {
         out.uint(tag::digest::PARTIAL, self.partial);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{entry, id};
+    use crate::wire::aiocluster::Digest;
+
+    #[test]
+    fn entries_of_any_length_are_encoded_as_in_a_whole_digest() {
+        // The id holds the name twice, and the heartbeat takes one byte or two.
+        let entries =
+            (1..200).chain([10_000]).flat_map(|len| [1, 200].map(|beat| entry(&id(&"n".repeat(len), 1), beat)));
+        let digest = Digest { entries: entries.collect(), partial: true };
+        for len in [127, 128, 255, 256] {
+            assert!(digest.entries.iter().any(|entry| entry.body_len() == len), "no entry of {len} bytes");
+        }
+        let mut encoded = EncodedDigest::default().into_partial();
+        digest.entries.iter().for_each(|entry| encoded.push(entry));
+        assert_eq!((encoded.len(), encoded.to_vec()), (digest.body_len(), digest.to_vec()));
+    }
+}

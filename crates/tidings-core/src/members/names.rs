@@ -58,7 +58,7 @@ impl Members {
     pub(super) fn settle(&mut self, env: &mut Env<'_>, position: usize) -> bool {
         let Some((id, peer)) = self.peers.at_mut(position) else { return false };
         let Some(mut challenger) = peer.take_challenger() else { return false };
-        let (standing, mut other) = (peer.standing(id, env), challenger.standing(env));
+        let (standing, mut other) = (peer.standing(id, &challenger.id, env), challenger.standing(env));
         // Without relayed heartbeats, a peer that reports the challenger as live may not have heard of the holder. So
         // that counts only if the challenger was seen later, or if it is the later generation and the holder is
         // reported as replaced.

@@ -461,10 +461,12 @@ impl Peer {
         self.liveness == Liveness::Left && self.pulse.last_seen() > LastSeen::at(self.since + config.longest_farewell())
     }
 
-    pub(super) fn standing<'a>(&self, id: &'a NodeId, env: &Env<'_>) -> Standing<'a> {
+    /// Returns the peer's standing against the challenger `rival`.
+    pub(super) fn standing<'a>(&self, id: &'a NodeId, rival: &NodeId, env: &Env<'_>) -> Standing<'a> {
         let proof = self.proof.in_force(env.active, env.detector.max_interval());
-        // A holder that replaced another run, or has spoken for itself, gets time to show signs of life.
-        let is_worth_waiting = self.former().is_some() || proof.is_some();
+        // A new holder gets time to show signs of life if it has spoken for itself, replaced another run, or is the
+        // later generation: the last heartbeats of its predecessor may still be spreading.
+        let is_worth_waiting = proof.is_some() || self.former().is_some() || id.generation_id() > rival.generation_id();
         let is_new = !self.announced && !self.pulse.is_silent(env);
         let beats = self.pulse.is_alive(env) || (is_new && is_worth_waiting);
         let has_gone = self.liveness == Liveness::Left;

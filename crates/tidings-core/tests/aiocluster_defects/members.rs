@@ -108,3 +108,25 @@ fn survives_defect_17_a_lower_generation_takes_over_when_only_it_is_heard() {
     let conflicts = events(&mut node).into_iter().filter(|event| matches!(event, EventKind::NodeConflict { .. }));
     assert_eq!(conflicts.count(), 0, "the former one is silent");
 }
+
+#[test]
+fn the_last_heartbeats_of_a_former_run_do_not_replace_a_successor_that_was_only_just_heard_of() {
+    let mut now = START;
+    let mut node = ours("node", |_| ());
+    let (mut former, mut restarted) = (PythonPeer::run("py", 1), PythonPeer::run("py", 2));
+    let (mut informed, mut lagging) = (PythonPeer::new("informed"), PythonPeer::new("lagging"));
+    restarted.dials_python(&mut informed);
+    informed.dials(now, &mut node);
+    for _ in 0..4 {
+        former.dials_python(&mut lagging);
+        beats(&mut lagging, &mut now, &mut node, 1);
+    }
+    assert!(knows(&node, now, &restarted.id) && !knows(&node, now, &former.id));
+
+    // Only a run that goes on while the later one stays silent gets the name.
+    for _ in 0..30 {
+        former.dials_python(&mut lagging);
+        beats(&mut lagging, &mut now, &mut node, 1);
+    }
+    assert!(node.live_nodes().contains(&former.id) && !knows(&node, now, &restarted.id));
+}

@@ -2,6 +2,9 @@
 //!
 //! Every function takes the bytes that a peer could send, or that could stand in a file, and panics where a promise is
 //! broken.
+//!
+//! The corpus runs all handwritten lines of the core's `wire` and `protobuf` modules. In the generated code, it misses
+//! only `as_str_name` and `from_str_name`, which prost writes for every enum and which nothing calls.
 
 // The agent's numbers are one long `json!`.
 #![recursion_limit = "256"]
@@ -183,6 +186,7 @@ pub fn frame_decode(data: &[u8]) {
     assert!(stream.starts_with(&written));
     assert!(whole.0.iter().all(|packet| packet.len() <= max_len));
     assert_eq!(whole.2, whole.1.is_none() && written.len() == stream.len());
+    assert_eq!(frame::encode(stream).err(), stream.is_empty().then_some(FrameError::Empty));
 }
 
 /// The packets, the error that ended them, and whether the stream ends between two packets.
@@ -199,6 +203,8 @@ fn read_frames(mut stream: &[u8], max_len: usize, piece: usize) -> (Vec<Bytes>, 
             Ok(packet) => packets.extend(packet),
             Err(error) => {
                 assert!(decoder.space().is_empty());
+                assert_eq!(decoder.advance(count), Err(error), "a failed decoder stays failed");
+                assert!(error.to_string().contains("close the connection"), "{error}");
                 return (packets, Some(error), decoder.is_between_packets());
             }
         }

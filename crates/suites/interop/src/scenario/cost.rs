@@ -66,10 +66,19 @@ async fn with_five_more(cluster: &mut MixedCluster, kind: Kind) -> Result<Cost> 
     }
     let members = cluster.node_ids();
     cluster.wait("everyone is live at everyone", DEATH).counting_keys().until(|view| view.live == members).await?;
+    // A Python newcomer keeps a hole for good if a dead owner's keys fill the packet that brings these (defect 1).
+    let has_all = |key_count, max_version| match kind {
+        Kind::Ours => key_count == 20,
+        Kind::Python => max_version == 20,
+    };
     cluster
         .wait("20 keys of each are everywhere", NEWS)
         .counting_keys()
-        .until(|view| members.iter().all(|id| view.replica(id.name()).is_some_and(|replica| replica.key_count == 20)))
+        .until(|view| {
+            members
+                .iter()
+                .all(|id| view.replica(id.name()).is_some_and(|held| has_all(held.key_count, held.max_version)))
+        })
         .await?;
     sleep(SETTLING).await;
 

@@ -45,12 +45,10 @@ pub(crate) enum ClaimEffect {
     Doubtful,
 }
 
-/// What this node knows of the dialect that the cluster speaks.
-#[derive(Clone, Debug)]
+/// What this node knows of the dialect that the cluster speaks. Unused if the config sets a dialect.
+#[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Agreement {
-    /// The dialect that the config demands. With `None`, this node speaks the one that all members understand.
-    demanded: Option<Dialect>,
     changes: u32,
     /// When a node that speaks only aiocluster's dialect was last heard of.
     aiocluster_heard: Option<LastSeen>,
@@ -62,38 +60,15 @@ pub(crate) struct Agreement {
 }
 
 impl Agreement {
-    pub(crate) fn new(demanded: Option<Dialect>) -> Agreement {
-        Agreement {
-            demanded,
-            changes: 0,
-            aiocluster_heard: None,
-            stays_until: Instant::ZERO,
-            returns: [None; 2],
-            asked_at: None,
-        }
-    }
-
     /// Returns the dialect that the cluster speaks.
     pub(crate) fn dialect(&self) -> Dialect {
-        let agreed = if self.changes.is_multiple_of(2) { Dialect::Tidings } else { Dialect::Aiocluster };
-        self.demanded.unwrap_or(agreed)
+        if self.changes.is_multiple_of(2) { Dialect::Tidings } else { Dialect::Aiocluster }
     }
 
-    /// Returns whether this node speaks both dialects.
-    pub(crate) fn is_open(&self) -> bool {
-        self.demanded.is_none()
-    }
-
-    /// Returns this node's claim about the dialect, or `None` if it speaks only aiocluster's.
-    pub(crate) fn claim(&self, now: Instant) -> Option<DialectClaim> {
-        match self.demanded {
-            Some(Dialect::Aiocluster) => None,
-            Some(Dialect::Tidings) => Some(DialectClaim::default()),
-            None => {
-                let silence = self.aiocluster_heard.map(|heard| heard.silence(now)).filter(|silence| *silence < QUIET);
-                Some(DialectClaim { changes: self.changes, aiocluster_heard_ms: silence.map(millis) })
-            }
-        }
+    /// Returns this node's claim about the dialect.
+    pub(crate) fn claim(&self, now: Instant) -> DialectClaim {
+        let silence = self.aiocluster_heard.map(|heard| heard.silence(now)).filter(|silence| *silence < QUIET);
+        DialectClaim { changes: self.changes, aiocluster_heard_ms: silence.map(millis) }
     }
 
     /// Returns how often the cluster has changed its dialect.
@@ -111,9 +86,6 @@ impl Agreement {
         transit: Duration,
         is_proved: bool,
     ) -> ClaimEffect {
-        if !self.is_open() {
-            return ClaimEffect::Nothing;
-        }
         let is_later = self.is_later(claim.changes);
         if !is_proved {
             return if is_later { ClaimEffect::Doubtful } else { ClaimEffect::Nothing };
@@ -130,7 +102,7 @@ impl Agreement {
 
     /// Returns whether `changes` is ahead of this node's count.
     pub(crate) fn is_later(&self, changes: u32) -> bool {
-        self.is_open() && (1..1 << 31).contains(&changes.wrapping_sub(self.changes))
+        (1..1 << 31).contains(&changes.wrapping_sub(self.changes))
     }
 
     fn change_to(&mut self, now: Instant, changes: u32) -> ClaimEffect {
@@ -161,7 +133,7 @@ impl Agreement {
     /// its heartbeats.
     pub(crate) fn hear_aiocluster(&mut self, now: Instant) -> ClaimEffect {
         self.aiocluster_heard = Some(LastSeen::at(now));
-        if self.is_open() && self.dialect() == Dialect::Tidings {
+        if self.dialect() == Dialect::Tidings {
             self.changes = self.changes.wrapping_add(1);
             return ClaimEffect::Changed;
         }
@@ -171,7 +143,7 @@ impl Agreement {
     /// Returns to the tidings dialect if no node has needed aiocluster's for long enough. Called once per round.
     pub(crate) fn return_if_quiet(&mut self, now: Instant) -> ClaimEffect {
         let is_quiet = self.aiocluster_heard.is_none_or(|heard| heard.silence(now) >= QUIET);
-        if !self.is_open() || self.dialect() == Dialect::Tidings || !is_quiet || now < self.stays_until {
+        if self.dialect() == Dialect::Tidings || !is_quiet || now < self.stays_until {
             return ClaimEffect::Nothing;
         }
         self.stays_until = now + BETWEEN_RETURNS;
@@ -204,7 +176,7 @@ mod tests {
 
     #[test]
     fn a_python_node_brings_its_dialect_and_takes_it_away_after_a_minute() {
-        let mut agreement = Agreement::new(None);
+        let mut agreement = Agreement::default();
         assert_eq!(agreement.dialect(), Dialect::Tidings);
         assert_eq!(agreement.hear_aiocluster(secs(10)), ClaimEffect::Changed);
         assert_eq!(agreement.hear_aiocluster(secs(20)), ClaimEffect::Nothing);
@@ -216,7 +188,7 @@ mod tests {
 
     #[test]
     fn the_cluster_goes_back_once_in_five_minutes_however_often_a_python_node_comes() {
-        let mut agreement = Agreement::new(None);
+        let mut agreement = Agreement::default();
         let mut returns = Vec::new();
         for now in 0..1_800 {
             // Here for a second in each 100.
@@ -232,7 +204,7 @@ mod tests {
 
     #[test]
     fn a_change_holds_for_a_minute_however_old_its_news_seems() {
-        let mut agreement = Agreement::new(None);
+        let mut agreement = Agreement::default();
         let relayed = DialectClaim { changes: 1, aiocluster_heard_ms: Some(55_000) };
         assert_eq!(agreement.hear(secs(100), relayed, secs(100), Duration::from_secs(10), true), ClaimEffect::Changed);
         assert_eq!(agreement.return_if_quiet(secs(159)), ClaimEffect::Nothing);
@@ -241,7 +213,7 @@ mod tests {
 
     #[test]
     fn a_proved_claim_is_followed_and_another_only_asked_about() {
-        let mut agreement = Agreement::new(None);
+        let mut agreement = Agreement::default();
         assert_eq!(agreement.hear(secs(1), claim(1), secs(1), NO_TRANSIT, false), ClaimEffect::Doubtful);
         assert_eq!(agreement.dialect(), Dialect::Tidings);
         assert_eq!(agreement.hear(secs(1), claim(1), secs(1), NO_TRANSIT, true), ClaimEffect::Changed);
@@ -259,7 +231,7 @@ mod tests {
 
     #[test]
     fn whoever_invents_changes_without_end_disturbs_nobody_for_long() {
-        let mut agreement = Agreement::new(None);
+        let mut agreement = Agreement::default();
         let mut changed = Vec::new();
         for now in 1..=600 {
             let next = agreement.changes() + 1;
@@ -279,25 +251,14 @@ mod tests {
 
     #[test]
     fn what_is_told_of_a_python_node_ages_on_its_way() {
-        let mut one = Agreement::new(None);
+        let mut one = Agreement::default();
         one.hear_aiocluster(secs(10));
-        let mut two = Agreement::new(None);
-        let told = one.claim(secs(40)).unwrap();
+        let mut two = Agreement::default();
+        let told = one.claim(secs(40));
         assert_eq!(told, DialectClaim { changes: 1, aiocluster_heard_ms: Some(30_000) });
         two.hear(secs(900), claim(1), secs(900), NO_TRANSIT, true);
         two.hear(secs(1_000), told, secs(1_000), Duration::from_secs(6), true);
         assert_eq!(two.return_if_quiet(secs(1_023)), ClaimEffect::Nothing);
         assert_eq!(two.return_if_quiet(secs(1_024)), ClaimEffect::Changed);
-    }
-
-    #[test]
-    fn a_dialect_that_is_demanded_never_changes() {
-        for dialect in [Dialect::Aiocluster, Dialect::Tidings] {
-            let mut agreement = Agreement::new(Some(dialect));
-            agreement.hear_aiocluster(secs(1));
-            agreement.hear(secs(1), claim(1), secs(1), NO_TRANSIT, true);
-            agreement.return_if_quiet(secs(1_000));
-            assert_eq!(agreement.dialect(), dialect);
-        }
     }
 }

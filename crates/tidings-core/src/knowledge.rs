@@ -6,7 +6,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::agreement::Agreement;
-use crate::config::Config;
+use crate::config::{Config, Dialect};
 use crate::confirmation::Confirmation;
 use crate::event::{EventKind, EventQueue};
 use crate::exchange::Source;
@@ -62,7 +62,7 @@ impl Knowledge {
         let hash_seed = random.below(u64::MAX);
         let run = random.run();
         Knowledge {
-            agreement: Agreement::new(config.dialect),
+            agreement: Agreement::default(),
             run,
             own: OwnState::default(),
             members: Members::new(hash_seed),
@@ -96,9 +96,14 @@ impl Knowledge {
         hash_of(&self.config.cluster_id, id)
     }
 
+    /// Returns the dialect that this node speaks: that of its config, or else that of the cluster.
+    pub(crate) fn dialect(&self) -> Dialect {
+        self.config.dialect.unwrap_or(self.agreement.dialect())
+    }
+
     /// Returns the part of its config that this node tells others.
     pub(crate) fn settings(&self) -> Settings {
-        Settings::of(&self.config, self.agreement.dialect())
+        Settings::of(&self.config, self.dialect())
     }
 
     /// Returns the failure detector's current parameters, adjusted for local health and digest coverage.

@@ -2,6 +2,8 @@
 
 use alloc::vec::Vec;
 
+use prost::encoding::encoded_len_varint;
+
 /// Protobuf's wire types.
 const VARINT: u64 = 0;
 const FIXED64: u64 = 1;
@@ -92,6 +94,7 @@ impl Sink for Vec<u8> {
         self.extend_from_slice(bytes);
     }
 
+    // With prost's `encode_varint`, a round in aiocluster's dialect takes 5 % more instructions.
     #[inline]
     #[allow(clippy::cast_possible_truncation, reason = "the low seven bits are what is wanted")]
     fn varint(&mut self, mut value: u64) {
@@ -130,7 +133,7 @@ impl Sink for Length {
 
     #[inline]
     fn varint(&mut self, value: u64) {
-        self.0 += (70 - (value | 1).leading_zeros() as usize) / 7;
+        self.0 += encoded_len_varint(value);
     }
 
     #[inline]

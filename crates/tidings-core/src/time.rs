@@ -68,7 +68,7 @@ fn nanos_of(duration: Duration) -> u64 {
 
 /// Converts an age to milliseconds for the wire. Rounds up, so that no age is understated.
 pub(crate) fn millis(age: Duration) -> u64 {
-    u64::try_from(age.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
+    age.as_secs().saturating_mul(1_000).saturating_add(age.subsec_nanos().div_ceil(1_000_000).into())
 }
 
 /// Reads a duration of a node's state, and limits it to the longest time between two instants. The code adds and

@@ -15,7 +15,7 @@ pub(crate) mod tidings;
 /// Returns fresh state for the tidings dialect if the cluster speaks it, and turns the tracking of member changes on or
 /// off to match.
 pub(crate) fn tidings_of(knowledge: &mut Knowledge) -> Option<Box<tidings::Tidings>> {
-    let is_spoken = knowledge.agreement.dialect() == config::Dialect::Tidings;
+    let is_spoken = knowledge.dialect() == config::Dialect::Tidings;
     knowledge.members.note_changes(is_spoken);
     is_spoken.then(|| Box::new(tidings::Tidings::new(knowledge)))
 }

@@ -48,7 +48,7 @@ impl Knowledge {
             }
         } else if held.last_gc_version > own_gc && self.try_republish(at) {
             // This node never collected that far. At most, an aiocluster node did so by its own clock.
-            if self.agreement.dialect() == Dialect::Tidings {
+            if self.dialect() == Dialect::Tidings {
                 self.own.keep_fading(held.last_gc_version);
             }
             self.change_own(at, |own, changes| own.adopt_gc(at.now, held.last_gc_version, changes));

@@ -22,8 +22,6 @@ pub(crate) struct Challenger {
     pub(super) id: NodeId,
     pub(super) run: Option<Run>,
     pub(super) pulse: Pulse,
-    /// The node that reported its last sign of life.
-    pub(super) heard_from: Option<NodeId>,
     /// The highest version heard of. Its digest entry shows this as already held, so that no peer sends its key-values.
     pub(super) heard_version: u64,
     /// When it became the challenger (in active time).
@@ -47,7 +45,6 @@ impl Challenger {
             id: report.id.clone(),
             run: report.run,
             pulse: Pulse::new(env, report),
-            heard_from: env.speaker.cloned(),
             heard_version: report.max_version,
             since: env.active,
             proof: LastProof::default(),
@@ -91,11 +88,7 @@ impl Challenger {
     }
 
     pub(super) fn hear(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>) {
-        let before = self.pulse.last_seen();
         self.pulse.hear(env, report);
-        if self.pulse.last_seen() > before {
-            self.heard_from = env.speaker.cloned();
-        }
         self.run = self.run.or(report.run);
         self.heard_version = self.heard_version.max(report.max_version);
         self.proof.hear(env.active, env.detector.max_interval(), report.word);
@@ -111,7 +104,8 @@ impl Challenger {
     }
 
     pub(super) fn standing(&self, env: &Env<'_>) -> Standing<'_> {
-        Standing { id: &self.id, run: self.run, beats: self.is_alive(env), proof: self.valid_proof(env) }
+        let (beats, seen) = (self.is_alive(env), self.pulse.last_seen());
+        Standing { id: &self.id, run: self.run, beats, seen, proof: self.valid_proof(env) }
     }
 
     /// Records which of the two runs `member` regards as the holder.

@@ -87,7 +87,7 @@ impl Peer {
     pub(crate) fn contact(&self, now: Instant) -> Contact {
         let failure = self.aside().and_then(|aside| aside.failure);
         Contact {
-            heard_from: self.heard_from.clone(),
+            heard_from: self.pulse.heard_from().cloned(),
             round_trip: self.round_trip(),
             failure: failure.map(|Failure { outcome, at, consecutive_failures }| DialFailure {
                 outcome,

@@ -48,7 +48,7 @@ impl Members {
             }
             return;
         }
-        let heard = peer.change_pulse(env, |pulse, env| pulse.hear(env, report));
+        let heard = peer.pulse.hear(env, report);
         if heard == LifeSign::Doubtful {
             peer.is_doubted = true;
             return;

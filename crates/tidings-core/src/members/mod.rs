@@ -4,6 +4,7 @@ use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use crate::config::Config;
 use crate::event::{EventKind, EventQueue};
@@ -322,6 +323,9 @@ impl Members {
             let kept = (peer.complete_version, peer.last_gc_version, peer.has_left);
             if kept != (peer.state.max_version(), peer.state.last_gc_version(), peer.state.get(LEFT_KEY).is_some()) {
                 return Err("what is kept of a state is not what it says");
+            }
+            if self.ending.get(id).is_some() != peer.state.next_end(Duration::ZERO).is_some() {
+                return Err("a peer's key-values and their timer disagree on whether one will expire");
             }
             if peer.challenger().is_some_and(|challenger| challenger.id.name() != id.name()) {
                 return Err("a challenger has another name");

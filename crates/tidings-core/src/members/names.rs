@@ -13,7 +13,7 @@ use crate::identity::Proof;
 use crate::members::challenger::Challenger;
 use crate::members::hear::is_ended;
 use crate::members::peer::Former;
-use crate::members::precedence::{History, Ruling, is_later, rule};
+use crate::members::precedence::{History, Ruling, is_later, rule, weigh};
 use crate::members::{Env, Members, NodeReport, Peer};
 use crate::snapshot::Liveness;
 use crate::suspicion::Detector;
@@ -58,27 +58,21 @@ impl Members {
     pub(super) fn settle(&mut self, env: &mut Env<'_>, position: usize) -> bool {
         let Some((id, peer)) = self.peers.at_mut(position) else { return false };
         let Some(mut challenger) = peer.take_challenger() else { return false };
-        let (standing, mut other) = (peer.standing(id, &challenger.id, env), challenger.standing(env));
-        // Without relayed heartbeats, a peer that reports the challenger as live may not have heard of the holder. So
-        // that counts only if the challenger was seen later, or if it is the later generation and the holder is
-        // reported as replaced.
-        let (holder_seen, seen) = (peer.pulse.last_seen(), challenger.pulse.last_seen());
-        let is_successor = peer.account().is_replaced() && challenger.id.generation_id() > id.generation_id();
-        let may_be_older = seen <= holder_seen && !is_successor;
-        if challenger.pulse.is_by_verdict() && may_be_older {
-            // A replaced run's last messages arrive late, and prove nothing once the holder has been heard again.
-            other.proof = other.proof.filter(|_| !challenger.was_replaced);
-            other.beats &= other.proof.is_some();
-        }
+        let (standing, other) = (peer.standing(id, env), challenger.standing(env));
         let since = challenger.since;
         let both_beat_on =
             challenger.pulse.has_beaten_on_since(since, env) && peer.pulse.has_beaten_on_since(since, env);
         let history = History {
             was_replaced: challenger.was_replaced,
+            is_holder_new: peer.is_new(env),
+            is_holder_successor: peer.former().is_some(),
+            is_holder_said_replaced: peer.account().is_replaced(),
+            is_by_verdict: challenger.pulse.is_by_verdict(),
             both_beat_on,
-            is_put_to_vote: challenger.conflict_reported && !challenger.pulse.is_by_verdict(),
+            is_conflict_known: challenger.conflict_reported,
             has_majority: challenger.has_majority(is_later(other, standing)),
         };
+        let (standing, other) = weigh(standing, other, history);
         let ruling = rule(standing, other, history);
         let is_seen_twice = history.was_replaced && standing.beats && other.proof > Some(Proof::Presence);
         let is_conflict = both_beat_on || is_seen_twice;

@@ -38,8 +38,6 @@ pub(crate) struct Peer {
     pub(crate) pulse: Pulse,
     /// See [`Account`].
     pub(crate) incarnation: u64,
-    /// The node that reported the peer's last sign of life.
-    pub(super) heard_from: Option<NodeId>,
     /// The highest version heard of. The replica is complete only up to `state.max_version()`.
     pub(crate) heard_version: u64,
     pub(crate) state: Arc<NodeState>,
@@ -154,7 +152,6 @@ impl Peer {
             settings: None,
             pulse,
             incarnation: 0,
-            heard_from: env.speaker.cloned(),
             heard_version: 0,
             state,
             complete_version: 0,
@@ -193,7 +190,6 @@ impl Peer {
             conflict_reported: challenger.conflict_reported,
         };
         Peer {
-            heard_from: challenger.heard_from,
             heard_version: challenger.heard_version,
             proof: challenger.proof,
             aside: Some(Box::new(Aside { former: Some(former), ..Aside::default() })),
@@ -205,15 +201,12 @@ impl Peer {
     pub(super) fn moved(env: &Env<'_>, challenger: Challenger, old_id: &NodeId, old: &Peer) -> Peer {
         let mut pulse = old.pulse.clone();
         pulse.go_on_as(env, &challenger.pulse);
-        let is_heard_since = pulse.last_seen() > old.pulse.last_seen();
-        let heard_from = if is_heard_since { &challenger.heard_from } else { &old.heard_from }.clone();
         let heard_version = old.heard_version.max(challenger.heard_version);
         let successor = Peer::succeeding(env, challenger, old_id, old, old.state.clone());
         let former = successor.aside.and_then(|aside| aside.former);
         let aside = old.aside.as_deref().cloned().unwrap_or_default();
         Peer {
             pulse,
-            heard_from,
             heard_version,
             proof: successor.proof,
             aside: Some(Box::new(Aside {
@@ -318,11 +311,11 @@ impl Peer {
     }
 
     /// Merges an account that another node sent.
-    pub(super) fn merge(&mut self, env: &mut Env<'_>, told: Account) {
+    pub(super) fn merge(&mut self, env: &Env<'_>, told: Account) {
         let mut account = self.account();
         account.merge(told);
         self.incarnation = account.incarnation;
-        self.change_pulse(env, |pulse, _| pulse.see(account.seen));
+        self.pulse.see(account.seen, env.speaker);
         if account.standing().is_some() {
             let aside = self.aside_mut();
             (aside.accusation, aside.replaced) = (account.accusation, account.replaced);
@@ -335,20 +328,6 @@ impl Peer {
         let Account { incarnation, seen, accusation, .. } = self.account();
         self.aside_mut().accusation = accusation.max(Some(Accusation::new(incarnation, seen, seen)));
         self.pulse.set_verdict(false);
-    }
-
-    /// Changes the peer's signs of life. If it is then seen later than before, records `env.speaker` as the source.
-    pub(super) fn change_pulse<'a, T>(
-        &mut self,
-        env: &mut Env<'a>,
-        change: impl FnOnce(&mut Pulse, &mut Env<'a>) -> T,
-    ) -> T {
-        let before = self.pulse.last_seen();
-        let result = change(&mut self.pulse, env);
-        if self.pulse.last_seen() > before {
-            self.heard_from = env.speaker.cloned();
-        }
-        result
     }
 
     /// Changes the peer's key-values. Every change must go through here, to keep the cached fields in sync.
@@ -383,6 +362,12 @@ impl Peer {
     /// Returns whether the peer was heard of but has not been live yet.
     pub(crate) fn was_never_live(&self) -> bool {
         self.liveness == Liveness::Dead && !self.announced
+    }
+
+    /// Returns whether the peer is live, and nothing puts that in question.
+    pub(super) fn stays_live(&self, env: &Env<'_>) -> bool {
+        let is_accused = self.aside().is_some_and(|aside| aside.accusation.is_some() || aside.evidence.is_some());
+        self.liveness == Liveness::Live && !self.has_left && !is_accused && self.pulse.is_alive(env)
     }
 
     /// Returns whether the peer was ever live here.
@@ -461,16 +446,16 @@ impl Peer {
         self.liveness == Liveness::Left && self.pulse.last_seen() > LastSeen::at(self.since + config.longest_farewell())
     }
 
-    /// Returns the peer's standing against the challenger `rival`.
-    pub(super) fn standing<'a>(&self, id: &'a NodeId, rival: &NodeId, env: &Env<'_>) -> Standing<'a> {
+    /// Returns the peer's standing against a challenger.
+    pub(super) fn standing<'a>(&self, id: &'a NodeId, env: &Env<'_>) -> Standing<'a> {
         let proof = self.proof.in_force(env.active, env.detector.max_interval());
-        // A new holder gets time to show signs of life if it has spoken for itself, replaced another run, or is the
-        // later generation: the last heartbeats of its predecessor may still be spreading.
-        let is_worth_waiting = proof.is_some() || self.former().is_some() || id.generation_id() > rival.generation_id();
-        let is_new = !self.announced && !self.pulse.is_silent(env);
-        let beats = self.pulse.is_alive(env) || (is_new && is_worth_waiting);
-        let has_gone = self.liveness == Liveness::Left;
-        Standing { id, run: self.run, beats: beats && !has_gone, proof }
+        let beats = self.pulse.is_alive(env) && self.liveness != Liveness::Left;
+        Standing { id, run: self.run, beats, seen: self.pulse.last_seen(), proof }
+    }
+
+    /// Returns whether the peer was never live, but has not been known for long enough to count as silent.
+    pub(super) fn is_new(&self, env: &Env<'_>) -> bool {
+        self.was_never_live() && !self.pulse.is_silent(env)
     }
 
     /// Returns whether this node no longer tells others of the peer: it has been silent for half the grace period.
@@ -483,11 +468,11 @@ impl Peer {
     /// and still shows no signs of life.
     pub(super) fn is_over(&self, env: &Env<'_>) -> bool {
         // A newly heard-of peer gets time to send a heartbeat, however long the report may have been in transit.
-        let is_gone = match self.was_never_live() {
+        let is_gone = || match self.was_never_live() {
             true => self.pulse.is_spent(env) || self.pulse.is_over(env),
             false => self.gone_for(env.now) >= env.config.failure_detector.dead_node_grace_period,
         };
-        self.liveness != Liveness::Live && is_gone
+        self.liveness != Liveness::Live && is_gone()
     }
 
     /// Returns how long ago the peer ended. Without relayed heartbeats, the last sign of life known here may be much

@@ -6,6 +6,7 @@
 
 use crate::id::{NodeId, Run};
 use crate::identity::Proof;
+use crate::time::LastSeen;
 
 /// The origin of a report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,8 +36,9 @@ impl Word {
 pub(super) struct Standing<'a> {
     pub(super) id: &'a NodeId,
     pub(super) run: Option<Run>,
-    /// Whether the run shows signs of life. Also true for a holder that is too new to count as silent.
+    /// Whether the run shows signs of life.
     pub(super) beats: bool,
+    pub(super) seen: LastSeen,
     /// The run's recent proof that it is running, if any.
     pub(super) proof: Option<Proof>,
 }
@@ -46,10 +48,18 @@ pub(super) struct Standing<'a> {
 pub(super) struct History {
     /// The challenger held the name before, and the holder has taken its place.
     pub(super) was_replaced: bool,
+    /// The holder was never live, but has not been known for long enough to count as silent.
+    pub(super) is_holder_new: bool,
+    /// The holder has replaced another run.
+    pub(super) is_holder_successor: bool,
+    /// Other nodes report the holder as replaced.
+    pub(super) is_holder_said_replaced: bool,
+    /// Probes decide the challenger's liveness, so no heartbeats are relayed and no votes are cast.
+    pub(super) is_by_verdict: bool,
     /// Both runs have kept showing signs of life for a long time.
     pub(super) both_beat_on: bool,
-    /// The two runs are known to be in conflict, and the dialect lets members vote on it.
-    pub(super) is_put_to_vote: bool,
+    /// The two runs are known to be in conflict.
+    pub(super) is_conflict_known: bool,
     /// More members vote for the challenger than for the holder.
     pub(super) has_majority: bool,
 }
@@ -63,7 +73,30 @@ pub(super) enum Ruling {
     Yields,
 }
 
-/// Decides whether the challenger replaces the holder.
+/// Returns the two standings with only the signs of life and proofs that count in this contest.
+pub(super) fn weigh<'a>(
+    mut holder: Standing<'a>,
+    mut challenger: Standing<'a>,
+    history: History,
+) -> (Standing<'a>, Standing<'a>) {
+    let (generation, rival) = (holder.id.generation_id(), challenger.id.generation_id());
+    // A new holder gets time to show signs of life if it has spoken for itself, replaced another run, or is the later
+    // generation: the last heartbeats of its predecessor may still be spreading.
+    let is_worth_waiting = holder.proof.is_some() || history.is_holder_successor || generation > rival;
+    holder.beats |= history.is_holder_new && is_worth_waiting;
+    // Without relayed heartbeats, a peer that reports the challenger as live may not have heard of the holder. So that
+    // counts only if the challenger was seen later, or if it is the later generation and the holder is reported as
+    // replaced.
+    let is_successor = history.is_holder_said_replaced && rival > generation;
+    if history.is_by_verdict && challenger.seen <= holder.seen && !is_successor {
+        // A replaced run's last messages arrive late, and prove nothing once the holder has been heard again.
+        challenger.proof = challenger.proof.filter(|_| !history.was_replaced);
+        challenger.beats &= challenger.proof.is_some();
+    }
+    (holder, challenger)
+}
+
+/// Decides whether the challenger replaces the holder, given the standings from [`weigh`].
 ///
 /// - A challenger that shows no signs of life and has not proved itself never wins.
 /// - A silent holder loses to any running challenger. A former holder without proof must first stay alive for a long
@@ -84,7 +117,8 @@ pub(super) fn rule(holder: Standing<'_>, challenger: Standing<'_>, history: Hist
     }
     let Some(proof) = proof else { return Ruling::Holds };
     let is_there_instead = challenger.id.gossip_advertise_addr() == holder.id.gossip_advertise_addr();
-    let is_up_to_votes = history.is_put_to_vote && !is_there_instead && proof != Proof::Certificate;
+    let is_up_to_votes =
+        history.is_conflict_known && !history.is_by_verdict && !is_there_instead && proof != Proof::Certificate;
     if history.was_replaced && holder.proof > Some(Proof::Presence) && !is_up_to_votes {
         return yields(is_later(challenger, holder));
     }
@@ -102,18 +136,27 @@ pub(super) fn is_later(a: Standing<'_>, b: Standing<'_>) -> bool {
 mod tests {
     use super::*;
     use crate::id::Address;
+    use crate::testing::secs;
 
     fn at(host: &str, generation: u64) -> NodeId {
         NodeId::new("n", generation, Address::new(host, 7000))
     }
 
     fn standing(id: &NodeId, beats: bool, proof: Option<Proof>) -> Standing<'_> {
-        Standing { id, run: None, beats, proof }
+        Standing { id, run: None, beats, seen: LastSeen::at(secs(10)), proof }
     }
 
     const PROVED: Option<Proof> = Some(Proof::Address);
-    const NEW: History =
-        History { was_replaced: false, both_beat_on: false, is_put_to_vote: false, has_majority: false };
+    const NEW: History = History {
+        was_replaced: false,
+        both_beat_on: false,
+        is_holder_new: false,
+        is_holder_successor: false,
+        is_holder_said_replaced: false,
+        is_by_verdict: false,
+        is_conflict_known: false,
+        has_majority: false,
+    };
 
     #[test]
     fn hearsay_never_takes_the_place_of_a_run_that_beats() {
@@ -180,6 +223,33 @@ mod tests {
         assert_eq!(rule(standing(&holder, false, None), stragglers, history), Ruling::Holds);
         let long = History { both_beat_on: true, ..history };
         assert_eq!(rule(standing(&holder, false, None), stragglers, long), Ruling::Yields);
+    }
+
+    #[test]
+    fn a_new_holder_is_waited_for_only_with_a_reason() {
+        let (earlier, later) = (at("a", 1), at("a", 2));
+        let beats = |holder, proof, challenger, history| {
+            weigh(standing(holder, false, proof), standing(challenger, true, None), history).0.beats
+        };
+        let new = History { is_holder_new: true, ..NEW };
+        assert!(!beats(&earlier, None, &later, new));
+        assert!(beats(&earlier, Some(Proof::Presence), &later, new));
+        assert!(beats(&earlier, None, &later, History { is_holder_successor: true, ..new }));
+        assert!(beats(&later, None, &earlier, new));
+        assert!(!beats(&later, PROVED, &earlier, NEW), "it has had its time");
+    }
+
+    #[test]
+    fn without_heartbeats_hearsay_of_a_challenger_counts_if_it_is_newer_or_names_a_successor() {
+        let (earlier, holder, later) = (at("a", 1), at("a", 2), at("a", 3));
+        let beats = |id, seen, history| {
+            let challenger = Standing { seen: LastSeen::at(secs(seen)), ..standing(id, true, None) };
+            weigh(standing(&holder, false, None), challenger, history).1.beats
+        };
+        let probed = History { is_by_verdict: true, ..NEW };
+        assert!(!beats(&later, 10, probed) && beats(&later, 11, probed));
+        let replaced = History { is_holder_said_replaced: true, ..probed };
+        assert!(beats(&later, 10, replaced) && !beats(&earlier, 10, replaced));
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use crate::id::NodeId;
 use crate::limits::{HEARSAY_STEP, HEARSAY_STEP_PER_SEC};
 use crate::members::{Env, NodeReport};
 use crate::suspicion::{Detector, HeartbeatWindow};
@@ -14,6 +15,8 @@ pub(crate) struct Pulse {
     heartbeat: u64,
     window: HeartbeatWindow,
     last_seen: LastSeen,
+    /// The node that reported `last_seen`.
+    heard_from: Option<NodeId>,
     /// Whether the run is alive, if probes decide that; `None` if its heartbeats do.
     verdict: Option<bool>,
     /// When this node first heard of the run (in active time).
@@ -40,6 +43,7 @@ impl Pulse {
             window: HeartbeatWindow::default(),
             // aiocluster relays report no age. Assuming "now" is harmless: without heartbeats, the node soon expires.
             last_seen: told.unwrap_or(LastSeen::at(env.now)),
+            heard_from: env.speaker.cloned(),
             verdict: report.lives,
             first_heard: env.active,
         }
@@ -61,8 +65,8 @@ impl Pulse {
             return LifeSign::Doubtful;
         }
         match report.silence {
-            Some(silence) => self.last_seen = self.last_seen.max(LastSeen::reported(report.written, silence)),
-            None if is_beat => self.last_seen = self.last_seen.max(LastSeen::at(env.now)),
+            Some(silence) => self.see(LastSeen::reported(report.written, silence), env.speaker),
+            None if is_beat => self.see(LastSeen::at(env.now), env.speaker),
             None => {}
         }
         self.verdict = self.verdict.or(report.lives);
@@ -158,9 +162,16 @@ impl Pulse {
         self.verdict = Some(lives);
     }
 
-    /// Records that the run was alive at `seen`.
-    pub(super) fn see(&mut self, seen: LastSeen) {
-        self.last_seen = self.last_seen.max(seen);
+    /// Records that the run was alive at `seen`, according to `by`.
+    pub(super) fn see(&mut self, seen: LastSeen, by: Option<&NodeId>) {
+        if seen > self.last_seen {
+            (self.last_seen, self.heard_from) = (seen, by.cloned());
+        }
+    }
+
+    /// Returns the node that reported the last sign of life.
+    pub(super) fn heard_from(&self) -> Option<&NodeId> {
+        self.heard_from.as_ref()
     }
 
     /// Returns the latest instant at which the run is known to have been alive.
@@ -195,7 +206,7 @@ impl Pulse {
 
     /// Merges the signs of life that the same process has shown under another id.
     pub(super) fn go_on_as(&mut self, env: &Env<'_>, other: &Pulse) {
-        self.last_seen = self.last_seen.max(other.last_seen);
+        self.see(other.last_seen, other.heard_from());
         // The old id may have been declared dead while the process lives on under the new one.
         self.verdict = other.verdict.or(self.verdict);
         if other.heartbeat <= self.heartbeat {

@@ -13,6 +13,10 @@ use crate::time::{Instant, Timers};
 impl Members {
     /// Re-evaluates the liveness of the node at `position` from its signs of life and its farewell, and emits events.
     pub(super) fn refresh(&mut self, env: &mut Env<'_>, position: usize) {
+        // Nearly every member is live and stays so. Only reading it keeps it out of `take_changed`.
+        if self.peers.at(position).is_some_and(|(_, peer)| peer.stays_live(env)) {
+            return self.note(env, position);
+        }
         let Some((_, peer)) = self.peers.at_mut(position) else { return };
         if peer.pulse.is_by_verdict() && peer.account().standing().is_none() {
             peer.pulse.set_verdict(true);
@@ -96,9 +100,10 @@ impl Members {
         let mut over = Vec::new();
         self.due = Timers::default();
         env.stats.work.visit(self.peers.len());
+        self.expire(env);
         self.live = 0;
         for position in 0..self.peers.len() {
-            over.extend(self.refresh_and_expire(env, position));
+            over.extend(self.sweep(env, position));
             self.watch(env, position);
             let Some((_, peer)) = self.peers.at(position) else { continue };
             self.live += usize::from(peer.liveness == Liveness::Live);
@@ -116,13 +121,9 @@ impl Members {
     /// liveness can check a few members per round, whatever the size of the cluster.
     pub(crate) fn refresh_some(&mut self, env: &mut Env<'_>, from: usize, count: usize) {
         let mut over = Vec::new();
-        while let Some((_, id)) = self.ending.pop(env.now) {
-            if let Some(position) = self.peers.position(&id) {
-                self.expire(env, position);
-            }
-        }
+        self.expire(env);
         for position in (from..self.peers.len()).take(count) {
-            over.extend(self.refresh_and_expire(env, position));
+            over.extend(self.sweep(env, position));
         }
         for id in &over {
             self.forget(env, id);
@@ -138,20 +139,19 @@ impl Members {
         self.forgotten.expire(env);
     }
 
-    /// Refreshes the node at `position` and its challenger, and expires its key-values. Returns its id if it should be
-    /// forgotten.
-    fn refresh_and_expire(&mut self, env: &mut Env<'_>, position: usize) -> Option<NodeId> {
+    /// Refreshes the node at `position` and its challenger. Returns its id if it should be forgotten.
+    fn sweep(&mut self, env: &mut Env<'_>, position: usize) -> Option<NodeId> {
         self.refresh(env, position);
         self.refresh_challenger(env, position);
-        self.expire(env, position);
         let (id, peer) = self.peers.at(position)?;
         peer.is_over(env).then(|| id.clone())
     }
 
-    /// Expires the due key-values of the node at `position`.
-    fn expire(&mut self, env: &mut Env<'_>, position: usize) {
+    /// Deletes the members' key-values whose grace period is over.
+    fn expire(&mut self, env: &mut Env<'_>) {
         let (now, grace) = (env.now, env.config.marked_for_deletion_grace_period);
-        if self.peers.at(position).is_some_and(|(_, peer)| peer.state.has_expired(now, grace)) {
+        while let Some((_, id)) = self.ending.pop(now) {
+            let Some(position) = self.peers.position(&id) else { continue };
             self.change(env, position, |id, peer, env| {
                 peer.change_keys(env, id, |state, changes| state.expire(now, grace, changes));
             });
@@ -159,17 +159,21 @@ impl Members {
     }
 
     fn refresh_challenger(&mut self, env: &mut Env<'_>, position: usize) {
-        let Some((id, peer)) = self.peers.at_mut(position) else { return };
-        if peer.challenger().is_none_or(|challenger| challenger.is_spent(env)) {
-            if !self.conflicts.is_empty() {
-                self.conflicts.remove(id);
-            }
-            if peer.take_challenger().is_some() {
-                self.note(env, position);
-            }
+        let Some((id, peer)) = self.peers.at(position) else { return };
+        let is_spent = peer.challenger().map(|challenger| challenger.is_spent(env));
+        if is_spent == Some(false) {
+            self.settle(env, position);
             return;
         }
-        self.settle(env, position);
+        if !self.conflicts.is_empty() {
+            self.conflicts.remove(id);
+        }
+        if is_spent.is_some()
+            && let Some((_, peer)) = self.peers.at_mut(position)
+        {
+            peer.take_challenger();
+            self.note(env, position);
+        }
     }
 
     /// Returns when the next peer times out (in active time), if that is before the next round.

@@ -33,12 +33,15 @@ impl Node {
     /// The dialect that this node currently speaks; see [`Config::dialect`](crate::Config::dialect).
     #[must_use]
     pub fn dialect(&self) -> Dialect {
-        self.knowledge.agreement.dialect()
+        self.knowledge.dialect()
     }
 
     /// Handles a peer's claim about the cluster's dialect. `claim` is `None` if the peer speaks only aiocluster's.
     /// Returns whether this node changed its dialect.
     pub(super) fn hear_claim(&mut self, at: Moment, from: Claimant<'_>, claim: Option<DialectClaim>) -> bool {
+        if self.config().dialect.is_some() {
+            return false;
+        }
         let Claimant { id, proof, written, transit } = from;
         let is_proved = matches!(proof, Proof::Address | Proof::Certificate);
         let agreement = &mut self.knowledge.agreement;
@@ -46,7 +49,7 @@ impl Node {
             Some(claim) => agreement.hear(at.now, claim, written, transit, is_proved),
             None if is_proved => agreement.hear_aiocluster(at.now),
             // An unproven peer that looks like a Python node changes nothing. Dial its advertised address to check.
-            None if agreement.is_open() && agreement.dialect() == Dialect::Tidings => ClaimEffect::Doubtful,
+            None if agreement.dialect() == Dialect::Tidings => ClaimEffect::Doubtful,
             None => ClaimEffect::Nothing,
         };
         match heard {
@@ -88,6 +91,9 @@ impl Node {
 
     /// Returns to the tidings dialect when no Python node needs aiocluster's any more. Called once per round.
     pub(super) fn return_if_quiet(&mut self, at: Moment) {
+        if self.config().dialect.is_some() {
+            return;
+        }
         if aiocluster::unmarked::has_unmarked(&self.knowledge.members) {
             self.knowledge.agreement.hear_aiocluster(at.now);
         } else if self.knowledge.agreement.return_if_quiet(at.now) == ClaimEffect::Changed {

@@ -559,6 +559,22 @@ fn where_tidings_dialect_is_demanded_no_python_node_is_taken_in() {
 }
 
 #[test]
+fn a_demanded_dialect_stays_while_the_cluster_changes_its_own() {
+    let mut net = Net::new(&["open", "old", "new"], |config| {
+        config.dialect = match config.node_id.name() {
+            "old" => Some(Dialect::Aiocluster),
+            "new" => Some(Dialect::Tidings),
+            _ => None,
+        };
+    });
+    net.run(90);
+    let mut changes = |name| net.events(name).iter().filter(|event| event.contains("dialect")).count();
+    assert_eq!(["open", "old", "new"].map(&mut changes), [1, 0, 0]);
+    let dialects = ["open", "old", "new"].map(|name| net.node(name).dialect());
+    assert_eq!(dialects, [Dialect::Aiocluster, Dialect::Aiocluster, Dialect::Tidings]);
+}
+
+#[test]
 fn a_pause_counts_once_however_many_inputs_come_before_the_timer() {
     let mut a = node("a");
     let before = a.poll_timeout().unwrap();

@@ -109,7 +109,7 @@ impl Node {
         let is_announced = tidings.has_more(purpose);
         let mut packet = tidings.open(&mut self.knowledge, at, purpose, is_known, void_after);
         // The peer may be a Python node, or a tidings node that currently speaks aiocluster's dialect.
-        if purpose == Purpose::Try && self.knowledge.agreement.is_open() {
+        if purpose == Purpose::Try && self.config().dialect.is_none() {
             packet = self.greet(at, &to, &packet);
         }
         let Some(tidings) = &mut self.tidings else { return false };

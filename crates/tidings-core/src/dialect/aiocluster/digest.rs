@@ -48,7 +48,7 @@ pub(super) fn room_for_two(config: &Config) -> usize {
 
 /// Converts a silence to its digest form: rounded up, and omitted if it is short.
 fn silence_ms(silence: Duration) -> Option<u64> {
-    Some(millis(silence)).filter(|millis| *millis > FRESH_MS)
+    (silence > Duration::from_millis(FRESH_MS)).then(|| millis(silence))
 }
 
 /// Builds the entry for a forgotten node, with the numbers that a Python relay showed for it.
@@ -166,6 +166,7 @@ impl<'a> Page<'a> {
         node.into_iter()
     }
 
+    #[inline]
     fn entry(&self, id: &NodeId, peer: &Peer) -> NodeDigest {
         let (max_version, complete_version) =
             unmarked::versions_to_show(peer, || self.may_be_anyone || self.is_for(id));

@@ -239,7 +239,8 @@ pub(crate) fn apply(knowledge: &mut Knowledge, at: Moment, delta: &Delta, sender
 fn packet(knowledge: &mut Knowledge, at: Moment, message: Outgoing<'_>) -> Bytes {
     let is_introduced = matches!(message, Outgoing::Syn(_) | Outgoing::SynAck(..));
     let settings = if is_introduced { knowledge.settings() } else { Settings::default() };
-    let dialect = knowledge.agreement.claim(at.now).filter(|_| is_introduced);
+    let speaks_tidings = knowledge.config.dialect != Some(Dialect::Aiocluster);
+    let dialect = (is_introduced && speaks_tidings).then(|| knowledge.agreement.claim(at.now));
     knowledge.stats.packets_sent.count(message.kind());
     let bytes = Bytes::from(envelope(&knowledge.config, message, settings, dialect).to_vec());
     let stats = &mut knowledge.stats;

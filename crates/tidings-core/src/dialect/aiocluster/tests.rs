@@ -22,6 +22,7 @@ use crate::time::Instant;
 use crate::wire::aiocluster::{self as wire, Message};
 
 mod budget;
+mod claims;
 mod python;
 
 const fn at(secs: u64) -> Moment {
@@ -160,6 +161,12 @@ fn digest_of(entries: impl IntoIterator<Item = NodeDigest>) -> Digest {
     Digest { entries: entries.into_iter().collect(), partial: false }
 }
 
+/// What a peer's digest says of node `a`.
+fn said_of_a(heartbeat: u64, last_gc_version: u64, max_version: u64) -> Digest {
+    let of_a = NodeDigest { last_gc_version, max_version, ..entry(&id("a", 1), heartbeat) };
+    digest_of([entry(&id("b", 1), 1), of_a])
+}
+
 fn of_synack(packet: Bytes) -> (Digest, Delta) {
     let Message::SynAck { digest, delta } = read(&packet) else { panic!("{packet:?}") };
     (digest, delta)
@@ -285,234 +292,6 @@ impl Gossip {
         hear(self, at(0), &digest_of([NodeDigest { max_version: 1, ..entry(node_id, 1) }]), ours(node_id));
         self.apply(at(0), &whole(node_id, vec![set("k", "v", 1)]), ours(node_id));
     }
-}
-
-#[test]
-fn what_others_say_of_this_nodes_values_is_never_taken() {
-    let (mut a, b) = (node("a"), id("b", 1));
-    own_set(&mut a, "k", "mine");
-    for sender in [ours(&b), python(&b)] {
-        a.apply(at(1), &whole(&id("a", 1), vec![set("k", "forged", 9), set("l", "forged", 10)]), sender);
-    }
-    assert_eq!((keys(&a, &id("a", 1)), a.stats.own_deltas_rejected), ("k=mine".into(), 2));
-    assert_eq!((a.own.state().max_version(), events(&mut a)), (1, vec![]));
-}
-
-#[test]
-fn a_node_that_restarts_with_the_same_generation_moves_past_what_its_peers_hold() {
-    let (mut a, mut b, mut c) = (node("a"), node("b"), node("c"));
-    for (key, value) in [("k", "1"), ("k", "2"), ("old", "3")] {
-        own_set(&mut a, key, value);
-    }
-    a.own.heartbeat = 500;
-    exchange(1, &mut a, &mut b);
-    exchange(1, &mut b, &mut c);
-    events(&mut b);
-
-    let mut a = node("a");
-    own_set(&mut a, "k", "new");
-    exchange(2, &mut a, &mut b);
-    assert_eq!(keys(&b, &id("a", 1)), "k=new");
-    assert_eq!((a.stats.republished, b.stats.resets), (1, 1));
-    assert!(a.own.heartbeat > 500, "{}", a.own.heartbeat);
-    let told: Vec<String> = events(&mut b);
-    assert_eq!(told.len(), 2, "k changed, and what is not there any more is deleted: {told:?}");
-    // And over a relay that only knows the earlier run.
-    exchange(3, &mut b, &mut c);
-    assert_eq!(keys(&c, &id("a", 1)), "k=new");
-    exchange(4, &mut a, &mut c);
-    assert_eq!((keys(&c, &id("a", 1)), a.stats.republished), ("k=new".into(), 1), "once is enough");
-}
-
-#[test]
-fn a_restart_shows_by_the_heartbeat_where_the_versions_are_no_higher() {
-    for keys_of_the_second_run in [1, 3, 5] {
-        let (mut a, mut b) = (node("a"), node("b"));
-        ["k", "l", "m"].iter().for_each(|key| own_set(&mut a, key, "first run"));
-        a.own.heartbeat = 500;
-        exchange(1, &mut a, &mut b);
-        let mut a = node("a");
-        ["k", "x", "y", "z", "m"][..keys_of_the_second_run].iter().for_each(|key| own_set(&mut a, key, "second run"));
-        exchange_as(0, 2, &mut a, &mut b);
-        exchange_as(0, 3, &mut a, &mut b);
-        assert_eq!(keys(&b, &id("a", 1)), keys(&a, &id("a", 1)));
-        assert_eq!(a.stats.republished, 1);
-    }
-}
-
-#[test]
-fn a_restart_shows_by_the_run_whatever_the_numbers_are() {
-    for keys_of_the_second_run in [1, 3, 5] {
-        let (mut a, mut b) = (node("a"), node("b"));
-        ["k", "l", "m"].iter().for_each(|key| own_set(&mut a, key, "first run"));
-        a.own.heartbeat = 500;
-        exchange(1, &mut a, &mut b);
-        let mut a = node("a");
-        a.knowledge.run = run(2);
-        ["k", "x", "y", "z", "m"][..keys_of_the_second_run].iter().for_each(|key| own_set(&mut a, key, "second run"));
-        // It dials, and may be anybody; then it is dialled.
-        exchange(2, &mut a, &mut b);
-        assert_eq!(keys(&b, &id("a", 1)), "k=first run l=first run m=first run");
-        exchange(3, &mut b, &mut a);
-        exchange(4, &mut b, &mut a);
-        assert_eq!(keys(&b, &id("a", 1)), keys(&a, &id("a", 1)));
-        assert_eq!(a.stats.republished, 0);
-    }
-}
-
-#[test]
-fn one_more_is_more_and_as_much_is_not() {
-    let (mut a, b) = (node("a"), id("b", 1));
-    own_set(&mut a, "k", "v");
-    hear(&mut a, at(1), &said_of_a(1, 0, 1), ours(&b));
-    assert_eq!((a.own.heartbeat, a.own.state().max_version(), a.stats.republished), (1, 1, 0));
-    hear(&mut a, at(1), &said_of_a(1, 0, 2), ours(&b));
-    assert_eq!((a.own.heartbeat, a.stats.republished), (1, 1));
-    assert_eq!(a.own.state().max_version(), 2 + MOST_UNHEARD_VERSIONS + 2, "the floor, and one key above it");
-    hear(&mut a, at(1), &said_of_a(2, 0, 0), ours(&b));
-    assert_eq!((a.own.heartbeat, a.stats.republished), (3, 1));
-}
-
-#[test]
-fn a_peer_that_holds_a_corrupt_higher_version_is_corrected() {
-    let (mut a, mut b) = (node("a"), node("b"));
-    own_set(&mut a, "k", "mine");
-    exchange(1, &mut a, &mut b);
-    // Somebody forged the owner's word.
-    let forged = id("a", 1);
-    b.apply(at(2), &whole(&forged, vec![set("k", "forged", 70)]), ours(&forged));
-    assert_eq!(keys(&b, &forged), "k=forged");
-    exchange(3, &mut b, &mut a);
-    exchange(4, &mut a, &mut b);
-    assert_eq!((keys(&a, &forged), keys(&b, &forged)), ("k=mine".into(), "k=mine".into()));
-    assert!(a.own.state().last_gc_version() > 70);
-}
-
-/// What a peer's digest says of node `a`.
-fn said_of_a(heartbeat: u64, last_gc_version: u64, max_version: u64) -> Digest {
-    let of_a = NodeDigest { last_gc_version, max_version, ..entry(&id("a", 1), heartbeat) };
-    digest_of([entry(&id("b", 1), 1), of_a])
-}
-
-#[test]
-fn a_version_that_nobody_believes_is_refused_and_told_and_one_that_others_may_believe_is_moved_past() {
-    let (mut a, b) = (node("a"), id("b", 1));
-    own_set(&mut a, "k", "v");
-    let state = a.own.state().clone();
-    for said in [said_of_a(1, 0, 1 + FARTHEST_CLAIM + 1), said_of_a(1, 1 + FARTHEST_CLAIM + 1, 1)] {
-        hear(&mut a, at(1), &said, ours(&b));
-        assert_eq!(a.own.state(), &state, "{said:?}");
-    }
-    assert_eq!((a.stats.versions_refused, a.stats.republished), (2, 0));
-    let told = events(&mut a);
-    assert!(told.len() == 1 && told[0].contains("refused"), "{told:?}");
-
-    let claim = 1 + FARTHEST_CLAIM;
-    for second in (1..).step_by(10).take(4) {
-        let before = a.own.state().max_version();
-        hear(&mut a, at(second), &said_of_a(1, 0, claim), ours(&b));
-        let step = a.own.state().max_version() - before;
-        assert!(step < OWN_VERSIONS_STEP + HEARSAY_STEP, "others believe it: {step}");
-    }
-    assert!(a.own.state().last_gc_version() > claim);
-    assert_eq!(keys(&a, &id("a", 1)), "k=v");
-}
-
-#[test]
-fn however_high_a_heartbeat_is_claimed_the_own_one_moves_past_it_so_slowly_that_all_follow() {
-    let (mut a, liar) = (node("a"), id("liar", 1));
-    let start = a.own.heartbeat;
-    for second in 1..=20 {
-        for _ in 0..50 {
-            let claim = said_of_a(u64::MAX >> 1, 0, 0);
-            hear(&mut a, at(second), &claim, ours(&liar));
-        }
-        assert_eq!(a.own.heartbeat, start + second * OWN_STEP);
-    }
-    assert_eq!(events(&mut a).len(), 1);
-    let next = a.own.heartbeat + 7;
-    hear(&mut a, at(30), &said_of_a(next, 0, 0), ours(&liar));
-    assert_eq!(a.own.heartbeat, next + 1);
-}
-
-#[test]
-fn a_lie_that_is_believed_reaches_its_node_and_is_believed_no_more() {
-    let (mut a, mut b, liar) = (node("a"), node("b"), id("liar", 1));
-    own_set(&mut a, "k", "v");
-    (1..6).for_each(|now| exchange(now, &mut a, &mut b));
-    let step = HEARSAY_STEP;
-    let (heartbeat, version) = (a.own.heartbeat + step, a.own.state().max_version() + step);
-    let of_a = NodeDigest { max_version: version, run: Some(a.run), ..entry(&id("a", 1), heartbeat) };
-    hear(&mut b, at(6), &digest_of([entry(&liar, 1), of_a]), ours(&liar));
-    assert_eq!(b.members.get(&id("a", 1)).unwrap().pulse.heartbeat(), heartbeat, "it is believed");
-    (6..12).for_each(|now| exchange(now, &mut a, &mut b));
-    let peer = b.members.get(&id("a", 1)).unwrap();
-    assert_eq!(
-        (peer.pulse.heartbeat(), peer.liveness(), b.stats.versions_refused),
-        (a.own.heartbeat, Liveness::Live, 0)
-    );
-    assert_eq!((peer.state.max_version(), keys(&b, &id("a", 1)).as_str()), (a.own.state().max_version(), "k=v"));
-    assert!(a.own.state().max_version() > version);
-}
-
-#[test]
-fn who_claims_again_and_again_makes_a_node_publish_all_it_has_once_in_some_rounds() {
-    let (mut a, liar) = (node("a"), id("liar", 1));
-    own_set(&mut a, "k", "v");
-    for second in 1..=40 {
-        for _ in 0..5 {
-            let version = a.own.state().max_version() + 1;
-            hear(&mut a, at(second), &said_of_a(1, 0, version), ours(&liar));
-        }
-    }
-    assert_eq!(a.stats.republished, 10);
-}
-
-#[test]
-fn a_python_peer_that_knows_a_higher_heartbeat_knows_an_earlier_run_and_a_node_of_ours_does_not() {
-    let (mut a, b) = (node("a"), id("b", 1));
-    own_set(&mut a, "k", "v");
-    let own_run = a.run;
-    let said = |run| {
-        let of_a = NodeDigest { max_version: 1, run, ..entry(&id("a", 1), 10) };
-        digest_of([entry(&b, 1), of_a])
-    };
-    hear(&mut a, at(1), &said(Some(own_run)), ours(&b));
-    assert_eq!((a.own.heartbeat, a.stats.republished), (11, 0));
-    let mut a = node("a");
-    own_set(&mut a, "k", "v");
-    hear(&mut a, at(1), &said(None), python(&b));
-    assert_eq!((a.own.heartbeat, a.stats.republished), (11, 1));
-}
-
-#[test]
-fn key_values_of_another_process_under_one_id_are_neither_sent_nor_taken() {
-    let (mut a, owner, asker) = (node("a"), id("owner", 1), id("asker", 1));
-    a.apply_known(&owner);
-    let known = NodeDigest { run: Some(run(2)), ..entry(&owner, 1) };
-    let (_, delta) = of_synack(answer_syn(&mut a, at(1), &digest_of([entry(&asker, 1), known]), ours(&asker)));
-    assert!(delta.node_deltas.iter().all(|sent| sent.node_id != owner), "{delta:?}");
-    let mut other = whole(&owner, vec![set("k", "other", 2)]);
-    other.node_deltas[0].run = Some(run(2));
-    a.apply(at(2), &other, ours(&asker));
-    assert_eq!((keys(&a, &owner).as_str(), a.stats.deltas_ignored), ("k=v", 1));
-}
-
-#[test]
-fn a_stranger_that_is_no_node_of_ours_sets_nothing_that_its_owner_does_not_hear_of() {
-    let (mut a, owner, stranger) = (node("a"), id("owner", 1), id("stranger", 1));
-    a.apply_known(&owner);
-    // Its digest shows nothing of what its delta holds.
-    hear(&mut a, at(1), &digest_of([NodeDigest { run: None, ..entry(&stranger, 1) }]), python(&stranger));
-    a.apply(at(1), &whole(&owner, vec![set("k", "forged", 900)]), python(&stranger));
-    assert_eq!(keys(&a, &owner), "k=v");
-    // What it shows is shown to the owner.
-    let of_owner = NodeDigest { max_version: 900, ..entry(&owner, 1) };
-    let digest = digest_of([NodeDigest { run: None, ..entry(&stranger, 1) }, of_owner]);
-    hear(&mut a, at(2), &digest, python(&stranger));
-    let Message::Syn { digest } = read(&a.syn(at(2), owner.gossip_advertise_addr())) else { panic!() };
-    let shown = digest.entries.iter().find(|entry| entry.node_id == owner).unwrap();
-    assert_eq!((shown.max_version, shown.complete_version), (900, Some(1)));
 }
 
 #[test]

@@ -42,6 +42,7 @@ pub(crate) fn claim_of(delta: &NodeDelta, sender: Sender<'_>) -> Claim {
 /// own. So the digest shows the highest version heard of, and an extension field carries the complete version. An
 /// unmarked owner is shown the complete version, because only the owner can fill the gaps. A tidings owner reads both,
 /// and moves past a version that it never had.
+#[inline]
 pub(crate) fn versions_to_show(peer: &Peer, to_owner: impl FnOnce() -> bool) -> (u64, Option<u64>) {
     let complete = peer.complete_version;
     let heard = peer.heard_version.max(complete);

@@ -61,6 +61,7 @@ pub(crate) const SMALLEST_PAYLOAD: usize = 4_096;
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Tidings {
+    /// The hash of this node's id. Cached, because nearly every entry of a message is compared with it.
     own: NodeHash,
     table: Table,
     rumours: Rumours,
@@ -321,6 +322,9 @@ impl Tidings {
 
     /// Checks the table against the members, for `invariants`.
     pub(crate) fn check(&self, knowledge: &Knowledge) -> Result<(), &'static str> {
+        if self.own != knowledge.hash_of(&knowledge.config.node_id) {
+            return Err("its own hash is not that of this node's id");
+        }
         let is_known = |id: &NodeId| *id == knowledge.config.node_id || knowledge.members.get(id).is_some();
         if !self.table.ids().all(is_known) {
             return Err("it has a node that is no member");

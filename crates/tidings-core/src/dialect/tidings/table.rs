@@ -4,14 +4,14 @@
 //! the nodes in the order of their hashes, and sums of keyed hashes in buckets, which each change updates in constant
 //! time. If the fingerprints of two nodes are equal, they have nothing to exchange. Ages are not part of it.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
 use alloc::vec;
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use crate::id::hash::Mixer;
 use crate::id::{NodeId, Run};
-use crate::time::Instant;
+use crate::time::{Instant, Timers};
 use crate::wire::tidings::{BUCKETS, NodeHash};
 
 /// How long a dead member stays in the fingerprint after its silence began. By then every node has heard of the death.
@@ -73,15 +73,14 @@ const LIVE: u64 = 2;
 pub(super) struct Table {
     rows: BTreeMap<NodeHash, Row>,
     sums: Vec<u64>,
-    /// The sum of `sums`.
-    total: u64,
-    fading: BTreeSet<(Instant, NodeHash)>,
+    /// When each dead member drops out of the fingerprint.
+    fading: Timers<NodeHash>,
     live: usize,
 }
 
 impl Default for Table {
     fn default() -> Table {
-        Table { rows: BTreeMap::new(), sums: vec![0; BUCKETS], total: 0, fading: BTreeSet::new(), live: 0 }
+        Table { rows: BTreeMap::new(), sums: vec![0; BUCKETS], fading: Timers::default(), live: 0 }
     }
 }
 
@@ -98,8 +97,9 @@ impl Table {
         let is_live = row.is_live();
         self.live = (self.live + usize::from(is_live)).saturating_sub(usize::from(before & LIVE != 0));
         self.count(hash, before, digest);
-        if let Some(Counted { life: Life::Dead { fades_at }, .. }) = counted {
-            self.fading.insert((fades_at, hash));
+        match counted {
+            Some(Counted { life: Life::Dead { fades_at }, .. }) => self.fading.set(hash, fades_at),
+            _ => self.fading.cancel(&hash),
         }
     }
 
@@ -108,13 +108,12 @@ impl Table {
         let Some(row) = self.rows.remove(&hash) else { return };
         self.live = self.live.saturating_sub(usize::from(row.is_live()));
         self.count(hash, row.digest, 0);
+        self.fading.cancel(&hash);
     }
 
     fn count(&mut self, hash: NodeHash, before: u64, now: u64) {
-        let change = now.wrapping_sub(before);
-        self.total = self.total.wrapping_add(change);
         if let Some(sum) = self.sums.get_mut(hash.bucket()) {
-            *sum = sum.wrapping_add(change);
+            *sum = sum.wrapping_add(now.wrapping_sub(before));
         }
     }
 
@@ -168,7 +167,7 @@ impl Table {
     /// Returns the hash over the sums of all buckets.
     pub(super) fn fingerprint(&self) -> u64 {
         let mut mixer = Mixer::default();
-        mixer.number(self.total);
+        mixer.number(self.sums.iter().copied().fold(0, u64::wrapping_add));
         mixer.finish()
     }
 
@@ -183,19 +182,14 @@ impl Table {
         (0..BUCKETS).filter(differ).collect()
     }
 
-    /// Removes and returns the next dead member that may be due to drop out of the fingerprint.
+    /// Removes and returns the next dead member that is due to drop out of the fingerprint.
     pub(super) fn next_faded(&mut self, now: Instant) -> Option<NodeId> {
-        while let Some((at, hash)) = self.fading.first().copied().filter(|(at, _)| *at <= now) {
-            self.fading.remove(&(at, hash));
-            if let Some(id) = self.id_of(hash) {
-                return Some(id.clone());
-            }
-        }
-        None
+        let (_, hash) = self.fading.pop(now)?;
+        self.id_of(hash).cloned()
     }
 
     pub(super) fn next_due(&self) -> Option<Instant> {
-        self.fading.first().map(|(at, _)| *at)
+        self.fading.next()
     }
 }
 
@@ -289,5 +283,17 @@ mod tests {
         table.put(hash_of("c", &node), &node, Some(dead));
         assert_eq!((table.next_due(), table.next_faded(secs(29))), (Some(secs(30)), None));
         assert_eq!((table.next_faded(secs(30)), table.next_faded(secs(30))), (Some(node), None));
+    }
+
+    #[test]
+    fn a_member_that_returns_or_is_forgotten_leaves_no_deadline() {
+        let node = id("n1", 1);
+        let hash = hash_of("c", &node);
+        let mut returned = Table::default();
+        returned.put(hash, &node, Some(Counted { life: Life::Dead { fades_at: secs(30) }, ..counted(1) }));
+        let mut forgotten = returned.clone();
+        returned.put(hash, &node, Some(counted(2)));
+        forgotten.remove(hash);
+        assert_eq!((returned.next_due(), forgotten.next_due()), (None, None));
     }
 }

@@ -90,6 +90,7 @@ impl Simulation<'_> {
         if self.scenario.faults.iter().any(is_forged) {
             self.advance(self.world.now() + self.scenario.protocol.interval * 20)?;
         }
+        self.await_versions(writer)?;
         self.set(writer, 0, Lifetime::Forever)?;
         self.news()?;
         self.advance(self.world.now() + SOON)?;
@@ -105,6 +106,21 @@ impl Simulation<'_> {
         }
         let message = format!("the nodes {behind:?} do not know what node {writer} wrote {SOON:?} ago");
         Err(Violation { at: self.world.now(), rule: Rule::Agreement, message })
+    }
+
+    /// Waits until the writer's earlier versions have spread: news that skips a version is ignored. Agreement does not
+    /// wait for values that are about to expire.
+    fn await_versions(&mut self, writer: usize) -> Result<(), Violation> {
+        let end = self.world.now() + self.bound();
+        while self.world.now() < end {
+            let Some(id) = self.world.node(writer).map(|node| node.id()) else { break };
+            let version = |index: usize| Some(self.world.node(index)?.node_state(id)?.max_version());
+            if self.world.running().filter_map(version).all(|held| Some(held) >= version(writer)) {
+                break;
+            }
+            self.advance(self.world.now() + self.scenario.protocol.interval)?;
+        }
+        Ok(())
     }
 
     fn delete(&mut self, index: usize, key: usize) {

@@ -218,22 +218,23 @@ impl Members {
     }
 
     /// Returns the addresses to dial for a first-hand answer: those of unproved challengers, of both runs in a
-    /// conflict, of peers with implausible hearsay, and of peers that have answered before and will soon be declared
-    /// dead.
+    /// conflict, of peers with implausible hearsay, of peers that have answered before and will soon be declared dead,
+    /// and of peers whose relayed farewell will soon be believed. The flag is set for such a farewell.
     pub(crate) fn in_question(
         &self,
         active: Instant,
         detector: Detector,
         max_interval: Duration,
-    ) -> impl Iterator<Item = &Address> {
+    ) -> impl Iterator<Item = (&Address, bool)> {
         self.peers.iter().flat_map(move |(id, peer)| {
             let challenger = peer.challenger();
             let challenger = challenger.filter(|challenger| challenger.is_worth_asking(active, max_interval));
-            let holder = peer.is_doubted
-                || challenger.is_some_and(|challenger| challenger.conflict_reported)
-                || (peer.has_proved_itself() && peer.is_overdue(active, &detector));
-            let holder = holder.then(|| id.gossip_advertise_addr());
-            challenger.map(|challenger| challenger.id.gossip_advertise_addr()).into_iter().chain(holder)
+            let may_leave = peer.has_doubtful_farewell();
+            let is_overdue = (may_leave || peer.has_proved_itself()) && peer.is_overdue(active, &detector);
+            let holder =
+                peer.is_doubted || is_overdue || challenger.is_some_and(|challenger| challenger.conflict_reported);
+            let holder = holder.then(|| (id.gossip_advertise_addr(), may_leave && is_overdue));
+            challenger.map(|challenger| (challenger.id.gossip_advertise_addr(), false)).into_iter().chain(holder)
         })
     }
 

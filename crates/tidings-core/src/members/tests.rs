@@ -151,7 +151,7 @@ impl World {
 
     fn in_question(&self) -> impl Iterator<Item = &Address> {
         let detector = Detector::new(&self.config, 0.0);
-        self.members.in_question(self.now - self.paused, detector, self.config.max_interval())
+        self.members.in_question(self.now - self.paused, detector, self.config.max_interval()).map(|(to, _)| to)
     }
 
     fn liveness(&self, node: &NodeId) -> Option<Liveness> {

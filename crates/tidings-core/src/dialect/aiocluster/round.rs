@@ -109,12 +109,12 @@ pub(crate) fn targets(
         targets.push(seeds[random.index(seeds.len())]);
     }
     // Only a few nodes dial each of these, so that a node that restarts in a large cluster is not dialled by all at
-    // once.
-    let mut in_question: Vec<&Address> =
-        members.in_question(active, detector, config.max_interval()).filter(|to| !avoided.contains(to)).collect();
-    in_question.retain(|to| may_dial(to) && !dials.is_held_back(at.now, to, true));
+    // once. But a farewell may be forged for a single node, so every node asks about that itself.
+    let mut in_question: Vec<_> = members.in_question(active, detector, config.max_interval()).collect();
+    in_question.retain(|(to, _)| !avoided.contains(to) && may_dial(to) && !dials.is_held_back(at.now, to, true));
     random.keep(&mut in_question, MOST_IN_QUESTION);
-    targets.extend(in_question.into_iter().filter(|_| random.chance(ASKED_BY, live.len() + 1)));
+    in_question.retain(|(_, is_farewell)| *is_farewell || random.chance(ASKED_BY, live.len() + 1));
+    targets.extend(in_question.into_iter().map(|(to, _)| to));
     let mut seen = Vec::with_capacity(targets.len());
     let mut allowance = dials.allowance();
     targets.retain(|target| {

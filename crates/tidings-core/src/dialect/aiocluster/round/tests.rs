@@ -3,6 +3,7 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::vec;
+use core::time::Duration;
 
 use super::*;
 use crate::dialect::aiocluster::Sender;
@@ -11,6 +12,7 @@ use crate::exchange::Source;
 use crate::id::NodeId;
 use crate::identity::Proof;
 use crate::members::Env;
+use crate::state::{LEFT_KEY, ValueStatus};
 use crate::suspicion::Detector;
 use crate::testing::{NOW, config, entry, hear_from, id, members, random, sender};
 use crate::time::Instant;
@@ -146,6 +148,23 @@ fn of_a_large_cluster_only_some_nodes_ask_in_one_round_who_lays_claim_to_a_name(
     let members = members(&config("me"), &[nodes("live", 99), vec![elsewhere]].concat(), &[]);
     let asked = Counts::of(&members, &[]).by_host.get("new-place").copied().unwrap_or(0);
     assert!((ROUNDS / 20..ROUNDS / 5).contains(&asked), "about a tenth of {ROUNDS}: {asked}");
+}
+
+#[test]
+fn every_node_asks_a_silent_member_before_it_believes_its_relayed_farewell() {
+    let (config, leaving) = (config("me"), id("live0", 1));
+    let mut members = members(&config, &nodes("live", 99), &[]);
+    let (key, value) = (LEFT_KEY.into(), "1".into());
+    let peer = members.get_mut(&leaving).unwrap();
+    peer.change_state(|state| state.write(NOW, key, value, ValueStatus::Set, &mut Vec::new()));
+    let mut random = random(1);
+    let mut asked_after = |silence| {
+        let at = Moment { now: NOW + silence, active: NOW + silence };
+        let dialling = Dialling { avoided: &[], dials: &Dials::default(), detector: Detector::new(&config, 0.0) };
+        let round = |_| targets(&members, &[], dialling, at, &config, &mut random, &mut Stats::default());
+        (0..100).map(round).filter(|targets| targets.contains(leaving.gossip_advertise_addr())).count()
+    };
+    assert_eq!([Duration::from_secs(1), Duration::from_secs(3)].map(&mut asked_after), [0, 100]);
 }
 
 #[test]

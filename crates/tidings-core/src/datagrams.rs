@@ -189,7 +189,10 @@ impl Datagrams {
         if !self.fits(&transmit.packet) {
             return Err(transmit);
         }
-        let (number, exchange) = (self.random.number(), transmit.exchange);
+        let (mut number, exchange) = (self.random.number(), transmit.exchange);
+        while self.dialled.contains_key(&number) {
+            number = number.wrapping_add(1);
+        }
         self.dialled.insert(number, exchange);
         self.silent.set(exchange, silent_at);
         let side = Side::Dialled { transmit, has_proved: false };
@@ -384,5 +387,30 @@ impl Datagrams {
             return Err("datagrams carry an exchange that is over");
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::exchange::{Exchanges, Purpose, Timing};
+    use crate::testing::{NOW, config, random};
+
+    #[test]
+    fn two_open_exchanges_get_different_numbers_even_if_the_same_one_is_drawn() {
+        let (timeouts, to) = (config("me").exchange_timeouts, Address::new("peer", 7_000));
+        let (mut exchanges, mut datagrams) = (Exchanges::default(), Datagrams::new(NOW, random(1)));
+        datagrams.set_max_bytes(1_200);
+        let opened = [(); 2].map(|()| {
+            let timing = Timing { now: NOW, active: NOW, timeouts: &timeouts };
+            let exchange = exchanges.dial(timing, to.clone(), Purpose::Try, false);
+            let (to, packet, connect_timeout) = (to.clone(), Bytes::from_static(b"packet"), timeouts.connect);
+            datagrams.random = random(2);
+            let transmit = Transmit { exchange, to, tls_name: None, packet, connect_timeout };
+            assert!(datagrams.ask(NOW, transmit, NodeHash(0), NOW).is_ok());
+            exchange
+        });
+        let numbers = opened.map(|exchange| datagrams.open[&exchange].number);
+        assert_eq!(numbers.map(|number| datagrams.answered(number)), opened.map(Some));
     }
 }

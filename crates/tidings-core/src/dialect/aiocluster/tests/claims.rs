@@ -39,14 +39,19 @@ fn a_node_that_restarts_with_the_same_generation_moves_past_what_its_peers_hold(
     assert_eq!((keys(&c, &id("a", 1)), a.stats.republished), ("k=new".into(), 1), "once is enough");
 }
 
+/// Node `b`, holding three keys and a high heartbeat of an earlier run of `a`.
+fn peer_of_a_first_run() -> Gossip {
+    let (mut a, mut b) = (node("a"), node("b"));
+    ["k", "l", "m"].iter().for_each(|key| own_set(&mut a, key, "first run"));
+    a.own.heartbeat = 500;
+    exchange(1, &mut a, &mut b);
+    b
+}
+
 #[test]
 fn a_restart_shows_by_the_heartbeat_where_the_versions_are_no_higher() {
     for keys_of_the_second_run in [1, 3, 5] {
-        let (mut a, mut b) = (node("a"), node("b"));
-        ["k", "l", "m"].iter().for_each(|key| own_set(&mut a, key, "first run"));
-        a.own.heartbeat = 500;
-        exchange(1, &mut a, &mut b);
-        let mut a = node("a");
+        let (mut a, mut b) = (node("a"), peer_of_a_first_run());
         ["k", "x", "y", "z", "m"][..keys_of_the_second_run].iter().for_each(|key| own_set(&mut a, key, "second run"));
         exchange_as(0, 2, &mut a, &mut b);
         exchange_as(0, 3, &mut a, &mut b);
@@ -58,11 +63,7 @@ fn a_restart_shows_by_the_heartbeat_where_the_versions_are_no_higher() {
 #[test]
 fn a_restart_shows_by_the_run_whatever_the_numbers_are() {
     for keys_of_the_second_run in [1, 3, 5] {
-        let (mut a, mut b) = (node("a"), node("b"));
-        ["k", "l", "m"].iter().for_each(|key| own_set(&mut a, key, "first run"));
-        a.own.heartbeat = 500;
-        exchange(1, &mut a, &mut b);
-        let mut a = node("a");
+        let (mut a, mut b) = (node("a"), peer_of_a_first_run());
         a.knowledge.run = run(2);
         ["k", "x", "y", "z", "m"][..keys_of_the_second_run].iter().for_each(|key| own_set(&mut a, key, "second run"));
         // It dials, and may be anybody; then it is dialled.

@@ -51,6 +51,7 @@ pub use forget::ForgetError;
 pub(crate) use forgotten::Echo;
 use forgotten::Forgotten;
 use listed::Listed;
+pub(crate) use names::Question;
 #[cfg(test)]
 pub(crate) use peer::Holding;
 pub(crate) use peer::{Former, Peer};

@@ -19,6 +19,17 @@ use crate::snapshot::Liveness;
 use crate::suspicion::Detector;
 use crate::time::Instant;
 
+/// The reason to ask a node directly.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Question {
+    /// It is an unproved challenger, one of the two runs in a conflict, or the subject of implausible hearsay.
+    Claim,
+    /// It has answered before and will soon be declared dead.
+    Silence,
+    /// Its relayed farewell will soon be believed.
+    Farewell,
+}
+
 impl Members {
     /// Handles a report about a run that does not hold its name. Returns whether the run has become the holder.
     pub(super) fn hear_of_challenger(&mut self, env: &mut Env<'_>, position: usize, report: &NodeReport<'_>) -> bool {
@@ -217,24 +228,25 @@ impl Members {
         }
     }
 
-    /// Returns the addresses to dial for a first-hand answer: those of unproved challengers, of both runs in a
-    /// conflict, of peers with implausible hearsay, of peers that have answered before and will soon be declared dead,
-    /// and of peers whose relayed farewell will soon be believed. The flag is set for such a farewell.
+    /// Returns the addresses to dial for a first-hand answer, and why.
     pub(crate) fn in_question(
         &self,
         active: Instant,
         detector: Detector,
         max_interval: Duration,
-    ) -> impl Iterator<Item = (&Address, bool)> {
+    ) -> impl Iterator<Item = (&Address, Question)> {
         self.peers.iter().flat_map(move |(id, peer)| {
             let challenger = peer.challenger();
             let challenger = challenger.filter(|challenger| challenger.is_worth_asking(active, max_interval));
             let may_leave = peer.has_doubtful_farewell();
-            let is_overdue = (may_leave || peer.has_proved_itself()) && peer.is_overdue(active, &detector);
-            let holder =
-                peer.is_doubted || is_overdue || challenger.is_some_and(|challenger| challenger.conflict_reported);
-            let holder = holder.then(|| (id.gossip_advertise_addr(), may_leave && is_overdue));
-            challenger.map(|challenger| (challenger.id.gossip_advertise_addr(), false)).into_iter().chain(holder)
+            let question = if (may_leave || peer.has_proved_itself()) && peer.is_overdue(active, &detector) {
+                Some(if may_leave { Question::Farewell } else { Question::Silence })
+            } else {
+                let is_in_conflict = challenger.is_some_and(|challenger| challenger.conflict_reported);
+                (peer.is_doubted || is_in_conflict).then_some(Question::Claim)
+            };
+            let challenger = challenger.map(|challenger| (challenger.id.gossip_advertise_addr(), Question::Claim));
+            challenger.into_iter().chain(question.map(|question| (id.gossip_advertise_addr(), question)))
         })
     }
 

@@ -6,7 +6,7 @@ use core::cell::Cell;
 use crate::config::Config;
 use crate::dials::Dials;
 use crate::id::Address;
-use crate::members::{Members, Peer};
+use crate::members::{Members, Peer, Question};
 use crate::rng::Random;
 use crate::snapshot::Liveness;
 use crate::stats::Stats;
@@ -108,12 +108,21 @@ pub(crate) fn targets(
     if may_seed && !seeds.is_empty() && (live.is_empty() || random.chance(seeds.len(), one_in)) {
         targets.push(seeds[random.index(seeds.len())]);
     }
-    // Only a few nodes dial each of these, so that a node that restarts in a large cluster is not dialled by all at
-    // once. But a farewell may be forged for a single node, so every node asks about that itself.
     let mut in_question: Vec<_> = members.in_question(active, detector, config.max_interval()).collect();
     in_question.retain(|(to, _)| !avoided.contains(to) && may_dial(to) && !dials.is_held_back(at.now, to, true));
     random.keep(&mut in_question, MOST_IN_QUESTION);
-    in_question.retain(|(_, is_farewell)| *is_farewell || random.chance(ASKED_BY, live.len() + 1));
+    // Only a few of the nodes with the same question ask it, so that a large cluster does not dial one node all at once.
+    in_question.retain(|(_, question)| match question {
+        Question::Claim => random.chance(ASKED_BY, live.len() + 1),
+        // Only nodes that the member has answered ask this. They are about as many as have answered this node, and
+        // invented members do not add to that number.
+        Question::Silence => {
+            let answered = members.with_liveness(Liveness::Live).filter(|(_, peer)| peer.has_proved_itself());
+            random.chance(ASKED_BY, answered.count())
+        }
+        // A farewell may be forged for a single node.
+        Question::Farewell => true,
+    });
     targets.extend(in_question.into_iter().map(|(to, _)| to));
     let mut seen = Vec::with_capacity(targets.len());
     let mut allowance = dials.allowance();

@@ -198,8 +198,8 @@ fn of_the_dead_those_that_were_live_are_tried_first_however_many_are_invented() 
     assert!(share("live0") > 0.5 && share("live1") > 0.5, "{} and {}", share("live0"), share("live1"));
 }
 
-#[test]
-fn one_of_three_has_answered_lately_however_many_invented_ones_beat() {
+/// 150 invented members that are live, and two real ones that have answered at [`NOW`].
+fn among_invented() -> Members {
     let mut members = members(&config("me"), &[nodes("invented", 150), nodes("real", 2)].concat(), &[]);
     let (config, mut events, mut stats) = (config("me"), EventQueue::default(), Stats::default());
     let detector = Detector::new(&config, 0.0);
@@ -217,10 +217,29 @@ fn one_of_three_has_answered_lately_however_many_invented_ones_beat() {
         let said = entry(&node, 4);
         hear_from(&mut members, &mut env, &said, Sender { proof: Proof::Address, ..sender(&node, 1) });
     }
+    members
+}
+
+#[test]
+fn a_silent_member_is_asked_however_many_invented_ones_beat() {
+    let (config, members, mut random) = (config("me"), among_invented(), random(1));
+    // Neither counts as answering any more, and both are overdue.
+    let later = NOW + config.max_interval() * 2;
+    for _ in 0..100 {
+        let dialling = Dialling { avoided: &[], dials: &Dials::default(), detector: Detector::new(&config, 0.0) };
+        let at = Moment { now: later, active: later };
+        let targets = targets(&members, &[], dialling, at, &config, &mut random, &mut Stats::default());
+        assert!(nodes("real", 2).iter().all(|real| targets.contains(real.gossip_advertise_addr())), "{targets:?}");
+    }
+}
+
+#[test]
+fn one_of_three_has_answered_lately_however_many_invented_ones_beat() {
+    let members = among_invented();
     let counts = Counts::of(&members, &[]);
     counts.assert_share("real0", 0.5);
     counts.assert_share("real1", 0.5);
-    let one_a_round = Config { gossip_count: 1, ..config };
+    let one_a_round = Config { gossip_count: 1, ..config("me") };
     let counts = Counts::with(&one_a_round, &members, &[]);
     counts.assert_share("real0", 0.5);
     counts.assert_share("real1", 0.5);

@@ -438,10 +438,7 @@ impl Tidings {
             self.lacking.retain(|_, lacking| lacking.is_sure);
             // An early verdict has to reach the nodes that wait for it, however many know it already.
             let is_dead = |hash: NodeHash| self.cases.is_dead(hash) && !self.refusals.is_urgent();
-            // Until this node has passed its news on, the next member may lack it, whatever others know.
-            if self.throttle.due().is_none() {
-                self.rumours.known_elsewhere(at.now, rumours::times(self.table.live()), is_dead);
-            }
+            self.rumours.known_elsewhere(at.now, rumours::times(self.table.live()), is_dead);
             knowledge.own_is_confirmed(at, knowledge.own.state().max_version());
         }
         let asked = if message.next.is_some() { &Asked::All } else { asked };

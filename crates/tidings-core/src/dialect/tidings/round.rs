@@ -309,6 +309,7 @@ impl Tidings {
         self.deliver(knowledge, at);
         if self.throttle.due().is_some_and(|news_at| news_at <= at.now) {
             self.throttle.told(at.now);
+            self.rumours.pass_on();
             let count = NEWS_TO + usize::from(self.refusals.is_urgent());
             self.dial_next_and_random(knowledge, count, NEVER, Purpose::News);
         }

@@ -33,6 +33,8 @@ pub(super) enum Topic {
 pub(super) struct Rumour {
     /// How often it has been told.
     transmits: u32,
+    /// Whether this node has passed its news on since the rumour began. Answers do not count.
+    is_passed_on: bool,
     /// Whether the node's entry is news, and not only its key-values.
     pub(super) is_entry: bool,
     /// Whether the entry carries the full id, because readers may not know the node.
@@ -71,7 +73,7 @@ impl Rumours {
     }
 
     fn begin(&mut self, hash: NodeHash, add: impl FnOnce(&mut Rumour)) {
-        let mut rumour = Rumour { transmits: 0, ..self.take(hash).unwrap_or_default() };
+        let mut rumour = Rumour { transmits: 0, is_passed_on: false, ..self.take(hash).unwrap_or_default() };
         if let Some(&(_, most_sent)) = self.order.last().filter(|_| self.of.len() >= MAX_RUMOURS) {
             self.remove(most_sent);
         }
@@ -116,6 +118,17 @@ impl Rumours {
             self.recent.truncate(MOST_RECENT - 1);
             self.recent.push_front((now, hash, rumour));
         }
+    }
+
+    /// Records that this node now passes its news on. Rumours that retired before that return for one more message,
+    /// because the next member may lack them, whatever others know.
+    pub(super) fn pass_on(&mut self) {
+        let early = self.recent.iter().filter(|(_, hash, rumour)| !rumour.is_passed_on && !self.of.contains_key(hash));
+        for (_, hash, rumour) in early.take(MAX_RUMOURS.saturating_sub(self.of.len())).copied().collect::<Vec<_>>() {
+            self.put(hash, rumour);
+        }
+        let recent = self.recent.iter_mut().map(|(.., rumour)| rumour);
+        self.of.values_mut().chain(recent).for_each(|rumour| rumour.is_passed_on = true);
     }
 
     /// Counts all rumours as told a few more times, because a peer has the same fingerprint. A fingerprint has no ages,
@@ -175,8 +188,7 @@ mod tests {
         rumours.add(NodeHash(1), Topic::Member);
         rumours.add_keys(NodeHash(1), 8);
         let (_, rumour) = rumours.iter().next().unwrap();
-        let expected = Rumour { transmits: 0, is_entry: true, is_in_full: true, is_aged: false, keys_from: Some(5) };
-        assert_eq!(rumour, expected);
+        assert_eq!(rumour, Rumour { is_entry: true, is_in_full: true, keys_from: Some(5), ..Rumour::default() });
     }
 
     #[test]
@@ -193,6 +205,21 @@ mod tests {
         assert_eq!(rumours.aged(), 1);
         rumours.count(secs(1), NodeHash(2), 1, 1);
         assert_eq!(rumours.aged(), 0);
+    }
+
+    #[test]
+    fn a_rumour_that_retires_before_it_is_passed_on_returns_for_one_message() {
+        let mut rumours = Rumours::default();
+        rumours.add_keys(NodeHash(1), 5);
+        rumours.pass_on();
+        rumours.add_keys(NodeHash(2), 5);
+        rumours.known_elsewhere(secs(1), 3, |_| false);
+        assert_eq!(rumours.iter().count(), 0);
+        rumours.pass_on();
+        assert_eq!(rumours.iter().map(|(hash, _)| hash.0).collect::<Vec<_>>(), [2]);
+        rumours.count(secs(1), NodeHash(2), 1, 3);
+        rumours.pass_on();
+        assert_eq!(rumours.iter().count(), 0);
     }
 
     #[test]

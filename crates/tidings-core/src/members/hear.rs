@@ -114,6 +114,7 @@ impl Members {
 
     /// Drops the tombstones of the peer at `position` up to `last_gc_version`, as their owner has done. Returns whether
     /// the replica advanced.
+    #[inline]
     pub(crate) fn follow_gc(&mut self, env: &mut Env<'_>, position: usize, last_gc_version: u64) -> bool {
         let can_follow = |peer: &Peer| (peer.last_gc_version + 1..=peer.complete_version).contains(&last_gc_version);
         if !self.peers.at(position).is_some_and(|(_, peer)| can_follow(peer)) {

@@ -80,6 +80,7 @@ impl NodeDigest {
     }
 
     /// Converts the entry to a report for the members.
+    #[inline]
     pub(crate) fn report(&self, sender: Sender<'_>) -> NodeReport<'_> {
         let word = sender.word_about(&self.node_id);
         let (said, unsaid) = match (word, self.silence_ms) {

@@ -27,6 +27,7 @@ impl EncodedDigest {
         digest
     }
 
+    #[inline]
     pub(crate) fn push(&mut self, entry: &NodeDigest) {
         // Nearly every entry has a length prefix of one byte. Filling that in afterwards saves measuring the entry.
         let begin = self.entries.len();

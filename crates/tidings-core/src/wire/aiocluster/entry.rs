@@ -287,13 +287,19 @@ fn node_digest(
 
 /// Appends a piece to an encoded id. An id nearly always comes in one piece, but protobuf allows the field to repeat,
 /// and the pieces are then concatenated.
+#[inline]
 pub(in crate::wire) fn add_piece<'a>(encoded: &mut Cow<'a, [u8]>, piece: &'a [u8]) -> Result<(), DecodeError> {
     if encoded.is_empty() {
         *encoded = Cow::Borrowed(piece);
         return Ok(());
     }
+    add_further_piece(encoded, piece)
+}
+
+#[cold]
+fn add_further_piece(encoded: &mut Cow<'_, [u8]>, piece: &[u8]) -> Result<(), DecodeError> {
     // Each piece must be a message by itself. Otherwise two malformed pieces could form a valid id.
-    let check = |piece| read_fields("NodeIdPb", piece, |_, _| Ok(()));
+    let check = |piece: &[u8]| read_fields("NodeIdPb", piece, |_, _| Ok(()));
     if let Cow::Borrowed(first) = *encoded {
         check(first)?;
     }
@@ -303,6 +309,7 @@ pub(in crate::wire) fn add_piece<'a>(encoded: &mut Cow<'a, [u8]>, piece: &'a [u8
 }
 
 /// Looks up or decodes an encoded id, and finds the node that it names. Returns `None` if it is missing or invalid.
+#[inline]
 pub(in crate::wire) fn find_node_id(
     encoded: &[u8],
     limits: &DecodeLimits,

@@ -99,6 +99,11 @@ impl Challenger {
         self.pulse.is_alive_unasked(env)
     }
 
+    /// Returns whether the challenger is alive, and has shown signs of life long after it appeared.
+    pub(super) fn has_beaten_on(&self, env: &Env<'_>) -> bool {
+        self.is_alive(env) && self.pulse.has_beaten_on_since(self.since, env)
+    }
+
     fn valid_proof(&self, env: &Env<'_>) -> Option<Proof> {
         self.proof.in_force(env.active, env.detector.max_interval())
     }

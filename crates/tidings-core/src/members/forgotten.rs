@@ -18,7 +18,7 @@ pub(super) const BEATS_TO_RETURN: u32 = 3;
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Forgotten {
     nodes: BTreeMap<NodeId, Memory>,
-    /// When each node was forgotten. The oldest are evicted first.
+    /// When each node was forgotten (in active time). The oldest are evicted first.
     order: Timers<NodeId>,
     /// The forgotten nodes that aiocluster nodes have recently relayed, so that a digest need not scan all of them.
     relayed: BTreeMap<NodeId, Relayed>,
@@ -117,15 +117,16 @@ impl Forgotten {
             let Some((_, oldest)) = self.order.first().cloned() else { break };
             self.remove(&oldest);
         }
-        self.order.set(id.clone(), env.now);
+        self.order.set(id.clone(), env.active);
         self.nodes.insert(id, memory);
     }
 
     /// Drops the nodes that no peer can report any more. Tidings nodes report nothing that ended more than one grace
-    /// period ago; behind aiocluster relays it takes two. Called once per round.
+    /// period ago; behind aiocluster relays it takes two. A pause does not count, because it may be a jump of this
+    /// node's clock alone. Called once per round.
     pub(super) fn expire(&mut self, env: &Env<'_>) {
         let grace = env.config.failure_detector.dead_node_grace_period;
-        while let Some((_, id)) = self.order.first().filter(|(at, _)| env.now >= *at + grace * 2).cloned() {
+        while let Some((_, id)) = self.order.first().filter(|(at, _)| env.active >= *at + grace * 2).cloned() {
             self.remove(&id);
         }
         self.relayed.retain(|_, relayed| !env.detector.is_long_after(relayed.at, env.active));
@@ -154,11 +155,7 @@ impl Forgotten {
         let is_leaving = memory.last_seen > LastSeen::at(env.now);
         // Even the node's own message may be old, if it waited while this process was paused.
         let says_so = matches!(report.word, Word::Own(_)) && report.heartbeat > memory.heartbeat && !is_leaving;
-        // Without relayed heartbeats, a report gives the age of the last sign of life instead.
-        let lived =
-            report.silence.filter(|_| report.lives == Some(true)).map(|of| LastSeen::reported(report.written, of));
-        let lived_later = lived.is_some_and(|lived| lived > memory.last_seen);
-        let has_returned = is_other_run || says_so || lived_later;
+        let has_returned = is_other_run || says_so || report.lived_after(memory.last_seen);
         let has_beaten = !has_returned && memory.is_back(env, report.heartbeat);
         let has_gone_on = env.detector.is_long_after(memory.beats_since, env.active);
         let is_back = has_returned || (has_beaten && (has_gone_on || !self.has_later(report.id)));
@@ -187,9 +184,14 @@ impl Forgotten {
     /// Returns whether the report says nothing newer than what was known when the node was forgotten.
     pub(super) fn is_old_news(&self, report: &NodeReport<'_>) -> bool {
         self.nodes.get(report.id).is_some_and(|memory| {
-            let is_of_run = !Run::differ(memory.run, report.run) && report.heartbeat <= memory.heartbeat;
-            is_of_run || memory.is_of_former(report)
+            let is_of_run = !Run::differ(memory.run, report.run);
+            (is_of_run && !report.is_news(memory.heartbeat, memory.last_seen)) || memory.is_of_former(report)
         })
+    }
+
+    /// Returns the last heartbeat of the reported run, if that run was forgotten.
+    pub(super) fn heartbeat_of(&self, report: &NodeReport<'_>) -> Option<u64> {
+        self.nodes.get(report.id).filter(|memory| !Run::differ(memory.run, report.run)).map(|memory| memory.heartbeat)
     }
 
     /// Returns the forgotten nodes that aiocluster nodes still relay, with the versions that those reported.

@@ -43,10 +43,11 @@ impl Members {
         }
         let is_former = |former: &&Former| former.id == *report.id && !Run::differ(former.run, report.run);
         let former = peer.former().filter(is_former);
-        let is_old_news =
-            former.is_some_and(|former| report.heartbeat <= former.heartbeat) || self.forgotten.is_old_news(report);
+        let is_old_news = former.is_some_and(|former| !report.is_news(former.heartbeat, peer.pulse.last_seen()))
+            || self.forgotten.is_old_news(report);
         let (was_replaced, conflict_reported) =
             (former.is_some(), former.is_some_and(|former| former.conflict_reported));
+        let last_heartbeat = former.map(|former| former.heartbeat).or_else(|| self.forgotten.heartbeat_of(report));
         match peer.challenger_mut() {
             Some(challenger) if challenger.is(report) => challenger.hear(env, report),
             Some(challenger) if !challenger.goes_on_as(report) && !challenger.gives_way(env, report.word) => {
@@ -57,7 +58,8 @@ impl Members {
                 return false;
             }
             _ => {
-                let challenger = Challenger::new(env, report, was_replaced, conflict_reported);
+                let challenger =
+                    Challenger::new(env, &report.with_at_least(last_heartbeat), was_replaced, conflict_reported);
                 peer.aside_mut().challenger = Some(Box::new(challenger));
             }
         }
@@ -70,15 +72,15 @@ impl Members {
         let Some((id, peer)) = self.peers.at_mut(position) else { return false };
         let Some(mut challenger) = peer.take_challenger() else { return false };
         let (standing, other) = (peer.standing(id, env), challenger.standing(env));
-        let since = challenger.since;
-        let both_beat_on =
-            challenger.pulse.has_beaten_on_since(since, env) && peer.pulse.has_beaten_on_since(since, env);
+        let has_beaten_on = challenger.has_beaten_on(env);
+        let both_beat_on = has_beaten_on && peer.pulse.has_beaten_on_since(challenger.since, env);
         let history = History {
             was_replaced: challenger.was_replaced,
             is_holder_new: peer.is_new(env),
             is_holder_successor: peer.former().is_some(),
             is_holder_said_replaced: peer.account().is_replaced(),
             is_by_verdict: challenger.pulse.is_by_verdict(),
+            has_beaten_on,
             both_beat_on,
             is_conflict_known: challenger.conflict_reported,
             has_majority: challenger.has_majority(is_later(other, standing)),
@@ -157,8 +159,7 @@ impl Members {
     pub(super) fn settle_namesake(&mut self, env: &mut Env<'_>) {
         let Some(namesake) = &mut self.namesake else { return };
         namesake.conflict_reported &= namesake.is_alive(env);
-        let runs = namesake.pulse.has_beaten_on_since(namesake.since, env);
-        if runs && !core::mem::replace(&mut namesake.conflict_reported, true) {
+        if namesake.has_beaten_on(env) && !core::mem::replace(&mut namesake.conflict_reported, true) {
             env.emit(EventKind::NodeConflict { node: env.config.node_id.clone(), other: namesake.id.clone() });
         }
         if namesake.is_spent(env) {

@@ -37,6 +37,7 @@ impl Members {
         let has_room =
             self.peers.len() < env.config.limits.max_nodes && self.unproven.len() < most_unproven(env.config);
         let position = if has_room { self.peers.len() } else { self.place_to_give(env, spoke)? };
+        let report = &report.with_at_least(self.forgotten.heartbeat_of(report));
         let (id, mut peer) = (report.id.clone(), Peer::new(env, report, self.no_state.clone()));
         // If this id was forgotten, the node is either a new run or the same one returning.
         match self.forgotten.remove(&id) {

@@ -56,7 +56,9 @@ pub(super) struct History {
     pub(super) is_holder_said_replaced: bool,
     /// Probes decide the challenger's liveness, so no heartbeats are relayed and no votes are cast.
     pub(super) is_by_verdict: bool,
-    /// Both runs have kept showing signs of life for a long time.
+    /// The challenger has kept showing signs of life for a long time.
+    pub(super) has_beaten_on: bool,
+    /// So have both runs.
     pub(super) both_beat_on: bool,
     /// The two runs are known to be in conflict.
     pub(super) is_conflict_known: bool,
@@ -113,7 +115,7 @@ pub(super) fn rule(holder: Standing<'_>, challenger: Standing<'_>, history: Hist
         return Ruling::Holds;
     }
     if !holder.beats {
-        return yields(!history.was_replaced || history.both_beat_on || proof.is_some());
+        return yields(!history.was_replaced || history.has_beaten_on || proof.is_some());
     }
     let Some(proof) = proof else { return Ruling::Holds };
     let is_there_instead = challenger.id.gossip_advertise_addr() == holder.id.gossip_advertise_addr();
@@ -149,6 +151,7 @@ mod tests {
     const PROVED: Option<Proof> = Some(Proof::Address);
     const NEW: History = History {
         was_replaced: false,
+        has_beaten_on: false,
         both_beat_on: false,
         is_holder_new: false,
         is_holder_successor: false,
@@ -221,7 +224,7 @@ mod tests {
         let history = History { was_replaced: true, ..NEW };
         let stragglers = standing(&replaced, true, None);
         assert_eq!(rule(standing(&holder, false, None), stragglers, history), Ruling::Holds);
-        let long = History { both_beat_on: true, ..history };
+        let long = History { has_beaten_on: true, ..history };
         assert_eq!(rule(standing(&holder, false, None), stragglers, long), Ruling::Yields);
     }
 

@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use crate::id::{NodeId, Run};
 use crate::members::precedence::Word;
-use crate::time::Instant;
+use crate::time::{Instant, LastSeen};
 
 /// What a sender says about one node's signs of life and versions, without key-values. Each dialect builds reports from
 /// its own messages.
@@ -34,4 +34,23 @@ pub(crate) struct NodeReport<'a> {
     pub(crate) last_gc_version: u64,
     /// The version up to which the node's key-values may be sent to unmarked peers; `None` if no bound is known.
     pub(crate) released_version: Option<u64>,
+}
+
+impl NodeReport<'_> {
+    /// Returns whether the sender takes the node for live, and knows of a sign of life later than `seen`.
+    pub(super) fn lived_after(&self, seen: LastSeen) -> bool {
+        self.lives == Some(true) && self.silence.is_some_and(|silence| LastSeen::reported(self.written, silence) > seen)
+    }
+
+    /// Returns the report about a run that returns, with the heartbeat that is remembered of it. A relay may carry
+    /// none, and the run's old messages would then pass for new ones.
+    pub(super) fn with_at_least(self, heartbeat: Option<u64>) -> Self {
+        NodeReport { heartbeat: self.heartbeat.max(heartbeat.unwrap_or(0)), ..self }
+    }
+
+    /// Returns whether a run that seemed to have ended with `heartbeat` may still be running. Relays in the tidings
+    /// dialect carry no heartbeats, so their sign of life has to be later than `seen` instead.
+    pub(super) fn is_news(&self, heartbeat: u64, seen: LastSeen) -> bool {
+        self.heartbeat > heartbeat || (self.word == Word::Relay && self.lived_after(seen))
+    }
 }

@@ -179,3 +179,26 @@ fn a_forgotten_node_that_is_said_to_have_lived_since_comes_back() {
         assert_eq!(world.liveness(&a).is_some(), returns, "silent for {silence:?}");
     }
 }
+
+/// The clocks of the peers have not jumped, so the peers still report the node.
+#[test]
+fn a_jump_of_the_clock_does_not_end_the_memory_of_a_forgotten_node() {
+    let (mut world, a) = (World::new(), id("a", 1));
+    world.beat(20, 1, &[&a]);
+    world.silence(UNTIL_DEAD);
+    world.skip(DAY);
+    world.paused += DAY * 3;
+    world.skip(DAY * 3);
+    world.second(&[(&a, 20)]);
+    assert_eq!(world.liveness(&a), None);
+}
+
+#[test]
+fn a_forgotten_node_that_returns_by_hearsay_keeps_its_heartbeat() {
+    let (mut world, a) = (World::new(), id("a", 1));
+    world.beat(20, 1, &[&a]);
+    world.silence(UNTIL_DEAD);
+    world.skip(DAY);
+    world.is_said_to_live(&a);
+    assert_eq!(world.members.get(&a).unwrap().pulse.heartbeat(), 20);
+}

@@ -287,3 +287,40 @@ fn a_conflict_that_ends_and_begins_again_is_told_of_again() {
     world.beat(20, 200, &[&a, &other]);
     assert_eq!(world.events(), [conflict]);
 }
+
+#[test]
+fn a_conflict_is_not_reported_again_when_the_other_process_has_ended() {
+    for name in ["me", "a"] {
+        let (mut world, holder, other) = (World::new(), id("a", 2), id(name, 0));
+        world.beat(3, 1, &[&holder]);
+        world.is_asked_from_now_on();
+        for second in 0..90 {
+            world.silence(1);
+            world.is_said_to_live(&holder);
+            if second < 20 {
+                world.is_said_to_live(&other);
+            }
+        }
+        let conflicts = world.events().into_iter().filter(|event| event.contains("use the same name"));
+        assert_eq!(conflicts.count(), 1, "{name}");
+    }
+}
+
+#[test]
+fn a_replaced_run_that_outlives_its_successor_is_asked_and_returns() {
+    let (mut world, old, new) = (World::new(), id("a", 2), id("a", 1));
+    world.beat(20, 1, &[&old]);
+    world.hear_itself(&entry(&new, 1));
+    world.beat(5, 2, &[&new]);
+    world.silence(UNTIL_DEAD);
+    world.is_asked_from_now_on();
+    world.is_said_to_live(&old);
+    assert_eq!(world.in_question().collect::<Vec<_>>(), [old.gossip_advertise_addr()]);
+    assert_eq!(world.liveness(&old), None, "one report is not enough");
+    for _ in 0..12 {
+        world.silence(1);
+        world.is_said_to_live(&old);
+    }
+    assert_eq!((world.liveness(&old), world.liveness(&new)), (Some(Liveness::Live), None));
+    assert_eq!(world.members.get(&old).unwrap().pulse.heartbeat(), 20);
+}

@@ -173,3 +173,17 @@ fn a_node_that_can_dial_nobody_lives_by_its_callers() {
         assert!((0..nodes - 1).all(|index| value(&world, index, &id(0, 1), "role").is_some()), "{nodes} nodes");
     }
 }
+
+/// Otherwise a node that has given up on all members during an outage stays silent for rounds after it.
+#[test]
+fn a_node_that_can_dial_nobody_tries_in_every_round() {
+    let mut world = cluster_with(3, 5, 0, Dials::Dropped);
+    world.network().set_walled_in(0, true);
+    world.run_until(secs(180));
+    let opened = |world: &World| world.node(0).map_or(0, |node| node.stats().exchanges_opened);
+    for second in 181..240 {
+        let before = opened(&world);
+        world.run_until(secs(second));
+        assert!(opened(&world) > before, "in second {second}");
+    }
+}

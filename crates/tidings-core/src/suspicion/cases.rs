@@ -392,7 +392,7 @@ impl Cases {
         self.suspicions.insert(who, Suspicion { failed_at, decided, is_lone, is_uncounted });
         if !is_dead {
             self.verdicts.set(who, due);
-            if self.failure_ratio() > LOSSY && self.verdicts.len() <= FEW {
+            if self.verdicts.len() <= FEW {
                 self.last_calls.set(who, due - FLOOR / 3);
             }
         }
@@ -467,11 +467,13 @@ impl Cases {
     }
 
     /// Returns the next suspect whose verdict is near, and how many nodes to ask about it so that one is likely to
-    /// answer.
-    pub(crate) fn next_last_call(&mut self, now: Instant) -> Option<(NodeHash, u32)> {
+    /// answer. It is worth asking only if this node may have missed a refutation: its links are lossy, or it
+    /// `has_unreachable` members, which may be unable to pass news to it.
+    pub(crate) fn next_last_call(&mut self, now: Instant, has_unreachable: bool) -> Option<(NodeHash, u32)> {
         let (_, who) = self.last_calls.pop(now)?;
         let enough = (1..8).find(|asked| f64::from(*asked) * self.worth() >= 2.0).unwrap_or(8);
-        Some((who, if self.is_dead(who) { 0 } else { enough }))
+        let may_have_missed = has_unreachable || self.failure_ratio() > LOSSY;
+        Some((who, if may_have_missed && !self.is_dead(who) { enough } else { 0 }))
     }
 
     /// Returns the next case whose batch of probes is due.

@@ -384,7 +384,7 @@ impl Tidings {
 
     /// Declares dead the members that have been suspect for long enough.
     pub(super) fn judge(&mut self, knowledge: &mut Knowledge, at: Moment) {
-        while let Some((hash, helpers)) = self.cases.next_last_call(at.now) {
+        while let Some((hash, helpers)) = self.cases.next_last_call(at.now, self.one_way.has_unreachable()) {
             (0..helpers).for_each(|_| self.ask_about(knowledge, at, hash, None));
         }
         loop {

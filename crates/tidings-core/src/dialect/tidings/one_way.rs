@@ -178,6 +178,10 @@ impl OneWay {
         self.callers.iter().filter(|(_, caller)| caller.misses >= UNREACHABLE_AFTER).map(|(hash, _)| *hash)
     }
 
+    pub(super) fn has_unreachable(&self) -> bool {
+        self.unreachable().next().is_some()
+    }
+
     /// Returns whether a member has called lately. If so, this node is not cut off, even if its own dials go
     /// unanswered.
     pub(super) fn is_called(&self, now: Instant, interval: Duration) -> bool {

@@ -89,7 +89,9 @@ impl Tidings {
         }
         self.obituaries.retain(|_, obituary| obituary.at + FADE > at.now);
         let count = self.exchanges_of_round(knowledge);
-        let has_peers = self.dial_next_and_random(knowledge, count, SELDOM, Purpose::Round);
+        // If all members are unreachable, the fault is probably this node's, and ends for all of them at once.
+        let has_peers = self.dial_next_and_random(knowledge, count, SELDOM, Purpose::Round)
+            || (self.one_way.has_unreachable() && self.dial_next_and_random(knowledge, 1, 1, Purpose::Round));
         self.moved.take_if(|moved| moved.until <= at.now);
         if let Some(watcher) = self.moved.as_ref().and_then(|moved| moved.watcher.as_ref()) {
             self.dials.push_back(Dial::to(watcher, Purpose::News(knowledge.hash_of(watcher))));
@@ -318,7 +320,7 @@ impl Tidings {
     /// Occasionally dials the next member in hash order if it is unreachable. Once it answers, it has to be asked in
     /// each round again.
     fn try_next_unreachable(&mut self, knowledge: &mut Knowledge) {
-        if self.one_way.unreachable().next().is_none() || !knowledge.random.chance(1, SELDOM) {
+        if !self.one_way.has_unreachable() || !knowledge.random.chance(1, SELDOM) {
             return;
         }
         let next = self.table.successors(self.own, 1).next();

@@ -238,3 +238,16 @@ fn a_case_that_comes_to_nothing_is_given_up() {
     let batches = (0..200).filter(|batch| cases.next_batch(at(10_500 + 250 * batch)).is_some()).count();
     assert_eq!((batches, cases.is_about(X), cases.next_due()), (60, false, None));
 }
+
+#[test]
+fn a_node_asks_others_before_a_verdict_if_it_may_have_missed_the_refutation() {
+    let asked = |failures, has_unreachable| {
+        let mut suspect = Suspect::seen_at(10_000);
+        (0..failures).for_each(|_| suspect.cases.exchange_failed());
+        suspect.is_accused(13_000, (10_000, 12_900), false);
+        assert!(!suspect.is_dead(14_000));
+        suspect.cases.next_last_call(at(14_000), has_unreachable).unwrap().1
+    };
+    assert_eq!(asked(0, false), 0);
+    assert!(asked(5, false) > 0 && asked(0, true) > 0);
+}

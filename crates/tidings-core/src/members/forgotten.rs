@@ -135,9 +135,9 @@ impl Forgotten {
     /// Handles a report about a node, and returns whether it may be admitted: it is not a forgotten node, or it is
     /// back.
     ///
-    /// It is back if it is another run, reports a higher heartbeat itself, is reported alive since, or has had enough
-    /// heartbeats. An earlier generation of a forgotten node must show the same. By heartbeats alone it returns only if
-    /// they go on for a long time, because its last ones may still be in transit.
+    /// It is back if it is another run, reports a higher heartbeat itself or disproves the remembered one, is reported
+    /// alive since, or has had enough heartbeats. An earlier generation of a forgotten node must show the same. By
+    /// heartbeats alone it returns only if they go on for a long time, because its last ones may still be in transit.
     pub(super) fn lets_return(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>) -> bool {
         let Some(memory) = self.nodes.get_mut(report.id) else {
             let is_welcome = matches!(report.word, Word::Own(_)) || !self.has_later(report.id);
@@ -154,7 +154,8 @@ impl Forgotten {
         // The last packets of a node that has left may arrive after it was forgotten.
         let is_leaving = memory.last_seen > LastSeen::at(env.now);
         // Even the node's own message may be old, if it waited while this process was paused.
-        let says_so = matches!(report.word, Word::Own(_)) && report.heartbeat > memory.heartbeat && !is_leaving;
+        let says_so =
+            matches!(report.word, Word::Own(_)) && report.is_news(memory.heartbeat, memory.last_seen) && !is_leaving;
         let has_returned = is_other_run || says_so || report.lived_after(memory.last_seen);
         let has_beaten = !has_returned && memory.is_back(env, report.heartbeat);
         let has_gone_on = env.detector.is_long_after(memory.beats_since, env.active);

@@ -54,9 +54,7 @@ impl Pulse {
     pub(super) fn hear(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>) -> LifeSign {
         let is_proved = report.word.is_proved();
         let ahead = report.heartbeat.saturating_sub(self.heartbeat);
-        // The node's own answer may be overtaken by a later, relayed heartbeat, but never by this much. So the known
-        // heartbeat was false.
-        let is_reset = is_proved && self.heartbeat.saturating_sub(report.heartbeat) > HEARSAY_STEP;
+        let is_reset = is_proved && report.disproves(self.heartbeat);
         let is_beat = ahead > 0 || is_reset;
         // The tidings dialect relays no heartbeats, so a known node may have none yet.
         let is_first = self.heartbeat == 0;

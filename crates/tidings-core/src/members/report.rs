@@ -3,6 +3,7 @@
 use core::time::Duration;
 
 use crate::id::{NodeId, Run};
+use crate::limits::HEARSAY_STEP;
 use crate::members::precedence::Word;
 use crate::time::{Instant, LastSeen};
 
@@ -42,15 +43,22 @@ impl NodeReport<'_> {
         self.lives == Some(true) && self.silence.is_some_and(|silence| LastSeen::reported(self.written, silence) > seen)
     }
 
+    /// Returns whether the node itself states a heartbeat so far below `known` that `known` must have been forged. Its
+    /// message may be overtaken by a later, relayed heartbeat, but never by this much.
+    pub(super) fn disproves(&self, known: u64) -> bool {
+        matches!(self.word, Word::Own(_)) && known.saturating_sub(self.heartbeat) > HEARSAY_STEP
+    }
+
     /// Returns the report about a run that returns, with the heartbeat that is remembered of it. A relay may carry
     /// none, and the run's old messages would then pass for new ones.
-    pub(super) fn with_at_least(self, heartbeat: Option<u64>) -> Self {
-        NodeReport { heartbeat: self.heartbeat.max(heartbeat.unwrap_or(0)), ..self }
+    pub(super) fn with_at_least(self, remembered: Option<u64>) -> Self {
+        let remembered = remembered.filter(|heartbeat| !self.disproves(*heartbeat));
+        NodeReport { heartbeat: self.heartbeat.max(remembered.unwrap_or(0)), ..self }
     }
 
     /// Returns whether a run that seemed to have ended with `heartbeat` may still be running. Relays in the tidings
     /// dialect carry no heartbeats, so their sign of life has to be later than `seen` instead.
     pub(super) fn is_news(&self, heartbeat: u64, seen: LastSeen) -> bool {
-        self.heartbeat > heartbeat || (self.word == Word::Relay && self.lived_after(seen))
+        self.heartbeat > heartbeat || self.disproves(heartbeat) || (self.word == Word::Relay && self.lived_after(seen))
     }
 }

@@ -202,3 +202,15 @@ fn a_forgotten_node_that_returns_by_hearsay_keeps_its_heartbeat() {
     world.is_said_to_live(&a);
     assert_eq!(world.members.get(&a).unwrap().pulse.heartbeat(), 20);
 }
+
+/// Nobody dials a forgotten node, so it could never prove that the heartbeat was forged.
+#[test]
+fn a_forged_heartbeat_does_not_keep_a_forgotten_node_out() {
+    let (mut world, a) = (World::new(), id("a", 1));
+    world.second(&[(&a, 1 << 40)]);
+    world.silence(60);
+    assert_eq!((world.liveness(&a), world.members.forgotten_len()), (None, 1));
+    world.hear_proved(&entry(&a, 100), Proof::Presence);
+    world.beat(3, 101, &[&a]);
+    assert_eq!(world.liveness(&a), Some(Liveness::Live));
+}

@@ -102,7 +102,7 @@ pub(super) fn weigh<'a>(
 ///
 /// - A challenger that shows no signs of life and has not proved itself never wins.
 /// - A silent holder loses to any running challenger. A former holder without proof must first stay alive for a long
-///   time, because its last heartbeats may still be in transit.
+///   time, because its last heartbeats may still be in transit. So must an earlier generation, if heartbeats decide.
 /// - A live holder never loses to hearsay. It loses to an answer at its own address (so it is no longer there), to a
 ///   later run with a certificate, or to a stronger proof than its own. Any proof beats hearsay.
 /// - If both have proved themselves, a former holder wins only if it is the later run, so that two processes behind one
@@ -115,7 +115,9 @@ pub(super) fn rule(holder: Standing<'_>, challenger: Standing<'_>, history: Hist
         return Ruling::Holds;
     }
     if !holder.beats {
-        return yields(!history.was_replaced || history.has_beaten_on || proof.is_some());
+        let is_earlier = challenger.id.generation_id() < holder.id.generation_id();
+        let may_have_ended = history.was_replaced || (is_earlier && !history.is_by_verdict);
+        return yields(!may_have_ended || history.has_beaten_on || proof.is_some());
     }
     let Some(proof) = proof else { return Ruling::Holds };
     let is_there_instead = challenger.id.gossip_advertise_addr() == holder.id.gossip_advertise_addr();
@@ -212,7 +214,7 @@ mod tests {
 
     #[test]
     fn the_place_of_a_silent_run_is_free_for_whoever_beats_or_answers() {
-        let (holder, other) = (at("a", 5), at("b", 1));
+        let (holder, other) = (at("a", 5), at("b", 9));
         let ruling = |beats, proof| rule(standing(&holder, false, PROVED), standing(&other, beats, proof), NEW);
         assert_eq!((ruling(true, None), ruling(false, PROVED)), (Ruling::Yields, Ruling::Yields));
         assert_eq!((ruling(false, None), ruling(false, Some(Proof::Presence))), (Ruling::Holds, Ruling::Holds));

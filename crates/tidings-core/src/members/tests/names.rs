@@ -21,16 +21,14 @@ fn a_run_that_answers_at_the_address_of_another_takes_its_place_at_once_whatever
 
 #[test]
 fn by_hearsay_a_run_takes_the_place_of_another_when_that_has_fallen_silent() {
-    for generation in [2, 9] {
-        let (mut world, old, new) = (World::new(), id("a", 5), id("a", generation));
-        world.beat(20, 1, &[&old]);
-        world.events();
-        world.beat(5, 1, &[&new]);
-        assert_eq!((world.liveness(&old), world.liveness(&new)), (Some(Liveness::Live), None));
-        world.beat(3, 6, &[&new]);
-        assert_eq!((world.liveness(&old), world.liveness(&new)), (None, Some(Liveness::Live)));
-        assert_eq!(world.events(), ["a was restarted at a:7000".into(), format!("{new} joined")]);
-    }
+    let (mut world, old, new) = (World::new(), id("a", 5), id("a", 9));
+    world.beat(20, 1, &[&old]);
+    world.events();
+    world.beat(5, 1, &[&new]);
+    assert_eq!((world.liveness(&old), world.liveness(&new)), (Some(Liveness::Live), None));
+    world.beat(3, 6, &[&new]);
+    assert_eq!((world.liveness(&old), world.liveness(&new)), (None, Some(Liveness::Live)));
+    assert_eq!(world.events(), ["a was restarted at a:7000".into(), format!("{new} joined")]);
 }
 
 #[test]
@@ -44,6 +42,17 @@ fn by_hearsay_no_run_takes_the_place_of_one_that_has_just_proved_itself() {
         world.beat(2, 2, &[&new]);
         assert_eq!(world.events(), [format!("{new} joined")], "{proof:?}");
     }
+}
+
+#[test]
+fn the_last_heartbeats_of_an_earlier_run_do_not_replace_a_later_run_that_has_died() {
+    let (mut world, old, new) = (World::new(), id("a", 1), id("a", 2));
+    world.beat(20, 1, &[&new]);
+    world.beat(UNTIL_DEAD + 1, 1, &[&old]);
+    assert_eq!((world.liveness(&old), world.liveness(&new)), (None, Some(Liveness::Dead)));
+    // If they go on, it is a restart with a lower generation.
+    world.beat(10, 10, &[&old]);
+    assert_eq!((world.liveness(&old), world.liveness(&new)), (Some(Liveness::Live), None));
 }
 
 #[test]

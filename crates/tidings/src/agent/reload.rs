@@ -51,7 +51,7 @@ pub(super) fn on_hangup(settings: &Settings, cluster: Cluster) -> io::Result<Opt
 
     use super::service;
 
-    if settings.key_file.is_none() && !settings.tls.is_on() {
+    if settings.key_file.is_none() && settings.tls.certificates.is_none() {
         return Ok(None);
     }
     let mut hangup = signal(SignalKind::hangup())?;

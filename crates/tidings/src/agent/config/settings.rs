@@ -46,11 +46,6 @@ pub(crate) struct TlsSettings {
 }
 
 impl TlsSettings {
-    /// Whether connections are to be encrypted.
-    pub(crate) fn is_on(&self) -> bool {
-        self.certificates.is_some()
-    }
-
     /// Without TLS, if that has all of its files.
     pub(crate) fn without_files(&mut self) {
         if let TlsSettings { certificates: Some(_), key: Some(_), authorities: Some(_), .. } = self {

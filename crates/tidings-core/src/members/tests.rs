@@ -75,29 +75,6 @@ impl World {
         members.hear_account(&mut env, id, Account { accusation, ..account }, Some(by));
     }
 
-    /// Another node says that this one is live, in the tidings dialect, which relays no heartbeats.
-    fn is_said_to_live(&mut self, id: &NodeId) {
-        let (members, mut env) = self.env();
-        let report = NodeReport {
-            id,
-            run: entry(id, 0).run,
-            word: Word::Relay,
-            written: env.now,
-            silence: Some(Duration::ZERO),
-            allowance: Duration::ZERO,
-            lives: Some(true),
-            heartbeat: 0,
-            max_version: 0,
-            complete_version: 0,
-            last_gc_version: 0,
-            released_version: None,
-        };
-        match members.position_of(id) {
-            Some(position) => members.hear_of_peer(&mut env, position, &report),
-            None => drop(members.hear_of_stranger(&mut env, &report)),
-        }
-    }
-
     fn hear(&mut self, entry: &NodeDigest) {
         let (members, mut env) = self.env();
         hear(members, &mut env, entry, true);

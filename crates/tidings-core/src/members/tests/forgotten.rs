@@ -199,7 +199,7 @@ fn a_forgotten_node_that_returns_by_hearsay_keeps_its_heartbeat() {
     world.beat(20, 1, &[&a]);
     world.silence(UNTIL_DEAD);
     world.skip(DAY);
-    world.is_said_to_live(&a);
+    world.is_told(&a, entry(&a, 0).run.unwrap(), 0);
     assert_eq!(world.members.get(&a).unwrap().pulse.heartbeat(), 20);
 }
 

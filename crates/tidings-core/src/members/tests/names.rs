@@ -305,9 +305,9 @@ fn a_conflict_is_not_reported_again_when_the_other_process_has_ended() {
         world.is_asked_from_now_on();
         for second in 0..90 {
             world.silence(1);
-            world.is_said_to_live(&holder);
+            world.is_told(&holder, entry(&holder, 0).run.unwrap(), 0);
             if second < 20 {
-                world.is_said_to_live(&other);
+                world.is_told(&other, entry(&other, 0).run.unwrap(), 0);
             }
         }
         let conflicts = world.events().into_iter().filter(|event| event.contains("use the same name"));
@@ -323,12 +323,12 @@ fn a_replaced_run_that_outlives_its_successor_is_asked_and_returns() {
     world.beat(5, 2, &[&new]);
     world.silence(UNTIL_DEAD);
     world.is_asked_from_now_on();
-    world.is_said_to_live(&old);
+    world.is_told(&old, entry(&old, 0).run.unwrap(), 0);
     assert_eq!(world.in_question().collect::<Vec<_>>(), [old.gossip_advertise_addr()]);
     assert_eq!(world.liveness(&old), None, "one report is not enough");
     for _ in 0..12 {
         world.silence(1);
-        world.is_said_to_live(&old);
+        world.is_told(&old, entry(&old, 0).run.unwrap(), 0);
     }
     assert_eq!((world.liveness(&old), world.liveness(&new)), (Some(Liveness::Live), None));
     assert_eq!(world.members.get(&old).unwrap().pulse.heartbeat(), 20);

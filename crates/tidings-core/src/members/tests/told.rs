@@ -22,7 +22,7 @@ fn told(id: &NodeId, run: Run, seen_ago: u64, now: Instant) -> NodeReport<'_> {
 }
 
 impl World {
-    fn is_told(&mut self, id: &NodeId, run: Run, seen_ago: u64) {
+    pub(super) fn is_told(&mut self, id: &NodeId, run: Run, seen_ago: u64) {
         let report = told(id, run, seen_ago, self.now);
         self.takes(&report);
     }

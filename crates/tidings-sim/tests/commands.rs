@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use tidings_program::lost_from_help;
+use tidings_harness::lost_from_help;
 
 #[test]
 fn each_command_and_flag_is_still_taken() {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
-use tidings_program::{Program, Running};
+use tidings_harness::{Program, Running};
 
 /// How long an answer may take.
 pub(crate) const HTTP_TIMEOUT: Duration = Duration::from_secs(5);

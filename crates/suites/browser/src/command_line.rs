@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use anyhow::{Context, Result};
 use clap::builder::{PossibleValue, PossibleValuesParser};
 use clap::{Parser, Subcommand};
-use tidings_program::{Program, build_folder};
+use tidings_harness::{Program, build_folder};
 
 use crate::requirements::Chromium;
 use crate::scenario;

@@ -6,7 +6,7 @@ use std::thread;
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
-use tidings_program::{Program, Running};
+use tidings_harness::{Program, Running};
 use tokio::runtime::Runtime;
 
 use crate::agent::{Agent, Launch};

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, bail, ensure};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::{Value, json};
-use tidings_program::Running;
+use tidings_harness::Running;
 
 use crate::agent::call;
 use crate::requirements::Chromium;

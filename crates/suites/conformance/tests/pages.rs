@@ -1,4 +1,4 @@
-//! The Rust of pages that stands in no example. `tidings-site` makes sure that it is the same there and here.
+//! The Rust of pages that stands in no example. A test of `xtask` makes sure that it is the same there and here.
 #![allow(clippy::print_stdout, reason = "the page prints, too")]
 
 use std::error::Error;

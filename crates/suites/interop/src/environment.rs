@@ -6,7 +6,7 @@ use std::process::{Command, Output};
 use std::{env, fs};
 
 use anyhow::{Context, Result, bail};
-use tidings_program::build_folder;
+use tidings_harness::build_folder;
 
 /// What aiocluster 1.1.0 asks for in its metadata, and needs: its logging does not run on 3.12.
 const OLDEST_PYTHON: (u32, u32) = (3, 13);

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 use tidings_conformance::certificates::Authority;
 use tidings_core::{Address, NodeId};
-use tidings_program::free_port;
+use tidings_harness::free_port;
 use tokio::time::sleep;
 
 use crate::environment::Environment;

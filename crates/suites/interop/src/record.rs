@@ -12,7 +12,7 @@ use anyhow::{Context, Result, bail, ensure};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tidings_core::Address;
-use tidings_program::build_folder;
+use tidings_harness::build_folder;
 
 use crate::environment::{Environment, script, workspace_root};
 use crate::python_peer::{PythonConfig, PythonPeer};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use tidings_program::lost_from_help;
+use tidings_harness::lost_from_help;
 use toml::{Table, Value};
 
 use crate::agent::Agent;

@@ -1,0 +1,76 @@
+//! What encrypts the connections between agents, and the files that they need for it.
+
+use std::path::PathBuf;
+
+use anyhow::{Context as _, Result, ensure};
+use tidings_conformance::certificates::{Authority, Files};
+use tidings_harness::Program;
+
+/// What encrypts connections.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum Encryption {
+    /// Nothing
+    #[default]
+    None,
+    /// A key that all agents share
+    Key,
+    /// A certificate for each agent
+    Tls,
+}
+
+/// The files of one cluster, removed when this is dropped.
+#[derive(Debug)]
+pub(crate) enum Secrets {
+    None,
+    Key(KeyFile),
+    Tls { authority: Box<Authority>, files: Vec<Files> },
+}
+
+#[derive(Debug)]
+pub(crate) struct KeyFile(PathBuf);
+
+impl Secrets {
+    /// Makes what all agents share.
+    pub(crate) fn new(encryption: Encryption, program: &Program) -> Result<Secrets> {
+        Ok(match encryption {
+            Encryption::None => Secrets::None,
+            Encryption::Key => Secrets::Key(KeyFile::new(program)?),
+            Encryption::Tls => Secrets::Tls { authority: Authority::new("hosts").into(), files: Vec::new() },
+        })
+    }
+
+    /// The flags of the agent of this name, which others find at `host`.
+    pub(crate) fn flags(&mut self, name: &str, host: &str) -> Vec<String> {
+        let file = |flag: &str, path: PathBuf| [flag.to_owned(), path.display().to_string()];
+        match self {
+            Secrets::None => Vec::new(),
+            Secrets::Key(KeyFile(path)) => file("--key-file", path.clone()).to_vec(),
+            Secrets::Tls { authority, files } => {
+                let tls_name = format!("{name}.example");
+                let new = Files::new(&authority.certify(&[&tls_name, host]), &[authority]);
+                let mut flags = vec!["--tls-name".to_owned(), tls_name];
+                flags.extend(file("--tls-certificates", new.path("certificates.pem")));
+                flags.extend(file("--tls-key", new.path("key.pem")));
+                flags.extend(file("--tls-authorities", new.path("authorities.pem")));
+                files.push(new);
+                flags
+            }
+        }
+    }
+}
+
+impl KeyFile {
+    fn new(program: &Program) -> Result<KeyFile> {
+        let file = KeyFile(std::env::temp_dir().join(format!("tidings-faults-{}.key", std::process::id())));
+        let _ = std::fs::remove_file(&file.0);
+        let status = std::process::Command::new(program.path()).arg("keygen").arg(&file.0).status();
+        ensure!(status.context("tidings keygen")?.success(), "tidings keygen made no key");
+        Ok(file)
+    }
+}
+
+impl Drop for KeyFile {
+    fn drop(&mut self) {
+        let _ = std::fs::remove_file(&self.0);
+    }
+}

@@ -1,0 +1,146 @@
+//! What agents take on one machine: bytes, processor time and memory while nothing happens, and how soon they see a death.
+//! Everything is on loopback, each agent at an address of its own, and needs no root.
+
+mod crowd;
+mod flock;
+mod kills;
+mod usage;
+
+use std::fmt;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use tidings_harness::Program;
+
+use self::crowd::Crowd;
+use self::flock::Flock;
+pub(crate) use self::usage::resets;
+use self::usage::{Usage, Wire};
+use crate::linux::encryption::{Encryption, Secrets};
+use crate::linux::interrupt;
+
+/// How long a cluster lives before it is measured: what it said at its start has died away.
+const SETTLING: Duration = Duration::from_secs(20);
+/// How long one agent may take to learn all members of a crowd.
+const JOINING: Duration = Duration::from_secs(300);
+
+/// What is to be measured.
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct Measurement {
+    /// Clusters of so many agents
+    #[arg(long, value_name = "N,N", value_delimiter = ',', value_parser = clap::value_parser!(u8).range(2..=100))]
+    agents: Vec<u8>,
+    /// Kill and restart agents in clusters of so many
+    #[arg(long, value_name = "N,N", value_delimiter = ',', value_parser = clap::value_parser!(u8).range(2..=100))]
+    kills: Vec<u8>,
+    /// What encrypts the connections of these clusters
+    #[arg(long, value_name = "WITH,WITH", value_delimiter = ',', default_value = "none")]
+    encryption: Vec<Encryption>,
+    /// One agent among so many members that this program plays
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=15_000))]
+    crowd: Option<u16>,
+    /// For so many seconds
+    #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u16).range(1..))]
+    seconds: u16,
+}
+
+const HEAD: &str = "| cluster | sent | received | on the wire | CPU | memory |\n|---|---|---|---|---|---|";
+
+#[derive(Clone, Debug)]
+struct Row {
+    cluster: String,
+    /// One for each agent that was looked at.
+    usage: Vec<Usage>,
+    /// What each puts on the wire; `None`: others send there, too.
+    on_wire: Option<Wire>,
+}
+
+/// Measures one after the other, and returns tables in Markdown.
+pub(crate) fn measure(program: &Program, wanted: &Measurement) -> Result<String> {
+    let time = Duration::from_secs(wanted.seconds.into());
+    let (mut quiet, mut killed) = (Vec::new(), Vec::new());
+    for &encryption in &wanted.encryption {
+        for &count in &wanted.agents {
+            quiet.push(flock(program, count, encryption, time).with_context(|| format!("{count} agents"))?.to_string());
+        }
+        for &count in &wanted.kills {
+            killed.push(kills::row(program, count, encryption).with_context(|| format!("{count} agents"))?);
+        }
+    }
+    if let Some(count) = wanted.crowd {
+        quiet
+            .push(among(program, count, time).with_context(|| format!("one agent among {count} members"))?.to_string());
+    }
+    let tables = [(HEAD, quiet), (kills::HEAD, killed)].into_iter().filter(|(_, rows)| !rows.is_empty());
+    let tables: Vec<_> = tables.map(|(head, rows)| format!("{head}\n{}", rows.join("\n"))).collect();
+    ensure!(!tables.is_empty(), "nothing is to be measured; give --agents, --kills or --crowd");
+    Ok(tables.join("\n\n"))
+}
+
+fn flock(program: &Program, count: u8, encryption: Encryption, time: Duration) -> Result<Row> {
+    let flock = Flock::start(program, count, encryption)?;
+    interrupt::sleep(SETTLING)?;
+    let (usage, on_wire) = usage::over(time, flock.agents())?;
+    let cluster = match encryption {
+        Encryption::None => format!("{count} agents"),
+        Encryption::Key => format!("{count} agents with a key"),
+        Encryption::Tls => format!("{count} agents with TLS"),
+    };
+    Ok(Row { cluster, usage, on_wire: Some(on_wire.of_one(count)) })
+}
+
+fn among(program: &Program, count: u16, time: Duration) -> Result<Row> {
+    let crowd = Crowd::start(count)?;
+    let agent = flock::Agent::start(program, 0, Some(&crowd.seed()), &mut Secrets::None)?;
+    agent.waits_for_live(usize::from(count) + 1, JOINING)?;
+    interrupt::sleep(SETTLING)?;
+    let (held, all) = (agent.metric("tidings_key_values")?, flock::KEYS * (usize::from(count) + 1));
+    ensure!(held == all, "the agent holds {held} key-values, not {all}");
+    let (usage, _) = usage::over(time, [&agent])?;
+    // Whoever lost members on the way was not as quiet as it should be.
+    agent.waits_for_live(usize::from(count) + 1, Duration::ZERO)?;
+    Ok(Row { cluster: format!("1 agent among {count} members"), usage, on_wire: None })
+}
+
+/// Medians over the agents.
+impl fmt::Display for Row {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let median = |of: fn(&Usage) -> f64| {
+            let mut all: Vec<f64> = self.usage.iter().map(of).collect();
+            all.sort_by(f64::total_cmp);
+            all.get(all.len() / 2).copied().unwrap_or(f64::NAN)
+        };
+        let on_wire = self.on_wire.map_or_else(
+            || "-".to_owned(),
+            |Wire { bytes, packets, resets }| format!("{bytes:.0} B/s, {packets:.1} packets/s, {resets:.1} resets/s"),
+        );
+        write!(
+            f,
+            "| {} | {:.0} B/s | {:.0} B/s | {on_wire} | {:.2} % of a core | {:.1} MB |",
+            self.cluster,
+            median(|usage| usage.sent),
+            median(|usage| usage.received),
+            median(|usage| usage.cpu) * 100.0,
+            median(|usage| usage.memory) / 1e6,
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_row_has_the_medians_of_all_agents() {
+        let usage = |sent| Usage { sent, received: 2.0 * sent, cpu: 0.0125, memory: 16.5e6 };
+        let row = Row {
+            cluster: "3 agents".into(),
+            usage: [300.0, 100.0, 200.0].map(usage).to_vec(),
+            on_wire: Some(Wire { bytes: 1875.4, packets: 27.0, resets: 0.0 }),
+        };
+        assert_eq!(
+            row.to_string(),
+            "| 3 agents | 200 B/s | 400 B/s | 1875 B/s, 27.0 packets/s, 0.0 resets/s | 1.25 % of a core | 16.5 MB |"
+        );
+    }
+}

@@ -1,0 +1,193 @@
+//! One agent of the soak, and what it was told to publish.
+
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::os::unix::process::CommandExt as _;
+use std::process::Command;
+
+use anyhow::{Context as _, Result, bail, ensure};
+use rustix::process::{Pid, Signal, kill_process};
+use tidings_harness::{KeyFile, Program, Running};
+
+use super::history::Reading;
+use super::wait::{Attempt, PATIENCE, until};
+use crate::linux::view::View;
+
+/// How many key-values an agent keeps.
+const KEYS: usize = 10;
+/// The exit code of an agent whose goodbye reached too few members in time.
+const TOO_FEW_TOLD: i32 = 3;
+
+/// A running agent. Dropping it kills it.
+#[derive(Debug)]
+pub(super) struct Agent {
+    number: u16,
+    process: Running,
+    published: BTreeMap<String, String>,
+    writes: usize,
+}
+
+impl Agent {
+    /// The number gives it its name and its address. Numbers 1 and 2 are the seeds.
+    pub(super) fn start(program: &Program, number: u16, keys: &KeyFile) -> Result<Agent> {
+        let gossip = |number| address(number, 7000).to_string();
+        let mut command = Command::new(program.path());
+        command.args(["agent", "--name", &name(number), "--listen", &gossip(number)]);
+        command.args(["--http", &http(number).to_string(), "--seed", &gossip(1), "--seed", &gossip(2)]);
+        command.arg("--key-file").arg(keys.path());
+        // By default these are hours, and no run would see anything removed.
+        command.args(["--marked-for-deletion-grace-period", "10s", "--failure-detector-dead-node-grace-period", "30s"]);
+        command.env("RUST_LOG", "warn").env_remove("TIDINGS_HTTP_TOKEN").process_group(0);
+        let process = Running::start(&mut command, "event=ready").with_context(|| name(number))?;
+        Ok(Agent { number, process, published: BTreeMap::new(), writes: 0 })
+    }
+
+    pub(super) const fn number(&self) -> u16 {
+        self.number
+    }
+
+    pub(super) fn name(&self) -> String {
+        name(self.number)
+    }
+
+    pub(super) fn http(&self) -> SocketAddr {
+        http(self.number)
+    }
+
+    /// Its key-values, without those that expire.
+    pub(super) const fn published(&self) -> &BTreeMap<String, String> {
+        &self.published
+    }
+
+    /// Adds a key, changes one, sets one that expires, or deletes the oldest. No name of a key is used twice.
+    pub(super) fn write(&mut self) -> Result<()> {
+        self.writes += 1;
+        if self.published.len() > KEYS
+            && let Some((oldest, _)) = self.published.pop_first()
+        {
+            // A request that is repeated may find the key gone.
+            return self.request("DELETE", &format!("/v1/keys/{oldest}"), "", &[200, 404]).map(drop);
+        }
+        // Some values do not fit a datagram, and travel over TCP.
+        let length = if self.writes.is_multiple_of(23) { 2_000 } else { 50 };
+        let value = format!("{:0length$}", self.writes);
+        let key = match self.writes % 4 {
+            0 => return self.put(&format!("lease-{}?ttl_s=2", self.writes), &value),
+            1 => "load".to_owned(),
+            _ => format!("key-{:09}", self.writes),
+        };
+        self.put(&key, &value)?;
+        self.published.insert(key, value);
+        Ok(())
+    }
+
+    /// Has it read the key file. It refuses until it has heard that all members are ready for the change.
+    pub(super) fn reload(&self) -> Result<Attempt> {
+        let (status, answer) = self.request("POST", "/v1/reload", "", &[200, 409])?;
+        Ok(Attempt::done_if(status == 200, || format!("{} refuses its keys: {answer}", self.name())))
+    }
+
+    pub(super) fn view(&self) -> Result<View> {
+        serde_json::from_str(&self.get("/v1/state")?).with_context(|| format!("the state of {}", self.name()))
+    }
+
+    pub(super) fn read(&self) -> Result<Reading> {
+        // Before the request, which takes a socket itself.
+        let descriptors = self.process.descriptors()?;
+        let sockets = descriptors.iter().filter(|target| target.starts_with("socket:")).count();
+        let metrics = self.get("/metrics")?;
+        Ok(Reading {
+            megabytes: self.process.memory()? / 1e6,
+            threads: self.process.threads()?.into(),
+            sockets: sockets as f64,
+            other_descriptors: (descriptors.len() - sockets) as f64,
+            members: total(&metrics, "tidings_members")?,
+            key_values: total(&metrics, "tidings_key_values")?,
+            tombstones: total(&metrics, "tidings_tombstones")?,
+            watchers: total(&metrics, "tidings_event_streams")?,
+        })
+    }
+
+    pub(super) fn signal(&self, signal: Signal) -> Result<()> {
+        kill_process(Pid::from_child(self.process.child()), signal).with_context(|| self.name())
+    }
+
+    /// Has it leave the cluster, and waits for its end.
+    pub(super) fn leave(mut self) -> Result<()> {
+        self.signal(Signal::TERM)?;
+        let goes_on = || Attempt::NotYet(format!("{} has not left", name(self.number)));
+        let status = until(|| Ok(self.process.ended()?.map_or_else(goes_on, Attempt::Done)))?;
+        ensure!(matches!(status.code(), Some(0 | TOO_FEW_TOLD)), "{} left with {status}", self.name());
+        Ok(())
+    }
+
+    /// Fails if one of its tasks has panicked, which the process may survive.
+    pub(super) fn check_log(&self) -> Result<()> {
+        match self.process.log().iter().find(|line| line.contains("panicked")) {
+            Some(line) => bail!("{}: {line}", self.name()),
+            None => Ok(()),
+        }
+    }
+
+    fn get(&self, path: &str) -> Result<String> {
+        Ok(self.request("GET", path, "", &[200])?.1)
+    }
+
+    fn put(&self, key: &str, value: &str) -> Result<()> {
+        self.request("PUT", &format!("/v1/keys/{key}"), value, &[200]).map(drop)
+    }
+
+    /// Repeats a request that ran into one of the agent's time limits, as it may on a busy machine.
+    fn request(&self, method: &str, path: &str, body: &str, expected: &[u16]) -> Result<(u16, String)> {
+        let call = format!("{method} {path} at {}", self.name());
+        until(|| match self.request_once(method, path, body) {
+            Ok((status, answer)) if expected.contains(&status) => Ok(Attempt::Done((status, answer))),
+            Ok((408 | 503, answer)) => Ok(Attempt::NotYet(format!("{call}: {answer}"))),
+            Ok((status, answer)) => bail!("{call} was answered with {status}: {answer}"),
+            Err(ureq::Error::Io(error)) if error.kind() == std::io::ErrorKind::ConnectionRefused => {
+                bail!("{} has ended; its log:\n{}", self.name(), self.process.log().join("\n"))
+            }
+            Err(error) => Ok(Attempt::NotYet(format!("{call}: {error}"))),
+        })
+    }
+
+    fn request_once(&self, method: &str, path: &str, body: &str) -> Result<(u16, String), ureq::Error> {
+        let config = ureq::Agent::config_builder().proxy(None).http_status_as_error(false);
+        let client: ureq::Agent = config.timeout_global(Some(PATIENCE)).build().into();
+        let url = format!("http://{}{path}", self.http());
+        let mut response = client.run(ureq::http::Request::builder().method(method).uri(url).body(body)?)?;
+        Ok((response.status().as_u16(), response.body_mut().read_to_string()?))
+    }
+}
+
+fn name(number: u16) -> String {
+    format!("agent-{number}")
+}
+
+fn http(number: u16) -> SocketAddr {
+    address(number, 8000)
+}
+
+fn address(number: u16, port: u16) -> SocketAddr {
+    let [high, low] = number.to_be_bytes();
+    (Ipv4Addr::new(127, 1, high, low), port).into()
+}
+
+/// The sum of a metric over all of its labels.
+fn total(metrics: &str, name: &str) -> Result<f64> {
+    let samples = metrics.lines().filter_map(|line| line.strip_prefix(name)).filter(|it| it.starts_with([' ', '{']));
+    let values = samples.filter_map(|sample| sample.rsplit(' ').next()?.parse::<f64>().ok());
+    values.reduce(|sum, value| sum + value).with_context(|| format!("there is no metric {name}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_metric_is_summed_over_its_labels_and_a_missing_one_is_not_zero() {
+        let metrics = "# HELP members 7\nmembers{state=\"live\"} 3\nmembers{state=\"dead\"} 1\nmembers_unreached 2\n";
+        assert_eq!(total(metrics, "members").unwrap(), 4.0);
+        assert!(total(metrics, "member").is_err());
+    }
+}

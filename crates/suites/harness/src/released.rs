@@ -1,0 +1,150 @@
+//! What counts as released, from the repository's own history: its files, and its `tidings` binary.
+
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+use std::process::{self, Command, Output, Stdio};
+use std::{env, fs};
+
+use anyhow::{Context, Result, bail, ensure};
+
+use crate::program::Program;
+
+/// The commit that counts as released: what works with it works with every later one.
+pub const RELEASED: &str = "3cc000272335f4c11d6a2d0332bd05b4bbba50b9";
+
+/// Where cargo puts what it builds.
+#[must_use]
+pub fn build_folder() -> PathBuf {
+    env::var_os("CARGO_TARGET_DIR").map_or_else(|| repository().join("target"), PathBuf::from)
+}
+
+/// The files of [`RELEASED`], in the build folder. An error if the clone lacks that commit.
+pub fn released_source() -> Result<PathBuf> {
+    let folder = folder();
+    let source = folder.join("source");
+    if !source.exists() {
+        let new = folder.join(format!("source-{}", process::id()));
+        fs::create_dir_all(&new).with_context(|| format!("cannot make {}", new.display()))?;
+        unpack(RELEASED, &repository(), &new)?;
+        // Whole or not at all. Where another process was quicker, its files are the same.
+        if fs::rename(&new, &source).is_err() {
+            fs::remove_dir_all(&new)?;
+        }
+    }
+    source.canonicalize().with_context(|| format!("cannot find {}", source.display()))
+}
+
+/// The `tidings` binary of [`RELEASED`]. The first call builds it, which takes minutes; it stays in the build folder.
+pub fn released_program() -> Result<Program> {
+    let kept = folder().join("tidings");
+    if !kept.exists() {
+        let source = released_source()?;
+        writeln!(std::io::stderr(), "building tidings of {}", &RELEASED[..7])?;
+        let built = Program::build_in(&source, "simulation", &source.with_file_name("target"));
+        let built = built.with_context(|| format!("cannot build commit {RELEASED}"))?;
+        // Whole or not at all.
+        let new = folder().join(format!("tidings-{}", process::id()));
+        fs::copy(built.path(), &new).and_then(|_| fs::rename(&new, &kept)).context("cannot keep what was built")?;
+    }
+    Program::at(kept)
+}
+
+fn folder() -> PathBuf {
+    build_folder().join("released").join(&RELEASED[..7])
+}
+
+/// The repository that this crate is in.
+#[must_use]
+pub fn repository() -> PathBuf {
+    let here = Path::new(env!("CARGO_MANIFEST_DIR"));
+    here.ancestors().nth(3).unwrap_or(here).to_path_buf()
+}
+
+/// Writes the files of `commit` to the folder `to`.
+fn unpack(commit: &str, repository: &Path, to: &Path) -> Result<()> {
+    let has_commit = git(repository, &["cat-file", "-e", &format!("{commit}^{{commit}}")])?;
+    if !has_commit.status.success() {
+        bail!("{}", missing(commit, repository)?);
+    }
+    let archive = to.with_extension("tar");
+    let packed = git(repository, &["archive", "--format", "tar", "--output", &archive.display().to_string(), commit])?;
+    ensure!(packed.status.success(), "git did not pack commit {commit}: {}", complaint(&packed));
+    let unpacked = Command::new("tar").arg("-xf").arg(&archive).arg("-C").arg(to).output().context("cannot run tar")?;
+    fs::remove_file(&archive)?;
+    ensure!(unpacked.status.success(), "tar did not unpack commit {commit}: {}", complaint(&unpacked));
+    Ok(())
+}
+
+/// Why the commit is not there, and how to get it.
+fn missing(commit: &str, repository: &Path) -> Result<String> {
+    let is_shallow = git(repository, &["rev-parse", "--is-shallow-repository"])?;
+    let place = repository.canonicalize().unwrap_or_else(|_| repository.to_owned());
+    let place = place.display();
+    Ok(match String::from_utf8_lossy(&is_shallow.stdout).trim() {
+        "true" => format!(
+            "{place} is a shallow clone without commit {commit}, which this builds; \
+             'git fetch --unshallow' gets it (in CI, clone with the whole history)"
+        ),
+        "false" => format!(
+            "{place} lacks commit {commit}, which this builds; 'git fetch origin {commit}' gets it from the project's \
+             repository"
+        ),
+        _ => format!(
+            "this builds commit {commit}, so it needs a git clone of the project, which {place} is not: {}",
+            complaint(&is_shallow)
+        ),
+    })
+}
+
+fn git(repository: &Path, arguments: &[&str]) -> Result<Output> {
+    let output = Command::new("git").arg("-C").arg(repository).args(arguments).stdin(Stdio::null()).output();
+    output.context("cannot run git, which has the released version; install it")
+}
+
+fn complaint(output: &Output) -> String {
+    String::from_utf8_lossy(&output.stderr).trim().to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A repository with two commits, and the first one's id.
+    fn two_commits(folder: &Path) -> String {
+        let commit = |text: &str| {
+            fs::write(folder.join("file"), text).unwrap();
+            let commit = ["-c", "user.name=a", "-c", "user.email=a@example.org", "commit", "--quiet", "-m", text];
+            for arguments in [&["add", "file"][..], &commit] {
+                let output = git(folder, arguments).unwrap();
+                assert!(output.status.success(), "{}", complaint(&output));
+            }
+        };
+        fs::create_dir_all(folder).unwrap();
+        git(folder, &["init", "--quiet"]).unwrap();
+        commit("first");
+        let first = git(folder, &["rev-parse", "HEAD"]).unwrap();
+        commit("second");
+        String::from_utf8(first.stdout).unwrap().trim().to_owned()
+    }
+
+    #[test]
+    fn a_commit_is_unpacked_or_the_error_says_how_to_get_it() {
+        let folder = env::temp_dir().join(format!("tidings-released-{}", process::id()));
+        let (whole, shallow, plain) = (folder.join("whole"), folder.join("shallow"), folder.join("plain"));
+        let first = two_commits(&whole);
+        fs::create_dir_all(&plain).unwrap();
+        unpack(&first, &whole, &plain).unwrap();
+        assert_eq!(fs::read_to_string(plain.join("file")).unwrap(), "first");
+
+        let url = format!("file://{}", whole.display());
+        git(&folder, &["clone", "--quiet", "--depth", "1", &url, "shallow"]).unwrap();
+        let error = unpack(&first, &shallow, &plain).unwrap_err().to_string();
+        assert!(error.contains("--unshallow") && error.contains(&first), "{error}");
+        let unknown = "0123456789012345678901234567890123456789";
+        let error = unpack(unknown, &whole, &plain).unwrap_err().to_string();
+        assert!(error.contains(&format!("git fetch origin {unknown}")), "{error}");
+        let error = unpack(&first, &plain, &plain).unwrap_err().to_string();
+        assert!(error.contains("needs a git clone"), "{error}");
+        fs::remove_dir_all(folder).unwrap();
+    }
+}

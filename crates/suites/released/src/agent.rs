@@ -1,0 +1,130 @@
+//! One agent, its HTTP API, and what must not have happened to it.
+
+use std::collections::BTreeMap;
+use std::process::Command;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::Value;
+use tidings_harness::{Program, Running};
+
+/// How long an agent may take to answer, and to leave. Generous: what passes never waits for it.
+const PATIENCE: Duration = Duration::from_secs(30);
+/// The exit code of an agent whose goodbye has reached too few.
+const TOO_FEW_TOLD: i32 = 3;
+/// Counters that stay 0 where all understand each other.
+const TROUBLE: [&str; 8] = [
+    "/events/died",
+    "/events/conflicts",
+    "/events/names_refused",
+    "/events/other_cluster",
+    "/core/rejected/malformed",
+    "/core/rejected/other_cluster",
+    "/core/versions_refused",
+    "/core/entries_skipped",
+];
+
+/// The key-values of a member.
+pub(crate) type Keys = BTreeMap<String, String>;
+
+/// A running agent. Dropping it kills it.
+#[derive(Debug)]
+pub(crate) struct Agent {
+    process: Running,
+    http: String,
+}
+
+impl Agent {
+    /// Starts it with these flags beside those for HTTP.
+    pub(crate) fn start(program: &Program, flags: &[String]) -> Result<Agent> {
+        let mut command = Command::new(program.path());
+        command.args(["agent", "--http", "127.0.0.1:0"]).args(flags);
+        command.env_remove("RUST_LOG").env_remove("TIDINGS_HTTP_TOKEN");
+        let process = Running::start(&mut command, "event=ready")?;
+        let http = process.field("http")?.to_owned();
+        Ok(Agent { process, http })
+    }
+
+    /// Sets a key, or deletes it.
+    pub(crate) fn write(&self, key: &str, value: Option<&str>) -> Result<()> {
+        let method = if value.is_some() { "PUT" } else { "DELETE" };
+        self.call(method, &format!("/v1/keys/{key}"), value.unwrap_or_default()).map(drop)
+    }
+
+    /// Has it read its key file.
+    pub(crate) fn reload(&self) -> Result<()> {
+        self.call("POST", "/v1/reload", "").map(drop)
+    }
+
+    /// The live members, each with its key-values.
+    pub(crate) fn live_members(&self) -> Result<BTreeMap<String, Keys>> {
+        let state = self.get("/v1/state")?;
+        let members = state["members"].as_array().context("a state without members")?;
+        let live = members.iter().filter(|member| member["state"] == "live");
+        live.map(|member| {
+            let name = member["name"].as_str().context("a member without a name")?;
+            let keys = member["keys"].as_object().context("a member without keys")?;
+            let value = |(key, value): (&String, &Value)| Some((key.clone(), value["value"].as_str()?.to_owned()));
+            // The ids of keys are published by the agents themselves.
+            let is_set = |(key, value): &(&String, &Value)| value["status"] == "set" && *key != "cluster.key";
+            Ok((name.to_owned(), keys.iter().filter(is_set).filter_map(value).collect()))
+        })
+        .collect()
+    }
+
+    /// Fails if it took anybody for dead, or did not understand somebody.
+    pub(crate) fn check(&self) -> Result<()> {
+        let stats = self.get("/v1/stats")?;
+        for counter in TROUBLE {
+            let count = stats.pointer(counter).and_then(Value::as_u64).with_context(|| format!("no {counter}"))?;
+            ensure!(count == 0, "{counter} is {count}; its log ends with\n  {}", self.last_lines());
+        }
+        Ok(())
+    }
+
+    /// The dialect that it speaks.
+    pub(crate) fn dialect(&self) -> Result<String> {
+        Ok(self.get("/v1/stats")?["dialect"].as_str().context("no dialect")?.to_owned())
+    }
+
+    /// Has it leave, and waits for its end.
+    pub(crate) fn leave(mut self) -> Result<()> {
+        kill_process(Pid::from_child(self.process.child()), Signal::TERM).context("it has ended before")?;
+        let end = Instant::now() + PATIENCE;
+        let status = loop {
+            if let Some(status) = self.process.ended()? {
+                break status;
+            }
+            ensure!(Instant::now() < end, "it goes on {PATIENCE:?} after SIGTERM");
+            thread::sleep(Duration::from_millis(20));
+        };
+        // On a busy machine, its goodbye may reach too few in time. If that has others take it for dead, they say so.
+        let has_left = status.success() || status.code() == Some(TOO_FEW_TOLD);
+        ensure!(has_left, "it left with {status}; its log ends with\n  {}", self.last_lines());
+        Ok(())
+    }
+
+    /// The end of its log.
+    pub(crate) fn last_lines(&self) -> String {
+        let log = self.process.log();
+        log[log.len().saturating_sub(12)..].join("\n  ")
+    }
+
+    fn get(&self, path: &str) -> Result<Value> {
+        Ok(serde_json::from_str(&self.call("GET", path, "")?)?)
+    }
+
+    fn call(&self, method: &str, path: &str, body: &str) -> Result<String> {
+        let call = || format!("{method} {path}");
+        let config = ureq::Agent::config_builder().http_status_as_error(false).timeout_global(Some(PATIENCE));
+        let client: ureq::Agent = config.build().into();
+        let url = format!("http://{}{path}", self.http);
+        let request = ureq::http::Request::builder().method(method).uri(url).body(body.to_owned())?;
+        let mut response = client.run(request).with_context(call)?;
+        let answer = response.body_mut().read_to_string().with_context(call)?;
+        ensure!(response.status() == 200, "{} was answered with {}: {answer}", call(), response.status());
+        Ok(answer)
+    }
+}

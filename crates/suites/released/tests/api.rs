@@ -1,0 +1,75 @@
+//! Every line of the released `api.txt` files is still in today's, or `gone.txt` says why its end breaks nothing.
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+
+use tidings_harness::released_source;
+
+/// The lines of a crate's listing. Where another crate keeps a type, between its name and the type's, is no business of users.
+fn lines(listing: &str, crate_name: &str) -> BTreeSet<String> {
+    let own = crate_name.replace('-', "_");
+    let shorten = |line: &str| {
+        let mut short = String::new();
+        for (index, part) in line.split("tidings_").enumerate() {
+            let is_foreign = index > 0 && !format!("tidings_{part}").starts_with(&own);
+            if index > 0 {
+                short.push_str("tidings_");
+            }
+            match part.find(|c: char| !c.is_ascii_lowercase() && !"_:".contains(c)) {
+                Some(end) if is_foreign && part[..end].ends_with("::") => {
+                    short.push_str(part[..end].split("::").next().unwrap());
+                    short.push_str("::");
+                    short.push_str(&part[end..]);
+                }
+                _ => short.push_str(part),
+            }
+        }
+        short
+    };
+    listing.lines().map(shorten).collect()
+}
+
+/// What is in `released` and not in `now`, but for what `gone` lists; and what that lists without need.
+fn differences(crate_name: &str, released: &str, now: &str, gone: &str) -> Vec<String> {
+    let (released, now) = (lines(released, crate_name), lines(now, crate_name));
+    let prefix = format!("{crate_name}: ");
+    let gone: String =
+        gone.lines().filter_map(|line| line.strip_prefix(&prefix)).map(|line| format!("{line}\n")).collect();
+    let gone = lines(&gone, crate_name);
+    let missing: BTreeSet<String> = released.difference(&now).cloned().collect();
+    let unexplained = missing.difference(&gone).map(|line| format!("{crate_name} lacks: {line}"));
+    unexplained
+        .chain(gone.difference(&missing).map(|line| format!("gone.txt lists what is not gone: {line}")))
+        .collect()
+}
+
+#[test]
+fn every_released_line_is_still_there() {
+    let crates = released_source().unwrap().join("crates");
+    let gone = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("gone.txt")).unwrap();
+    let (mut found, mut count) = (Vec::new(), 0);
+    for folder in fs::read_dir(&crates).unwrap().map(|entry| entry.unwrap().path()) {
+        let Ok(released) = fs::read_to_string(folder.join("api.txt")) else { continue };
+        let name = folder.file_name().unwrap().to_str().unwrap();
+        let now = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(name).join("api.txt");
+        found.extend(differences(name, &released, &fs::read_to_string(now).unwrap(), &gone));
+        count += 1;
+    }
+    assert_eq!(count, 6, "the published libraries");
+    assert!(found.is_empty(), "{}\n'API=write .ci/run api' writes api.txt; bring back what it lacks", found.join("\n"));
+}
+
+#[test]
+fn what_is_gone_needs_a_reason_and_what_moved_behind_a_name_does_not() {
+    let released = "pub fn a::f() -> tidings_core::id::NodeId\npub fn a::g()\n";
+    let moved = "pub fn a::f() -> tidings_core::node::NodeId\npub fn a::g()\npub fn a::h()\n";
+    assert_eq!(differences("a", released, moved, ""), [""; 0]);
+    let less = "pub fn a::f() -> tidings_core::Address\n";
+    assert_eq!(differences("a", released, less, "").len(), 2, "another type is another function");
+    assert_eq!(differences("a", released, less, "a: pub fn a::g()\n").len(), 1);
+    assert_eq!(differences("a", released, moved, "a: pub fn a::g()\n").len(), 1, "it is not gone");
+    let (here, there) = ("pub struct tidings_core::a::T\n", "pub struct tidings_core::b::T\n");
+    assert_eq!(differences("tidings-core", here, there, "").len(), 1, "a crate's own paths are what users write");
+}

@@ -1,0 +1,7 @@
+//! The tools of this repository, one module each. See this crate's README.md.
+
+pub mod codegen;
+#[cfg(unix)]
+pub mod mutants;
+pub mod released;
+pub mod site;

@@ -1,0 +1,38 @@
+//! `cargo xtask`: runs one of the repository's tools.
+
+use std::process::ExitCode;
+
+use clap::Parser;
+
+#[derive(Parser)]
+#[command(about, bin_name = "cargo xtask")]
+enum Tool {
+    /// Write the core's protobuf types from proto/tidings.proto
+    Codegen,
+    /// Plant bugs in the core, and list those that the tests miss
+    #[cfg(unix)]
+    Mutants(xtask::mutants::Args),
+    /// Unpack or build what was released
+    #[command(subcommand)]
+    Released(xtask::released::Command),
+    /// Build the documentation's site, and check links and commands
+    #[command(subcommand)]
+    Site(xtask::site::Command),
+}
+
+fn main() -> ExitCode {
+    let outcome = match Tool::parse() {
+        Tool::Codegen => xtask::codegen::run(),
+        #[cfg(unix)]
+        Tool::Mutants(args) => xtask::mutants::run(&args),
+        Tool::Released(command) => xtask::released::run(&command),
+        Tool::Site(command) => xtask::site::run(command),
+    };
+    match outcome {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("error: {error:#}");
+            ExitCode::FAILURE
+        }
+    }
+}

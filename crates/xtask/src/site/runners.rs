@@ -1,0 +1,109 @@
+//! The commands that pages show, and what runs each.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+
+use anyhow::{Context, Result, bail, ensure};
+
+use super::book::Book;
+use super::markdown::{Found, Page};
+
+/// A line of code that begins with one of these is a command.
+const PROGRAMS: [&str; 14] = [
+    "cargo",
+    "curl",
+    "docker",
+    "for",
+    "install",
+    "kubectl",
+    "openssl",
+    "pip",
+    "rustup",
+    "sudo",
+    "systemctl",
+    "tidings",
+    "tidings-sim",
+    "useradd",
+];
+
+/// What runs the commands of the pages: a table of their beginnings.
+#[derive(Debug)]
+pub struct Runners {
+    rows: Vec<String>,
+}
+
+impl Runners {
+    /// Reads a table whose lines are `BEGINNING | RUNNER`; `#` begins a comment. The runner is `ci STEP`, a step of `.ci/run`;
+    /// `test FILE`, by its path in the repository at `root`; or `nothing: REASON`. An error names the first line that is wrong.
+    pub fn read(table: &str, root: &Path) -> Result<Runners> {
+        let steps = fs::read_to_string(root.join(".ci/run")).context("cannot read .ci/run")?;
+        let mut rows = Vec::new();
+        for line in table.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+            let (beginning, runner) = line.split_once(" | ").with_context(|| format!("no ' | ' in {line:?}"))?;
+            match runner.split_once(' ') {
+                Some(("ci", step)) => {
+                    ensure!(steps.contains(&format!("\nstep_{step}() {{")), "{line:?}: .ci/run has no step {step}");
+                }
+                Some(("test", file)) => ensure!(root.join(file).is_file(), "{line:?}: there is no {file}"),
+                Some(("nothing:", _)) => {}
+                _ => bail!("{line:?}: the runner is neither 'ci STEP', 'test FILE' nor 'nothing: REASON'"),
+            }
+            rows.push(beginning.trim_end().to_owned());
+        }
+        Ok(Runners { rows })
+    }
+
+    /// What is wrong with the pages or the table: each command that no row begins, as `PAGE:LINE: COMMAND`, and each row that
+    /// begins no command.
+    #[must_use]
+    pub fn missing(&self, book: &Book) -> Vec<String> {
+        let mut used = BTreeSet::new();
+        let mut missing = Vec::new();
+        for (path, page) in book.pages() {
+            for command in commands(page) {
+                let rows = self.rows.iter().filter(|row| command.text.starts_with(row.as_str()));
+                match rows.max_by_key(|row| row.len()) {
+                    Some(row) => _ = used.insert(row),
+                    None => missing.push(format!("{}:{}: {}", path.display(), command.line, command.text)),
+                }
+            }
+        }
+        let idle = self.rows.iter().filter(|row| !used.contains(row));
+        missing.extend(idle.map(|row| format!("no page has a command that begins with {row:?}")));
+        missing
+    }
+}
+
+/// The commands of a page, but for those that [`play`](super::play()) runs.
+fn commands(page: &Page) -> impl Iterator<Item = Found> {
+    let shell = page.code.iter().filter(|(language, _)| matches!(language.as_str(), "" | "sh"));
+    let lines = shell.flat_map(|(_, block)| {
+        let text = block.text.replace("\\\n", "");
+        let lines: Vec<_> = text.lines().map(|line| line.trim_start_matches("$ ").trim().to_owned()).collect();
+        lines.into_iter().map(|text| Found { text, line: block.line })
+    });
+    let inline = page.inline.iter().filter(|code| code.text.starts_with("cargo ")).cloned();
+    lines.chain(inline).filter(|line| is_command(&line.text))
+}
+
+fn is_command(line: &str) -> bool {
+    let (program, rest) = line.split_once(' ').unwrap_or((line, "-"));
+    PROGRAMS.contains(&program) && !rest.starts_with([' ', '='])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::site::play::PLAYED;
+
+    #[test]
+    fn commands_are_told_from_other_code() {
+        let source = format!(
+            "Run `cargo test -p a`, and see `tidings`.\n\n    $ tidings members\n    tidings = {{ path = \"x\" }}\n    one\n\n\
+             ```sh\ncargo build \\\n    --release\n```\n\n```{PLAYED}\n$ tidings keys\n```\n"
+        );
+        let found: Vec<_> = commands(&Page::new(source)).map(|command| command.text).collect();
+        assert_eq!(found, ["tidings members", "cargo build     --release", "cargo test -p a"]);
+    }
+}

@@ -1,9 +1,11 @@
 //! Connections between two hosts. Each carries one exchange.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use tidings_core::{ExchangeId, Instant, Via};
+
+use crate::costs::Handshake;
 
 /// Names one connection, for the whole run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,6 +39,38 @@ pub(crate) struct End {
     pub(crate) stalls: bool,
     /// When the last of what it sent arrives; its end comes after that.
     pub(crate) sent_until: Instant,
+    /// On a realistic host: it has read a packet.
+    pub(crate) has_read: bool,
+    /// On a realistic host: how far its kernel is.
+    pub(crate) state: State,
+    /// On a realistic host: a flight of which something was lost, and those behind it.
+    pub(crate) unsent: VecDeque<Flight>,
+}
+
+/// The state of one end in its kernel.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum State {
+    Unused,
+    /// It has sent a SYN, or answered one.
+    Opening,
+    Established,
+    /// It was closed or refused.
+    Finished,
+}
+
+/// What a process has written at once.
+#[derive(Clone, Debug)]
+pub(crate) struct Flight {
+    pub(crate) content: Content,
+    /// The bytes that have yet to get through.
+    pub(crate) bytes: usize,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum Content {
+    Handshake,
+    Packet(Bytes),
+    End,
 }
 
 #[derive(Clone, Debug)]
@@ -47,6 +81,8 @@ pub(crate) struct Connection {
     pub(crate) syn: Option<Bytes>,
     /// The name that the acceptor's certificate must hold, where the dialler expects one.
     pub(crate) expects: Option<String>,
+    /// The handshake that the dialler has begun.
+    pub(crate) handshake: Option<&'static Handshake>,
 }
 
 /// What a process sends first on a connection of its own.
@@ -105,12 +141,15 @@ impl Connections {
             has_spoken: false,
             stalls: false,
             sent_until: Instant::ZERO,
+            has_read: false,
+            state: State::Unused,
+            unsent: VecDeque::new(),
         };
         self.last += 1;
         let id = ConnectionId(self.last);
         let Dial { exchange, syn, expects } = dial;
         let (dialler, acceptor) = (end(from, exchange, true), end(to, None, false));
-        self.open.insert(id, Connection { dialler, acceptor, syn: Some(syn), expects });
+        self.open.insert(id, Connection { dialler, acceptor, syn: Some(syn), expects, handshake: None });
         if let Some(exchange) = exchange {
             self.carriers.insert((from, exchange), (id, Side::Dialler));
         }

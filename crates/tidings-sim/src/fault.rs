@@ -269,19 +269,7 @@ impl Fault {
             _ => None,
         };
         for (field, who) in [("who", &self.who)].into_iter().chain(others) {
-            if who.is_nobody() && !(field == "who" && needs_nobody) {
-                return Err(ScenarioError::new(format!(
-                    "{field} is empty; name nodes, such as [0, 3], or a number of them, such as \"3\" or \"all\""
-                )));
-            }
-            if let Who::Nodes(list) = who
-                && let Some(index) = list.iter().find(|index| **index >= nodes)
-            {
-                let last = nodes - 1;
-                return Err(ScenarioError::new(format!(
-                    "{field} contains {index}, allowed: 0 to {last}; name another node, or raise nodes"
-                )));
-            }
+            who.check(field, nodes, field == "who" && needs_nobody).map_err(ScenarioError::new)?;
         }
         Ok(())
     }
@@ -295,9 +283,7 @@ impl Fault {
             _ => None,
         };
         for who in [&mut self.who].into_iter().chain(others) {
-            if let Who::Nodes(list) = who {
-                list.retain(|index| *index < nodes);
-            }
+            who.keep_below(nodes);
         }
     }
 

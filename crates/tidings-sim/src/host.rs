@@ -1,7 +1,8 @@
 //! A simulated host with its process, its clock and its faults.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
+use std::ops::{Add, Sub};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -63,7 +64,7 @@ pub(crate) struct Host {
     /// Counts the processes there have been.
     pub(crate) run: u64,
     pub(crate) clock: Clock,
-    /// What came while the process was paused.
+    /// What came while the process was paused, or waited for its processor.
     pub(crate) backlog: VecDeque<SimEvent>,
     /// When the process last went on after a pause.
     pub(crate) resumed_at: Instant,
@@ -83,6 +84,51 @@ pub(crate) struct Host {
     /// What stands behind each packet that it sends.
     pub(crate) adds: Bytes,
     pub(crate) refuser: Option<Refuser>,
+    /// The number of its processor; `None`: it gets one of its own when it needs one.
+    pub(crate) processor: Option<usize>,
+    /// How much of the backlog is handled before the timer that is due.
+    pub(crate) ahead_of_timer: Option<usize>,
+    /// How many TLS tickets the process has, by the host and run that gave them.
+    pub(crate) tickets: BTreeMap<(usize, u64), u8>,
+    pub(crate) spent: Spent,
+}
+
+/// What a realistic host has spent.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Spent {
+    pub(crate) time: Duration,
+    pub(crate) connections: u64,
+    pub(crate) full_handshakes: u64,
+    pub(crate) wire_bytes: u64,
+    pub(crate) wire_packets: u64,
+}
+
+impl Add for Spent {
+    type Output = Spent;
+
+    fn add(self, other: Spent) -> Spent {
+        Spent {
+            time: self.time + other.time,
+            connections: self.connections + other.connections,
+            full_handshakes: self.full_handshakes + other.full_handshakes,
+            wire_bytes: self.wire_bytes + other.wire_bytes,
+            wire_packets: self.wire_packets + other.wire_packets,
+        }
+    }
+}
+
+impl Sub for Spent {
+    type Output = Spent;
+
+    fn sub(self, earlier: Spent) -> Spent {
+        Spent {
+            time: self.time - earlier.time,
+            connections: self.connections - earlier.connections,
+            full_handshakes: self.full_handshakes - earlier.full_handshakes,
+            wire_bytes: self.wire_bytes - earlier.wire_bytes,
+            wire_packets: self.wire_packets - earlier.wire_packets,
+        }
+    }
 }
 
 impl Host {
@@ -107,6 +153,20 @@ impl Host {
             timers_late_by: Duration::ZERO,
             adds: Bytes::new(),
             refuser: None,
+            processor: None,
+            ahead_of_timer: None,
+            tickets: BTreeMap::new(),
+            spent: Spent::default(),
+        }
+    }
+
+    /// Whether its system accepts a connection from that host, or refuses it. `None`: it does not answer.
+    pub(crate) fn listens_to(&self, host: usize) -> Option<bool> {
+        match (self.process, &self.refuser) {
+            (Process::Gone, _) => None,
+            (Process::Crashed, _) | (_, Some(Refuser::Proxy)) => Some(false),
+            (_, Some(Refuser::FullBacklog)) => None,
+            _ => Some(!self.is_walled_from(host)),
         }
     }
 

@@ -7,6 +7,7 @@
 //! - [`World`] is the cluster for your own tests: add nodes, let time pass, and crash, pause, cut off or heal them.
 //! - [`Scenario`] describes a run as data. [`run`] executes it and checks the core's invariants, the key-values
 //!   against what their owners wrote, and the nodes' events. Its [`Report`] contains the measurements.
+//! - [`Setup`] puts a scenario on realistic [`Hosts`], with processor time, quotas and TCP's retransmissions.
 //! - [`Network`], [`Queue`] and [`Measure`] are the links, the event queue and the measurements on their own, so that
 //!   you can simulate other systems under the same conditions.
 //! - [`swarm`] generates a scenario from any seed, and shrinks scenarios that fail.
@@ -24,6 +25,7 @@
 mod check;
 mod clock;
 mod connection;
+mod costs;
 mod fault;
 mod forgery;
 pub mod frontier;
@@ -32,16 +34,19 @@ mod link;
 mod measure;
 mod outcome;
 mod plan;
+mod processor;
 mod queue;
 mod random;
 #[cfg(feature = "runtime")]
 pub mod runtime;
 mod scenario;
+mod setup;
 mod simulation;
 mod stranger;
 pub mod swarm;
 mod text;
 mod trace;
+mod usage;
 mod world;
 
 pub use check::{Rule, Violation};
@@ -54,6 +59,7 @@ pub use outcome::Report;
 pub use queue::Queue;
 pub use random::Random;
 pub use scenario::{Checks, Protocol, Scenario, ScenarioError, Workload};
+pub use setup::{Hosts, Quota, Setup};
 pub use simulation::{RunOptions, run, run_with};
 pub use stranger::{ForgedAddress, ForgedGeneration, Holding, Lie, Stranger};
 #[doc(hidden)]
@@ -61,4 +67,5 @@ pub use text::parse_duration;
 pub use text::{Share, Who};
 pub use tidings_core::record::{self, play, replay};
 pub use trace::PacketText;
-pub use world::{Introduction, Listens, Traffic, World, address};
+pub use usage::{Crash, FalseDeaths, HostReport, Usage};
+pub use world::{Introduction, Listens, QuotaId, Traffic, World, address};

@@ -204,6 +204,16 @@ impl Measure {
         self.written.insert((node.clone(), version), now);
     }
 
+    /// When the node's user made its last write up to this version.
+    pub(crate) fn written_at(&self, node: &NodeId, version: u64) -> Option<Instant> {
+        self.written.range((node.clone(), 0)..=(node.clone(), version)).next_back().map(|(_, at)| *at)
+    }
+
+    /// The index of the node that has this id.
+    pub(crate) fn index_of(&self, id: &NodeId) -> Option<usize> {
+        self.indexes.get(id).copied()
+    }
+
     /// Records that `observer` now considers `node` live.
     pub fn joined(&mut self, observer: usize, node: &NodeId) {
         // To a newcomer a node that has just ended is live at first, and that is no return.

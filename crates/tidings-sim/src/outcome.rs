@@ -5,6 +5,7 @@ use tidings_core::Dialect;
 
 use crate::check::Rule;
 use crate::measure::{Percentiles, Sample};
+use crate::usage::HostReport;
 
 /// The results of a run. Serialises to one JSON object.
 #[derive(Clone, Debug, Serialize)]
@@ -62,6 +63,9 @@ pub struct Report {
     /// The statistics of each [day](crate::Scenario::day). Empty if the scenario sets no day.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub days: Vec<Day>,
+    /// What was measured on realistic [hosts](crate::Hosts). Absent if the hosts were ideal.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hosts: Option<HostReport>,
     /// The violated rules. A run ends with the first violation.
     pub violations: Vec<String>,
     /// The rule that was violated.

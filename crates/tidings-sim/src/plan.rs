@@ -8,7 +8,8 @@ use crate::fault::{Fault, FaultKind, Generation};
 use crate::forgery::Forgery;
 use crate::host::Refuser;
 use crate::random::Random;
-use crate::world::Listens;
+use crate::setup::Quota;
+use crate::world::{Listens, QuotaId};
 
 /// A process beside the scenario's own nodes: the fault that brings it, and which one of that fault's it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,6 +30,7 @@ pub(crate) enum Action {
     Undialable(usize),
     Refuse(usize, Option<Refuser>),
     BreakConnections(usize),
+    Quota(usize, Option<QuotaId>),
     Pause(usize),
     Resume(usize),
     Stall(usize, Duration),
@@ -65,6 +67,7 @@ impl Action {
             | Action::Undialable(node)
             | Action::Refuse(node, _)
             | Action::BreakConnections(node)
+            | Action::Quota(node, _)
             | Action::Pause(node)
             | Action::Resume(node)
             | Action::Stall(node, _)
@@ -106,6 +109,15 @@ impl Fault {
             }
         }
         (who, plan)
+    }
+}
+
+impl Quota {
+    /// When these nodes come under the quota, and when they are freed.
+    pub(crate) fn plan(&self, who: &[usize], id: QuotaId) -> Vec<(Instant, Action)> {
+        let at = Instant::ZERO + self.at;
+        let changes = [(at, Some(id))].into_iter().chain(self.duration.map(|duration| (at + duration, None)));
+        changes.flat_map(|(at, id)| who.iter().map(move |node| (at, Action::Quota(*node, id)))).collect()
     }
 }
 

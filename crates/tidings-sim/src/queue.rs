@@ -7,7 +7,7 @@ use bytes::Bytes;
 use tidings_core::{Instant, Via};
 
 use crate::connection::{ConnectionId, Side};
-use crate::world::Post;
+use crate::world::{Post, Tcp};
 
 /// Something that is going to happen.
 #[derive(Clone, Debug)]
@@ -30,6 +30,14 @@ pub(crate) enum SimEvent {
     PeerClosed { connection: ConnectionId, side: Side },
     /// A stranger at `side` has waited long enough.
     GivenUp { connection: ConnectionId, side: Side },
+    /// Something happens in the kernel of the realistic host at `side`.
+    Tcp { connection: ConnectionId, side: Side, event: Tcp },
+    /// The other side's part of a handshake reaches `side`.
+    Handshake { connection: ConnectionId, side: Side },
+    /// This node's user wants to write.
+    User(usize),
+    /// This processor can go on.
+    Work(usize),
 }
 
 /// A packet that reaches `side` of a connection.

@@ -12,7 +12,7 @@ use std::io::Write;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
-use tidings_core::{EventKind, ForgetError, Instant, NodeId};
+use tidings_core::{Dialect, EventKind, ForgetError, Instant, NodeId};
 
 use crate::check::{Checker, Precedence, Rule, Violation, Words};
 use crate::fault::{FaultKind, Generation};
@@ -22,6 +22,8 @@ use crate::outcome::Report;
 use crate::plan::{Action, Guest};
 use crate::random::Random;
 use crate::scenario::{Checks, Scenario, ScenarioError};
+use crate::setup::{Hosts, Setup};
+use crate::usage::Meter;
 use crate::world::World;
 use days::Days;
 use guests::Visit;
@@ -31,7 +33,7 @@ use guests::Visit;
 /// # Errors
 /// Returns an error if the scenario is invalid. Violations are not errors; the report contains them.
 pub fn run(scenario: &Scenario) -> Result<Report, ScenarioError> {
-    Simulation::new(scenario)?.run()
+    run_with(scenario, RunOptions::default())
 }
 
 /// Additional output of a run. It does not affect the run itself.
@@ -48,7 +50,11 @@ pub struct RunOptions {
 /// # Errors
 /// Returns an error if the scenario is invalid.
 pub fn run_with(scenario: &Scenario, options: RunOptions) -> Result<Report, ScenarioError> {
-    let mut simulation = Simulation::new(scenario)?;
+    run_on(scenario, None, options)
+}
+
+pub(crate) fn run_on(scenario: &Scenario, hosts: Option<&Hosts>, options: RunOptions) -> Result<Report, ScenarioError> {
+    let mut simulation = Simulation::new(scenario, hosts)?;
     simulation.recorded = options.record;
     if let Some(sink) = options.trace {
         simulation.world.write_trace_to(sink);
@@ -57,15 +63,15 @@ pub fn run_with(scenario: &Scenario, options: RunOptions) -> Result<Report, Scen
 }
 
 /// As [`run`], but a panic ends the run as a violation.
-pub(crate) fn run_and_catch(scenario: &Scenario) -> Result<Report, ScenarioError> {
-    let mut simulation = Simulation::new(scenario)?;
+pub(crate) fn run_and_catch(setup: &Setup) -> Result<Report, ScenarioError> {
+    let mut simulation = Simulation::new(&setup.scenario, setup.hosts.as_ref())?;
     simulation.catches_panics = true;
     simulation.run()
 }
 
 /// As [`run`], and lets `tap` look at each node that something has happened to.
 pub(crate) fn run_with_tap<'a>(scenario: &'a Scenario, tap: Tap<'a>) -> Result<Report, ScenarioError> {
-    let mut simulation = Simulation::new(scenario)?;
+    let mut simulation = Simulation::new(scenario, None)?;
     simulation.tap = Some(tap);
     simulation.run()
 }
@@ -76,12 +82,15 @@ type Tap<'a> = &'a mut dyn FnMut(&World, usize);
 /// The longest payload of a datagram that a node may encrypt in 1,200 bytes.
 const MAX_DATAGRAM_BYTES: usize = 1_160;
 
-/// Datagrams pass on all links for three of four seeds; for the others, some links drop them.
-fn open_for_datagrams(world: &mut World, scenario: &Scenario) {
-    if !scenario.tls {
+/// Between ideal hosts, datagrams pass on all links for three of four seeds; for the others, some links drop them.
+fn equip(world: &mut World, scenario: &Scenario, hosts: Option<&Hosts>) {
+    if !scenario.tls && hosts.is_none_or(|hosts| hosts.datagrams) {
         world.set_max_datagram_bytes(MAX_DATAGRAM_BYTES);
     }
-    if scenario.seed % 4 == 3 {
+    if let Some(hosts) = hosts {
+        world.use_realistic_hosts(hosts.key);
+        world.network().drop_datagrams(hosts.tcp_only_links, scenario.seed);
+    } else if scenario.seed % 4 == 3 {
         let share = [0.1, 0.5, 1.0][usize::try_from(scenario.seed / 4 % 3).unwrap_or(0)];
         world.network().drop_datagrams(share, scenario.seed);
     }
@@ -89,9 +98,12 @@ fn open_for_datagrams(world: &mut World, scenario: &Scenario) {
 
 struct Simulation<'a> {
     scenario: &'a Scenario,
+    hosts: Option<&'a Hosts>,
     world: World,
     checker: Checker,
     measure: Measure,
+    /// Measures what only realistic hosts show.
+    meter: Option<Meter>,
     /// The users' chance.
     random: Random,
     plan: Vec<(Instant, Action)>,
@@ -109,6 +121,7 @@ struct Simulation<'a> {
     precedence: Option<Precedence>,
     days: Days,
     next_write: Instant,
+    last_writer: usize,
     next_message: Instant,
     /// The chance of those who send messages.
     senders: Random,
@@ -117,6 +130,8 @@ struct Simulation<'a> {
     converged_at: Option<Instant>,
     /// Nothing can be wrong with anybody for long: a running node that is declared dead is a violation.
     is_undisturbed: bool,
+    /// Nothing is wrong but that some nodes are starved: the others must not declare each other dead.
+    spares_the_healthy: bool,
     /// Nothing is wrong but that nodes leave.
     says_goodbye: bool,
     node_hours: f64,
@@ -130,11 +145,12 @@ struct Simulation<'a> {
 }
 
 impl<'a> Simulation<'a> {
-    fn new(scenario: &'a Scenario) -> Result<Simulation<'a>, ScenarioError> {
+    fn new(scenario: &'a Scenario, hosts: Option<&'a Hosts>) -> Result<Simulation<'a>, ScenarioError> {
         scenario.validate()?;
+        hosts.map_or(Ok(()), |hosts| hosts.validate(scenario))?;
         let mut random = Random::from_seed(scenario.seed);
         let mut world = World::new(random.below(u64::MAX), scenario.link);
-        open_for_datagrams(&mut world, scenario);
+        equip(&mut world, scenario, hosts);
         world.detect_refusals(true);
         let checker = Checker::new(scenario, random.fork());
         let mut faults = random.fork();
@@ -151,6 +167,14 @@ impl<'a> Simulation<'a> {
             }
             plan.extend(actions);
         }
+        let mut starved = BTreeSet::new();
+        for quota in hosts.iter().flat_map(|hosts| &hosts.quotas) {
+            let who = quota.who.among(scenario.nodes, &mut faults);
+            plan.extend(quota.plan(&who, world.add_quota(quota.time, quota.period)));
+            measure.disturb(&who);
+            starved.extend(who);
+        }
+        touched.extend(&starved);
         plan.extend(refusals::plan(scenario));
         plan.sort_by_key(|(at, _)| *at);
         for (at, action) in &mut plan {
@@ -158,8 +182,13 @@ impl<'a> Simulation<'a> {
         }
         plan.sort_by_key(|(at, _)| *at);
         let is_watched = scenario.checks != Checks::Off;
+        let is_fed = starved.is_empty();
+        // A heartbeat reaches a node through others, so most of them have to pass it on in time.
+        let are_few_starved = scenario.protocol.dialect == Dialect::Tidings || starved.len() * 3 <= scenario.nodes;
         let mut simulation = Simulation {
             scenario,
+            hosts,
+            meter: hosts.map(|hosts| Meter::new(scenario, hosts, starved)),
             world,
             checker,
             measure,
@@ -169,16 +198,18 @@ impl<'a> Simulation<'a> {
             refusing: BTreeSet::new(),
             guests: BTreeMap::new(),
             retiring: Vec::new(),
-            words: Words::new(scenario),
-            precedence: Precedence::new(scenario, &touched).filter(|_| is_watched),
+            words: Words::new(scenario).filter(|_| is_fed),
+            precedence: Precedence::new(scenario, &touched).filter(|_| is_watched && are_few_starved),
             days: Days::new(scenario),
             next_write: Instant::FAR_FUTURE,
+            last_writer: 0,
             next_message: Instant::FAR_FUTURE,
             senders: Random::from_seed(scenario.seed.rotate_left(16) ^ 0x9057),
             must_arrive: usize::MAX,
             converged_at: None,
-            is_undisturbed: scenario.is_clean() && (scenario.faults.is_empty() || scenario.harms_nobody()),
-            says_goodbye: scenario.is_clean() && scenario.leaves_only(),
+            is_undisturbed: is_fed && scenario.is_clean() && (scenario.faults.is_empty() || scenario.harms_nobody()),
+            spares_the_healthy: is_watched && are_few_starved && scenario.is_clean() && scenario.faults.is_empty(),
+            says_goodbye: is_fed && scenario.is_clean() && scenario.leaves_only(),
             node_hours: 0.0,
             moves: 0,
             recorded: None,
@@ -363,6 +394,9 @@ impl<'a> Simulation<'a> {
                     tap(&self.world, node);
                 }
                 self.news()?;
+                if let Some(writer) = self.world.take_user() {
+                    self.write_at(writer)?;
+                }
                 self.checker.step(&self.world, node)?;
             }
             let up = self.checker.present().filter(|index| self.world.node(*index).is_some()).count() as f64;
@@ -394,6 +428,9 @@ impl<'a> Simulation<'a> {
     fn sample(&mut self) -> Result<(), Violation> {
         let running: Vec<usize> = self.world.running().collect();
         self.measure.sample(self.world.now(), &running, self.world.traffic().bytes);
+        if let Some(meter) = &mut self.meter {
+            meter.sample(&self.world, &self.measure, &running);
+        }
         let in_turn = self.measure.samples().len() % running.len().max(1);
         running.iter().enumerate().for_each(|(turn, index)| self.world.note_view(*index, turn == in_turn));
         self.measure.sent((0..self.world.len()).map(|index| self.world.bytes_sent(index)).collect());
@@ -457,7 +494,9 @@ impl<'a> Simulation<'a> {
                 return Err(Violation { at: self.world.now(), rule: Rule::Farewell, message });
             }
             let is_false = self.measure.event(self.world.now(), index, &event.kind);
-            if is_false && self.is_undisturbed {
+            self.meter_event(index, &event.kind, is_false);
+            let is_among_healthy = || self.measure.false_positives().among_healthy > 0;
+            if is_false && (self.is_undisturbed || (self.spares_the_healthy && is_among_healthy())) {
                 let message = format!("node {index} tells: {}, and nothing is wrong with it", event.kind);
                 return Err(Violation { at: self.world.now(), rule: Rule::FalseAlarm, message });
             }
@@ -469,6 +508,18 @@ impl<'a> Simulation<'a> {
             }
         }
         Ok(())
+    }
+
+    /// Tells the meter what a node's event has changed. `is_false`: it declared a running node dead.
+    fn meter_event(&mut self, observer: usize, kind: &EventKind, is_false: bool) {
+        let Some(meter) = &mut self.meter else { return };
+        if let EventKind::NodeDied { node, .. } = kind
+            && let Some(subject) = self.measure.index_of(node).filter(|_| is_false)
+        {
+            meter.false_death(observer, subject);
+        }
+        let live = self.measure.live(observer);
+        meter.noticed(self.world.now(), observer, |id| live.is_none_or(|live| !live.contains(id)));
     }
 
     // ---- the end ----
@@ -511,6 +562,7 @@ impl<'a> Simulation<'a> {
             max_packet_bytes: traffic.max_packet_bytes,
             violated: violation.as_ref().map(|violation| violation.rule),
             days: self.days.all,
+            hosts: self.meter.map(Meter::report),
             violations: violation.iter().map(Violation::to_string).collect(),
             trace_hash: format!("{:016x}", self.world.trace_hash()),
             node_hours_per_cpu_s: self.node_hours / cpu_s.max(f64::MIN_POSITIVE),
@@ -559,7 +611,7 @@ mod tests {
     fn a_panic_is_a_violation_with_its_text() {
         let scenario = Scenario::default();
         let mut tap = |_: &World, node: usize| assert!(node != 3, "node {node} is unlucky");
-        let mut simulation = Simulation::new(&scenario).unwrap();
+        let mut simulation = Simulation::new(&scenario, None).unwrap();
         simulation.catches_panics = true;
         simulation.tap = Some(&mut tap);
         let report = simulation.run().unwrap();

@@ -1,5 +1,6 @@
 //! Random scenarios: every seed describes a different one, and failing ones are shrunk.
 
+mod hosts;
 mod life;
 
 use std::time::Duration;
@@ -9,6 +10,7 @@ use crate::link::{Latency, LinkConfig};
 use crate::outcome::Report;
 use crate::random::Random;
 use crate::scenario::{Checks, Protocol, Scenario, ScenarioError, Workload};
+use crate::setup::Setup;
 use crate::simulation::run_and_catch;
 use crate::text::Who;
 
@@ -42,6 +44,13 @@ pub fn scenario(seed: u64) -> Scenario {
     };
     let scenario = if seed % 8 == 7 { with_repeated_generation(scenario) } else { scenario };
     life::with_life(scenario).without_impossible_faults()
+}
+
+/// Generates the scenario of a seed on realistic [`Hosts`](crate::Hosts), for half of the seeds with quotas. This is
+/// the second edition of the swarm; [`scenario`] is the first.
+#[must_use]
+pub fn setup(seed: u64) -> Setup {
+    hosts::with_hosts(scenario(seed))
 }
 
 /// Adds what chance alone brings about too seldom: late in a longer run a node, well known by then, comes back with the
@@ -164,24 +173,34 @@ fn kind(random: &mut Random, nodes: usize, longest: Duration) -> FaultKind {
 /// # Errors
 /// Returns an error if the scenario is invalid.
 pub fn run(scenario: &Scenario) -> Result<Report, ScenarioError> {
-    run_and_catch(scenario)
+    run_setup(&scenario.clone().into())
+}
+
+/// Like [`run`], for a scenario with its hosts.
+///
+/// # Errors
+/// Returns an error if the setup is invalid.
+pub fn run_setup(setup: &Setup) -> Result<Report, ScenarioError> {
+    run_and_catch(setup)
 }
 
 /// Shrinks a failing scenario while it still violates the same rule, in at most `budget` runs. Returns the smallest
 /// one with its report, or `None` if the scenario does not fail.
 #[must_use]
 pub fn shrink(scenario: &Scenario, budget: usize) -> Option<(Scenario, Report)> {
-    shrink_with(scenario, budget, |scenario| run(scenario).ok())
+    shrink_setup(&scenario.clone().into(), budget).map(|(setup, report)| (setup.scenario, report))
 }
 
-fn shrink_with(
-    scenario: &Scenario,
-    budget: usize,
-    run: impl Fn(&Scenario) -> Option<Report>,
-) -> Option<(Scenario, Report)> {
-    let report = run(scenario)?;
+/// Like [`shrink`], for a scenario with its hosts.
+#[must_use]
+pub fn shrink_setup(setup: &Setup, budget: usize) -> Option<(Setup, Report)> {
+    shrink_with(setup, budget, |setup| run_setup(setup).ok())
+}
+
+fn shrink_with(setup: &Setup, budget: usize, run: impl Fn(&Setup) -> Option<Report>) -> Option<(Setup, Report)> {
+    let report = run(setup)?;
     let rule = report.violated?;
-    let mut best = (scenario.clone(), report);
+    let mut best = (setup.clone(), report);
     let mut runs = 0;
     'again: loop {
         for smaller in smaller(&best.0, &best.1) {
@@ -199,16 +218,20 @@ fn shrink_with(
     Some(best)
 }
 
-/// Scenarios that are a little smaller, the boldest first.
-fn smaller(scenario: &Scenario, report: &Report) -> Vec<Scenario> {
+/// Setups that are a little smaller, the boldest first.
+fn smaller(setup: &Setup, report: &Report) -> Vec<Setup> {
+    let hosts = setup.hosts.iter().flat_map(hosts::simpler).map(|hosts| Setup { hosts, ..setup.clone() });
+    let scenarios = smaller_scenarios(&setup.scenario, report).into_iter();
+    let all = hosts.chain(scenarios.map(|scenario| Setup { scenario, hosts: setup.hosts.clone() }));
+    all.map(Setup::without_the_impossible).filter(|other| other != setup).collect()
+}
+
+fn smaller_scenarios(scenario: &Scenario, report: &Report) -> Vec<Scenario> {
     let mut all = Vec::new();
     let mut with = |change: &dyn Fn(&mut Scenario)| {
         let mut other = scenario.clone();
         change(&mut other);
-        let other = other.without_impossible_faults();
-        if other != *scenario {
-            all.push(other);
-        }
+        all.push(other);
     };
     let half = scenario.faults.len() / 2;
     with(&|s| s.faults = Vec::new());
@@ -264,6 +287,7 @@ fn smaller(scenario: &Scenario, report: &Report) -> Vec<Scenario> {
 mod tests {
     use super::*;
     use crate::check::Rule;
+    use crate::setup::{Hosts, Quota};
 
     #[test]
     fn every_seed_is_a_valid_scenario_that_reads_back_as_it_is_written() {
@@ -272,6 +296,10 @@ mod tests {
             scenario.validate().unwrap();
             let text = toml::to_string(&scenario).unwrap();
             assert_eq!(toml::from_str::<Scenario>(&text).unwrap(), scenario, "{text}");
+            let setup = setup(seed);
+            setup.validate().unwrap();
+            let text = toml::to_string(&setup).unwrap();
+            assert_eq!(toml::from_str::<Setup>(&text).unwrap(), setup, "{text}");
         }
     }
 
@@ -282,14 +310,17 @@ mod tests {
         let faults = vec![leave.clone(), crash.clone(), leave];
         let large = Scenario { nodes: 12, seeds: 9, tls: true, faults, ..Scenario::default() };
         let some = run(&Scenario { nodes: 1, duration: Duration::from_secs(1), ..Scenario::default() }).unwrap();
-        let fails = |scenario: &Scenario| {
-            scenario.validate().unwrap();
-            let violated = scenario.faults.contains(&crash).then_some(Rule::Agreement);
+        let fails = |setup: &Setup| {
+            setup.validate().unwrap();
+            let violated = setup.scenario.faults.contains(&crash).then_some(Rule::Agreement);
             Some(Report { violated, virtual_s: 60.0, ..some.clone() })
         };
-        let (small, _) = shrink_with(&large, 400, fails).unwrap();
+        let quotas = vec![Quota::new(Who::Nodes(vec![11]), Duration::from_millis(1))];
+        let large = Setup { scenario: large, hosts: Some(Hosts { quotas, ..Hosts::default() }) };
+        let (Setup { scenario: small, hosts }, _) = shrink_with(&large, 400, fails).unwrap();
+        assert_eq!(hosts, None);
         assert_eq!((small.nodes, small.seeds, small.tls, small.faults), (2, 1, false, vec![crash.clone()]));
-        assert!(shrink_with(&Scenario::default(), 400, fails).is_none(), "it does not fail");
+        assert!(shrink_with(&Setup::default(), 400, fails).is_none(), "it does not fail");
     }
 
     fn fault_of(node: usize, kind: FaultKind) -> Fault {

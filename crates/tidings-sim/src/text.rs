@@ -88,6 +88,29 @@ impl Who {
         matches!(self, Who::Nodes(nodes) if nodes.is_empty())
     }
 
+    /// Checks that the nodes in `field` exist, and that there are any.
+    pub(crate) fn check(&self, field: &str, nodes: usize, may_be_empty: bool) -> Result<(), String> {
+        if self.is_nobody() && !may_be_empty {
+            return Err(format!(
+                "{field} is empty; name nodes, such as [0, 3], or a number of them, such as \"3\" or \"all\""
+            ));
+        }
+        if let Who::Nodes(list) = self
+            && let Some(index) = list.iter().find(|index| **index >= nodes)
+        {
+            let last = nodes - 1;
+            return Err(format!("{field} contains {index}, allowed: 0 to {last}; name another node, or raise nodes"));
+        }
+        Ok(())
+    }
+
+    /// Forgets nodes from this one on.
+    pub(crate) fn keep_below(&mut self, nodes: usize) {
+        if let Who::Nodes(list) = self {
+            list.retain(|index| *index < nodes);
+        }
+    }
+
     /// Selects from `nodes` nodes, and returns the indexes in order.
     #[must_use]
     pub fn among(&self, nodes: usize, random: &mut Random) -> Vec<usize> {

@@ -27,6 +27,9 @@ pub(crate) enum Note<'a> {
     Responded { response: &'a tidings_core::Response },
     Shows { what: &'a dyn fmt::Debug },
     Command { what: &'a dyn fmt::Display },
+    Shakes { peer: usize },
+    Repeated { to: usize },
+    Overflowed,
 }
 
 /// The history of one run. The hash stands for every step of it, packets and all.
@@ -91,6 +94,9 @@ impl Note<'_> {
             Note::Received { from, packet, is_copy } => (10 + u64::from(is_copy), from as u64, xxh3_64(packet)),
             Note::Posted { to, payload, lost } => (18 + u64::from(lost), to as u64, xxh3_64(payload)),
             Note::Delivered { from, payload, is_copy } => (20 + u64::from(is_copy), from as u64, xxh3_64(payload)),
+            Note::Shakes { peer } => (22, peer as u64, 0),
+            Note::Repeated { to } => (23, to as u64, 0),
+            Note::Overflowed => (24, 0, 0),
             Note::Rejected { reason } => (12, text(reason), 0),
             Note::Closed { peer, outcome } => (13, peer as u64, outcome as u64),
             Note::Told { event } => (14, text(event), 0),
@@ -128,6 +134,9 @@ impl fmt::Display for Note<'_> {
                 let again = if *is_copy { ", once more" } else { "" };
                 write!(f, "gets {} from node {from}{again}", DatagramText(payload))
             }
+            Note::Shakes { peer } => write!(f, "sends its handshake to node {peer}"),
+            Note::Repeated { to } => write!(f, "repeats a segment to node {to}"),
+            Note::Overflowed => f.write_str("has no room for a datagram"),
             Note::Rejected { reason } => write!(f, "rejects it: {reason}"),
             Note::Closed { peer, outcome } => write!(f, "closes with node {peer}: {outcome:?}"),
             Note::Told { event } => write!(f, "tells: {event}"),

@@ -5,9 +5,12 @@ mod exchange;
 mod introduce;
 mod listeners;
 mod machine;
+mod protection;
 mod record;
 mod refusal;
+mod tcp;
 mod user;
+mod work;
 
 use std::fmt;
 use std::io::Write;
@@ -17,8 +20,10 @@ use tidings_core::wire::aiocluster::NodeDigest;
 use tidings_core::{Address, Event, Instant, Node, NodeId, Outcome, Response, Transmit, invariants};
 
 use crate::connection::{Connections, Dial, Side};
+use crate::costs;
 use crate::host::{Host, Process, Program};
 use crate::link::{LinkConfig, Network};
+use crate::processor::Processor;
 use crate::queue::{Queue, SimEvent};
 use crate::random::Random;
 use crate::stranger::Actor;
@@ -28,6 +33,8 @@ pub(crate) use datagram::Post;
 pub use introduce::Introduction;
 use listeners::Listeners;
 pub use listeners::Listens;
+pub(crate) use tcp::Tcp;
+pub use work::QuotaId;
 
 /// The total traffic on all links, without length prefixes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -80,6 +87,12 @@ pub struct World {
     too_dear: Option<invariants::Violation>,
     max_datagram_bytes: usize,
     detects_refusals: bool,
+    /// Hosts have processors and TCP; see [`World::use_realistic_hosts`].
+    is_realistic: bool,
+    has_key: bool,
+    processors: Vec<Processor>,
+    /// The node whose user has just got its turn.
+    user: Option<usize>,
 }
 
 /// The address of the node with this index.
@@ -113,6 +126,10 @@ impl World {
             too_dear: None,
             max_datagram_bytes: 0,
             detects_refusals: false,
+            is_realistic: false,
+            has_key: false,
+            processors: Vec::new(),
+            user: None,
         }
     }
 
@@ -270,29 +287,41 @@ impl World {
 
     /// Lets it happen, and gives the node that it happened to.
     fn happen(&mut self, event: SimEvent) -> Option<usize> {
-        let node = match &event {
-            SimEvent::Timer { node, .. } => *node,
-            SimEvent::Connect(id) => return self.reach_host(*id),
-            SimEvent::Accept(id) => self.connections.get_mut(*id)?.end(Side::Acceptor).node,
-            SimEvent::Connected(id) | SimEvent::Refused(id) => self.connections.get_mut(*id)?.end(Side::Dialler).node,
-            SimEvent::Packet(arrival) => arrival.node,
-            SimEvent::Datagram(post) => post.node,
-            SimEvent::PeerClosed { connection, side } | SimEvent::GivenUp { connection, side } => {
-                self.connections.get_mut(*connection)?.end(*side).node
-            }
+        let node = match event {
+            SimEvent::Timer { node, .. } | SimEvent::User(node) => node,
+            SimEvent::Connect(id) => return self.reach_host(id),
+            SimEvent::Work(processor) => return self.work(processor),
+            SimEvent::Tcp { connection, side, event } => return self.tcp(connection, side, event).and(None),
+            SimEvent::Accept(id) => self.connections.get_mut(id)?.end(Side::Acceptor).node,
+            SimEvent::Connected(id) | SimEvent::Refused(id) => self.connections.get_mut(id)?.end(Side::Dialler).node,
+            SimEvent::Packet(ref arrival) => arrival.node,
+            SimEvent::Datagram(ref post) => post.node,
+            SimEvent::PeerClosed { connection, side }
+            | SimEvent::GivenUp { connection, side }
+            | SimEvent::Handshake { connection, side } => self.connections.get_mut(connection)?.end(side).node,
         };
         let host = self.hosts.get_mut(node)?;
         match host.process {
-            Process::Running => {}
-            Process::Paused => {
-                host.backlog.push_back(event);
-                return None;
-            }
-            Process::Crashed | Process::Gone => return None,
+            Process::Crashed | Process::Gone => {}
+            _ if self.is_realistic => self.hand_over(node, event),
+            Process::Paused => host.backlog.push_back(event),
+            Process::Running => return self.handle(node, event),
         }
+        None
+    }
+
+    /// A running process handles an input.
+    fn handle(&mut self, node: usize, event: SimEvent) -> Option<usize> {
         let has_happened = match event {
             SimEvent::Timer { setting, .. } => self.wake(node, setting),
-            SimEvent::Connect(_) => None,
+            SimEvent::Connect(_) | SimEvent::Work(_) | SimEvent::Tcp { .. } => None,
+            SimEvent::User(_) => {
+                self.user = Some(node);
+                self.spend(node, costs::CALL);
+                Some(())
+            }
+            SimEvent::Connected(id) if self.shakes_hands(node) => self.greet(id),
+            SimEvent::Handshake { connection, side } => self.read_handshake(connection, side),
             SimEvent::Accept(id) => self.accept(id),
             SimEvent::Connected(id) => self.connected(id),
             SimEvent::Refused(id) => self.close(id, Side::Dialler, Outcome::Refused),
@@ -324,6 +353,7 @@ impl World {
             }
             Program::Nothing => {}
         }
+        self.spend(node, costs::CALL);
         Some(())
     }
 

@@ -1,9 +1,10 @@
 //! Seeds that once found a bug, and a few more, on every `cargo test`.
 
 use tidings_core::Dialect;
-use tidings_sim::{Checks, run, swarm};
+use tidings_sim::{Checks, Setup, run, swarm};
 
 /// Each of these failed once. The number is the seed, the rest says what it found; `tidings` before it: in that dialect.
+/// `edition 2` before both: in that edition of the swarm.
 const REGRESSIONS: &str = include_str!("regressions.txt");
 
 #[test]
@@ -11,16 +12,20 @@ fn what_was_once_found_stays_mended() {
     let lines = REGRESSIONS.lines().filter(|line| !line.starts_with('#') && !line.is_empty());
     let mut count = 0;
     for line in lines {
+        let (line, setup, edition): (_, fn(u64) -> Setup, _) = match line.strip_prefix("edition 2 ") {
+            Some(line) => (line, swarm::setup, " --edition 2"),
+            None => (line, |seed| swarm::scenario(seed).into(), ""),
+        };
         let (line, dialect, flag) = match line.strip_prefix("tidings ") {
             Some(line) => (line, Dialect::Tidings, " --dialect tidings"),
             None => (line, Dialect::Aiocluster, ""),
         };
         let (seed, what) = line.split_once(' ').expect("a seed and what it found");
         let seed = seed.parse().expect("a number");
-        let report = run(&swarm::scenario(seed).speaking(dialect)).expect("a valid scenario");
+        let report = setup(seed).speaking(dialect).run().expect("a valid scenario");
         assert_eq!(
             report.violations, [""; 0],
-            "seed {seed} is back ({what}): tidings-sim run --swarm-seed {seed}{flag} --trace"
+            "seed {seed} is back ({what}): tidings-sim run --swarm-seed {seed}{edition}{flag} --trace"
         );
         count += 1;
     }
@@ -75,8 +80,7 @@ fn every_scenario_that_is_kept_is_valid() {
         for entry in std::fs::read_dir(&folder).expect("the folder") {
             let file = entry.expect("an entry").path();
             let text = std::fs::read_to_string(&file).expect("a text");
-            let scenario: tidings_sim::Scenario =
-                toml::from_str(&text).unwrap_or_else(|e| panic!("{}: {e}", file.display()));
+            let scenario: Setup = toml::from_str(&text).unwrap_or_else(|e| panic!("{}: {e}", file.display()));
             scenario.validate().unwrap_or_else(|error| panic!("{}: {error}", file.display()));
             count += 1;
         }

@@ -61,8 +61,8 @@ impl Simulation<'_> {
 
     pub(super) fn act(&mut self, action: Action) -> Result<(), Violation> {
         match action {
-            Action::Crash(index) => self.end(index, World::crash),
-            Action::PowerOff(index) => self.end(index, World::power_off),
+            Action::Crash(index) => self.crash(index, World::crash),
+            Action::PowerOff(index) => self.crash(index, World::power_off),
             Action::Restart(index, generation) => self.restart(index, generation)?,
             Action::Leave(index) => {
                 if self.world.running().any(|running| running == index) && self.leaving.insert(index) {
@@ -78,6 +78,7 @@ impl Simulation<'_> {
             }
             Action::Refuse(index, refuser) => self.world.set_refuser(index, refuser),
             Action::BreakConnections(index) => self.world.break_connections(index),
+            Action::Quota(index, quota) => self.world.set_quota(index, quota),
             Action::Pause(index) => self.world.pause(index),
             Action::Resume(index) => self.world.resume(index),
             Action::Stall(index, duration) => {
@@ -112,6 +113,13 @@ impl Simulation<'_> {
             self.checker.history.slander(&self.scenario.name(victim));
         }
         self.world.forge(index, victim, claim);
+    }
+
+    fn crash(&mut self, index: usize, end: impl FnOnce(&mut World, usize)) {
+        if let Some(meter) = &mut self.meter {
+            meter.crash(&self.world, &self.measure, index);
+        }
+        self.end(index, end);
     }
 
     pub(super) fn end(&mut self, index: usize, end: impl FnOnce(&mut World, usize)) {

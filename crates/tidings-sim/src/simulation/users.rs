@@ -21,21 +21,44 @@ impl Simulation<'_> {
         let rate = self.scenario.workload.writes_per_s;
         self.next_write = if rate > 0.0 {
             let mean = Duration::from_secs_f64(1.0 / rate);
-            self.world.now() + self.random.duration(Duration::from_nanos(1), mean * 2)
+            let wait =
+                if self.writes_steadily() { mean } else { self.random.duration(Duration::from_nanos(1), mean * 2) };
+            self.world.now() + wait
         } else {
             Instant::FAR_FUTURE
         };
     }
 
-    /// One user does something.
+    fn writes_steadily(&self) -> bool {
+        self.hosts.is_some_and(|hosts| hosts.steady_writes)
+    }
+
+    fn may_write(&self, index: usize) -> bool {
+        !self.words.as_ref().is_some_and(Words::is_recovering)
+            && !self.leaving.contains(&index)
+            && !self.is_clone(index)
+    }
+
+    /// One user does something, as soon as its process runs.
     pub(super) fn write(&mut self) -> Result<(), Violation> {
         if self.words.as_ref().is_some_and(Words::is_recovering) {
             return Ok(());
         }
-        let has_user = |index: &usize| !self.leaving.contains(index) && !self.is_clone(*index);
-        let running: Vec<usize> = self.world.running().filter(has_user).collect();
-        let Some(index) = self.random.choose(&running).copied() else { return Ok(()) };
-        let key = self.random.index(self.scenario.workload.keys.max(1));
+        let running: Vec<usize> = self.world.running().filter(|index| self.may_write(*index)).collect();
+        let writer = match self.writes_steadily() {
+            true => running.iter().find(|index| **index > self.last_writer).or(running.first()),
+            false => self.random.choose(&running),
+        };
+        let Some(index) = writer.copied() else { return Ok(()) };
+        self.last_writer = index;
+        if self.world.queue_user(index) { Ok(()) } else { self.write_at(index) }
+    }
+
+    pub(super) fn write_at(&mut self, index: usize) -> Result<(), Violation> {
+        if !self.may_write(index) {
+            return Ok(());
+        }
+        let key = if self.writes_steadily() { 0 } else { self.random.index(self.scenario.workload.keys.max(1)) };
         let what = if self.scenario.workload.deletes { self.random.below(20) } else { 0 };
         match what {
             0..=11 => {

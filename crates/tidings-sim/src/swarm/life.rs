@@ -213,7 +213,7 @@ fn in_good_order(mut scenario: Scenario, nodes: usize) -> Scenario {
 }
 
 /// Links that lose nothing and are quick.
-fn clean_links() -> LinkConfig {
+pub(super) fn clean_links() -> LinkConfig {
     let latency = Latency { min: Duration::from_millis(1), max: Duration::from_millis(20), tail: 0.0 };
     LinkConfig { latency, ..LinkConfig::default() }
 }

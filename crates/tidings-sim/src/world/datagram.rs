@@ -7,6 +7,7 @@ use bytes::Bytes;
 use tidings_core::{Datagram, PeerIdentity, Recipient, invariants};
 
 use super::World;
+use crate::costs;
 use crate::host::Program;
 use crate::link::Delivery;
 use crate::queue::SimEvent;
@@ -48,6 +49,8 @@ impl World {
         }
         let payload = self.dress(from, payload);
         self.count_sent(from, payload.len());
+        self.count_on_wire(from, self.framing(from).datagram + payload.len());
+        self.spend(from, costs::SEND_DATAGRAM + costs::bytes(payload.len()));
         let is_let_in = is_answer || !self.hosts[to].is_walled_from(from);
         let fate = match is_let_in && self.network.carries_datagrams(from, to) {
             true => self.network.carry(self.hosts[from].passes(self.now), from, to, payload.len()),
@@ -93,6 +96,7 @@ impl World {
         if let Some(reason) = &rejected {
             self.trace.note(self.now, node, Note::Rejected { reason });
         }
+        self.spend(node, costs::RECEIVE_DATAGRAM + costs::bytes(payload.len()));
         Some(())
     }
 

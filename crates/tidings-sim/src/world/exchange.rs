@@ -7,7 +7,8 @@ use tidings_core::{ExchangeId, Next, Outcome, PeerIdentity, Via, invariants};
 
 use super::World;
 use crate::connection::{ConnectionId, Dial, Side};
-use crate::host::{Process, Program, Refuser};
+use crate::costs;
+use crate::host::Program;
 use crate::link::Delivery;
 use crate::queue::{Arrival, Copy, SimEvent};
 use crate::trace::Note;
@@ -19,7 +20,11 @@ impl World {
         if is_stranger {
             self.give_up_later(id, Side::Dialler);
         }
-        if self.network.can_connect(from, to) {
+        if self.is_realistic {
+            self.hosts[from].spent.connections += 1;
+            self.spend(from, costs::DIAL);
+            self.send_opening(id, Side::Dialler, 0);
+        } else if self.network.can_connect(from, to) {
             let at = self.hosts[from].passes(self.now) + self.network.latency();
             self.queue.push(self.hosts[to].passes(at), SimEvent::Connect(id));
         }
@@ -29,15 +34,7 @@ impl World {
     pub(super) fn reach_host(&mut self, id: ConnectionId) -> Option<usize> {
         let connection = self.connections.get_mut(id)?;
         let (from, to) = (connection.end(Side::Dialler).node, connection.end(Side::Acceptor).node);
-        let is_answered = match self.hosts[to].process {
-            Process::Gone => return None,
-            Process::Crashed => false,
-            Process::Running | Process::Paused => match self.hosts[to].refuser {
-                Some(Refuser::FullBacklog) => return None,
-                Some(Refuser::Proxy) => false,
-                _ => !self.hosts[to].is_walled_from(from),
-            },
-        };
+        let is_answered = self.hosts[to].listens_to(from)?;
         if is_answered {
             connection.end_mut(Side::Acceptor).is_open = true;
             self.queue.push(self.now, SimEvent::Accept(id));
@@ -80,6 +77,7 @@ impl World {
             self.tell_peer_of_close(id, Side::Acceptor);
             self.connections.tidy(id);
         }
+        self.spend(to, costs::ACCEPT);
         Some(())
     }
 
@@ -112,6 +110,10 @@ impl World {
         let adds = &self.hosts[from].adds;
         let packet = if adds.is_empty() { packet } else { Bytes::from([&packet[..], &adds[..]].concat()) };
         self.count_sent(from, packet.len());
+        if self.is_realistic {
+            self.write_packet(id, side, packet);
+            return;
+        }
         let Some(connection) = self.connections.get_mut(id) else { return };
         let end = connection.end_mut(side);
         let stalls = end.stalls;
@@ -150,6 +152,9 @@ impl World {
     /// A packet has come. The copy of one counts only if it overtook the original; the node must not mind the others.
     pub(super) fn receive_packet(&mut self, arrival: &Arrival) -> Option<()> {
         let Arrival { connection: id, side, from, node, .. } = *arrival;
+        if self.is_realistic {
+            self.read_packet(id, side, arrival.packet.len())?;
+        }
         let identity = self.hosts[from].identity.clone();
         let from_ip = self.hosts[from].ip;
         let host = &mut self.hosts[node];
@@ -254,6 +259,10 @@ impl World {
 
     /// The end at `side` is closed: the other one learns of it after all that was sent, unless something of that is lost.
     pub(super) fn tell_peer_of_close(&mut self, id: ConnectionId, side: Side) {
+        if self.is_realistic {
+            self.finish(id, side);
+            return;
+        }
         let Some(connection) = self.connections.get_mut(id) else { return };
         let (end, peer) = (connection.end(side), connection.end(side.other()));
         if !peer.is_open || end.stalls || self.network.is_cut(end.node, peer.node) {

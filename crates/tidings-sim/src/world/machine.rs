@@ -124,6 +124,7 @@ impl World {
         }
         host.process = process;
         host.backlog.clear();
+        host.tickets.clear();
         host.armed = None;
         self.trace.note(self.now, index, Note::Crashed);
         for (id, side) in self.connections.at(index) {
@@ -196,8 +197,12 @@ impl World {
         }
         host.process = Process::Running;
         host.resumed_at = self.now;
-        for event in std::mem::take(&mut host.backlog) {
-            self.queue.push(self.now, event);
+        if self.is_realistic {
+            self.ask_for_turn(index);
+        } else {
+            for event in std::mem::take(&mut host.backlog) {
+                self.queue.push(self.now, event);
+            }
         }
         self.trace.note(self.now, index, Note::Resumed);
         self.arm(index);
@@ -251,8 +256,8 @@ impl World {
         }
     }
 
-    /// Ends all cuts, partitions, stalls, delays, pauses, refusals and lies, and corrects the speed of all clocks.
-    /// Crashed processes stay down.
+    /// Ends all cuts, partitions, stalls, delays, pauses, quotas, refusals and lies, and corrects the speed of all
+    /// clocks. Crashed processes stay down.
     pub fn heal(&mut self, links: LinkConfig) {
         self.network.configure(links);
         self.network.heal();
@@ -262,6 +267,7 @@ impl World {
             self.hosts[index].timers_late_by = Duration::ZERO;
             self.hosts[index].forged = None;
             self.hosts[index].refuser = None;
+            self.set_quota(index, None);
             self.skew_clock(index, 0);
             self.resume(index);
         }

@@ -6,9 +6,11 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::{Args, Parser, Subcommand};
+use clap::{Args, Parser, Subcommand, ValueEnum};
 use tidings_core::Dialect;
-use tidings_sim::{Checks, Fault, FaultKind, Latency, Report, RunOptions, Scenario, Share, Who, parse_duration};
+use tidings_sim::{
+    Checks, Fault, FaultKind, Hosts, Latency, Report, RunOptions, Scenario, Setup, Share, Who, parse_duration,
+};
 
 use crate::say::say;
 
@@ -47,6 +49,14 @@ pub(crate) struct RunArgs {
     /// Start with the scenario that `swarm` generates from this seed.
     #[arg(long, value_name = "SEED", conflicts_with = "scenario")]
     pub(crate) swarm_seed: Option<u64>,
+
+    /// Edition of the swarm that --swarm-seed is from.
+    #[arg(long, default_value = "1", requires = "swarm_seed")]
+    pub(crate) edition: Edition,
+
+    /// Run on realistic hosts, with processor time and TCP's retransmissions, which talk in this way.
+    #[arg(long, value_name = "TRANSPORT")]
+    pub(crate) hosts: Option<Transport>,
 
     /// Number of nodes.
     #[arg(long)]
@@ -152,6 +162,10 @@ pub(crate) struct SwarmArgs {
     #[arg(long, value_name = "aiocluster|tidings", value_parser = dialect, default_value = "aiocluster")]
     pub(crate) dialect: Dialect,
 
+    /// Edition of the swarm, which decides what a seed means.
+    #[arg(long, default_value = "1")]
+    pub(crate) edition: Edition,
+
     /// Continue after a seed fails, without shrinking it.
     #[arg(long)]
     pub(crate) keep_going: bool,
@@ -178,6 +192,10 @@ pub(crate) struct SearchArgs {
     /// Search only in this dialect.
     #[arg(long, value_name = "aiocluster|tidings", value_parser = dialect)]
     pub(crate) dialect: Option<Dialect>,
+
+    /// Edition of the swarm, which decides what a seed means.
+    #[arg(long, default_value = "2")]
+    pub(crate) edition: Edition,
 
     /// Folder for the shrunk scenarios of failed seeds.
     #[arg(long, value_name = "FOLDER", default_value = ".")]
@@ -280,6 +298,33 @@ pub(crate) struct ReplayArgs {
     pub(crate) keep_going: bool,
 }
 
+/// What the seeds of the swarm mean. An edition never changes, so that a seed that was written down stays useful.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Edition {
+    #[value(name = "1")]
+    IdealHosts,
+    #[value(name = "2")]
+    RealisticHosts,
+}
+
+impl Edition {
+    pub(crate) fn setup(self, seed: u64) -> Setup {
+        match self {
+            Edition::IdealHosts => tidings_sim::swarm::scenario(seed).into(),
+            Edition::RealisticHosts => tidings_sim::swarm::setup(seed),
+        }
+    }
+}
+
+/// How nodes talk to each other. `Tcp` is `Plain` without datagrams.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Transport {
+    Plain,
+    Tcp,
+    Key,
+    Tls,
+}
+
 fn dialect(text: &str) -> Result<Dialect, String> {
     match text {
         "aiocluster" => Ok(Dialect::Aiocluster),
@@ -299,20 +344,21 @@ fn checks(text: &str) -> Result<Checks, String> {
 
 /// Runs one scenario.
 pub(crate) fn run(args: &RunArgs) -> Result<ExitCode, Box<dyn Error>> {
-    let scenario = scenario(args)?;
+    let setup = setup(args)?;
+    let scenario = &setup.scenario;
     [&args.plot, &args.record].into_iter().flatten().try_for_each(|file| check_folder(file))?;
     let has_guests = scenario.faults.iter().any(|fault| matches!(fault.kind, FaultKind::Churn { .. }));
     if let Some(node) = args.record_node.filter(|node| *node >= scenario.nodes && !has_guests) {
         return Err(format!("--record-node is {node}, allowed: 0 to {}", scenario.nodes.saturating_sub(1)).into());
     }
     if let Some(file) = &args.save {
-        write(file, toml::to_string(&scenario)?)?;
+        write(file, toml::to_string(&setup)?)?;
     }
     let mut options = RunOptions { record: args.record_node, ..RunOptions::default() };
     if args.trace {
         options.trace = Some(Box::new(std::io::BufWriter::new(std::io::stdout())));
     }
-    let report = tidings_sim::run_with(&scenario, options)?;
+    let report = setup.run_with(options)?;
     if args.json {
         say!("{}", serde_json::to_string_pretty(&report)?);
     } else {
@@ -345,7 +391,7 @@ pub(crate) fn write(file: &Path, content: impl AsRef<[u8]>) -> Result<(), String
 }
 
 /// Reads a scenario from a file.
-pub(crate) fn read(file: &Path) -> Result<Scenario, Box<dyn Error>> {
+pub(crate) fn read(file: &Path) -> Result<Setup, Box<dyn Error>> {
     let text = fs::read_to_string(file).map_err(|error| format!("{}: {error}", file.display()))?;
     Ok(toml::from_str(&text).map_err(|error| format!("{}: {error}", file.display()))?)
 }
@@ -370,16 +416,23 @@ pub(crate) fn stem(file: &Path) -> String {
     file.file_stem().map_or_else(String::new, |stem| stem.to_string_lossy().into_owned())
 }
 
-fn scenario(args: &RunArgs) -> Result<Scenario, Box<dyn Error>> {
-    let mut scenario = match (&args.scenario, args.swarm_seed) {
+fn setup(args: &RunArgs) -> Result<Setup, Box<dyn Error>> {
+    let mut setup = match (&args.scenario, args.swarm_seed) {
         (Some(file), _) => read(file)?,
-        (None, Some(seed)) => tidings_sim::swarm::scenario(seed),
-        (None, None) => Scenario::default().speaking(Dialect::Tidings),
+        (None, Some(seed)) => args.edition.setup(seed),
+        (None, None) => Setup::default().speaking(Dialect::Tidings),
     };
     if let Some(dialect) = args.dialect {
-        scenario = scenario.speaking(dialect);
+        setup = setup.speaking(dialect);
     }
-    let Scenario { nodes, seed, duration, checks, protocol, link, workload, .. } = &mut scenario;
+    let scenario = &mut setup.scenario;
+    if let Some(transport) = args.hosts {
+        let hosts = setup.hosts.get_or_insert_with(Hosts::default);
+        hosts.key = transport == Transport::Key;
+        hosts.datagrams = transport != Transport::Tcp;
+        scenario.tls = transport == Transport::Tls;
+    }
+    let Scenario { nodes, seed, duration, checks, protocol, link, workload, .. } = scenario;
     set(nodes, args.nodes);
     set(seed, args.seed);
     set(duration, args.duration);
@@ -395,7 +448,7 @@ fn scenario(args: &RunArgs) -> Result<Scenario, Box<dyn Error>> {
         let (stagger, every) = (Duration::ZERO, Duration::ZERO);
         scenario.faults.push(Fault { at: args.crash_at, who: Who::Some(share), stagger, times: 0, every, kind });
     }
-    Ok(scenario)
+    Ok(setup)
 }
 
 fn set<T>(field: &mut T, value: Option<T>) {
@@ -424,6 +477,7 @@ fn print(report: &Report) {
         report.messages_per_node_per_s,
         report.max_packet_bytes
     );
+    report.hosts.iter().for_each(crate::usage::print);
     say!("  simulated        {:.2} node-hours per CPU second", report.node_hours_per_cpu_s);
     say!("  trace            {}", report.trace_hash);
     for violation in &report.violations {
@@ -454,7 +508,7 @@ mod tests {
     #[test]
     fn a_run_is_in_the_dialect_of_tidings_unless_a_scenario_states_another() {
         let file = std::env::temp_dir().join(format!("tidings-sim-{}.toml", std::process::id()));
-        let dialect_of = |flags: &str| scenario(&parse(flags).unwrap()).unwrap().protocol.dialect;
+        let dialect_of = |flags: &str| setup(&parse(flags).unwrap()).unwrap().scenario.protocol.dialect;
         assert_eq!(dialect_of("--nodes 3"), Dialect::Tidings);
         assert_eq!(dialect_of("--dialect aiocluster"), Dialect::Aiocluster);
         // What was written down keeps its meaning.

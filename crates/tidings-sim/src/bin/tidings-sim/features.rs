@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use tidings_core::Dialect;
-use tidings_sim::{Fault, Scenario};
+use tidings_sim::{Fault, Scenario, Setup};
 
 /// Every scenario counts for this.
 const ANY: &str = "any scenario";
 
 /// The features of a scenario.
-fn features(scenario: &Scenario) -> BTreeSet<String> {
+fn features(setup: &Setup) -> BTreeSet<String> {
+    let (scenario, hosts) = (&setup.scenario, setup.hosts.as_ref());
     let Scenario { link, workload, protocol, .. } = scenario;
     let other = [
         (true, ANY),
@@ -20,6 +21,9 @@ fn features(scenario: &Scenario) -> BTreeSet<String> {
         (scenario.virtual_seed, "virtual seed"),
         (!scenario.boot_over.is_zero(), "slow start"),
         (scenario.tls, "certificates"),
+        (hosts.is_some_and(|hosts| hosts.key), "cluster key"),
+        (hosts.is_some_and(|hosts| !hosts.quotas.is_empty()), "short processors"),
+        (hosts.is_some_and(|hosts| hosts.tcp_only_links > 0.0), "links without datagrams"),
         (scenario.faults.is_empty(), "no fault"),
         (link.loss > 0.0, "lossy links"),
         (link.duplicate > 0.0, "repeated packets"),
@@ -62,11 +66,11 @@ impl Tally {
         Tally { dialects: dialects.to_vec(), counts: BTreeMap::from([any]) }
     }
 
-    pub(crate) fn add(&mut self, scenario: &Scenario, has_failed: bool) {
-        let Some(column) = self.dialects.iter().position(|dialect| *dialect == scenario.protocol.dialect) else {
+    pub(crate) fn add(&mut self, setup: &Setup, has_failed: bool) {
+        let Some(column) = self.dialects.iter().position(|dialect| *dialect == setup.scenario.protocol.dialect) else {
             return;
         };
-        for feature in features(scenario) {
+        for feature in features(setup) {
             let counts = self.counts.entry(feature).or_insert_with(|| vec![Count::default(); self.dialects.len()]);
             counts[column].runs += 1;
             counts[column].failed += u64::from(has_failed);

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::process::ExitCode;
 
-use tidings_sim::{Report, Scenario};
+use tidings_sim::Report;
 
 use crate::cli::{LifeArgs, read, scenarios};
 use crate::say::say;
@@ -18,8 +18,9 @@ pub(crate) fn run(args: &LifeArgs) -> Result<ExitCode, Box<dyn Error>> {
     let mut is_clean = true;
     let mut reports = Vec::new();
     for file in &files {
-        let scenario = Scenario { checks: args.checks.unwrap_or(read(file)?.checks), ..read(file)? };
-        let report = tidings_sim::run(&scenario)?;
+        let mut setup = read(file)?;
+        setup.scenario.checks = args.checks.unwrap_or(setup.scenario.checks);
+        let report = setup.run()?;
         is_clean &= report.violations.is_empty();
         if args.json {
             reports.push(report);

@@ -11,6 +11,7 @@ mod report;
 mod say;
 mod search;
 mod swarm;
+mod usage;
 
 use std::process::ExitCode;
 

@@ -19,15 +19,16 @@ pub(crate) fn run(args: &ReportArgs) -> Result<ExitCode, Box<dyn Error>> {
     let mut is_clean = true;
     for file in &files {
         let name = stem(file);
-        let scenario = read(file)?.speaking(args.dialect);
+        let setup = read(file)?.speaking(args.dialect);
+        let scenario = &setup.scenario;
         if scenario.nodes > args.max_nodes {
             continue;
         }
-        let report = tidings_sim::run(&scenario)?;
+        let report = setup.run()?;
         eprintln!("{name}: {:.2} node-hours per CPU second", report.node_hours_per_cpu_s);
         plot::draw(&args.to.join(format!("{name}.svg")), &report)?;
         is_clean &= report.violations.is_empty();
-        page += &row(&name, &scenario, &report);
+        page += &row(&name, scenario, &report);
         write!(plots, "\n## {name}\n\n{}\n\n![{name}]({name}.svg)\n", scenario.name)?;
         for violation in &report.violations {
             write!(plots, "\nViolated: {violation}\n")?;

@@ -7,7 +7,7 @@ use std::panic;
 use std::process::ExitCode;
 
 use tidings_core::Dialect;
-use tidings_sim::{Scenario, swarm};
+use tidings_sim::Setup;
 
 use crate::cli::SearchArgs;
 use crate::features::Tally;
@@ -20,13 +20,13 @@ const SEEDS: u64 = 1_000_000_000_000;
 
 pub(crate) fn run(args: &SearchArgs) -> Result<ExitCode, Box<dyn Error>> {
     let from = RandomState::new().hash_one("seed") % SEEDS;
-    search(args, from, &|seed, dialect| swarm::scenario(seed).speaking(dialect))
+    search(args, from, &|seed, dialect| args.edition.setup(seed).speaking(dialect))
 }
 
 fn search(
     args: &SearchArgs,
     from: u64,
-    scenario: &(dyn Fn(u64, Dialect) -> Scenario + Sync),
+    setup: &(dyn Fn(u64, Dialect) -> Setup + Sync),
 ) -> Result<ExitCode, Box<dyn Error>> {
     check_folder(&args.save_to)?;
     let dialects = args.dialect.map_or(vec![Dialect::Tidings, Dialect::Aiocluster], |dialect| vec![dialect]);
@@ -36,19 +36,20 @@ fn search(
     let seeds = from..from.saturating_add(args.seeds);
     let tasks = seeds.flat_map(|seed| dialects.iter().map(move |dialect| (seed, *dialect)));
     let work = |(seed, dialect)| {
-        let scenario = scenario(seed, dialect);
-        let Outcome { failure, .. } = outcome(&scenario);
-        let smallest = failure.is_some().then(|| shrink(&scenario)).flatten();
-        (scenario, failure, smallest)
+        let setup = setup(seed, dialect);
+        let Outcome { failure, .. } = outcome(&setup);
+        let smallest = failure.is_some().then(|| shrink(&setup)).flatten();
+        (setup, failure, smallest)
     };
     let mut tally = Tally::new(&dialects);
     let mut saved = Ok(());
-    pool.run(tasks, work, |(scenario, failure, smallest)| {
+    pool.run(tasks, work, |(setup, failure, smallest)| {
+        let scenario = &setup.scenario;
         let (seed, dialect) = (scenario.seed, scenario.protocol.dialect);
-        tally.add(&scenario, failure.is_some());
+        tally.add(&setup, failure.is_some());
         let Some(why) = failure else { return ControlFlow::Continue(()) };
         pool.bar.suspend(|| {
-            say!("{}: {why}\n  {}", scenario.name, command(seed, dialect));
+            say!("{}: {why}\n  {}", scenario.name, command(seed, args.edition, dialect));
             let file = args.save_to.join(format!("swarm-{seed}-{dialect}.toml"));
             saved = smallest.map_or(Ok(()), |smallest| smallest.save(&file));
         });
@@ -64,9 +65,10 @@ mod tests {
     use std::fs;
     use std::time::Duration;
 
-    use tidings_sim::{Fault, FaultKind, Who};
+    use tidings_sim::{Fault, FaultKind, Scenario, Who};
 
     use super::*;
+    use crate::cli::Edition;
 
     #[test]
     fn each_failure_is_shrunk_and_saved() {
@@ -77,6 +79,7 @@ mod tests {
             jobs: Some(1),
             run_for: None,
             dialect: Some(Dialect::Aiocluster),
+            edition: Edition::IdealHosts,
             save_to: folder.clone(),
         };
         let fault = |who, kind| {
@@ -89,7 +92,7 @@ mod tests {
             let wall = Fault { at: Duration::from_millis(1), ..fault(0, FaultKind::Undialable {}) };
             let faults = if seed == 8 { vec![pause, wall] } else { vec![pause] };
             let duration = Duration::from_secs(5);
-            Scenario { seed, nodes: 4, heal: true, duration, faults, ..Scenario::default() }.speaking(dialect)
+            Scenario { seed, nodes: 4, heal: true, duration, faults, ..Scenario::default() }.speaking(dialect).into()
         };
         let code = search(&args, 7, &fails).unwrap();
         let files: Vec<_> = fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().path()).collect();

@@ -8,10 +8,10 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use tidings_core::Dialect;
-use tidings_sim::{Report, Scenario, swarm};
+use tidings_sim::{Report, Setup, swarm};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::cli::{SwarmArgs, write};
+use crate::cli::{Edition, SwarmArgs, write};
 use crate::pool::Pool;
 use crate::say::say;
 
@@ -20,7 +20,7 @@ const SHRINK_RUNS: usize = 400;
 
 pub(crate) fn run(args: &SwarmArgs) -> Result<ExitCode, Box<dyn Error>> {
     check_folder(&args.save_to)?;
-    let scenario = |seed| swarm::scenario(seed).speaking(args.dialect);
+    let setup = |seed| args.edition.setup(seed).speaking(args.dialect);
     let pool = Pool::new(args.seeds, args.jobs, args.run_for);
     let began = Instant::now();
     let (mut runs, mut virtual_s, mut failed) = (0, 0.0, Vec::new());
@@ -29,7 +29,7 @@ pub(crate) fn run(args: &SwarmArgs) -> Result<ExitCode, Box<dyn Error>> {
     let seeds = args.from..args.from.saturating_add(args.seeds);
     pool.run(
         seeds,
-        |seed| (seed, outcome(&scenario(seed))),
+        |seed| (seed, outcome(&setup(seed))),
         |(seed, outcome)| {
             runs += 1;
             virtual_s += outcome.virtual_s;
@@ -53,13 +53,13 @@ pub(crate) fn run(args: &SwarmArgs) -> Result<ExitCode, Box<dyn Error>> {
     );
     say!("trace {trace_hash:016x}");
     for (seed, why) in &failed {
-        say!("seed {seed}: {why}\n  {}", command(*seed, args.dialect));
+        say!("seed {seed}: {why}\n  {}", command(*seed, args.edition, args.dialect));
     }
     if let (Some((seed, _)), false) = (failed.first(), args.keep_going) {
         say!("shrinking the scenario ...");
         // Each panic was told of when the seed ran; here the same one may come hundreds of times.
         panic::set_hook(Box::new(|_| ()));
-        if let Some(smallest) = shrink(&scenario(*seed)) {
+        if let Some(smallest) = shrink(&setup(*seed)) {
             smallest.save(&args.save_to.join(format!("swarm-{seed}.toml")))?;
         }
     }
@@ -74,8 +74,8 @@ pub(crate) struct Outcome {
     pub(crate) failure: Option<String>,
 }
 
-pub(crate) fn outcome(scenario: &Scenario) -> Outcome {
-    match swarm::run(scenario) {
+pub(crate) fn outcome(setup: &Setup) -> Outcome {
+    match swarm::run_setup(setup) {
         Ok(Report { virtual_s, trace_hash, violations, .. }) => {
             Outcome { virtual_s, trace_hash: Some(trace_hash), failure: violations.into_iter().next() }
         }
@@ -84,9 +84,10 @@ pub(crate) fn outcome(scenario: &Scenario) -> Outcome {
 }
 
 /// The command that shows what happens with a seed.
-pub(crate) fn command(seed: u64, dialect: Dialect) -> String {
+pub(crate) fn command(seed: u64, edition: Edition, dialect: Dialect) -> String {
+    let edition = if edition == Edition::RealisticHosts { " --edition 2" } else { "" };
     let dialect = if dialect == Dialect::Tidings { " --dialect tidings" } else { "" };
-    format!("tidings-sim run --swarm-seed {seed}{dialect} --trace")
+    format!("tidings-sim run --swarm-seed {seed}{edition}{dialect} --trace")
 }
 
 /// A folder that is missing is said before the runs, not after them.
@@ -99,20 +100,21 @@ pub(crate) fn check_folder(save_to: &Path) -> Result<(), String> {
 
 /// A failing scenario made small.
 pub(crate) struct Smallest {
-    scenario: Scenario,
+    setup: Setup,
     report: Report,
 }
 
 /// Makes a scenario smaller that fails.
-pub(crate) fn shrink(scenario: &Scenario) -> Option<Smallest> {
-    let (scenario, report) = swarm::shrink(scenario, SHRINK_RUNS)?;
-    Some(Smallest { scenario, report })
+pub(crate) fn shrink(setup: &Setup) -> Option<Smallest> {
+    let (setup, report) = swarm::shrink_setup(setup, SHRINK_RUNS)?;
+    Some(Smallest { setup, report })
 }
 
 impl Smallest {
     /// Writes the scenario down, and says what it is and how to run it.
     pub(crate) fn save(&self, file: &Path) -> Result<(), Box<dyn Error>> {
-        let Smallest { scenario, report } = self;
+        let Smallest { setup, report } = self;
+        let scenario = &setup.scenario;
         say!(
             "{} nodes, {} faults, {:.1} s: {}",
             scenario.nodes,
@@ -120,7 +122,7 @@ impl Smallest {
             report.virtual_s,
             report.violations.join("; ")
         );
-        let text = toml::to_string(scenario)?;
+        let text = toml::to_string(setup)?;
         if let Err(error) = write(file, &text) {
             say!("{text}");
             return Err(error.into());

@@ -1,0 +1,60 @@
+//! The processor time that a real agent takes for each kind of work, in the kernel and in its own code.
+//!
+//! `docs/simulation.md` says how the figures were measured.
+
+use std::time::Duration;
+
+const fn micros(micros: u64) -> Duration {
+    Duration::from_micros(micros)
+}
+
+/// Waking a process whose caches are cold. Inputs that wait together share it.
+pub(crate) const WAKE: Duration = micros(60);
+/// Running the timer, or a user's write.
+pub(crate) const CALL: Duration = micros(70);
+pub(crate) const SEND_DATAGRAM: Duration = micros(55);
+pub(crate) const RECEIVE_DATAGRAM: Duration = micros(45);
+/// Opening a connection and closing it later.
+pub(crate) const DIAL: Duration = micros(180);
+/// Accepting a connection and closing it later.
+pub(crate) const ACCEPT: Duration = micros(190);
+/// Writing a packet to a connection, or reading one.
+pub(crate) const PACKET: Duration = micros(35);
+/// Building or applying one byte of a packet.
+const BYTE: Duration = Duration::from_nanos(100);
+
+/// The work on the content of a packet or datagram.
+pub(crate) fn bytes(len: usize) -> Duration {
+    BYTE.saturating_mul(u32::try_from(len).unwrap_or(u32::MAX))
+}
+
+/// One step of a handshake: its work, and the bytes that it sends.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Step {
+    pub(crate) time: Duration,
+    pub(crate) bytes: usize,
+}
+
+/// The steps of a handshake, in their order.
+#[derive(Debug)]
+pub(crate) struct Handshake {
+    /// The dialler greets.
+    pub(crate) hello: Step,
+    /// The acceptor answers.
+    pub(crate) welcome: Step,
+    /// The dialler checks the answer. Its bytes go with the first packet.
+    pub(crate) finish: Step,
+    /// The acceptor checks the dialler before it reads that packet. Its bytes go with the answer.
+    pub(crate) confirm: Step,
+}
+
+const fn step(time_us: u64, bytes: usize) -> Step {
+    Step { time: micros(time_us), bytes }
+}
+
+pub(crate) const KEY: Handshake =
+    Handshake { hello: step(100, 52), welcome: step(230, 49), finish: step(150, 0), confirm: step(0, 0) };
+pub(crate) const FULL_TLS: Handshake =
+    Handshake { hello: step(140, 250), welcome: step(410, 830), finish: step(605, 590), confirm: step(345, 100) };
+pub(crate) const RESUMED_TLS: Handshake =
+    Handshake { hello: step(160, 380), welcome: step(350, 240), finish: step(280, 64), confirm: step(100, 100) };

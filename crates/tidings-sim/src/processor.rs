@@ -1,0 +1,162 @@
+//! A processor core that one or more processes take turns on, with or without a quota.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use tidings_core::Instant;
+
+use crate::random::nanos;
+
+/// The longest turn of a process. Linux looks at a quota only between turns, so a group can overdraw it.
+const TURN: Duration = Duration::from_millis(3);
+
+#[derive(Debug, Default)]
+pub(crate) struct Processor {
+    budget: Option<Budget>,
+    /// When the work so far is done.
+    free_at: Instant,
+    /// The host whose turn it is, and when that began.
+    turn: Option<(usize, Instant)>,
+    /// The hosts that wait for a turn.
+    waiting: VecDeque<usize>,
+    /// An event in the world's queue will make it go on.
+    pub(crate) is_called: bool,
+}
+
+/// What a group has used of its quota. An overdraft is paid off in the following periods.
+#[derive(Clone, Copy, Debug)]
+struct Budget {
+    time_ns: u64,
+    period_ns: u64,
+    period_ends: Instant,
+    used_ns: u64,
+}
+
+impl Budget {
+    fn at(self, now: Instant) -> Budget {
+        if now < self.period_ends {
+            return self;
+        }
+        let periods = 1 + nanos(now.saturating_duration_since(self.period_ends)) / self.period_ns;
+        Budget {
+            period_ends: self.period_ends + Duration::from_nanos(periods.saturating_mul(self.period_ns)),
+            used_ns: self.used_ns.saturating_sub(periods.saturating_mul(self.time_ns)),
+            ..self
+        }
+    }
+
+    /// The first moment from `now` on at which time is left.
+    fn allows(self, now: Instant) -> Instant {
+        let Budget { time_ns, period_ns, period_ends, used_ns } = self.at(now);
+        match used_ns / time_ns {
+            0 => now,
+            periods => period_ends + Duration::from_nanos((periods - 1).saturating_mul(period_ns)),
+        }
+    }
+}
+
+impl Processor {
+    /// A processor that works for `time` in each period. The first period ends at `period_ends`.
+    pub(crate) fn with_quota(time: Duration, period: Duration, period_ends: Instant) -> Processor {
+        let budget = Budget { time_ns: nanos(time).max(1), period_ns: nanos(period).max(1), period_ends, used_ns: 0 };
+        Processor { budget: Some(budget), ..Processor::default() }
+    }
+
+    /// Adds work, which begins now or when the earlier work is done.
+    pub(crate) fn spend(&mut self, now: Instant, time: Duration) {
+        if let Some(budget) = &mut self.budget {
+            *budget = budget.at(now);
+            budget.used_ns = budget.used_ns.saturating_add(nanos(time));
+        }
+        self.free_at = self.free_at.max(now) + time;
+    }
+
+    /// Lets a host wait for a turn, unless it has one or waits already.
+    pub(crate) fn enqueue(&mut self, host: usize) {
+        if self.turn.is_none_or(|(running, _)| running != host) && !self.waiting.contains(&host) {
+            self.waiting.push_back(host);
+        }
+    }
+
+    /// Forgets a host that moves to another processor.
+    pub(crate) fn remove(&mut self, host: usize) {
+        self.turn.take_if(|(running, _)| *running == host);
+        self.waiting.retain(|other| *other != host);
+    }
+
+    /// When it can go on; `None`: nobody waits for it.
+    pub(crate) fn next_work(&self, now: Instant) -> Option<Instant> {
+        let free_at = self.free_at.max(now);
+        match self.turn {
+            Some(_) => Some(free_at),
+            None if self.waiting.is_empty() => None,
+            None => Some(self.budget.map_or(free_at, |budget| budget.allows(free_at))),
+        }
+    }
+
+    /// The host that handles an input now, and whether its turn begins with that.
+    pub(crate) fn choose(&mut self, now: Instant, has_input: impl Fn(usize) -> bool) -> Option<(usize, bool)> {
+        if now < self.free_at {
+            return None;
+        }
+        if let Some((host, began)) = self.turn {
+            if has_input(host) && now < began + TURN {
+                return Some((host, false));
+            }
+            self.turn = None;
+            self.waiting.push_back(host);
+        }
+        self.waiting.retain(|host| has_input(*host));
+        self.next_work(now).filter(|at| *at <= now)?;
+        let host = self.waiting.pop_front()?;
+        self.turn = Some((host, now));
+        Some((host, true))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const fn ms(millis: u64) -> Duration {
+        Duration::from_millis(millis)
+    }
+
+    /// When two hosts that always have inputs of this cost handle one, in the first ten seconds.
+    fn inputs(mut processor: Processor, cost: Duration) -> Vec<(Instant, usize)> {
+        let (mut now, mut handled) = (Instant::ZERO, Vec::new());
+        processor.enqueue(0);
+        processor.enqueue(1);
+        while now < Instant::from_secs(10) {
+            if let Some((host, _)) = processor.choose(now, |_| true) {
+                handled.push((now, host));
+                processor.spend(now, cost);
+            }
+            now = processor.next_work(now).unwrap();
+        }
+        handled
+    }
+
+    #[test]
+    fn a_group_gets_its_quota_and_shares_it_evenly() {
+        let handled = inputs(Processor::with_quota(ms(8), ms(100), Instant::from_millis(100)), ms(1) / 10);
+        assert!((8_000..8_030).contains(&handled.len()), "{}", handled.len());
+        let first = handled.iter().filter(|(_, host)| *host == 0).count();
+        assert!((3_970..4_040).contains(&first), "{first}");
+        assert_eq!(inputs(Processor::default(), ms(1)).len(), 10_000);
+    }
+
+    #[test]
+    fn an_overdraft_is_paid_off_in_later_periods() {
+        let handled = inputs(Processor::with_quota(ms(1), ms(300), Instant::from_millis(300)), ms(5));
+        assert_eq!(handled[..3], [0, 1, 2].map(|turn| (Instant::from_millis(turn * 1_500), usize::from(turn == 1))));
+    }
+
+    #[test]
+    fn unused_time_is_not_saved_up() {
+        let mut processor = Processor::with_quota(ms(1), ms(100), Instant::from_millis(100));
+        processor.spend(Instant::from_millis(5_050), ms(2));
+        processor.enqueue(0);
+        assert_eq!(processor.next_work(Instant::from_millis(5_050)), Some(Instant::from_millis(5_200)));
+    }
+}

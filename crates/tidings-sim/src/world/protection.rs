@@ -1,0 +1,127 @@
+//! What a cluster key or TLS adds on realistic hosts: a handshake before the first packet, and bytes around each.
+
+use bytes::Bytes;
+use tidings_core::PeerIdentity;
+
+use super::World;
+use crate::connection::{ConnectionId, Content, Side};
+use crate::costs::{self, Step};
+use crate::trace::Note;
+
+/// The TLS tickets that a node keeps for one peer. Each is good for one connection.
+const MOST_TICKETS: u8 = 8;
+
+/// The bytes that go with the node's own.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Framing {
+    /// With a datagram, including the headers of IPv4 and UDP.
+    pub(super) datagram: usize,
+    /// With a packet on a connection, including its length.
+    packet: usize,
+    /// At the end of a connection.
+    pub(super) goodbye: usize,
+}
+
+const PLAIN: Framing = Framing { datagram: 28, packet: 4, goodbye: 0 };
+const KEY: Framing = Framing { datagram: PLAIN.datagram + 40, packet: PLAIN.packet + 18, ..PLAIN };
+const TLS: Framing = Framing { packet: PLAIN.packet + 22, goodbye: 24, ..PLAIN };
+
+impl World {
+    fn has_tls(&self, host: usize) -> bool {
+        self.hosts[host].identity != PeerIdentity::Plaintext
+    }
+
+    pub(super) fn framing(&self, host: usize) -> Framing {
+        match (self.has_tls(host), self.has_key) {
+            (true, _) => TLS,
+            (false, true) => KEY,
+            (false, false) => PLAIN,
+        }
+    }
+
+    /// Whether this host's connections begin with a handshake.
+    pub(super) fn shakes_hands(&self, host: usize) -> bool {
+        self.is_realistic && (self.has_key || self.has_tls(host))
+    }
+
+    /// The dialler is connected, and begins the handshake.
+    pub(super) fn greet(&mut self, id: ConnectionId) -> Option<()> {
+        let connection = self.connections.get_mut(id).filter(|connection| connection.end(Side::Dialler).is_open)?;
+        let (from, to) = (connection.end(Side::Dialler).node, connection.end(Side::Acceptor).node);
+        let handshake = if !self.has_tls(from) {
+            &costs::KEY
+        } else if self.take_ticket(from, to) {
+            &costs::RESUMED_TLS
+        } else {
+            self.hosts[from].spent.full_handshakes += 1;
+            &costs::FULL_TLS
+        };
+        self.connections.get_mut(id)?.handshake = Some(handshake);
+        self.shake(id, Side::Dialler, handshake.hello)
+    }
+
+    /// The other side's part of the handshake is read. An acceptor answers even if the dialler has given up meanwhile.
+    pub(super) fn read_handshake(&mut self, id: ConnectionId, side: Side) -> Option<()> {
+        let connection = self.connections.get_mut(id).filter(|connection| connection.end(side).is_open)?;
+        let (node, handshake) = (connection.end(side).node, connection.handshake?);
+        match side {
+            Side::Acceptor => self.shake(id, side, handshake.welcome),
+            Side::Dialler => {
+                self.spend(node, handshake.finish.time);
+                self.connected(id)
+            }
+        }
+    }
+
+    fn shake(&mut self, id: ConnectionId, side: Side, step: Step) -> Option<()> {
+        let connection = self.connections.get_mut(id)?;
+        let (node, peer) = (connection.end(side).node, connection.end(side.other()).node);
+        self.trace.note(self.now, node, Note::Shakes { peer });
+        self.spend(node, step.time);
+        self.write(id, side, Content::Handshake, step.bytes);
+        Some(())
+    }
+
+    /// Writes a packet to a connection, after the rest of the handshake if it is the first.
+    pub(super) fn write_packet(&mut self, id: ConnectionId, side: Side, packet: Bytes) -> Option<()> {
+        let connection = self.connections.get_mut(id)?;
+        let is_first = !std::mem::replace(&mut connection.end_mut(side).has_spoken, true);
+        let rest = connection.handshake.filter(|_| is_first).map_or(0, |handshake| match side {
+            Side::Dialler => handshake.finish.bytes,
+            Side::Acceptor => handshake.confirm.bytes,
+        });
+        let (node, to) = (connection.end(side).node, connection.end(side.other()).node);
+        self.trace.note(self.now, node, Note::Sent { to, packet: &packet, lost: false });
+        self.spend(node, costs::PACKET + costs::bytes(packet.len()));
+        let bytes = rest + self.framing(node).packet + packet.len();
+        self.write(id, side, Content::Packet(packet), bytes)
+    }
+
+    /// Reads a packet of `len` bytes, and before the first the rest of the handshake. `None`: this end is closed.
+    pub(super) fn read_packet(&mut self, id: ConnectionId, side: Side, len: usize) -> Option<()> {
+        let connection = self.connections.get_mut(id).filter(|connection| connection.end(side).is_open)?;
+        let is_first = !std::mem::replace(&mut connection.end_mut(side).has_read, true);
+        let (node, peer) = (connection.end(side).node, connection.end(side.other()).node);
+        match (connection.handshake.filter(|_| is_first), side) {
+            (Some(handshake), Side::Acceptor) => self.spend(node, handshake.confirm.time),
+            (Some(_), Side::Dialler) if self.has_tls(node) => {
+                let tickets = self.tickets(node, peer);
+                *tickets = MOST_TICKETS.min(*tickets + 1);
+            }
+            _ => {}
+        }
+        self.spend(node, costs::PACKET + costs::bytes(len));
+        Some(())
+    }
+
+    fn take_ticket(&mut self, from: usize, to: usize) -> bool {
+        let tickets = self.tickets(from, to);
+        tickets.checked_sub(1).map(|left| *tickets = left).is_some()
+    }
+
+    /// The tickets of the process at `from` that the present process at `to` accepts.
+    fn tickets(&mut self, from: usize, to: usize) -> &mut u8 {
+        let run = self.hosts[to].run;
+        self.hosts[from].tickets.entry((to, run)).or_default()
+    }
+}

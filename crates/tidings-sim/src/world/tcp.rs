@@ -1,0 +1,243 @@
+//! TCP in the kernels of realistic hosts. It goes on while a process stalls, and sends lost segments again.
+//!
+//! It has no windows, and acknowledgements are counted but never lost.
+
+use std::time::Duration;
+
+use tidings_core::Instant;
+
+use super::World;
+use crate::connection::{ConnectionId, Content, Flight, Side, State};
+use crate::host::Process;
+use crate::link::Delivery;
+use crate::queue::{Arrival, Copy, SimEvent};
+use crate::trace::Note;
+
+/// The headers of IPv4 and of TCP with timestamps. Those of a SYN have more options.
+const HEADERS: usize = 52;
+const SYN_HEADERS: usize = 60;
+/// The data in one segment on Ethernet.
+const SEGMENT_BYTES: usize = 1_448;
+/// Linux sends a SYN or its answer again after so long, and data after a round trip and so long. Both delays double.
+const SYN_DELAY: Duration = Duration::from_secs(1);
+const DATA_DELAY: Duration = Duration::from_millis(200);
+/// It gives up after so many repeats.
+const SYN_REPEATS: u32 = 6;
+const DATA_REPEATS: u32 = 9;
+/// The connections that wait for a process to accept them at most. Further SYNs are ignored.
+const MOST_UNACCEPTED: usize = 128;
+
+/// What happens to one end of a connection in its kernel.
+#[derive(Clone, Debug)]
+pub(crate) enum Tcp {
+    /// It repeats its SYN, or its answer to one, unless the connection is established by now.
+    RepeatOpening {
+        repeats: u32,
+    },
+    /// It repeats what is lost of its oldest flight.
+    RepeatData {
+        repeats: u32,
+    },
+    Syn,
+    SynAck,
+    /// The third segment of TCP's handshake.
+    Ack,
+    /// Nobody listens at the other end.
+    Reset,
+    /// The last missing segment of a flight arrives.
+    Data(Content),
+}
+
+impl World {
+    /// Lets it happen, whatever the process does.
+    pub(super) fn tcp(&mut self, id: ConnectionId, side: Side, event: Tcp) -> Option<()> {
+        let connection = self.connections.get_mut(id)?;
+        let (end, peer) = (connection.end(side), connection.end(side.other()).node);
+        let (node, is_opening) = (end.node, end.is_open && end.state == State::Opening);
+        if self.hosts[node].process == Process::Gone {
+            return None;
+        }
+        match event {
+            Tcp::RepeatOpening { repeats } if is_opening => {
+                self.trace.note(self.now, node, Note::Repeated { to: peer });
+                self.send_opening(id, side, repeats)?;
+            }
+            Tcp::RepeatData { repeats } => {
+                self.trace.note(self.now, node, Note::Repeated { to: peer });
+                self.flush(id, side, repeats)?;
+            }
+            Tcp::Syn if is_opening => self.signal(id, side, SYN_HEADERS, Tcp::SynAck)?,
+            Tcp::Syn if end.state == State::Unused => self.answer_syn(id, peer, node)?,
+            Tcp::SynAck if is_opening => {
+                connection.end_mut(side).state = State::Established;
+                self.hand_over(node, SimEvent::Connected(id));
+                self.signal(id, side, HEADERS, Tcp::Ack)?;
+            }
+            Tcp::SynAck if end.state == State::Established => self.signal(id, side, HEADERS, Tcp::Ack)?,
+            Tcp::Ack => self.establish(id)?,
+            Tcp::Reset if is_opening => {
+                connection.end_mut(side).state = State::Finished;
+                self.hand_over(node, SimEvent::Refused(id));
+            }
+            Tcp::Data(content) => self.deliver(id, side, content)?,
+            Tcp::RepeatOpening { .. } | Tcp::Syn | Tcp::SynAck | Tcp::Reset => {}
+        }
+        Some(())
+    }
+
+    /// Sends the dialler's SYN, or the acceptor's answer.
+    pub(super) fn send_opening(&mut self, id: ConnectionId, side: Side, repeats: u32) -> Option<()> {
+        let connection = self.connections.get_mut(id)?;
+        connection.end_mut(side).state = State::Opening;
+        let (from, to) = (connection.end(side).node, connection.end(side.other()).node);
+        if repeats < SYN_REPEATS {
+            let event = Tcp::RepeatOpening { repeats: repeats + 1 };
+            self.queue.push(self.now + SYN_DELAY * (1 << repeats), SimEvent::Tcp { connection: id, side, event });
+        }
+        match side {
+            Side::Dialler if !self.network.can_connect(from, to) => self.count_on_wire(from, SYN_HEADERS),
+            Side::Dialler => self.signal(id, side, SYN_HEADERS, Tcp::Syn)?,
+            Side::Acceptor => self.signal(id, side, SYN_HEADERS, Tcp::SynAck)?,
+        }
+        Some(())
+    }
+
+    fn answer_syn(&mut self, id: ConnectionId, from: usize, to: usize) -> Option<()> {
+        if !self.hosts[to].listens_to(from)? {
+            return self.signal(id, Side::Acceptor, HEADERS, Tcp::Reset);
+        }
+        let unaccepted = self.hosts[to].backlog.iter().filter(|event| matches!(event, SimEvent::Accept(_)));
+        let connection = self.connections.get_mut(id)?;
+        if unaccepted.count() >= MOST_UNACCEPTED || connection.end(Side::Dialler).state != State::Opening {
+            return None;
+        }
+        connection.end_mut(Side::Acceptor).is_open = true;
+        self.send_opening(id, Side::Acceptor, 0)
+    }
+
+    /// The acceptor's kernel hears from the dialler again, and offers the connection to its process.
+    fn establish(&mut self, id: ConnectionId) -> Option<()> {
+        let end = self.connections.get_mut(id)?.end_mut(Side::Acceptor);
+        if end.is_open && end.state == State::Opening {
+            end.state = State::Established;
+            let node = end.node;
+            self.hand_over(node, SimEvent::Accept(id));
+        }
+        Some(())
+    }
+
+    fn deliver(&mut self, id: ConnectionId, side: Side, content: Content) -> Option<()> {
+        if side == Side::Acceptor {
+            self.establish(id)?;
+        }
+        let connection = self.connections.get_mut(id)?;
+        let (node, from) = (connection.end(side).node, connection.end(side.other()).node);
+        if !connection.end(side).is_open {
+            // A host that has lost its power since tells the peer only now.
+            return self.finish(id, side);
+        }
+        let event = match content {
+            Content::Handshake => SimEvent::Handshake { connection: id, side },
+            Content::End => SimEvent::PeerClosed { connection: id, side },
+            Content::Packet(packet) => {
+                let (run, via, copy) = (self.hosts[node].run, None, Copy::Original);
+                SimEvent::Packet(Arrival { connection: id, side, from, node, run, via, packet, copy })
+            }
+        };
+        self.hand_over(node, event);
+        Some(())
+    }
+
+    /// The process writes `bytes` to its end. They wait behind whatever is lost.
+    pub(super) fn write(&mut self, id: ConnectionId, side: Side, content: Content, bytes: usize) -> Option<()> {
+        let unsent = &mut self.connections.get_mut(id)?.end_mut(side).unsent;
+        unsent.push_back(Flight { content, bytes });
+        if unsent.len() == 1 { self.flush(id, side, 0) } else { Some(()) }
+    }
+
+    /// The process has closed its end.
+    pub(super) fn finish(&mut self, id: ConnectionId, side: Side) -> Option<()> {
+        let connection = self.connections.get_mut(id)?;
+        let state = std::mem::replace(&mut connection.end_mut(side).state, State::Finished);
+        let (node, peer) = (connection.end(side).node, connection.end_mut(side.other()));
+        match state {
+            State::Unused | State::Finished => {}
+            // The acceptor's process never hears of a connection that was given up so early.
+            State::Opening if side == Side::Dialler => (peer.is_open, peer.state) = (false, State::Finished),
+            _ if peer.is_open => self.write(id, side, Content::End, self.framing(node).goodbye)?,
+            // Nobody waits for the second FIN and its acknowledgement.
+            _ => {
+                let peer = peer.node;
+                self.count_on_wire(node, HEADERS + self.framing(node).goodbye);
+                self.count_on_wire(peer, HEADERS);
+            }
+        }
+        Some(())
+    }
+
+    /// Sends the flights of one end in their order, until a segment is lost.
+    fn flush(&mut self, id: ConnectionId, side: Side, mut repeats: u32) -> Option<()> {
+        loop {
+            let connection = self.connections.get_mut(id)?;
+            let (from, to) = (connection.end(side).node, connection.end(side.other()).node);
+            let end = connection.end_mut(side);
+            let (Flight { content, bytes }, mut arrives) = (end.unsent.pop_front()?, end.sent_until);
+            let segments = bytes.div_ceil(SEGMENT_BYTES).max(1);
+            let (mut lost, mut is_last_lost) = (0, false);
+            for number in 0..segments {
+                let data = (bytes - number * SEGMENT_BYTES).min(SEGMENT_BYTES);
+                let fate = self.emit(from, to, HEADERS + data);
+                is_last_lost = fate.is_none();
+                lost += if is_last_lost { data } else { 0 };
+                arrives = arrives.max(fate.unwrap_or(arrives));
+                // A FIN and a handshake are acknowledged with what the peer sends next.
+                if !is_last_lost && number % 2 == 0 && matches!(content, Content::Packet(_)) {
+                    self.count_on_wire(to, HEADERS);
+                }
+            }
+            let end = self.connections.get_mut(id)?.end_mut(side);
+            end.sent_until = arrives;
+            if lost == 0 && !is_last_lost {
+                let event = Tcp::Data(content);
+                self.queue.push(arrives.max(self.now), SimEvent::Tcp { connection: id, side: side.other(), event });
+                repeats = 0;
+                continue;
+            }
+            end.unsent.push_front(Flight { content, bytes: lost });
+            let repeats = if lost < bytes { 0 } else { repeats };
+            // A later segment that arrives shows the gap at once.
+            let round_trip = self.network.latency() * 2;
+            let delay = if is_last_lost { (round_trip + DATA_DELAY) * (1 << repeats) } else { round_trip };
+            if repeats < DATA_REPEATS {
+                let event = Tcp::RepeatData { repeats: repeats + 1 };
+                self.queue.push(arrives.max(self.now) + delay, SimEvent::Tcp { connection: id, side, event });
+            }
+            return Some(());
+        }
+    }
+
+    /// Sends a segment without data to the other end.
+    fn signal(&mut self, id: ConnectionId, side: Side, bytes: usize, event: Tcp) -> Option<()> {
+        let connection = self.connections.get_mut(id)?;
+        let (from, to) = (connection.end(side).node, connection.end(side.other()).node);
+        if let Some(at) = self.emit(from, to, bytes) {
+            self.queue.push(at, SimEvent::Tcp { connection: id, side: side.other(), event });
+        }
+        Some(())
+    }
+
+    /// Puts a segment on the wire, and returns when it arrives. TCP discards copies.
+    fn emit(&mut self, from: usize, to: usize, bytes: usize) -> Option<Instant> {
+        self.count_on_wire(from, bytes);
+        match self.network.carry(self.hosts[from].passes(self.now), from, to, bytes) {
+            Delivery::Arrives { at, .. } if self.hosts[to].process != Process::Gone => Some(self.hosts[to].passes(at)),
+            _ => None,
+        }
+    }
+
+    pub(super) fn count_on_wire(&mut self, from: usize, bytes: usize) {
+        let spent = &mut self.hosts[from].spent;
+        spent.wire_packets += 1;
+        spent.wire_bytes += bytes as u64;
+    }
+}

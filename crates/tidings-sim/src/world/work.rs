@@ -1,0 +1,150 @@
+//! Processes on realistic hosts: their inputs wait for a processor, and handling them takes its time.
+
+use std::time::Duration;
+
+use tidings_core::Instant;
+
+use super::World;
+use crate::costs;
+use crate::host::{Host, Spent};
+use crate::processor::Processor;
+use crate::queue::SimEvent;
+use crate::trace::Note;
+
+/// The datagrams that wait for a process at most. Linux's default buffer holds so many short ones.
+const MOST_DATAGRAMS: usize = 256;
+
+/// Names a quota of a [`World`]; see [`World::add_quota`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct QuotaId(usize);
+
+impl World {
+    /// Makes all hosts realistic, as [`Hosts`](crate::Hosts) describes them. Call it before adding the first node.
+    ///
+    /// With `has_key`, hosts without a certificate pay for a cluster key.
+    pub fn use_realistic_hosts(&mut self, has_key: bool) {
+        (self.is_realistic, self.has_key) = (true, has_key);
+    }
+
+    /// Creates a quota of `time` on a processor in each `period`, which the hosts [under it](World::set_quota) share.
+    pub fn add_quota(&mut self, time: Duration, period: Duration) -> QuotaId {
+        let period_ends = self.now + self.random.duration(Duration::ZERO, period);
+        self.processors.push(Processor::with_quota(time, period, period_ends));
+        QuotaId(self.processors.len() - 1)
+    }
+
+    /// Puts a host under a quota, or gives it a core of its own again. Only [realistic
+    /// hosts](World::use_realistic_hosts) feel a quota.
+    pub fn set_quota(&mut self, index: usize, quota: Option<QuotaId>) {
+        let Some(host) = self.hosts.get_mut(index).filter(|_| self.is_realistic) else { return };
+        let new = quota.map(|QuotaId(number)| number).filter(|number| *number < self.processors.len());
+        if let Some(old) = std::mem::replace(&mut host.processor, new) {
+            self.processors[old].remove(index);
+        }
+        self.ask_for_turn(index);
+    }
+
+    /// What a host has spent so far.
+    pub(crate) fn spent(&self, index: usize) -> Spent {
+        self.hosts.get(index).map(|host| host.spent).unwrap_or_default()
+    }
+
+    /// Lets a node's user wait for the process to run, like any other input; [`World::take_user`] tells when it does.
+    /// False: the host is ideal, and nobody has to wait.
+    pub(crate) fn queue_user(&mut self, node: usize) -> bool {
+        // A user who is held up does not catch up later.
+        if self.is_realistic && !self.hosts[node].backlog.iter().any(|event| matches!(event, SimEvent::User(_))) {
+            self.hand_over(node, SimEvent::User(node));
+        }
+        self.is_realistic
+    }
+
+    /// The node whose user has got its turn in the last step.
+    pub(crate) fn take_user(&mut self) -> Option<usize> {
+        self.user.take()
+    }
+
+    /// Charges a host's processor for work.
+    pub(super) fn spend(&mut self, index: usize, time: Duration) {
+        if self.is_realistic {
+            self.hosts[index].spent.time += time;
+            let number = self.processor_of(index);
+            self.processors[number].spend(self.now, time);
+        }
+    }
+
+    /// The kernel keeps an input until the process reads it.
+    pub(super) fn hand_over(&mut self, node: usize, event: SimEvent) {
+        let backlog = &mut self.hosts[node].backlog;
+        let is_datagram = |event: &&SimEvent| matches!(event, SimEvent::Datagram(_));
+        match event {
+            // The host knows when its timer is due.
+            SimEvent::Timer { .. } => {}
+            SimEvent::Datagram(_) if backlog.iter().filter(is_datagram).count() >= MOST_DATAGRAMS => {
+                self.trace.note(self.now, node, Note::Overflowed);
+            }
+            event => backlog.push_back(event),
+        }
+        self.ask_for_turn(node);
+    }
+
+    pub(super) fn ask_for_turn(&mut self, node: usize) {
+        if self.hosts[node].has_input(self.now) {
+            let number = self.processor_of(node);
+            self.processors[number].enqueue(node);
+            self.call(number);
+        }
+    }
+
+    fn processor_of(&mut self, index: usize) -> usize {
+        *self.hosts[index].processor.get_or_insert_with(|| {
+            self.processors.push(Processor::default());
+            self.processors.len() - 1
+        })
+    }
+
+    fn call(&mut self, number: usize) {
+        let processor = &mut self.processors[number];
+        if let Some(at) = processor.next_work(self.now).filter(|_| !processor.is_called) {
+            processor.is_called = true;
+            self.queue.push(at, SimEvent::Work(number));
+        }
+    }
+
+    /// Lets a processor handle one input, and returns the node that it was for.
+    pub(super) fn work(&mut self, number: usize) -> Option<usize> {
+        let chosen = self.processors[number].choose(self.now, |host| self.hosts[host].has_input(self.now));
+        let handled = chosen.and_then(|(node, is_woken)| {
+            if is_woken {
+                self.spend(node, costs::WAKE);
+            }
+            let input = self.hosts[node].next_input(self.now, node)?;
+            self.handle(node, input)
+        });
+        self.processors[number].is_called = false;
+        self.call(number);
+        handled
+    }
+}
+
+impl Host {
+    fn is_due(&self, now: Instant) -> bool {
+        self.armed.is_some_and(|at| at <= now)
+    }
+
+    fn has_input(&self, now: Instant) -> bool {
+        self.is_running() && (self.is_due(now) || !self.backlog.is_empty())
+    }
+
+    /// The timer comes after all that waited when the process found it due, and before what has arrived since.
+    fn next_input(&mut self, now: Instant, node: usize) -> Option<SimEvent> {
+        let ahead = self.ahead_of_timer.take().unwrap_or(usize::MAX).min(self.backlog.len());
+        if self.is_due(now) {
+            if ahead == 0 {
+                return Some(SimEvent::Timer { node, setting: self.setting });
+            }
+            self.ahead_of_timer = Some(ahead - 1);
+        }
+        self.backlog.pop_front()
+    }
+}

@@ -17,8 +17,9 @@ use super::Configs;
 
 /// Of so many peers in each direction, sessions are kept. Each takes about a kilobyte.
 const PEERS: usize = 1_024;
-/// For one peer. rustls counts in tickets, and takes fewer than eight for as many.
-const TICKETS: usize = 8;
+/// The size of one peer's cache. rustls counts eight tickets for each server, and older versions keep one server fewer
+/// than there is room for: with eight, it would evict each session as soon as it is stored.
+const TICKETS: usize = 16;
 
 /// The sessions of connections that this node has opened, by the address that it dialled. rustls finds them by the name in
 /// the certificate, which several peers may share.

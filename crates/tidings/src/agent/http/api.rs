@@ -59,6 +59,7 @@ impl ClusterApi {
     }
 
     /// Whether the node runs, or is on its way to an orderly end.
+    #[cfg(unix)]
     pub(crate) fn is_alive(&self) -> bool {
         self.leaving.load(Ordering::SeqCst) || self.cluster.is_running()
     }

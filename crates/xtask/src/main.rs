@@ -8,6 +8,7 @@ use clap::Parser;
 #[command(about, bin_name = "cargo xtask")]
 enum Tool {
     /// Write the core's protobuf types from proto/tidings.proto
+    #[cfg(feature = "codegen")]
     Codegen,
     /// Plant bugs in the core, and list those that the tests miss
     #[cfg(unix)]
@@ -22,6 +23,7 @@ enum Tool {
 
 fn main() -> ExitCode {
     let outcome = match Tool::parse() {
+        #[cfg(feature = "codegen")]
         Tool::Codegen => xtask::codegen::run(),
         #[cfg(unix)]
         Tool::Mutants(args) => xtask::mutants::run(&args),

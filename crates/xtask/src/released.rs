@@ -1,25 +1,28 @@
-//! Prints where the released version is, for scripts that compare with it.
+//! Prints where the released versions are, for scripts that compare with them.
 
 use std::io::Write as _;
 
 use anyhow::Result;
 use clap::Subcommand;
-use tidings_harness::{released_program, released_source};
+use tidings_harness::Release;
 
-/// Which part of a release is wanted.
+/// Which part of the releases is wanted.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Write the files of the released commit to the build folder, and print the path
+    /// Write the files of each released commit to the build folder, and print the paths
     Source,
-    /// Build its tidings binary there, and print the path
+    /// Build the programs of each there, and print the paths of the agents
     Program,
 }
 
-/// Runs the command. Fails if the clone lacks the released commit, or if that does not build.
+/// Runs the command. Fails if the clone lacks a released commit, or if that does not build.
 pub fn run(command: &Command) -> Result<()> {
-    let path = match command {
-        Command::Source => released_source()?,
-        Command::Program => released_program()?.path().to_owned(),
-    };
-    Ok(writeln!(std::io::stdout(), "{}", path.display())?)
+    for release in Release::all() {
+        let path = match command {
+            Command::Source => release.source()?,
+            Command::Program => release.program("tidings")?.path().to_owned(),
+        };
+        writeln!(std::io::stdout(), "{}", path.display())?;
+    }
+    Ok(())
 }

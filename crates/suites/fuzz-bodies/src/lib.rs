@@ -25,6 +25,7 @@ mod agent;
 mod call;
 mod cluster;
 mod conversation;
+pub mod corpus;
 pub mod crowd;
 mod datagrams;
 #[allow(missing_docs, unreachable_pub, reason = "it is generated")]

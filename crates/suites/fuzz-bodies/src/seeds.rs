@@ -1,9 +1,6 @@
-//! Where fuzzing starts: inputs of every shape, each in a file of `fuzz/corpus`.
-//!
-//! `cargo run -p tidings-fuzz-bodies` writes them anew. Inputs that fuzzing found may lie beside them.
+//! Where fuzzing starts: inputs of every shape. They are made anew each time, and are in no archive.
 
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
 use tidings_core::reconcile::{Delta, NodeDelta};
@@ -11,17 +8,20 @@ use tidings_core::wire::aiocluster::{Digest, Message, NodeDigest, Packet, encode
 use tidings_core::wire::frame;
 use tidings_core::{Address, KeyValueUpdate, MAX_VERSION, NodeId, Settings, ValueStatus};
 
+use crate::corpus::Inputs;
 use crate::{cluster, crowd, datagrams, key_file, recordings, scenario, sealed_datagrams};
 
-/// The folder of a target's inputs.
+/// The seeds of a target.
 #[must_use]
-pub fn corpus(target: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../fuzz/corpus").join(target)
+pub fn of(target: &str) -> Inputs {
+    let seeds = ALL.iter().filter(|(owner, ..)| *owner == target);
+    seeds.map(|(_, name, input)| ((*name).to_owned(), input.clone())).collect()
 }
 
-/// Every seed: its target, its file's name, its content.
-#[must_use]
-pub fn all() -> Vec<(&'static str, &'static str, Vec<u8>)> {
+/// Every seed: its target, its name, its content.
+static ALL: LazyLock<Vec<(&str, &str, Vec<u8>)>> = LazyLock::new(all);
+
+fn all() -> Vec<(&'static str, &'static str, Vec<u8>)> {
     let packets = packets().into_iter().map(|(name, input)| ("packet_decode", name, input));
     let messages = messages().into_iter().map(|(name, input)| ("message_decode", name, input));
     let frames = frames().into_iter().map(|(name, input)| ("frame_decode", name, input));

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, id};
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 
 use crate::program::Program;
 
@@ -37,8 +37,9 @@ impl Drop for KeyFile {
     }
 }
 
-/// A new key, as the program makes it.
+/// A new key, as the program makes it. An error if it makes none.
 pub fn new_key(program: &Program) -> Result<String> {
     let output = Command::new(program.path()).arg("keygen").output().context("tidings keygen")?;
+    ensure!(output.status.success(), "tidings keygen: {}", String::from_utf8_lossy(&output.stderr));
     Ok(String::from_utf8(output.stdout)?.trim().to_owned())
 }

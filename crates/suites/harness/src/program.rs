@@ -23,32 +23,35 @@ impl Program {
         Ok(Program { path })
     }
 
-    /// Builds the workspace's, with this program's own profile. An error if cargo cannot, or is not there.
+    /// Builds the workspace's `tidings`, with this program's own profile. An error if cargo cannot, or is not there.
     pub fn build() -> Result<Program> {
-        writeln!(std::io::stdout(), "building tidings")?;
+        Program::build_named("tidings")
+    }
+
+    /// The same for another program of the workspace.
+    pub fn build_named(name: &str) -> Result<Program> {
+        writeln!(std::io::stdout(), "building {name}")?;
         let profile = if cfg!(debug_assertions) { "dev" } else { "release" };
-        Program::run_cargo(Path::new(env!("CARGO_MANIFEST_DIR")), profile, &[])
+        let messages =
+            run_cargo(Path::new(env!("CARGO_MANIFEST_DIR")), &[name], &["--profile".as_ref(), profile.as_ref()])?;
+        Program::named_in(&messages, name)
     }
 
-    /// Builds that of the workspace in `folder`, with a build folder of its own.
-    pub(crate) fn build_in(folder: &Path, profile: &str, target: &Path) -> Result<Program> {
-        Program::run_cargo(folder, profile, &["--locked".as_ref(), "--target-dir".as_ref(), target.as_os_str()])
+    /// Builds programs of the workspace in `folder`. An error if cargo has kept one of its crates from an earlier build.
+    pub(crate) fn rebuild_in(folder: &Path, names: &[&str], target: &Path) -> Result<Vec<Program>> {
+        let messages = run_cargo(folder, names, &["--locked".as_ref(), "--target-dir".as_ref(), target.as_os_str()])?;
+        let is_own = |message: &Value| message["package_id"].as_str().is_some_and(|id| id.starts_with("path+"));
+        ensure!(
+            !parse(&messages).any(|message| is_own(&message) && message["fresh"] == true),
+            "another build has used {} meanwhile; try again",
+            target.display()
+        );
+        names.iter().map(|name| Program::named_in(&messages, name)).collect()
     }
 
-    fn run_cargo(folder: &Path, profile: &str, more: &[&OsStr]) -> Result<Program> {
-        let cargo = env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-        let output = Command::new(cargo)
-            .args(["build", "--package", "tidings", "--bin", "tidings", "--profile", profile])
-            .args(["--quiet", "--message-format", "json-render-diagnostics", "--manifest-path"])
-            .arg(folder.join("Cargo.toml"))
-            .args(more)
-            .stderr(Stdio::inherit())
-            .output()
-            .context("cannot run cargo; name a tidings binary with --program instead")?;
-        ensure!(output.status.success(), "cargo did not build tidings ({}); its output says why", output.status);
-        let messages = String::from_utf8_lossy(&output.stdout);
-        let path = executable(&messages).context("cargo built tidings and did not say where; use --program")?;
-        Ok(Program { path })
+    fn named_in(messages: &str, name: &str) -> Result<Program> {
+        let path = executable(messages, name);
+        Ok(Program { path: path.with_context(|| format!("cargo built {name} and did not say where; use --program"))? })
     }
 
     /// Where it is.
@@ -57,11 +60,31 @@ impl Program {
     }
 }
 
-/// The executable that cargo names in its messages, a JSON object a line.
-fn executable(messages: &str) -> Option<PathBuf> {
-    let messages = messages.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
-    messages
-        .filter(|message| message["target"]["name"] == "tidings")
+/// Builds these programs, each from the package of its name, and returns cargo's messages.
+fn run_cargo(folder: &Path, names: &[&str], more: &[&OsStr]) -> Result<String> {
+    let cargo = env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
+    let output = Command::new(cargo)
+        .arg("build")
+        .args(names.iter().flat_map(|name| ["--package", name, "--bin", name]))
+        .args(["--quiet", "--message-format", "json-render-diagnostics", "--manifest-path"])
+        .arg(folder.join("Cargo.toml"))
+        .args(more)
+        .stderr(Stdio::inherit())
+        .output()
+        .context("cannot run cargo; name a tidings binary with --program instead")?;
+    ensure!(output.status.success(), "cargo did not build tidings ({}); its output says why", output.status);
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
+/// Cargo's messages are a JSON object a line.
+fn parse(messages: &str) -> impl DoubleEndedIterator<Item = Value> {
+    messages.lines().filter_map(|line| serde_json::from_str(line).ok())
+}
+
+/// The executable of this name in cargo's messages.
+fn executable(messages: &str, name: &str) -> Option<PathBuf> {
+    parse(messages)
+        .filter(|message| message["target"]["name"] == name)
         .filter_map(|message| message["executable"].as_str().map(PathBuf::from))
         .next_back()
 }
@@ -75,8 +98,8 @@ mod tests {
         let messages = r#"{"reason":"compiler-artifact","target":{"name":"serde"},"executable":null}
 {"reason":"compiler-artifact","target":{"name":"tidings"},"executable":"/t/release/tidings"}
 {"reason":"build-finished","success":true}"#;
-        assert_eq!(executable(messages), Some("/t/release/tidings".into()));
-        assert_eq!(executable("{}\nnot json"), None);
+        assert_eq!(executable(messages, "tidings"), Some("/t/release/tidings".into()));
+        assert_eq!(executable("{}\nnot json", "tidings"), None);
     }
 
     #[test]

@@ -1,56 +1,95 @@
-//! What counts as released, from the repository's own history: its files, and its `tidings` binary.
+//! What counts as released, from the repository's own history: its files, and its programs.
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{self, Command, Output, Stdio};
-use std::{env, fs};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::{env, fmt, fs};
 
 use anyhow::{Context, Result, bail, ensure};
 
 use crate::program::Program;
 
-/// The commit that counts as released: what works with it works with every later one.
-pub const RELEASED: &str = "3cc000272335f4c11d6a2d0332bd05b4bbba50b9";
+/// The programs of a release.
+const PROGRAMS: [&str; 2] = ["tidings", "tidings-sim"];
+
+/// A commit that counts as released: what works with it works with every later one. It is displayed as its short id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Release(&'static str);
+
+impl Release {
+    /// Those of `crates/suites/released/commits.txt`, the oldest first.
+    pub fn all() -> impl Iterator<Item = Release> {
+        let lines = include_str!("../../released/commits.txt").lines().map(str::trim);
+        lines.filter(|line| !line.is_empty() && !line.starts_with('#')).map(Release)
+    }
+
+    /// Its files, in the build folder. An error if the clone lacks the commit.
+    pub fn source(self) -> Result<PathBuf> {
+        let source = self.folder().join("source");
+        if !source.exists() {
+            let new = self.unpack()?;
+            // Whole or not at all. Where another thread or process was quicker, its files are the same.
+            if fs::rename(&new, &source).is_err() {
+                fs::remove_dir_all(&new)?;
+            }
+        }
+        source.canonicalize().with_context(|| format!("cannot find {}", source.display()))
+    }
+
+    /// Its `tidings` or `tidings-sim`, not optimised. The first call builds both, which takes minutes; they stay in the build
+    /// folder.
+    pub fn program(self, name: &str) -> Result<Program> {
+        ensure!(PROGRAMS.contains(&name), "a release has no program {name}, only {}", PROGRAMS.join(" and "));
+        let kept = self.folder().join(name);
+        if !kept.exists() {
+            self.build().with_context(|| format!("cannot build commit {self}"))?;
+        }
+        Program::at(kept)
+    }
+
+    /// All releases share one target folder, so that their dependencies are compiled once. Cargo tells their crates apart
+    /// only by the age of the files, so these are unpacked anew.
+    fn build(self) -> Result<()> {
+        writeln!(std::io::stderr(), "building the programs of {self}")?;
+        let source = self.unpack()?;
+        let built = Program::rebuild_in(&source, &PROGRAMS, &build_folder().join("released/target"));
+        fs::remove_dir_all(source)?;
+        for (name, program) in PROGRAMS.iter().zip(built?) {
+            // Whole or not at all.
+            let new = self.folder().join(format!("{name}-{}", process::id()));
+            let kept = fs::copy(program.path(), &new).and_then(|_| fs::rename(&new, self.folder().join(name)));
+            kept.context("cannot keep what was built")?;
+        }
+        Ok(())
+    }
+
+    /// Writes its files to a new folder.
+    fn unpack(self) -> Result<PathBuf> {
+        static COUNT: AtomicUsize = AtomicUsize::new(0);
+        let new = self.folder().join(format!("source-{}-{}", process::id(), COUNT.fetch_add(1, Ordering::Relaxed)));
+        fs::create_dir_all(&new).with_context(|| format!("cannot make {}", new.display()))?;
+        // Git would take a relative path to begin in the repository.
+        let new = std::path::absolute(new)?;
+        unpack(self.0, &repository(), &new)?;
+        Ok(new)
+    }
+
+    fn folder(self) -> PathBuf {
+        build_folder().join("released").join(self.to_string())
+    }
+}
+
+impl fmt::Display for Release {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:.7}", self.0)
+    }
+}
 
 /// Where cargo puts what it builds.
 #[must_use]
 pub fn build_folder() -> PathBuf {
     env::var_os("CARGO_TARGET_DIR").map_or_else(|| repository().join("target"), PathBuf::from)
-}
-
-/// The files of [`RELEASED`], in the build folder. An error if the clone lacks that commit.
-pub fn released_source() -> Result<PathBuf> {
-    let folder = folder();
-    let source = folder.join("source");
-    if !source.exists() {
-        let new = folder.join(format!("source-{}", process::id()));
-        fs::create_dir_all(&new).with_context(|| format!("cannot make {}", new.display()))?;
-        unpack(RELEASED, &repository(), &new)?;
-        // Whole or not at all. Where another process was quicker, its files are the same.
-        if fs::rename(&new, &source).is_err() {
-            fs::remove_dir_all(&new)?;
-        }
-    }
-    source.canonicalize().with_context(|| format!("cannot find {}", source.display()))
-}
-
-/// The `tidings` binary of [`RELEASED`]. The first call builds it, which takes minutes; it stays in the build folder.
-pub fn released_program() -> Result<Program> {
-    let kept = folder().join("tidings");
-    if !kept.exists() {
-        let source = released_source()?;
-        writeln!(std::io::stderr(), "building tidings of {}", &RELEASED[..7])?;
-        let built = Program::build_in(&source, "simulation", &source.with_file_name("target"));
-        let built = built.with_context(|| format!("cannot build commit {RELEASED}"))?;
-        // Whole or not at all.
-        let new = folder().join(format!("tidings-{}", process::id()));
-        fs::copy(built.path(), &new).and_then(|_| fs::rename(&new, &kept)).context("cannot keep what was built")?;
-    }
-    Program::at(kept)
-}
-
-fn folder() -> PathBuf {
-    build_folder().join("released").join(&RELEASED[..7])
 }
 
 /// The repository that this crate is in.
@@ -60,7 +99,7 @@ pub fn repository() -> PathBuf {
     here.ancestors().nth(3).unwrap_or(here).to_path_buf()
 }
 
-/// Writes the files of `commit` to the folder `to`.
+/// Writes the files of `commit` to the folder `to`, with the present as their time.
 fn unpack(commit: &str, repository: &Path, to: &Path) -> Result<()> {
     let has_commit = git(repository, &["cat-file", "-e", &format!("{commit}^{{commit}}")])?;
     if !has_commit.status.success() {
@@ -69,7 +108,8 @@ fn unpack(commit: &str, repository: &Path, to: &Path) -> Result<()> {
     let archive = to.with_extension("tar");
     let packed = git(repository, &["archive", "--format", "tar", "--output", &archive.display().to_string(), commit])?;
     ensure!(packed.status.success(), "git did not pack commit {commit}: {}", complaint(&packed));
-    let unpacked = Command::new("tar").arg("-xf").arg(&archive).arg("-C").arg(to).output().context("cannot run tar")?;
+    let unpacked =
+        Command::new("tar").arg("-xmf").arg(&archive).arg("-C").arg(to).output().context("cannot run tar")?;
     fs::remove_file(&archive)?;
     ensure!(unpacked.status.success(), "tar did not unpack commit {commit}: {}", complaint(&unpacked));
     Ok(())

@@ -14,6 +14,7 @@ use tidings_harness::{Program, Running};
 const PATIENCE: Duration = Duration::from_secs(30);
 /// The exit code of an agent whose goodbye has reached too few.
 const TOO_FEW_TOLD: i32 = 3;
+const ACCEPT: &str = "application/openmetrics-text, application/json";
 /// Counters that stay 0 where all understand each other.
 const TROUBLE: [&str; 8] = [
     "/events/died",
@@ -81,7 +82,31 @@ impl Agent {
             let count = stats.pointer(counter).and_then(Value::as_u64).with_context(|| format!("no {counter}"))?;
             ensure!(count == 0, "{counter} is {count}; its log ends with\n  {}", self.last_lines());
         }
+        // Versions without datagrams lack this one.
+        let refused = stats["driver"]["datagrams_refused"].as_u64().unwrap_or(0);
+        ensure!(refused == 0, "it has refused {refused} datagrams; its log ends with\n  {}", self.last_lines());
         Ok(())
+    }
+
+    /// How many exchanges it has opened, and for how many it has dialled a connection. `None` if its version has no
+    /// datagrams.
+    pub(crate) fn exchanges_and_dials(&self) -> Result<Option<(u64, u64)>> {
+        let stats = self.get("/v1/stats")?;
+        let count =
+            |counter: &str| stats.pointer(counter).and_then(Value::as_u64).with_context(|| format!("no {counter}"));
+        if count("/driver/datagrams_sent").is_err() {
+            return Ok(None);
+        }
+        Ok(Some((count("/core/exchanges_opened")?, count("/driver/dialled")?)))
+    }
+
+    /// Its metrics, as OpenMetrics.
+    pub(crate) fn metrics(&self) -> Result<String> {
+        self.call("GET", "/metrics", "")
+    }
+
+    pub(crate) fn process(&self) -> &Running {
+        &self.process
     }
 
     /// The dialect that it speaks.
@@ -121,7 +146,8 @@ impl Agent {
         let config = ureq::Agent::config_builder().http_status_as_error(false).timeout_global(Some(PATIENCE));
         let client: ureq::Agent = config.build().into();
         let url = format!("http://{}{path}", self.http);
-        let request = ureq::http::Request::builder().method(method).uri(url).body(body.to_owned())?;
+        let request =
+            ureq::http::Request::builder().method(method).uri(url).header("accept", ACCEPT).body(body.to_owned())?;
         let mut response = client.run(request).with_context(call)?;
         let answer = response.body_mut().read_to_string().with_context(call)?;
         ensure!(response.status() == 200, "{} was answered with {}: {answer}", call(), response.status());

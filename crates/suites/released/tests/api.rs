@@ -1,11 +1,10 @@
 //! Every line of the released `api.txt` files is still in today's, or `gone.txt` says why its end breaks nothing.
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::path::Path;
 
-use tidings_harness::released_source;
+use tidings_harness::{Release, repository};
 
 /// The lines of a crate's listing. Where another crate keeps a type, between its name and the type's, is no business of users.
 fn lines(listing: &str, crate_name: &str) -> BTreeSet<String> {
@@ -31,7 +30,7 @@ fn lines(listing: &str, crate_name: &str) -> BTreeSet<String> {
     listing.lines().map(shorten).collect()
 }
 
-/// What is in `released` and not in `now`, but for what `gone` lists; and what that lists without need.
+/// What is in a `released` listing and not in `now`, but for what `gone` lists; and what that lists without need.
 fn differences(crate_name: &str, released: &str, now: &str, gone: &str) -> Vec<String> {
     let (released, now) = (lines(released, crate_name), lines(now, crate_name));
     let prefix = format!("{crate_name}: ");
@@ -47,17 +46,22 @@ fn differences(crate_name: &str, released: &str, now: &str, gone: &str) -> Vec<S
 
 #[test]
 fn every_released_line_is_still_there() {
-    let crates = released_source().unwrap().join("crates");
-    let gone = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("gone.txt")).unwrap();
-    let (mut found, mut count) = (Vec::new(), 0);
-    for folder in fs::read_dir(&crates).unwrap().map(|entry| entry.unwrap().path()) {
-        let Ok(released) = fs::read_to_string(folder.join("api.txt")) else { continue };
-        let name = folder.file_name().unwrap().to_str().unwrap();
-        let now = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(name).join("api.txt");
-        found.extend(differences(name, &released, &fs::read_to_string(now).unwrap(), &gone));
-        count += 1;
+    // For each crate, the listings of all releases one after the other.
+    let mut released: BTreeMap<String, String> = BTreeMap::new();
+    for release in Release::all() {
+        let mut count = 0;
+        for folder in fs::read_dir(release.source().unwrap().join("crates")).unwrap().map(Result::unwrap) {
+            let Ok(listing) = fs::read_to_string(folder.path().join("api.txt")) else { continue };
+            released.entry(folder.file_name().into_string().unwrap()).or_default().push_str(&listing);
+            count += 1;
+        }
+        assert!(count >= 6, "{release} has only {count} of the published libraries");
     }
-    assert_eq!(count, 6, "the published libraries");
+    let mut found = Vec::new();
+    for (name, released) in released {
+        let now = fs::read_to_string(repository().join("crates").join(&name).join("api.txt")).unwrap();
+        found.extend(differences(&name, &released, &now, include_str!("../gone.txt")));
+    }
     assert!(found.is_empty(), "{}\n'API=write .ci/run api' writes api.txt; bring back what it lacks", found.join("\n"));
 }
 

@@ -18,7 +18,7 @@ use crate::time::Instant;
 pub const FORMAT: u32 = 3;
 
 /// The commit that first wrote each released format. That commit can replay such recordings.
-pub(super) const FIRST_WRITTEN_BY: [(u32, &str); 1] = [(2, "3cc0002")];
+pub(super) const FIRST_WRITTEN_BY: [(u32, &str); 2] = [(2, "3cc0002"), (3, "63bdc72")];
 
 pub(super) const MAGIC: [u8; 8] = *b"TIDINGS\n";
 /// The length of the magic and the format number.

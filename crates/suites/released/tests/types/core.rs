@@ -7,6 +7,9 @@ use std::hash::Hash;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 
 fn fields_and_variants_are_no_more_than_they_were() {
+    let _ = |value: tidings_core::Recipient| match value {
+        tidings_core::Recipient::Node(_) | tidings_core::Recipient::Source(_) => (),
+    };
     let _ = |tidings_core::Config {
                  node_id: _,
                  cluster_id: _,
@@ -193,6 +196,20 @@ fn fields_and_variants_are_no_more_than_they_were() {
 }
 
 fn types_have_the_traits_that_they_had() {
+    {
+        fn each<T: Clone + Debug + PartialEq + Eq + Send + Sync + Unpin + UnwindSafe + RefUnwindSafe>() {}
+        each::<tidings_core::Carried>();
+        each::<tidings_core::Datagram>();
+        each::<tidings_core::Recipient>();
+    }
+    {
+        fn each<T: Clone + Debug + PartialEq + Send + Sync + Unpin + UnwindSafe + RefUnwindSafe>() {}
+        each::<tidings_core::record::SentDatagram>();
+    }
+    {
+        fn each<T: Debug + Send + Sync + Unpin>() {}
+        each::<tidings_core::record::Steps<'_>>();
+    }
     {
         fn each<
             T: Clone

@@ -16,6 +16,15 @@ fn fields_and_variants_are_no_more_than_they_were() {
 fn types_have_the_traits_that_they_had() {
     {
         fn each<T: Clone + Debug + PartialEq + Eq + Send + Sync + Unpin + UnwindSafe + RefUnwindSafe>() {}
+        each::<tidings_driver::Encryption>();
+        each::<tidings_driver::Transport>();
+    }
+    {
+        fn each<T: Clone + Debug + PartialEq + Send + Sync + Unpin + UnwindSafe + RefUnwindSafe>() {}
+        each::<tidings_driver::Death>();
+    }
+    {
+        fn each<T: Clone + Debug + PartialEq + Eq + Send + Sync + Unpin + UnwindSafe + RefUnwindSafe>() {}
         each::<tidings_driver::Answer>();
         each::<tidings_driver::JoinError>();
         each::<tidings_driver::RecentExchange>();
@@ -26,6 +35,7 @@ fn types_have_the_traits_that_they_had() {
     {
         fn each<T: Debug + Send + Sync + Unpin>() {}
         each::<tidings_driver::Answers>();
+        each::<tidings_driver::KeyError>();
         each::<tidings_driver::StartError>();
         each::<tidings_driver::Subscription>();
         each::<tidings_driver::TlsError>();

@@ -1,10 +1,11 @@
-//! A runtime of the user's, with no more than the first released version required.
+//! A runtime and a socket of the user's, with no more than was required when each was first released.
 
 use std::io;
 use std::net::SocketAddr;
+use std::task::{Context, Poll};
 use std::time::Instant;
 
-use tidings_driver::Runtime;
+use tidings_driver::{DatagramSocket, Runtime};
 use tidings_tokio::Tokio;
 
 struct Own;
@@ -39,6 +40,16 @@ impl Runtime for Own {
 
     fn spawn(task: impl Future<Output = ()> + Send + 'static) {
         Tokio::spawn(task);
+    }
+}
+
+impl DatagramSocket for Own {
+    fn poll_receive(&self, _: &mut Context<'_>, _: &mut [u8]) -> Poll<io::Result<(usize, SocketAddr)>> {
+        Poll::Pending
+    }
+
+    fn send(&self, _: &[u8], _: SocketAddr) -> io::Result<()> {
+        Ok(())
     }
 }
 

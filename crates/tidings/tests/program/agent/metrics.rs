@@ -73,26 +73,6 @@ fn labels_of(text: &str) -> BTreeMap<String, String> {
     labels
 }
 
-/// Fails unless everything that the first released version measured is in `text`: families with their types, and series
-/// with their labels. Values that are words of a fixed list are the same too.
-fn holds_the_released(text: &str) {
-    const WORDS: [&str; 6] = ["direction", "outcome", "kind", "reason", "state", "transport"];
-    let released = include_str!("../../released/metrics.txt");
-    for family in released.lines().filter(|line| line.starts_with("# TYPE ")) {
-        assert!(text.lines().any(|line| line == family), "{family}");
-    }
-    let (released, today) = (parse(released), parse(text));
-    for (name, series) in released.iter().flat_map(|(name, series)| series.iter().map(move |(it, _)| (name, it))) {
-        let is_same = |today: &BTreeMap<String, String>| {
-            series.iter().all(|(label, value)| match today.get(label) {
-                Some(today) => !WORDS.contains(&label.as_str()) || today == value,
-                None => false,
-            })
-        };
-        assert!(today.get(name).is_some_and(|it| it.iter().any(|(it, _)| is_same(it))), "{name}{series:?}");
-    }
-}
-
 fn value(samples: &BTreeMap<String, Samples>, name: &str, labels: &[(&str, &str)]) -> f64 {
     let found = samples.get(name).unwrap_or_else(|| panic!("no {name}")).iter();
     let mut matching =
@@ -144,7 +124,6 @@ fn what_is_counted_is_told_as_openmetrics() {
         let samples = scrape(&two);
         samples.get("tidings_member_phi").is_some_and(|members| !members.is_empty()).then_some(samples)
     });
-    holds_the_released(&open_metrics(&two));
     value(&samples, "tidings_member_phi", &[("member", hostile)]);
     assert_eq!(value(&samples, "tidings_build_info", &[("version", env!("CARGO_PKG_VERSION"))]), 1.0);
     assert_eq!(value(&samples, "tidings_node_info", &[("node", "two"), ("cluster_id", "measured")]), 1.0);

@@ -1,0 +1,64 @@
+//! The inputs of each target: its [seeds](crate::seeds), and what fuzzing has found, in `fuzz/corpus/TARGET.tar`.
+//!
+//! A fuzzer wants a file for each input, so [`unpack`] writes the folder `fuzz/corpus/TARGET`, which git ignores.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, Read as _};
+use std::path::{Path, PathBuf};
+
+use crate::seeds;
+
+/// Inputs by name.
+pub type Inputs = BTreeMap<String, Vec<u8>>;
+
+/// The seeds of a target and the inputs in its archive. Fails if the archive cannot be read.
+pub fn inputs(target: &str) -> io::Result<Inputs> {
+    let mut inputs = Inputs::new();
+    for entry in tar::Archive::new(File::open(archive(target))?).entries()? {
+        let mut entry = entry?;
+        let mut input = Vec::new();
+        entry.read_to_end(&mut input)?;
+        inputs.insert(file_name(&entry.path()?), input);
+    }
+    inputs.extend(seeds::of(target));
+    Ok(inputs)
+}
+
+/// Writes all inputs of a target to its folder, beside those that are there.
+pub fn unpack(target: &str) -> io::Result<()> {
+    let folder = folder(target);
+    fs::create_dir_all(&folder)?;
+    inputs(target)?.into_iter().try_for_each(|(name, input)| fs::write(folder.join(name), input))
+}
+
+/// Replaces the archive of a target by the files in its folder, except for the seeds. The same files give the same bytes.
+pub fn pack(target: &str) -> io::Result<()> {
+    let seeds = seeds::of(target);
+    let mut packed = tar::Builder::new(Vec::new());
+    for (name, input) in files(&folder(target))?.iter().filter(|(name, _)| !seeds.contains_key(*name)) {
+        let mut header = tar::Header::new_ustar();
+        header.set_mode(0o644);
+        header.set_size(input.len() as u64);
+        packed.append_data(&mut header, name, input.as_slice())?;
+    }
+    fs::write(archive(target), packed.into_inner()?)
+}
+
+/// The files of a folder.
+pub fn files(folder: &Path) -> io::Result<Inputs> {
+    let read = |path: PathBuf| Ok((file_name(&path), fs::read(&path)?));
+    fs::read_dir(folder)?.map(|entry| read(entry?.path())).collect()
+}
+
+fn file_name(path: &Path) -> String {
+    path.file_name().unwrap_or_default().to_string_lossy().into_owned()
+}
+
+fn folder(target: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../fuzz/corpus").join(target)
+}
+
+fn archive(target: &str) -> PathBuf {
+    folder(target).with_extension("tar")
+}

@@ -1,0 +1,160 @@
+//! What a program's help says that it takes, held against another version of that program.
+
+use std::fmt::Write as _;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use anyhow::{Context, Result, ensure};
+
+/// No program has this flag. One that complains of it has taken what stood before.
+const UNKNOWN: &str = "--no-such-flag";
+
+/// What the help of `released` lists and `program` does not take any more: a command, a flag, an argument, a choice or a
+/// default. Flags that the help of `program` hides count too: they are tried.
+pub(super) fn lost_from_help(released: &Path, program: &Path) -> Result<Vec<String>> {
+    let help = &whole_help(released, &[])?;
+    let mut lost = Vec::new();
+    let commands = commands(help);
+    ensure!(commands.len() > 1, "there is no command in the help");
+    for command in commands {
+        let now = run(program, &[&command.words[..], &["--help"]].concat())?;
+        let now = self::commands(&now).into_iter().next();
+        for entry in &command.entries {
+            let default =
+                now.iter().flat_map(|now| &now.entries).find(|it| it.name == entry.name).map(|it| &it.default);
+            if default.is_some_and(|default| *default != entry.default) {
+                lost.push(format!("{}: {} of {:?}", command.words.join(" "), entry.name, entry.default));
+            }
+            for flag in entry.tries() {
+                let said = run(program, &[&command.words[..], &[&flag, UNKNOWN]].concat())?;
+                let is_taken = said.contains(UNKNOWN) || entry.choices.is_empty() && said.contains("invalid value");
+                if !is_taken {
+                    lost.push(format!("{} {flag}: {said}", command.words.join(" ")));
+                }
+            }
+        }
+        let arguments: Vec<&str> = command.entries.iter().filter_map(Entry::argument).collect();
+        let said = run(program, &[&command.words[..], &arguments, &[UNKNOWN]].concat())?;
+        if !said.contains(UNKNOWN) {
+            lost.push(format!("{} {}: {said}", command.words.join(" "), arguments.join(" ")));
+        }
+    }
+    Ok(lost)
+}
+
+/// The help of a command, followed by that of its subcommands.
+fn whole_help(program: &Path, words: &[&str]) -> Result<String> {
+    let own = run(program, &[words, &["--help"]].concat())?;
+    let listed = own.lines().skip_while(|line| *line != "Commands:").skip(1).take_while(|line| !line.is_empty());
+    let names = listed.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+    let mut help = own.clone();
+    for name in names.filter(|name| !matches!(*name, "" | "help")) {
+        help += &whole_help(program, &[words, &[name]].concat())?;
+    }
+    Ok(help)
+}
+
+/// The flags of a command.
+pub(super) fn flags(program: &Path, command: &str) -> Result<Vec<String>> {
+    let help = run(program, &[command, "--help"])?;
+    let entries = commands(&help).into_iter().flat_map(|command| command.entries);
+    Ok(entries.filter(|it| it.name.starts_with("--")).map(|it| it.name.to_owned()).collect())
+}
+
+/// A command, and what its help lists.
+#[derive(Debug)]
+struct Shown<'a> {
+    /// Without the program's own name.
+    words: Vec<&'a str>,
+    entries: Vec<Entry<'a>>,
+}
+
+/// A flag or an argument.
+#[derive(Debug, Default)]
+struct Entry<'a> {
+    /// `--flag`; or an argument's placeholder.
+    name: &'a str,
+    needs_value: bool,
+    choices: Vec<&'a str>,
+    default: Option<&'a str>,
+}
+
+impl Entry<'_> {
+    /// The flag as it can be given, with each of its choices.
+    fn tries(&self) -> Vec<String> {
+        match self.name {
+            "--help" | "--version" => Vec::new(),
+            name if !name.starts_with("--") => Vec::new(),
+            name if !self.needs_value => vec![name.to_string()],
+            name if self.choices.is_empty() => vec![format!("{name}=x")],
+            name => self.choices.iter().map(|choice| format!("{name}={choice}")).collect(),
+        }
+    }
+
+    /// Something to put where this argument stands.
+    fn argument(&self) -> Option<&str> {
+        match self.name {
+            name if name.starts_with("--") => None,
+            "KEY=VALUE" => Some("a=b"),
+            "HOST:PORT" => Some("a:1"),
+            _ => Some(self.choices.first().unwrap_or(&"x")),
+        }
+    }
+}
+
+fn commands(help: &str) -> Vec<Shown<'_>> {
+    let mut commands: Vec<Shown<'_>> = Vec::new();
+    for line in help.lines().map(str::trim) {
+        if let Some(usage) = line.strip_prefix("Usage: ") {
+            let words = usage.split(' ').skip(1).take_while(|word| !word.starts_with(['[', '<'])).collect();
+            commands.push(Shown { words, entries: Vec::new() });
+            continue;
+        }
+        let Some(command) = commands.last_mut() else { continue };
+        command.entries.extend(entry(line));
+        let Some(entry) = command.entries.last_mut() else { continue };
+        if let Some(choices) = bracketed(line, "[possible values: ") {
+            entry.choices = choices.split(", ").collect();
+        }
+        if let Some((choice, _)) = line.strip_prefix("- ").and_then(|line| line.split_once(':')) {
+            entry.choices.push(choice);
+        }
+        entry.default = entry.default.or(bracketed(line, "[default: "));
+    }
+    commands
+}
+
+/// The flag or argument that a line of the help introduces.
+fn entry(line: &str) -> Option<Entry<'_>> {
+    let line = line.strip_prefix("-h, ").or_else(|| line.strip_prefix("-V, ")).unwrap_or(line);
+    let is_flag = line.starts_with("--");
+    if !is_flag && !line.starts_with(['<', '[']) || line.starts_with("[default") || line.starts_with("[possible") {
+        return None;
+    }
+    let placeholder = line.split_once('<').and_then(|(_, rest)| rest.split_once('>')).map(|(inner, _)| inner);
+    if !is_flag {
+        let name = line.trim_start_matches(['<', '[']).split(['>', ']']).next()?;
+        return name
+            .chars()
+            .all(|c| c.is_ascii_uppercase() || "=:_".contains(c))
+            .then(|| Entry { name, ..Entry::default() });
+    }
+    let name = line.split([' ', '[']).next()?;
+    let needs_value = line[name.len()..].starts_with(" <");
+    let choices = placeholder.filter(|inner| inner.contains('|')).map(|inner| inner.split('|').collect());
+    Some(Entry { name, needs_value, choices: choices.unwrap_or_default(), default: None })
+}
+
+fn bracketed<'a>(line: &'a str, start: &str) -> Option<&'a str> {
+    line.split_once(start)?.1.split(']').next()
+}
+
+/// What it prints on both outputs.
+fn run(program: &Path, arguments: &[&str]) -> Result<String> {
+    let mut command = Command::new(program);
+    command.args(arguments).stdin(Stdio::null());
+    let output = command.output().with_context(|| format!("cannot run {}", program.display()))?;
+    let mut said = String::from_utf8_lossy(&output.stdout).into_owned();
+    let _ = write!(said, "{}", String::from_utf8_lossy(&output.stderr));
+    Ok(said)
+}

@@ -1,0 +1,88 @@
+//! What a running agent tells scripts and Prometheus: the line that says ready, and its metrics.
+
+use std::collections::BTreeSet;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use tidings_harness::Program;
+
+use crate::agent::Agent;
+
+/// How long two agents may take to measure each other. Generous: what passes never waits for it.
+const PATIENCE: Duration = Duration::from_secs(90);
+
+/// Labels whose values are words of a fixed list, which are released too.
+const WORDS: [&str; 6] = ["direction", "outcome", "kind", "reason", "state", "transport"];
+
+/// The fields of the line that says ready, the families of metrics and the series that `today` lacks of `released`.
+pub(super) fn lost_metrics(released: &Program, today: &Program) -> Result<Vec<String>> {
+    let ((old_ready, old), (ready, new)) = (measure(released)?, measure(today)?);
+    let fields = old_ready.split(' ').filter_map(|field| Some(field.split_once('=')?.0));
+    let fields = fields.filter(|name| tidings_harness::field_of(&ready, name).is_none());
+    Ok(fields.map(|name| format!("the line that says ready lacks {name}")).chain(lost(&old, &new)).collect())
+}
+
+/// The line that says ready, and the metrics, of an agent that knows another one.
+fn measure(program: &Program) -> Result<(String, String)> {
+    let start = |name: &str, more: &[&str]| {
+        let flags = [&["--name", name, "--listen", "127.0.0.1:0", "--set", "k=v"], more].concat();
+        Agent::start(program, &flags.into_iter().map(str::to_owned).collect::<Vec<_>>())
+    };
+    let one = start("one", &[])?;
+    let two = start("two", &["--seed", one.process().field("address")?])?;
+    let end = Instant::now() + PATIENCE;
+    loop {
+        let metrics = two.metrics()?;
+        // The last series to appear.
+        if metrics.contains("\ntidings_member_phi{") {
+            return Ok((two.process().ready().to_owned(), metrics));
+        }
+        ensure!(Instant::now() < end, "{} shows no tidings_member_phi:\n{metrics}", program.path().display());
+        thread::sleep(Duration::from_millis(200));
+    }
+}
+
+/// The families with their types, and the series with their labels, that `today` lacks. A series may gain labels.
+fn lost(released: &str, today: &str) -> Vec<String> {
+    let families = released.lines().filter(|line| line.starts_with("# TYPE "));
+    let families = families.filter(|family| !today.lines().any(|line| line == *family));
+    let now: Vec<_> = series(today).collect();
+    let series =
+        series(released).filter(|(name, labels)| !now.iter().any(|it| it.0 == *name && it.1.is_superset(labels)));
+    let series = series.map(|(name, labels)| format!("/metrics lacks {name} with {labels:?}"));
+    families.map(|family| format!("/metrics lacks {family}")).chain(series).collect()
+}
+
+/// The name of each series, and its labels; those of [`WORDS`] with their values.
+fn series(metrics: &str) -> impl Iterator<Item = (&str, BTreeSet<&str>)> {
+    let samples = metrics.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.rsplit_once(' '));
+    samples.map(|(series, _)| {
+        let (name, labels) = series.trim_end_matches('}').split_once('{').unwrap_or((series, ""));
+        let labels = labels.split(',').filter_map(|label| {
+            let (name, _) = label.split_once('=')?;
+            Some(if WORDS.contains(&name) { label } else { name })
+        });
+        (name, labels.collect())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_is_gone_counts() {
+        let released = "# TYPE a counter\na_total{kind=\"x\",member=\"m\"} 1\n";
+        let cases = [
+            ("# TYPE a counter\na_total{kind=\"x\",member=\"n\",more=\"1\"} 2\nb 1\n", 0),
+            ("# TYPE a gauge\na_total{kind=\"x\",member=\"m\"} 1\n", 1),
+            ("# TYPE a counter\na_total{kind=\"y\",member=\"m\"} 1\n", 1),
+            ("# TYPE a counter\na_total{kind=\"x\"} 1\n", 1),
+            ("", 2),
+        ];
+        for (today, count) in cases {
+            assert_eq!(lost(released, today).len(), count, "{today}");
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! Routes, their parameters and the fields of their answers, by the OpenAPI document. The agent's own tests hold every
+//! answer against that document.
+
+use std::fs;
+use std::path::Path;
+
+use anyhow::{Context, Result};
+use serde_json::Value;
+
+/// What the document in the repository `today` lacks of the one in `released`.
+pub(super) fn lost_routes(released: &Path, today: &Path) -> Result<Vec<String>> {
+    let mut found = Vec::new();
+    lost("openapi.json", &document(released)?, &document(today)?, &mut found);
+    Ok(found)
+}
+
+fn document(repository: &Path) -> Result<Value> {
+    let path = repository.join("crates/tidings/src/agent/openapi.json");
+    Ok(serde_json::from_slice(&fs::read(&path).with_context(|| format!("cannot read {}", path.display()))?)?)
+}
+
+/// What `today` lacks of `released`, or has otherwise; also parameters that it asks for and the released one did not.
+fn lost(place: &str, released: &Value, today: &Value, found: &mut Vec<String>) {
+    match (released, today) {
+        (Value::Object(released), Value::Object(today)) => {
+            for (name, released) in released.iter().filter(|(name, _)| !is_prose(name)) {
+                let place = format!("{place}/{name}");
+                match today.get(name) {
+                    // One that may be null now surprises who reads it.
+                    Some(today) if name == "type" && released.is_array() && released != today => {
+                        found.push(format!("{place} was {released}, and is {today}"));
+                    }
+                    Some(today) => lost(&place, released, today, found),
+                    None => found.push(format!("{place} is gone")),
+                }
+            }
+        }
+        (Value::Array(released), Value::Array(today)) => {
+            for (index, released) in released.iter().enumerate() {
+                let is_there = today.iter().any(|today| {
+                    let mut found = Vec::new();
+                    lost("", released, today, &mut found);
+                    found.is_empty()
+                });
+                if !is_there {
+                    found.push(format!("{place}/{index} is gone or has changed: {released}"));
+                }
+            }
+            let is_new = |it: &&Value| it["required"] == true && !released.iter().any(|old| old["name"] == it["name"]);
+            found.extend(today.iter().filter(is_new).map(|it| format!("{place}: {it} is required now")));
+        }
+        _ if released == today => {}
+        _ => found.push(format!("{place} was {released}, and is {today}")),
+    }
+}
+
+fn is_prose(name: &str) -> bool {
+    matches!(name, "description" | "summary" | "info")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn what_a_document_lacks_is_found() {
+        let released =
+            json!({"paths": {"/a": {"get": {"parameters": [{"name": "q"}]}, "put": {}}}, "enum": ["a", "b"]});
+        let cases = [
+            (json!({"paths": {"/a": {"get": {"parameters": [{"name": "q"}]}, "put": {}}}, "enum": ["b", "c", "a"]}), 0),
+            (json!({"paths": {"/a": {"get": {"parameters": [{"name": "q"}]}}}, "enum": ["a", "b"]}), 1),
+            (json!({"paths": {"/a": {"get": {"parameters": []}, "put": {}}}, "enum": ["a"]}), 2),
+            (
+                json!({"paths": {"/a": {"get": {"parameters": [{"name": "q"}, {"name": "r", "required": true}]}, "put": {}}},
+                "enum": ["a", "b"]}),
+                1,
+            ),
+        ];
+        for (today, count) in cases {
+            let mut found = Vec::new();
+            lost("", &released, &today, &mut found);
+            assert_eq!(found.len(), count, "{found:?}");
+        }
+    }
+}

@@ -1,0 +1,279 @@
+//! A cluster on loopback whose agents are written to all the time, whichever version they are.
+
+use std::collections::BTreeMap;
+use std::io::Write as _;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, bail, ensure};
+use tidings_conformance::certificates::{Authority, Files};
+use tidings_harness::{KeyFile, Program, free_port};
+
+use crate::agent::{Agent, Keys};
+
+/// How long news may take to be everywhere. Generous: what passes never waits for it.
+const NEWS: Duration = Duration::from_secs(90);
+/// After a write to each agent, so long for each of them: every write goes to all the others.
+const WRITE_INTERVAL: Duration = Duration::from_millis(20);
+/// From one host to the next, where a key is changed by hand; the writer writes to both kinds of agents meanwhile.
+const NEXT_HOST: Duration = Duration::from_millis(200);
+
+/// So many exchanges in a row without a connection show that datagrams are understood.
+const EXCHANGES_IN_DATAGRAMS: u64 = 10;
+
+/// What the agents of a cluster have in common.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Variant {
+    pub(crate) dialect: &'static str,
+    pub(crate) encryption: Encryption,
+}
+
+/// What encrypts their connections.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Encryption {
+    None,
+    Tls,
+    /// A key, in a file of each agent's own.
+    Key,
+}
+
+/// Members that keep their name, address and keys, whoever runs as them.
+pub(crate) struct Cluster {
+    name: String,
+    variant: Variant,
+    places: Vec<Place>,
+    has_ended: AtomicBool,
+    began: Instant,
+}
+
+struct Place {
+    name: String,
+    address: String,
+    files: Option<Files>,
+    keys: Option<KeyFile>,
+    /// Taken while it is written to, and while all are compared.
+    member: Mutex<Member>,
+}
+
+#[derive(Default)]
+struct Member {
+    agent: Option<Agent>,
+    /// What it has been told to publish.
+    keys: Keys,
+    writes: u64,
+}
+
+impl Cluster {
+    /// Places for agents, of which none runs yet.
+    pub(crate) fn new(cluster: &str, variant: Variant, names: &[&str]) -> Result<Cluster> {
+        let authority = Authority::new("upgrade");
+        let place = |name: &&str| {
+            let files = || Files::new(&authority.certify(&[&tls_name(name), "127.0.0.1"]), &[&authority]);
+            let member = Member { keys: Keys::from([("home".into(), name.to_string())]), ..Member::default() };
+            let address = format!("127.0.0.1:{}", free_port()?);
+            Ok(Place {
+                name: name.to_string(),
+                address,
+                files: (variant.encryption == Encryption::Tls).then(files),
+                keys: (variant.encryption == Encryption::Key)
+                    .then(|| KeyFile::new(&format!("{}-{name}", cluster.replace(' ', "-")))),
+                member: Mutex::new(member),
+            })
+        };
+        let places = names.iter().map(place).collect::<Result<_>>()?;
+        Ok(Cluster {
+            name: cluster.to_owned(),
+            variant,
+            places,
+            has_ended: AtomicBool::new(false),
+            began: Instant::now(),
+        })
+    }
+
+    /// Runs `program` as this member: instead of who did so before, or for the first time.
+    pub(crate) fn run(&self, name: &str, program: &Program) -> Result<()> {
+        let place = self.places.iter().find(|place| place.name == name).context("no such member")?;
+        let (former, keys) = {
+            let mut member = place.member();
+            (member.agent.take(), member.keys.clone())
+        };
+        if let Some(agent) = former {
+            agent.check().and_then(|()| agent.leave()).with_context(|| format!("the former {name}"))?;
+        }
+        let agent = Agent::start(program, &self.flags(place, &keys)).with_context(|| format!("the agent {name}"))?;
+        place.member().agent = Some(agent);
+        Ok(())
+    }
+
+    fn flags(&self, place: &Place, keys: &Keys) -> Vec<String> {
+        let mut flags = vec!["--name", &place.name, "--listen", &place.address, "--cluster-id", "upgrade"];
+        // How busy the machine is, is not what this is about.
+        flags.extend(["--gossip-interval", "500ms", "--detection-suspicion-time", "20s"]);
+        flags.extend(["--failure-detector-phi-threshold", "40", "--dialect", self.variant.dialect]);
+        flags.extend(["--connect-timeout", "10s", "--packet-timeout", "10s"]);
+        flags.extend(["--exchange-timeout", "30s", "--leave-timeout", "30s"]);
+        let seeds = self.places[..2].iter().filter(|seed| seed.address != place.address);
+        flags.extend(seeds.flat_map(|seed| ["--seed", &seed.address]));
+        let mut flags: Vec<String> = flags.into_iter().map(str::to_owned).collect();
+        flags.extend(keys.iter().flat_map(|(key, value)| ["--set".to_owned(), format!("{key}={value}")]));
+        if let Some(keys) = &place.keys {
+            flags.extend(["--key-file".to_owned(), keys.path().display().to_string()]);
+        }
+        if let Some(files) = &place.files {
+            let path = |file| files.path(file).display().to_string();
+            flags.extend(["--tls-certificates".to_owned(), path("certificates.pem")]);
+            flags.extend(["--tls-key".to_owned(), path("key.pem")]);
+            flags.extend(["--tls-authorities".to_owned(), path("authorities.pem")]);
+            flags.extend(["--tls-name".to_owned(), tls_name(&place.name)]);
+        }
+        flags
+    }
+
+    /// Writes to every agent that runs, until the [end](Cluster::end). Gives the number of writes.
+    pub(crate) fn keep_writing(&self) -> Result<u64> {
+        for count in 0_u64.. {
+            if self.has_ended.load(Ordering::Relaxed) {
+                break;
+            }
+            for place in &self.places {
+                place.member().write_next(count).with_context(|| format!("a write to {}", place.name))?;
+            }
+            thread::sleep(WRITE_INTERVAL * u32::try_from(self.places.len())?);
+        }
+        Ok(self.places.iter().map(|place| place.member().writes).sum())
+    }
+
+    /// Writes these lines to the key file of each agent, one after the other, and has those that run read it.
+    pub(crate) fn change_keys(&self, lines: &[&str]) -> Result<()> {
+        for place in &self.places {
+            place.keys.as_ref().context("no key file")?.write(lines)?;
+            let end = Instant::now() + NEWS;
+            // The writer goes on meanwhile.
+            let reload = || place.member().agent.as_ref().map_or(Ok(()), Agent::reload);
+            // It refuses a step while it does not know that all others have made the one before.
+            while let Err(error) = reload() {
+                if Instant::now() >= end {
+                    return Err(error.context(format!("{} is to read {} keys", place.name, lines.len())));
+                }
+                thread::sleep(Duration::from_millis(50));
+            }
+            thread::sleep(NEXT_HOST);
+        }
+        Ok(())
+    }
+
+    /// Says what has come about.
+    pub(crate) fn tell(&self, what: &str) -> Result<()> {
+        let seconds = self.began.elapsed().as_secs();
+        Ok(writeln!(std::io::stdout(), "{}: {what} ({seconds} s)", self.name)?)
+    }
+
+    /// Ends the writing.
+    pub(crate) fn end(&self) {
+        self.has_ended.store(true, Ordering::Relaxed);
+    }
+
+    /// Waits until each of the two agents that run opens exchanges with the other one without dialling it. Nodes that do not
+    /// understand each other's datagrams fall back to connections, so they would agree all the same.
+    ///
+    /// Does nothing where an agent's version or the cluster's settings have no datagrams.
+    pub(crate) fn gossips_in_datagrams(&self) -> Result<()> {
+        if self.variant.dialect != "tidings" || self.variant.encryption == Encryption::Tls {
+            return Ok(());
+        }
+        // Nobody writes meanwhile.
+        let members: Vec<MutexGuard<'_, Member>> = self.places.iter().map(Place::member).collect();
+        let named = self.places.iter().zip(&members);
+        let agents: Vec<_> = named.filter_map(|(place, member)| Some((&place.name, member.agent.as_ref()?))).collect();
+        // The first one is the released one.
+        if agents.first().context("no agent runs")?.1.exchanges_and_dials()?.is_none() {
+            return Ok(());
+        }
+        let end = Instant::now() + NEWS;
+        for (name, agent) in agents {
+            let counts = || agent.exchanges_and_dials()?.with_context(|| format!("{name} counts no datagrams"));
+            let mut last_dial = counts()?;
+            loop {
+                thread::sleep(Duration::from_millis(200));
+                agent.check().with_context(|| format!("the agent {name}"))?;
+                let (exchanges, dials) = counts()?;
+                if dials != last_dial.1 {
+                    last_dial = (exchanges, dials);
+                } else if exchanges >= last_dial.0 + EXCHANGES_IN_DATAGRAMS {
+                    break;
+                }
+                ensure!(
+                    Instant::now() < end,
+                    "the versions do not understand each other's datagrams: {name} has dialled for {dials} of its \
+                     {exchanges} exchanges; its log ends with\n  {}",
+                    agent.last_lines()
+                );
+            }
+        }
+        self.tell("the versions understand each other's datagrams")
+    }
+
+    /// Waits until every agent sees all others live, with exactly the key-values that they were told to publish. Fails if
+    /// anybody was taken for dead or not understood.
+    pub(crate) fn agrees(&self) -> Result<()> {
+        // Nobody writes meanwhile.
+        let members: Vec<MutexGuard<'_, Member>> = self.places.iter().map(Place::member).collect();
+        let named = self.places.iter().zip(&members);
+        let agents: Vec<(&str, &Agent)> =
+            named.clone().filter_map(|(place, member)| Some((&*place.name, member.agent.as_ref()?))).collect();
+        let truth: BTreeMap<String, Keys> = named
+            .filter(|(_, member)| member.agent.is_some())
+            .map(|(place, member)| (place.name.clone(), member.keys.clone()))
+            .collect();
+        let end = Instant::now() + NEWS;
+        for (name, agent) in &agents {
+            loop {
+                let view = agent.live_members()?;
+                if view == truth {
+                    break;
+                }
+                if Instant::now() >= end {
+                    let log = agent.last_lines();
+                    bail!("after {NEWS:?} {name} sees {view:?} instead of {truth:?}; its log ends with\n  {log}");
+                }
+                thread::sleep(Duration::from_millis(100));
+            }
+        }
+        for (name, agent) in agents {
+            agent.check().with_context(|| format!("the agent {name}"))?;
+            let dialect = agent.dialect()?;
+            ensure!(dialect == self.variant.dialect, "{name} speaks {dialect}");
+        }
+        Ok(())
+    }
+}
+
+impl Place {
+    fn member(&self) -> MutexGuard<'_, Member> {
+        self.member.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Member {
+    /// Counts on, and lets another key come and go.
+    fn write_next(&mut self, count: u64) -> Result<()> {
+        let Some(agent) = &self.agent else { return Ok(()) };
+        let value = count.to_string();
+        agent.write("count", Some(&value))?;
+        self.keys.insert("count".to_owned(), value.clone());
+        if count.is_multiple_of(5) {
+            let passing = self.keys.remove("passing").is_none().then_some(value);
+            agent.write("passing", passing.as_deref())?;
+            self.keys.extend(passing.map(|value| ("passing".to_owned(), value)));
+            self.writes += 1;
+        }
+        self.writes += 1;
+        Ok(())
+    }
+}
+
+fn tls_name(name: &str) -> String {
+    format!("{name}.example")
+}

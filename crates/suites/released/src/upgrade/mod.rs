@@ -1,0 +1,59 @@
+//! A rolling upgrade from each released version, and the way back.
+
+mod cluster;
+mod story;
+
+use std::thread;
+
+use anyhow::{Result, anyhow, ensure};
+use tidings_harness::{Program, Release, new_key};
+
+use self::cluster::{Encryption, Variant};
+
+/// The cluster that changes its key, and not its version.
+const KEY_CHANGE: &str = "key-change";
+
+/// The clusters, by name.
+pub(crate) const CLUSTERS: [(&str, Variant); 6] = [
+    ("tidings", Variant { dialect: "tidings", encryption: Encryption::None }),
+    ("tidings-key", Variant { dialect: "tidings", encryption: Encryption::Key }),
+    ("tidings-tls", Variant { dialect: "tidings", encryption: Encryption::Tls }),
+    ("aiocluster", Variant { dialect: "aiocluster", encryption: Encryption::None }),
+    ("aiocluster-tls", Variant { dialect: "aiocluster", encryption: Encryption::Tls }),
+    (KEY_CHANGE, Variant { dialect: "tidings", encryption: Encryption::Key }),
+];
+
+/// Plays the chosen clusters, or all if none is chosen, side by side. Returns each one's name and outcome.
+pub(crate) fn run(chosen: &[String], new: &Program) -> Result<Vec<(String, Result<String>)>> {
+    let mut planned = Vec::new();
+    for (name, variant) in
+        CLUSTERS.into_iter().filter(|(name, _)| chosen.is_empty() || chosen.iter().any(|it| it == name))
+    {
+        if name == KEY_CHANGE {
+            planned.push((name.to_owned(), variant, None));
+            continue;
+        }
+        let before = planned.len();
+        for release in Release::all() {
+            let old = release.program("tidings")?;
+            // The first release has no keys.
+            if variant.encryption != Encryption::Key || new_key(&old).is_ok() {
+                planned.push((format!("{name} from {release}"), variant, Some(old)));
+            }
+        }
+        ensure!(planned.len() > before, "no release can run in the cluster {name}");
+    }
+    let play = |(name, variant, old): &(String, Variant, Option<Program>)| {
+        let writes = match old {
+            Some(old) => story::upgrade(name, *variant, old, new),
+            None => story::key_change(name, *variant, new),
+        };
+        Ok(format!("of {} writes none was lost, and nobody was taken for dead", writes?))
+    };
+    // They wait most of the time.
+    Ok(thread::scope(|scope| {
+        let running: Vec<_> = planned.iter().map(|plan| (plan.0.clone(), scope.spawn(move || play(plan)))).collect();
+        let outcomes = running.into_iter().map(|(name, played)| (name, played.join()));
+        outcomes.map(|(name, outcome)| (name, outcome.unwrap_or_else(|_| Err(anyhow!("panicked"))))).collect()
+    }))
+}

@@ -1,0 +1,87 @@
+//! What happens to a cluster: newcomers, an upgrade, and the way back; or a change of its key.
+
+use std::thread;
+use std::time::Duration;
+
+use anyhow::{Result, anyhow};
+use tidings_harness::{Program, new_key};
+
+use super::cluster::{Cluster, Encryption, Variant};
+
+const FIRST: [&str; 3] = ["one", "two", "three"];
+const NEWCOMERS: [&str; 2] = ["four", "five"];
+
+/// Agents whose key is changed.
+const KEY_HOLDERS: usize = 20;
+
+/// Longer than an agent that nobody understands would live.
+const LONG_ENOUGH: Duration = Duration::from_secs(25);
+
+/// Upgrades a cluster from `old` to `new`, and goes back. Gives the number of writes.
+pub(super) fn upgrade(name: &str, variant: Variant, old: &Program, new: &Program) -> Result<u64> {
+    let cluster = Cluster::new(name, variant, &[&FIRST[..], &NEWCOMERS].concat())?;
+    if variant.encryption == Encryption::Key {
+        // Each version reads a key that the other one has made.
+        cluster.change_keys(&[&new_key(old)?, &new_key(new)?])?;
+    }
+    under_a_writer(&cluster, || upgrade_and_return(&cluster, old, new))
+}
+
+/// Changes the key of a cluster of one version. Gives the number of writes.
+pub(super) fn key_change(name: &str, variant: Variant, program: &Program) -> Result<u64> {
+    let names: Vec<String> = (1..=KEY_HOLDERS).map(|number| format!("agent-{number}")).collect();
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    let cluster = Cluster::new(name, variant, &names)?;
+    under_a_writer(&cluster, || change_keys(&cluster, &names, program))
+}
+
+fn under_a_writer(cluster: &Cluster, story: impl FnOnce() -> Result<()>) -> Result<u64> {
+    thread::scope(|scope| {
+        let writer = scope.spawn(|| cluster.keep_writing());
+        let done = story();
+        cluster.end();
+        let writes = writer.join().unwrap_or_else(|_| Err(anyhow!("the writer panicked")));
+        // A writer that ended early explains more than what came after.
+        writes.and_then(|writes| done.map(|()| writes))
+    })
+}
+
+fn upgrade_and_return(cluster: &Cluster, old: &Program, new: &Program) -> Result<()> {
+    let replace = |name: &&str, program: &Program| cluster.run(name, program).and_then(|()| cluster.agrees());
+    // With one of each version, all that an agent sends goes to the other version.
+    cluster.run(FIRST[0], old)?;
+    replace(&FIRST[1], new)?;
+    cluster.gossips_in_datagrams()?;
+    FIRST[1..].iter().try_for_each(|name| cluster.run(name, old))?;
+    cluster.agrees()?;
+    NEWCOMERS.iter().try_for_each(|name| replace(name, new))?;
+    stay_together(cluster)?;
+    cluster.tell("agents of this version have joined released ones")?;
+    FIRST.iter().try_for_each(|name| replace(name, new))?;
+    cluster.tell("all are of this version")?;
+
+    // Back, also of those that never ran the released version.
+    NEWCOMERS.iter().try_for_each(|name| replace(name, old))?;
+    stay_together(cluster)?;
+    FIRST.iter().try_for_each(|name| replace(name, old))?;
+    cluster.tell("all are of the released version again")
+}
+
+/// A cluster without encryption gets its first key, and then another one.
+fn change_keys(cluster: &Cluster, names: &[&str], program: &Program) -> Result<()> {
+    let (first, second) = (&*new_key(program)?, &*new_key(program)?);
+    cluster.change_keys(&["plaintext", first])?;
+    names.iter().try_for_each(|name| cluster.run(name, program))?;
+    cluster.agrees()?;
+    for lines in [&[first, "plaintext"][..], &[first], &[first, second], &[second, first], &[second]] {
+        cluster.change_keys(lines)?;
+        cluster.agrees()?;
+        cluster.tell(&format!("all have read {} lines of keys", lines.len()))?;
+    }
+    cluster.tell("all have another key than their first one")
+}
+
+fn stay_together(cluster: &Cluster) -> Result<()> {
+    thread::sleep(LONG_ENOUGH);
+    cluster.agrees()
+}

@@ -1,0 +1,57 @@
+//! Recordings of the released formats stay readable. `recordings/FORMAT` has samples, written by a released commit.
+#![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use tidings_core::record::{self, End, FORMAT, Steps};
+use tidings_harness::Release;
+
+/// The format that a release writes.
+fn format_of(release: Release) -> u32 {
+    let source = fs::read_to_string(release.source().unwrap().join("crates/tidings-core/src/record/file.rs")).unwrap();
+    let (_, rest) = source.split_once("pub const FORMAT: u32 = ").unwrap();
+    rest.split_once(';').unwrap().0.parse().unwrap()
+}
+
+/// The samples of each release, with their format.
+fn samples() -> Vec<(u32, PathBuf)> {
+    let mut samples = Vec::new();
+    for release in Release::all() {
+        let format = format_of(release);
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/recordings/{format}"));
+        let files = fs::read_dir(&folder);
+        let files =
+            files.unwrap_or_else(|_| panic!("put recordings that {release} has made into {}", folder.display()));
+        samples.extend(files.map(|file| (format, file.unwrap().path())));
+    }
+    samples
+}
+
+#[test]
+fn all_steps_can_be_read_and_the_commit_that_replays_them_is_named() {
+    for (format, path) in samples() {
+        let (bytes, path) = (fs::read(&path).unwrap(), path.display());
+        let mut steps = Steps::new(&bytes).unwrap_or_else(|error| panic!("{path}: {error}"));
+        assert!(steps.first_written_by().is_some(), "add format {format} to FIRST_WRITTEN_BY in record/file.rs");
+        let mut count = 0;
+        while steps.next_step().unwrap_or_else(|error| panic!("{path}: {error}")).is_some() {
+            count += 1;
+        }
+        assert!(count > 10 && steps.end() == End::Complete, "{path}: {count} steps, {:?}", steps.end());
+    }
+}
+
+/// Otherwise a recording would be taken for what it is not.
+#[test]
+fn a_state_of_another_shape_has_another_format() {
+    for (_, path) in samples().into_iter().filter(|(format, _)| *format == FORMAT) {
+        if let Err(error) = record::play(&fs::read(&path).unwrap()) {
+            panic!(
+                "{}: {error}\nThe state of a node has changed its shape since format {FORMAT} was released; raise \
+                 tidings_core::record::FORMAT",
+                path.display()
+            );
+        }
+    }
+}

@@ -9,6 +9,8 @@ mod protection;
 mod record;
 mod refusal;
 mod tcp;
+#[cfg(test)]
+mod tests;
 mod user;
 mod work;
 
@@ -364,7 +366,7 @@ impl World {
             self.open(index, &to, Dial { exchange: Some(exchange), syn: packet, expects: tls_name });
         }
         while let Some(datagram) = self.hosts[index].node_mut().and_then(|node| node.poll_datagram()) {
-            self.post(index, datagram);
+            self.post(index, datagram.to, datagram.payload);
         }
         while let Some(abort) = self.hosts[index].node_mut().and_then(|node| node.poll_abort()) {
             self.abort(index, abort.exchange);

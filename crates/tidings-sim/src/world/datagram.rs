@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tidings_core::{Datagram, PeerIdentity, Recipient, invariants};
+use tidings_core::{PeerIdentity, Recipient, invariants};
 
 use super::World;
 use crate::costs;
@@ -36,7 +36,7 @@ impl World {
         self.max_datagram_bytes = max_bytes;
     }
 
-    pub(super) fn post(&mut self, from: usize, Datagram { to, payload, .. }: Datagram) {
+    pub(super) fn post(&mut self, from: usize, to: Recipient, payload: Bytes) {
         let is_answer = matches!(to, Recipient::Source(_));
         let to = match to {
             Recipient::Node(address) => self.listeners.at(&address, &mut self.random),

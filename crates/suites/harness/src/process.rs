@@ -55,6 +55,11 @@ impl Running {
         }
     }
 
+    /// Takes the lines of its output that have arrived since the last look.
+    pub fn lines(&self) -> impl Iterator<Item = String> {
+        self.lines.try_iter()
+    }
+
     /// The line that said ready.
     pub fn ready(&self) -> &str {
         &self.ready
@@ -70,6 +75,11 @@ impl Running {
         &self.child
     }
 
+    /// Sends it SIGKILL, and does not wait for its end.
+    pub fn kill(&mut self) {
+        let _ = self.child.kill();
+    }
+
     /// How it ended, if it has.
     pub fn ended(&mut self) -> Result<Option<ExitStatus>> {
         self.child.try_wait().context("cannot wait for the process")
@@ -78,7 +88,7 @@ impl Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        let _ = self.child.kill();
+        self.kill();
         let _ = self.child.wait();
     }
 }

@@ -110,6 +110,11 @@ impl<'a> Cluster<'a> {
         Ok(())
     }
 
+    /// Kills the agent, and waits for its end.
+    pub(crate) fn kill(&mut self, name: &str) -> Result<()> {
+        self.agents.remove(name).map(drop).with_context(|| format!("{name} has no agent"))
+    }
+
     fn agent(&self, name: &str) -> Result<&Agent> {
         self.agents.get(name).with_context(|| format!("{name} has no agent"))
     }

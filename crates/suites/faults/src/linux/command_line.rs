@@ -11,7 +11,7 @@ use tidings_harness::Program;
 
 use crate::linux::measure::{self, Measurement};
 use crate::linux::soak::{self, Plan};
-use crate::linux::{interrupt, leftovers, requirements, scenario};
+use crate::linux::{crashes, interrupt, leftovers, requirements, scenario};
 
 /// What shells give for a process that Ctrl-C ended.
 const INTERRUPTED: u8 = 130;
@@ -42,6 +42,14 @@ enum Command {
         #[arg(long, value_name = "PATH")]
         program: Option<PathBuf>,
     },
+    /// Measure how soon 20 hosts know of a vanished host and of a killed agent, and what they send, at some packet loss
+    Crashes {
+        #[command(flatten)]
+        wanted: crashes::Plan,
+        /// Run this `tidings` binary on the hosts instead of building one
+        #[arg(long, value_name = "PATH")]
+        program: Option<PathBuf>,
+    },
     /// Keep a cluster busy for a long time, and check that its agents do not grow
     Soak {
         #[command(flatten)]
@@ -62,6 +70,7 @@ pub(crate) fn obey() -> ExitCode {
     let done = match Arguments::parse().command {
         Command::Run { scenarios, program } => run(&scenarios, program),
         Command::Measure { wanted, program } => measure(&wanted, program),
+        Command::Crashes { wanted, program } => crashes(&wanted, program),
         Command::Soak { wanted, program } => soak(&wanted, program),
     };
     match done {
@@ -87,6 +96,15 @@ fn measure(wanted: &Measurement, program: Option<PathBuf>) -> Result<ExitCode> {
     interrupt::listen()?;
     let program = program.map_or_else(Program::build, Program::at)?;
     writeln!(std::io::stdout(), "{}", measure::measure(&program, wanted)?)?;
+    Ok(ExitCode::SUCCESS)
+}
+
+fn crashes(wanted: &crashes::Plan, program: Option<PathBuf>) -> Result<ExitCode> {
+    requirements::check()?;
+    interrupt::listen()?;
+    leftovers::remove()?;
+    let program = program.map_or_else(Program::build, Program::at)?;
+    writeln!(std::io::stdout(), "\n{}", crashes::measure(&program, wanted)?)?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -23,8 +23,8 @@ pub(crate) fn remove() -> Result<()> {
     }
     // After the agents, which may be in them.
     for group in cpu::left_by(|owner| !is_running(owner)) {
-        cpu::remove(&group)?;
-        left.push(group.display().to_string());
+        group.remove()?;
+        left.push(group.path().display().to_string());
     }
     if !left.is_empty() {
         writeln!(std::io::stdout(), "removed what a killed run left behind: {}\n", left.join(", "))?;

@@ -4,6 +4,7 @@ mod agent;
 mod cluster;
 mod command_line;
 mod cpu;
+mod crashes;
 mod detector;
 mod encryption;
 mod fault;

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
 use tidings_bench::operations::Operation;
-use tidings_bench::wire::{CLUSTER, MEMBER};
+use tidings_bench::wire::{CLUSTER, JANITOR, MEMBER};
 use tidings_bench::{Kind, Outcome, count};
 use tidings_sim::{Fault, FaultKind, Latency, Scenario, Share, Who};
 
 use crate::processes::WireArgs;
+use crate::timetables::{CostsArgs, QuotaArgs};
 
 /// tidings, chitchat, foca and kinship over the same simulated links.
 #[derive(Debug, Parser)]
@@ -27,6 +28,16 @@ pub(crate) enum Command {
     Compare(CompareArgs),
     /// Run real processes of several systems on loopback, and print one table. Takes Linux and root.
     Wire(WireArgs),
+    /// Run real processes under CPU quotas, and fail if tidings misses a criterion. Takes Linux, root and cgroups.
+    Quota(QuotaArgs),
+    /// Measure the processor time of datagrams, connections and handshakes. Takes Linux, root and cgroups.
+    Costs(CostsArgs),
+    /// Remove the control groups and files of a run once standard input ends.
+    #[command(hide = true, name = JANITOR)]
+    WireJanitor {
+        /// The name of its topmost group.
+        name: String,
+    },
     /// Run one of these clusters, in this network namespace.
     #[command(hide = true, name = CLUSTER)]
     WireCluster {

@@ -2,7 +2,8 @@
 //! and benchmarks of single operations.
 //!
 //! [`System`] is a cluster of one of them in virtual time, [`run`] measures one, and [`Outcome`] is what came of it, with
-//! the fields of `tidings-sim run --json`. [`wire`] measures processes. [`operations`] are the single steps that `cargo bench` times and [`count`]
+//! the fields of `tidings-sim run --json`. [`wire`] measures processes, also under CPU quotas.
+//! [`operations`] are the single steps that `cargo bench` times and [`count`]
 //! has valgrind count the instructions of. `docs/benchmarks.md` has the figures.
 //!
 //! What to keep in mind when comparing:

@@ -4,6 +4,7 @@
 mod cli;
 mod compare;
 mod processes;
+mod timetables;
 
 use std::process::ExitCode;
 
@@ -15,6 +16,9 @@ fn main() -> ExitCode {
         cli::Command::Compare(args) => compare::run(&args),
         cli::Command::Count(args) => cli::count(&args),
         cli::Command::Wire(args) => processes::run(&args),
+        cli::Command::Quota(args) => timetables::quota(&args),
+        cli::Command::Costs(args) => timetables::costs(&args),
+        cli::Command::WireJanitor { name } => tidings_bench::wire::clean_up(&name),
         cli::Command::WireCluster { inside } => processes::cluster(&inside),
         cli::Command::WireMember { member } => processes::member(&member),
         cli::Command::Perform { operation, nodes, times } => {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use clap::Args;
-use tidings_bench::wire::{HEADER, Inside, Member, Plan, Setup};
+use tidings_bench::wire::{HEADER, Inside, Member, Plan, Setup, check_machine};
 
 #[derive(Args, Debug)]
 pub(crate) struct WireArgs {
@@ -36,7 +36,7 @@ pub(crate) struct WireArgs {
 /// Runs all of them, and prints the table as they come. One that fails does not keep the others from running.
 pub(crate) fn run(args: &WireArgs) -> anyhow::Result<()> {
     let plans = plans(args)?;
-    Plan::check_machine()?;
+    check_machine()?;
     let mut failures = Vec::new();
     println!("{HEADER}");
     for plan in plans {
@@ -68,10 +68,10 @@ fn plans(args: &WireArgs) -> anyhow::Result<Vec<Plan>> {
     Ok(plans)
 }
 
-/// Runs one cluster in this network namespace, and prints the result for [`Plan::run`].
+/// Runs one cluster in this network namespace, and prints the result for the process that started this one.
 pub(crate) fn cluster(inside: &str) -> anyhow::Result<()> {
     let inside: Inside = serde_json::from_str(inside).context("this is no command for users; see `wire`")?;
-    println!("{}", serde_json::to_string(&inside.run()?)?);
+    println!("{}", inside.run()?);
     Ok(())
 }
 

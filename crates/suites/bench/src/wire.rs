@@ -6,13 +6,19 @@
 //!
 //! The command starts itself again for each cluster ([`Plan::run`]), and that process does so for each node
 //! ([`Member::run`]). Each of them dies with the one that started it, however that one ends.
+//!
+//! [`quota`] and [`costs`] run many such clusters side by side, on one timetable.
 
 mod cluster;
+pub mod costs;
 mod counters;
+mod groups;
 mod member;
 mod namespace;
 mod parent;
+pub mod quota;
 mod report;
+mod trial;
 
 use std::fmt::{self, Write as _};
 use std::time::Duration;
@@ -20,8 +26,9 @@ use std::time::Duration;
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
+pub use groups::{JANITOR, clean_up};
 pub use member::{MEMBER, Member};
-pub use namespace::{CLUSTER, Inside};
+pub use namespace::{CLUSTER, Inside, check_machine};
 
 /// A system, and how it is set up. Apart from what is said here, all have their own settings for a local network, which
 /// make each of them do something once a second.
@@ -33,8 +40,12 @@ pub enum Setup {
     TidingsKey,
     /// tidings without datagrams
     TidingsTcp,
+    /// tidings without datagrams, with a key
+    TidingsTcpKey,
     /// tidings with TLS, and certificates for P-256 keys
     TidingsTls,
+    /// The same without resuming sessions
+    TidingsTlsFull,
     /// chitchat 0.13, in its default protocol version, 0
     Chitchat,
     /// chitchat 0.13 in its protocol version 1, which compresses digests
@@ -82,6 +93,12 @@ pub struct Measured {
 }
 
 impl Setup {
+    /// Whether the system is tidings.
+    #[must_use]
+    pub fn is_tidings(self) -> bool {
+        !matches!(self, Setup::Chitchat | Setup::ChitchatV1 | Setup::Foca | Setup::Kinship)
+    }
+
     /// How many key-values a node has. `None`: the system has none.
     #[must_use]
     pub fn key_values(self) -> Option<usize> {

@@ -4,11 +4,11 @@ use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context as _, Result, ensure};
-use tidings_program::Running;
+use tidings_harness::Running;
 
 use super::counters::{Traffic, time_wait};
-use super::member::Start;
-use super::report::{DIED, Death, knows};
+use super::member::{Role, Start};
+use super::report::{DIED, Verdict, knows};
 use super::{Measured, Plan, median};
 
 /// How long the nodes may take to find each other.
@@ -25,8 +25,8 @@ struct Cluster {
 }
 
 pub(super) fn run(plan: &Plan) -> Result<Measured> {
-    let start = Start::new(plan)?;
-    let members = (0..plan.nodes).map(|index| start.member(index)).collect::<Result<_>>()?;
+    let start = Start::new(plan.setup, plan.nodes, None)?;
+    let members = (0..plan.nodes).map(|index| start.member(index, Role::default())).collect::<Result<_>>()?;
     let mut cluster = Cluster { members, mistakes: 0 };
     cluster.form()?;
     // Whatever files they needed, they have read.
@@ -111,7 +111,7 @@ impl Cluster {
                 let Ok(line) = member.line_with(DIED, end.saturating_duration_since(Instant::now())) else {
                     break None;
                 };
-                let death = Death::parse(&line)?;
+                let death = Verdict::parse(&line)?;
                 if death.subject == subject {
                     break Some(death.at.duration_since(killed).unwrap_or_default());
                 }

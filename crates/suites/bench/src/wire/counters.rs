@@ -3,6 +3,9 @@
 use std::fs;
 
 use anyhow::{Context as _, Result};
+use tidings_harness::network_counter;
+
+const PROTOCOLS: &str = "/proc/self/net/snmp";
 
 /// What has gone over the loopback interface.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,6 +29,16 @@ impl Traffic {
         let mut sent = numbers.split_whitespace().skip(8).map(str::parse);
         Some(Traffic { bytes: sent.next()?.ok()?, packets: sent.next()?.ok()? })
     }
+}
+
+/// How many TCP connections have been dialled.
+pub(super) fn connections() -> Result<u64> {
+    network_counter(PROTOCOLS, "Tcp:", "ActiveOpens")
+}
+
+/// How many datagrams have been sent.
+pub(super) fn datagrams() -> Result<u64> {
+    network_counter(PROTOCOLS, "Udp:", "OutDatagrams")
 }
 
 /// How many sockets are in TIME_WAIT.

@@ -1,27 +1,32 @@
 //! One node as a process of its own.
 
 mod chitchat;
+mod counting;
 mod foca;
 mod kinship;
 mod secrets;
 mod tidings;
+mod writer;
 
 use std::convert::Infallible;
 use std::env;
+use std::io::{self, Write as _};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::Command;
+use std::time::{Duration, SystemTime};
 
 use ::chitchat::ProtocolVersion;
 use anyhow::{Context as _, Result};
 use serde::{Deserialize, Serialize};
-use tidings_program::Running;
+use tidings_harness::Running;
 use tokio::runtime::Runtime;
 
 use self::secrets::Secrets;
+use super::Setup;
 use super::parent::Parent;
 use super::report::READY;
-use super::{Plan, Setup};
+use super::trial::{Window, time_until};
 use crate::system::{Values, socket_address};
 
 /// So many key-values has each node of a system that has them.
@@ -39,26 +44,53 @@ pub struct Member {
     index: usize,
     /// How many nodes the cluster has.
     nodes: usize,
+    role: Role,
+    /// When it counts its connections and looks at the age of values.
+    window: Option<Window>,
     /// The folder of [`Secrets`].
     secrets: PathBuf,
     parent: Parent,
 }
 
+/// What a node does besides being a member. By default, nothing.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) struct Role {
+    /// Its process is ready at once, but the node starts only then.
+    pub(super) starts_at: Option<SystemTime>,
+    /// Whether it overwrites a key once a second, if its system has key-values.
+    pub(super) writes: bool,
+    /// Only for tidings: the index of its seed.
+    pub(super) seed: Option<usize>,
+    /// Only for tidings: the time between two rounds.
+    pub(super) interval: Duration,
+    /// Only for tidings: it sends each other member a message of this length in each round.
+    pub(super) message_bytes: Option<usize>,
+}
+
 /// Starts the nodes of one cluster.
 pub(super) struct Start {
-    plan: Plan,
+    setup: Setup,
+    nodes: usize,
+    window: Option<Window>,
     secrets: Secrets,
 }
 
+impl Default for Role {
+    fn default() -> Role {
+        Role { starts_at: None, writes: false, seed: Some(0), interval: Duration::from_secs(1), message_bytes: None }
+    }
+}
+
 impl Start {
-    pub(super) fn new(plan: &Plan) -> Result<Start> {
-        Ok(Start { plan: *plan, secrets: Secrets::new()? })
+    pub(super) fn new(setup: Setup, nodes: usize, window: Option<Window>) -> Result<Start> {
+        Ok(Start { setup, nodes, window, secrets: Secrets::new()? })
     }
 
-    /// Starts the node of this index, and waits until it runs.
-    pub(super) fn member(&self, index: usize) -> Result<Running> {
-        let Plan { setup, nodes, .. } = self.plan;
-        let member = Member { setup, index, nodes, secrets: self.secrets.folder(), parent: Parent::this() };
+    /// Starts the process of the node with this index, and waits until it is ready.
+    pub(super) fn member(&self, index: usize, role: Role) -> Result<Running> {
+        let Start { setup, nodes, window, .. } = *self;
+        let (secrets, parent) = (self.secrets.folder(), Parent::this());
+        let member = Member { setup, index, nodes, role, window, secrets, parent };
         let mut command = Command::new(env::current_exe()?);
         command.arg(MEMBER).arg(serde_json::to_string(&member)?);
         Running::start(&mut command, READY).with_context(|| format!("node {index} did not start"))
@@ -70,18 +102,26 @@ impl Member {
     ///
     /// # Errors
     /// It could not start, or has ended by itself.
-    pub fn run(&self) -> Result<Infallible> {
+    pub fn run(self) -> Result<Infallible> {
         self.parent.die_with()?;
         // What `#[tokio::main]` makes.
-        Runtime::new()?.block_on(async {
-            match self.setup {
-                Setup::Tidings | Setup::TidingsKey | Setup::TidingsTcp | Setup::TidingsTls => tidings::run(self).await,
-                Setup::Chitchat => chitchat::run(self, ProtocolVersion::V0).await,
-                Setup::ChitchatV1 => chitchat::run(self, ProtocolVersion::V1).await,
-                Setup::Foca => foca::run(self).await,
-                Setup::Kinship => kinship::run(self).await,
-            }
-        })
+        let runtime = Runtime::new()?;
+        // On the main thread, reading an event would cost a wake-up of that thread.
+        runtime.block_on(runtime.spawn(self.live()))?
+    }
+
+    async fn live(self) -> Result<Infallible> {
+        if let Some(start) = self.role.starts_at {
+            writeln!(io::stdout(), "{READY}")?;
+            tokio::time::sleep(time_until(start)).await;
+        }
+        match self.setup {
+            Setup::Chitchat => chitchat::run(&self, ProtocolVersion::V0).await,
+            Setup::ChitchatV1 => chitchat::run(&self, ProtocolVersion::V1).await,
+            Setup::Foca => foca::run(&self).await,
+            Setup::Kinship => kinship::run(&self).await,
+            _ => tidings::run(&self).await,
+        }
     }
 
     fn name(&self) -> String {
@@ -95,4 +135,14 @@ impl Member {
     fn key_values(&self) -> Vec<(String, String)> {
         Values::default().key_values(KEYS, VALUE_BYTES)
     }
+}
+
+/// Runs a task beside the node. If the task fails, the process ends, so that no figure is silently missing.
+fn beside(task: impl Future<Output = Result<()>> + Send + 'static) {
+    tokio::spawn(async {
+        if let Err(error) = task.await {
+            eprintln!("{error:#}");
+            std::process::exit(1);
+        }
+    });
 }

@@ -1,12 +1,14 @@
 //! A network namespace for each cluster. It has no name, so the kernel removes it when its last process ends.
 
-use std::env;
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
+use std::{env, io};
 
 use anyhow::{Context as _, Result, ensure};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::parent::Parent;
+use super::trial::Trial;
 use super::{Measured, Plan, cluster};
 
 /// The command that runs a cluster inside, with an [`Inside`] as JSON.
@@ -16,60 +18,101 @@ pub const CLUSTER: &str = "wire-cluster";
 const PREPARE: &str = r#"ip link set lo up && ip address add 10.0.0.1/8 dev lo && exec "$0" "$@""#;
 
 /// What the process inside is told.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Inside {
-    plan: Plan,
+    job: Job,
     parent: Parent,
 }
 
-impl Plan {
-    /// Says what this machine lacks.
-    ///
-    /// # Errors
-    /// Something is missing.
-    pub fn check_machine() -> Result<()> {
-        ensure!(
-            cfg!(target_os = "linux"),
-            "wire runs nodes in network namespaces, which only Linux has; run it on Linux, or `compare` here"
-        );
-        let made = inside(["true"]).stdin(Stdio::null()).output();
-        let made = made.context("wire needs the program `unshare`; install util-linux")?;
-        ensure!(
-            made.status.success(),
-            "wire runs nodes in network namespaces, which takes root, in a container with CAP_SYS_ADMIN, and the program \
-             `ip` of iproute2. A trial failed: {}",
-            String::from_utf8_lossy(&made.stderr).trim()
-        );
-        Ok(())
-    }
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) enum Job {
+    Plan(Plan),
+    /// With the names of the topmost control group, and of its own.
+    Trial(Trial, String, String),
+}
 
+/// The process of a cluster. Dropping it kills the cluster.
+#[derive(Debug)]
+pub(super) struct Started(Child);
+
+/// Checks that this machine can make network namespaces.
+///
+/// # Errors
+/// Returns an error that says what is missing.
+pub fn check_machine() -> Result<()> {
+    ensure!(
+        cfg!(target_os = "linux"),
+        "this command runs nodes in network namespaces, which only Linux has; run it on Linux, or `compare` here"
+    );
+    let made = inside().arg("true").output();
+    let made = made.context("this command needs the program `unshare`; install util-linux")?;
+    ensure!(
+        made.status.success(),
+        "this command runs nodes in network namespaces, which takes root, in a container with CAP_SYS_ADMIN, and the \
+         program `ip` of iproute2. A trial failed: {}",
+        String::from_utf8_lossy(&made.stderr).trim()
+    );
+    Ok(())
+}
+
+impl Plan {
     /// Runs the cluster in a namespace of its own. Takes a program that hands what follows [`CLUSTER`] to [`Inside::run`].
     ///
     /// # Errors
     /// A node ended by itself, or did not find the others.
     pub fn run(&self) -> Result<Measured> {
+        Started::by(&mut Job::Plan(*self).command()?)?.result()
+    }
+}
+
+impl Job {
+    /// Returns the command that does this job in a new namespace.
+    pub(super) fn command(self) -> Result<Command> {
         let program = env::current_exe().context("cannot find this program")?;
-        let program = program.to_str().context("the path of this program is no UTF-8")?;
-        let told = serde_json::to_string(&Inside { plan: *self, parent: Parent::this() })?;
-        let output = inside([program, CLUSTER, &told]).stdin(Stdio::null()).stderr(Stdio::inherit()).output()?;
-        ensure!(output.status.success(), "its process ended with {}", output.status);
-        serde_json::from_slice(&output.stdout).context("its process gave no result")
+        let told = serde_json::to_string(&Inside { job: self, parent: Parent::this() })?;
+        let mut command = inside();
+        command.arg(program).args([CLUSTER, &told]);
+        Ok(command)
+    }
+}
+
+impl Started {
+    pub(super) fn by(command: &mut Command) -> Result<Started> {
+        Ok(Started(command.stdout(Stdio::piped()).spawn().context("cannot start the process of a cluster")?))
+    }
+
+    /// Waits for the end of the job.
+    pub(super) fn result<T: DeserializeOwned>(mut self) -> Result<T> {
+        let output = io::read_to_string(self.0.stdout.take().context("its process has no output")?)?;
+        let status = self.0.wait()?;
+        ensure!(status.success(), "its process ended with {status}");
+        serde_json::from_str(&output).context("its process gave no result")
+    }
+}
+
+impl Drop for Started {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
     }
 }
 
 impl Inside {
-    /// Runs the cluster, and gives what came of it.
+    /// Runs the cluster, and returns what came of it as JSON.
     ///
     /// # Errors
     /// See [`Plan::run`].
-    pub fn run(&self) -> Result<Measured> {
+    pub fn run(&self) -> Result<String> {
         self.parent.die_with()?;
-        cluster::run(&self.plan)
+        Ok(match &self.job {
+            Job::Plan(plan) => serde_json::to_string(&cluster::run(plan)?)?,
+            Job::Trial(trial, top, name) => serde_json::to_string(&trial.run(top, name)?)?,
+        })
     }
 }
 
-fn inside<const N: usize>(call: [&str; N]) -> Command {
+fn inside() -> Command {
     let mut command = Command::new("unshare");
-    command.args(["--net", "sh", "-c", PREPARE]).args(call);
+    command.args(["--net", "sh", "-c", PREPARE]).stdin(Stdio::null());
     command
 }

@@ -5,7 +5,8 @@ use std::io::{self, Write as _};
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, Result};
-use tidings_program::field_of;
+use serde::{Deserialize, Serialize};
+use tidings_harness::field_of;
 
 use crate::system::Change;
 
@@ -13,6 +14,9 @@ use crate::system::Change;
 pub(super) const READY: &str = "event=ready";
 /// The word of a line that tells of a death.
 pub(super) const DIED: &str = "event=died";
+const JOINED: &str = "event=joined";
+/// What precedes a [`Note`] as JSON.
+const NOTE: &str = "note=";
 
 /// Whom the node takes for live, itself left out, with a line for each change.
 #[derive(Debug)]
@@ -21,13 +25,35 @@ pub(super) struct Report {
     live: BTreeSet<usize>,
 }
 
-/// A line that tells of a death.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Death {
-    /// Whose.
+/// A line that tells of a death, or that a member is live.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Verdict {
+    /// About whom.
     pub(super) subject: usize,
+    pub(super) is_dead: bool,
     /// When the node found it out.
     pub(super) at: SystemTime,
+}
+
+/// Anything else that a node tells, once.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum Note {
+    /// Its place in the ring in which each member is watched by the next.
+    Place(u64),
+    /// How many connections it dialled in its window.
+    Connections(u64),
+    /// How old the others' values were each time that it looked in its window, in milliseconds.
+    Ages(Vec<u64>),
+}
+
+/// All that a node has told.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Told {
+    /// In order.
+    pub(super) verdicts: Vec<Verdict>,
+    pub(super) place: Option<u64>,
+    pub(super) connections: Option<u64>,
+    pub(super) ages: Vec<u64>,
 }
 
 impl Report {
@@ -56,7 +82,7 @@ impl Report {
 
     fn line(&mut self, subject: usize, change: Change, at: SystemTime) -> Option<String> {
         let (event, is_news) = match change {
-            Change::Joined => ("event=joined", subject != self.own && self.live.insert(subject)),
+            Change::Joined => (JOINED, subject != self.own && self.live.insert(subject)),
             Change::Died => (DIED, self.live.remove(&subject)),
         };
         let at = at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_micros();
@@ -69,15 +95,35 @@ pub(super) fn knows(others: usize) -> String {
     format!("live={others}")
 }
 
-impl Death {
-    /// Reads a line with the word [`DIED`].
-    pub(super) fn parse(line: &str) -> Result<Death> {
+impl Verdict {
+    /// Reads a line with the word [`DIED`] or [`JOINED`].
+    pub(super) fn parse(line: &str) -> Result<Verdict> {
         let number = |name| field_of(line, name)?.parse::<u64>().ok();
         let read = || {
             let at = SystemTime::UNIX_EPOCH + Duration::from_micros(number("at")?);
-            Some(Death { subject: usize::try_from(number("member")?).ok()?, at })
+            Some(Verdict { subject: usize::try_from(number("member")?).ok()?, is_dead: line.starts_with(DIED), at })
         };
-        read().with_context(|| format!("no death in {line:?}"))
+        read().with_context(|| format!("no verdict in {line:?}"))
+    }
+}
+
+impl Note {
+    pub(super) fn tell(&self) -> Result<()> {
+        Ok(writeln!(io::stdout(), "{NOTE}{}", serde_json::to_string(self)?)?)
+    }
+}
+
+impl Told {
+    /// Adds a line of the node's output.
+    pub(super) fn read(&mut self, line: &str) -> Result<()> {
+        match line.strip_prefix(NOTE).map(serde_json::from_str).transpose()? {
+            Some(Note::Place(place)) => self.place = Some(place),
+            Some(Note::Connections(count)) => self.connections = Some(count),
+            Some(Note::Ages(ages)) => self.ages = ages,
+            None if line == READY => {}
+            None => self.verdicts.push(Verdict::parse(line)?),
+        }
+        Ok(())
     }
 }
 
@@ -91,10 +137,10 @@ mod tests {
         let mut report = Report { own: 0, live: BTreeSet::from([3, 7]) };
         let line = report.line(7, Change::Died, at).unwrap();
         assert!(line.split(' ').any(|word| word == DIED) && line.split(' ').any(|word| word == knows(1)), "{line}");
-        assert_eq!(Death::parse(&line).unwrap(), Death { subject: 7, at });
+        assert_eq!(Verdict::parse(&line).unwrap(), Verdict { subject: 7, is_dead: true, at });
         assert_eq!(report.line(7, Change::Died, at), None);
         assert!(report.line(7, Change::Joined, at).is_some_and(|line| line.contains(&knows(2))));
         assert_eq!(report.line(0, Change::Joined, at), None);
-        assert!(Death::parse("event=died member=x at=1").is_err());
+        assert!(Verdict::parse("event=died member=x at=1").is_err());
     }
 }

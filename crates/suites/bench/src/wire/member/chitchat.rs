@@ -7,7 +7,8 @@ use anyhow::{Result, bail};
 use chitchat::transport::UdpTransport;
 use chitchat::{ProtocolVersion, spawn_chitchat};
 
-use super::Member;
+use super::writer::{KEY, Writer};
+use super::{Member, beside};
 use crate::system::chitchat::{config, index_of_id};
 use crate::wire::report::Report;
 
@@ -15,6 +16,18 @@ pub(super) async fn run(member: &Member, version: ProtocolVersion) -> Result<Inf
     let config = config(member.index, Duration::from_secs(1), version);
     let node = spawn_chitchat(config, member.key_values(), &UdpTransport).await?;
     let mut watcher = node.chitchat().lock().await.live_nodes_watcher();
+    if let Some(mut writer) = Writer::of(member) {
+        let node = node.chitchat();
+        beside(async move {
+            loop {
+                let value = writer.next().await?;
+                let mut node = node.lock().await;
+                node.self_node_state().set(KEY, value);
+                let others = node.node_states().iter().filter(|(id, _)| *id != node.self_chitchat_id());
+                others.for_each(|(_, state)| writer.look_at(state.get(KEY)));
+            }
+        });
+    }
     let mut report = Report::ready(member.index, [])?;
     loop {
         let live = watcher.borrow_and_update().keys().filter_map(index_of_id).collect();

@@ -6,6 +6,11 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result};
 use tidings_conformance::certificates::{Authority, Files};
 use tidings_tokio::Tls;
+use tidings_tokio::rustls::client::Resumption;
+use tidings_tokio::rustls::pki_types::pem::PemObject as _;
+use tidings_tokio::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tidings_tokio::rustls::server::WebPkiClientVerifier;
+use tidings_tokio::rustls::{ClientConfig, RootCertStore, ServerConfig};
 
 /// What all nodes of kinship share; those of tidings have it in a file.
 pub(super) const KEY: [u8; 32] = *b"wire: this key protects nothing!";
@@ -39,10 +44,29 @@ pub(super) fn key_file(folder: &Path) -> PathBuf {
 }
 
 /// The certificate, and the name by which others know the node `name`.
-pub(super) fn tls(folder: &Path, name: &str) -> (Tls, String) {
+pub(super) fn tls(folder: &Path, name: &str, resumes: bool) -> Result<(Tls, String)> {
     let [certificates, key, authorities] =
         ["certificates.pem", "key.pem", "authorities.pem"].map(|name| folder.join(name));
+    let tls = if resumes {
+        Tls::from_pem_files(certificates, key, authorities)
+    } else {
+        without_sessions(&certificates, &key, &authorities)?
+    };
     // Seeds are known by their addresses alone, which the certificate does not have.
-    let tls = Tls::from_pem_files(certificates, key, authorities).default_server_name(format!("seed.{DOMAIN}"));
-    (tls, format!("{name}.{DOMAIN}"))
+    Ok((tls.default_server_name(format!("seed.{DOMAIN}")), format!("{name}.{DOMAIN}")))
+}
+
+/// Mutual TLS in which each connection is like the first between two nodes.
+fn without_sessions(certificates: &Path, key: &Path, authorities: &Path) -> Result<Tls> {
+    let chain = vec![CertificateDer::from_pem_file(certificates)?];
+    let key = PrivateKeyDer::from_pem_file(key)?;
+    let mut roots = RootCertStore::empty();
+    roots.add(CertificateDer::from_pem_file(authorities)?)?;
+    let verifier = WebPkiClientVerifier::builder(roots.clone().into()).build()?;
+    let server = ServerConfig::builder().with_client_cert_verifier(verifier);
+    let mut server = server.with_single_cert(chain.clone(), key.clone_key())?;
+    server.send_tls13_tickets = 1;
+    let mut client = ClientConfig::builder().with_root_certificates(roots).with_client_auth_cert(chain, key)?;
+    client.resumption = Resumption::disabled();
+    Ok(Tls::from_configs(server.into(), client.into()))
 }

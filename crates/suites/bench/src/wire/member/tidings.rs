@@ -3,33 +3,33 @@
 use std::convert::Infallible;
 
 use anyhow::{Result, bail};
-use tidings_tokio::{Cluster, EventKind, Transport};
+use tidings_core::wire::tidings::hash_of;
+use tidings_tokio::{EventKind, Transport};
 
-use super::{Member, secrets};
+use super::counting::{Counting, tell_connections};
+use super::writer::{KEY, Writer};
+use super::{Member, Role, beside, secrets};
 use crate::system::{Change, index_of_id, socket_address};
 use crate::wire::Setup;
-use crate::wire::report::Report;
+use crate::wire::report::{Note, Report};
+
+type Cluster = tidings_driver::Cluster<Counting>;
 
 pub(super) async fn run(member: &Member) -> Result<Infallible> {
-    let name = member.name();
-    let mut builder = Cluster::builder(&*name).listen(member.address()).seed(socket_address(0));
-    for (key, value) in member.key_values() {
-        builder = builder.key_value(key, value);
+    if let Some(window) = member.window {
+        beside(tell_connections(window));
     }
-    builder = match member.setup {
-        Setup::TidingsKey => builder.key_file(secrets::key_file(&member.secrets)),
-        Setup::TidingsTls => {
-            let (tls, tls_name) = secrets::tls(&member.secrets, &name);
-            builder.tls(tls).tls_name(tls_name)
-        }
-        Setup::TidingsTcp => builder.transport(Transport::Tcp),
-        _ => builder,
-    };
-    let cluster = builder.start().await?;
+    let cluster = start(member).await?;
+    if let Some(writer) = Writer::of(member) {
+        beside(write(cluster.clone(), writer));
+    }
+    beside(read_messages(cluster.clone()));
+    beside(send_messages(cluster.clone(), member.role));
 
-    let mut events = cluster.subscribe();
+    let mut events = cluster.subscribe_prefix("no key begins so");
     let live = cluster.live_nodes();
     let mut report = Report::ready(member.index, live.iter().filter_map(index_of_id))?;
+    Note::Place(hash_of(&cluster.config().cluster_id, &cluster.id()).0).tell()?;
     while let Some(event) = events.next().await {
         let (node, change) = match event?.kind {
             EventKind::NodeJoined { node } => (node, Change::Joined),
@@ -41,4 +41,54 @@ pub(super) async fn run(member: &Member) -> Result<Infallible> {
         }
     }
     bail!("tidings has stopped")
+}
+
+async fn start(member: &Member) -> Result<Cluster> {
+    let (name, setup) = (member.name(), member.setup);
+    let mut builder = Cluster::builder(&*name).listen(member.address()).gossip_interval(member.role.interval);
+    if let Some(seed) = member.role.seed {
+        builder = builder.seed(socket_address(seed));
+    }
+    for (key, value) in member.key_values() {
+        builder = builder.key_value(key, value);
+    }
+    if matches!(setup, Setup::TidingsKey | Setup::TidingsTcpKey) {
+        builder = builder.key_file(secrets::key_file(&member.secrets));
+    }
+    if matches!(setup, Setup::TidingsTcp | Setup::TidingsTcpKey) {
+        builder = builder.transport(Transport::Tcp);
+    }
+    if matches!(setup, Setup::TidingsTls | Setup::TidingsTlsFull) {
+        let (tls, tls_name) = secrets::tls(&member.secrets, &name, setup == Setup::TidingsTls)?;
+        builder = builder.tls(tls).tls_name(tls_name);
+    }
+    Ok(builder.start().await?)
+}
+
+async fn write(cluster: Cluster, mut writer: Writer) -> Result<()> {
+    let (own, mut others) = (cluster.id(), Vec::new());
+    loop {
+        cluster.set(KEY, writer.next().await?)?;
+        // The list is kept, so that it still has those who are later taken for dead.
+        if others.len() < writer.others() {
+            others = cluster.live_nodes().into_iter().filter(|id| *id != own).collect();
+        }
+        others.iter().filter_map(|id| cluster.node_state(id)).for_each(|state| writer.look_at(state.get(KEY)));
+    }
+}
+
+async fn read_messages(cluster: Cluster) -> Result<()> {
+    while cluster.receive().await.is_some() {}
+    Ok(())
+}
+
+async fn send_messages(cluster: Cluster, role: Role) -> Result<()> {
+    let Some(bytes) = role.message_bytes else { return Ok(()) };
+    let (own, body, mut rounds) = (cluster.id(), vec![0; bytes], tokio::time::interval(role.interval));
+    loop {
+        rounds.tick().await;
+        for other in cluster.live_nodes().iter().filter(|id| **id != own) {
+            cluster.send(other, &body).await?;
+        }
+    }
 }

@@ -1,0 +1,63 @@
+//! A node that writes the time to a key once a second, and notes how old the others' values are.
+
+use std::mem;
+use std::time::{Duration, SystemTime};
+
+use anyhow::Result;
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
+
+use super::Member;
+use crate::wire::report::Note;
+use crate::wire::trial::{Window, time_until};
+
+/// With its value, it has 17 bytes.
+pub(super) const KEY: &str = "t";
+const PERIOD: Duration = Duration::from_secs(1);
+
+/// It looks right after writing and tells only after the window, so that measuring adds no wake-up under a quota.
+pub(super) struct Writer {
+    ticks: Interval,
+    window: Window,
+    others: usize,
+    /// The time of the last write.
+    now: SystemTime,
+    ages: Vec<u64>,
+}
+
+impl Writer {
+    /// Returns `None` if the member does not write.
+    pub(super) fn of(member: &Member) -> Option<Writer> {
+        let window = member.window.filter(|_| member.role.writes)?;
+        // The members' writes are spread evenly over the period, and so are their looks at each other's values.
+        let phase = member.index as f64 / member.nodes as f64;
+        let first = (time_until(window.begin).div_duration_f64(PERIOD) + phase).fract();
+        let mut ticks = interval_at(Instant::now() + PERIOD.mul_f64(first), PERIOD);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        Some(Writer { ticks, window, others: member.nodes - 1, now: SystemTime::now(), ages: Vec::new() })
+    }
+
+    /// Returns how many other members the cluster has.
+    pub(super) fn others(&self) -> usize {
+        self.others
+    }
+
+    /// Waits until the next value is due, and returns it.
+    pub(super) async fn next(&mut self) -> Result<String> {
+        self.ticks.tick().await;
+        self.now = SystemTime::now();
+        if self.now >= self.window.end && !self.ages.is_empty() {
+            Note::Ages(mem::take(&mut self.ages)).tell()?;
+        }
+        Ok(self.now.duration_since(SystemTime::UNIX_EPOCH)?.as_micros().to_string())
+    }
+
+    /// Notes the age of another member's value.
+    pub(super) fn look_at(&mut self, value: Option<&str>) {
+        if let Some(micros) = value.and_then(|value| value.parse().ok())
+            && (self.window.begin..self.window.end).contains(&self.now)
+        {
+            let age = self.now.duration_since(SystemTime::UNIX_EPOCH + Duration::from_micros(micros));
+            self.ages.push(age.unwrap_or_default().as_millis().try_into().unwrap_or(u64::MAX));
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! `quota`, as its users run it: real processes in control groups, which takes root on Linux.
+#![cfg(target_os = "linux")]
+
+use std::process::{Command, Output, Stdio};
+use std::time::{Duration, Instant};
+use std::{env, fs, thread};
+
+use tidings_harness::CpuGroup;
+
+const BENCH: &str = env!("CARGO_BIN_EXE_tidings-bench");
+
+fn quota(arguments: &str) -> Command {
+    let mut command = Command::new(BENCH);
+    command.arg("quota").args(arguments.split_whitespace()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command
+}
+
+fn complaint(output: &Output) -> String {
+    assert!(!output.status.success(), "{output:?}");
+    String::from_utf8_lossy(&output.stderr).into_owned()
+}
+
+/// Without root, checks that the command says so.
+fn is_root() -> bool {
+    let is_root = rustix::process::geteuid().is_root();
+    assert!(is_root || complaint(&quota("").output().expect("the command")).contains("takes root"));
+    is_root
+}
+
+/// Returns the topmost group of this process's run, and whether the group or the run's files exist.
+fn group_of(process: u32) -> (CpuGroup, impl Fn() -> bool) {
+    let name = format!("tidings-bench-{process}");
+    let group = CpuGroup::root().expect("control groups").child(&name);
+    let paths = [group.path().to_owned(), env::temp_dir().join(name)];
+    (group, move || paths.iter().any(|path| path.exists()))
+}
+
+#[test]
+fn a_quota_bites_and_the_exit_code_follows_the_criteria() {
+    if !is_root() {
+        return;
+    }
+    let run = quota("--cases crawl --systems tidings-key --nodes 10 --runs 1 --warm-up 15s --for 5s").spawn().unwrap();
+    let (_, is_left) = group_of(run.id());
+    let output = run.wait_with_output().unwrap();
+    let text = String::from_utf8_lossy(&output.stdout);
+    let throttled = |case| {
+        let row = text.lines().find(|line| line.starts_with(case)).unwrap_or_else(|| panic!("{output:?}"));
+        row.split(" | ").nth(3).unwrap().parse::<u32>().unwrap()
+    };
+    assert!(throttled("| free |") == 0 && throttled("| crawl |") > 0, "{text}");
+    assert!(text.contains("crawl, tidings-key: no healthy node is declared dead"), "{text}");
+    assert_eq!(output.status.success(), !text.contains("MISSED"), "{output:?}");
+    assert!(!is_left());
+}
+
+#[test]
+fn nothing_is_left_when_it_is_killed() {
+    if !is_root() {
+        return;
+    }
+    let mut run = quota("--cases shared --systems foca --nodes 10 --warm-up 1h --scale 1").spawn().unwrap();
+    let (group, is_left) = group_of(run.id());
+    let list = group.child("shared-foca/starved").path().join("cgroup.procs");
+    let mut nodes = String::new();
+    wait_until(|| {
+        nodes = fs::read_to_string(&list).unwrap_or_default();
+        nodes.lines().count() == 10
+    });
+    run.kill().unwrap();
+    run.wait().unwrap();
+    let has_ended = |node| fs::read(format!("/proc/{node}/cmdline")).unwrap_or_default().is_empty();
+    wait_until(|| !is_left() && nodes.lines().all(has_ended));
+}
+
+#[test]
+fn it_fails_without_control_groups() {
+    if !is_root() {
+        return;
+    }
+    // Only this command sees the empty folder.
+    let script = r#"mount -t tmpfs none /sys/fs/cgroup && exec "$0" quota"#;
+    let output = Command::new("unshare").args(["--mount", "sh", "-c", script, BENCH]).output().unwrap();
+    assert!(complaint(&output).contains("this machine cannot limit a CPU"), "{output:?}");
+}
+
+#[test]
+fn what_cannot_be_measured_is_refused() {
+    for (arguments, says) in [
+        ("--for 1s", "allowed: 5s to 1h"),
+        ("--scale 0", "--scale is 0; allowed: 0.1 to 100"),
+        ("--cases tls --systems kinship", "add tidings to --systems"),
+    ] {
+        let complaint = complaint(&quota(arguments).output().unwrap());
+        assert!(complaint.contains(says), "{complaint}");
+    }
+}
+
+fn wait_until(mut is_so: impl FnMut() -> bool) {
+    let end = Instant::now() + Duration::from_secs(60);
+    while !is_so() {
+        assert!(Instant::now() < end, "it does not come to that");
+        thread::sleep(Duration::from_millis(20));
+    }
+}

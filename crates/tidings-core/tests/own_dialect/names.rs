@@ -68,3 +68,22 @@ fn a_rival_that_cannot_take_the_name_does_not_delay_the_holders_death() {
     assert!(matches!(told.last(), Some(EventKind::NodeDied { node, .. }) if *node == holder), "{told:?}");
     assert!(!world.node.is_live(&holder) && !world.node.is_live(&rival));
 }
+
+/// All others hold another process with the same id, so nobody accuses the run that this node holds.
+#[test]
+fn a_silent_member_is_dialled_when_a_peer_knows_another_run_under_its_id() {
+    // With one exchange per round, the node dials only the first peer.
+    let mut world = World::with(in_ring_order(2), |config| config.gossip_count = 1);
+    let (twin, other_run) = (world.peers[1].id.clone(), Run::new(9).expect("the number of a run"));
+    world.peers[1].is_silent = true;
+    let mut is_live_after_hearsay = |silence| {
+        world.pass(Duration::from_secs(silence));
+        assert!(world.node.is_live(&twin), "nothing has made the node dial it");
+        world.peers[0].says = vec![entry(&twin, other_run, 0, Status::Dead { silent_ms: 5_000, failed_ms: 1_000 })];
+        world.call(0);
+        world.pass(Duration::from_secs(12));
+        world.node.is_live(&twin)
+    };
+    assert!(is_live_after_hearsay(1), "it was seen a moment ago");
+    assert!(!is_live_after_hearsay(30));
+}

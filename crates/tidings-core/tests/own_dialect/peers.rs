@@ -107,6 +107,14 @@ impl Peer {
     }
 }
 
+/// Peers in the order of hashes, beginning with the node's next member.
+pub(crate) fn in_ring_order(peers: u32) -> Vec<Peer> {
+    let own = hash_of(CLUSTER, &id("node", 1));
+    let mut peers: Vec<Peer> = (1..=peers).map(|n| Peer::new(id(&format!("peer{n}"), 1), n)).collect();
+    peers.sort_by_key(|peer| (peer.hash() < own, peer.hash()));
+    peers
+}
+
 pub(crate) struct World {
     pub(crate) node: Node,
     pub(crate) now: Instant,

@@ -17,10 +17,7 @@ fn ring(peers: u32) -> World {
 }
 
 fn ring_with(peers: u32, change: impl Fn(&mut Config)) -> World {
-    let own = hash_of(CLUSTER, &id("node", 1));
-    let mut peers: Vec<Peer> = (1..=peers).map(|n| Peer::new(id(&format!("peer{n}"), 1), n)).collect();
-    peers.sort_by_key(|peer| (peer.hash() < own, peer.hash()));
-    let mut world = World::with(peers, change);
+    let mut world = World::with(in_ring_order(peers), change);
     world.node.detect_refusals(world.now, true);
     world
 }

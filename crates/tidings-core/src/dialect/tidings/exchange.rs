@@ -445,6 +445,7 @@ impl Tidings {
         for entry in &message.rumours {
             self.hear_entry(knowledge, at, from, entry, *asked != Asked::All, &mut heard);
         }
+        self.doubt(knowledge, at, heard.other_runs.drain(..));
         self.hear_delta(knowledge, at, from, &message.delta, asked);
         if let Some(target) = message.ask {
             heard.report = self.relay(knowledge, at, target, from.hash);

@@ -51,6 +51,8 @@ pub(super) struct Heard {
     pub(super) report: Option<Report>,
     /// The receipt for the user messages that the message carried.
     pub(super) receipt: Option<Receipt>,
+    /// The members under whose id the sender knows another run.
+    pub(super) other_runs: Vec<NodeHash>,
     /// The nodes whose incarnation this message has already raised.
     raised: BTreeSet<NodeHash>,
 }
@@ -295,6 +297,7 @@ impl Tidings {
         let lives = (!was_known).then_some(true);
         let report = NodeReport { lives, ..report_of(entry, id, from, seen_ms) };
         if !self.hear_report(knowledge, at, hash, &report) {
+            heard.other_runs.extend(was_known.then_some(hash));
             return false;
         }
         let Some(known) = knowledge.members.get(id).map(Peer::account) else { return false };

@@ -247,9 +247,9 @@ impl Tidings {
         self.doubt(knowledge, at, unknown);
     }
 
-    /// Dials one long-silent member among those that a peer does not know. The peer may just be new. But the member may
-    /// also have moved or restarted without this node noticing, and then no other node watches its old id.
-    fn doubt(&mut self, knowledge: &mut Knowledge, at: Moment, unknown: impl Iterator<Item = NodeHash>) {
+    /// Dials one long-silent member among those whose run a peer does not know. The peer may just be new. But the
+    /// member may also have moved or restarted without this node noticing, and then no other node watches that run.
+    pub(super) fn doubt(&mut self, knowledge: &mut Knowledge, at: Moment, unknown: impl Iterator<Item = NodeHash>) {
         let silent = unknown.filter(|hash| !self.cases.is_about(*hash)).filter_map(|hash| {
             let (id, peer) = self.table.id_of(hash).zip(self.peer(knowledge, hash))?;
             (peer.silence(at.now) > FADE && is_wanted(&knowledge.config, id, peer)).then_some((hash, id))

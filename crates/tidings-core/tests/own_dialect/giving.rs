@@ -86,3 +86,19 @@ fn a_node_says_who_it_is_whenever_it_is_asked() {
     let own = answer.own.expect("it introduces itself");
     assert_eq!(own.node, Named::Id(node));
 }
+
+/// Nobody else passes news to that member for certain, nor to those behind it.
+#[test]
+fn a_node_in_its_first_rounds_passes_news_to_the_next_member() {
+    let mut world = World::with(in_ring_order(20), |config| config.gossip_interval = Duration::from_secs(15));
+    // The answers use up the news that these peers have joined.
+    (0..40).for_each(|_| drop(world.call(1)));
+    world.pass(Duration::from_secs(3));
+    for number in 0..10 {
+        world.peers[0].heard.clear();
+        world.node.set(world.now, "key", &number.to_string(), Lifetime::Forever).expect("room for a key");
+        world.pass(Duration::from_millis(500));
+        let is_told = world.peers[0].heard.iter().any(|message| !message.delta.node_deltas.is_empty());
+        assert!(is_told, "write {number}");
+    }
+}

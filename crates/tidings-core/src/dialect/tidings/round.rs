@@ -89,9 +89,11 @@ impl Tidings {
         }
         self.obituaries.retain(|_, obituary| obituary.at + FADE > at.now);
         let count = self.exchanges_of_round(knowledge);
+        let is_settled = self.is_settled(knowledge);
         // If all members are unreachable, the fault is probably this node's, and ends for all of them at once.
-        let has_peers = self.dial_next_and_random(knowledge, count, SELDOM, Purpose::Round)
-            || (self.one_way.has_unreachable() && self.dial_next_and_random(knowledge, 1, 1, Purpose::Round));
+        let has_peers = self.dial_next_and_random(knowledge, is_settled, count, SELDOM, Purpose::Round)
+            || (self.one_way.has_unreachable()
+                && self.dial_next_and_random(knowledge, is_settled, 1, 1, Purpose::Round));
         self.moved.take_if(|moved| moved.until <= at.now);
         if let Some(watcher) = self.moved.as_ref().and_then(|moved| moved.watcher.as_ref()) {
             self.dials.push_back(Dial::to(watcher, Purpose::News(knowledge.hash_of(watcher))));
@@ -279,17 +281,18 @@ impl Tidings {
         before.find(|(_, id)| is_live(id)).map(|(hash, id)| (hash, id.clone()))
     }
 
-    /// Opens `count` exchanges: one with the next member, the rest with random members. Random draws alone would miss
-    /// one member in twenty; this way every member is some node's first choice. See `draw_live` for `one_in`. Returns
-    /// whether there was any member to dial.
+    /// Opens `count` exchanges: one with the next member if this node `knows_order`, the rest with random members.
+    /// Random draws alone would miss one member in twenty; this way every member is some node's first choice. See
+    /// `draw_live` for `one_in`. Returns whether there was any member to dial.
     fn dial_next_and_random(
         &mut self,
         knowledge: &mut Knowledge,
+        knows_order: bool,
         count: usize,
         one_in: usize,
         purpose: fn(NodeHash) -> Purpose,
     ) -> bool {
-        let trusts_order = self.is_settled(knowledge) && !self.is_misled(knowledge);
+        let trusts_order = knows_order && !self.is_misled(knowledge);
         let mut next = if trusts_order { self.answering_successor(knowledge, self.own, 0) } else { None };
         let mut drawn: Vec<NodeHash> = Vec::new();
         for _ in 0..count {
@@ -313,7 +316,9 @@ impl Tidings {
             self.throttle.told(at.now);
             self.rumours.pass_on();
             let count = NEWS_TO + usize::from(self.refusals.is_urgent());
-            self.dial_next_and_random(knowledge, count, NEVER, Purpose::News);
+            // The next member relies on this node for news, however new this node is.
+            let knows_order = self.is_settled(knowledge) || (self.has_joined() && !self.rumours.has_newcomers());
+            self.dial_next_and_random(knowledge, knows_order, count, NEVER, Purpose::News);
         }
     }
 

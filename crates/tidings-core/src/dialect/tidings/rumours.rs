@@ -151,6 +151,11 @@ impl Rumours {
         self.aged == self.of.values().filter(|rumour| rumour.is_aged).count()
     }
 
+    /// Returns whether any queued rumour is about a member that has just joined.
+    pub(super) fn has_newcomers(&self) -> bool {
+        self.of.values().any(|rumour| rumour.is_in_full)
+    }
+
     /// Returns how many queued rumours depend on an exact age.
     pub(super) fn aged(&self) -> usize {
         self.aged

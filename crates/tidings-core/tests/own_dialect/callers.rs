@@ -77,3 +77,24 @@ fn every_opening_says_for_how_long_it_holds_and_the_longest_packet_is_counted() 
     // Here each of them names its cluster; a node does so only where it introduces itself.
     assert!(world.node.stats().max_packet_bytes_sent + 20 >= longest, "{longest}");
 }
+
+#[test]
+fn after_a_pause_of_a_grace_period_a_node_that_can_dial_nobody_soon_forgets_a_member_that_no_caller_names() {
+    const GRACE: Duration = Duration::from_secs(120);
+    for (pause, is_kept) in [(GRACE / 10, true), (GRACE * 2, false)] {
+        let peers = vec![Peer::new(id("gone", 1), 1), Peer::new(id("caller", 1), 2)];
+        let mut world = World::with(peers, |config| config.failure_detector.dead_node_grace_period = GRACE);
+        let (gone, caller) = (world.peers[0].id.clone(), world.peers[1].id.clone());
+        world.peers.iter_mut().for_each(|peer| peer.is_silent = true);
+        for _ in 0..20 {
+            world.call(0);
+            pass_with_calls(&mut world, 2);
+        }
+        world.now += pause;
+        pass_with_calls(&mut world, 10);
+        assert!(world.node.is_live(&gone), "its callers need time to name the member");
+        pass_with_calls(&mut world, 10);
+        assert_eq!(world.node.node_state(&gone).is_some(), is_kept, "after a pause of {pause:?}");
+        assert_eq!((world.node.is_live(&gone), world.node.is_live(&caller)), (is_kept, true));
+    }
+}

@@ -204,10 +204,13 @@ impl Tidings {
         let known_for = at.active.saturating_duration_since(peer.pulse.first_heard());
         let silence = seen.silence(at.now);
         let is_missed_for = |time| silence.min(known_for) > time && !self.cases.is_before_pause(at.now - time);
-        if is_missed_for(until_dead) {
+        let is_missed = is_missed_for(until_asked.saturating_add(until_asked / 2));
+        let can_ask = !self.one_way.cannot_dial_out(at.now, config.gossip_interval);
+        // Callers compare tables with this node, so they would have named a member that is out of date if it lived.
+        if is_missed_for(until_dead) || (is_missed && !can_ask && self.is_out_of_date(peer)) {
             self.declare_dead(knowledge, at, id);
-        } else if silence > until_asked && !self.one_way.cannot_dial_out(at.now, config.gossip_interval) {
-            if is_missed_for(until_asked.saturating_add(until_asked / 2)) {
+        } else if silence > until_asked && can_ask {
+            if is_missed {
                 self.cases.open_missing(at.now, hash, seen.instant(), config);
             }
             // The member most likely calls its successor, but it may be unable to.

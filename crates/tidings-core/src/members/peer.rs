@@ -440,6 +440,15 @@ impl Peer {
         self.pulse.beats_now(env) && (self.liveness != Liveness::Left || self.outlives_farewell(env.config))
     }
 
+    /// Returns until when a live peer's relayed farewell is not believed, however long the peer has been silent (in
+    /// active time). If heartbeats decide, only a round asks the peer, so one must come first.
+    pub(super) fn farewell_doubted_until(&self, env: &Env<'_>) -> Option<Instant> {
+        let is_asked_in_round = self.has_doubtful_farewell() && !self.pulse.is_by_verdict();
+        let farewell = is_asked_in_round.then(|| self.state.get_versioned(LEFT_KEY))??;
+        let until = farewell.changed_at + env.config.gossip_interval * 3 / 2;
+        (until > env.now).then(|| env.active + until.saturating_duration_since(env.now))
+    }
+
     /// Returns whether the peer is listed as left but was seen alive after its farewell must have ended. The farewell
     /// may then be forged.
     pub(crate) fn outlives_farewell(&self, config: &Config) -> bool {

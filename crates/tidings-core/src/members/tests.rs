@@ -344,6 +344,25 @@ fn a_node_that_says_goodbye_has_left_and_its_silence_is_no_death() {
 }
 
 #[test]
+fn a_relayed_farewell_of_a_silent_node_waits_for_a_round_that_asks_the_node() {
+    for (answers, liveness) in [(true, Liveness::Live), (false, Liveness::Left)] {
+        let (mut world, a) = (World::new(), id("a", 1));
+        world.beat(20, 1, &[&a]);
+        world.silence(4);
+        world.tell_state(&a, set(LEFT_KEY, "1", 1));
+        world.silence(1);
+        let (members, env) = world.env();
+        let asked: Vec<_> = members.in_question(env.active, env.detector, env.config.max_interval()).collect();
+        assert!(matches!(asked[..], [(_, Question::Farewell)]), "{asked:?}");
+        if answers {
+            world.hear_itself(&entry(&a, 26));
+        }
+        world.silence(1);
+        assert_eq!(world.liveness(&a), Some(liveness));
+    }
+}
+
+#[test]
 fn a_goodbye_that_others_tell_of_counts_when_the_node_falls_silent_and_is_no_death_then() {
     let (mut world, a) = (World::new(), id("a", 1));
     world.beat(20, 1, &[&a]);

@@ -29,8 +29,9 @@ impl Members {
             return;
         }
         let Some((id, peer)) = self.peers.at_mut(position) else { return };
-        // A relayed farewell may be forged, so it is not believed while the node shows signs of life.
-        let has_left = peer.has_left && (peer.is_farewell_sure || !peer.goes_on(env));
+        // A relayed farewell may be forged, so it is not believed while the node shows signs of life or is to be asked.
+        let is_doubted = || peer.goes_on(env) || (is_alive && peer.farewell_doubted_until(env).is_some());
+        let has_left = peer.has_left && (peer.is_farewell_sure || !is_doubted());
         let liveness = match (has_left, is_alive) {
             (true, _) => Liveness::Left,
             (false, true) => Liveness::Live,
@@ -198,7 +199,9 @@ impl Members {
             return;
         }
         let until = env.active + env.config.gossip_interval;
-        let at = if peer.has_left { peer.pulse.stops_beating_at(env) } else { peer.pulse.suspect_at(env) };
+        let dead_at = peer.pulse.suspect_at(env);
+        let left_at = || peer.pulse.stops_beating_at(env).max(peer.farewell_doubted_until(env));
+        let at = if peer.has_left { left_at().min(dead_at) } else { dead_at };
         if let Some(at) = at.filter(|at| *at > env.active && *at < until) {
             self.due.set(id.clone(), at);
         }

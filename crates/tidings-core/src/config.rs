@@ -46,7 +46,7 @@ pub struct Config {
     #[cfg_attr(feature = "serde", serde(with = "crate::readable::seconds"))]
     pub gossip_interval: Duration,
     /// The number of live nodes that each round gossips with (the fanout), 1 to 64. A round may also contact a dead node and
-    /// a seed. Default: 3.
+    /// a seed, and in aiocluster's dialect up to three live nodes while exchanges hang. Default: 3.
     pub gossip_count: usize,
     /// Addresses to contact until other nodes are known, and occasionally after that. This node's own address is
     /// skipped.

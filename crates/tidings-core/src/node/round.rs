@@ -39,8 +39,8 @@ impl Node {
             }
             self.follow_and_dial();
         } else {
-            let dialling =
-                round::Dialling { avoided: &avoided, dials: &self.dials, detector: self.knowledge.detector() };
+            let (hanging, detector) = (self.exchanges.dialled(), self.knowledge.detector());
+            let dialling = round::Dialling { avoided: &avoided, dials: &self.dials, hanging, detector };
             let Knowledge { members, config, random, stats, .. } = &mut self.knowledge;
             for target in round::targets(members, &self.seeds, dialling, at, config, random, stats) {
                 self.open_exchange(at, target, Purpose::Try);

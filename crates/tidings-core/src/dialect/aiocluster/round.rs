@@ -20,6 +20,10 @@ const ASKED_BY: usize = 10;
 /// The most nodes in question that one round dials.
 const MOST_IN_QUESTION: usize = 2;
 
+/// A round dials one live node more than there are hanging exchanges, up to this many, even if `gossip_count` is lower.
+/// Otherwise a few unlucky draws in a row would keep this node's heartbeat from everybody.
+const MOST_WHILE_HANGING: usize = 3;
+
 /// One in this many of a round's live targets is a member that has answered lately, if there is one. Any other member
 /// listed as live may be invented.
 const ANSWERING_PART: usize = 3;
@@ -44,7 +48,7 @@ pub(crate) fn targets(
     random: &mut Random,
     stats: &mut Stats,
 ) -> Vec<Address> {
-    let Dialling { avoided, dials, detector } = dialling;
+    let Dialling { avoided, dials, hanging, detector } = dialling;
     let active = at.active;
     let (held_back, refused) = (Cell::new(0), Cell::new(0));
     let may_dial = |address: &Address| config.allows_dial(address);
@@ -78,7 +82,7 @@ pub(crate) fn targets(
     };
     let seeds: Vec<&Address> = seeds.iter().filter(|seed| !avoided.contains(seed) && may_dial(seed)).collect();
 
-    let count = config.gossip_count;
+    let count = config.gossip_count.max((1 + hanging).min(MOST_WHILE_HANGING));
     let of_proven = count / ANSWERING_PART + usize::from(random.chance(count % ANSWERING_PART, ANSWERING_PART));
     random.choose(&mut proven, of_proven.max(1));
     let reserve = proven.first().copied().filter(|_| of_proven == 0);
@@ -147,6 +151,8 @@ pub(crate) struct Dialling<'a> {
     pub(crate) avoided: &'a [Address],
     /// The results of earlier dials.
     pub(crate) dials: &'a Dials,
+    /// The number of exchanges that earlier rounds opened and that are still open.
+    pub(crate) hanging: usize,
     /// The detector that says which members have been silent for long.
     pub(crate) detector: Detector,
 }

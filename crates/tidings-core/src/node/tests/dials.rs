@@ -162,3 +162,20 @@ fn rounds_go_on_while_many_probes_are_open() {
     assert!(most_probes > a.config().max_concurrent_gossip, "{most_probes}");
     assert_eq!(a.stats().exchanges_not_opened, not_opened);
 }
+
+#[test]
+fn a_node_that_dials_one_per_round_dials_more_while_exchanges_hang() {
+    let names = ["a", "b", "c", "d", "e", "f", "g", "h"];
+    let mut net = Net::new(&names, |config| config.gossip_count = 1);
+    net.run(30);
+    // "a" is the only seed, so it dials nobody but live nodes.
+    let node = net.node("a");
+    let mut round = || {
+        node.handle_timeout(node.next_round);
+        core::iter::from_fn(|| node.poll_transmit()).count()
+    };
+    assert_eq!(round(), 1);
+    // A node that is drawn again is not dialled again.
+    let later = round() + round();
+    assert!((3..=5).contains(&later), "{later}");
+}

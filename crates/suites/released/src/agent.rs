@@ -30,6 +30,16 @@ const TROUBLE: [&str; 8] = [
 /// The key-values of a member.
 pub(crate) type Keys = BTreeMap<String, String>;
 
+/// An agent's counters since its start.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Datagrams {
+    /// Exchanges that it has opened, in datagrams or not.
+    pub(crate) exchanges: u64,
+    pub(crate) sent: u64,
+    /// Questions that it had to repeat over a connection.
+    pub(crate) unanswered: u64,
+}
+
 /// A running agent. Dropping it kills it.
 #[derive(Debug)]
 pub(crate) struct Agent {
@@ -88,16 +98,14 @@ impl Agent {
         Ok(())
     }
 
-    /// How many exchanges it has opened, and for how many it has dialled a connection. `None` if its version has no
-    /// datagrams.
-    pub(crate) fn exchanges_and_dials(&self) -> Result<Option<(u64, u64)>> {
+    /// What has become of its datagrams. `None` if its version has none.
+    pub(crate) fn datagrams(&self) -> Result<Option<Datagrams>> {
         let stats = self.get("/v1/stats")?;
-        let count =
-            |counter: &str| stats.pointer(counter).and_then(Value::as_u64).with_context(|| format!("no {counter}"));
-        if count("/driver/datagrams_sent").is_err() {
-            return Ok(None);
-        }
-        Ok(Some((count("/core/exchanges_opened")?, count("/driver/dialled")?)))
+        let count = |counter: &str| stats.pointer(counter)?.as_u64();
+        let Some(sent) = count("/driver/datagrams_sent") else { return Ok(None) };
+        let exchanges = count("/core/exchanges_opened").context("no exchanges_opened")?;
+        let unanswered = count("/core/datagrams_unanswered").context("no datagrams_unanswered")?;
+        Ok(Some(Datagrams { exchanges, sent, unanswered }))
     }
 
     /// Its metrics, as OpenMetrics.

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::process::{self, Command, Stdio};
-use std::{env, fs};
+use std::{env, fmt, fs};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use tidings_harness::Program;
 use toml::{Table, Value};
 
@@ -17,13 +17,13 @@ const RENAMED: [(&str, &str); 0] = [];
 const NO_SETTINGS: [&str; 3] = ["--config", "--print-config", "--help"];
 
 /// Each setting takes one of these.
-const SAMPLES: [&str; 8] = ["7", "7s", "true", "127.0.0.1:7010", "127.0.0.1/32", "role=web", "tidings", "json"];
+const SAMPLES: [&str; 10] =
+    ["7", "7s", "true", "false", "tcp", "127.0.0.1:7010", "127.0.0.1/32", "role=web", "tidings", "json"];
 
 /// Settings by their names, as in `http.listen`.
 type Settings = BTreeMap<String, Value>;
 
 /// One way to give settings to an agent.
-#[derive(Debug)]
 enum Given<'a> {
     Nothing,
     Flag(String),
@@ -31,52 +31,76 @@ enum Given<'a> {
     File(&'a str),
 }
 
+impl fmt::Display for Given<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Given::Nothing => f.write_str("nothing"),
+            Given::Flag(flag) => f.write_str(flag),
+            Given::Variable(name, value) => write!(f, "{name}={value}"),
+            Given::File(_) => f.write_str("a file"),
+        }
+    }
+}
+
 /// The settings that `today` prints otherwise than `released`, for the same flag, variable or file.
 pub(super) fn lost_settings(released: &Program, today: &Program) -> Result<Vec<String>> {
     let mut lost = Vec::new();
-    let mut compare = |given: Given<'_>, names: &[&String], then: &Settings| -> Result<()> {
-        let now = parse(&print_config(today, &given)?)?;
+    let mut compare = |given: &Given<'_>, names: &[&String], then: &Settings| -> Result<bool> {
+        let (now, before) = (parse(&print_config(today, given)?)?, lost.len());
         for old in names {
             let name = RENAMED.iter().find(|(name, _)| name == old).map_or(old.as_str(), |(_, new)| new);
             if now.get(name) != then.get(*old) {
                 let [then, now] = [then.get(*old), now.get(name)].map(|it| it.map_or("gone".into(), Value::to_string));
-                let given = if let Given::File(_) = given { "a file".to_owned() } else { format!("{given:?}") };
                 lost.push(format!("given {given}, the setting {name} was {then}, and is {now}"));
             }
         }
-        Ok(())
+        Ok(lost.len() == before)
     };
     let defaults = parse(&print_config(released, &Given::Nothing)?)?;
     ensure!(defaults.len() > 40, "the released agent has only these settings: {defaults:?}");
-    compare(Given::Nothing, &defaults.keys().collect::<Vec<_>>(), &defaults)?;
+    compare(&Given::Nothing, &defaults.keys().collect::<Vec<_>>(), &defaults)?;
 
+    let mut untried = Vec::new();
     for flag in flags(released.path(), "agent")?.iter().filter(|flag| !NO_SETTINGS.contains(&flag.as_str())) {
-        let (sample, printed) = sample_for(released, flag)?;
+        let Some(Sample { value, name, printed }) = sample_for(released, flag, &defaults)? else {
+            untried.push(format!("{flag} takes none of {SAMPLES:?}; add a value to SAMPLES in {}", file!()));
+            continue;
+        };
         let then = parse(&printed)?;
         let changed: Vec<&String> = then.keys().filter(|name| then.get(*name) != defaults.get(*name)).collect();
-        let name = changed.first().with_context(|| format!("{flag}={sample} changes no setting"))?;
         let variable = format!("TIDINGS_{}", name.replace('.', "_").to_uppercase());
-        let variable = Given::Variable(&variable, sample);
-        ensure!(
-            parse(&print_config(released, &variable)?)? == then,
-            "the released agent does not take {variable:?} as it takes {flag}"
-        );
-        for given in [Given::Flag(format!("{flag}={sample}")), variable, Given::File(&printed)] {
-            compare(given, &changed, &then)?;
+        for given in [Given::Flag(format!("{flag}={value}")), Given::Variable(&variable, value), Given::File(&printed)]
+        {
+            // Where they differ, this check may be at fault, for example if a variable is not named after its setting.
+            if !compare(&given, &changed, &then)? && parse(&print_config(released, &given)?)? != then {
+                untried.push(format!("the released agent does not take {given} as it takes {flag} either"));
+            }
         }
     }
+    lost.extend(untried);
     Ok(lost)
 }
 
-/// A value that this flag takes, and all settings as they are printed with it.
-fn sample_for(released: &Program, flag: &str) -> Result<(&'static str, String)> {
-    for sample in SAMPLES {
-        let printed = print_config(released, &Given::Flag(format!("{flag}={sample}")))?;
-        if printed.lines().any(|line| line.ends_with(&format!("# from {flag}"))) {
-            return Ok((sample, printed));
+/// A value other than the default that a flag takes.
+struct Sample {
+    value: &'static str,
+    /// The setting that the flag sets.
+    name: String,
+    /// All settings, as they are printed with it.
+    printed: String,
+}
+
+fn sample_for(released: &Program, flag: &str, defaults: &Settings) -> Result<Option<Sample>> {
+    for value in SAMPLES {
+        let printed = print_config(released, &Given::Flag(format!("{flag}={value}")))?;
+        // Only the heads of the tables, and the line that names the flag as its source.
+        let lines = printed.lines().filter(|line| line.starts_with('[') || line.ends_with(&format!("# from {flag}")));
+        let set = parse(&lines.collect::<Vec<_>>().join("\n"))?;
+        if let Some((name, _)) = set.into_iter().find(|(name, value)| defaults.get(name) != Some(value)) {
+            return Ok(Some(Sample { value, name, printed }));
         }
     }
-    bail!("{flag} takes none of {SAMPLES:?}; add a value to SAMPLES in {}", file!())
+    Ok(None)
 }
 
 /// Settings are printed even if no agent could start with them, so the exit code says nothing here.

@@ -11,7 +11,7 @@ use anyhow::{Context, Result, bail, ensure};
 use tidings_conformance::certificates::{Authority, Files};
 use tidings_harness::{KeyFile, Program, free_port};
 
-use crate::agent::{Agent, Keys};
+use crate::agent::{Agent, Datagrams, Keys};
 
 /// How long news may take to be everywhere. Generous: what passes never waits for it.
 const NEWS: Duration = Duration::from_secs(90);
@@ -20,8 +20,10 @@ const WRITE_INTERVAL: Duration = Duration::from_millis(20);
 /// From one host to the next, where a key is changed by hand; the writer writes to both kinds of agents meanwhile.
 const NEXT_HOST: Duration = Duration::from_millis(200);
 
-/// So many exchanges in a row without a connection show that datagrams are understood.
-const EXCHANGES_IN_DATAGRAMS: u64 = 10;
+/// Each agent opens so many exchanges before its datagrams are judged.
+const EXCHANGES: u64 = 16;
+/// After so many unanswered datagrams, a node turns to connections for a minute.
+const UNANSWERED: u64 = 4;
 
 /// What the agents of a cluster have in common.
 #[derive(Clone, Copy, Debug)]
@@ -175,44 +177,40 @@ impl Cluster {
         self.has_ended.store(true, Ordering::Relaxed);
     }
 
-    /// Waits until each of the two agents that run opens exchanges with the other one without dialling it. Nodes that do not
-    /// understand each other's datagrams fall back to connections, so they would agree all the same.
+    /// Lets the two agents that run gossip for a while, and says which one's datagrams the other did not answer. Nodes
+    /// fall back to connections then, so they would agree all the same.
     ///
-    /// Does nothing where an agent's version or the cluster's settings have no datagrams.
-    pub(crate) fn gossips_in_datagrams(&self) -> Result<()> {
+    /// `None` also where the released agent, which is the first one, or the cluster's settings have no datagrams.
+    pub(crate) fn unanswered_datagrams(&self) -> Result<Option<String>> {
         if self.variant.dialect != "tidings" || self.variant.encryption == Encryption::Tls {
-            return Ok(());
+            return Ok(None);
         }
         // Nobody writes meanwhile.
         let members: Vec<MutexGuard<'_, Member>> = self.places.iter().map(Place::member).collect();
         let named = self.places.iter().zip(&members);
         let agents: Vec<_> = named.filter_map(|(place, member)| Some((&place.name, member.agent.as_ref()?))).collect();
-        // The first one is the released one.
-        if agents.first().context("no agent runs")?.1.exchanges_and_dials()?.is_none() {
-            return Ok(());
+        if agents.first().context("no agent runs")?.1.datagrams()?.is_none() {
+            return Ok(None);
         }
         let end = Instant::now() + NEWS;
         for (name, agent) in agents {
-            let counts = || agent.exchanges_and_dials()?.with_context(|| format!("{name} counts no datagrams"));
-            let mut last_dial = counts()?;
-            loop {
-                thread::sleep(Duration::from_millis(200));
-                agent.check().with_context(|| format!("the agent {name}"))?;
-                let (exchanges, dials) = counts()?;
-                if dials != last_dial.1 {
-                    last_dial = (exchanges, dials);
-                } else if exchanges >= last_dial.0 + EXCHANGES_IN_DATAGRAMS {
-                    break;
+            let counts = loop {
+                let counts = agent.datagrams()?.with_context(|| format!("{name} counts no datagrams"))?;
+                if counts.exchanges >= EXCHANGES {
+                    break counts;
                 }
-                ensure!(
-                    Instant::now() < end,
-                    "the versions do not understand each other's datagrams: {name} has dialled for {dials} of its \
-                     {exchanges} exchanges; its log ends with\n  {}",
-                    agent.last_lines()
-                );
+                ensure!(Instant::now() < end, "{name} has opened only {} exchanges in {NEWS:?}", counts.exchanges);
+                thread::sleep(Duration::from_millis(200));
+            };
+            let Datagrams { exchanges, sent, unanswered } = counts;
+            if unanswered >= UNANSWERED || sent < EXCHANGES / 2 {
+                return Ok(Some(format!(
+                    "in {exchanges} exchanges, {name} sent {sent}, and {unanswered} got no answer"
+                )));
             }
         }
-        self.tell("the versions understand each other's datagrams")
+        self.tell("the versions understand each other's datagrams")?;
+        Ok(None)
     }
 
     /// Waits until every agent sees all others live, with exactly the key-values that they were told to publish. Fails if

@@ -3,7 +3,7 @@
 use std::thread;
 use std::time::Duration;
 
-use anyhow::{Result, anyhow};
+use anyhow::{Result, anyhow, bail};
 use tidings_harness::{Program, new_key};
 
 use super::cluster::{Cluster, Encryption, Variant};
@@ -13,6 +13,9 @@ const NEWCOMERS: [&str; 2] = ["four", "five"];
 
 /// Agents whose key is changed.
 const KEY_HOLDERS: usize = 20;
+
+/// On a busy machine, answers to datagrams come too late now and then. Datagrams that are not understood fail every time.
+const ATTEMPTS: usize = 5;
 
 /// Longer than an agent that nobody understands would live.
 const LONG_ENOUGH: Duration = Duration::from_secs(25);
@@ -48,10 +51,7 @@ fn under_a_writer(cluster: &Cluster, story: impl FnOnce() -> Result<()>) -> Resu
 
 fn upgrade_and_return(cluster: &Cluster, old: &Program, new: &Program) -> Result<()> {
     let replace = |name: &&str, program: &Program| cluster.run(name, program).and_then(|()| cluster.agrees());
-    // With one of each version, all that an agent sends goes to the other version.
-    cluster.run(FIRST[0], old)?;
-    replace(&FIRST[1], new)?;
-    cluster.gossips_in_datagrams()?;
+    exchange_datagrams(cluster, old, new)?;
     FIRST[1..].iter().try_for_each(|name| cluster.run(name, old))?;
     cluster.agrees()?;
     NEWCOMERS.iter().try_for_each(|name| replace(name, new))?;
@@ -65,6 +65,21 @@ fn upgrade_and_return(cluster: &Cluster, old: &Program, new: &Program) -> Result
     stay_together(cluster)?;
     FIRST.iter().try_for_each(|name| replace(name, old))?;
     cluster.tell("all are of the released version again")
+}
+
+/// With one agent of each version, all that an agent sends goes to the other version.
+fn exchange_datagrams(cluster: &Cluster, old: &Program, new: &Program) -> Result<()> {
+    let mut faults = Vec::new();
+    while faults.len() < ATTEMPTS {
+        cluster.run(FIRST[0], old)?;
+        cluster.run(FIRST[1], new)?;
+        cluster.agrees()?;
+        match cluster.unanswered_datagrams()? {
+            Some(fault) => faults.push(fault),
+            None => return Ok(()),
+        }
+    }
+    bail!("the versions do not understand each other's datagrams:\n  {}", faults.join("\n  "))
 }
 
 /// A cluster without encryption gets its first key, and then another one.

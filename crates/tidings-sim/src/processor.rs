@@ -71,6 +71,11 @@ impl Processor {
         self.free_at = self.free_at.max(now) + time;
     }
 
+    /// Whether its quota is used up.
+    pub(crate) fn is_throttled(&self, now: Instant) -> bool {
+        self.budget.is_some_and(|budget| budget.allows(now) > now)
+    }
+
     /// Lets a host wait for a turn, unless it has one or waits already.
     pub(crate) fn enqueue(&mut self, host: usize) {
         if self.turn.is_none_or(|(running, _)| running != host) && !self.waiting.contains(&host) {

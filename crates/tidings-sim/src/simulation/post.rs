@@ -27,7 +27,7 @@ impl Simulation<'_> {
 
     /// One user sends a message to a member, or to all; and all read theirs.
     pub(super) fn send(&mut self) -> Result<(), Violation> {
-        let running: Vec<usize> = self.world.running().filter(|index| !self.is_clone(*index)).collect();
+        let running: Vec<usize> = self.awake().filter(|index| !self.is_clone(*index)).collect();
         if let Some(index) = self.senders.choose(&running).copied() {
             let is_for_all = self.senders.chance(0.3);
             self.send_from(index, is_for_all);
@@ -51,8 +51,13 @@ impl Simulation<'_> {
         }
     }
 
+    /// The nodes whose users can act now.
+    fn awake(&self) -> impl Iterator<Item = usize> {
+        self.world.running().filter(|index| !self.world.is_stalled(*index))
+    }
+
     fn read_all(&mut self) -> Result<(), Violation> {
-        let running: Vec<usize> = self.world.running().collect();
+        let running: Vec<usize> = self.awake().collect();
         running.into_iter().try_for_each(|index| self.read(index))
     }
 

@@ -44,6 +44,12 @@ impl World {
         self.ask_for_turn(index);
     }
 
+    /// Whether a host's quota is used up, so that its process cannot run now.
+    pub(crate) fn is_stalled(&self, index: usize) -> bool {
+        let processor = self.hosts.get(index).and_then(|host| host.processor);
+        processor.is_some_and(|number| self.processors[number].is_throttled(self.now))
+    }
+
     /// What a host has spent so far.
     pub(crate) fn spent(&self, index: usize) -> Spent {
         self.hosts.get(index).map(|host| host.spent).unwrap_or_default()

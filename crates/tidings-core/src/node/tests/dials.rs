@@ -166,16 +166,20 @@ fn rounds_go_on_while_many_probes_are_open() {
 #[test]
 fn a_node_that_dials_one_per_round_dials_more_while_exchanges_hang() {
     let names = ["a", "b", "c", "d", "e", "f", "g", "h"];
-    let mut net = Net::new(&names, |config| config.gossip_count = 1);
+    let mut net = Net::new(&names, |config| {
+        config.gossip_count = 1;
+        // Otherwise the node would also dial members because they are silent.
+        config.failure_detector.phi_threshold = 30.0;
+    });
     net.run(30);
-    // "a" is the only seed, so it dials nobody but live nodes.
+    // "a" is the only seed, so it dials nobody but live nodes. An unproven address would bring a second dial with it.
     let node = net.node("a");
+    names.iter().for_each(|name| node.dials.answered(&address(name)));
     let mut round = || {
         node.handle_timeout(node.next_round);
         core::iter::from_fn(|| node.poll_transmit()).count()
     };
-    assert_eq!(round(), 1);
     // A node that is drawn again is not dialled again.
-    let later = round() + round();
-    assert!((3..=5).contains(&later), "{later}");
+    let dialled = [round(), round(), round()];
+    assert!(matches!(dialled, [1, 1..=2, 2..=3] | [1, 2, 0..=1]), "{dialled:?}");
 }

@@ -271,6 +271,11 @@ impl Cases {
         }
     }
 
+    /// Moves the start of an open case back to `start`, by when the member is said to have ended.
+    pub(crate) fn backdate(&mut self, who: NodeHash, start: Instant) {
+        self.open.get_mut(&who).into_iter().for_each(|case| case.start = case.start.min(start));
+    }
+
     /// Takes failures that say nothing about the network out of the failure ratio.
     pub(crate) fn discount(&mut self, failures: u8) {
         self.failed = (self.failed - f64::from(failures)).max(0.0);

@@ -213,3 +213,21 @@ fn probes_for_others_leave_an_eighth_of_the_budget_for_the_nodes_own_cases() {
     assert!(world.peers[MEMBER].heard.iter().any(is_probe), "the silent member is probed in the same second");
     assert_eq!(world.node.stats().probes - before, u64::from(BUDGET));
 }
+
+/// Otherwise this node would list the member for much longer than those that have its farewell.
+#[test]
+fn the_silence_of_a_member_whose_farewell_does_not_arrive_counts_from_when_it_left() {
+    // With one exchange per round, the node dials only the witness.
+    let mut world = World::with(in_ring_order(2), |config| config.gossip_count = 1);
+    world.peers[MEMBER].is_silent = true;
+    world.pass(ROUND * 90);
+    let silent_for = (90..110).find_map(|second| {
+        tell(&mut world, Status::Left { seen_ms: second * 1_000 }, 3);
+        world.pass(ROUND);
+        world.events().into_iter().find_map(|event| match event {
+            EventKind::NodeDied { evidence, .. } => Some(evidence.silent_for),
+            _ => None,
+        })
+    });
+    assert!(silent_for > Some(ROUND * 60), "{silent_for:?}");
+}

@@ -334,8 +334,12 @@ impl Tidings {
         // The farewell is stuck behind key-values that do not arrive, and meanwhile this node tells newcomers that the
         // member is live.
         let is_overdue = |lacking: &Lacking| lacking.is_overdue(at.now, &knowledge.config);
-        if matches!(entry.status, Status::Left { .. }) && self.lacking.get(&hash).is_some_and(is_overdue) {
-            self.open_case(knowledge, at, hash, at.now, false);
+        if matches!(entry.status, Status::Left { .. }) {
+            if self.lacking.get(&hash).is_some_and(is_overdue) {
+                self.open_case(knowledge, at, hash, at.now, false);
+            }
+            // Otherwise the grace period would begin here only with the case, long after the member has left.
+            self.cases.backdate(hash, known.seen.plus(knowledge.config.longest_farewell()).instant());
         }
         if !was_known && is_news {
             self.spread(at, hash, Topic::Member);

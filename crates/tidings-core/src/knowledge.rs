@@ -14,6 +14,7 @@ use crate::id::hash::{NodeHash, hash_of};
 use crate::id::{NodeId, Run};
 use crate::members::{Env, Members, Word};
 use crate::messages::Messages;
+use crate::pacer::Pacer;
 use crate::rng::Random;
 use crate::settings::Settings;
 use crate::state::{Claim, KeyChange, KeyValueUpdate, OwnState};
@@ -55,6 +56,7 @@ pub(crate) struct Knowledge {
     pub(crate) messages: Messages,
     /// The outcome of peers' claims about this node's own key-values.
     pub(crate) claims: Claims,
+    pub(crate) pacer: Pacer,
 }
 
 impl Knowledge {
@@ -79,6 +81,7 @@ impl Knowledge {
             coverage: DigestCoverage::default(),
             messages: Messages::default(),
             claims: Claims::default(),
+            pacer: Pacer::default(),
             config,
         }
     }

@@ -146,6 +146,7 @@ mod limits;
 mod members;
 mod messages;
 mod node;
+mod pacer;
 mod presets;
 mod protobuf;
 mod reach;

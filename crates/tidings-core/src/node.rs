@@ -151,7 +151,7 @@ impl Node {
             node.close(exchange, outcome);
             let watched = node.kept.remove(exchange).filter(|_| outcome != Outcome::Cancelled);
             if let Some((tidings, member)) = node.tidings.as_mut().zip(watched) {
-                tidings.hung_up(&mut node.knowledge, at, member);
+                tidings.prober(&mut node.knowledge, at).hung_up(member);
             }
         });
     }
@@ -402,7 +402,7 @@ impl Node {
         }
         let at = self.last_moment();
         if let (Some(tidings), Some(pending)) = (&mut self.tidings, pending.filter(|pending| !pending.is_late)) {
-            tidings.failed(&mut self.knowledge, at, pending, Some(outcome));
+            tidings.prober(&mut self.knowledge, at).failed(pending, Some(outcome));
         }
         let acknowledged = match stage {
             Stage::Close { completed: true, acknowledged } if outcome == Outcome::Done => {

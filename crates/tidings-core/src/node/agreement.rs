@@ -75,6 +75,7 @@ impl Node {
                 live.for_each(|(id, _)| self.dials.answered(id.gossip_advertise_addr()));
                 members.note_changes(false);
                 self.tidings = None;
+                while self.knowledge.pacer.next().is_some() {}
                 self.exchanges.forget_pending();
                 self.knowledge.messages.end();
             }

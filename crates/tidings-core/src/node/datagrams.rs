@@ -101,7 +101,7 @@ impl Node {
             self.knowledge.stats.rejected.malformed += 1;
             return None;
         };
-        let last = self.tidings.as_ref()?.last_counter(&self.knowledge, sender, run);
+        let last = self.tidings.as_ref()?.membership.last_counter(&self.knowledge, sender, run);
         if last.is_some_and(|last| counter <= last) || self.datagrams.accepted(number, from.ip()).is_some() {
             return None;
         }

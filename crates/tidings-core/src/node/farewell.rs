@@ -19,7 +19,7 @@ impl Node {
                 return;
             }
             let version = node.knowledge.own.mark_left(at.now);
-            let watcher = node.tidings.as_ref().and_then(|tidings| tidings.watcher(&node.knowledge));
+            let watcher = node.tidings.as_ref().and_then(|tidings| tidings.view().watcher(&node.knowledge));
             node.farewell = Some(Farewell::new(at.now, version, &node.knowledge.config, watcher));
             node.follow_and_dial();
             node.dial_for_farewell(at);

@@ -5,7 +5,7 @@ use crate::exchange::{ExchangeId, Purpose, Via};
 use crate::id::NodeId;
 use crate::kept::LIFETIME;
 use crate::time::{Instant, Moment};
-use crate::wire::tidings::{Kind, Message};
+use crate::wire::tidings::{Message, Request};
 
 impl Node {
     /// Lets the node detect killed processes sooner than silent hosts, in [`Dialect::Tidings`](crate::Dialect). Off
@@ -28,13 +28,13 @@ impl Node {
     /// Closes kept connections that are obsolete or expired, and dials the watched member if that is due. Called once
     /// per round.
     pub(super) fn renew_kept(&mut self, at: Moment) {
-        let watched = self.tidings.as_ref().and_then(|tidings| tidings.watched(&self.knowledge));
+        let watched = self.tidings.as_ref().and_then(|tidings| tidings.membership.watched(&self.knowledge));
         let former = self.kept.watch(watched.as_ref().map(|(hash, _)| *hash));
         for exchange in former.into_iter().chain(core::iter::from_fn(|| self.kept.next_expired(at.now))) {
             self.exchanges.abort_idle(exchange, LIFETIME);
         }
         if let Some((hash, id)) = watched
-            && self.tidings.as_ref().is_some_and(|tidings| tidings.is_settled(&self.knowledge))
+            && self.tidings.as_ref().is_some_and(|tidings| tidings.membership.is_settled(&self.knowledge))
             && self.kept.schedule_dial(at.now, self.knowledge.config.gossip_interval)
         {
             self.open_exchange(at, id.gossip_advertise_addr().clone(), Purpose::Keep(hash));
@@ -44,15 +44,18 @@ impl Node {
     /// Keeps the connection open if `message` requests that or agrees to it, and returns whether it is kept. `answered`
     /// is the exchange's purpose if `message` is its first answer.
     pub(super) fn keep(&mut self, via: Via, sender: &NodeId, message: &Message, answered: Option<Purpose>) -> bool {
-        if !(message.more && self.knowledge.detects_refusals && self.knowledge.members.is_live(sender)) {
+        if !(self.knowledge.detects_refusals && self.knowledge.members.is_live(sender)) {
             return false;
         }
+        let is_requested = || message.request(self.knowledge.hash_of(self.id())) == Request::Probe { keeps: true };
         let replaced = match via {
-            Via::Accepted(exchange) if message.kind == Kind::Probe && !self.datagrams.carry(exchange) => {
+            Via::Accepted(exchange) if is_requested() && !self.datagrams.carry(exchange) => {
                 self.kept.keep_accepted(self.now, exchange, sender.clone())
             }
             Via::Dialled(exchange)
-                if answered == Some(Purpose::Keep(message.sender)) && self.kept.watches(message.sender) =>
+                if message.more
+                    && answered == Some(Purpose::Keep(message.sender))
+                    && self.kept.watches(message.sender) =>
             {
                 self.kept.keep_dialled(self.now, exchange, sender.clone())
             }

@@ -3,10 +3,9 @@
 use core::time::Duration;
 
 use super::Node;
-use crate::dialect::tidings::Tidings;
+use crate::dialect::tidings::Messenger;
 use crate::exchange::Via;
 use crate::id::{Address, NodeId};
-use crate::knowledge::Knowledge;
 use crate::messages::{Message, MessageError, MessageId, Response};
 use crate::time::{Instant, Moment};
 
@@ -38,7 +37,7 @@ impl Node {
     /// Returns an error, and sends nothing, if the message is too long, the member is not live, too many messages are
     /// waiting, or the cluster speaks the other dialect.
     pub fn send(&mut self, now: Instant, to: &NodeId, body: &[u8]) -> Result<MessageId, MessageError> {
-        self.with_messages(now, |tidings, knowledge, at| tidings.send(knowledge, at, to, body))
+        self.with_messages(now, |messenger| messenger.send(to, body))
     }
 
     /// Sends a message to all other live members. It spreads like other news, usually within a second, and reaches
@@ -50,7 +49,7 @@ impl Node {
     /// [`MAX_BROADCAST_BYTES`](crate::MAX_BROADCAST_BYTES), if this node has sent 100 broadcasts in the last minute,
     /// or if the cluster speaks the other dialect.
     pub fn broadcast(&mut self, now: Instant, body: &[u8]) -> Result<MessageId, MessageError> {
-        self.with_messages(now, |tidings, knowledge, at| tidings.broadcast(knowledge, at, body, None))
+        self.with_messages(now, |messenger| messenger.broadcast(body, None))
     }
 
     /// Sends a query to all other live members, and collects their answers for `timeout`, at most one hour. Each
@@ -60,7 +59,7 @@ impl Node {
     /// # Errors
     /// Returns the same errors as [`broadcast`](Node::broadcast), and an error if 64 queries are already open.
     pub fn query(&mut self, now: Instant, body: &[u8], timeout: Duration) -> Result<MessageId, MessageError> {
-        self.with_messages(now, |tidings, knowledge, at| tidings.broadcast(knowledge, at, body, Some(timeout)))
+        self.with_messages(now, |messenger| messenger.broadcast(body, Some(timeout)))
     }
 
     /// Ends a query before its timeout, and makes room for another one. Its later answers are dropped, and
@@ -75,7 +74,7 @@ impl Node {
     /// Returns an error if the message is not a query, if its deadline has passed, or for the same reasons as
     /// [`send`](Node::send).
     pub fn answer(&mut self, now: Instant, query: &Message, body: &[u8]) -> Result<(), MessageError> {
-        self.with_messages(now, |tidings, knowledge, at| tidings.answer_query(knowledge, at, query, body))
+        self.with_messages(now, |messenger| messenger.answer_query(query, body))
     }
 
     /// Takes the next message out of the inbox. [`max_queued_message_bytes`](crate::Limits::max_queued_message_bytes)
@@ -98,14 +97,14 @@ impl Node {
     fn with_messages<T>(
         &mut self,
         now: Instant,
-        act: impl FnOnce(&mut Tidings, &mut Knowledge, Moment) -> Result<T, MessageError>,
+        act: impl FnOnce(&mut Messenger<'_>) -> Result<T, MessageError>,
     ) -> Result<T, MessageError> {
         self.input(now, |node, at| {
             if node.knowledge.own.has_left() {
                 return Err(MessageError::Stopped);
             }
             let tidings = node.tidings.as_mut().ok_or(MessageError::OtherDialect)?;
-            act(tidings, &mut node.knowledge, at)
+            act(&mut tidings.messenger(&mut node.knowledge, at))
         })
     }
 

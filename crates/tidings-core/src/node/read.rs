@@ -57,7 +57,8 @@ impl Node {
     #[must_use]
     pub fn missing_key_values(&self, now: Instant) -> Option<(NodeId, Duration)> {
         let at = Moment { now: now.max(self.now), active: self.clock.at(self.now) };
-        let (id, missing_for) = self.tidings.as_ref()?.missing(at)?;
+        let (id, missing_for) =
+            self.tidings.as_ref().and_then(|tidings| tidings.replication.missing(&tidings.membership, at))?;
         Some((id.clone(), missing_for))
     }
 

@@ -83,7 +83,7 @@ impl Node {
         let (members, then) = (&self.knowledge.members, self.reach.counts_from(self.now, &self.knowledge.config));
         let by_heartbeats = || (members.live_len(), members.lost_since(then));
         let tidings = self.tidings.as_ref();
-        let (live, lost) = tidings.map_or_else(by_heartbeats, |tidings| tidings.reach(&self.knowledge, then));
+        let (live, lost) = tidings.map_or_else(by_heartbeats, |tidings| tidings.view().reach(&self.knowledge, then));
         if let Some(news) = self.reach.note(live, lost).filter(|_| !self.knowledge.own.has_left()) {
             self.knowledge.emit(news);
         }

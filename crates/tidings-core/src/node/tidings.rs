@@ -11,11 +11,12 @@ use super::packet::Incoming;
 use crate::agreement::DialectClaim;
 use crate::config::ExchangeTimeouts;
 use crate::dialect::aiocluster;
-use crate::dialect::tidings::{Dial, Sender, Step};
+use crate::dialect::tidings::{Sender, Step};
 use crate::exchange::{Purpose, Rejected, Reply, Stage, Timing, Transmit, Via};
 use crate::id::{Address, NodeId};
 use crate::identity::Proof;
 use crate::members::{NodeReport, Word};
+use crate::pacer::Dial;
 use crate::snapshot::Liveness;
 use crate::time::Moment;
 use crate::wire::DecodeError;
@@ -25,7 +26,7 @@ impl Node {
     /// Returns the timeouts for the steps of an exchange, or `None` if this node does not speak the tidings dialect.
     pub(super) fn tidings_timeouts(&self, is_patient: bool) -> Option<ExchangeTimeouts> {
         const LATE: Duration = Duration::from_secs(2);
-        let step = self.tidings.as_ref()?.timeout(&self.knowledge);
+        let step = self.tidings.as_ref()?.detection.timeout(&self.knowledge);
         let configured = &self.knowledge.config.exchange_timeouts;
         // A slow node stays live through the exchanges that it opens itself, so connecting needs extra time too, not
         // only the answer.
@@ -43,18 +44,18 @@ impl Node {
     pub(super) fn wake_tidings(&mut self, at: Moment) {
         if let Some(tidings) = &mut self.tidings {
             while let Some(pending) = self.exchanges.next_late(at.now) {
-                tidings.failed(&mut self.knowledge, at, pending, None);
+                tidings.prober(&mut self.knowledge, at).failed(pending, None);
                 // Ask another peer only after a late answer. After a refused or unopened exchange, the next one would
                 // fail just as fast, in an endless loop.
                 if pending.purpose.asks_for_lacking() {
                     let asking = self.exchanges.pending().filter(|purpose| purpose.asks_for_lacking());
-                    tidings.ask_another(&mut self.knowledge, asking.count());
+                    tidings.replicator(&mut self.knowledge, at).ask_another(asking.count());
                 }
             }
             tidings.wake(&mut self.knowledge, at);
         }
         self.follow_and_dial();
-        if self.tidings.as_ref().is_some_and(|tidings| tidings.is_isolated() && !self.reach.is_isolated()) {
+        if self.tidings.as_ref().is_some_and(|tidings| tidings.detection.is_isolated() && !self.reach.is_isolated()) {
             self.look_at_reach();
         }
     }
@@ -65,7 +66,7 @@ impl Node {
         if let Some(tidings) = &mut self.tidings {
             tidings.follow(&mut self.knowledge, at, true);
         }
-        while let Some(Dial { to, purpose }) = self.tidings.as_mut().and_then(|tidings| tidings.next_dial()) {
+        while let Some(Dial { to, purpose }) = self.knowledge.pacer.next() {
             let is_dialled = self.open_exchange(at, to, purpose);
             if let Purpose::Deliver(to) = purpose
                 && !is_dialled
@@ -93,7 +94,7 @@ impl Node {
             return false;
         }
         let Some(timeouts) = self.tidings_timeouts(purpose.is_patient()) else { return false };
-        let chosen = self.tidings.as_ref().and_then(|tidings| tidings.dialled(&self.knowledge, purpose));
+        let chosen = self.tidings.as_ref().and_then(|tidings| tidings.membership.dialled(&self.knowledge, purpose));
         let peer = chosen.or_else(|| self.peer_at(&to));
         let is_live = peer.is_some_and(|(_, peer)| peer.liveness() == Liveness::Live);
         let silent_after = self.datagram_patience(at.now, &to, purpose, peer.map(|(_, peer)| peer));
@@ -102,7 +103,8 @@ impl Node {
         let tls_name = self.knowledge.demanded(tls_name, is_live);
         // Omit this node's full id if the peer probably knows it. A peer that does not will ask for it.
         let delivers = matches!(purpose, Purpose::Deliver(_));
-        let is_known = !delivers && is_live && self.tidings.as_ref().is_some_and(|tidings| tidings.is_known());
+        let is_known =
+            !delivers && is_live && self.tidings.as_ref().is_some_and(|tidings| tidings.membership.is_known());
         let void_after = timeouts.connect + timeouts.packet + silent_after.unwrap_or_default();
         let timing = Timing { now: at.now, active: at.active, timeouts: &timeouts };
         let Some(tidings) = &mut self.tidings else { return false };
@@ -114,7 +116,7 @@ impl Node {
         }
         let Some(tidings) = &mut self.tidings else { return false };
         // Allow for the fallback after an unanswered datagram: a connection takes twice as many round trips.
-        let late_at = at.now + tidings.timeout(&self.knowledge).max(silent_after.unwrap_or_default() * 8 / 3);
+        let late_at = at.now + tidings.detection.timeout(&self.knowledge).max(silent_after.unwrap_or_default() * 8 / 3);
         let exchange = self.exchanges.dial_tidings(timing, to.clone(), (purpose, is_announced), late_at);
         let transmit = Transmit { exchange, to, tls_name, packet, connect_timeout: timeouts.connect };
         self.open(at, transmit, reader.zip(silent_after));
@@ -203,7 +205,7 @@ impl Node {
         let knowledge = &mut self.knowledge;
         let pending = if message.kind == Kind::Answer { self.exchanges.take_pending(via.exchange()) } else { None };
         if message.kind == Kind::Answer {
-            tidings.answered(knowledge, at, pending, hash, from.lived);
+            tidings.prober(knowledge, at).answered(pending, hash, from.lived);
         }
         let answered = pending.map(|pending| pending.purpose);
         let Step { message: answer, reads_on } = match via {
@@ -247,7 +249,7 @@ impl Node {
         // A sender whose name is held by another process is not in the table, but may have identified itself earlier in
         // this exchange.
         let met = if let Stage::Message { from, .. } = stage { from.as_ref() } else { None };
-        let known = self.tidings.as_ref().and_then(|tidings| tidings.id_of(&self.knowledge, message.sender));
+        let known = self.tidings.as_ref().and_then(|tidings| tidings.membership.id_of(&self.knowledge, message.sender));
         Ok(known.or_else(|| met.filter(is_sender)).cloned())
     }
 

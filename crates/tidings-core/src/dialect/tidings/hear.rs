@@ -9,24 +9,21 @@ use crate::identity::Proof;
 use crate::knowledge::Knowledge;
 use crate::members::{self, Former, NodeReport, Peer, Word};
 use crate::reconcile::Delta;
-use crate::snapshot::Liveness;
 use crate::suspicion::{Account, Accusation, Accuser};
-use crate::time::{LastSeen, Moment};
+use crate::time::Moment;
 use crate::wire::tidings::{Entry, Message, Named, NodeHash, Receipt, Report, Status};
 
+use super::membership::Obituary;
 use super::rumours::Topic;
 use super::short::Lacking;
 use super::table::FADE;
-use super::{Obituary, Sender, Tidings};
+use super::{Sender, Tidings};
 
 /// The most runs that this node reports as replaced at one time.
 const MOST_OBITUARIES: usize = 256;
 
 /// The rounds to wait before asking again for key-values that exceeded this node's limits.
 const ROUNDS_WITHOUT_ROOM: u32 = 60;
-
-/// A live member counts as unreachable once probes at this many instants have gone unanswered.
-const UNANSWERED: u32 = 3;
 
 /// The part of a message that this node had asked for. That part is not passed on as news: other nodes ask for
 /// themselves.
@@ -98,20 +95,11 @@ impl Tidings {
         }
         if let Some(own) = &message.own {
             knowledge.members.hear_incarnation(from.id, own.incarnation, from.is_proved());
-            self.note_lacking(knowledge, at, (from.hash, from.id), from.is_proved());
+            self.replication.note_lacking(&self.membership, knowledge, at, (from.hash, from.id), from.is_proved());
         }
-        self.hear_alive(knowledge, at, (from.hash, from.id), from.seen());
+        self.prober(knowledge, at).hear_alive((from.hash, from.id), from.seen());
         if is_new && knowledge.members.is_live(from.id) {
-            self.spread(at, from.hash, Topic::Member);
-        }
-    }
-
-    /// Probes a member that is listed as left but still opens exchanges long afterwards. Its farewell may have been
-    /// forged.
-    pub(super) fn doubt_farewell(&mut self, knowledge: &Knowledge, at: Moment, from: Sender<'_>) {
-        let outlives = |peer: &Peer| peer.outlives_farewell(&knowledge.config);
-        if knowledge.members.get(from.id).is_some_and(outlives) {
-            self.probe_once(knowledge, at, from.hash, from.id);
+            self.news.spread(at, from.hash, Topic::Member);
         }
     }
 
@@ -147,7 +135,7 @@ impl Tidings {
         }
         let is_known = members.get(report.id).is_some_and(|peer| !peer.is_other_run(report.run));
         if is_known && Run::differ(run_before, report.run) {
-            self.cases.forget(hash);
+            self.detection.cases.forget(hash);
         }
         // The callers spread new members themselves.
         self.follow(knowledge, at, false);
@@ -158,53 +146,10 @@ impl Tidings {
     /// the run as live.
     pub(super) fn tell_of_replaced(&mut self, at: Moment, hash: NodeHash, id: &NodeId, former: &Former) {
         let recent = former.run.zip(former.ended_at.filter(|ended_at| *ended_at + FADE > at.now));
-        if let Some((run, ended_at)) = recent.filter(|_| self.obituaries.len() < MOST_OBITUARIES) {
+        if let Some((run, ended_at)) = recent.filter(|_| self.membership.obituaries.len() < MOST_OBITUARIES) {
             let obituary = Obituary { id: id.clone(), run, incarnation: former.incarnation, at: ended_at };
-            self.obituaries.insert(hash, obituary);
-            self.spread(at, hash, Topic::Silence);
-        }
-    }
-
-    /// Records that a member was alive at `seen`.
-    pub(super) fn hear_alive(
-        &mut self,
-        knowledge: &mut Knowledge,
-        at: Moment,
-        node: (NodeHash, &NodeId),
-        seen: LastSeen,
-    ) {
-        if let Some(peer) = knowledge.members.get(node.1) {
-            let told = Account { seen, ..peer.account() };
-            self.hear_account(knowledge, at, node, told, None);
-        }
-    }
-
-    /// Merges an account of a member. `by` is the accuser, if the account brings a new accusation.
-    pub(super) fn hear_account(
-        &mut self,
-        knowledge: &mut Knowledge,
-        at: Moment,
-        (hash, id): (NodeHash, &NodeId),
-        told: Account,
-        by: Option<Accuser<'_>>,
-    ) {
-        let (unanswered, was_suspected) = (self.cases.unanswered(hash), self.cases.is_suspected(hash));
-        let (members, mut env) = knowledge.members(at);
-        members.hear_account(&mut env, id, told, by);
-        let Some(peer) = knowledge.members.get(id) else { return };
-        let failed_at = told.accusation.filter(|_| by.is_some()).map(|accusation| accusation.failed_at);
-        if failed_at.is_some_and(|failed_at| peer.pulse.last_seen().is_later_than(failed_at)) {
-            // The accuser has to learn that the member was seen after the failure.
-            self.spread(at, hash, Topic::Silence);
-        }
-        self.follow_account(knowledge, at, hash, peer, by);
-        let shut_at = peer.shut_at().filter(|_| knowledge.detects_refusals && !self.one_way.is_unreachable(hash));
-        let was_shut = shut_at.is_some_and(|then| was_suspected || peer.pulse.last_seen() > LastSeen::at(then));
-        if (unanswered >= UNANSWERED || was_shut) && !self.cases.is_about(hash) {
-            // The member is alive but unreachable, or was unreachable until now.
-            let failures = self.one_way.mark_unreachable(hash);
-            self.discount(knowledge, id, failures);
-            self.probe_once(knowledge, at, hash, id);
+            self.membership.obituaries.insert(hash, obituary);
+            self.news.spread(at, hash, Topic::Silence);
         }
     }
 
@@ -220,12 +165,12 @@ impl Tidings {
     ) {
         let (hash, id) = match &entry.node {
             Named::Id(id) => (knowledge.hash_of(id), id.clone()),
-            Named::Hash(hash) => match self.id_of(knowledge, *hash) {
+            Named::Hash(hash) => match self.membership.id_of(knowledge, *hash) {
                 Some(id) => (*hash, id.clone()),
                 None => return heard.wants.push(*hash),
             },
         };
-        if hash == self.own {
+        if hash == self.membership.own {
             return self.refute(knowledge, at, from, entry, heard);
         }
         if hash == from.hash {
@@ -234,7 +179,8 @@ impl Tidings {
             return;
         }
         let is_behind = || knowledge.members.get(&id).is_some_and(|peer| peer.complete_version < entry.max_version);
-        if !is_news && is_behind() && self.declined_version(knowledge, at, hash).is_none() {
+        if !is_news && is_behind() && self.replication.declined_version(&self.membership, knowledge, at, hash).is_none()
+        {
             heard.wants.push(hash);
         }
     }
@@ -255,9 +201,9 @@ impl Tidings {
         }
         if knowledge.members.hear_incarnation(id, entry.incarnation, from.is_proved()) {
             let known = knowledge.members.get(id).map(Peer::account);
-            known.into_iter().for_each(|known| self.hear_account(knowledge, at, (hash, id), known, None));
+            known.into_iter().for_each(|known| self.prober(knowledge, at).hear_account((hash, id), known, None));
             if is_news {
-                self.spread(at, hash, Topic::Numbers);
+                self.news.spread(at, hash, Topic::Numbers);
             }
         }
         let (members, mut env) = knowledge.members(at);
@@ -267,10 +213,10 @@ impl Tidings {
         }
         // This needs no proof, because `last_gc_version` is accepted from relays too.
         if members.follow_gc(&mut env, position, entry.last_gc_version) && is_news {
-            self.spread(at, hash, Topic::Numbers);
+            self.news.spread(at, hash, Topic::Numbers);
         }
         if from.is_proved() && knowledge.members.hear_own_version(id, entry.max_version) {
-            self.note_lacking(knowledge, at, (hash, id), true);
+            self.replication.note_lacking(&self.membership, knowledge, at, (hash, id), true);
         }
     }
 
@@ -308,7 +254,7 @@ impl Tidings {
         if incarnation > known.incarnation {
             heard.raised.insert(hash);
             if was_known && is_news {
-                self.spread(at, hash, Topic::Numbers);
+                self.news.spread(at, hash, Topic::Numbers);
             }
         }
         let accused = |silent_ms, failed_ms| {
@@ -326,35 +272,25 @@ impl Tidings {
             Status::Left { .. } => Account { incarnation, ..known },
         };
         let by = Accuser { id: from.id, strength: None, is_lone: false, port_refuses: from.refusing.contains(hash) };
-        self.hear_account(knowledge, at, (hash, id), told, (told.accusation != known.accusation).then_some(by));
+        self.prober(knowledge, at).hear_account((hash, id), told, (told.accusation != known.accusation).then_some(by));
         if by.port_refuses && incarnation >= known.incarnation {
-            self.hear_of_refusal(knowledge, at, (hash, id), entry.status);
+            self.prober(knowledge, at).hear_of_refusal((hash, id), entry.status);
         }
-        self.note_lacking(knowledge, at, (hash, id), false);
+        self.replication.note_lacking(&self.membership, knowledge, at, (hash, id), false);
         // The farewell is stuck behind key-values that do not arrive, and meanwhile this node tells newcomers that the
         // member is live.
         let is_overdue = |lacking: &Lacking| lacking.is_overdue(at.now, &knowledge.config);
         if matches!(entry.status, Status::Left { .. }) {
-            if self.lacking.get(&hash).is_some_and(is_overdue) {
-                self.open_case(knowledge, at, hash, at.now, false);
+            if self.replication.lacking.get(&hash).is_some_and(is_overdue) {
+                self.prober(knowledge, at).open_case(hash, at.now, false);
             }
             // Otherwise the grace period would begin here only with the case, long after the member has left.
-            self.cases.backdate(hash, known.seen.plus(knowledge.config.longest_farewell()).instant());
+            self.detection.cases.backdate(hash, known.seen.plus(knowledge.config.longest_farewell()).instant());
         }
         if !was_known && is_news {
-            self.spread(at, hash, Topic::Member);
+            self.news.spread(at, hash, Topic::Member);
         }
         true
-    }
-
-    /// Records that this node lacks key-values of a member, if it does. `is_sure` means that the owner itself reported
-    /// the newer version.
-    fn note_lacking(&mut self, knowledge: &Knowledge, at: Moment, (hash, id): (NodeHash, &NodeId), is_sure: bool) {
-        let peer = knowledge.members.get(id).filter(|peer| peer.liveness() == Liveness::Live);
-        let is_behind = peer.is_some_and(|peer| peer.heard_version > peer.complete_version);
-        if is_behind && self.declined_version(knowledge, at, hash).is_none() {
-            self.lacking.entry(hash).or_insert(Lacking { since: at.now, is_sure }).is_sure |= is_sure;
-        }
     }
 
     /// Handles a peer's entry about this node. Refutes an accusation by raising the incarnation and spreading it.
@@ -369,13 +305,13 @@ impl Tidings {
         let is_accused = !matches!(entry.status, Status::Live { .. } | Status::Left { .. });
         let own = knowledge.own.incarnation;
         let is_raised = entry.incarnation > own || (is_accused && entry.incarnation == own);
-        if is_raised && heard.raised.insert(self.own) {
+        if is_raised && heard.raised.insert(self.membership.own) {
             knowledge.own.incarnation = members::followed(own, entry.incarnation) + 1;
         } else if !is_accused {
             return;
         }
-        self.count_own(knowledge);
-        self.spread(at, self.own, Topic::Numbers);
+        self.membership.count_own(knowledge);
+        self.news.spread(at, self.membership.own, Topic::Numbers);
     }
 
     /// Applies a delta, and passes on the key-values that are news.
@@ -407,23 +343,23 @@ impl Tidings {
             };
             // A farewell is always news, however it arrived: a node that misses it declares the member dead.
             if has_advanced && (peer.is_leaving() || is_news) {
-                self.rumours.add_keys(hash, before);
-                self.throttle.hurry(at.now);
+                self.news.rumours.add_keys(hash, before);
+                self.news.throttle.hurry(at.now);
             }
             // Any peer that dials in can claim that a member is leaving. If the member was just seen alive, ask it
             // directly.
             if has_advanced && peer.has_doubtful_farewell() {
-                self.probe_once(knowledge, at, hash, id);
+                self.prober(knowledge, at).probe_once(hash, id);
             }
-            match self.lacking.get_mut(&hash) {
+            match self.replication.lacking.get_mut(&hash) {
                 Some(lacking) if has_advanced => lacking.since = at.now,
                 // The delta connects but brought no progress. Stop asking, or peers would resend it for ever.
-                Some(_) if follows => drop(self.lacking.remove(&hash)),
+                Some(_) if follows => drop(self.replication.lacking.remove(&hash)),
                 _ => {}
             }
             if !has_advanced && is_over_limit {
                 let until = at.now + knowledge.config.gossip_interval * ROUNDS_WITHOUT_ROOM;
-                self.without_room.insert(hash, (until, claim.as_of));
+                self.replication.without_room.insert(hash, (until, claim.as_of));
             }
         }
     }

@@ -12,11 +12,14 @@ use crate::limits::MAX_BROADCAST_BYTES;
 use crate::messages::{
     Message as Incoming, MessageError, MessageId, MessageKind, Noted, Outgoing, Response, WIRE_OVERHEAD,
 };
+use crate::pacer::Dial;
 use crate::time::Moment;
 use crate::wire::tidings::{Entry, Message, Named, NodeHash, Receipt, Refusal, Status, entry_len};
 
+use super::Sender;
 use super::exchange::ENVELOPE;
-use super::{Dial, Sender, Tidings};
+use super::membership::Membership;
+use super::news::News;
 
 /// The longest time that a query waits for answers.
 const LONGEST_QUERY: Duration = Duration::from_secs(3_600);
@@ -25,134 +28,118 @@ const LONGEST_QUERY: Duration = Duration::from_secs(3_600);
 /// once.
 const BETWEEN_ANSWERS: Duration = Duration::from_millis(1);
 
-impl Tidings {
+/// User messages during one input. Their state is in [`Knowledge`], because it outlasts a change of dialect.
+pub(crate) struct Messenger<'a> {
+    pub(super) membership: &'a Membership,
+    pub(super) news: &'a mut News,
+    pub(super) knowledge: &'a mut Knowledge,
+    pub(super) at: Moment,
+}
+
+impl Messenger<'_> {
     /// Sends a message to one member.
-    pub(crate) fn send(
-        &mut self,
-        knowledge: &mut Knowledge,
-        at: Moment,
-        to: &NodeId,
-        body: &[u8],
-    ) -> Result<MessageId, MessageError> {
-        let (len, limit) = (body.len(), longest_message(knowledge));
+    pub(crate) fn send(&mut self, to: &NodeId, body: &[u8]) -> Result<MessageId, MessageError> {
+        let (len, limit) = (body.len(), longest_message(self.knowledge));
         if len > limit {
             return Err(MessageError::TooLong { len, limit });
         }
-        let id = knowledge.random.below(u64::MAX);
+        let id = self.knowledge.random.below(u64::MAX);
         let body = Bytes::copy_from_slice(body);
-        if *to == knowledge.config.node_id {
+        if *to == self.knowledge.config.node_id {
             let message = Incoming { from: to.clone(), body, kind: MessageKind::Direct };
-            let has_room = knowledge.messages.deliver(message, &knowledge.config.limits);
+            let has_room = self.knowledge.messages.deliver(message, &self.knowledge.config.limits);
             let result = if has_room { Ok(()) } else { Err(MessageError::InboxFull) };
-            knowledge.messages.respond(Response::Sent { message: MessageId(id), result });
+            self.knowledge.messages.respond(Response::Sent { message: MessageId(id), result });
             return Ok(MessageId(id));
         }
-        if !knowledge.members.is_live(to) {
+        if !self.knowledge.members.is_live(to) {
             return Err(MessageError::NotLive { node: to.clone() });
         }
-        let due = at.now + knowledge.config.exchange_timeouts.total;
-        let hash = knowledge.hash_of(to);
+        let due = self.at.now + self.knowledge.config.exchange_timeouts.total;
+        let hash = self.knowledge.hash_of(to);
         let message = Outgoing { id, body, answers: None, due };
-        if !knowledge.messages.outbox.push(hash, message, at.now) {
+        if !self.knowledge.messages.outbox.push(hash, message, self.at.now) {
             return Err(MessageError::TooMany);
         }
-        self.deliver(knowledge, at);
+        self.deliver();
         Ok(MessageId(id))
     }
 
     /// Sends a message to all other members. With a `timeout`, it is a query, and this node waits that long for
     /// answers.
-    pub(crate) fn broadcast(
-        &mut self,
-        knowledge: &mut Knowledge,
-        at: Moment,
-        body: &[u8],
-        timeout: Option<Duration>,
-    ) -> Result<MessageId, MessageError> {
+    pub(crate) fn broadcast(&mut self, body: &[u8], timeout: Option<Duration>) -> Result<MessageId, MessageError> {
         let (len, limit) = (body.len(), MAX_BROADCAST_BYTES);
         if len > limit {
             return Err(MessageError::TooLong { len, limit });
         }
-        let id = knowledge.random.below(u64::MAX);
-        let until = timeout.map(|timeout| at.now + timeout.min(LONGEST_QUERY));
-        let messages = &mut knowledge.messages;
+        let id = self.knowledge.random.below(u64::MAX);
+        let until = timeout.map(|timeout| self.at.now + timeout.min(LONGEST_QUERY));
+        let messages = &mut self.knowledge.messages;
         let message = (id, Bytes::copy_from_slice(body));
         let has_room = until.is_none() || messages.queries.has_room();
-        if !has_room || !messages.broadcasts.send((at.now, at.active), self.own, message, until) {
+        if !has_room || !messages.broadcasts.send((self.at.now, self.at.active), self.membership.own, message, until) {
             return Err(MessageError::TooMany);
         }
         if let Some(until) = until {
             messages.queries.begin(id, until);
         }
-        self.throttle.hurry(at.now);
+        self.news.throttle.hurry(self.at.now);
         Ok(MessageId(id))
     }
 
     /// Answers the query of another member.
-    pub(crate) fn answer_query(
-        &mut self,
-        knowledge: &mut Knowledge,
-        at: Moment,
-        query: &Incoming,
-        body: &[u8],
-    ) -> Result<(), MessageError> {
+    pub(crate) fn answer_query(&mut self, query: &Incoming, body: &[u8]) -> Result<(), MessageError> {
         let MessageKind::Query { query: MessageId(answers), until } = query.kind else {
             return Err(MessageError::NotAsked);
         };
-        let (len, limit) = (body.len(), longest_message(knowledge));
+        let (len, limit) = (body.len(), longest_message(self.knowledge));
         if len > limit {
             return Err(MessageError::TooLong { len, limit });
         }
-        if until <= at.now {
+        if until <= self.at.now {
             return Err(MessageError::NotAsked);
         }
-        if !knowledge.members.is_live(&query.from) {
+        if !self.knowledge.members.is_live(&query.from) {
             return Err(MessageError::NotLive { node: query.from.clone() });
         }
-        let members = u32::try_from(self.table.live()).unwrap_or(u32::MAX);
+        let members = u32::try_from(self.membership.table.live()).unwrap_or(u32::MAX);
         let spread = BETWEEN_ANSWERS.saturating_mul(members).min(Duration::from_secs(1));
-        let spread = spread.min(until.saturating_duration_since(at.now) / 4);
-        let wait = knowledge.random.within(spread);
-        let id = knowledge.random.below(u64::MAX);
+        let spread = spread.min(until.saturating_duration_since(self.at.now) / 4);
+        let wait = self.knowledge.random.within(spread);
+        let id = self.knowledge.random.below(u64::MAX);
         let message = Outgoing { id, body: Bytes::copy_from_slice(body), answers: Some(answers), due: until };
-        let hash = knowledge.hash_of(&query.from);
-        if !knowledge.messages.outbox.push(hash, message, at.now + wait) {
+        let hash = self.knowledge.hash_of(&query.from);
+        if !self.knowledge.messages.outbox.push(hash, message, self.at.now + wait) {
             return Err(MessageError::TooMany);
         }
         Ok(())
     }
 
     /// Opens exchanges for the user messages that are due.
-    pub(super) fn deliver(&mut self, knowledge: &mut Knowledge, at: Moment) {
-        knowledge.messages.expire(at);
-        for hash in knowledge.messages.outbox.take_due(at.now) {
-            let id = self.table.id_of(hash).cloned();
-            match id.filter(|id| knowledge.members.is_live(id)) {
-                Some(id) => self.dials.push_back(Dial::to(&id, Purpose::Deliver(hash))),
-                None => knowledge.messages.give_up(hash),
+    pub(super) fn deliver(&mut self) {
+        self.knowledge.messages.expire(self.at);
+        for hash in self.knowledge.messages.outbox.take_due(self.at.now) {
+            let id = self.membership.table.id_of(hash).cloned();
+            match id.filter(|id| self.knowledge.members.is_live(id)) {
+                Some(id) => self.knowledge.pacer.want(Dial::to(&id, Purpose::Deliver(hash))),
+                None => self.knowledge.messages.give_up(hash),
             }
         }
     }
 
     /// Processes incoming user messages and broadcasts, and receipts for this node's own messages. Returns the receipt
     /// for the incoming messages.
-    pub(super) fn hear_messages(
-        &mut self,
-        knowledge: &mut Knowledge,
-        at: Moment,
-        from: Sender<'_>,
-        message: &Message,
-    ) -> Option<Receipt> {
+    pub(super) fn hear_messages(&mut self, from: Sender<'_>, message: &Message) -> Option<Receipt> {
         if let Some(receipt) = &message.receipt {
-            knowledge.messages.acknowledged(at, from.hash, &receipt.taken, receipt.refusal);
-            self.deliver(knowledge, at);
+            self.knowledge.messages.acknowledged(self.at, from.hash, &receipt.taken, receipt.refusal);
+            self.deliver();
         }
         if message.messages.is_empty() && message.broadcasts.is_empty() {
             return None;
         }
-        let is_proven = is_proven(knowledge, from);
+        let is_proven = is_proven(self.knowledge, from);
         if is_proven {
-            self.hear_broadcasts(knowledge, at, from.hash, message);
+            self.hear_broadcasts(from.hash, message);
         }
         if message.messages.is_empty() {
             return None;
@@ -163,7 +150,7 @@ impl Tidings {
             return Some(receipt);
         }
         for message in &message.messages {
-            match knowledge.messages.take(at, from.id, message, &knowledge.config) {
+            match self.knowledge.messages.take(self.at, from.id, message, &self.knowledge.config) {
                 Ok(()) => receipt.taken.push(message.id),
                 Err(refusal) => {
                     receipt.refusal = Some(refusal);
@@ -174,31 +161,33 @@ impl Tidings {
         Some(receipt)
     }
 
-    fn hear_broadcasts(&mut self, knowledge: &mut Knowledge, at: Moment, teller: NodeHash, message: &Message) {
-        let own = self.own;
+    fn hear_broadcasts(&mut self, teller: NodeHash, message: &Message) {
+        let own = self.membership.own;
         for broadcast in message.broadcasts.iter().filter(|broadcast| broadcast.author != own) {
             // Only live members may broadcast. If the author is not known here yet, a later copy is accepted.
-            let Some(author) = self.table.id_of(broadcast.author).filter(|id| knowledge.members.is_live(id)) else {
+            let Some(author) =
+                self.membership.table.id_of(broadcast.author).filter(|id| self.knowledge.members.is_live(id))
+            else {
                 continue;
             };
             let from = author.clone();
-            let noted = knowledge.messages.broadcasts.hear((at.now, at.active), teller, broadcast);
-            knowledge.stats.broadcasts_dropped += u64::from(noted == Noted::TooMany);
+            let noted = self.knowledge.messages.broadcasts.hear((self.at.now, self.at.active), teller, broadcast);
+            self.knowledge.stats.broadcasts_dropped += u64::from(noted == Noted::TooMany);
             if noted != Noted::New {
                 continue;
             }
             let kind = match broadcast.wait_ms {
                 None => MessageKind::Broadcast,
                 Some(wait_ms) => {
-                    let until = at.now + Duration::from_millis(wait_ms.into()).min(LONGEST_QUERY);
+                    let until = self.at.now + Duration::from_millis(wait_ms.into()).min(LONGEST_QUERY);
                     MessageKind::Query { query: MessageId(broadcast.id), until }
                 }
             };
             let incoming = Incoming { from, body: broadcast.body.clone(), kind };
-            if !knowledge.messages.deliver(incoming, &knowledge.config.limits) {
-                knowledge.stats.broadcasts_dropped += 1;
+            if !self.knowledge.messages.deliver(incoming, &self.knowledge.config.limits) {
+                self.knowledge.stats.broadcasts_dropped += 1;
             }
-            self.throttle.hurry(at.now);
+            self.news.throttle.hurry(self.at.now);
         }
     }
 }

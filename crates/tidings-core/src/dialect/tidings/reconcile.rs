@@ -7,29 +7,27 @@ use alloc::vec::Vec;
 use crate::exchange::Purpose;
 use crate::id::NodeId;
 use crate::knowledge::Knowledge;
-use crate::reconcile::{Budget, Delta, Known, News, Packed, draw, news_of, pack, pack_whole};
+use crate::pacer::Dial;
+use crate::reconcile::Known;
 use crate::time::Moment;
-use crate::wire::aiocluster::size::Sizes;
-use crate::wire::tidings::{Entry, Message, NodeHash, Range, Status, entry_len};
+use crate::wire::tidings::{Entry, Message, NodeHash, Range, entry_len};
 
 use super::exchange::{ENVELOPE, USUAL, by_hash, says_the_same};
 use super::hear::Heard;
-use super::round::{NEVER, is_wanted};
-use super::short::{SHORT, SHORT_PART, SHORT_PIECE};
+use super::membership::is_wanted;
+use super::short::{SHORT_PART, SHORT_PIECE};
 use super::table::FADE;
-use super::{Dial, Sender, Tidings};
+use super::view::NEVER;
+use super::{Sender, Tidings};
 
 /// The size limit of a table piece for a peer that is joining or far behind.
-const PIECE: usize = 24 << 10;
+pub(super) const PIECE: usize = 24 << 10;
 
 /// The bytes of a range without its entries.
 const RANGE_LEN: usize = 24;
 
 /// A node that differs from its peer in more buckets than this is far behind.
 const FAR_BEHIND: usize = 24;
-
-/// No further peer is asked for key-values once such requests take `1 / ASKING_PART` of `max_concurrent_gossip`.
-const ASKING_PART: usize = 2;
 
 /// The most members to examine for a message with ranges, beyond the number that it lists. A single range may cover the
 /// whole table.
@@ -48,15 +46,15 @@ impl Tidings {
         sums: &[u32],
         more: &mut Message,
     ) {
-        let mut buckets = self.table.differing(sums);
+        let mut buckets = self.membership.table.differing(sums);
         // When many members vanish at once, tables differ until every node has heard of them all. That news is already
         // spreading, so this node is not far behind.
-        let is_far = buckets.len() > FAR_BEHIND && self.rumours.aged() < FAR_BEHIND;
+        let is_far = buckets.len() > FAR_BEHIND && self.news.rumours.aged() < FAR_BEHIND;
         let mut room = if is_far { PIECE.min(knowledge.config.max_payload_size / 2) } else { USUAL - ENVELOPE };
         let first = knowledge.random.index(buckets.len());
         buckets.rotate_left(first);
         if knowledge.own.has_left() {
-            buckets.sort_by_key(|bucket| *bucket != self.own.bucket());
+            buckets.sort_by_key(|bucket| *bucket != self.membership.own.bucket());
         }
         // A node that is far behind asks several peers at once, each for a different part.
         if is_far {
@@ -73,18 +71,6 @@ impl Tidings {
         }
     }
 
-    /// Returns the version up to which this node declines a member's key-values, because they exceed its limits or do
-    /// not arrive. Returns `None` if it declines none, or if later versions exist, which may be small or be the
-    /// member's farewell.
-    pub(super) fn declined_version(&self, knowledge: &Knowledge, at: Moment, hash: NodeHash) -> Option<u64> {
-        if self.is_given_up(knowledge, at, hash) {
-            return self.peer(knowledge, hash).map(|peer| peer.heard_version);
-        }
-        let (_, refused) = *self.without_room.get(&hash).filter(|(until, _)| *until > at.now)?;
-        let peer = self.peer(knowledge, hash)?;
-        (peer.heard_version.max(peer.complete_version) <= refused).then_some(refused)
-    }
-
     /// Returns the ranges that list a bucket's entries. If the bucket does not fit, they cover a random part, so that
     /// every entry is shown eventually. The result is empty if not even one entry fits.
     fn parts_of(
@@ -97,22 +83,24 @@ impl Tidings {
     ) -> Vec<Range> {
         let (first, last) = NodeHash::range_of(bucket);
         let entry_of = |(hash, _)| {
-            let mut entry = self.entry(knowledge, at, hash, false)?;
+            let mut entry = self.view().entry(knowledge, at, hash, false)?;
             // Claim to hold declined versions, so that peers do not send them. Only the owner has to know that they did
             // not arrive.
-            if let Some(refused) = self.declined_version(knowledge, at, hash).filter(|_| hash != reader) {
+            if let Some(refused) =
+                self.replication.declined_version(&self.membership, knowledge, at, hash).filter(|_| hash != reader)
+            {
                 entry.max_version = refused;
             }
             Some((hash, entry))
         };
-        let all: Vec<(NodeHash, Entry)> = self.table.counted(first, last).filter_map(entry_of).collect();
+        let all: Vec<(NodeHash, Entry)> = self.membership.table.counted(first, last).filter_map(entry_of).collect();
         let whole = fitting(&all, first, last, room);
         if whole.to == last {
             return vec![whole];
         }
         // A leaving node starts with its own entry, because it has no later chance to show it.
         let is_leaving = knowledge.own.has_left();
-        let own = all.iter().position(|(hash, _)| is_leaving && *hash == self.own);
+        let own = all.iter().position(|(hash, _)| is_leaving && *hash == self.membership.own);
         let (before, behind) = all.split_at(own.unwrap_or_else(|| knowledge.random.index(all.len())));
         let from = before.last().map_or(first, |(hash, _)| NodeHash(hash.0.saturating_add(1)));
         let behind = fitting(behind, from, last, room);
@@ -151,16 +139,16 @@ impl Tidings {
             let wanted: BTreeSet<NodeHash> = heard.wants.iter().skip(wanted_before).copied().collect();
             // Sorted by hash, for the binary search below.
             let own: Vec<NodeHash> =
-                self.table.counted(range.from, range.to).map(|(hash, _)| hash).take(left).collect();
+                self.membership.table.counted(range.from, range.to).map(|(hash, _)| hash).take(left).collect();
             left -= own.len();
             knowledge.stats.work.visit(own.len() + theirs.len());
             // Include dead members that have faded from the fingerprint here, if the sender still lists them.
             let faded = theirs
                 .keys()
-                .filter(|hash| own.binary_search(hash).is_err() && self.id_of(knowledge, **hash).is_some());
+                .filter(|hash| own.binary_search(hash).is_err() && self.membership.id_of(knowledge, **hash).is_some());
             for hash in own.iter().copied().chain(faded.copied()) {
                 let entry_of_theirs = theirs.get(&hash);
-                let Some(ours) = self.entry(knowledge, at, hash, entry_of_theirs.is_none()) else { continue };
+                let Some(ours) = self.view().entry(knowledge, at, hash, entry_of_theirs.is_none()) else { continue };
                 let differs = entry_of_theirs.is_none_or(|theirs| !says_the_same(theirs, &ours));
                 let is_ahead = |known: &Known| {
                     ours.max_version > known.complete_version || ours.last_gc_version > known.last_gc_version
@@ -181,52 +169,7 @@ impl Tidings {
         }
         heard.wants.truncate(room / 8);
         more.wants = heard.wants;
-        more.delta = self.keys_of(knowledge, lacking);
-    }
-
-    /// Adds requests for the key-values that this node lacks to `message`.
-    pub(super) fn ask_for_lacking(&mut self, knowledge: &mut Knowledge, at: Moment, message: &mut Message) {
-        let mut room = (USUAL - ENVELOPE) / 2;
-        let first = knowledge.random.index(self.lacking.len());
-        for hash in self.lacking.keys().skip(first).chain(self.lacking.keys().take(first)) {
-            if self.declined_version(knowledge, at, *hash).is_some() {
-                continue;
-            }
-            let entry = self.entry(knowledge, at, *hash, false);
-            // An opening message must not carry an accusation.
-            let Some(entry) = entry.filter(|entry| matches!(entry.status, Status::Live { .. })) else { continue };
-            let known = Some(entry).filter(|entry| entry.max_version > 0);
-            let len = 8 + known.as_ref().map_or(0, entry_len);
-            if len > room {
-                break;
-            }
-            room -= len;
-            message.wants.push(*hash);
-            message.rumours.extend(known);
-        }
-    }
-
-    /// Asks another peer for lacking key-values after a request has timed out. `open` is the number of such requests
-    /// still pending. On a lossy network, waiting for the next round would take too long.
-    pub(crate) fn ask_another(&mut self, knowledge: &mut Knowledge, open: usize) {
-        if self.lacking.is_empty() || self.is_isolated || open >= knowledge.config.max_concurrent_gossip / ASKING_PART {
-            return;
-        }
-        if let Some((_, id)) = self.draw_live(knowledge, &[], NEVER) {
-            self.dials.push_back(Dial::to(&id, Purpose::Try));
-        }
-    }
-
-    /// Returns the key-values that the sender asked for, above the versions that it holds.
-    pub(super) fn wanted(&mut self, knowledge: &mut Knowledge, message: &Message) -> Delta {
-        if message.wants.is_empty() {
-            return Delta::default();
-        }
-        let shown = by_hash(&message.rumours);
-        // Serve each node once, however often the message names it.
-        let wants: BTreeSet<NodeHash> = message.wants.iter().copied().collect();
-        let lacking = wants.into_iter().map(|hash| (hash, shown.get(&hash).copied().map(known_of))).collect();
-        self.keys_of(knowledge, lacking)
+        more.delta = self.replicator(knowledge, at).keys_of(lacking);
     }
 
     /// Fills `more` with the entries and key-values that the sender asked for.
@@ -235,14 +178,14 @@ impl Tidings {
         let shown = by_hash(&message.rumours);
         for hash in &message.wants {
             let theirs = shown.get(hash);
-            let Some(ours) = self.entry(knowledge, at, *hash, theirs.is_none()) else { continue };
+            let Some(ours) = self.view().entry(knowledge, at, *hash, theirs.is_none()) else { continue };
             let len = entry_len(&ours);
             if len <= room {
                 room -= len;
                 more.rumours.push(ours);
             }
         }
-        more.delta = self.wanted(knowledge, message);
+        more.delta = self.replicator(knowledge, at).wanted(message);
         let unknown = message.wants.iter().copied().filter(|hash| !shown.contains_key(hash));
         self.doubt(knowledge, at, unknown);
     }
@@ -250,62 +193,29 @@ impl Tidings {
     /// Dials one long-silent member among those whose run a peer does not know. The peer may just be new. But the
     /// member may also have moved or restarted without this node noticing, and then no other node watches that run.
     pub(super) fn doubt(&mut self, knowledge: &mut Knowledge, at: Moment, unknown: impl Iterator<Item = NodeHash>) {
-        let silent = unknown.filter(|hash| !self.cases.is_about(*hash)).filter_map(|hash| {
-            let (id, peer) = self.table.id_of(hash).zip(self.peer(knowledge, hash))?;
+        let silent = unknown.filter(|hash| !self.detection.cases.is_about(*hash)).filter_map(|hash| {
+            let (id, peer) = self.membership.table.id_of(hash).zip(self.membership.peer(knowledge, hash))?;
             (peer.silence(at.now) > FADE && is_wanted(&knowledge.config, id, peer)).then_some((hash, id))
         });
         let silent: Vec<(NodeHash, &NodeId)> = silent.collect();
         if !silent.is_empty() {
             let (hash, id) = silent[knowledge.random.index(silent.len())];
-            self.dials.push_back(Dial::to(id, Purpose::Round(hash)));
+            knowledge.pacer.want(Dial::to(id, Purpose::Round(hash)));
         }
-    }
-
-    /// Packs the given nodes' key-values above the versions that the peer holds, within the packet size and this
-    /// round's budget.
-    fn keys_of(&mut self, knowledge: &mut Knowledge, lacking: Vec<(NodeHash, Option<Known>)>) -> Delta {
-        let most = knowledge.config.max_payload_size;
-        let room =
-            most.saturating_sub(PIECE.min(most / 2) + USUAL).min(self.service.for_keys(knowledge.source)).max(512);
-        let Knowledge { config, run, own, members, random, stats, source, .. } = knowledge;
-        let mut news: Vec<News<'_>> = Vec::new();
-        for (hash, known) in lacking {
-            if hash == self.own {
-                news.extend(news_of(&config.node_id, Some(*run), own.state(), known));
-            } else if let Some((id, peer)) = self.table.id_of(hash).and_then(|id| Some((id, members.get(id)?))) {
-                news.extend(news_of(id, peer.run(), &peer.state, known));
-            }
-        }
-        // A single value may be as large as a packet that holds nothing else.
-        let single = config.max_payload_size.saturating_sub(ENVELOPE);
-        let of_all = news.len();
-        draw(&mut news, room, &Sizes, random);
-        let mut packed = pack(&news, Budget { usual: room, single: single.max(room) }, &Sizes, random);
-        if packed.len > SHORT && random.chance(1, SHORT_PART) {
-            // Send a whole delta or none: key-values written in one step must arrive in one step.
-            let whole = news.get(random.index(news.len())).and_then(|news| pack_whole(news, SHORT, &Sizes));
-            let (node_deltas, len) = whole.map_or((Vec::new(), 0), |(whole, len)| (vec![whole], len));
-            packed = Packed { delta: Delta { node_deltas }, len, ..packed };
-        }
-        stats.deltas_truncated += packed.truncated + (of_all - news.len()) as u64;
-        if of_all > 0 {
-            self.service.serve(*source, packed.len);
-        }
-        packed.delta
     }
 
     /// Adds a table piece for a joining node to `message`. If this round's budget is used up, refers the node to other
     /// members instead.
     pub(super) fn serve(&mut self, knowledge: &mut Knowledge, at: Moment, cursor: NodeHash, message: &mut Message) {
-        let served = self.service.for_table(knowledge.source);
+        let served = self.replication.service.for_table(knowledge.source);
         let mut piece = PIECE.min(knowledge.config.max_payload_size / 2).min(served);
         if knowledge.random.chance(1, SHORT_PART) {
             piece = piece.min(SHORT_PIECE);
         }
         let last = NodeHash(u64::MAX);
         let mut room = piece;
-        for (hash, _) in self.table.counted(cursor, last) {
-            let Some(entry) = self.entry(knowledge, at, hash, true) else { continue };
+        for (hash, _) in self.membership.table.counted(cursor, last) {
+            let Some(entry) = self.view().entry(knowledge, at, hash, true) else { continue };
             let len = entry_len(&entry);
             if len > room {
                 message.next = Some(hash);
@@ -314,12 +224,12 @@ impl Tidings {
             room -= len;
             message.rumours.push(entry);
         }
-        self.service.serve(knowledge.source, piece - room);
+        self.replication.service.serve(knowledge.source, piece - room);
         if message.rumours.is_empty() && message.next.is_some() {
             message.next = Some(cursor);
             for _ in 0..PASSED_ON_TO {
-                let drawn = self.draw_live(knowledge, &[], NEVER);
-                let entry = drawn.and_then(|(hash, _)| self.entry(knowledge, at, hash, true));
+                let drawn = self.view().draw_live(knowledge, &[], NEVER);
+                let entry = drawn.and_then(|(hash, _)| self.view().entry(knowledge, at, hash, true));
                 message.rumours.extend(entry);
             }
         }
@@ -342,7 +252,7 @@ fn fitting(nodes: &[(NodeHash, Entry)], from: NodeHash, to: NodeHash, room: usiz
 }
 
 /// Returns the versions of a node's key-values that the entry's sender holds.
-fn known_of(entry: &Entry) -> Known {
+pub(super) fn known_of(entry: &Entry) -> Known {
     Known { complete_version: entry.max_version, last_gc_version: entry.last_gc_version }
 }
 

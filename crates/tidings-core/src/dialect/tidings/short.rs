@@ -8,13 +8,13 @@ use core::time::Duration;
 
 use crate::config::Config;
 use crate::exchange::Purpose;
-use crate::id::NodeId;
 use crate::knowledge::Knowledge;
+use crate::pacer::Dial;
 use crate::reconcile::Delta;
 use crate::time::{Instant, Moment};
-use crate::wire::tidings::{Entry, Message, Named, NodeHash, Status};
+use crate::wire::tidings::{Entry, Message, NodeHash, Status};
 
-use super::{Dial, Tidings};
+use super::replication::{Replication, Replicator};
 
 /// One in this many long answers is kept short.
 pub(super) const SHORT_PART: usize = 6;
@@ -57,51 +57,7 @@ impl Lacking {
     }
 }
 
-impl Tidings {
-    /// Dials one owner whose key-values are overdue, if it has newer ones than any that this node holds.
-    pub(super) fn fetch_short(&mut self, knowledge: &mut Knowledge, at: Moment) {
-        let waiting = || {
-            self.lacking
-                .iter()
-                .filter(|(_, lacking)| lacking.is_overdue(at.now, &knowledge.config))
-                .map(|(hash, _)| *hash)
-        };
-        let count = waiting().count();
-        if count == 0 {
-            return;
-        }
-        let first = knowledge.random.index(count);
-        let has_more = |hash: &NodeHash| {
-            self.peer(knowledge, *hash).is_some_and(|peer| peer.heard_version > peer.state.last_held())
-        };
-        let chosen = waiting().skip(first).chain(waiting().take(first)).find(has_more);
-        if let Some((hash, id)) = chosen.and_then(|hash| Some((hash, self.table.id_of(hash)?))) {
-            self.dials.push_back(Dial::to(id, Purpose::Fetch(hash)));
-        }
-    }
-
-    /// Fills `message` with a request to `owner` for its key-values above the highest version held here.
-    pub(super) fn ask_for_short(&self, knowledge: &Knowledge, at: Moment, owner: NodeHash, message: &mut Message) {
-        message.wants = vec![owner];
-        let held = self.peer(knowledge, owner).map(|peer| peer.state.last_held());
-        // An opening message must not carry an accusation.
-        let entry = self.entry(knowledge, at, owner, false);
-        let entry = entry.filter(|entry| matches!(entry.status, Status::Live { .. })).zip(held);
-        message.rumours.extend(entry.map(|(entry, held)| Entry { max_version: held, ..entry }));
-    }
-
-    /// Returns this node's own key-values above the version that the sender holds, starting at the first short one.
-    pub(super) fn short_own(&self, knowledge: &mut Knowledge, message: &Message) -> Delta {
-        let is_own = |entry: &&Entry| matches!(entry.node, Named::Hash(hash) if hash == self.own);
-        let held = message.rumours.iter().find(is_own).map_or(0, |entry| entry.max_version);
-        let state = knowledge.own.state();
-        let long = state
-            .news(held, state.max_version())
-            .take_while(|entry| entry.key.len() + entry.value.value.len() + AROUND > SHORT_ALONE);
-        let from = long.last().map_or(held, |entry| entry.value.version);
-        self.keys_above(knowledge, self.own, from, SHORT_ALONE).unwrap_or_default().0
-    }
-
+impl Replication {
     /// Returns whether a member's key-values have been overdue for so long that this node currently declines them.
     pub(super) fn is_given_up(&self, knowledge: &Knowledge, at: Moment, hash: NodeHash) -> bool {
         let round = knowledge.config.gossip_interval.max(Duration::from_secs(1));
@@ -110,10 +66,56 @@ impl Tidings {
             rounds >= GIVEN_UP_AFTER && rounds % PERIOD >= TRIED_FOR
         })
     }
+}
 
-    /// Returns the live member whose newer key-values this node has awaited longest, and for how long.
-    pub(crate) fn missing(&self, at: Moment) -> Option<(&NodeId, Duration)> {
-        let (hash, lacking) = self.lacking.iter().min_by_key(|(_, lacking)| lacking.since)?;
-        Some((self.table.id_of(*hash)?, at.now.saturating_duration_since(lacking.since)))
+impl Replicator<'_> {
+    /// Dials one owner whose key-values are overdue, if it has newer ones than any that this node holds.
+    pub(super) fn fetch_short(&mut self) {
+        let waiting = || {
+            self.replication
+                .lacking
+                .iter()
+                .filter(|(_, lacking)| lacking.is_overdue(self.at.now, &self.knowledge.config))
+                .map(|(hash, _)| *hash)
+        };
+        let count = waiting().count();
+        if count == 0 {
+            return;
+        }
+        let first = self.knowledge.random.index(count);
+        let has_more = |hash: &NodeHash| {
+            self.view
+                .membership
+                .peer(self.knowledge, *hash)
+                .is_some_and(|peer| peer.heard_version > peer.state.last_held())
+        };
+        let chosen = waiting().skip(first).chain(waiting().take(first)).find(has_more);
+        if let Some((hash, id)) = chosen.and_then(|hash| Some((hash, self.view.membership.table.id_of(hash)?))) {
+            self.knowledge.pacer.want(Dial::to(id, Purpose::Fetch(hash)));
+        }
+    }
+
+    /// Fills `message` with a request to `owner` for its key-values above the highest version held here.
+    pub(super) fn ask_for_short(&self, owner: NodeHash, message: &mut Message) {
+        message.wants = vec![owner];
+        let held = self.view.membership.peer(self.knowledge, owner).map(|peer| peer.state.last_held());
+        // An opening message must not carry an accusation.
+        let entry = self.view.entry(self.knowledge, self.at, owner, false);
+        let entry = entry.filter(|entry| matches!(entry.status, Status::Live { .. })).zip(held);
+        message.rumours.extend(entry.map(|(entry, held)| Entry { max_version: held, ..entry }));
+    }
+
+    /// Returns this node's own key-values above the version that the sender holds, starting at the first short one.
+    pub(super) fn short_own(&mut self, held: u64) -> Delta {
+        let state = self.knowledge.own.state();
+        let long = state
+            .news(held, state.max_version())
+            .take_while(|entry| entry.key.len() + entry.value.value.len() + AROUND > SHORT_ALONE);
+        let from = long.last().map_or(held, |entry| entry.value.version);
+        self.view
+            .membership
+            .keys_above(self.knowledge, self.view.membership.own, from, SHORT_ALONE)
+            .unwrap_or_default()
+            .0
     }
 }

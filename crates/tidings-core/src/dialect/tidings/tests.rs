@@ -6,9 +6,12 @@ use core::time::Duration;
 use super::*;
 use crate::config::{Config, Dialect};
 use crate::id::hash::hash_of;
+use crate::id::{Address, Run};
 use crate::limits::DecodeLimits;
 use crate::members::{NodeReport, Word};
+use crate::pacer::Dial;
 use crate::rng::Random;
+use crate::suspicion::Accuser;
 use crate::suspicion::{Account, Accusation};
 use crate::testing::{id, random, secs};
 use crate::wire::tidings::decode;
@@ -108,7 +111,7 @@ impl World {
         };
         let by = Accuser { id: own, strength: None, is_lone: false, port_refuses: false };
         let at = Moment { now: self.now, active: self.now };
-        tidings.hear_account(knowledge, at, (hash, &id("x", 1)), told, (what > 1).then_some(by));
+        tidings.prober(knowledge, at).hear_account((hash, &id("x", 1)), told, (what > 1).then_some(by));
     }
 
     fn pass(&mut self, time: Duration) {
@@ -123,7 +126,7 @@ impl World {
                     tidings.round(knowledge, at, &[], &[]);
                 }
                 tidings.wake(knowledge, at);
-                while let Some(Dial { to, purpose }) = self.parties[number].tidings.next_dial() {
+                while let Some(Dial { to, purpose }) = self.parties[number].knowledge.pacer.next() {
                     self.dial(at, number, &to, purpose);
                 }
             }
@@ -206,7 +209,7 @@ impl World {
     fn views(&self) -> Vec<(Liveness, u64, u64)> {
         let view = |Party { knowledge, tidings, .. }: &Party| {
             let peer = knowledge.members.get(&id("x", 1)).expect("it is known");
-            (peer.shown(), peer.incarnation, tidings.table.fingerprint())
+            (peer.shown(), peer.incarnation, tidings.membership.table.fingerprint())
         };
         self.parties.iter().map(view).collect()
     }

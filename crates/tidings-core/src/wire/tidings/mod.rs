@@ -14,10 +14,12 @@ use bytes::Bytes;
 use crate::id::{NodeId, Run};
 use crate::reconcile::Delta;
 use crate::settings::Settings;
+use crate::time::{Instant, millis};
 
 mod decode;
 mod encode;
 mod refusing;
+mod request;
 mod tag;
 
 pub use crate::id::hash::{NodeHash, hash_of};
@@ -26,6 +28,7 @@ pub(crate) use decode::{decode_known, holds_message, peek_sender};
 pub use encode::encode;
 pub(crate) use encode::{encode_with, entry_len};
 pub(crate) use refusing::Refusing;
+pub(crate) use request::{FollowUp, Request};
 
 /// The revision of the dialect that this node speaks.
 pub(crate) const REVISION: u32 = 1;
@@ -289,6 +292,15 @@ pub enum ProbeOutcome {
         /// The age of the unanswered message.
         age_ms: u64,
     },
+}
+
+impl Report {
+    /// Returns the report that `target` was alive at `then`, or did not answer a probe sent then.
+    pub(crate) fn of(target: NodeHash, is_alive: bool, then: Instant, now: Instant) -> Report {
+        let age_ms = millis(now.saturating_duration_since(then));
+        let outcome = if is_alive { ProbeOutcome::Alive { age_ms } } else { ProbeOutcome::Failed { age_ms } };
+        Report { target, outcome }
+    }
 }
 
 #[cfg(test)]

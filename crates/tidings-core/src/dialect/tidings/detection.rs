@@ -1,0 +1,469 @@
+//! Failure detection: handles exchanges that got no answer.
+
+use alloc::collections::VecDeque;
+use core::time::Duration;
+
+use crate::config::Config;
+use crate::exchange::{Outcome, Pending, Purpose};
+use crate::id::NodeId;
+use crate::knowledge::Knowledge;
+use crate::members::Peer;
+use crate::pacer::Dial;
+use crate::snapshot::Liveness;
+use crate::suspicion::{Account, Accusation, Accuser, Cases};
+use crate::time::{Instant, LastSeen, Moment};
+use crate::wire::tidings::{NodeHash, ProbeOutcome, Report};
+
+use super::Sender;
+use super::membership::{Drawn, Membership};
+use super::news::News;
+use super::one_way::OneWay;
+use super::pace::Pace;
+use super::refusals::Refusals;
+use super::rumours::Topic;
+use super::view::{NEVER, View};
+
+/// Unanswered news also opens a case once at least `MANY` members, and one in `MANY_OF` of all, do not answer.
+const MANY: usize = 4;
+const MANY_OF: usize = 8;
+
+/// The period that the probe budget applies to.
+const BUDGET_PERIOD: Duration = Duration::from_secs(1);
+
+/// A case based on refusals lasts at least two rounds. This caps that time, so that the case can complete before it is
+/// given up.
+const LONGEST_REFUSED: Duration = Duration::from_secs(10);
+
+/// The most undelivered probe results to keep.
+const MOST_UNDELIVERED: usize = 64;
+
+/// A live member counts as unreachable once probes at this many instants have gone unanswered.
+const UNANSWERED: u32 = 3;
+
+/// The evidence against members, and what this node knows of its links.
+#[derive(Clone, Debug, Default)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(crate) struct Detection {
+    pub(super) cases: Cases,
+    pub(super) refusals: Refusals,
+    pub(super) pace: Pace,
+    /// The remaining probe budget, and the end of the second that it applies to.
+    pub(super) probes_left: u32,
+    pub(super) probes_until: Instant,
+    pub(super) is_isolated: bool,
+    pub(super) one_way: OneWay,
+    /// The count of unanswered round and news exchanges. Each answer halves it.
+    pub(super) unanswered: u8,
+    /// Results of relayed probes whose requester was unreachable. They are delivered when the requester dials this
+    /// node.
+    pub(super) undelivered: VecDeque<Undelivered>,
+}
+
+/// The result of a relayed probe whose requester was unreachable.
+#[derive(Clone, Copy, Debug)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(super) struct Undelivered {
+    pub(super) to: NodeHash,
+    pub(super) target: NodeHash,
+    pub(super) is_alive: bool,
+    pub(super) at: Instant,
+}
+
+impl Detection {
+    /// Updates cases and news from a member's account. `by` is the accuser, if the account brings a new accusation.
+    pub(super) fn follow_account(
+        &mut self,
+        news: &mut News,
+        config: &Config,
+        at: Moment,
+        (hash, peer): (NodeHash, &Peer),
+        by: Option<Accuser<'_>>,
+    ) {
+        let account = (&peer.account(), peer.liveness() == Liveness::Dead);
+        if peer.liveness() == Liveness::Left {
+            self.cases.forget(hash);
+        } else if self.cases.follow(at.now, hash, account, by, config) {
+            news.spread(at, hash, Topic::Silence);
+        }
+        if !self.cases.is_suspected(hash) {
+            self.refusals.forget(hash);
+        }
+    }
+
+    /// Returns the current timeout for an exchange.
+    pub(crate) fn timeout(&self, knowledge: &Knowledge) -> Duration {
+        self.pace.timeout(knowledge.config.detection.probe_timeout)
+    }
+
+    /// Returns whether no peer answers this node.
+    pub(crate) fn is_isolated(&self) -> bool {
+        self.is_isolated
+    }
+
+    /// Removes and returns a stored probe result for the requester `to`, which was unreachable.
+    pub(super) fn undelivered(&mut self, to: NodeHash, now: Instant) -> Option<Report> {
+        let position = self.undelivered.iter().position(|report| report.to == to)?;
+        let Undelivered { target, is_alive, at, .. } = self.undelivered.remove(position)?;
+        Some(Report::of(target, is_alive, at, now))
+    }
+}
+
+/// Failure detection during one input: its state, and all that it reads and changes.
+pub(crate) struct Prober<'a> {
+    pub(super) detection: &'a mut Detection,
+    pub(super) membership: &'a Membership,
+    pub(super) news: &'a mut News,
+    pub(super) knowledge: &'a mut Knowledge,
+    pub(super) at: Moment,
+}
+
+impl Prober<'_> {
+    pub(super) fn view(&self) -> View<'_> {
+        View { membership: self.membership, detection: self.detection }
+    }
+
+    /// Returns a random live member to ask, other than those in `but`.
+    pub(super) fn draw_helper(&mut self, but: &[NodeHash]) -> Option<Drawn> {
+        View { membership: self.membership, detection: self.detection }.draw_live(self.knowledge, but, NEVER)
+    }
+
+    /// Handles an answer in an exchange that this node opened. `pending` is set for the first answer.
+    pub(crate) fn answered(&mut self, pending: Option<Pending>, by: NodeHash, asked_at: Instant) {
+        self.detection.cases.answered(self.at.now, by);
+        self.detection.one_way.answered(by);
+        self.detection.is_isolated = false;
+        let Some(pending) = pending else { return };
+        self.detection.pace.took(self.at.now.saturating_duration_since(pending.sent));
+        match pending.purpose {
+            _ if pending.is_late => {}
+            // A different node answered at the address: the member has ended, or another run of its name is about to
+            // replace it.
+            Purpose::Round(hash) if hash != by => self.open_case(hash, pending.sent, false),
+            Purpose::Probe(hash) if hash != by => {
+                self.detection.cases.fail(hash, pending.sent, None);
+                self.accuse_if_complete(hash);
+            }
+            Purpose::Round(_) => {
+                self.detection.unanswered /= 2;
+                self.detection.cases.exchange_succeeded();
+            }
+            Purpose::News(_) => self.detection.unanswered /= 2,
+            // Another node may have the target's address by now.
+            Purpose::Relay { target, asked_by } => self.report(target, asked_by, by == target, asked_at),
+            _ => {}
+        }
+    }
+
+    /// Handles an exchange that this node opened and that got no answer. `outcome` is `None` if the exchange is still
+    /// open but has timed out.
+    pub(crate) fn failed(&mut self, pending: Pending, outcome: Option<Outcome>) {
+        let Pending { purpose, sent, .. } = pending;
+        if let Purpose::Deliver(to) = purpose {
+            return self.knowledge.messages.outbox.exchange_over(self.at.now, to);
+        }
+        if self.detection.cases.is_before_pause(sent) {
+            return;
+        }
+        if let Some(hash) = purpose.dialled()
+            && let Some(id) = self.membership.table.id_of(hash).cloned()
+        {
+            let (members, mut env) = self.knowledge.members(self.at);
+            if members.confirm_farewell(&mut env, &id) {
+                return;
+            }
+        }
+        if let (Purpose::Probe(hash) | Purpose::Keep(hash), Some(Outcome::Refused)) = (purpose, outcome) {
+            self.refused(hash, sent);
+        }
+        if matches!(purpose, Purpose::Round(_) | Purpose::News(_)) {
+            self.detection.unanswered = self.detection.unanswered.saturating_add(1);
+        }
+        match purpose {
+            Purpose::Round(hash) => {
+                // A missing answer from an unreachable member proves nothing.
+                if self.detection.cases.is_about(hash) || self.detection.one_way.is_unreachable(hash) {
+                    return;
+                }
+                if self.membership.table.id_of(hash).is_some() {
+                    self.detection.one_way.missed(hash);
+                    if self.detection.one_way.is_unreachable(hash) {
+                        let failures = self.detection.one_way.mark_unreachable(hash);
+                        let id = self.membership.table.id_of(hash).cloned();
+                        return id.iter().for_each(|id| self.discount(id, failures.saturating_sub(1)));
+                    }
+                }
+                // A refusal says nothing about packet loss.
+                let is_counted = outcome.is_none_or(|outcome| outcome.shows_loss().is_some());
+                let was_next = self
+                    .view()
+                    .answering_successor(self.knowledge, self.membership.own, 0)
+                    .is_some_and(|(next, _)| next == hash);
+                self.open_case(hash, sent, is_counted);
+                // Try the following member at once. If several neighbours end together, each would otherwise take
+                // another round to be missed.
+                if was_next && self.detection.cases.is_about(hash) {
+                    let next = self.view().answering_successor(self.knowledge, self.membership.own, 0);
+                    self.knowledge.pacer.extend(next.map(|(hash, id)| Dial::to(&id, Purpose::Round(hash))));
+                }
+            }
+            // When many members have vanished at once, rounds alone find too few of them.
+            Purpose::News(hash) | Purpose::Ask { helper: hash, .. } if self.misses_many() => {
+                self.open_case(hash, sent, false);
+            }
+            Purpose::Probe(hash) => {
+                match outcome {
+                    Some(Outcome::Failed) => self.detection.cases.fail_closed_by_peer(hash, sent),
+                    _ => self.detection.cases.fail(hash, sent, None),
+                }
+                self.accuse_if_complete(hash);
+            }
+            Purpose::Relay { target, asked_by } => self.report(target, asked_by, false, sent),
+            Purpose::Report { to, target, is_alive, at: then } => {
+                self.detection.undelivered.truncate(MOST_UNDELIVERED - 1);
+                self.detection.undelivered.push_front(Undelivered { to, target, is_alive, at: then });
+            }
+            _ => {}
+        }
+    }
+
+    /// Returns whether so many members do not answer that most of the cluster may have vanished.
+    fn misses_many(&self) -> bool {
+        let missed = self.detection.cases.len();
+        missed >= MANY && missed * MANY_OF >= self.membership.table.live()
+    }
+
+    /// Opens a case on a member that did not answer a message sent at `sent`, unless the member was seen since. With
+    /// `is_counted`, the failure counts towards this node's failure ratio.
+    pub(super) fn open_case(&mut self, hash: NodeHash, sent: Instant, is_counted: bool) {
+        let peer = self.membership.peer(self.knowledge, hash);
+        let Some(seen) = peer.map(|peer| peer.pulse.last_seen()) else { return };
+        // If this node can dial no member, it learns of deaths from its callers instead.
+        if self.detection.one_way.cannot_dial_out(self.at.now, self.knowledge.config.gossip_interval) {
+            return;
+        }
+        if seen <= LastSeen::at(sent) {
+            self.detection.cases.open(self.at.now, hash, sent, is_counted, &self.knowledge.config);
+            self.accuse_if_complete(hash);
+        } else if is_counted {
+            self.detection.cases.exchange_failed();
+        }
+    }
+
+    /// Takes `failures` out of the failure ratio if the member has never answered: they say nothing about the network.
+    pub(super) fn discount(&mut self, id: &NodeId, failures: u8) {
+        if self.knowledge.members.get(id).is_some_and(|peer| !peer.has_proved_itself()) {
+            self.detection.cases.discount(failures);
+        }
+    }
+
+    /// Accuses a member if the evidence of its case is complete.
+    fn accuse_if_complete(&mut self, hash: NodeHash) {
+        let live = self.membership.known_live(self.knowledge);
+        let is_called = self.detection.one_way.is_called(self.at.now, self.knowledge.config.gossip_interval);
+        let complete = self.detection.cases.complete(self.at.now, hash, live, is_called, &self.knowledge.config);
+        let port_refuses = self.is_refused_by(hash);
+        // Refusals are immediate, so they would add up before a live member has had its turn to call.
+        let least = if port_refuses {
+            (self.knowledge.config.gossip_interval * 2).min(LONGEST_REFUSED)
+        } else {
+            Duration::ZERO
+        };
+        let complete = complete.filter(|complete| complete.failed_at >= complete.start + least);
+        let verdict_at = self.early_verdict_at(hash);
+        let Some(complete) = verdict_at.and_then(|_| self.detection.cases.so_far(hash)).or(complete) else { return };
+        self.detection.is_isolated |= complete.is_lone && !is_called;
+        self.knowledge.stats.accusations += 1;
+        let Some(id) = self.membership.table.id_of(hash).cloned() else { return };
+        let own = self.knowledge.config.node_id.clone();
+        let Some(known) = self.knowledge.members.get(&id).map(Peer::account) else { return };
+        let silent_since = self.silent_since(hash, complete.start);
+        let failed_at = LastSeen::at(complete.failed_at);
+        let accusation = Some(Accusation::new(known.incarnation, silent_since, failed_at));
+        let by = Accuser { id: &own, strength: Some(complete.evidence), is_lone: complete.is_lone, port_refuses };
+        self.hear_account((hash, &id), Account { accusation, ..known }, Some(by));
+        self.detection.cases.close(hash);
+        verdict_at.into_iter().for_each(|due| self.await_call(hash, due));
+    }
+
+    /// Returns the start of the silence of a member that did not answer a message sent at `sent`. If this node saw the
+    /// member about a round before, that is the start, and peers that saw it later will say so. Otherwise the start is
+    /// `sent`, because the member may have called many other nodes in between.
+    fn silent_since(&self, hash: NodeHash, sent: Instant) -> LastSeen {
+        let round = self.knowledge.config.gossip_interval * 3 / 2;
+        let seen = self.membership.peer(self.knowledge, hash).map(|peer| peer.pulse.last_seen());
+        let seen = seen.filter(|seen| seen.plus(round) >= LastSeen::at(sent));
+        LastSeen::at(sent).min(seen.unwrap_or(LastSeen::at(sent)))
+    }
+
+    /// Sends the probes of the cases that are due, directly and through relays.
+    pub(super) fn probe(&mut self) {
+        while let Some(hash) = self.detection.cases.next_batch(self.at.now) {
+            let wanted = self.detection.cases.probes(hash, &self.knowledge.config);
+            let Some(id) = self.membership.table.id_of(hash).cloned() else {
+                self.detection.cases.forget(hash);
+                continue;
+            };
+            // A relayed probe counts only if both the request and the report arrive. On a lossy network, most of the
+            // budget has to go to direct probes.
+            let through_others = wanted / 3;
+            for _ in 0..wanted - through_others {
+                self.probe_once(hash, &id);
+            }
+            // If the member is unreachable but still dials out, its successor in hash order has heard from it since.
+            let asks_next = through_others > 0 && self.detection.cases.is_time_for_watchers(hash);
+            for number in 0..=through_others {
+                // When most members have vanished at once, few of those listed as live can relay a probe.
+                let helper = match number {
+                    1 | 2 if asks_next => self.view().answering_successor(self.knowledge, hash, number - 1),
+                    _ if number % 2 == 0 => View { membership: self.membership, detection: self.detection }
+                        .draw_answerer(self.knowledge, self.at, hash),
+                    _ => None,
+                };
+                self.ask_about(hash, helper);
+            }
+            self.ask_to_confirm(hash);
+        }
+    }
+
+    /// Asks `helper`, or a random live member, to probe `target`. The answer includes what the helper knows about the
+    /// target.
+    pub(super) fn ask_about(&mut self, target: NodeHash, helper: Option<Drawn>) {
+        if let Some((helper, id)) = helper.or_else(|| self.draw_helper(&[target])) {
+            self.spend(self.at.now, Dial::to(&id, Purpose::Ask { helper, target }));
+        }
+    }
+
+    /// Sends one direct probe, if the budget allows it.
+    pub(super) fn probe_once(&mut self, hash: NodeHash, id: &NodeId) {
+        self.spend(self.at.now, Dial::to(id, Purpose::Probe(hash)));
+    }
+
+    /// Opens an exchange if the probe budget allows it. The budget is per second, so that short rounds do not multiply
+    /// it.
+    fn spend(&mut self, now: Instant, dial: Dial) {
+        let budget = self.knowledge.config.detection.probe_budget;
+        if now >= self.detection.probes_until {
+            self.detection.probes_until = now + BUDGET_PERIOD;
+            self.detection.probes_left = budget;
+        }
+        // Relayed probes must leave part of the budget for this node's own cases.
+        let kept = if matches!(dial.purpose, Purpose::Relay { .. }) { budget / 8 } else { 0 };
+        if self.detection.probes_left > kept {
+            self.detection.probes_left -= 1;
+            self.knowledge.pacer.want(dial);
+        }
+    }
+
+    /// Probes `target` on behalf of `asked_by`. Returns a report if the result is known at once.
+    pub(super) fn relay(&mut self, target: NodeHash, asked_by: NodeHash) -> Option<Report> {
+        if target == self.membership.own || target == asked_by {
+            return None;
+        }
+        let Some(id) = self.membership.table.id_of(target).filter(|id| self.knowledge.members.get(id).is_some()) else {
+            // A node that can dial nobody never fetches the table, but its callers have supplied it.
+            let has_table = self.membership.has_joined()
+                || self.detection.one_way.cannot_dial_out(self.at.now, self.knowledge.config.gossip_interval);
+            // Then an unknown target is not a member, or has only just joined. It may have moved, or another run may
+            // have its name. Report a failure, or a requester that missed the change would wait for one for ever.
+            return has_table.then(|| Report::of(target, false, self.at.now, self.at.now));
+        };
+        self.spend(self.at.now, Dial::to(id, Purpose::Relay { target, asked_by }));
+        None
+    }
+
+    fn report(&mut self, target: NodeHash, asked_by: NodeHash, is_alive: bool, at: Instant) {
+        if let Some(id) = self.membership.table.id_of(asked_by) {
+            self.knowledge.pacer.want(Dial::to(id, Purpose::Report { to: asked_by, target, is_alive, at }));
+        }
+    }
+
+    /// Handles the result of a probe that the sender made for this node.
+    pub(super) fn hear_report_of_probe(
+        &mut self,
+        from: Sender<'_>,
+        Report { target, outcome }: Report,
+        has_dialled: bool,
+    ) {
+        let Some(id) = self.membership.table.id_of(target).cloned() else { return };
+        self.detection.cases.answered(self.at.now, from.hash);
+        let sent = match outcome {
+            ProbeOutcome::Alive { age_ms } => {
+                return self.hear_alive((target, &id), from.instant(age_ms));
+            }
+            // A failure dates from when the probe was sent, which was at least `age_ms` ago.
+            ProbeOutcome::Failed { age_ms } => LastSeen::at(self.at.now).instant() - Duration::from_millis(age_ms),
+        };
+        if has_dialled && from.refusing.contains(target) {
+            self.detection.refusals.confirm(target, from.hash, sent);
+        }
+        self.detection.cases.fail(target, sent, Some(from.hash));
+        self.accuse_if_complete(target);
+    }
+
+    /// Declares a member dead.
+    pub(super) fn declare_dead(&mut self, id: &NodeId) {
+        let (members, mut env) = self.knowledge.members(self.at);
+        members.declare_dead(&mut env, id);
+    }
+
+    /// Asks peers about the suspects whose verdicts are near, in case this node has missed a refutation.
+    pub(super) fn make_last_calls(&mut self) {
+        let has_unreachable = self.detection.one_way.has_unreachable();
+        while let Some((hash, helpers)) = self.detection.cases.next_last_call(self.at.now, has_unreachable) {
+            (0..helpers).for_each(|_| self.ask_about(hash, None));
+        }
+    }
+
+    /// Declares dead the next member that has been suspect for long enough. Returns whether there was one.
+    pub(super) fn judge_next(&mut self) -> bool {
+        let seen = |hash| Some(self.membership.peer(self.knowledge, hash)?.pulse.last_seen());
+        let Some(hash) = self.detection.cases.next_verdict(self.at.now, &self.knowledge.config, seen) else {
+            return false;
+        };
+        if let Some(id) = self.membership.table.id_of(hash) {
+            self.declare_dead(id);
+        }
+        true
+    }
+
+    /// Records that a member was alive at `seen`.
+    pub(super) fn hear_alive(&mut self, node: (NodeHash, &NodeId), seen: LastSeen) {
+        if let Some(peer) = self.knowledge.members.get(node.1) {
+            let told = Account { seen, ..peer.account() };
+            self.hear_account(node, told, None);
+        }
+    }
+
+    /// Merges an account of a member. `by` is the accuser, if the account brings a new accusation.
+    pub(super) fn hear_account(&mut self, (hash, id): (NodeHash, &NodeId), told: Account, by: Option<Accuser<'_>>) {
+        let (unanswered, was_suspected) =
+            (self.detection.cases.unanswered(hash), self.detection.cases.is_suspected(hash));
+        let (members, mut env) = self.knowledge.members(self.at);
+        members.hear_account(&mut env, id, told, by);
+        let Some(peer) = self.knowledge.members.get(id) else { return };
+        let failed_at = told.accusation.filter(|_| by.is_some()).map(|accusation| accusation.failed_at);
+        if failed_at.is_some_and(|failed_at| peer.pulse.last_seen().is_later_than(failed_at)) {
+            // The accuser has to learn that the member was seen after the failure.
+            self.news.spread(self.at, hash, Topic::Silence);
+        }
+        self.detection.follow_account(self.news, &self.knowledge.config, self.at, (hash, peer), by);
+        let shut_at =
+            peer.shut_at().filter(|_| self.knowledge.detects_refusals && !self.detection.one_way.is_unreachable(hash));
+        let was_shut = shut_at.is_some_and(|then| was_suspected || peer.pulse.last_seen() > LastSeen::at(then));
+        if (unanswered >= UNANSWERED || was_shut) && !self.detection.cases.is_about(hash) {
+            // The member is alive but unreachable, or was unreachable until now.
+            let failures = self.detection.one_way.mark_unreachable(hash);
+            self.discount(id, failures);
+            self.probe_once(hash, id);
+        }
+    }
+
+    /// Probes a member that is listed as left but still opens exchanges long afterwards. Its farewell may have been
+    /// forged.
+    pub(super) fn doubt_farewell(&mut self, from: Sender<'_>) {
+        let outlives = |peer: &Peer| peer.outlives_farewell(&self.knowledge.config);
+        if self.knowledge.members.get(from.id).is_some_and(outlives) {
+            self.probe_once(from.hash, from.id);
+        }
+    }
+}

@@ -1,0 +1,257 @@
+//! The members as this dialect lists them: by hash, with their fingerprint, and with the runs that were replaced.
+
+use alloc::collections::BTreeMap;
+use alloc::vec;
+use core::time::Duration;
+
+use crate::config::Config;
+use crate::exchange::Purpose;
+use crate::id::{NodeId, Run};
+use crate::knowledge::Knowledge;
+use crate::members::Peer;
+use crate::reconcile::{Budget, Delta, Known, news_of, pack, pack_whole};
+use crate::snapshot::Liveness;
+use crate::time::{Instant, LastSeen, Moment};
+use crate::wire::aiocluster::size::Sizes;
+use crate::wire::tidings::{Entry, Message, Named, NodeHash, Status};
+
+use super::table::{Counted, FADE, Life, Table};
+
+/// A node is quiet after this many rounds in which no peer showed a different fingerprint.
+const QUIET_ROUNDS: u8 = 3;
+
+/// A node is never quiet in this many first rounds, in which it measures its links.
+const FIRST_FULL_ROUNDS: u64 = 20;
+
+/// The most members to examine when searching for the next member that answers, or for this node's callers.
+pub(super) const MOST_LOOKED_AT: usize = 16;
+
+/// The most bytes of a message that key-values may take when they are passed on as news.
+pub(super) const NEWS_KEYS: usize = 480;
+
+/// A node's hash and id.
+pub(super) type Drawn = (NodeHash, NodeId);
+
+/// The table of members, and how far this node has got with it.
+#[derive(Clone, Debug, Default)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(crate) struct Membership {
+    /// The hash of this node's id. Cached, because nearly every entry of a message is compared with it.
+    pub(super) own: NodeHash,
+    pub(super) table: Table,
+    /// The hash at which a joining node continues to fetch the member table. `None` once it has the whole table.
+    pub(super) cursor: Option<NodeHash>,
+    /// The number of rounds since a peer last showed a different fingerprint.
+    pub(super) agreed: u8,
+    /// The position in the member list at which the next sweep starts.
+    pub(super) swept: usize,
+    /// The start of a pause of this process that lasted a whole grace period. Members not heard of since then may be
+    /// forgotten elsewhere, so this node does not mention them.
+    pub(super) stopped_at: Option<Instant>,
+    /// The runs that another run has replaced. This node reports them as replaced for a while.
+    pub(super) obituaries: BTreeMap<NodeHash, Obituary>,
+    pub(super) moved: Option<Moved>,
+}
+
+/// The state after this node has changed its id, and with it its position in hash order.
+#[derive(Clone, Debug)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(super) struct Moved {
+    /// The watcher of the former id. The former port may refuse connections now, so the watcher must learn the new id.
+    pub(super) watcher: Option<NodeId>,
+    /// Until this time, the former watcher is called in each round, and every exchange introduces the new id.
+    pub(super) until: Instant,
+}
+
+/// A run that has ended and been replaced by another run of the same name.
+#[derive(Clone, Debug)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(super) struct Obituary {
+    pub(super) id: NodeId,
+    pub(super) run: Run,
+    pub(super) incarnation: u64,
+    /// When the successor was met, or when the old run last failed to answer.
+    pub(super) at: Instant,
+}
+
+impl Membership {
+    /// Returns the id for a hash, which may be this node's own.
+    pub(crate) fn id_of<'a>(&'a self, knowledge: &'a Knowledge, hash: NodeHash) -> Option<&'a NodeId> {
+        if hash == self.own { Some(&knowledge.config.node_id) } else { self.table.id_of(hash) }
+    }
+
+    /// Returns the member with this hash.
+    pub(super) fn peer<'a>(&self, knowledge: &'a Knowledge, hash: NodeHash) -> Option<&'a Peer> {
+        knowledge.members.get(self.table.id_of(hash)?)
+    }
+
+    /// Returns the counter of the last message received from the given run of a member, or `None` if there was none.
+    pub(crate) fn last_counter(&self, knowledge: &Knowledge, hash: NodeHash, run: Run) -> Option<u64> {
+        let peer = self.peer(knowledge, hash)?;
+        let counter = peer.pulse.heartbeat();
+        (peer.run() == Some(run) && counter > 0).then_some(counter)
+    }
+
+    /// Returns the member that is dialled for this purpose, if it is known.
+    pub(crate) fn dialled<'a>(&self, knowledge: &'a Knowledge, purpose: Purpose) -> Option<(&'a NodeId, &'a Peer)> {
+        knowledge.members.get_full(self.table.id_of(purpose.dialled()?)?)
+    }
+
+    /// Returns whether peers have had time to learn this node's id.
+    pub(crate) fn is_known(&self) -> bool {
+        self.has_joined() && self.moved.is_none()
+    }
+
+    /// Moves the cursor past a table piece that continues at `next`. Returns whether to ask for another piece.
+    pub(super) fn advance_cursor(&mut self, next: Option<NodeHash>) -> bool {
+        let Some(cursor) = self.cursor else { return false };
+        self.cursor = next.map(|next| next.max(cursor));
+        next > Some(cursor)
+    }
+
+    /// Returns whether this node has fetched the list of members.
+    pub(super) fn has_joined(&self) -> bool {
+        self.cursor.is_none()
+    }
+
+    pub(super) fn count_own(&mut self, knowledge: &Knowledge) {
+        let state = knowledge.own.state();
+        let counted = Counted {
+            run: knowledge.run,
+            incarnation: knowledge.own.incarnation,
+            life: if knowledge.own.has_left() { Life::Left } else { Life::Live },
+            complete_version: state.max_version(),
+            last_gc_version: state.last_gc_version(),
+        };
+        self.table.put(self.own, &knowledge.config.node_id, Some(counted));
+    }
+
+    /// Returns whether a member was last heard of before a long pause of this process, and so may have ended since.
+    pub(super) fn is_out_of_date(&self, peer: &Peer) -> bool {
+        self.stopped_at.is_some_and(|stopped_at| peer.pulse.last_seen() <= LastSeen::at(stopped_at))
+    }
+
+    /// Returns a member's part of the fingerprint, or `None` if it has none and is left out of table comparisons.
+    pub(super) fn counted(&self, at: Moment, peer: &Peer) -> Option<Counted> {
+        let life = match peer.liveness() {
+            Liveness::Live | Liveness::Suspect if self.is_out_of_date(peer) => return None,
+            Liveness::Live | Liveness::Suspect => Life::Live,
+            // The farewell is one of the member's key-values, and every node that holds it stops counting the member.
+            Liveness::Left => return None,
+            Liveness::Dead => {
+                let accusation = peer.account().standing().filter(|_| peer.was_live())?;
+                let silence = Some(accusation.silent_since.silence(at.now)).filter(|silence| *silence < FADE)?;
+                Life::Dead { fades_at: at.now + (FADE - silence) + Duration::from_millis(1) }
+            }
+        };
+        Some(Counted {
+            run: peer.run()?,
+            incarnation: peer.incarnation,
+            life,
+            complete_version: peer.complete_version,
+            last_gc_version: peer.last_gc_version,
+        })
+    }
+
+    pub(super) fn own_entry(&self, knowledge: &Knowledge, is_in_full: bool) -> Entry {
+        let state = knowledge.own.state();
+        Entry {
+            node: if is_in_full { Named::Id(knowledge.config.node_id.clone()) } else { Named::Hash(self.own) },
+            run: knowledge.run,
+            incarnation: knowledge.own.incarnation,
+            status: Status::Live { seen_ms: 0 },
+            max_version: state.max_version(),
+            last_gc_version: state.last_gc_version(),
+        }
+    }
+
+    /// Returns the number of live nodes, including this node. After a long pause, the table omits most of them until
+    /// they are heard of again.
+    pub(super) fn known_live(&self, knowledge: &Knowledge) -> usize {
+        match self.stopped_at {
+            Some(_) => knowledge.members.with_liveness(Liveness::Live).count() + 1,
+            None => self.table.live(),
+        }
+    }
+
+    /// Returns whether this node calls the next member in each round. It does not while many nodes join at once: a node
+    /// that knows few members would call the same one again and again.
+    pub(crate) fn is_settled(&self, knowledge: &Knowledge) -> bool {
+        self.agreed >= QUIET_ROUNDS || knowledge.rounds >= FIRST_FULL_ROUNDS
+    }
+
+    pub(super) fn is_quiet(&self, knowledge: &Knowledge) -> bool {
+        self.agreed >= QUIET_ROUNDS && knowledge.rounds >= FIRST_FULL_ROUNDS
+    }
+
+    /// Resets the count of quiet rounds if the sender's fingerprint differs.
+    pub(super) fn note_agreement(&mut self, message: &Message) {
+        if message.fingerprint != self.table.fingerprint() {
+            self.agreed = 0;
+        }
+    }
+
+    /// Returns the member that this node watches.
+    pub(crate) fn watched(&self, knowledge: &Knowledge) -> Option<Drawn> {
+        let mut before = self.table.predecessors(self.own, MOST_LOOKED_AT).take_while(|_| knowledge.detects_refusals);
+        let is_live = |id| knowledge.members.get(id).is_some_and(|peer| is_wanted(&knowledge.config, id, peer));
+        before.find(|(_, id)| is_live(id)).map(|(hash, id)| (hash, id.clone()))
+    }
+
+    /// Checks the table against the members, for `invariants`.
+    pub(crate) fn check(&self, knowledge: &Knowledge) -> Result<(), &'static str> {
+        if self.own != knowledge.hash_of(&knowledge.config.node_id) {
+            return Err("its own hash is not that of this node's id");
+        }
+        let is_known = |id: &NodeId| *id == knowledge.config.node_id || knowledge.members.get(id).is_some();
+        if !self.table.ids().all(is_known) {
+            return Err("it has a node that is no member");
+        }
+        if !self.table.is_consistent() {
+            return Err("the live nodes are not as many as are counted");
+        }
+        // A live member's part of the fingerprint does not depend on the time.
+        let at = Moment { now: Instant::ZERO, active: Instant::ZERO };
+        let is_up_to_date =
+            |(id, peer): (&NodeId, &Peer)| self.table.has(knowledge.hash_of(id), self.counted(at, peer));
+        let mut live = knowledge.members.with_liveness(Liveness::Live);
+        if live.all(is_up_to_date) { Ok(()) } else { Err("it says of a live member what is not so") }
+    }
+
+    /// Returns a small delta of a node's key-values above `from`, and its length. Returns `None` if the delta would fit
+    /// whole in a message with less other news, but not in `room`: key-values written in one step must arrive in one
+    /// step.
+    pub(super) fn keys_above(
+        &self,
+        knowledge: &mut Knowledge,
+        hash: NodeHash,
+        from: u64,
+        room: usize,
+    ) -> Option<(Delta, usize)> {
+        let Knowledge { config, run, own, members, random, .. } = knowledge;
+        let (id, run, state) = if hash == self.own {
+            (&config.node_id, Some(*run), &**own.state())
+        } else {
+            let Some((id, peer)) = self.table.id_of(hash).and_then(|id| Some((id, members.get(id)?))) else {
+                return Some((Delta::default(), 0));
+            };
+            (id, peer.run(), &*peer.state)
+        };
+        let known = Known { complete_version: from, last_gc_version: state.last_gc_version() };
+        let Some(news) = news_of(id, run, state, Some(known)) else { return Some((Delta::default(), 0)) };
+        if let Some((whole, len)) = pack_whole(&news, NEWS_KEYS, &Sizes) {
+            return (len <= room).then(|| (Delta { node_deltas: vec![whole] }, len));
+        }
+        let packed = pack(&[news], Budget::of(room), &Sizes, random);
+        Some((packed.delta, packed.len))
+    }
+}
+
+/// Returns whether a member is eligible as a gossip peer.
+pub(super) fn is_wanted(config: &Config, id: &NodeId, peer: &Peer) -> bool {
+    let speaks_this = peer.run().is_some();
+    speaks_this
+        && peer.liveness() == Liveness::Live
+        && !peer.is_leaving()
+        && config.allows_dial(id.gossip_advertise_addr())
+}

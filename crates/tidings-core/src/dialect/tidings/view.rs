@@ -1,0 +1,237 @@
+//! Reads membership and detection together: what this node says about a member, and which members it dials.
+
+use alloc::vec::Vec;
+
+use crate::config::Config;
+use crate::id::NodeId;
+use crate::knowledge::Knowledge;
+use crate::members::Peer;
+use crate::snapshot::Liveness;
+use crate::time::{Instant, Moment, millis};
+use crate::wire::tidings::{Entry, Message, Named, NodeHash, ProbeOutcome, Status};
+
+use super::detection::Detection;
+use super::membership::{Drawn, MOST_LOOKED_AT, Membership, Obituary, is_wanted};
+
+/// Excludes unreachable members from a draw. Used to pick a peer for news or for a question.
+pub(super) const NEVER: usize = 0;
+
+/// After this many unanswered exchanges in a row, this node prefers members that have answered before. Any peer can
+/// report thousands of members that do not exist. Gossip must continue among the real ones while the others are
+/// detected.
+const MOST_UNANSWERED: u8 = 5;
+
+/// `MOST_UNANSWERED` does not apply in this many first rounds. If a cluster starts under heavy packet loss, all nodes
+/// would otherwise turn to the seed.
+const FIRST_ROUNDS: u64 = 60;
+
+/// Read access to the members and to the evidence against them.
+#[derive(Clone, Copy)]
+pub(crate) struct View<'a> {
+    pub(super) membership: &'a Membership,
+    pub(super) detection: &'a Detection,
+}
+
+impl View<'_> {
+    /// Returns the entry that this node sends about a node, or `None` if it does not mention that node.
+    pub(super) fn entry(&self, knowledge: &Knowledge, at: Moment, hash: NodeHash, is_in_full: bool) -> Option<Entry> {
+        if hash == self.membership.own {
+            return Some(self.membership.own_entry(knowledge, is_in_full));
+        }
+        if let Some(&Obituary { run, incarnation, at: met_at, .. }) = self.membership.obituaries.get(&hash) {
+            let status = Status::Replaced { silent_ms: millis(at.now.saturating_duration_since(met_at)) };
+            let node = Named::Hash(hash);
+            return Some(Entry { node, run, incarnation, status, max_version: 0, last_gc_version: 0 });
+        }
+        let id = self.membership.table.id_of(hash)?;
+        let peer = knowledge.members.get(id)?;
+        let seen_ms = millis(peer.silence(at.now));
+        let accusation = peer.account().standing().filter(|_| peer.was_live() && !self.detection.cases.is_lone(hash));
+        let ages = accusation.map(|accusation| {
+            // A silence that starts after the failure would read as a newer accusation, which the refutation would not
+            // cover.
+            let silent_since = accusation.silent_since.min(accusation.failed_at);
+            (millis(silent_since.silence(at.now)), millis(accusation.failed_at.silence(at.now)))
+        });
+        let status = match (ages, peer.liveness()) {
+            (_, Liveness::Left) => Status::Left { seen_ms },
+            (Some((_, failed_ms)), _) if peer.account().is_replaced() => Status::Replaced { silent_ms: failed_ms },
+            (Some((silent_ms, failed_ms)), Liveness::Dead) => Status::Dead { silent_ms, failed_ms },
+            (Some((silent_ms, failed_ms)), _) => Status::Suspect { silent_ms, failed_ms },
+            (None, Liveness::Dead) => return None,
+            (None, _) if self.membership.is_out_of_date(peer) => return None,
+            (None, _) => Status::Live { seen_ms },
+        };
+        Some(Entry {
+            node: if is_in_full { Named::Id(id.clone()) } else { Named::Hash(hash) },
+            run: peer.run()?,
+            incarnation: peer.incarnation,
+            status,
+            max_version: peer.complete_version,
+            last_gc_version: peer.last_gc_version,
+        })
+    }
+
+    /// Returns the entry of another process that uses the name of `id`: the holder for a challenger, and the challenger
+    /// for the holder.
+    pub(super) fn namesake_of(&self, knowledge: &Knowledge, at: Moment, id: &NodeId) -> Option<Entry> {
+        let holder = knowledge.members.holder(id.name())?;
+        let challenger = knowledge.members.get(holder)?.challenger();
+        if holder != id || challenger.is_some_and(|challenger| challenger.id() == id) {
+            return self.entry(knowledge, at, knowledge.hash_of(holder), true);
+        }
+        let challenger = challenger?;
+        let run = challenger.run()?;
+        let status = Status::Live { seen_ms: millis(challenger.pulse().silence(at.now)) };
+        let (node, max_version) = (Named::Id(challenger.id().clone()), challenger.heard_version());
+        Some(Entry { node, run, incarnation: 0, status, max_version, last_gc_version: 0 })
+    }
+
+    /// Returns the entry of the run that has replaced this one, or is about to replace this suspect: the same process
+    /// at a new address, for example. A peer that did not know the successor would declare the old run dead.
+    pub(super) fn successor_of(&self, knowledge: &Knowledge, at: Moment, hash: NodeHash) -> Option<Entry> {
+        if let Some(Obituary { id, .. }) = self.membership.obituaries.get(&hash) {
+            return self.namesake_of(knowledge, at, id);
+        }
+        let accused = self.membership.table.id_of(hash).filter(|_| self.detection.cases.is_suspected(hash))?;
+        let is_replaced = knowledge.members.get(accused)?.account().is_replaced();
+        let is_later = |node: &Named| matches!(node, Named::Id(id) if id.generation_id() > accused.generation_id());
+        self.namesake_of(knowledge, at, accused).filter(|entry| is_replaced || is_later(&entry.node))
+    }
+
+    /// Returns the members to flag as refusing in a message: accused or probed members whose ports refuse connections,
+    /// and live members that are unreachable and whose calls this node awaits.
+    pub(super) fn refusing(&self, knowledge: &Knowledge, message: &Message) -> Vec<NodeHash> {
+        let peer = |member: &NodeHash| self.membership.peer(knowledge, *member);
+        let hash = |node: &Named| match node {
+            Named::Hash(hash) => *hash,
+            Named::Id(id) => knowledge.hash_of(id),
+        };
+        let failed = message.report.filter(|report| matches!(report.outcome, ProbeOutcome::Failed { .. }));
+        let probed = failed.map(|report| report.target).filter(|of| peer(of).and_then(Peer::refused_at).is_some());
+        // If the message also has an entry for the probed member, the reader would apply the flag to that entry.
+        let probed = probed.filter(|of| message.rumours.iter().all(|entry| hash(&entry.node) != *of));
+        let listed = message.rumours.iter().filter_map(|entry| {
+            let member = hash(&entry.node);
+            let refuses = match entry.status {
+                Status::Suspect { .. } | Status::Dead { .. } => peer(&member)?.evidence()?.port_refuses,
+                Status::Live { .. } => {
+                    knowledge.detects_refusals
+                        && self.detection.one_way.is_awaited(member)
+                        && !self.detection.cases.is_about(member)
+                }
+                _ => false,
+            };
+            refuses.then_some(member)
+        });
+        probed.into_iter().chain(listed).collect()
+    }
+
+    /// Returns the first member after `of` in hash order that answers this node, skipping `skipped` such members. `of`
+    /// calls the first member that answers its own dials, which may be a different one.
+    pub(super) fn answering_successor(&self, knowledge: &Knowledge, of: NodeHash, skipped: usize) -> Option<Drawn> {
+        let mut answering = self.membership.table.successors(of, MOST_LOOKED_AT).filter(|(hash, id)| {
+            let is_other = ![self.membership.own, of].contains(hash) && !self.detection.one_way.is_unreachable(*hash);
+            let answers = is_other && !self.detection.cases.is_about(*hash);
+            answers && knowledge.members.get(id).is_some_and(|peer| is_wanted(&knowledge.config, id, peer))
+        });
+        answering.nth(skipped).map(|(hash, id)| (hash, id.clone()))
+    }
+
+    /// Returns this node's watcher: the member that it calls in each round, and that keeps a connection to it.
+    pub(crate) fn watcher(&self, knowledge: &Knowledge) -> Option<NodeId> {
+        self.answering_successor(knowledge, self.membership.own, 0)
+            .filter(|_| knowledge.detects_refusals)
+            .map(|(_, id)| id)
+    }
+
+    /// Returns whether so few exchanges are answered that most members may be invented.
+    pub(super) fn is_misled(&self, knowledge: &Knowledge) -> bool {
+        self.detection.unanswered >= MOST_UNANSWERED && knowledge.rounds > FIRST_ROUNDS
+    }
+
+    /// Returns a random live member that is not in `but`. Unreachable members are eligible in one of `one_in` draws, or
+    /// never if `one_in` is 0.
+    pub(super) fn draw_live(&self, knowledge: &mut Knowledge, but: &[NodeHash], one_in: usize) -> Option<Drawn> {
+        let proved = self.is_misled(knowledge).then(|| self.draw(knowledge, but, one_in, true));
+        proved.flatten().or_else(|| self.draw(knowledge, but, one_in, false))
+    }
+
+    /// Draws a member for `draw_live`. With `is_proved`, only members that have answered before are eligible.
+    fn draw(&self, knowledge: &mut Knowledge, but: &[NodeHash], one_in: usize, is_proved: bool) -> Option<Drawn> {
+        // Nearly all members are usually live, so the first draw usually succeeds.
+        const DRAWS: usize = 24;
+        let len = knowledge.members.len();
+        let takes_unreachable = one_in > 0 && !self.detection.one_way.is_empty() && knowledge.random.chance(1, one_in);
+        let is_drawn = |hash: &NodeHash| {
+            !but.contains(hash) && (takes_unreachable || !self.detection.one_way.is_unreachable(*hash))
+        };
+        let is_wanted = |config: &Config, id: &NodeId, peer: &Peer| {
+            (!is_proved || peer.has_proved_itself()) && is_wanted(config, id, peer)
+        };
+        for _ in 0..DRAWS {
+            let position = knowledge.random.index(len);
+            let (id, peer) = knowledge.members.at_position(position)?;
+            knowledge.stats.dials_refused += u64::from(!knowledge.config.allows_dial(id.gossip_advertise_addr()));
+            if is_wanted(&knowledge.config, id, peer) {
+                let hash = knowledge.hash_of(id);
+                if is_drawn(&hash) {
+                    return Some((hash, id.clone()));
+                }
+            }
+        }
+        let first = knowledge.random.index(len);
+        let all = (first..len).chain(0..first).filter_map(|position| knowledge.members.at_position(position));
+        let live = all.filter(|(id, peer)| is_wanted(&knowledge.config, id, peer));
+        let mut live = live.map(|(id, _)| (knowledge.hash_of(id), id));
+        live.find(|(hash, _)| is_drawn(hash)).map(|(hash, id)| (hash, id.clone()))
+    }
+
+    /// Returns a random live member that has answered lately, other than `but`.
+    pub(super) fn draw_answerer(&self, knowledge: &mut Knowledge, at: Moment, but: NodeHash) -> Option<Drawn> {
+        let answerers: Vec<NodeHash> = self.detection.cases.answerers(at.now).filter(|hash| *hash != but).collect();
+        let drawn = *answerers.get(knowledge.random.index(answerers.len()))?;
+        self.membership
+            .table
+            .id_of(drawn)
+            .filter(|_| self.membership.table.is_live(drawn))
+            .map(|id| (drawn, id.clone()))
+    }
+
+    /// Returns the live members that should call this node every round, and whose end it would not notice by dialling
+    /// them. These are its predecessor in hash order, unless that member has answered, and earlier members as long as
+    /// all members in between are unreachable.
+    pub(super) fn expected_callers(&self, knowledge: &Knowledge) -> Vec<NodeHash> {
+        let mut expected = Vec::new();
+        for (hash, id) in self
+            .membership
+            .table
+            .predecessors(self.membership.own, MOST_LOOKED_AT)
+            .take_while(|(hash, _)| *hash != self.membership.own)
+        {
+            let peer =
+                knowledge.members.get(id).filter(|peer| peer.liveness() == Liveness::Live && peer.run().is_some());
+            let Some(peer) = peer else { continue };
+            let is_unreachable = self.detection.one_way.is_unreachable(hash);
+            if is_unreachable || self.detection.one_way.has_reopened(hash) || peer.round_trip().is_none() {
+                expected.push(hash);
+            }
+            if !is_unreachable {
+                break;
+            }
+        }
+        expected
+    }
+
+    /// Returns how many live members this node reaches, and how many formerly live members have died since `then`.
+    pub(crate) fn reach(&self, knowledge: &Knowledge, then: Instant) -> (usize, usize) {
+        let live = self.membership.known_live(knowledge).saturating_sub(1);
+        let was_live = |hash: &NodeHash| {
+            let peer = self.membership.peer(knowledge, *hash);
+            peer.is_some_and(|peer| peer.was_live() && peer.liveness() == Liveness::Dead && peer.since() >= then)
+        };
+        let lost = self.detection.cases.dead().filter(was_live).count();
+        // An isolated node reaches no member, even before it has made any verdict.
+        if self.detection.is_isolated { (0, live + lost) } else { (live, lost) }
+    }
+}

@@ -1,0 +1,107 @@
+//! Watches the members that regular exchanges do not cover: those that cannot be dialled, and the dead.
+
+use alloc::vec::Vec;
+
+use crate::exchange::Purpose;
+use crate::id::NodeId;
+use crate::pacer::Dial;
+use crate::snapshot::Liveness;
+use crate::time::LastSeen;
+use crate::wire::tidings::NodeHash;
+
+use super::detection::Prober;
+use super::one_way::Missing;
+use super::round::{RANDOM_ROUNDS, SELDOM};
+
+/// This node asks about an unreachable member after this many silent rounds per member. So the questions about all of
+/// them cost about half an exchange per round at most.
+const ASK_ROUNDS_PER_MEMBER: usize = 2;
+
+/// An unreachable member is dead after a silence of this many times the mean time between its random calls to this
+/// node. Chance hardly ever causes a gap that long.
+const MOST_MISSED_CALLS: u32 = 20;
+
+impl Prober<'_> {
+    /// Checks a member that this node may not or cannot dial, in case the node that it calls has not reported its end.
+    /// That node may have restarted, or may not have expected the calls yet.
+    ///
+    /// After a long silence, this node asks peers about the member. They ask in the same way, so any sign of life
+    /// reaches it. If none does, it opens a case. A node that can ask nobody has to wait much longer for a call.
+    pub(super) fn look_after_unreachable(&mut self, hash: NodeHash, id: &NodeId) {
+        let Some(peer) = self.knowledge.members.get(id).filter(|peer| peer.liveness() == Liveness::Live) else {
+            return;
+        };
+        let (config, members, seen) = (&self.knowledge.config, self.knowledge.members.len(), peer.pulse.last_seen());
+        let rounds = |count| config.gossip_interval.saturating_mul(u32::try_from(count).unwrap_or(u32::MAX));
+        let until_asked = rounds(members * ASK_ROUNDS_PER_MEMBER).max(config.max_interval());
+        let between_calls = rounds((members * RANDOM_ROUNDS).div_ceil(config.gossip_count));
+        let until_dead = between_calls.saturating_mul(MOST_MISSED_CALLS).max(config.max_interval() * 4);
+        // Time does not count if this node was paused, or did not know the member yet.
+        let known_for = self.at.active.saturating_duration_since(peer.pulse.first_heard());
+        let silence = seen.silence(self.at.now);
+        let is_missed_for =
+            |time| silence.min(known_for) > time && !self.detection.cases.is_before_pause(self.at.now - time);
+        let is_missed = is_missed_for(until_asked.saturating_add(until_asked / 2));
+        let can_ask = !self.detection.one_way.cannot_dial_out(self.at.now, config.gossip_interval);
+        // Callers compare tables with this node, so they would have named a member that is out of date if it lived.
+        if is_missed_for(until_dead) || (is_missed && !can_ask && self.membership.is_out_of_date(peer)) {
+            self.declare_dead(id);
+        } else if silence > until_asked && can_ask {
+            if is_missed {
+                self.detection.cases.open_missing(self.at.now, hash, seen.instant(), config);
+            }
+            // The member most likely calls its successor, but it may be unable to.
+            let asks_successor = self.knowledge.random.chance(1, 2);
+            let helper = self.view().answering_successor(self.knowledge, hash, 0).filter(|_| asks_successor);
+            self.ask_about(hash, helper);
+        }
+    }
+
+    /// Handles unreachable members that have stopped calling this node.
+    pub(super) fn look_for_missing(&mut self) {
+        let interval = self.knowledge.config.gossip_interval;
+        let expected = if self.membership.is_settled(self.knowledge) {
+            self.view().expected_callers(self.knowledge)
+        } else {
+            Vec::new()
+        };
+        self.detection.one_way.expect(self.at.now, &expected);
+        for Missing { hash, called_at, is_long } in self.detection.one_way.missing(self.at.now, interval) {
+            let peer = self.membership.peer(self.knowledge, hash);
+            let Some(peer) = peer.filter(|peer| peer.liveness() == Liveness::Live) else { continue };
+            let seen = peer.pulse.last_seen();
+            // A member that ended may have called others last, but not for whole rounds without calling this node.
+            if seen > LastSeen::at(called_at + interval * 2) {
+                self.detection.one_way.excuse(self.at.now, hash);
+            } else if is_long {
+                self.detection.cases.open_missing(self.at.now, hash, seen.instant(), &self.knowledge.config);
+            } else {
+                let next = self.view().answering_successor(self.knowledge, hash, 0);
+                self.ask_about(hash, next);
+            }
+        }
+    }
+
+    /// Occasionally dials the next member in hash order if it is unreachable. Once it answers, it has to be asked in
+    /// each round again.
+    pub(super) fn try_next_unreachable(&mut self) {
+        if !self.detection.one_way.has_unreachable() || !self.knowledge.random.chance(1, SELDOM) {
+            return;
+        }
+        let next = self.membership.table.successors(self.membership.own, 1).next();
+        let unreachable = next.filter(|(hash, _)| self.detection.one_way.is_unreachable(*hash));
+        self.knowledge.pacer.extend(unreachable.map(|(hash, id)| Dial::to(id, Purpose::Round(hash))));
+    }
+
+    /// Occasionally dials a dead member in case it is back. The more dead members there are, the more often.
+    pub(super) fn try_dead(&mut self) {
+        let dead: Vec<NodeHash> = self.detection.cases.dead().collect();
+        if dead.is_empty() || !self.knowledge.random.chance(4 * dead.len(), self.membership.table.live().max(1)) {
+            return;
+        }
+        let hash = dead.get(self.knowledge.random.index(dead.len())).copied().unwrap_or_default();
+        if let Some(id) = self.membership.table.id_of(hash).filter(|id| self.knowledge.members.get(id).is_some()) {
+            self.knowledge.pacer.want(Dial::to(id, Purpose::Try));
+        }
+    }
+}

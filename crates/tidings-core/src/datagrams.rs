@@ -12,6 +12,7 @@ use bytes::Bytes;
 
 use crate::exchange::{ExchangeId, Next, Outcome, Transmit, Via};
 use crate::id::{Address, NodeId};
+use crate::pacer::Carrier;
 use crate::rng::Random;
 use crate::time::{Instant, Timers};
 use crate::wire::datagram::{Addressee, Body, HEADER, TOKEN, encode};
@@ -103,6 +104,14 @@ pub(crate) struct Handover {
     pub(crate) transmit: Transmit,
 }
 
+/// The exchange that a peer's datagram answers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Answered {
+    InDatagrams(ExchangeId),
+    /// The question is being repeated over a connection.
+    Late(ExchangeId),
+}
+
 /// The exchanges that run in datagrams, and the datagrams to send.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
@@ -117,8 +126,8 @@ pub(crate) struct Datagrams {
     accepted: BTreeMap<(u32, IpAddr), ExchangeId>,
     /// When each unanswered question falls back to a connection.
     silent: Timers<ExchangeId>,
-    /// The exchanges that fell back to a connection, with their number and the dialled address.
-    redialled: BTreeMap<ExchangeId, (u32, Address)>,
+    /// The exchanges that fell back to a connection, and whose answer may still arrive in a datagram.
+    redialled: BTreeMap<ExchangeId, Open>,
     unheard: Unheard,
     proofs: Proofs,
     random: Random,
@@ -151,6 +160,11 @@ impl Datagrams {
         self.max_bytes > 0
     }
 
+    /// Returns what carries most exchanges.
+    pub(crate) fn usual_carrier(&self) -> Carrier {
+        if self.is_used() { Carrier::Datagrams } else { Carrier::Connection }
+    }
+
     /// Returns whether `packet` fits in a datagram. Leaves room for a token, as a question may be resent with one.
     fn fits(&self, packet: &[u8]) -> bool {
         HEADER + TOKEN + packet.len() <= self.max_bytes
@@ -177,14 +191,14 @@ impl Datagrams {
         self.is_used() && self.unheard.may_answer(now, to)
     }
 
-    /// Opens an exchange with a datagram. Without an answer by `silent_at`, it falls back to a connection. Returns
+    /// Opens an exchange with a datagram. Without an answer by `silent_at`, if set, it falls back to a connection. Returns
     /// `transmit` as the error if its packet is too long.
     pub(crate) fn ask(
         &mut self,
         now: Instant,
         transmit: Transmit,
         reader: NodeHash,
-        silent_at: Instant,
+        silent_at: Option<Instant>,
     ) -> Result<(), Transmit> {
         if !self.fits(&transmit.packet) {
             return Err(transmit);
@@ -194,7 +208,9 @@ impl Datagrams {
             number = number.wrapping_add(1);
         }
         self.dialled.insert(number, exchange);
-        self.silent.set(exchange, silent_at);
+        if let Some(silent_at) = silent_at {
+            self.silent.set(exchange, silent_at);
+        }
         let side = Side::Dialled { transmit, has_proved: false };
         self.open.insert(exchange, Open { number, began: now, sent: 0, received: 0, side });
         self.send_question(exchange, reader.into());
@@ -202,12 +218,16 @@ impl Datagrams {
     }
 
     /// Resends a question with the token that the peer demands. Does so only once, as a peer demands no second token.
-    pub(crate) fn prove(&mut self, number: u32, token: u64, is_fresh: impl Fn(ExchangeId) -> bool) {
+    pub(crate) fn prove(&mut self, now: Instant, number: u32, token: u64, is_fresh: impl Fn(ExchangeId) -> bool) {
         let Some(exchange) = self.dialled.get(&number).copied().filter(|exchange| is_fresh(*exchange)) else { return };
-        if let Some(Open { side: Side::Dialled { has_proved: has_proved @ false, .. }, .. }) =
+        if let Some(Open { began, side: Side::Dialled { has_proved: has_proved @ false, .. }, .. }) =
             self.open.get_mut(&exchange)
         {
             *has_proved = true;
+            // The answer takes another round trip.
+            if let Some(silent_at) = self.silent.get(&exchange) {
+                self.silent.set(exchange, silent_at + now.saturating_duration_since(*began));
+            }
             self.send_question(exchange, Addressee::Token(token));
         }
     }
@@ -220,20 +240,20 @@ impl Datagrams {
         }
     }
 
-    /// Records an answer to this node's question with this number. Returns the exchange, unless it has already fallen
-    /// back to a connection.
-    pub(crate) fn answered(&mut self, number: u32) -> Option<ExchangeId> {
+    /// Records an answer to this node's question with this number, and returns the exchange.
+    pub(crate) fn answered(&mut self, number: u32) -> Option<Answered> {
         let exchange = *self.dialled.get(&number)?;
-        if let Some((_, late)) = self.redialled.remove(&exchange) {
-            self.unheard.answered(&late);
-            self.dialled.remove(&number);
-            return None;
-        }
-        self.silent.cancel(&exchange);
-        if let Some(Open { side: Side::Dialled { transmit, .. }, .. }) = self.open.get(&exchange) {
+        let late = self.redialled.get(&exchange);
+        if let Side::Dialled { transmit, .. } = &late.or(self.open.get(&exchange))?.side {
             self.unheard.answered(&transmit.to);
         }
-        Some(exchange)
+        self.silent.cancel(&exchange);
+        Some(if late.is_some() { Answered::Late(exchange) } else { Answered::InDatagrams(exchange) })
+    }
+
+    /// Gives all questions `time` more before they fall back, because this node ran late by that much.
+    pub(crate) fn postpone(&mut self, time: Duration) {
+        self.silent.postpone(time);
     }
 
     /// Returns when the next unanswered question falls back to a connection.
@@ -245,18 +265,35 @@ impl Datagrams {
         self.silent.pop(now).map(|(_, exchange)| exchange)
     }
 
-    /// Records that a question was resent over the connection `exchange`, so that a late datagram is still recognised.
-    pub(crate) fn redial(&mut self, exchange: ExchangeId, number: u32, to: Address) {
-        self.dialled.insert(number, exchange);
-        self.redialled.insert(exchange, (number, to));
+    /// Records that a question is repeated over the connection `connection`, and returns what to send there. A late
+    /// answer in a datagram is still recognised.
+    pub(crate) fn redial(&mut self, exchange: ExchangeId, connection: ExchangeId) -> Option<Transmit> {
+        let open = self.remove(exchange)?;
+        let Side::Dialled { transmit, .. } = &open.side else { return None };
+        let transmit = Transmit { exchange: connection, ..transmit.clone() };
+        self.dialled.insert(open.number, connection);
+        self.redialled.insert(connection, open);
+        Some(transmit)
     }
 
-    /// Records an answer over a connection. Returns whether the exchange's datagram went unanswered before.
-    pub(crate) fn answered_over_connection(&mut self, now: Instant, exchange: ExchangeId) -> bool {
-        let Some((number, to)) = self.redialled.remove(&exchange) else { return false };
+    /// Continues the exchange of `connection` in datagrams, under the id `exchange`.
+    pub(crate) fn take_back(&mut self, connection: ExchangeId, exchange: ExchangeId) {
+        if let Some(open) = self.redialled.remove(&connection) {
+            self.dialled.insert(open.number, exchange);
+            self.open.insert(exchange, open);
+        }
+    }
+
+    /// Leaves a repeated question to its connection. Returns the dialled address if a datagram was still awaited.
+    pub(crate) fn leave_to(&mut self, connection: ExchangeId) -> Option<Address> {
+        let Open { number, side, .. } = self.redialled.remove(&connection)?;
         self.dialled.remove(&number);
+        if let Side::Dialled { transmit, .. } = side { Some(transmit.to) } else { None }
+    }
+
+    /// Records that the node at `to` has answered over a connection, after it had not answered a datagram.
+    pub(crate) fn missed(&mut self, now: Instant, to: Address) {
         self.unheard.missed(now, to);
-        true
     }
 
     /// Stops using datagrams for an exchange. If this node dialled it, returns what is needed to open a connection.
@@ -319,6 +356,11 @@ impl Datagrams {
         self.open.contains_key(&exchange)
     }
 
+    /// Returns what currently carries an exchange.
+    pub(crate) fn carrier(&self, exchange: ExchangeId) -> Carrier {
+        if self.carry(exchange) { Carrier::Datagrams } else { Carrier::Connection }
+    }
+
     /// Counts the bytes of a datagram received for an exchange.
     pub(crate) fn received(&mut self, exchange: ExchangeId, bytes: usize) {
         if let Some(open) = self.open.get_mut(&exchange) {
@@ -347,9 +389,7 @@ impl Datagrams {
 
     /// Cleans up after an exchange, whether it ended in datagrams or on a connection.
     pub(crate) fn close(&mut self, exchange: ExchangeId, peer: Option<&NodeId>, outcome: Outcome) {
-        if let Some((number, _)) = self.redialled.remove(&exchange) {
-            self.dialled.remove(&number);
-        }
+        self.leave_to(exchange);
         let Some(Open { began, sent, received, side, .. }) = self.remove(exchange) else { return };
         let (via, address) = match side {
             Side::Dialled { transmit, .. } => (Via::Dialled(exchange), Recipient::Node(transmit.to)),
@@ -407,10 +447,13 @@ mod tests {
             let (to, packet, connect_timeout) = (to.clone(), Bytes::from_static(b"packet"), timeouts.connect);
             datagrams.random = random(2);
             let transmit = Transmit { exchange, to, tls_name: None, packet, connect_timeout };
-            assert!(datagrams.ask(NOW, transmit, NodeHash(0), NOW).is_ok());
+            assert!(datagrams.ask(NOW, transmit, NodeHash(0), Some(NOW)).is_ok());
             exchange
         });
         let numbers = opened.map(|exchange| datagrams.open[&exchange].number);
-        assert_eq!(numbers.map(|number| datagrams.answered(number)), opened.map(Some));
+        assert_eq!(
+            numbers.map(|number| datagrams.answered(number)),
+            opened.map(|exchange| Some(Answered::InDatagrams(exchange)))
+        );
     }
 }

@@ -6,6 +6,7 @@ mod outcome;
 mod purpose;
 mod rejected;
 mod source;
+mod waiting;
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
@@ -19,14 +20,19 @@ use crate::id::{Address, NodeId};
 use crate::identity::Proof;
 use crate::time::{Instant, Timers};
 use deadline::{Deadlines, Due};
+use waiting::Wait;
 
 pub use deadline::Deadline;
 pub use io::{Abort, ExchangeId, Next, Reply, Transmit, Via};
 pub use outcome::Outcome;
-pub(crate) use purpose::Purpose;
+pub(crate) use purpose::{Priority, Purpose};
 pub use rejected::Rejected;
 pub(crate) use source::Source;
 pub use source::caller_network;
+pub(crate) use waiting::{Pending, Unanswered};
+
+/// The most connections that may be given up for other dials before the caller has cut them.
+pub(crate) const MOST_GIVEN_UP: usize = 16;
 
 /// What an exchange waits for.
 #[derive(Clone, Debug)]
@@ -79,11 +85,16 @@ struct Exchange {
     /// Where and why this node dialled. `None` on an accepted exchange.
     to: Option<Address>,
     purpose: Option<Purpose>,
+    priority: Priority,
     /// Whether the outcome counts towards this node's local health. It does for gossip with a peer that is believed
     /// live and has not been silent for long.
     measures_reach: bool,
     /// When this node dialled.
     sent: Instant,
+    /// When the exchange moved to its current carrier, or else when it was dialled.
+    carried_since: Instant,
+    /// Whether the peer's host has accepted the connection.
+    is_established: bool,
     wait: Wait,
     /// Whether no node has answered at the dialled address yet.
     is_unanswered: bool,
@@ -95,27 +106,6 @@ struct Exchange {
     peer: Option<NodeId>,
 }
 
-/// Whether the dialled peer's first answer is still outstanding. Only used in the tidings dialect.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-enum Wait {
-    /// The peer has answered, or its answer does not matter.
-    Over,
-    InTime,
-    /// The answer is overdue and was already handled as a failure. If it still arrives, it shows how slow the links
-    /// are.
-    Late,
-}
-
-/// An exchange whose first answer has just arrived, become late, or been given up on.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Pending {
-    pub(crate) purpose: Purpose,
-    pub(crate) sent: Instant,
-    /// Whether the exchange had already been reported as late.
-    pub(crate) is_late: bool,
-}
-
 /// The state of an exchange at the time it was closed.
 #[derive(Clone, Debug)]
 pub(crate) struct Closed {
@@ -123,6 +113,8 @@ pub(crate) struct Closed {
     pub(crate) measures_reach: bool,
     pub(crate) unanswered: Option<Address>,
     pub(crate) pending: Option<Pending>,
+    /// Whether this node ran late while it waited, so that the peer has not had its full time.
+    pub(crate) was_postponed: bool,
 }
 
 /// The open exchanges, by id. Each stays until the caller reports it closed, or a deadline passes.
@@ -131,8 +123,8 @@ pub(crate) struct Closed {
 pub(crate) struct Exchanges {
     open: BTreeMap<ExchangeId, Exchange>,
     accepted: usize,
-    /// The number of dialled exchanges for which [`Purpose::is_probe`] holds.
-    probes: usize,
+    /// The number of dialled exchanges for which [`Purpose::is_gossip`] holds.
+    gossip: usize,
     /// The number of accepted exchanges per [`caller_network`].
     accepted_by_ip: BTreeMap<IpAddr, usize>,
     last_id: u64,
@@ -150,6 +142,13 @@ pub(crate) struct Timing<'a> {
     pub(crate) timeouts: &'a ExchangeTimeouts,
 }
 
+impl Timing<'_> {
+    /// Returns the same time with other timeouts.
+    pub(crate) fn with(self, timeouts: &ExchangeTimeouts) -> Timing<'_> {
+        Timing { now: self.now, active: self.active, timeouts }
+    }
+}
+
 impl Exchange {
     /// Creates an exchange that begins now and waits for a packet.
     fn new(timing: Timing<'_>, stage: Stage) -> Exchange {
@@ -163,8 +162,11 @@ impl Exchange {
             accepted_from: None,
             to: None,
             purpose: None,
+            priority: Priority::Vital,
             measures_reach: false,
             sent: timing.now,
+            carried_since: timing.now,
+            is_established: false,
             wait: Wait::Over,
             is_unanswered: false,
             asked_at: timing.now,
@@ -206,71 +208,15 @@ impl Exchanges {
         self.insert(timing, exchange)
     }
 
-    /// Opens an exchange in the tidings dialect by dialling `to`. An answer after `late_at` is late.
-    pub(crate) fn dial_tidings(
-        &mut self,
-        timing: Timing<'_>,
-        to: Address,
-        (purpose, is_announced): (Purpose, bool),
-        late_at: Instant,
-    ) -> ExchangeId {
-        let stage = Stage::Message { asked_at: timing.now, from: None, is_announced, acknowledged: None };
-        let id = self.dial(timing, to, purpose, matches!(purpose, Purpose::Round(_)));
-        if let Some(exchange) = self.open.get_mut(&id) {
-            (exchange.stage, exchange.wait) = (stage, Wait::InTime);
-            self.late.set(id, late_at);
-        }
-        id
-    }
-
-    /// Stops waiting for the first answer, because it has arrived or no longer matters. Returns `None` if the exchange
-    /// was not waiting for it.
-    pub(crate) fn take_pending(&mut self, id: ExchangeId) -> Option<Pending> {
-        let exchange = self.open.get_mut(&id).filter(|exchange| exchange.wait != Wait::Over)?;
-        self.late.cancel(&id);
-        let is_late = core::mem::replace(&mut exchange.wait, Wait::Over) == Wait::Late;
-        Some(Pending { purpose: exchange.purpose?, sent: exchange.sent, is_late })
-    }
-
-    /// Marks the next exchange whose first answer is overdue as late, and returns it.
-    pub(crate) fn next_late(&mut self, now: Instant) -> Option<Pending> {
-        let (_, id) = self.late.pop(now)?;
-        let exchange = self.open.get_mut(&id)?;
-        exchange.wait = Wait::Late;
-        Some(Pending { purpose: exchange.purpose?, sent: exchange.sent, is_late: false })
-    }
-
-    /// Returns when the next outstanding first answer becomes late.
-    pub(crate) fn next_late_at(&self) -> Option<Instant> {
-        self.late.next()
-    }
-
-    /// Stops waiting for all first answers, because the cluster has changed to aiocluster's dialect.
-    pub(crate) fn forget_pending(&mut self) {
-        self.late = Timers::default();
-        self.open.values_mut().for_each(|exchange| exchange.wait = Wait::Over);
-    }
-
-    /// Returns the purposes of the exchanges that wait for their first answer, late or not.
-    pub(crate) fn pending(&self) -> impl Iterator<Item = Purpose> {
-        self.open.values().filter(|exchange| exchange.wait != Wait::Over).filter_map(|exchange| exchange.purpose)
-    }
-
     /// Returns the number of open exchanges with this purpose.
     pub(crate) fn opened_for(&self, purpose: Purpose) -> usize {
         self.open.values().filter(|exchange| exchange.purpose == Some(purpose)).count()
     }
 
-    /// Returns why an open exchange was dialled.
-    pub(crate) fn purpose(&self, id: ExchangeId) -> Option<Purpose> {
-        self.open.get(&id)?.purpose
-    }
-
-    /// Returns whether the exchange waits for its first answer and would accept a late one, which shows how slow the
-    /// links are.
-    pub(crate) fn is_patient(&self, id: ExchangeId) -> bool {
-        let exchange = self.open.get(&id).filter(|exchange| exchange.wait != Wait::Over);
-        exchange.and_then(|exchange| exchange.purpose).is_some_and(Purpose::is_patient)
+    /// Returns why an open exchange was dialled, and with which priority.
+    pub(crate) fn purpose(&self, id: ExchangeId) -> Option<(Purpose, Priority)> {
+        let exchange = self.open.get(&id)?;
+        Some((exchange.purpose?, exchange.priority))
     }
 
     /// Accepts an exchange that a peer opened up to `may_have_waited` ago. Returns `None` if too many are open, in
@@ -303,7 +249,7 @@ impl Exchanges {
             self.accepted += 1;
             *self.accepted_by_ip.entry(caller_network(ip)).or_default() += 1;
         }
-        self.probes += usize::from(exchange.purpose.is_some_and(Purpose::is_probe));
+        self.gossip += usize::from(exchange.purpose.is_some_and(Purpose::is_gossip));
         self.deadlines.set(id, exchange.due(timing));
         self.open.insert(id, exchange);
         id
@@ -387,6 +333,11 @@ impl Exchanges {
         self.aborts.push_back(Abort { exchange, deadline: Deadline::Total, after, peer: None });
     }
 
+    /// Queues an [`Abort`] for a connection that this node no longer needs.
+    pub(crate) fn supersede(&mut self, exchange: ExchangeId) {
+        self.aborts.push_back(Abort { exchange, deadline: Deadline::Superseded, after: Duration::ZERO, peer: None });
+    }
+
     pub(crate) fn next_abort(&mut self) -> Option<Abort> {
         self.aborts.pop_front()
     }
@@ -413,9 +364,9 @@ impl Exchanges {
         if self.accepted != by_ip.values().sum::<usize>() || self.accepted_by_ip != by_ip {
             return Err("the accepted ones are not as many as are counted");
         }
-        if self.probes != self.open.values().filter(|exchange| exchange.purpose.is_some_and(Purpose::is_probe)).count()
+        if self.gossip != self.open.values().filter(|exchange| exchange.purpose.is_some_and(Purpose::is_gossip)).count()
         {
-            return Err("the probes are not as many as are counted");
+            return Err("those for gossip are not as many as are counted");
         }
         if self.open.last_key_value().is_some_and(|(id, _)| id.0 > self.last_id) {
             return Err("one is open that is still to come");
@@ -431,9 +382,9 @@ impl Exchanges {
         self.open.len() - self.accepted
     }
 
-    /// Returns how many of the dialled exchanges are probes; see [`Purpose::is_probe`].
-    pub(crate) fn probes(&self) -> usize {
-        self.probes
+    /// Returns how many of the dialled exchanges are gossip; see [`Purpose::is_gossip`].
+    pub(crate) fn gossip(&self) -> usize {
+        self.gossip
     }
 
     /// Returns the number of open exchanges that peers dialled.
@@ -444,11 +395,38 @@ impl Exchanges {
     /// Moves a dialled exchange from datagrams to a connection, and returns its new id. `is_answered`: the connection
     /// only fetches an answer that the peer has already written.
     pub(crate) fn redial(&mut self, timing: Timing<'_>, id: ExchangeId, is_answered: bool) -> Option<ExchangeId> {
+        self.renumber(timing, id, |exchange| {
+            (exchange.step, exchange.carried_since, exchange.is_answered) =
+                (Deadline::Connect, timing.now, is_answered);
+        })
+    }
+
+    /// Moves a dialled exchange back to datagrams, because their answer has arrived after all, and returns its new id.
+    /// That answer proves that the peer was alive when the datagram was sent, and no later.
+    pub(crate) fn return_to_datagrams(&mut self, timing: Timing<'_>, id: ExchangeId) -> Option<ExchangeId> {
+        self.renumber(timing, id, |exchange| {
+            (exchange.step, exchange.is_established) = (Deadline::Packet, false);
+            (exchange.asked_at, exchange.carried_since) = (exchange.sent, exchange.sent);
+            if let Stage::Message { asked_at, .. } = &mut exchange.stage {
+                *asked_at = exchange.sent;
+            }
+        })
+    }
+
+    /// Changes an exchange's carrier. It gets a new id, because the caller knows each id as at most one connection.
+    fn renumber(
+        &mut self,
+        timing: Timing<'_>,
+        id: ExchangeId,
+        change: impl FnOnce(&mut Exchange),
+    ) -> Option<ExchangeId> {
         let late_at = self.late.get(&id);
-        let exchange = self.remove(id)?;
-        let exchange = Exchange { step: Deadline::Connect, step_began_at: timing.active, is_answered, ..exchange };
+        let mut exchange = Exchange { step_began_at: timing.active, ..self.remove(id)? };
+        change(&mut exchange);
         let id = self.insert(timing, exchange);
-        late_at.into_iter().for_each(|late_at| self.late.set(id, late_at));
+        if let Some(late_at) = late_at {
+            self.late.set(id, late_at);
+        }
         Some(id)
     }
 
@@ -537,9 +515,10 @@ impl Exchanges {
 
     /// Removes an exchange and returns its final state.
     pub(crate) fn close(&mut self, id: ExchangeId) -> Option<Closed> {
+        let was_postponed = self.open.get(&id)?.wait == Wait::Postponed;
         let pending = self.take_pending(id);
         let Exchange { stage, measures_reach, to, is_unanswered, .. } = self.remove(id)?;
-        Some(Closed { stage, measures_reach, unanswered: to.filter(|_| is_unanswered), pending })
+        Some(Closed { stage, measures_reach, unanswered: to.filter(|_| is_unanswered), pending, was_postponed })
     }
 
     fn remove(&mut self, id: ExchangeId) -> Option<Exchange> {
@@ -556,7 +535,7 @@ impl Exchanges {
                 }
             }
         }
-        self.probes -= usize::from(exchange.purpose.is_some_and(Purpose::is_probe));
+        self.gossip -= usize::from(exchange.purpose.is_some_and(Purpose::is_gossip));
         Some(exchange)
     }
 }

@@ -28,6 +28,7 @@ use core::fmt;
 use bytes::Bytes;
 
 use crate::config::Dialect;
+use crate::exchange::MOST_GIVEN_UP;
 use crate::exchange::{Reply, Via};
 use crate::id::{NodeId, Run};
 use crate::identity::PeerIdentity;
@@ -86,7 +87,7 @@ pub fn check(node: &Node) -> Result<(), Violation> {
     bounded("forgotten nodes", knowledge.members.forgotten_len(), limits.max_forgotten_nodes)?;
     bounded("accepted exchanges", node.exchanges().accepted(), limits.max_accepted_exchanges)?;
     bounded("dialled exchanges", node.exchanges().dialled(), knowledge.config.max_dialled())?;
-    let open = limits.max_accepted_exchanges + knowledge.config.max_dialled() + crate::kept::MOST;
+    let open = limits.max_accepted_exchanges + knowledge.config.max_dialled() + crate::kept::MOST + MOST_GIVEN_UP;
     bounded("connections to be cut", node.exchanges().aborts().len(), open)?;
     for (_, peer) in knowledge.members.iter() {
         // The farewell key does not count towards the limits.

@@ -183,6 +183,7 @@ pub use limits::{DecodeLimits, Limits, MAX_BROADCAST_BYTES, MAX_VERSION};
 pub use members::ForgetError;
 pub use messages::{Message, MessageError, MessageId, MessageKind, Response};
 pub use node::{DialError, Node};
+pub use pacer::Handshake;
 pub use settings::{Settings, SettingsRange};
 pub use snapshot::{Contact, DialFailure, Liveness, Member, Snapshot};
 #[cfg(feature = "json")]

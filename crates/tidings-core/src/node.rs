@@ -21,7 +21,8 @@ use crate::farewell::Farewell;
 use crate::id::{Address, NodeId, Run};
 use crate::kept::Kept;
 use crate::knowledge::Knowledge;
-use crate::members::ForgetError;
+use crate::members::{ForgetError, Peer};
+use crate::pacer::{Carrier, LATE};
 use crate::reach::Reach;
 use crate::rng::Random;
 use crate::seed_search::SeedSearch;
@@ -133,9 +134,10 @@ impl Node {
     #[must_use]
     pub fn handle_connected(&mut self, now: Instant, exchange: ExchangeId) -> bool {
         self.input(now, |node, at| {
-            let timeouts = node.tidings_timeouts(node.exchanges.is_patient(exchange));
+            node.exchanges.established(exchange);
+            let timeouts = node.tidings_timeouts();
             let timing = timing(&node.knowledge.config, at);
-            let timing = timeouts.as_ref().map_or(timing, |timeouts| Timing { timeouts, ..timing });
+            let timing = timeouts.as_ref().map_or(timing, |timeouts| timing.with(timeouts));
             let is_to_be_sent = node.exchanges.connected(timing, exchange);
             if !is_to_be_sent {
                 node.forget_answer(at, exchange);
@@ -198,6 +200,11 @@ impl Node {
     /// When to call [`Node::handle_timeout`] next. Currently always `Some`. This changes with every input and command.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
+        self.next_deadline(self.now)
+    }
+
+    /// Returns the earliest deadline, as of an input at `last_input`.
+    fn next_deadline(&self, last_input: Instant) -> Option<Instant> {
         let when = |active| self.clock.when(active);
         let deadlines = [
             Some(self.next_round),
@@ -207,7 +214,8 @@ impl Node {
             self.exchanges.next_due().map(when),
             self.exchanges.next_late_at(),
             self.datagrams.next_silent_at(),
-            self.tidings.as_ref().and_then(|tidings| tidings.next_due()),
+            self.tidings.as_ref().and_then(|tidings| tidings.next_due(&self.knowledge, self.datagrams.usual_carrier())),
+            self.knowledge.pacer.due(last_input),
             self.seed_search.due(),
             self.farewell.as_ref().map(Farewell::deadline),
         ];
@@ -362,11 +370,12 @@ impl Node {
         (self.knowledge.source, self.knowledge.speaker) = Default::default();
         self.attention.input(before, self.now);
         let tolerance = self.knowledge.config.gossip_interval.max(MIN_PAUSE);
-        // Of several inputs after a pause, only the first is late.
-        if self.now > before + tolerance
-            && let Some(deadline) = self.poll_timeout()
-            && self.clock.notice(self.now, deadline.max(before), tolerance)
-        {
+        // Of several inputs after a stall, only the first is late.
+        let least = if self.knowledge.pacer.detects_lateness { LATE } else { tolerance };
+        let deadline = if self.now >= before + least { self.next_deadline(before) } else { None };
+        let Some(expected) = deadline.map(|deadline| deadline.max(before)) else { return self.last_moment() };
+        self.note_lateness(self.now.saturating_duration_since(expected));
+        if self.clock.notice(self.now, expected, tolerance) {
             self.knowledge.stats.pauses += 1;
             // Delay exchange timeouts: answers may be waiting in sockets, which are read only after the timers run.
             self.exchanges.spare_until(self.clock.at(self.now) + MIN_PAUSE);
@@ -384,11 +393,17 @@ impl Node {
     }
 
     fn close(&mut self, exchange: ExchangeId, outcome: Outcome) {
+        let carrier = self.datagrams.carrier(exchange);
         self.datagrams.close(exchange, self.exchanges.peer(exchange), outcome);
         let Some(closed) = self.exchanges.close(exchange) else { return };
-        let Closed { stage, measures_reach, unanswered, pending } = closed;
+        let Closed { stage, measures_reach, unanswered, pending, was_postponed } = closed;
+        // The peer is not to blame if this node ran late for much of the time that the exchange had.
+        let blamed = if was_postponed && outcome == Outcome::TimedOut { Outcome::Cancelled } else { outcome };
         if let Some(address) = &unanswered {
-            self.miss_answer(address, outcome);
+            let was_counted = pending.is_some_and(|pending| pending.is_late && !pending.purpose.is_worth_waiting());
+            if !(was_counted && outcome == Outcome::TimedOut) {
+                self.miss_answer(address, blamed, carrier);
+            }
             self.seed_search.hurry(self.now);
         }
         if let Some(address) =
@@ -402,7 +417,7 @@ impl Node {
         }
         let at = self.last_moment();
         if let (Some(tidings), Some(pending)) = (&mut self.tidings, pending.filter(|pending| !pending.is_late)) {
-            tidings.prober(&mut self.knowledge, at).failed(pending, Some(outcome));
+            tidings.prober(&mut self.knowledge, at).failed(pending, Some(blamed));
         }
         let acknowledged = match stage {
             Stage::Close { completed: true, acknowledged } if outcome == Outcome::Done => {
@@ -426,28 +441,41 @@ impl Node {
     }
 
     /// Records a failed dial for the member at `address`, where no valid answer arrived.
-    fn miss_answer(&mut self, address: &Address, outcome: Outcome) {
+    fn miss_answer(&mut self, address: &Address, outcome: Outcome, carrier: Carrier) {
         let outcome = match outcome {
             Outcome::Cancelled => return,
             // The exchange ended normally, but none of the peer's packets was accepted.
             Outcome::Done => Outcome::Rejected,
             _ => outcome,
         };
-        if let Some(id) = self.peer_at(address).map(|(id, _)| id.clone()) {
+        // An unanswered datagram says less than a refused connection, and does not replace it.
+        let is_news = |peer: &Peer| carrier == Carrier::Connection || peer.refused_at().is_none();
+        if let Some(id) = self.peer_at(address).filter(|(_, peer)| is_news(peer)).map(|(id, _)| id.clone()) {
             self.knowledge.members.failed(&id, self.now, outcome);
         }
     }
 
     fn end_overdue(&mut self, at: Moment) {
         for exchange in self.exchanges.overdue(at.active) {
-            // A transmit that the caller has not polled yet has no connection to abort.
-            match self.transmits.binary_search_by_key(&exchange, |transmit| transmit.exchange) {
-                Ok(position) => drop(self.transmits.remove(position)),
-                Err(_) if self.datagrams.carry(exchange) => {}
-                Err(_) => self.exchanges.abort(exchange),
+            if self.withdraw(exchange) {
+                self.exchanges.abort(exchange);
             }
             self.close(exchange, Outcome::TimedOut);
         }
+    }
+
+    /// Has the caller cut a connection that this node no longer needs.
+    fn give_up_connection(&mut self, exchange: ExchangeId) {
+        if self.withdraw(exchange) {
+            self.exchanges.supersede(exchange);
+        }
+    }
+
+    /// Withdraws an exchange's transmit if the caller has not polled it yet. Returns whether the caller has a connection
+    /// for the exchange.
+    fn withdraw(&mut self, exchange: ExchangeId) -> bool {
+        let position = self.transmits.binary_search_by_key(&exchange, |transmit| transmit.exchange);
+        position.ok().and_then(|position| self.transmits.remove(position)).is_none() && !self.datagrams.carry(exchange)
     }
 }
 
@@ -463,6 +491,7 @@ mod dial;
 mod farewell;
 mod kept;
 mod messages;
+mod pacing;
 mod packet;
 mod read;
 mod round;

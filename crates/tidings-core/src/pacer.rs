@@ -1,39 +1,277 @@
-//! The queue of the exchanges that this node wants to open.
+//! Decides when this node dials. Every exchange that it opens, in either dialect and over any carrier, passes through here.
+//!
+//! Callers queue a [`Dial`], and the packet is built when the pacer releases it. On a healthy node that happens at
+//! once. Lateness lowers the [`Allowance`], and dials then wait in the order of their [`Priority`]. Silence does not
+//! lower it, so crashes and packet loss are detected at full speed.
+
+mod allowance;
+mod bucket;
+mod lateness;
+mod waves;
 
 use alloc::collections::VecDeque;
+use core::time::Duration;
 
-use crate::exchange::Purpose;
+use crate::config::Config;
+use crate::exchange::{Priority, Purpose};
+use crate::id::hash::NodeHash;
 use crate::id::{Address, NodeId};
+use crate::time::Instant;
+use allowance::Allowance;
+use bucket::Bucket;
+use lateness::Lateness;
+use waves::Waves;
 
-/// A request to open an exchange.
+pub(crate) use lateness::LATE;
+
+/// The most dials that wait with one priority, apart from deliveries. The outbox limits those to one for each member.
+const MOST_WAITING: usize = 256;
+
+/// A priority that has waited while this many other dials passed goes next.
+const MOST_PASSED_OVER: u8 = 8;
+
+/// The probes of this much time may be sent at once.
+const PROBE_BURST: Duration = Duration::from_millis(500);
+
+/// What a connection needs before its first packet. See [`Node::set_handshake`](crate::Node::set_handshake).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+#[non_exhaustive]
+pub enum Handshake {
+    /// Only TCP's.
+    #[default]
+    None,
+    /// A key exchange under the cluster's key.
+    Key,
+    /// TLS.
+    Tls,
+}
+
+/// What carries an exchange.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Carrier {
+    Datagrams,
+    Connection,
+}
+
+/// The intention to open an exchange.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Dial {
     pub(crate) to: Address,
     pub(crate) purpose: Purpose,
+    pub(crate) priority: Priority,
+    /// Whether the process at the address has probably ended. Only a connection shows that, so the dial does not wait
+    /// long for the answer to a datagram, even from a busy member.
+    pub(crate) expects_refusal: bool,
 }
 
 impl Dial {
+    /// Returns a dial with the usual priority of its purpose.
+    pub(crate) fn new(to: Address, purpose: Purpose) -> Dial {
+        Dial { to, purpose, priority: purpose.priority(), expects_refusal: false }
+    }
+
+    /// Returns a dial to the address that a member advertises.
     pub(crate) fn to(member: &NodeId, purpose: Purpose) -> Dial {
-        Dial { to: member.gossip_advertise_addr().clone(), purpose }
+        Dial::new(member.gossip_advertise_addr().clone(), purpose)
+    }
+
+    pub(crate) fn with(self, priority: Priority) -> Dial {
+        Dial { priority, ..self }
+    }
+
+    /// Returns how long the dial is worth opening. Its caller has queued a newer one by then, if it still needs one.
+    fn lifetime(&self) -> Option<Duration> {
+        match self.purpose {
+            Purpose::Deliver(_) => None,
+            purpose if purpose.is_in_probe_budget() => Some(Duration::from_secs(1)),
+            _ => Some(Duration::from_secs(3)),
+        }
     }
 }
 
-/// The dials that wait, oldest first.
+/// The dials of one priority, oldest first, each with the time when it was queued.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub(crate) struct Pacer(VecDeque<Dial>);
+struct Queue {
+    dials: VecDeque<(Instant, Dial)>,
+    passed_over: u8,
+}
+
+/// The dials that wait, and the limits that they wait for.
+#[derive(Clone, Debug, Default)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(crate) struct Pacer {
+    /// Indexed by [`Priority`].
+    queues: [Queue; Priority::COUNT],
+    allowance: Allowance,
+    /// Holds probes to `detection.probe_budget`.
+    probes: Bucket,
+    waves: Waves,
+    lateness: Lateness,
+    pub(crate) handshake: Handshake,
+    /// See [`Node::detect_lateness`](crate::Node::detect_lateness).
+    pub(crate) detects_lateness: bool,
+}
 
 impl Pacer {
-    pub(crate) fn want(&mut self, dial: Dial) {
-        self.0.push_back(dial);
+    // ---- dials ----
+
+    /// Queues a dial, unless one with the same address and purpose waits with the same priority.
+    pub(crate) fn want(&mut self, now: Instant, dial: Dial) {
+        let dials = &mut self.queues[dial.priority as usize].dials;
+        let is_same = |(_, other): &(Instant, Dial)| other.purpose == dial.purpose && other.to == dial.to;
+        if dial.lifetime().is_none() || (dials.len() < MOST_WAITING && !dials.iter().any(is_same)) {
+            dials.push_back((now, dial));
+        }
     }
 
-    pub(crate) fn extend(&mut self, dial: Option<Dial>) {
-        self.0.extend(dial);
+    /// Drops the dials that have waited for too long, and returns their number.
+    pub(crate) fn expire(&mut self, now: Instant) -> u64 {
+        let before = self.waiting();
+        for queue in &mut self.queues {
+            queue.dials.retain(|(since, dial)| dial.lifetime().is_none_or(|lifetime| now < *since + lifetime));
+        }
+        (before - self.waiting()) as u64
     }
 
-    pub(crate) fn next(&mut self) -> Option<Dial> {
-        self.0.pop_front()
+    /// Drops all dials.
+    pub(crate) fn clear(&mut self) {
+        self.queues = Default::default();
+    }
+
+    /// Returns the number of dials that wait.
+    pub(crate) fn waiting(&self) -> usize {
+        self.queues.iter().map(|queue| queue.dials.len()).sum()
+    }
+
+    /// Removes and returns the next dial that may be opened now. Dials for which `is_blocked` holds keep waiting. The
+    /// caller must [`charge`](Pacer::charge) for what it opens.
+    pub(crate) fn release(&mut self, now: Instant, is_blocked: impl Fn(&Dial) -> bool) -> Option<Dial> {
+        let has_probes = self.probes.opens_at(PROBE_BURST) <= now;
+        let is_ready = |dial: &Dial| (has_probes || !dial.purpose.is_in_probe_budget()) && !is_blocked(dial);
+        let first_ready = |queue: &Queue| queue.dials.iter().position(|(_, dial)| is_ready(dial));
+        let [vital, others @ ..] = &mut self.queues;
+        if let Some(position) = first_ready(vital) {
+            return vital.dials.remove(position).map(|(_, dial)| dial);
+        }
+        if self.allowance.opens_at() > now {
+            return None;
+        }
+        let ready = others.each_ref().map(first_ready);
+        let is_starved = |index: &usize| others[*index].passed_over >= MOST_PASSED_OVER;
+        let mut candidates = (0..others.len()).filter(|index| ready[*index].is_some());
+        let chosen = candidates.clone().find(is_starved).or_else(|| candidates.next())?;
+        for (queue, _) in others.iter_mut().zip(ready).filter(|(_, position)| position.is_some()) {
+            queue.passed_over = queue.passed_over.saturating_add(1);
+        }
+        others[chosen].passed_over = 0;
+        others[chosen].dials.remove(ready[chosen]?).map(|(_, dial)| dial)
+    }
+
+    /// Returns whether an open exchange with this priority may repeat its question over a connection now.
+    pub(crate) fn admits(&self, now: Instant, priority: Priority) -> bool {
+        priority == Priority::Vital || self.allowance.opens_at() <= now
+    }
+
+    /// Charges for a datagram or a connection that opens an exchange. Vital ones are free, so that they cannot starve
+    /// all others.
+    pub(crate) fn charge(&mut self, now: Instant, priority: Priority, carrier: Carrier, config: &Config) {
+        if priority != Priority::Vital {
+            self.allowance.spend(now, self.cost(carrier), config);
+        }
+    }
+
+    /// Counts a probe against `detection.probe_budget`.
+    pub(crate) fn charge_probe(&mut self, now: Instant, config: &Config) {
+        self.probes.add(now, Duration::from_secs(1) / config.detection.probe_budget.max(1), Duration::from_secs(2));
+    }
+
+    /// Returns the processor time that an exchange takes on a carrier, in multiples of an exchange in datagrams.
+    /// docs/benchmarks.md has the measurement.
+    fn cost(&self, carrier: Carrier) -> u32 {
+        match (carrier, self.handshake) {
+            (Carrier::Datagrams, _) => 1,
+            (Carrier::Connection, Handshake::None) => 2,
+            (Carrier::Connection, Handshake::Key) => 4,
+            (Carrier::Connection, Handshake::Tls) => 5,
+        }
+    }
+
+    /// Returns when a waiting dial may be released, if that is after `now`.
+    pub(crate) fn due(&self, now: Instant) -> Option<Instant> {
+        let (allowed_at, probes_at) = (self.allowance.opens_at(), self.probes.opens_at(PROBE_BURST));
+        if allowed_at <= now && probes_at <= now {
+            return None;
+        }
+        let dials = self.queues.iter().skip(1).flat_map(|queue| &queue.dials);
+        let due = |dial: &Dial| if dial.purpose.is_in_probe_budget() { allowed_at.max(probes_at) } else { allowed_at };
+        dials.map(|(_, dial)| due(dial)).filter(|due| *due > now).min()
+    }
+
+    /// Returns whether this node's own probes have been waiting since before `now`. With still more cases, none would
+    /// get the probes that it needs.
+    pub(crate) fn holds_back_probes(&self, now: Instant) -> bool {
+        self.queues[Priority::Probe as usize].dials.front().is_some_and(|(since, _)| *since < now)
+    }
+
+    // ---- news ----
+
+    /// Returns when to pass on news that has waited since `since`, to `count` members over `carrier`. News that is not
+    /// vital takes at most half of the allowance.
+    pub(crate) fn news_due(
+        &self,
+        since: Instant,
+        priority: Priority,
+        (count, carrier): (u32, Carrier),
+        config: &Config,
+    ) -> Instant {
+        let cost = if priority == Priority::Vital { 0 } else { 2 * count * self.cost(carrier) };
+        self.waves.due(since, self.allowance.time_for(cost, config))
+    }
+
+    /// Records that news is being passed on now.
+    pub(crate) fn news_sent(&mut self, now: Instant) {
+        self.waves.sent(now);
+    }
+
+    /// Charges for the bytes of news in any message.
+    pub(crate) fn charge_news(&mut self, now: Instant, bytes: usize) {
+        self.waves.charge(now, bytes);
+    }
+
+    // ---- lateness ----
+
+    /// Records that this node runs later than its timer was set for, by `late`. Returns whether it becomes busy.
+    pub(crate) fn ran_late(&mut self, now: Instant, late: Duration, config: &Config) -> bool {
+        let was_busy = self.is_busy(now - late);
+        self.lateness.note(now, late);
+        if self.is_busy(now) {
+            self.allowance.halve(now, self.cost(Carrier::Connection), config);
+        }
+        self.is_busy(now) && !was_busy
+    }
+
+    /// Records the first answer to a dial, from a member that is not busy.
+    pub(crate) fn answered(&mut self, by: NodeHash, is_late: bool) {
+        self.allowance.answered(by, is_late);
+    }
+
+    /// Adjusts the allowance to the last round.
+    pub(crate) fn begin_round(&mut self, now: Instant, config: &Config) {
+        self.allowance.begin_round(now, self.cost(Carrier::Connection), config);
+    }
+
+    /// Returns since when this node has been short of processor time, if it is.
+    pub(crate) fn busy_since(&self, now: Instant) -> Option<Instant> {
+        self.lateness.busy_since(now)
+    }
+
+    pub(crate) fn is_busy(&self, now: Instant) -> bool {
+        self.busy_since(now).is_some()
     }
 }
+
+#[cfg(test)]
+mod tests;

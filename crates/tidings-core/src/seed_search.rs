@@ -9,9 +9,6 @@ use crate::time::Instant;
 /// How long to wait for a seed's answer before dialling further seeds.
 const STEP: Duration = Duration::from_millis(150);
 
-/// The maximum number of seeds that one round dials.
-const MOST_A_ROUND: usize = 16;
-
 /// The seeds that a node without a live peer still has to dial in this round.
 ///
 /// One answering seed is enough, and most seeds answer at once. So the node dials one seed, and doubles the total after
@@ -29,8 +26,7 @@ pub(crate) struct SeedSearch {
 
 impl SeedSearch {
     /// Starts the search for a round that has already dialled `dialled` seeds. `seeds` are the others, in random order.
-    pub(crate) fn begin(&mut self, now: Instant, dialled: usize, mut seeds: Vec<Address>) {
-        seeds.truncate(MOST_A_ROUND - dialled.min(MOST_A_ROUND));
+    pub(crate) fn begin(&mut self, now: Instant, dialled: usize, seeds: Vec<Address>) {
         let next_at = if dialled == 0 { now } else { now + STEP };
         *self = SeedSearch { waiting: seeds, next_at, dialled };
     }
@@ -90,9 +86,9 @@ mod tests {
         let mut search = SeedSearch::default();
         search.begin(start(), 0, seeds(10));
         assert_eq!(plan(&mut search), [(0, 1), (150, 1), (300, 2), (450, 4), (600, 2)]);
-        search.begin(start(), 0, seeds(100));
+        search.begin(start(), 0, seeds(16));
         assert_eq!(plan(&mut search), [(0, 1), (150, 1), (300, 2), (450, 4), (600, 8)]);
-        search.begin(start(), 1, seeds(100));
+        search.begin(start(), 1, seeds(15));
         assert_eq!(plan(&mut search), [(150, 1), (300, 2), (450, 4), (600, 8)]);
     }
 

@@ -117,6 +117,10 @@ pub struct Member {
     /// The settings that the member reported in its last exchange with this node. `None` if it has not reported any,
     /// as for Python nodes.
     pub settings: Option<Settings>,
+    /// For how long the member has been short of processor time; see [`Node::busy_since`](crate::Node::busy_since).
+    /// `None` if it is not, or if this node has not heard that it said so within the last 10 s.
+    #[cfg_attr(feature = "serde", serde(with = "crate::readable::optional_seconds"))]
+    pub busy_for: Option<Duration>,
     /// The member's key-values.
     #[cfg_attr(feature = "serde", serde(rename = "keys", serialize_with = "keys"))]
     pub state: Arc<NodeState>,

@@ -85,6 +85,13 @@ pub struct Stats {
     pub datagrams_unanswered: u64,
     /// Detected pauses of this process.
     pub pauses: u64,
+    /// Timers that ran at least 50 ms late. Only with [`Node::detect_lateness`](crate::Node::detect_lateness).
+    pub timers_late: u64,
+    /// Dials that were dropped after waiting for seconds: because this node was short of processor time, because of
+    /// `detection.probe_budget`, or because the member had not answered an earlier connection.
+    pub dials_shed: u64,
+    /// Connections that this node asked its caller to open.
+    pub connections_opened: u64,
     /// Events emitted.
     pub events: u64,
     /// Events dropped, oldest first, because they were not drained in time.

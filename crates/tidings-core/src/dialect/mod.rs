@@ -21,14 +21,10 @@ pub(crate) fn tidings_of(knowledge: &mut Knowledge) -> Option<Box<tidings::Tidin
 }
 
 impl Config {
-    /// Returns how many outgoing exchanges may be open at once.
+    /// Returns how many outgoing exchanges may be open at once. In the tidings dialect, probes and user messages come on
+    /// top of gossip.
     pub(crate) fn max_dialled(&self) -> usize {
-        self.max_concurrent_gossip + self.max_probes()
-    }
-
-    /// Returns how many outgoing exchanges may be probes or carry user messages. Only the tidings dialect has these.
-    pub(crate) fn max_probes(&self) -> usize {
-        if self.speaks_tidings() { 256 } else { 0 }
+        self.max_concurrent_gossip + if self.speaks_tidings() { 256 } else { 0 }
     }
 
     /// Checks every field.

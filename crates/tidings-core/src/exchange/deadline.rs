@@ -17,6 +17,9 @@ pub enum Deadline {
     Packet,
     /// `total`: every step was in time, but the whole exchange was not.
     Total,
+    /// No timeout passed, but the node no longer needs the connection: the answer has arrived in a datagram, or a more
+    /// important exchange needs the place. This says nothing about the peer.
+    Superseded,
 }
 
 /// The name of the field.
@@ -26,6 +29,7 @@ impl fmt::Display for Deadline {
             Deadline::Connect => "connect",
             Deadline::Packet => "packet",
             Deadline::Total => "total",
+            Deadline::Superseded => "superseded",
         })
     }
 }

@@ -73,8 +73,8 @@ pub struct Transmit {
     pub connect_timeout: Duration,
 }
 
-/// A request to close the connection of an exchange that exceeded a deadline, or one that is no longer
-/// [kept](crate::Node::is_kept).
+/// A request to close the connection of an exchange that exceeded a deadline, one that is no longer
+/// [kept](crate::Node::is_kept), or one that is [superseded](Deadline::Superseded).
 ///
 /// The exchange has already ended. The node rejects any further packets on it and ignores `handle_closed` for it.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -33,7 +33,40 @@ pub(crate) enum Purpose {
     Report { to: NodeHash, target: NodeHash, is_alive: bool, at: Instant },
 }
 
+/// The order in which waiting dials are opened.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(crate) enum Priority {
+    /// Proves that this node lives, or says that it leaves. The allowance does not apply.
+    Vital,
+    /// This node's own probes.
+    Probe,
+    /// News of members.
+    Members,
+    /// Key-values, and messages of users.
+    Data,
+    /// Probes for other nodes, and their results.
+    Relay,
+    /// Seeds, dead members, and key-values that regular exchanges have not brought.
+    Repair,
+}
+
+impl Priority {
+    pub(crate) const COUNT: usize = Priority::Repair as usize + 1;
+}
+
 impl Purpose {
+    /// Returns the priority of a dial for this purpose, unless its caller knows better.
+    pub(crate) fn priority(self) -> Priority {
+        match self {
+            Purpose::Farewell { .. } => Priority::Vital,
+            Purpose::Probe(_) | Purpose::Ask { .. } => Priority::Probe,
+            Purpose::Round(_) | Purpose::News(_) | Purpose::Deliver(_) => Priority::Data,
+            Purpose::Relay { .. } | Purpose::Report { .. } => Priority::Relay,
+            Purpose::Try | Purpose::Keep(_) | Purpose::Fetch(_) => Priority::Repair,
+        }
+    }
+
     /// Returns whether both sides find out what the other lacks. A leaving node does so to pass on what it knows.
     pub(crate) fn reconciles(self) -> bool {
         matches!(self, Purpose::Round(_) | Purpose::Try | Purpose::Farewell { .. })
@@ -60,20 +93,26 @@ impl Purpose {
 
     /// Returns whether the packets of both sides nearly always fit in datagrams.
     pub(crate) fn is_brief(self) -> bool {
-        matches!(
-            self,
-            Purpose::Round(_) | Purpose::News(_) | Purpose::Probe(_) | Purpose::Ask { .. } | Purpose::Report { .. }
-        )
+        self.is_in_probe_budget() || matches!(self, Purpose::Round(_) | Purpose::News(_) | Purpose::Report { .. })
     }
 
-    /// Returns whether a late answer is still accepted.
-    pub(crate) fn is_patient(self) -> bool {
-        matches!(self, Purpose::Round(_) | Purpose::Try | Purpose::Deliver(_))
+    /// Returns whether a late answer still matters so much that the exchange keeps its place when places are scarce.
+    pub(crate) fn is_worth_waiting(self) -> bool {
+        matches!(self, Purpose::Round(_) | Purpose::Try | Purpose::Farewell { .. } | Purpose::Deliver(_))
     }
 
-    /// Returns whether the exchange counts as a probe: any purpose other than gossip, including deliveries. Probes have
-    /// a separate limit, because many are open while members do not answer, and the rounds must continue.
+    /// Returns whether the exchange only asks whether the dialled member is alive.
     pub(crate) fn is_probe(self) -> bool {
-        !matches!(self, Purpose::Round(_) | Purpose::News(_) | Purpose::Try | Purpose::Farewell { .. })
+        matches!(self, Purpose::Probe(_) | Purpose::Relay { .. })
+    }
+
+    /// Returns whether the exchange counts against `detection.probe_budget`.
+    pub(crate) fn is_in_probe_budget(self) -> bool {
+        self.is_probe() || matches!(self, Purpose::Ask { .. })
+    }
+
+    /// Returns whether the exchange counts against `max_concurrent_gossip`.
+    pub(crate) fn is_gossip(self) -> bool {
+        matches!(self, Purpose::Round(_) | Purpose::News(_) | Purpose::Try | Purpose::Farewell { .. })
     }
 }

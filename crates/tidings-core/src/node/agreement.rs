@@ -16,6 +16,7 @@ use crate::event::EventKind;
 use crate::exchange::{Purpose, Rejected, Reply, Stage};
 use crate::id::{Address, NodeId};
 use crate::identity::Proof;
+use crate::pacer::Dial;
 use crate::snapshot::Liveness;
 use crate::time::{Instant, Moment};
 use crate::wire::tidings::{Kind, Message};
@@ -75,7 +76,7 @@ impl Node {
                 live.for_each(|(id, _)| self.dials.answered(id.gossip_advertise_addr()));
                 members.note_changes(false);
                 self.tidings = None;
-                while self.knowledge.pacer.next().is_some() {}
+                self.knowledge.pacer.clear();
                 self.exchanges.forget_pending();
                 self.knowledge.messages.end();
             }
@@ -111,7 +112,7 @@ impl Node {
         if !may_dial || !self.knowledge.agreement.may_ask(at.now) {
             return;
         }
-        self.open_exchange(at, to, Purpose::Try);
+        self.want(Dial::new(to, Purpose::Try));
     }
 
     /// Builds the opening packet for a peer whose dialect is unknown: a Syn followed by `message`. A Python node reads
@@ -147,7 +148,7 @@ impl Node {
         let mut tidings = Tidings::new(&self.knowledge);
         let mut answer = tidings.who_are_you(&mut self.knowledge, Kind::Answer);
         answer.who = asks;
-        let answer = tidings.packet(&mut self.knowledge, answer);
+        let answer = tidings.packet(&mut self.knowledge, at, answer);
         Ok(match asks {
             true => self.exchanges.wait_for(via, Stage::unintroduced(at.now), Some(answer)),
             false => self.exchanges.complete(via, None, Some(answer)),

@@ -4,21 +4,15 @@
 //! packet is too long, the exchange moves to a connection.
 
 use core::net::SocketAddr;
-use core::time::Duration;
 
 use super::{Node, timing};
-use crate::datagrams::{Carried, Datagram, Handover};
-use crate::exchange::{ExchangeId, Next, Outcome, Purpose, Rejected, Reply, Timing, Transmit, Via};
-use crate::id::Address;
+use crate::datagrams::{Answered, Carried, Datagram, Handover};
+use crate::exchange::{ExchangeId, Next, Outcome, Rejected, Reply, Transmit, Via};
 use crate::identity::PeerIdentity;
-use crate::members::Peer;
+use crate::pacer::Carrier;
 use crate::time::{Instant, Moment};
 use crate::wire::datagram::{self, Addressee, Body};
-use crate::wire::tidings::{NodeHash, peek_sender};
-
-/// The minimum wait for the answer to a datagram before falling back to a connection. The wait is 1.25 times the peer's
-/// usual round trip if that is longer.
-const PATIENCE: Duration = Duration::from_millis(100);
+use crate::wire::tidings::peek_sender;
 
 impl Node {
     /// Declares that the caller sends and receives datagrams of up to `max_bytes` from now on, or none if that is 0.
@@ -55,14 +49,19 @@ impl Node {
             let (via, packet) = match body {
                 Body::Question { to, packet } => (node.accept_question(at, from, number, to, packet)?, packet),
                 Body::More(packet) => (Via::Accepted(node.datagrams.accepted(number, from.ip())?), packet),
-                Body::Answer(packet) => (Via::Dialled(node.datagrams.answered(number)?), packet),
+                Body::Answer(packet) => match node.datagrams.answered(number)? {
+                    Answered::InDatagrams(exchange) => (Via::Dialled(exchange), packet),
+                    Answered::Late(connection) => (Via::Dialled(node.return_to_datagrams(at, connection)?), packet),
+                },
                 Body::Connect => {
-                    let exchange = node.datagrams.answered(number)?;
-                    node.resume(at, exchange, b"");
+                    match node.datagrams.answered(number)? {
+                        Answered::InDatagrams(exchange) => node.resume(at, exchange, b""),
+                        Answered::Late(connection) => drop(node.datagrams.leave_to(connection)),
+                    }
                     return None;
                 }
                 Body::Prove(token) => {
-                    node.datagrams.prove(number, token, |exchange| node.exchanges.is_fresh(exchange, at.now));
+                    node.datagrams.prove(at.now, number, token, |exchange| node.exchanges.is_fresh(exchange, at.now));
                     return None;
                 }
                 Body::Resume(_) | Body::End => {
@@ -123,73 +122,59 @@ impl Node {
         Some(Via::Accepted(exchange))
     }
 
-    /// Returns how long to wait for the answer to a datagram, or `None` if the exchange must use a connection.
-    pub(super) fn datagram_patience(
-        &self,
-        now: Instant,
-        to: &Address,
-        purpose: Purpose,
-        peer: Option<&Peer>,
-    ) -> Option<Duration> {
-        let may_be_asked = purpose.is_brief() && self.datagrams.may_reach(now, to);
-        let usual = peer.and_then(Peer::round_trip).unwrap_or_default() * 5 / 4;
-        may_be_asked.then(|| usual.max(PATIENCE))
-    }
-
-    /// Sends the opening packet of an exchange. If it may go in a datagram, `datagram` holds the recipient's hash and
-    /// the time to wait for the answer.
-    pub(super) fn open(&mut self, at: Moment, transmit: Transmit, datagram: Option<(NodeHash, Duration)>) {
-        let exchange = transmit.exchange;
-        let wait = datagram.map(|(_, wait)| wait).unwrap_or_default();
-        self.exchanges.keep_fresh(exchange, at.now + wait + transmit.connect_timeout);
-        let unsent = match datagram {
-            Some((reader, wait)) => self.datagrams.ask(at.now, transmit, reader, at.now + wait).err(),
-            None => Some(transmit),
-        };
-        match unsent {
-            Some(transmit) => self.transmits.push_back(transmit),
-            None => drop(self.exchanges.connected(timing(&self.knowledge.config, at), exchange)),
-        }
-    }
-
-    /// Resends over connections the questions whose datagrams got no answer in time.
+    /// Repeats over connections the questions whose datagrams got no answer in time. Whichever answer comes first is used.
     pub(super) fn fall_back_to_connections(&mut self, at: Moment) {
         while let Some(exchange) = self.datagrams.next_silent(at.now) {
-            if let Some(Handover { number, transmit }) = self.datagrams.give_up(exchange) {
-                let to = transmit.to.clone();
-                // Probes are sent in batches, and the peer ignores one that arrives out of order. So an unanswered
-                // probe does not show that the path drops datagrams.
-                let is_probe = matches!(self.exchanges.purpose(exchange), Some(Purpose::Probe(_)));
-                let connection = self.connect(at, exchange, transmit, false).filter(|_| !is_probe);
-                connection.into_iter().for_each(|exchange| self.datagrams.redial(exchange, number, to.clone()));
+            if self.may_fall_back(at.now, exchange) {
+                self.connect(at, exchange, false, |node, connection| node.datagrams.redial(exchange, connection));
             }
         }
     }
 
-    /// Continues an exchange over a connection: to send `packet`, or to fetch the peer's answer if `packet` is empty.
-    fn resume(&mut self, at: Moment, exchange: ExchangeId, packet: &[u8]) {
-        if let Some(Handover { number, transmit }) = self.datagrams.give_up(exchange) {
-            let is_answered = packet.is_empty();
-            self.exchanges.keep_fresh(exchange, at.now + transmit.connect_timeout);
-            let packet = datagram::encode(number, &Body::Resume(packet));
-            self.connect(at, exchange, Transmit { packet, ..transmit }, is_answered);
+    /// Cuts a connection that repeats a question, because the answer to the datagram has arrived. Returns the id under
+    /// which the exchange continues.
+    fn return_to_datagrams(&mut self, at: Moment, connection: ExchangeId) -> Option<ExchangeId> {
+        if !self.exchanges.is_unanswered(connection) {
+            self.datagrams.leave_to(connection);
+            return None;
         }
+        self.give_up_connection(connection);
+        let exchange = self.exchanges.return_to_datagrams(timing(&self.knowledge.config, at), connection)?;
+        self.datagrams.take_back(connection, exchange);
+        Some(exchange)
     }
 
-    /// Opens a connection for an exchange that began in datagrams. Returns the exchange's new id.
+    /// Continues an exchange over a connection: to send `packet`, or to fetch the peer's answer if `packet` is empty. The
+    /// pacer is charged but not asked, because both sides have already done most of the work.
+    fn resume(&mut self, at: Moment, exchange: ExchangeId, packet: &[u8]) {
+        let Some(Handover { number, transmit }) = self.datagrams.give_up(exchange) else { return };
+        self.exchanges.keep_fresh(exchange, at.now + transmit.connect_timeout);
+        if let Some(tidings) = &self.tidings {
+            self.exchanges
+                .wait_until(exchange, at.now + tidings.detection.timeout(&self.knowledge, Carrier::Connection));
+        }
+        self.connect(at, exchange, packet.is_empty(), |_, exchange| {
+            Some(Transmit { exchange, packet: datagram::encode(number, &Body::Resume(packet)), ..transmit })
+        });
+    }
+
+    /// Opens a connection for an exchange that began in datagrams. `transmit` gets the exchange's new id, and returns what
+    /// to send.
     fn connect(
         &mut self,
         at: Moment,
         exchange: ExchangeId,
-        transmit: Transmit,
         is_answered: bool,
-    ) -> Option<ExchangeId> {
-        let timeouts = self.tidings_timeouts(self.exchanges.is_patient(exchange));
-        let timeouts = timeouts.as_ref().unwrap_or(&self.knowledge.config.exchange_timeouts);
-        let timing = Timing { now: at.now, active: at.active, timeouts };
-        let exchange = self.exchanges.redial(timing, exchange, is_answered)?;
-        self.transmits.push_back(Transmit { exchange, connect_timeout: timeouts.connect, ..transmit });
-        Some(exchange)
+        transmit: impl FnOnce(&mut Node, ExchangeId) -> Option<Transmit>,
+    ) {
+        let timeouts = self.tidings_timeouts().unwrap_or_else(|| self.knowledge.config.exchange_timeouts.clone());
+        let timing = timing(&self.knowledge.config, at).with(&timeouts);
+        if let Some((_, priority)) = self.exchanges.purpose(exchange)
+            && let Some(connection) = self.exchanges.redial(timing, exchange, is_answered)
+            && let Some(transmit) = transmit(self, connection)
+        {
+            self.request_connection(at, Transmit { connect_timeout: timeouts.connect, ..transmit }, priority);
+        }
     }
 
     /// Handles a packet that continues, over a connection, an exchange that began in datagrams. Returns `None` for any

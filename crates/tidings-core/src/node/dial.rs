@@ -3,7 +3,7 @@
 use core::fmt;
 
 use super::Node;
-use crate::exchange::{ExchangeId, Purpose};
+use crate::exchange::ExchangeId;
 use crate::id::Address;
 use crate::time::Instant;
 
@@ -44,8 +44,7 @@ impl Node {
             }
             let error =
                 if node.knowledge.config.allows_dial(address) { DialError::Busy } else { DialError::NotAllowed };
-            let is_opened = node.open_exchange(at, address.clone(), Purpose::Try);
-            node.transmits.back().filter(|_| is_opened).map(|transmit| transmit.exchange).ok_or(error)
+            node.dial_at_once(at, address.clone()).ok_or(error)
         })
     }
 }

@@ -6,6 +6,7 @@ use crate::exchange::Purpose;
 use crate::farewell::Farewell;
 use crate::id::NodeId;
 use crate::knowledge::Knowledge;
+use crate::pacer::Dial;
 use crate::time::{Instant, Moment};
 
 impl Node {
@@ -32,8 +33,10 @@ impl Node {
         let Some(farewell) = &mut self.farewell else { return };
         let purpose = Purpose::Farewell { version: farewell.version() };
         for target in farewell.targets(members, config, self.exchanges.opened_for(purpose), random) {
-            self.open_exchange(at, target, purpose);
+            self.want(Dial::new(target, purpose));
         }
+        // The next call counts the farewells that are open.
+        self.release_dials(at);
     }
 
     pub(super) fn go_on_with_farewell(&mut self, acknowledged: Option<(NodeId, u64)>) {

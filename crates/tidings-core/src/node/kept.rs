@@ -4,6 +4,7 @@ use super::Node;
 use crate::exchange::{ExchangeId, Purpose, Via};
 use crate::id::NodeId;
 use crate::kept::LIFETIME;
+use crate::pacer::Dial;
 use crate::time::{Instant, Moment};
 use crate::wire::tidings::{Message, Request};
 
@@ -37,7 +38,7 @@ impl Node {
             && self.tidings.as_ref().is_some_and(|tidings| tidings.membership.is_settled(&self.knowledge))
             && self.kept.schedule_dial(at.now, self.knowledge.config.gossip_interval)
         {
-            self.open_exchange(at, id.gossip_advertise_addr().clone(), Purpose::Keep(hash));
+            self.want(Dial::to(&id, Purpose::Keep(hash)));
         }
     }
 

@@ -5,6 +5,7 @@ use crate::config::Dialect;
 use crate::exchange::{Next, Outcome, Rejected, Reply, Via};
 use crate::id::Address;
 use crate::identity::PeerIdentity;
+use crate::members::Peer;
 use crate::time::{Instant, Moment};
 use crate::wire::tidings::holds_message;
 
@@ -57,14 +58,27 @@ impl Node {
 
     /// Records an accepted packet on a dialled exchange as the peer's answer, with its round-trip time.
     fn hear_answer(&mut self, at: Moment, via: Via) {
-        if let Via::Dialled(exchange) = via
-            && let Some((id, round_trip)) = self.exchanges.answered(exchange, at.now)
-            && self.knowledge.members.answered(&id, round_trip)
-        {
+        let Via::Dialled(exchange) = via else { return };
+        // The peer ignores a probe that is overtaken by the next one. So only other questions show that a path drops
+        // datagrams.
+        let is_probe = self.exchanges.purpose(exchange).is_some_and(|(purpose, _)| purpose.is_probe());
+        if let Some(to) = self.datagrams.leave_to(exchange).filter(|_| !is_probe) {
+            self.datagrams.missed(at.now, to);
+            self.knowledge.stats.datagrams_unanswered += 1;
+        }
+        let Some((id, mut round_trip)) = self.exchanges.answered(exchange, at.now) else { return };
+        // The round trip decides how long a datagram may take, and one over a connection may include retransmissions.
+        if !self.datagrams.carry(exchange) && self.datagrams.may_reach(at.now, id.gossip_advertise_addr()) {
+            round_trip = self
+                .knowledge
+                .members
+                .get(&id)
+                .and_then(Peer::round_trip)
+                .map_or(round_trip, |last| last.min(round_trip));
+        }
+        if self.knowledge.members.answered(&id, round_trip) {
             self.seed_search.end();
         }
-        let is_unheard = self.datagrams.answered_over_connection(at.now, via.exchange());
-        self.knowledge.stats.datagrams_unanswered += u64::from(is_unheard);
     }
 
     fn count_rejected(&mut self, rejected: &Rejected) {

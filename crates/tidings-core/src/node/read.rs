@@ -181,24 +181,33 @@ impl Node {
             run: Some(self.knowledge.run),
             heartbeat: self.knowledge.own.heartbeat,
             settings: Some(self.knowledge.settings()),
+            busy_for: self.busy_since(now).map(|since| now.saturating_duration_since(since)),
             state: state.clone(),
         }
     }
 
-    fn view(&self, now: Instant) -> View {
-        View { now, active: self.clock.at(now.max(self.now)), detector: self.knowledge.detector() }
+    fn view(&self, now: Instant) -> View<'_> {
+        View { node: self, now, active: self.clock.at(now.max(self.now)), detector: self.knowledge.detector() }
     }
 }
 
 /// The time and the failure detector's settings with which peers are converted to [`Member`]s.
-struct View {
+struct View<'a> {
+    node: &'a Node,
     now: Instant,
     active: Instant,
     detector: Detector,
 }
 
-impl View {
+impl View<'_> {
     fn member(&self, id: &NodeId, peer: &Peer) -> Member {
+        let tidings = self
+            .node
+            .tidings
+            .as_ref()
+            .filter(|tidings| tidings.detection.busy.has_any() && peer.liveness() == Liveness::Live);
+        let busy_since =
+            tidings.and_then(|tidings| tidings.detection.busy.since(self.now, self.node.knowledge.hash_of(id)));
         Member {
             id: id.clone(),
             liveness: peer.shown(),
@@ -210,6 +219,7 @@ impl View {
             run: peer.run(),
             heartbeat: peer.pulse.heartbeat(),
             settings: peer.settings(),
+            busy_for: busy_since.map(|since| self.now.saturating_duration_since(since)),
             state: peer.state.clone(),
         }
     }

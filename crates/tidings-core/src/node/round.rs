@@ -5,15 +5,13 @@ use alloc::vec::Vec;
 
 use super::{Node, timing};
 use crate::dialect::aiocluster::round;
-use crate::exchange::{Purpose, Transmit};
+use crate::exchange::{Priority, Purpose, Transmit};
 use crate::id::{Address, NodeId};
 use crate::knowledge::Knowledge;
 use crate::members::Peer;
+use crate::pacer::Dial;
 use crate::snapshot::Liveness;
 use crate::time::Moment;
-
-/// The number of open dialled exchanges up to which hanging seeds are dialled again, while no member is live.
-const MOST_HANGING: usize = 16;
 
 impl Node {
     pub(super) fn run_round(&mut self, at: Moment) {
@@ -24,6 +22,7 @@ impl Node {
         }
         self.knowledge.own.heartbeat += 1;
         self.knowledge.stats.rounds += 1;
+        self.knowledge.pacer.begin_round(at.now, &self.knowledge.config);
         self.knowledge.rounds = self.knowledge.rounds.saturating_add(1);
         if self.tidings.is_none() {
             self.aiocluster.maintain(&mut self.knowledge, at);
@@ -42,9 +41,14 @@ impl Node {
             let (hanging, detector) = (self.exchanges.dialled(), self.knowledge.detector());
             let dialling = round::Dialling { avoided: &avoided, dials: &self.dials, hanging, detector };
             let Knowledge { members, config, random, stats, .. } = &mut self.knowledge;
-            for target in round::targets(members, &self.seeds, dialling, at, config, random, stats) {
-                self.open_exchange(at, target, Purpose::Try);
+            let targets = round::targets(members, &self.seeds, dialling, at, config, random, stats);
+            // The first targets spread this node's heartbeat, which is its only proof of life in this dialect.
+            let vital = config.gossip_count;
+            for (number, target) in targets.into_iter().enumerate() {
+                let priority = if number < vital { Priority::Vital } else { Priority::Repair };
+                self.want(Dial::new(target, Purpose::Try).with(priority));
             }
+            self.release_dials(at);
             if self.knowledge.members.live_len() == 0 {
                 // The targets already include one seed.
                 self.begin_seed_search(at, &avoided, 1);
@@ -62,19 +66,16 @@ impl Node {
         let mut seeds: Vec<Address> = self.seeds.iter().filter(|seed| !avoided.contains(seed)).cloned().collect();
         let others = seeds.len().saturating_sub(1);
         self.knowledge.random.choose(&mut seeds, others);
-        // A seed whose dial hangs may have lost a packet or restarted. Dial it again, last, if there is room.
+        // A seed whose dial hangs may have lost a packet or restarted. In the tidings dialect, dial it again, last.
         seeds.sort_by_key(|seed| self.exchanges.is_dialling(seed));
-        let idle = seeds.iter().filter(|seed| !self.exchanges.is_dialling(seed)).count();
-        let room =
-            if self.tidings.is_some() { MOST_HANGING.saturating_sub(self.exchanges.dialled()).max(1) } else { 0 };
-        seeds.truncate(idle.max(room));
+        seeds.retain(|seed| self.tidings.is_some() || !self.exchanges.is_dialling(seed));
         self.seed_search.begin(at.now, dialled, seeds);
     }
 
     /// Dials the next seeds if they are due and no node has answered yet.
     pub(super) fn search_seeds(&mut self, at: Moment) {
         for seed in self.seed_search.next(at.now) {
-            self.open_exchange(at, seed, Purpose::Try);
+            self.want(Dial::new(seed, Purpose::Try));
         }
     }
 
@@ -89,28 +90,13 @@ impl Node {
         }
     }
 
-    /// Opens an exchange in the cluster's dialect. Returns `false` if `dial_allowed` or a limit prevents that.
-    pub(super) fn open_exchange(&mut self, at: Moment, to: Address, purpose: Purpose) -> bool {
-        if !self.knowledge.config.allows_dial(&to) {
-            self.knowledge.stats.dials_refused += 1;
-            return false;
-        }
-        let is_opened = match self.tidings {
-            Some(_) => self.dial_tidings(at, to, purpose),
-            None => self.dial_aiocluster(at, to, purpose),
-        };
-        let stats = &mut self.knowledge.stats;
-        *if is_opened { &mut stats.exchanges_opened } else { &mut stats.exchanges_not_opened } += 1;
-        is_opened
-    }
-
     /// Opens an exchange in aiocluster's dialect, unless too many are open. A `Try` is also skipped if an unanswered
     /// exchange with this address is open.
-    fn dial_aiocluster(&mut self, at: Moment, to: Address, purpose: Purpose) -> bool {
+    pub(super) fn dial_aiocluster(&mut self, at: Moment, Dial { to, purpose, .. }: Dial) -> Option<Transmit> {
         let dialled = self.exchanges.dialled() + self.exchanges.aborts().len();
         let is_full = dialled >= self.knowledge.config.max_concurrent_gossip;
         if is_full || (purpose == Purpose::Try && self.exchanges.is_dialling(&to)) {
-            return false;
+            return None;
         }
         let is_proven = self.seeds.contains(&to) || self.dials.is_proven(&to);
         let packet = self.aiocluster.syn(&mut self.knowledge, at, &to, is_proven);
@@ -125,8 +111,7 @@ impl Node {
         let counts = to_live && !is_overdue;
         let exchange = self.exchanges.dial(timing(&self.knowledge.config, at), to.clone(), purpose, counts);
         let connect_timeout = self.knowledge.config.exchange_timeouts.connect;
-        self.transmits.push_back(Transmit { exchange, to, tls_name, packet, connect_timeout });
-        true
+        Some(Transmit { exchange, to, tls_name, packet, connect_timeout })
     }
 
     /// Returns the member at this address, preferring a live one if there are several.

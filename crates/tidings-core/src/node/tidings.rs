@@ -7,31 +7,32 @@ use bytes::Bytes;
 
 use super::Node;
 use super::agreement::Claimant;
+use super::pacing::{Opening, Question};
 use super::packet::Incoming;
 use crate::agreement::DialectClaim;
 use crate::config::ExchangeTimeouts;
 use crate::dialect::aiocluster;
-use crate::dialect::tidings::{Sender, Step};
-use crate::exchange::{Purpose, Rejected, Reply, Stage, Timing, Transmit, Via};
+use crate::dialect::tidings::{Opened, Sender, Step};
+use crate::exchange::{Outcome, Priority, Purpose, Rejected, Reply, Stage, Timing, Transmit, Unanswered, Via};
 use crate::id::{Address, NodeId};
 use crate::identity::Proof;
 use crate::members::{NodeReport, Word};
-use crate::pacer::Dial;
+use crate::pacer::{Carrier, Dial};
 use crate::snapshot::Liveness;
 use crate::time::Moment;
 use crate::wire::DecodeError;
-use crate::wire::tidings::{Kind, Message, Named, Packet, Refusing, decode_known};
+use crate::wire::tidings::{Extras, Kind, Message, Named, Packet, decode_known};
 
 impl Node {
     /// Returns the timeouts for the steps of an exchange, or `None` if this node does not speak the tidings dialect.
-    pub(super) fn tidings_timeouts(&self, is_patient: bool) -> Option<ExchangeTimeouts> {
+    ///
+    /// They outlast the time after which an exchange counts as failed. So a late handshake is not cut and repeated, and a
+    /// late answer is used.
+    pub(super) fn tidings_timeouts(&self) -> Option<ExchangeTimeouts> {
         const LATE: Duration = Duration::from_secs(2);
-        let step = self.tidings.as_ref()?.detection.timeout(&self.knowledge);
+        let step = self.tidings.as_ref()?.detection.timeout(&self.knowledge, Carrier::Connection);
         let configured = &self.knowledge.config.exchange_timeouts;
-        // A slow node stays live through the exchanges that it opens itself, so connecting needs extra time too, not
-        // only the answer.
-        let (connect, packet) = if is_patient { (step * 2 + LATE, step + LATE) } else { (step, step) };
-        let (connect, packet) = (connect.min(configured.connect), packet.min(configured.packet));
+        let (connect, packet) = ((step * 2 + LATE).min(configured.connect), (step + LATE).min(configured.packet));
         Some(ExchangeTimeouts { connect, packet, total: configured.total })
     }
 
@@ -42,17 +43,21 @@ impl Node {
     }
 
     pub(super) fn wake_tidings(&mut self, at: Moment) {
-        if let Some(tidings) = &mut self.tidings {
-            while let Some(pending) = self.exchanges.next_late(at.now) {
-                tidings.prober(&mut self.knowledge, at).failed(pending, None);
-                // Ask another peer only after a late answer. After a refused or unopened exchange, the next one would
-                // fail just as fast, in an endless loop.
-                if pending.purpose.asks_for_lacking() {
-                    let asking = self.exchanges.pending().filter(|purpose| purpose.asks_for_lacking());
-                    tidings.replicator(&mut self.knowledge, at).ask_another(asking.count());
-                }
+        while let Some((exchange, to, pending)) = self.exchanges.next_late(at.now) {
+            if !pending.purpose.is_worth_waiting() {
+                self.miss_answer(&to, Outcome::TimedOut, self.datagrams.carrier(exchange));
             }
-            tidings.wake(&mut self.knowledge, at);
+            let Some(tidings) = &mut self.tidings else { continue };
+            tidings.prober(&mut self.knowledge, at).failed(pending, None);
+            // Ask another peer only after a timeout, and one at a time. After a refused or unopened exchange, the next one
+            // would fail just as fast, in an endless loop.
+            let is_asking = |other: Unanswered<'_>| other.purpose == Purpose::Try && !other.is_late;
+            if pending.purpose.asks_for_lacking() && !self.exchanges.unanswered().any(is_asking) {
+                tidings.replicator(&mut self.knowledge, at).ask_another();
+            }
+        }
+        if let Some(tidings) = &mut self.tidings {
+            tidings.wake(&mut self.knowledge, at, self.datagrams.usual_carrier());
         }
         self.follow_and_dial();
         if self.tidings.as_ref().is_some_and(|tidings| tidings.detection.is_isolated() && !self.reach.is_isolated()) {
@@ -66,14 +71,7 @@ impl Node {
         if let Some(tidings) = &mut self.tidings {
             tidings.follow(&mut self.knowledge, at, true);
         }
-        while let Some(Dial { to, purpose }) = self.knowledge.pacer.next() {
-            let is_dialled = self.open_exchange(at, to, purpose);
-            if let Purpose::Deliver(to) = purpose
-                && !is_dialled
-            {
-                self.knowledge.messages.outbox.exchange_over(at.now, to);
-            }
-        }
+        self.release_dials(at);
     }
 
     /// Returns whether a proven member is at `address`. A failure there opens a case, so the address needs no backoff.
@@ -81,46 +79,49 @@ impl Node {
         self.tidings.is_some() && self.peer_at(address).is_some_and(|(_, peer)| peer.has_proved_itself())
     }
 
-    /// Opens an exchange in the tidings dialect, unless too many are open.
-    pub(super) fn dial_tidings(&mut self, at: Moment, to: Address, purpose: Purpose) -> bool {
-        let (config, exchanges) = (&self.knowledge.config, &self.exchanges);
-        let (dialled, probes) = (exchanges.dialled(), exchanges.probes());
-        let is_full = if purpose.is_probe() {
-            probes >= config.max_probes()
-        } else {
-            dialled - probes >= config.max_concurrent_gossip
-        };
-        if is_full || dialled + exchanges.aborts().len() >= config.max_dialled() {
-            return false;
-        }
-        let Some(timeouts) = self.tidings_timeouts(purpose.is_patient()) else { return false };
-        let chosen = self.tidings.as_ref().and_then(|tidings| tidings.membership.dialled(&self.knowledge, purpose));
-        let peer = chosen.or_else(|| self.peer_at(&to));
+    /// Opens an exchange in the tidings dialect, and builds its first packet.
+    pub(super) fn dial_tidings(&mut self, at: Moment, dial: Dial) -> Option<Opening> {
+        let (timeouts, tidings) = self.tidings_timeouts().zip(self.tidings.as_ref())?;
+        let peer = tidings.membership.dialled(&self.knowledge, dial.purpose).or_else(|| self.peer_at(&dial.to));
         let is_live = peer.is_some_and(|(_, peer)| peer.liveness() == Liveness::Live);
-        let silent_after = self.datagram_patience(at.now, &to, purpose, peer.map(|(_, peer)| peer));
-        let reader = peer.map(|(id, _)| self.knowledge.hash_of(id));
+        let hashed = peer.map(|(id, peer)| (self.knowledge.hash_of(id), peer));
+        let reader = hashed.filter(|_| dial.purpose.is_brief() && self.datagrams.may_reach(at.now, &dial.to));
+        let carrier = if reader.is_some() { Carrier::Datagrams } else { Carrier::Connection };
+        let waits = tidings.detection.waits(&self.knowledge, at.now, &dial, hashed, carrier);
+        // Waiting for a datagram costs nothing, and a starved process can take many seconds to answer.
+        let packet = if waits.is_for_busy { timeouts.total } else { timeouts.packet };
+        let timeouts_in_datagrams = ExchangeTimeouts { packet, ..timeouts.clone() };
+        let datagram = reader.map(|(reader, _)| Question {
+            reader,
+            until_fallback: waits.until_fallback,
+            timeouts: timeouts_in_datagrams,
+        });
+        let fresh_for = timeouts.connect + waits.until_fallback.unwrap_or_default();
+        let Dial { to, purpose, priority, .. } = dial;
+        let opened = Opened {
+            purpose,
+            // A peer that does not know this node after all asks for its full id.
+            is_known: is_live && tidings.membership.is_known() && !matches!(purpose, Purpose::Deliver(_)),
+            void_after: fresh_for + timeouts.packet,
+            // Comparing tables often needs a connection, which a busy node cannot afford in every round.
+            is_brief: waits.is_for_busy && carrier == Carrier::Datagrams && priority == Priority::Vital,
+        };
+        let is_announced = tidings.has_more(purpose);
         let tls_name = peer.and_then(|(id, _)| id.tls_name()).map(String::from);
         let tls_name = self.knowledge.demanded(tls_name, is_live);
-        // Omit this node's full id if the peer probably knows it. A peer that does not will ask for it.
-        let delivers = matches!(purpose, Purpose::Deliver(_));
-        let is_known =
-            !delivers && is_live && self.tidings.as_ref().is_some_and(|tidings| tidings.membership.is_known());
-        let void_after = timeouts.connect + timeouts.packet + silent_after.unwrap_or_default();
-        let timing = Timing { now: at.now, active: at.active, timeouts: &timeouts };
-        let Some(tidings) = &mut self.tidings else { return false };
-        let is_announced = tidings.has_more(purpose);
-        let mut packet = tidings.open(&mut self.knowledge, at, purpose, is_known, void_after);
+        let mut packet = self.tidings.as_mut()?.open(&mut self.knowledge, at, opened);
         // The peer may be a Python node, or a tidings node that currently speaks aiocluster's dialect.
         if purpose == Purpose::Try && self.config().dialect.is_none() {
             packet = self.greet(at, &to, &packet);
         }
-        let Some(tidings) = &mut self.tidings else { return false };
-        // Allow for the fallback after an unanswered datagram: a connection takes twice as many round trips.
-        let late_at = at.now + tidings.detection.timeout(&self.knowledge).max(silent_after.unwrap_or_default() * 8 / 3);
-        let exchange = self.exchanges.dial_tidings(timing, to.clone(), (purpose, is_announced), late_at);
-        let transmit = Transmit { exchange, to, tls_name, packet, connect_timeout: timeouts.connect };
-        self.open(at, transmit, reader.zip(silent_after));
-        true
+        let timing = Timing { now: at.now, active: at.active, timeouts: &timeouts };
+        let late_at = at.now + waits.until_late;
+        let exchange = self.exchanges.dial_tidings(timing, to.clone(), (purpose, priority), is_announced, late_at);
+        self.exchanges.keep_fresh(exchange, at.now + fresh_for);
+        Some(Opening {
+            transmit: Transmit { exchange, to, tls_name, packet, connect_timeout: timeouts.connect },
+            datagram,
+        })
     }
 
     /// Handles one packet of this dialect, and finds its sender.
@@ -191,8 +192,8 @@ impl Node {
         dialled.into_iter().for_each(|to| self.dials.answered_again(to));
         self.introduce(via, id);
         // An answer was written after this node's question. An opening message may be older than its exchange.
-        let (hash, refusing) = (message.sender, Refusing::of(packet));
-        let mut from = Sender { id, hash, proof, lived, slack: Duration::ZERO, transit: Duration::ZERO, refusing };
+        let (hash, extras) = (message.sender, Extras::of(packet));
+        let mut from = Sender { id, hash, proof, lived, slack: Duration::ZERO, transit: Duration::ZERO, extras };
         if let Stage::Syn { may_have_waited, .. } = stage {
             from.slack = may_have_waited + self.datagrams.transit(via.exchange());
             from.transit = may_have_waited + Duration::from_millis(message.void_after_ms.into());
@@ -205,7 +206,7 @@ impl Node {
         let knowledge = &mut self.knowledge;
         let pending = if message.kind == Kind::Answer { self.exchanges.take_pending(via.exchange()) } else { None };
         if message.kind == Kind::Answer {
-            tidings.prober(knowledge, at).answered(pending, hash, from.lived);
+            tidings.prober(knowledge, at).answered(pending, from, self.datagrams.carrier(via.exchange()));
         }
         let answered = pending.map(|pending| pending.purpose);
         let Step { message: answer, reads_on } = match via {
@@ -215,7 +216,7 @@ impl Node {
         };
         let is_kept = !reads_on && self.keep(via, id, message, answered);
         let answer = answer.map(|answer| Message { more: answer.more || is_kept, ..answer }).zip(self.tidings.as_mut());
-        let answer = answer.map(|(answer, tidings)| tidings.packet(&mut self.knowledge, answer));
+        let answer = answer.map(|(answer, tidings)| tidings.packet(&mut self.knowledge, at, answer));
         if !message.messages.is_empty() || !message.broadcasts.is_empty() {
             self.let_prove_itself(at, via, id);
         }
@@ -235,9 +236,10 @@ impl Node {
     }
 
     fn who_are_you(&mut self, kind: Kind) -> Option<Bytes> {
+        let at = self.last_moment();
         let tidings = self.tidings.as_mut()?;
         let message = tidings.who_are_you(&mut self.knowledge, kind);
-        Some(tidings.packet(&mut self.knowledge, message))
+        Some(tidings.packet(&mut self.knowledge, at, message))
     }
 
     /// Returns the sender's id, or `None` if its hash is unknown and the message does not contain the full id.

@@ -13,6 +13,7 @@ use crate::id::{Address, NodeId};
 use crate::identity::PeerIdentity;
 use crate::messages::{Message, MessageId};
 use crate::node::Node;
+use crate::pacer::Handshake;
 use crate::state::{Batch, Lifetime};
 use crate::time::Instant;
 
@@ -152,6 +153,21 @@ pub enum Input<'a> {
         /// Whether the detection is enabled.
         is_on: bool,
     },
+    /// [`Node::detect_lateness`].
+    DetectLateness {
+        /// Whether late timers show that the node is short of processor time.
+        is_on: bool,
+    },
+    /// [`Node::set_handshake`].
+    SetHandshake {
+        /// What connections need before their first packet.
+        handshake: Handshake,
+    },
+    /// [`Node::handle_established`].
+    Established {
+        /// The exchange.
+        exchange: ExchangeId,
+    },
 }
 
 fn as_bytes<S: Serializer>(bytes: &&[u8], serializer: S) -> Result<S::Ok, S::Error> {
@@ -192,6 +208,9 @@ impl Input<'_> {
             Input::SetMaxDatagramBytes { bytes } => Answer::from(&node.set_max_datagram_bytes(now, *bytes)),
             Input::Datagram { from, datagram } => Answer::from(&node.handle_datagram(now, *from, datagram)),
             Input::DetectRefusals { is_on } => Answer::from(&node.detect_refusals(now, *is_on)),
+            Input::DetectLateness { is_on } => Answer::from(&node.detect_lateness(now, *is_on)),
+            Input::SetHandshake { handshake } => Answer::from(&node.set_handshake(now, *handshake)),
+            Input::Established { exchange } => Answer::from(&node.handle_established(now, *exchange)),
         };
         (answer, None)
     }
@@ -232,6 +251,9 @@ impl fmt::Display for Input<'_> {
             Input::SetMaxDatagramBytes { bytes } => write!(f, "use datagrams of up to {bytes} bytes"),
             Input::Datagram { from, datagram } => write!(f, "a datagram of {} bytes comes from {from}", datagram.len()),
             Input::DetectRefusals { is_on } => write!(f, "detect refusals: {is_on}"),
+            Input::DetectLateness { is_on } => write!(f, "detect lateness: {is_on}"),
+            Input::SetHandshake { handshake } => write!(f, "the handshake of connections is {handshake:?}"),
+            Input::Established { exchange } => write!(f, "{exchange} is accepted by the peer's host"),
             Input::EndQuery { .. } => f.write_str("wait for no more answers to a query"),
         }
     }

@@ -61,6 +61,7 @@ use crate::identity::PeerIdentity;
 use crate::members::ForgetError;
 use crate::messages::{Message, MessageError, MessageId, Response};
 use crate::node::{DialError, Node};
+use crate::pacer::Handshake;
 use crate::state::{Batch, Lifetime, SetError};
 use crate::time::Instant;
 use file::Writer;
@@ -302,6 +303,21 @@ impl Recorder {
     /// See [`Node::detect_refusals`].
     pub fn detect_refusals(&mut self, now: Instant, is_on: bool) {
         self.step(now, || Input::DetectRefusals { is_on }, |node| node.detect_refusals(now, is_on));
+    }
+
+    /// See [`Node::detect_lateness`].
+    pub fn detect_lateness(&mut self, now: Instant, is_on: bool) {
+        self.step(now, || Input::DetectLateness { is_on }, |node| node.detect_lateness(now, is_on));
+    }
+
+    /// See [`Node::set_handshake`].
+    pub fn set_handshake(&mut self, now: Instant, handshake: Handshake) {
+        self.step(now, || Input::SetHandshake { handshake }, |node| node.set_handshake(now, handshake));
+    }
+
+    /// See [`Node::handle_established`].
+    pub fn handle_established(&mut self, now: Instant, exchange: ExchangeId) {
+        self.step(now, || Input::Established { exchange }, |node| node.handle_established(now, exchange));
     }
 
     /// See [`Node::handle_datagram`].

@@ -202,11 +202,14 @@ fn each_input_and_output_is_read_as_it_was() {
         let now = net.now;
         let accepted = net.nodes[0].accept(now, LOCALHOST).unwrap();
         assert!(!net.nodes[0].handle_connected(now, accepted));
+        net.nodes[0].handle_established(now, accepted);
+        net.nodes[0].detect_lateness(now, true);
+        net.nodes[0].set_handshake(now, Handshake::Tls);
         net.nodes[0].leave(now);
         net.take(&mut bytes);
 
         let mut recording = Recording::new(&bytes).unwrap();
-        let mut kinds = [false; 24];
+        let mut kinds = [false; 27];
         while let Some(step) = recording.next_step().unwrap() {
             kinds[match &step.input {
                 Input::Accept { from } => {
@@ -219,6 +222,9 @@ fn each_input_and_output_is_read_as_it_was() {
                 }
                 Input::Closed { .. } => 2,
                 Input::Timeout => 3,
+                Input::DetectLateness { .. } => 24,
+                Input::SetHandshake { .. } => 25,
+                Input::Established { .. } => 26,
                 Input::Set { key, value, .. } => {
                     assert!(["kept", "fading", "short", "tidings.no", "gone"].contains(key) && value.len() == 1);
                     4
@@ -294,7 +300,7 @@ fn each_input_and_output_is_read_as_it_was() {
             }] = true;
             assert!(step.output.is_some());
         }
-        assert_eq!(kinds, [true; 24]);
+        assert_eq!(kinds, [true; 27]);
     }
 }
 

@@ -23,7 +23,7 @@ const FLOOR: Duration = Duration::from_millis(1_500);
 /// off.
 const OLD: Duration = Duration::from_secs(10);
 
-/// The interval between a case's batches of probes.
+/// The length of a *batch*: the probes of a case that count as sent at the same instant.
 pub(crate) const BATCH: Duration = Duration::from_millis(250);
 
 /// The number of batches after which an inconclusive case is dropped.
@@ -44,11 +44,14 @@ const MAX_ANSWERS: usize = 64;
 /// The decay per exchange of the counts behind the failure ratio. About the last hundred exchanges matter.
 const FADES: f64 = 0.99;
 
-/// Up to this many cases get large batches of probes. More cases have to share the probe budget.
-const FEW: usize = 2;
+/// The most direct probes in a batch, however little one failure is worth.
+const MOST_A_BATCH: u32 = 12;
 
-/// The probes per second that a case needs. With more cases than the budget covers, none would complete.
-const PROBES_A_CASE: usize = 12;
+/// If the member or this node is busy, a batch has a single probe and lasts this many times as long.
+const SLOWER: u32 = 4;
+
+/// With up to this many cases or suspects, a node asks additional members about each.
+const FEW: usize = 2;
 
 /// A verdict was false if the member is alive again within this time. The member is slow or hard to reach.
 const WRONGLY: Duration = Duration::from_secs(10);
@@ -76,7 +79,11 @@ struct Case {
     instants: u64,
     /// The instants at which this node's own probes failed, as a bit set.
     own_instants: u64,
+    /// The number of batches that have begun, and the probes that are left in the last one.
     batches: u32,
+    probes_left: u32,
+    /// The members that were asked to probe.
+    helpers: BTreeSet<NodeHash>,
     /// Whether the member cannot be dialled, and the case was opened because it stopped calling.
     is_missing: bool,
 }
@@ -95,6 +102,16 @@ struct Suspicion {
     /// Whether a failed exchange was taken out of the failure ratio. It counts again if the member turns out to be
     /// alive.
     is_uncounted: bool,
+}
+
+/// What a case does beside a direct probe.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Turn {
+    pub(crate) begins_batch: bool,
+    /// Whether to ask another member to probe.
+    pub(crate) asks_helper: bool,
+    /// How many of the member's successors to ask at the start of a batch.
+    pub(crate) successors: usize,
 }
 
 /// The evidence of a completed case.
@@ -117,8 +134,8 @@ pub(crate) struct Cases {
     verdicts: Timers<NodeHash>,
     /// When to ask other nodes whether a suspect has refuted.
     last_calls: Timers<NodeHash>,
-    /// When the next probes of a case are due.
-    batches: Timers<NodeHash>,
+    /// When the next probe of each case is due.
+    probes: Timers<NodeHash>,
     succeeded: f64,
     failed: f64,
     answers: VecDeque<(Instant, NodeHash)>,
@@ -134,7 +151,7 @@ impl Default for Cases {
             suspicions: BTreeMap::new(),
             verdicts: Timers::default(),
             last_calls: Timers::default(),
-            batches: Timers::default(),
+            probes: Timers::default(),
             succeeded: 10.0,
             failed: 0.1,
             answers: VecDeque::new(),
@@ -189,7 +206,7 @@ impl Cases {
     /// Handles the end of a pause of this process. Drops all open cases, because the silence was this node's own.
     pub(crate) fn wake(&mut self, now: Instant) {
         self.open.clear();
-        self.batches = Timers::default();
+        self.probes = Timers::default();
         self.woke_at = Some(now);
     }
 
@@ -239,9 +256,8 @@ impl Cases {
     }
 
     /// Opens a case for a failed exchange that was sent at `sent`. If `is_counted`, it counts in the failure ratio.
-    pub(crate) fn open(&mut self, now: Instant, who: NodeHash, sent: Instant, is_counted: bool, config: &Config) {
-        let most = (config.detection.probe_budget as usize / PROBES_A_CASE).max(1);
-        if self.is_about(who) || self.open.len() >= most {
+    pub(crate) fn open(&mut self, now: Instant, who: NodeHash, sent: Instant, is_counted: bool) {
+        if self.is_about(who) {
             return;
         }
         if is_counted {
@@ -256,17 +272,19 @@ impl Cases {
             instants: 0,
             own_instants: 0,
             batches: 0,
+            probes_left: 0,
+            helpers: BTreeSet::new(),
             is_missing: false,
         };
         self.open.insert(who, case);
-        self.batches.set(who, now);
+        self.probes.set(who, now);
         self.fail(who, sent, None);
     }
 
     /// Opens a case for a member that cannot be dialled and has stopped its regular calls, the last at `called_at`.
-    pub(crate) fn open_missing(&mut self, now: Instant, who: NodeHash, called_at: Instant, config: &Config) {
+    pub(crate) fn open_missing(&mut self, now: Instant, who: NodeHash, called_at: Instant) {
         if !self.is_about(who) {
-            self.open(now, who, called_at, false, config);
+            self.open(now, who, called_at, false);
             self.open.get_mut(&who).into_iter().for_each(|case| case.is_missing = true);
         }
     }
@@ -351,7 +369,7 @@ impl Cases {
     /// Closes a case, whatever its outcome. Returns whether its failure counts in the failure ratio.
     pub(crate) fn close(&mut self, who: NodeHash) -> bool {
         let Some(case) = self.open.remove(&who) else { return false };
-        self.batches.cancel(&who);
+        self.probes.cancel(&who);
         case.is_counted
     }
 
@@ -435,17 +453,23 @@ impl Cases {
 
     /// Declares the next due suspect dead, and returns it. `seen` returns when a member was last seen. A later sign of
     /// life postpones the verdict; a later accusation does not, or every accuser would delay it.
+    ///
+    /// `awaited_since` returns the start of a suspect's silence if it or this node is busy. The suspect then gets the
+    /// longest time, for as long as that is so.
     pub(crate) fn next_verdict(
         &mut self,
         now: Instant,
         config: &Config,
         seen: impl Fn(NodeHash) -> Option<LastSeen>,
+        awaited_since: impl Fn(NodeHash) -> Option<LastSeen>,
     ) -> Option<NodeHash> {
         while let Some((due, who)) = self.verdicts.pop(now) {
             let Some(seen) = seen(who) else { continue };
             let usual = due_of(Instant::ZERO, seen, self.patience(now, who, self.is_lone(who)), config);
             let rested = self.woke_at.map_or(Instant::ZERO, |at| at + time_to_refute(config));
-            let later = usual.max(rested);
+            let longest = |since: LastSeen| since.plus(config.detection.suspicion_time * MOST_LENIENCY).instant();
+            let awaited = awaited_since(who).map_or(Instant::ZERO, |since| longest(since).min(now + BATCH * SLOWER));
+            let later = usual.max(rested).max(awaited);
             if later > due && later > now {
                 self.verdicts.set(who, later);
                 continue;
@@ -473,43 +497,58 @@ impl Cases {
 
     /// Returns the next suspect whose verdict is near, and how many nodes to ask about it so that one is likely to
     /// answer. It is worth asking only if this node may have missed a refutation: its links are lossy, or it
-    /// `has_unreachable` members, which may be unable to pass news to it.
-    pub(crate) fn next_last_call(&mut self, now: Instant, has_unreachable: bool) -> Option<(NodeHash, u32)> {
+    /// `is_left_out` by some members when they pass news on.
+    pub(crate) fn next_last_call(&mut self, now: Instant, is_left_out: bool) -> Option<(NodeHash, u32)> {
         let (_, who) = self.last_calls.pop(now)?;
         let enough = (1..8).find(|asked| f64::from(*asked) * self.worth() >= 2.0).unwrap_or(8);
-        let may_have_missed = has_unreachable || self.failure_ratio() > LOSSY;
+        let may_have_missed = is_left_out || self.failure_ratio() > LOSSY;
         Some((who, if may_have_missed && !self.is_dead(who) { enough } else { 0 }))
     }
 
-    /// Returns the next case whose batch of probes is due.
-    pub(crate) fn next_batch(&mut self, now: Instant) -> Option<NodeHash> {
-        while let Some((_, who)) = self.batches.pop(now) {
-            let Some(case) = self.open.get_mut(&who) else { continue };
-            case.batches = case.batches.saturating_add(1);
-            if case.batches > MAX_BATCHES {
-                self.open.remove(&who);
-                continue;
-            }
-            self.batches.set(who, now + BATCH);
-            return Some(who);
-        }
-        None
+    /// Returns the next case whose probe is due. Call `take_turn` for it.
+    pub(crate) fn next_probe(&mut self, now: Instant) -> Option<NodeHash> {
+        self.probes.pop(now).map(|(_, who)| who)
     }
 
-    /// Returns the number of probes for the next batch, including those through other nodes.
-    pub(crate) fn probes(&self, who: NodeHash, config: &Config) -> usize {
-        let first = self.open.get(&who).is_some_and(|case| case.batches == 1);
-        // With few cases, each gets a large batch at once. With many, each spreads its probes over the batches that a
-        // case needs anyway.
-        let (least, part) = if self.open.len() > FEW { (1, 0.1) } else { (4, 0.6) };
-        let wanted = part * config.detection.threshold / self.worth();
-        let most = if first { 6 } else { 16 };
-        (least..=most).find(|number| *number as f64 >= wanted).unwrap_or(most)
+    /// Schedules a case's next probe, and returns what to do with this one. Returns `None` if the case is given up.
+    ///
+    /// Probes go one at a time, so the first answer saves the rest. They are spaced so that the evidence is complete
+    /// when there have been enough instants. `is_slow` means that answers may be late, which more probes would make worse.
+    pub(crate) fn take_turn(&mut self, now: Instant, who: NodeHash, is_slow: bool, config: &Config) -> Option<Turn> {
+        let needed = config.detection.threshold / self.worth() / f64::from(INSTANTS);
+        let a_batch = (1..MOST_A_BATCH).find(|probes| f64::from(*probes) >= needed).unwrap_or(MOST_A_BATCH);
+        let (a_batch, batch) = if is_slow { (1, BATCH * SLOWER) } else { (a_batch, BATCH) };
+        let case = self.open.get_mut(&who)?;
+        let begins_batch = case.probes_left == 0;
+        case.batches = case.batches.saturating_add(u32::from(begins_batch));
+        case.probes_left = if begins_batch { a_batch } else { case.probes_left.min(a_batch) } - 1;
+        // A relayed probe counts only if both the request and the report arrive, so most probes are direct.
+        let asks_helper = (a_batch - case.probes_left) % 2 == 1;
+        if case.batches > MAX_BATCHES {
+            self.open.remove(&who);
+            return None;
+        }
+        self.probes.set(who, now + batch / a_batch);
+        let asks_successors = self.open.len() <= FEW && self.is_time_for_watchers(who);
+        let successors = if asks_successors { 1 + usize::from(self.failure_ratio() > LOSSY) } else { 0 };
+        Some(Turn { begins_batch, asks_helper, successors })
+    }
+
+    /// Records that `helper` is asked to probe `who`.
+    pub(crate) fn asked(&mut self, who: NodeHash, helper: NodeHash) {
+        if let Some(case) = self.open.get_mut(&who).filter(|case| case.helpers.len() < MAX_ANSWERS) {
+            case.helpers.insert(helper);
+        }
+    }
+
+    /// Returns the members that were asked to probe `who` in its open case.
+    pub(crate) fn helpers(&self, who: NodeHash) -> impl Iterator<Item = NodeHash> {
+        self.open.get(&who).into_iter().flat_map(|case| case.helpers.iter().copied())
     }
 
     /// Returns when the next timer is due.
     pub(crate) fn next_due(&self) -> Option<Instant> {
-        self.verdicts.next().into_iter().chain(self.batches.next()).chain(self.last_calls.next()).min()
+        self.verdicts.next().into_iter().chain(self.probes.next()).chain(self.last_calls.next()).min()
     }
 
     /// Forgets a node.

@@ -2,6 +2,7 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::borrow::Borrow;
+use core::time::Duration;
 
 use crate::time::Instant;
 
@@ -66,6 +67,12 @@ impl<K: Ord + Clone> Timers<K> {
     /// Returns all deadlines with their keys, earliest first.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &(Instant, K)> {
         self.by_time.iter()
+    }
+
+    /// Makes all deadlines later by `time`.
+    pub(crate) fn postpone(&mut self, time: Duration) {
+        self.by_key.values_mut().for_each(|at| *at += time);
+        self.by_time = self.by_key.iter().map(|(key, at)| (*at, key.clone())).collect();
     }
 
     pub(crate) fn len(&self) -> usize {

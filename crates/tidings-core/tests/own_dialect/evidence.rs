@@ -192,7 +192,7 @@ fn checking_on_a_member_whose_farewell_is_overdue_does_not_count_against_the_net
 }
 
 #[test]
-fn probes_for_others_leave_an_eighth_of_the_budget_for_the_nodes_own_cases() {
+fn probes_for_others_use_up_the_budget_but_do_not_hold_up_the_nodes_own() {
     const BUDGET: u32 = 48;
     let mut world = World::with(peers(), |config| {
         config.detection.probe_budget = BUDGET;
@@ -201,17 +201,16 @@ fn probes_for_others_leave_an_eighth_of_the_budget_for_the_nodes_own_cases() {
         config.gossip_count = 11;
     });
     let (before, bystander) = (world.node.stats().probes, world.peers[BYSTANDER].id.clone());
-    for _ in 0..2 * BUDGET {
-        world.ask(WITNESS, &bystander);
-    }
-    world.pass(STEP);
-    assert_eq!(world.node.stats().probes - before, u64::from(BUDGET - BUDGET / 8));
-
     world.peers[MEMBER].is_silent = true;
-    world.pass(ROUND - STEP * 2);
+    for _ in 0..ROUND.as_millis() / STEP.as_millis() {
+        (0..BUDGET).for_each(|_| drop(world.ask(WITNESS, &bystander)));
+        world.pass(STEP);
+    }
     let is_probe = |message: &Message| message.kind == Kind::Probe;
     assert!(world.peers[MEMBER].heard.iter().any(is_probe), "the silent member is probed in the same second");
-    assert_eq!(world.node.stats().probes - before, u64::from(BUDGET));
+    // Half a second's budget may go at once.
+    let (probes, budget) = (world.node.stats().probes - before, u64::from(BUDGET));
+    assert!((budget / 2..=budget * 3 / 2 + 1).contains(&probes), "{probes}");
 }
 
 /// Otherwise this node would list the member for much longer than those that have its farewell.

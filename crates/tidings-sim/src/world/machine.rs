@@ -57,6 +57,10 @@ impl World {
         if self.detects_refusals {
             node.detect_refusals(now, true);
         }
+        if self.is_realistic {
+            node.detect_lateness(now, true);
+        }
+        self.declare_handshake(index);
     }
 
     /// Starts a stranger on a new host at the address in its id, and returns its index.
@@ -78,6 +82,7 @@ impl World {
     pub fn set_identity(&mut self, index: usize, identity: PeerIdentity) {
         if let Some(host) = self.hosts.get_mut(index) {
             host.identity = identity;
+            self.declare_handshake(index);
         }
     }
 

@@ -1,11 +1,12 @@
 //! What a cluster key or TLS adds on realistic hosts: a handshake before the first packet, and bytes around each.
 
 use bytes::Bytes;
-use tidings_core::PeerIdentity;
+use tidings_core::{Handshake, PeerIdentity};
 
 use super::World;
 use crate::connection::{ConnectionId, Content, Side};
 use crate::costs::{self, Step};
+use crate::queue::SimEvent;
 use crate::trace::Note;
 
 /// The TLS tickets that a node keeps for one peer. Each is good for one connection.
@@ -44,10 +45,30 @@ impl World {
         self.is_realistic && (self.has_key || self.has_tls(host))
     }
 
+    /// Tells a host's node which handshake its connections begin with, if any.
+    pub(super) fn declare_handshake(&mut self, host: usize) {
+        let (now, shakes_hands) = (self.local_now(host), self.shakes_hands(host));
+        let handshake = if self.has_tls(host) { Handshake::Tls } else { Handshake::Key };
+        if let Some(node) = self.hosts[host].node_mut().filter(|_| shakes_hands) {
+            node.set_handshake(now, handshake);
+        }
+    }
+
+    /// Returns whether a busy node finds that the dialler has closed a connection that it has not begun to read.
+    fn is_abandoned(&self, node: usize, id: ConnectionId) -> bool {
+        let is_close = |event: &SimEvent| matches!(event, SimEvent::PeerClosed { connection, .. } if *connection == id);
+        let is_busy = self.node(node).is_some_and(|running| running.busy_since(self.local_now(node)).is_some());
+        is_busy && self.hosts[node].backlog.iter().any(is_close)
+    }
+
     /// The dialler is connected, and begins the handshake.
     pub(super) fn greet(&mut self, id: ConnectionId) -> Option<()> {
         let connection = self.connections.get_mut(id).filter(|connection| connection.end(Side::Dialler).is_open)?;
         let (from, to) = (connection.end(Side::Dialler).node, connection.end(Side::Acceptor).node);
+        let (exchange, now) = (connection.end(Side::Dialler).exchange, self.local_now(from));
+        if let Some((node, exchange)) = self.hosts[from].node_mut().zip(exchange) {
+            node.handle_established(now, exchange);
+        }
         let handshake = if !self.has_tls(from) {
             &costs::KEY
         } else if self.take_ticket(from, to) {
@@ -60,11 +81,12 @@ impl World {
         self.shake(id, Side::Dialler, handshake.hello)
     }
 
-    /// The other side's part of the handshake is read. An acceptor answers even if the dialler has given up meanwhile.
+    /// The other side's part of the handshake is read.
     pub(super) fn read_handshake(&mut self, id: ConnectionId, side: Side) -> Option<()> {
         let connection = self.connections.get_mut(id).filter(|connection| connection.end(side).is_open)?;
         let (node, handshake) = (connection.end(side).node, connection.handshake?);
         match side {
+            Side::Acceptor if self.is_abandoned(node, id) => Some(()),
             Side::Acceptor => self.shake(id, side, handshake.welcome),
             Side::Dialler => {
                 self.spend(node, handshake.finish.time);

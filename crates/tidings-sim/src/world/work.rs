@@ -14,6 +14,9 @@ use crate::trace::Note;
 /// The datagrams that wait for a process at most. Linux's default buffer holds so many short ones.
 const MOST_DATAGRAMS: usize = 256;
 
+/// The inputs that a process handles at most before an overdue timer, as the driver does.
+const MOST_BEFORE_TIMER: usize = 8;
+
 /// Names a quota of a [`World`]; see [`World::add_quota`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QuotaId(usize);
@@ -142,9 +145,9 @@ impl Host {
         self.is_running() && (self.is_due(now) || !self.backlog.is_empty())
     }
 
-    /// The timer comes after all that waited when the process found it due, and before what has arrived since.
+    /// The timer comes after the first few inputs that waited when the process found it due.
     fn next_input(&mut self, now: Instant, node: usize) -> Option<SimEvent> {
-        let ahead = self.ahead_of_timer.take().unwrap_or(usize::MAX).min(self.backlog.len());
+        let ahead = self.ahead_of_timer.take().unwrap_or(MOST_BEFORE_TIMER).min(self.backlog.len());
         if self.is_due(now) {
             if ahead == 0 {
                 return Some(SimEvent::Timer { node, setting: self.setting });

@@ -1,34 +1,33 @@
 //! Failure detection: handles exchanges that got no answer.
 
 use alloc::collections::VecDeque;
+use alloc::vec::Vec;
 use core::time::Duration;
 
 use crate::config::Config;
-use crate::exchange::{Outcome, Pending, Purpose};
+use crate::exchange::{Outcome, Pending, Priority, Purpose};
 use crate::id::NodeId;
 use crate::knowledge::Knowledge;
 use crate::members::Peer;
-use crate::pacer::Dial;
+use crate::pacer::{Carrier, Dial};
 use crate::snapshot::Liveness;
 use crate::suspicion::{Account, Accusation, Accuser, Cases};
 use crate::time::{Instant, LastSeen, Moment};
 use crate::wire::tidings::{NodeHash, ProbeOutcome, Report};
 
 use super::Sender;
+use super::busy::Busy;
 use super::membership::{Drawn, Membership};
 use super::news::News;
 use super::one_way::OneWay;
-use super::pace::Pace;
 use super::refusals::Refusals;
+use super::round_trips::RoundTrips;
 use super::rumours::Topic;
 use super::view::{NEVER, View};
 
 /// Unanswered news also opens a case once at least `MANY` members, and one in `MANY_OF` of all, do not answer.
 const MANY: usize = 4;
 const MANY_OF: usize = 8;
-
-/// The period that the probe budget applies to.
-const BUDGET_PERIOD: Duration = Duration::from_secs(1);
 
 /// A case based on refusals lasts at least two rounds. This caps that time, so that the case can complete before it is
 /// given up.
@@ -45,11 +44,12 @@ const UNANSWERED: u32 = 3;
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Detection {
     pub(super) cases: Cases,
+    pub(crate) busy: Busy,
     pub(super) refusals: Refusals,
-    pub(super) pace: Pace,
-    /// The remaining probe budget, and the end of the second that it applies to.
-    pub(super) probes_left: u32,
-    pub(super) probes_until: Instant,
+    /// How long answers take on each carrier. They are measured apart, because TCP's retransmissions say nothing about the
+    /// time that a datagram needs.
+    pub(super) in_datagrams: RoundTrips,
+    pub(super) over_connections: RoundTrips,
     pub(super) is_isolated: bool,
     pub(super) one_way: OneWay,
     /// The count of unanswered round and news exchanges. Each answer halves it.
@@ -90,9 +90,10 @@ impl Detection {
         }
     }
 
-    /// Returns the current timeout for an exchange.
-    pub(crate) fn timeout(&self, knowledge: &Knowledge) -> Duration {
-        self.pace.timeout(knowledge.config.detection.probe_timeout)
+    /// Returns whether many of this node's exchanges with members that are not busy fail.
+    pub(crate) fn loses_much(&self) -> bool {
+        const MUCH: f64 = 0.2;
+        self.cases.failure_ratio() > MUCH
     }
 
     /// Returns whether no peer answers this node.
@@ -122,25 +123,55 @@ impl Prober<'_> {
         View { membership: self.membership, detection: self.detection }
     }
 
+    pub(super) fn want(&mut self, dial: Dial) {
+        self.knowledge.pacer.want(self.at.now, dial);
+    }
+
+    /// Returns whether a member's answers may be late because it or this node is busy.
+    fn may_be_late(&self, hash: NodeHash) -> bool {
+        self.knowledge.pacer.is_busy(self.at.now) || self.detection.busy.is_awaited(self.at.now, hash)
+    }
+
     /// Returns a random live member to ask, other than those in `but`.
     pub(super) fn draw_helper(&mut self, but: &[NodeHash]) -> Option<Drawn> {
-        View { membership: self.membership, detection: self.detection }.draw_live(self.knowledge, but, NEVER)
+        View { membership: self.membership, detection: self.detection }.draw_live(
+            self.knowledge,
+            self.at.now,
+            but,
+            NEVER,
+        )
     }
 
     /// Handles an answer in an exchange that this node opened. `pending` is set for the first answer.
-    pub(crate) fn answered(&mut self, pending: Option<Pending>, by: NodeHash, asked_at: Instant) {
+    pub(crate) fn answered(&mut self, pending: Option<Pending>, from: Sender<'_>, carrier: Carrier) {
+        let by = from.hash;
         self.detection.cases.answered(self.at.now, by);
         self.detection.one_way.answered(by);
         self.detection.is_isolated = false;
-        let Some(pending) = pending else { return };
-        self.detection.pace.took(self.at.now.saturating_duration_since(pending.sent));
-        match pending.purpose {
-            _ if pending.is_late => {}
+        let Some(Pending { purpose, sent, carried_since, is_late }) = pending else { return };
+        // The delay of a busy member says nothing about the links, or about other members.
+        if from.extras.busy_for.is_none() {
+            let Detection { in_datagrams, over_connections, .. } = self.detection;
+            let round_trips = if carrier == Carrier::Datagrams { in_datagrams } else { over_connections };
+            round_trips.took(self.at.now.saturating_duration_since(carried_since));
+            self.knowledge.pacer.answered(by, is_late);
+        }
+        match purpose {
+            // Another node may have the target's address by now. A late answer corrects the failure that was reported.
+            Purpose::Relay { target, asked_by } if by == target || !is_late => {
+                self.report(target, asked_by, by == target, from.lived);
+            }
+            Purpose::Round(_) | Purpose::News(_) if is_late && from.extras.busy_for.is_some() => {
+                self.detection.unanswered /= 2;
+                let was_counted = matches!(purpose, Purpose::Round(_)) && !self.may_be_late(by);
+                self.detection.cases.discount(u8::from(was_counted));
+            }
+            _ if is_late => {}
             // A different node answered at the address: the member has ended, or another run of its name is about to
             // replace it.
-            Purpose::Round(hash) if hash != by => self.open_case(hash, pending.sent, false),
+            Purpose::Round(hash) if hash != by => self.open_case(hash, sent, false),
             Purpose::Probe(hash) if hash != by => {
-                self.detection.cases.fail(hash, pending.sent, None);
+                self.detection.cases.fail(hash, sent, None);
                 self.accuse_if_complete(hash);
             }
             Purpose::Round(_) => {
@@ -148,8 +179,6 @@ impl Prober<'_> {
                 self.detection.cases.exchange_succeeded();
             }
             Purpose::News(_) => self.detection.unanswered /= 2,
-            // Another node may have the target's address by now.
-            Purpose::Relay { target, asked_by } => self.report(target, asked_by, by == target, asked_at),
             _ => {}
         }
     }
@@ -161,7 +190,10 @@ impl Prober<'_> {
         if let Purpose::Deliver(to) = purpose {
             return self.knowledge.messages.outbox.exchange_over(self.at.now, to);
         }
-        if self.detection.cases.is_before_pause(sent) {
+        // This node's own faults are no evidence against a peer.
+        if self.detection.cases.is_before_pause(sent)
+            || matches!(outcome, Some(Outcome::NotOpened | Outcome::Cancelled))
+        {
             return;
         }
         if let Some(hash) = purpose.dialled()
@@ -192,8 +224,9 @@ impl Prober<'_> {
                         return id.iter().for_each(|id| self.discount(id, failures.saturating_sub(1)));
                     }
                 }
-                // A refusal says nothing about packet loss.
-                let is_counted = outcome.is_none_or(|outcome| outcome.shows_loss().is_some());
+                // Neither a refusal nor a busy member says anything about packet loss.
+                let is_counted =
+                    outcome.is_none_or(|outcome| outcome.shows_loss().is_some()) && !self.may_be_late(hash);
                 let was_next = self
                     .view()
                     .answering_successor(self.knowledge, self.membership.own, 0)
@@ -202,8 +235,9 @@ impl Prober<'_> {
                 // Try the following member at once. If several neighbours end together, each would otherwise take
                 // another round to be missed.
                 if was_next && self.detection.cases.is_about(hash) {
-                    let next = self.view().answering_successor(self.knowledge, self.membership.own, 0);
-                    self.knowledge.pacer.extend(next.map(|(hash, id)| Dial::to(&id, Purpose::Round(hash))));
+                    if let Some((hash, id)) = self.view().answering_successor(self.knowledge, self.membership.own, 0) {
+                        self.want(Dial::to(&id, Purpose::Round(hash)).with(Priority::Vital));
+                    }
                 }
             }
             // When many members have vanished at once, rounds alone find too few of them.
@@ -242,7 +276,9 @@ impl Prober<'_> {
             return;
         }
         if seen <= LastSeen::at(sent) {
-            self.detection.cases.open(self.at.now, hash, sent, is_counted, &self.knowledge.config);
+            if !self.knowledge.pacer.holds_back_probes(self.at.now) {
+                self.detection.cases.open(self.at.now, hash, sent, is_counted);
+            }
             self.accuse_if_complete(hash);
         } else if is_counted {
             self.detection.cases.exchange_failed();
@@ -295,67 +331,63 @@ impl Prober<'_> {
         LastSeen::at(sent).min(seen.unwrap_or(LastSeen::at(sent)))
     }
 
-    /// Sends the probes of the cases that are due, directly and through relays.
+    /// Queues the probes that are due, directly and through other members.
     pub(super) fn probe(&mut self) {
-        while let Some(hash) = self.detection.cases.next_batch(self.at.now) {
-            let wanted = self.detection.cases.probes(hash, &self.knowledge.config);
-            let Some(id) = self.membership.table.id_of(hash).cloned() else {
+        while let Some(hash) = self.detection.cases.next_probe(self.at.now) {
+            let Some(id) = self.membership.table.id_of(hash) else {
                 self.detection.cases.forget(hash);
                 continue;
             };
-            // A relayed probe counts only if both the request and the report arrive. On a lossy network, most of the
-            // budget has to go to direct probes.
-            let through_others = wanted / 3;
-            for _ in 0..wanted - through_others {
-                self.probe_once(hash, &id);
-            }
-            // If the member is unreachable but still dials out, its successor in hash order has heard from it since.
-            let asks_next = through_others > 0 && self.detection.cases.is_time_for_watchers(hash);
-            for number in 0..=through_others {
-                // When most members have vanished at once, few of those listed as live can relay a probe.
-                let helper = match number {
-                    1 | 2 if asks_next => self.view().answering_successor(self.knowledge, hash, number - 1),
-                    _ if number % 2 == 0 => View { membership: self.membership, detection: self.detection }
-                        .draw_answerer(self.knowledge, self.at, hash),
-                    _ => None,
-                };
+            let is_slow = self.may_be_late(hash) && !self.expects_refusal(hash);
+            let Some(turn) = self.detection.cases.take_turn(self.at.now, hash, is_slow, &self.knowledge.config) else {
+                continue;
+            };
+            self.probe_once(hash, id);
+            if turn.asks_helper {
+                let helper = self.next_helper(hash);
                 self.ask_about(hash, helper);
             }
-            self.ask_to_confirm(hash);
+            if turn.begins_batch {
+                // If the member is unreachable but still dials out, its successors in hash order have heard from it.
+                for skipped in 0..turn.successors {
+                    if let Some(successor) = self.view().answering_successor(self.knowledge, hash, skipped) {
+                        self.ask_about(hash, Some(successor));
+                    }
+                }
+                self.ask_to_confirm(hash);
+            }
         }
+    }
+
+    /// Returns a member to ask about `target`, preferably one that this case has not asked yet. Members that have answered
+    /// lately come first: when most members have vanished at once, few of those listed as live can relay a probe.
+    fn next_helper(&mut self, target: NodeHash) -> Option<Drawn> {
+        let view = View { membership: self.membership, detection: self.detection };
+        let asked: Vec<NodeHash> = self.detection.cases.helpers(target).chain([target]).collect();
+        let (knowledge, at) = (&mut *self.knowledge, self.at);
+        let fresh = view.draw_answerer(knowledge, at, &asked);
+        let asks_again = fresh.is_none() && knowledge.random.chance(1, 2) && self.detection.cases.len() > MANY;
+        let fresh = fresh.or_else(|| view.draw_live(knowledge, at.now, &asked, NEVER).filter(|_| !asks_again));
+        fresh.or_else(|| view.draw_answerer(knowledge, at, &[target]))
     }
 
     /// Asks `helper`, or a random live member, to probe `target`. The answer includes what the helper knows about the
     /// target.
     pub(super) fn ask_about(&mut self, target: NodeHash, helper: Option<Drawn>) {
         if let Some((helper, id)) = helper.or_else(|| self.draw_helper(&[target])) {
-            self.spend(self.at.now, Dial::to(&id, Purpose::Ask { helper, target }));
+            self.detection.cases.asked(target, helper);
+            self.want(Dial::to(&id, Purpose::Ask { helper, target }));
         }
     }
 
-    /// Sends one direct probe, if the budget allows it.
+    /// Queues one direct probe.
     pub(super) fn probe_once(&mut self, hash: NodeHash, id: &NodeId) {
-        self.spend(self.at.now, Dial::to(id, Purpose::Probe(hash)));
+        self.want(Dial { expects_refusal: self.expects_refusal(hash), ..Dial::to(id, Purpose::Probe(hash)) });
     }
 
-    /// Opens an exchange if the probe budget allows it. The budget is per second, so that short rounds do not multiply
-    /// it.
-    fn spend(&mut self, now: Instant, dial: Dial) {
-        let budget = self.knowledge.config.detection.probe_budget;
-        if now >= self.detection.probes_until {
-            self.detection.probes_until = now + BUDGET_PERIOD;
-            self.detection.probes_left = budget;
-        }
-        // Relayed probes must leave part of the budget for this node's own cases.
-        let kept = if matches!(dial.purpose, Purpose::Relay { .. }) { budget / 8 } else { 0 };
-        if self.detection.probes_left > kept {
-            self.detection.probes_left -= 1;
-            self.knowledge.pacer.want(dial);
-        }
-    }
-
-    /// Probes `target` on behalf of `asked_by`. Returns a report if the result is known at once.
-    pub(super) fn relay(&mut self, target: NodeHash, asked_by: NodeHash) -> Option<Report> {
+    /// Probes `target` on behalf of the sender. Returns a report if the result is known at once.
+    pub(super) fn relay(&mut self, target: NodeHash, from: Sender<'_>) -> Option<Report> {
+        let asked_by = from.hash;
         if target == self.membership.own || target == asked_by {
             return None;
         }
@@ -367,13 +399,14 @@ impl Prober<'_> {
             // have its name. Report a failure, or a requester that missed the change would wait for one for ever.
             return has_table.then(|| Report::of(target, false, self.at.now, self.at.now));
         };
-        self.spend(self.at.now, Dial::to(id, Purpose::Relay { target, asked_by }));
+        let expects_refusal = from.extras.refusing.contains(target);
+        self.want(Dial { expects_refusal, ..Dial::to(id, Purpose::Relay { target, asked_by }) });
         None
     }
 
     fn report(&mut self, target: NodeHash, asked_by: NodeHash, is_alive: bool, at: Instant) {
         if let Some(id) = self.membership.table.id_of(asked_by) {
-            self.knowledge.pacer.want(Dial::to(id, Purpose::Report { to: asked_by, target, is_alive, at }));
+            self.want(Dial::to(id, Purpose::Report { to: asked_by, target, is_alive, at }));
         }
     }
 
@@ -388,12 +421,17 @@ impl Prober<'_> {
         self.detection.cases.answered(self.at.now, from.hash);
         let sent = match outcome {
             ProbeOutcome::Alive { age_ms } => {
-                return self.hear_alive((target, &id), from.instant(age_ms));
+                self.hear_alive((target, &id), from.instant(age_ms));
+                // The age in an opening message may be too vague to close the case. The one in an answer is exact.
+                if has_dialled && self.detection.cases.is_about(target) && !self.detection.cases.is_dead(target) {
+                    self.ask_about(target, Some((from.hash, from.id.clone())));
+                }
+                return;
             }
             // A failure dates from when the probe was sent, which was at least `age_ms` ago.
             ProbeOutcome::Failed { age_ms } => LastSeen::at(self.at.now).instant() - Duration::from_millis(age_ms),
         };
-        if has_dialled && from.refusing.contains(target) {
+        if has_dialled && from.extras.refusing.contains(target) {
             self.detection.refusals.confirm(target, from.hash, sent);
         }
         self.detection.cases.fail(target, sent, Some(from.hash));
@@ -408,8 +446,9 @@ impl Prober<'_> {
 
     /// Asks peers about the suspects whose verdicts are near, in case this node has missed a refutation.
     pub(super) fn make_last_calls(&mut self) {
-        let has_unreachable = self.detection.one_way.has_unreachable();
-        while let Some((hash, helpers)) = self.detection.cases.next_last_call(self.at.now, has_unreachable) {
+        // Peers send a busy node no news.
+        let is_left_out = self.detection.one_way.has_unreachable() || self.knowledge.pacer.is_busy(self.at.now);
+        while let Some((hash, helpers)) = self.detection.cases.next_last_call(self.at.now, is_left_out) {
             (0..helpers).for_each(|_| self.ask_about(hash, None));
         }
     }
@@ -417,7 +456,14 @@ impl Prober<'_> {
     /// Declares dead the next member that has been suspect for long enough. Returns whether there was one.
     pub(super) fn judge_next(&mut self) -> bool {
         let seen = |hash| Some(self.membership.peer(self.knowledge, hash)?.pulse.last_seen());
-        let Some(hash) = self.detection.cases.next_verdict(self.at.now, &self.knowledge.config, seen) else {
+        let (knowledge, now) = (&*self.knowledge, self.at.now);
+        let awaited_since = |hash| {
+            let peer = self.membership.peer(knowledge, hash)?;
+            let is_busy = self.detection.busy.is_awaited(now, hash) || knowledge.pacer.is_busy(now);
+            let refuses = peer.evidence().is_some_and(|evidence| evidence.port_refuses);
+            peer.account().standing().filter(|_| is_busy && !refuses).map(|accusation| accusation.silent_since)
+        };
+        let Some(hash) = self.detection.cases.next_verdict(now, &knowledge.config, seen, awaited_since) else {
             return false;
         };
         if let Some(id) = self.membership.table.id_of(hash) {

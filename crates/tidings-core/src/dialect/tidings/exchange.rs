@@ -37,6 +37,18 @@ const TELLS_SETTINGS: u64 = 16;
 /// A write that no peer has confirmed within a round plus this time may be too long for the path.
 const UNCONFIRMED: Duration = Duration::from_secs(2);
 
+/// An exchange that this node is about to open.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Opened {
+    pub(crate) purpose: Purpose,
+    /// Whether the peer probably knows this node by its hash.
+    pub(crate) is_known: bool,
+    /// The longest time that the opening message can be under way.
+    pub(crate) void_after: Duration,
+    /// Whether a round's exchange only carries news, and compares no tables.
+    pub(crate) is_brief: bool,
+}
+
 /// The next step of an exchange: the message to send, if any, and whether to wait for another.
 pub(crate) struct Step {
     pub(crate) message: Option<Message>,
@@ -64,17 +76,17 @@ impl Tidings {
     }
 
     /// Encodes a message. A message that introduces this node also carries the cluster id.
-    pub(crate) fn packet(&self, knowledge: &mut Knowledge, message: Message) -> Bytes {
+    pub(crate) fn packet(&self, knowledge: &mut Knowledge, at: Moment, message: Message) -> Bytes {
         let is_introduced = message.own.is_some();
         let cluster_id = if is_introduced { knowledge.config.cluster_id.as_str().into() } else { Arc::default() };
         let tells_settings = is_introduced || message.counter.is_multiple_of(TELLS_SETTINGS);
         let settings = if tells_settings { knowledge.settings() } else { Settings::default() };
         let mut packet = Packet { cluster_id, message: Message { settings, ..message } };
-        let refusing = self.view().refusing(knowledge, &packet.message);
-        let mut bytes = encode_with(&packet, &refusing);
+        let told = self.view().extras(knowledge, at, &packet.message);
+        let mut bytes = encode_with(&packet, &told, USUAL - ENVELOPE);
         // Each list is sized on its own, so a large value may leave no room for the others.
         while bytes.len() > knowledge.config.max_payload_size && shorten(&mut packet.message) {
-            bytes = encode_with(&packet, &refusing);
+            bytes = encode_with(&packet, &told, USUAL - ENVELOPE);
         }
         let stats = &mut knowledge.stats;
         stats.bytes_sent += bytes.len() as u64;
@@ -82,20 +94,15 @@ impl Tidings {
         bytes
     }
 
-    /// Builds the packet that opens an exchange. `is_known` means that the peer probably knows this node by its hash.
-    pub(crate) fn open(
-        &mut self,
-        knowledge: &mut Knowledge,
-        at: Moment,
-        purpose: Purpose,
-        is_known: bool,
-        void_after: Duration,
-    ) -> Bytes {
+    /// Builds the packet that opens an exchange.
+    pub(crate) fn open(&mut self, knowledge: &mut Knowledge, at: Moment, opened: Opened) -> Bytes {
+        let Opened { purpose, is_known, void_after, is_brief } = opened;
+        let is_brief = is_brief && matches!(purpose, Purpose::Round(_)) && self.membership.has_joined();
         let kind = match purpose {
             Purpose::Probe(_) | Purpose::Relay { .. } | Purpose::Keep(_) => Kind::Probe,
             _ => Kind::Open,
         };
-        if matches!(purpose, Purpose::Probe(_) | Purpose::Relay { .. } | Purpose::Ask { .. }) {
+        if purpose.is_in_probe_budget() {
             knowledge.stats.probes += 1;
         }
         self.follow(knowledge, at, true);
@@ -115,11 +122,11 @@ impl Tidings {
             Purpose::Farewell { version } => self.news.rumours.add_keys(self.membership.own, version.saturating_sub(1)),
             _ => {}
         }
-        if purpose.reconciles() {
+        if purpose.reconciles() && !is_brief {
             message.known = u32::try_from(self.membership.table.live()).unwrap_or(u32::MAX);
             message.cursor = self.membership.cursor;
         }
-        if purpose.asks_for_lacking() && self.membership.has_joined() {
+        if purpose.asks_for_lacking() && self.membership.has_joined() && !is_brief {
             self.replicator(knowledge, at).ask_for_lacking(&mut message);
         }
         if let Purpose::Deliver(to) = purpose {
@@ -130,7 +137,7 @@ impl Tidings {
             let reader = Reader { has_sent: None, may_have_missed: Missed::None, most_bytes: room_for_news(&message) };
             self.tell_news(knowledge, at, reader, &mut message);
         }
-        self.packet(knowledge, message)
+        self.packet(knowledge, at, message)
     }
 
     fn tell_news(&mut self, knowledge: &mut Knowledge, at: Moment, reader: Reader<'_>, message: &mut Message) {
@@ -222,7 +229,7 @@ impl Tidings {
         // An opening message may be a second old. If the sender is unreachable, only a reply shows that it is alive
         // now.
         let is_unreached = knowledge.members.get(from.id).is_some_and(|peer| peer.has_failed());
-        answer.more = knowledge.detects_refusals && (is_unreached || self.detection.cases.is_about(from.hash));
+        answer.more = is_unreached || self.detection.cases.is_about(from.hash);
         let reads_on = message.more || answer.more || !answer.sums.is_empty() || answer.next.is_some();
         Step { message: Some(answer), reads_on }
     }
@@ -365,7 +372,7 @@ impl Tidings {
         self.doubt(knowledge, at, heard.other_runs.drain(..));
         self.hear_delta(knowledge, at, from, &message.delta, asked);
         if let Some(target) = message.ask {
-            heard.report = self.prober(knowledge, at).relay(target, from.hash);
+            heard.report = self.prober(knowledge, at).relay(target, from);
         }
         if let Some(report) = message.report {
             self.prober(knowledge, at).hear_report_of_probe(from, report, message.kind == Kind::Open);

@@ -4,6 +4,7 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use crate::exchange::Priority;
 use crate::id::{NodeId, Run};
 use crate::identity::Proof;
 use crate::knowledge::Knowledge;
@@ -11,7 +12,7 @@ use crate::members::{self, Former, NodeReport, Peer, Word};
 use crate::reconcile::Delta;
 use crate::suspicion::{Account, Accusation, Accuser};
 use crate::time::Moment;
-use crate::wire::tidings::{Entry, Message, Named, NodeHash, Receipt, Report, Status};
+use crate::wire::tidings::{Entry, Kind, Message, Named, NodeHash, Receipt, Report, Status};
 
 use super::membership::Obituary;
 use super::rumours::Topic;
@@ -93,6 +94,7 @@ impl Tidings {
         if !is_heard {
             return;
         }
+        self.hear_busy(at, from, message);
         if let Some(own) = &message.own {
             knowledge.members.hear_incarnation(from.id, own.incarnation, from.is_proved());
             self.replication.note_lacking(&self.membership, knowledge, at, (from.hash, from.id), from.is_proved());
@@ -100,6 +102,19 @@ impl Tidings {
         self.prober(knowledge, at).hear_alive((from.hash, from.id), from.seen());
         if is_new && knowledge.members.is_live(from.id) {
             self.news.spread(at, from.hash, Topic::Member);
+        }
+    }
+
+    /// Records whether the sender is busy, and which other members it has heard to be.
+    fn hear_busy(&mut self, at: Moment, from: Sender<'_>, message: &Message) {
+        let busy = &mut self.detection.busy;
+        busy.hear_own(at.now, from.hash, from.extras.busy_for);
+        // The ages in an opening message are too vague.
+        if matches!(message.kind, Kind::Answer | Kind::More) {
+            let is_member = |member| member != self.membership.own && self.membership.table.is_live(member);
+            for told in from.extras.busy_members.iter().filter(|told| is_member(told.member)) {
+                busy.hear_of(from.lived, told);
+            }
         }
     }
 
@@ -271,7 +286,8 @@ impl Tidings {
             Status::Replaced { silent_ms } => Account { replaced: Some(incarnation), ..accused(silent_ms, silent_ms) },
             Status::Left { .. } => Account { incarnation, ..known },
         };
-        let by = Accuser { id: from.id, strength: None, is_lone: false, port_refuses: from.refusing.contains(hash) };
+        let by =
+            Accuser { id: from.id, strength: None, is_lone: false, port_refuses: from.extras.refusing.contains(hash) };
         self.prober(knowledge, at).hear_account((hash, id), told, (told.accusation != known.accusation).then_some(by));
         if by.port_refuses && incarnation >= known.incarnation {
             self.prober(knowledge, at).hear_of_refusal((hash, id), entry.status);
@@ -312,6 +328,7 @@ impl Tidings {
         }
         self.membership.count_own(knowledge);
         self.news.spread(at, self.membership.own, Topic::Numbers);
+        self.news.hurry(at.now, Priority::Vital);
     }
 
     /// Applies a delta, and passes on the key-values that are news.
@@ -344,7 +361,7 @@ impl Tidings {
             // A farewell is always news, however it arrived: a node that misses it declares the member dead.
             if has_advanced && (peer.is_leaving() || is_news) {
                 self.news.rumours.add_keys(hash, before);
-                self.news.throttle.hurry(at.now);
+                self.news.hurry(at.now, if peer.is_leaving() { Priority::Members } else { Priority::Data });
             }
             // Any peer that dials in can claim that a member is leaving. If the member was just seen alive, ask it
             // directly.

@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
-use crate::exchange::Purpose;
+use crate::exchange::{Priority, Purpose};
 use crate::id::NodeId;
 use crate::knowledge::Knowledge;
 use crate::limits::MAX_BROADCAST_BYTES;
@@ -83,7 +83,7 @@ impl Messenger<'_> {
         if let Some(until) = until {
             messages.queries.begin(id, until);
         }
-        self.news.throttle.hurry(self.at.now);
+        self.news.hurry(self.at.now, Priority::Data);
         Ok(MessageId(id))
     }
 
@@ -121,7 +121,7 @@ impl Messenger<'_> {
         for hash in self.knowledge.messages.outbox.take_due(self.at.now) {
             let id = self.membership.table.id_of(hash).cloned();
             match id.filter(|id| self.knowledge.members.is_live(id)) {
-                Some(id) => self.knowledge.pacer.want(Dial::to(&id, Purpose::Deliver(hash))),
+                Some(id) => self.knowledge.pacer.want(self.at.now, Dial::to(&id, Purpose::Deliver(hash))),
                 None => self.knowledge.messages.give_up(hash),
             }
         }
@@ -187,7 +187,7 @@ impl Messenger<'_> {
             if !self.knowledge.messages.deliver(incoming, &self.knowledge.config.limits) {
                 self.knowledge.stats.broadcasts_dropped += 1;
             }
-            self.news.throttle.hurry(self.at.now);
+            self.news.hurry(self.at.now, Priority::Data);
         }
     }
 }

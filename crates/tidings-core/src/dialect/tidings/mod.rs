@@ -15,6 +15,7 @@
 //! where the message's time in transit is known exactly: in answers and the messages after them, but never in the
 //! message that opens an exchange.
 
+mod busy;
 mod detection;
 mod exchange;
 mod hear;
@@ -22,32 +23,33 @@ mod membership;
 mod messages;
 mod news;
 mod one_way;
-mod pace;
 mod reconcile;
 mod refusals;
 mod replication;
 mod round;
+mod round_trips;
 mod rumours;
 mod service;
 mod short;
 mod table;
-mod throttle;
 mod view;
+mod waits;
 mod watch;
 
 use core::time::Duration;
 
-use crate::exchange::Purpose;
+use crate::exchange::{Priority, Purpose};
 use crate::id::NodeId;
 use crate::identity::Proof;
 use crate::knowledge::Knowledge;
 use crate::members::Word;
+use crate::pacer::Carrier;
 use crate::snapshot::Liveness;
 use crate::time::{Instant, LastSeen, Moment};
-use crate::wire::tidings::{NodeHash, Refusing};
+use crate::wire::tidings::{Extras, NodeHash};
 
 use detection::{Detection, Prober};
-pub(crate) use exchange::Step;
+pub(crate) use exchange::{Opened, Step};
 use membership::{Membership, Moved};
 pub(crate) use messages::Messenger;
 use news::News;
@@ -82,8 +84,7 @@ pub(crate) struct Sender<'a> {
     pub(crate) slack: Duration,
     /// How long before `lived` the message may have been written. It is added to every age in the message.
     pub(crate) transit: Duration,
-    /// The members whose ports refuse connections, according to the sender.
-    pub(crate) refusing: Refusing<'a>,
+    pub(crate) extras: Extras<'a>,
 }
 
 impl Sender<'_> {
@@ -129,7 +130,7 @@ impl Tidings {
         if tidings.membership.table.live() > 1 {
             tidings.membership.cursor = None;
         }
-        tidings.news.throttle.hurry(at.now);
+        tidings.news.hurry(at.now, Priority::Members);
         tidings
     }
 
@@ -150,17 +151,16 @@ impl Tidings {
         Messenger { membership: &self.membership, news: &mut self.news, knowledge, at }
     }
 
-    /// Returns the next deadline, apart from rounds.
-    pub(crate) fn next_due(&self) -> Option<Instant> {
-        [
-            self.news.throttle.due(),
-            self.detection.cases.next_due(),
-            self.detection.refusals.next_due(),
-            self.membership.table.next_due(),
-        ]
-        .into_iter()
-        .flatten()
-        .min()
+    /// Asks for a vital wave of news, as of `since`, so that peers soon hear that this node has become busy.
+    pub(crate) fn announce(&mut self, since: Instant) {
+        self.news.hurry(since, Priority::Vital);
+    }
+
+    /// Returns the next deadline, apart from rounds. `carrier` is the usual one.
+    pub(crate) fn next_due(&self, knowledge: &Knowledge, carrier: Carrier) -> Option<Instant> {
+        let Detection { cases, refusals, .. } = &self.detection;
+        let news_due = self.news.due(knowledge, carrier);
+        [news_due, cases.next_due(), refusals.next_due(), self.membership.table.next_due()].into_iter().flatten().min()
     }
 
     /// Updates the table from this node's own state and from all members that may have changed. With `is_news`, members
@@ -208,6 +208,7 @@ impl Tidings {
                 self.membership.table.remove(hash);
                 self.detection.cases.forget(hash);
                 self.detection.one_way.forget(hash);
+                self.detection.busy.forget(hash);
                 self.detection.refusals.forget(hash);
                 if let Some(former) = knowledge.members.former(id).filter(|_| is_told) {
                     self.tell_of_replaced(at, hash, id, former);
@@ -234,7 +235,7 @@ impl Tidings {
         }
         if now != (told_to, told_gc) {
             self.membership.count_own(knowledge);
-            self.news.throttle.hurry(at.now);
+            self.news.hurry(at.now, Priority::Data);
         }
     }
 

@@ -3,17 +3,21 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
+use crate::exchange::Priority;
 use crate::knowledge::Knowledge;
+use crate::pacer::Carrier;
 use crate::protobuf::Fields;
-use crate::time::Moment;
+use crate::time::{Instant, Moment};
 use crate::wire::tidings::{Entry, Message, NodeHash, entry_len};
 
 use super::exchange::{ENVELOPE, USUAL, by_hash, says_the_same};
 use super::membership::NEWS_KEYS;
 use super::reconcile::range_len;
 use super::rumours::{self, Rumour, Rumours, Topic};
-use super::throttle::Throttle;
 use super::view::View;
+
+/// The number of members that a wave goes to. News of a killed process goes to one more.
+pub(super) const NEWS_TO: u32 = 3;
 
 /// The most queued rumours that one message considers.
 const MOST_CONSIDERED: usize = 256;
@@ -28,7 +32,8 @@ pub(crate) struct News {
     pub(super) rumours: Rumours,
     /// This node's `max_version` and `last_gc_version` when they were last queued as news.
     pub(super) told_own: (u64, u64),
-    pub(super) throttle: Throttle,
+    /// Since when news has waited for a wave, and the priority of its most important piece.
+    waiting: Option<(Instant, Priority)>,
 }
 
 /// The reader of a message with news.
@@ -70,7 +75,27 @@ impl News {
     /// Queues news about a node, to be passed on soon.
     pub(super) fn spread(&mut self, at: Moment, hash: NodeHash, topic: Topic) {
         self.rumours.add(hash, topic);
-        self.throttle.hurry(at.now);
+        self.hurry(at.now, Priority::Members);
+    }
+
+    /// Asks for a wave of news.
+    pub(super) fn hurry(&mut self, now: Instant, priority: Priority) {
+        let (_, highest) = self.waiting.get_or_insert((now, priority));
+        *highest = priority.min(*highest);
+    }
+
+    /// Returns when the next wave is due, if news waits. `carrier` is the usual one.
+    pub(super) fn due(&self, knowledge: &Knowledge, carrier: Carrier) -> Option<Instant> {
+        let (since, priority) = self.waiting?;
+        Some(knowledge.pacer.news_due(since, priority, (NEWS_TO, carrier), &knowledge.config))
+    }
+
+    /// Begins a wave if one is due, and returns its priority.
+    pub(super) fn begin_wave(&mut self, knowledge: &mut Knowledge, now: Instant, carrier: Carrier) -> Option<Priority> {
+        self.due(knowledge, carrier).filter(|due| *due <= now)?;
+        knowledge.pacer.news_sent(now);
+        self.rumours.pass_on();
+        self.waiting.take().map(|(_, priority)| priority)
     }
 
     /// Adds news to `message`: first the queued rumours, least told first; then recent rumours that the reader may have
@@ -99,7 +124,7 @@ impl News {
         }
         packer.add_suspects(knowledge);
         let bytes = room - packer.room;
-        self.throttle.spend(at.now, bytes);
+        knowledge.pacer.charge_news(at.now, bytes);
         let most = rumours::times(view.membership.table.live());
         for hash in told {
             self.rumours.count(at.now, hash, 1, most);

@@ -4,7 +4,7 @@ use alloc::collections::BTreeSet;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use crate::exchange::Purpose;
+use crate::exchange::{Priority, Purpose};
 use crate::id::NodeId;
 use crate::knowledge::Knowledge;
 use crate::pacer::Dial;
@@ -200,7 +200,7 @@ impl Tidings {
         let silent: Vec<(NodeHash, &NodeId)> = silent.collect();
         if !silent.is_empty() {
             let (hash, id) = silent[knowledge.random.index(silent.len())];
-            knowledge.pacer.want(Dial::to(id, Purpose::Round(hash)));
+            knowledge.pacer.want(at.now, Dial::to(id, Purpose::Round(hash)).with(Priority::Repair));
         }
     }
 
@@ -228,7 +228,7 @@ impl Tidings {
         if message.rumours.is_empty() && message.next.is_some() {
             message.next = Some(cursor);
             for _ in 0..PASSED_ON_TO {
-                let drawn = self.view().draw_live(knowledge, &[], NEVER);
+                let drawn = self.view().draw_live(knowledge, at.now, &[], NEVER);
                 let entry = drawn.and_then(|(hash, _)| self.view().entry(knowledge, at, hash, true));
                 message.rumours.extend(entry);
             }

@@ -13,7 +13,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use crate::exchange::Purpose;
+use crate::exchange::{Priority, Purpose};
 use crate::id::NodeId;
 use crate::knowledge::Knowledge;
 use crate::members::Peer;
@@ -136,6 +136,13 @@ impl Prober<'_> {
             && self.membership.peer(self.knowledge, member).and_then(Peer::refused_at).is_some()
     }
 
+    /// Returns whether there are signs that a member's process has ended.
+    pub(super) fn expects_refusal(&self, member: NodeHash) -> bool {
+        let evidence = self.membership.peer(self.knowledge, member).and_then(Peer::evidence);
+        let is_reported = evidence.is_some_and(|evidence| evidence.port_refuses);
+        is_reported || self.is_refused_by(member) || self.hangup(member).is_some()
+    }
+
     /// Handles a member's refusal of a dial that started at `sent`.
     pub(super) fn refused(&mut self, member: NodeHash, sent: Instant) {
         if self.hangup(member).is_none() {
@@ -243,7 +250,8 @@ impl Prober<'_> {
             let Some(id) = self.membership.table.id_of(member).cloned() else { continue };
             let refused_at = self.knowledge.members.get(&id).and_then(Peer::refused_at);
             match self.detection.refusals.roles.get(&member) {
-                Some(Role::Watcher { .. }) => self.knowledge.pacer.want(Dial::to(&id, Purpose::Keep(member))),
+                Some(Role::Watcher { .. }) => self
+                    .want(Dial { expects_refusal: true, ..Dial::to(&id, Purpose::Keep(member)).with(Priority::Vital) }),
                 Some(Role::Witness { heard_at }) if refused_at < Some(*heard_at) => {}
                 Some(_) => self.judge_early(member),
                 None => {}

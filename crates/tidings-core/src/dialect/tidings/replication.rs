@@ -22,9 +22,6 @@ use super::service::Service;
 use super::short::{Lacking, SHORT, SHORT_PART};
 use super::view::{NEVER, View};
 
-/// No further peer is asked for key-values once such requests take `1 / ASKING_PART` of `max_concurrent_gossip`.
-const ASKING_PART: usize = 2;
-
 /// The key-values that this node waits for, and its budget for those that it serves.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
@@ -112,17 +109,15 @@ impl Replicator<'_> {
         }
     }
 
-    /// Asks another peer for lacking key-values after a request has timed out. `open` is the number of such requests
-    /// still pending. On a lossy network, waiting for the next round would take too long.
-    pub(crate) fn ask_another(&mut self, open: usize) {
-        if self.replication.lacking.is_empty()
-            || self.view.detection.is_isolated
-            || open >= self.knowledge.config.max_concurrent_gossip / ASKING_PART
-        {
+    /// Asks another peer for lacking key-values after a request has timed out. On a lossy network, waiting for the next
+    /// round would take too long. A busy node waits, because its answer is probably just late.
+    pub(crate) fn ask_another(&mut self) {
+        let now = self.at.now;
+        if self.replication.lacking.is_empty() || self.view.detection.is_isolated || self.knowledge.pacer.is_busy(now) {
             return;
         }
-        if let Some((_, id)) = self.view.draw_live(self.knowledge, &[], NEVER) {
-            self.knowledge.pacer.want(Dial::to(&id, Purpose::Try));
+        if let Some((_, id)) = self.view.draw_live(self.knowledge, now, &[], NEVER) {
+            self.knowledge.pacer.want(now, Dial::to(&id, Purpose::Try));
         }
     }
 

@@ -1,19 +1,21 @@
 //! Starts rounds, and spreads news between them.
 
+use alloc::vec;
 use alloc::vec::Vec;
 
-use crate::exchange::Purpose;
+use crate::exchange::{Priority, Purpose};
 use crate::id::Address;
 use crate::knowledge::Knowledge;
-use crate::pacer::Dial;
+use crate::pacer::{Carrier, Dial};
 use crate::snapshot::Liveness;
 use crate::time::Moment;
 use crate::wire::tidings::NodeHash;
 
 use super::Tidings;
 use super::membership::is_wanted;
+use super::news::NEWS_TO;
 use super::table::FADE;
-use super::view::NEVER;
+use super::view::{NEVER, View};
 
 /// A seed is tried about once in this many rounds, in case the cluster has split.
 const SEED_ROUNDS: usize = 60;
@@ -27,11 +29,11 @@ const SWEEP: usize = 8;
 /// Unreachable live members are eligible in one of this many draws of a round, because they may become reachable.
 pub(super) const SELDOM: usize = 8;
 
+/// A busy node compares tables with a random member once in this many rounds, because that often takes a connection.
+const BUSY_ROUNDS: u64 = 2;
+
 /// The most challengers that one round dials to check whether they are running.
 const MOST_ASKED: usize = 2;
-
-/// The number of peers that news goes to at once. News of a killed process goes to one more.
-const NEWS_TO: usize = 3;
 
 /// A quiet node opens each of its random exchanges (`gossip_count` minus one) only once in this many rounds.
 pub(super) const RANDOM_ROUNDS: usize = 5;
@@ -48,6 +50,7 @@ impl Tidings {
     ) -> bool {
         self.replication.service.begin_round();
         self.detection.one_way.begin_round();
+        self.detection.busy.expire(at.now);
         self.detection.refusals.expire(at.now, knowledge.config.detection.suspicion_time);
         self.membership.agreed = self.membership.agreed.saturating_add(1);
         self.maintain(knowledge, at);
@@ -59,14 +62,14 @@ impl Tidings {
         }
         self.membership.obituaries.retain(|_, obituary| obituary.at + FADE > at.now);
         let count = self.exchanges_of_round(knowledge);
-        let is_settled = self.membership.is_settled(knowledge);
         // If all members are unreachable, the fault is probably this node's, and ends for all of them at once.
-        let has_peers = self.dial_next_and_random(knowledge, is_settled, count, SELDOM, Purpose::Round)
-            || (self.detection.one_way.has_unreachable()
-                && self.dial_next_and_random(knowledge, is_settled, 1, 1, Purpose::Round));
+        let has_peers = self.call_members(knowledge, at, count, SELDOM)
+            || (self.detection.one_way.has_unreachable() && self.call_members(knowledge, at, 1, 1));
         self.membership.moved.take_if(|moved| moved.until <= at.now);
         if let Some(watcher) = self.membership.moved.as_ref().and_then(|moved| moved.watcher.as_ref()) {
-            knowledge.pacer.want(Dial::to(watcher, Purpose::News(knowledge.hash_of(watcher))));
+            knowledge
+                .pacer
+                .want(at.now, Dial::to(watcher, Purpose::News(knowledge.hash_of(watcher))).with(Priority::Vital));
         }
         self.prober(knowledge, at).try_dead();
         self.prober(knowledge, at).try_next_unreachable();
@@ -75,10 +78,9 @@ impl Tidings {
         self.replicator(knowledge, at).fetch_short();
         if is_alone {
             self.membership.cursor = Some(NodeHash(0));
-        } else {
-            let seed = self.seed_to_try(knowledge, seeds, avoided);
-            let dial = seed.map(|to| Dial { purpose: self.purpose_at_seed(knowledge, &to), to });
-            knowledge.pacer.extend(dial);
+        } else if let Some(seed) = self.seed_to_try(knowledge, seeds, avoided) {
+            let purpose = self.purpose_at_seed(knowledge, &seed);
+            knowledge.pacer.want(at.now, Dial::new(seed, purpose).with(Priority::Repair));
         }
         is_alone
     }
@@ -135,7 +137,7 @@ impl Tidings {
             let unproved = peer.challenger().filter(|of| of.is_worth_asking(at.active, max_interval));
             if let Some(challenger) = unproved.filter(|_| asked < MOST_ASKED) {
                 asked += 1;
-                knowledge.pacer.want(Dial::to(challenger.id(), Purpose::Try));
+                knowledge.pacer.want(at.now, Dial::to(challenger.id(), Purpose::Try));
             }
             let id = id.clone();
             let hash = knowledge.hash_of(&id);
@@ -150,33 +152,45 @@ impl Tidings {
         }
     }
 
-    /// Opens `count` exchanges: one with the next member, the rest with random members. Random draws alone would miss
-    /// one member in twenty; this way every member is some node's first choice. See `draw_live` for `one_in`. Returns
-    /// whether there was any member to dial.
-    fn dial_next_and_random(
-        &mut self,
-        knowledge: &mut Knowledge,
-        knows_order: bool,
-        count: usize,
-        one_in: usize,
-        purpose: fn(NodeHash) -> Purpose,
-    ) -> bool {
-        let trusts_order = knows_order && !self.view().is_misled(knowledge);
-        let mut next =
-            if trusts_order { self.view().answering_successor(knowledge, self.membership.own, 0) } else { None };
-        let mut drawn: Vec<NodeHash> = Vec::new();
-        for _ in 0..count {
-            let Some((hash, id)) = next.take().or_else(|| self.view().draw_live(knowledge, &drawn, one_in)) else {
-                break;
-            };
-            drawn.push(hash);
-            knowledge.pacer.want(Dial::to(&id, purpose(hash)));
+    /// Queues the `count` exchanges of a round: the vital one with the next member, the rest with random members. Random
+    /// draws alone would miss one member in twenty; this way every member is some node's first choice. See `draw_live`
+    /// for `one_in`. Returns whether there was any member to dial.
+    fn call_members(&mut self, knowledge: &mut Knowledge, at: Moment, count: usize, one_in: usize) -> bool {
+        let view = self.view();
+        let trusts_order = self.membership.is_settled(knowledge) && !view.is_misled(knowledge);
+        let next = trusts_order.then(|| view.answering_successor(knowledge, self.membership.own, 0));
+        let Some((first, id)) = next.flatten().or_else(|| view.draw_live(knowledge, at.now, &[], one_in)) else {
+            return false;
+        };
+        knowledge.pacer.want(at.now, Dial::to(&id, Purpose::Round(first)).with(Priority::Vital));
+        let differs = !self.membership.is_quiet(knowledge);
+        if knowledge.pacer.is_busy(at.now) {
+            // A busy member passes on neither that this node lives, nor that it is busy.
+            if let Some((hash, id)) =
+                view.idle_successor(knowledge, at.now).filter(|_| self.detection.busy.is_spared(at.now, first))
+            {
+                knowledge.pacer.want(at.now, Dial::to(&id, Purpose::News(hash)).with(Priority::Vital));
+            }
+            // The call may compare no tables, and peers that spare this node compare none with it.
+            if differs && knowledge.rounds.is_multiple_of(BUSY_ROUNDS) {
+                let (hash, id) = view.draw_live(knowledge, at.now, &[], one_in).unwrap_or((first, id));
+                knowledge.pacer.want(at.now, Dial::to(&id, Purpose::Round(hash)));
+            }
+            return true;
         }
-        !drawn.is_empty()
+        // The call to a busy member may compare no tables either.
+        let is_brief = self.detection.busy.is_awaited(at.now, first);
+        let mut drawn = vec![first];
+        for _ in 1..count.max(1 + usize::from(is_brief && differs)) {
+            let Some((hash, id)) = view.draw_idle(knowledge, at.now, &drawn, one_in) else { break };
+            drawn.push(hash);
+            knowledge.pacer.want(at.now, Dial::to(&id, Purpose::Round(hash)));
+        }
+        true
     }
 
-    /// Runs the work that is due between rounds.
-    pub(crate) fn wake(&mut self, knowledge: &mut Knowledge, at: Moment) {
+    /// Runs the work that is due between rounds. `carrier` is the usual one.
+    pub(crate) fn wake(&mut self, knowledge: &mut Knowledge, at: Moment, carrier: Carrier) {
         self.prober(knowledge, at).probe();
         self.prober(knowledge, at).make_last_calls();
         while self.prober(knowledge, at).judge_next() {
@@ -188,14 +202,27 @@ impl Tidings {
             self.sync_member(knowledge, at, &id);
         }
         self.messenger(knowledge, at).deliver();
-        if self.news.throttle.due().is_some_and(|news_at| news_at <= at.now) {
-            self.news.throttle.told(at.now);
-            self.news.rumours.pass_on();
-            let count = NEWS_TO + usize::from(self.detection.refusals.is_urgent());
-            // The next member relies on this node for news, however new this node is.
-            let knows_order = self.membership.is_settled(knowledge)
-                || (self.membership.has_joined() && !self.news.rumours.has_newcomers());
-            self.dial_next_and_random(knowledge, knows_order, count, NEVER, Purpose::News);
+        if let Some(priority) = self.news.begin_wave(knowledge, at.now, carrier) {
+            self.pass_news_on(knowledge, at, priority);
+        }
+    }
+
+    /// Queues a wave of news: to the next member, so that none is missed, and to random ones. Busy members are left out,
+    /// unless this node is busy too and finds no others. They get the news with the call of each round.
+    fn pass_news_on(&mut self, knowledge: &mut Knowledge, at: Moment, priority: Priority) {
+        let view = self.view();
+        let takes_busy = priority == Priority::Vital || knowledge.pacer.is_busy(at.now);
+        // The next member relies on this node for news, however new this node is.
+        let knows_order = self.membership.is_settled(knowledge)
+            || (self.membership.has_joined() && !self.news.rumours.has_newcomers());
+        let trusts_order = knows_order && !view.is_misled(knowledge);
+        let mut next = trusts_order.then(|| view.idle_successor(knowledge, at.now)).flatten();
+        let mut drawn: Vec<NodeHash> = Vec::new();
+        for _ in 0..NEWS_TO + u32::from(self.detection.refusals.is_urgent()) {
+            let draw = if takes_busy { View::draw_live } else { View::draw_idle };
+            let Some((hash, id)) = next.take().or_else(|| draw(&view, knowledge, at.now, &drawn, NEVER)) else { break };
+            drawn.push(hash);
+            knowledge.pacer.want(at.now, Dial::to(&id, Purpose::News(hash)).with(priority));
         }
     }
 }

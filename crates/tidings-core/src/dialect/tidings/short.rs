@@ -91,7 +91,7 @@ impl Replicator<'_> {
         };
         let chosen = waiting().skip(first).chain(waiting().take(first)).find(has_more);
         if let Some((hash, id)) = chosen.and_then(|hash| Some((hash, self.view.membership.table.id_of(hash)?))) {
-            self.knowledge.pacer.want(Dial::to(id, Purpose::Fetch(hash)));
+            self.knowledge.pacer.want(self.at.now, Dial::to(id, Purpose::Fetch(hash)));
         }
     }
 

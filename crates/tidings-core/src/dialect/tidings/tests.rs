@@ -125,8 +125,10 @@ impl World {
                 if is_round {
                     tidings.round(knowledge, at, &[], &[]);
                 }
-                tidings.wake(knowledge, at);
-                while let Some(Dial { to, purpose }) = self.parties[number].knowledge.pacer.next() {
+                tidings.wake(knowledge, at, Carrier::Connection);
+                while let Some(Dial { to, purpose, .. }) =
+                    self.parties[number].knowledge.pacer.release(at.now, |_| false)
+                {
                     self.dial(at, number, &to, purpose);
                 }
             }
@@ -144,7 +146,11 @@ impl World {
         }
         let Party { knowledge, tidings, .. } = &mut self.parties[from];
         let is_announced = tidings.has_more(purpose);
-        let packet = tidings.open(knowledge, at, purpose, true, LONGEST_TRANSIT);
+        let packet = tidings.open(
+            knowledge,
+            at,
+            Opened { purpose, is_known: true, void_after: LONGEST_TRANSIT, is_brief: false },
+        );
         let arrives_at = at.now + self.transit();
         let (answers, asked_at) = (Some((purpose, is_announced)), [at.now; 2]);
         let letter = Letter {
@@ -178,7 +184,7 @@ impl World {
             lived,
             slack: Duration::ZERO,
             transit,
-            refusing: Refusing::default(),
+            extras: Extras::default(),
         };
         let Party { knowledge, tidings, .. } = &mut self.parties[to];
         let Step { message: reply, reads_on } = match (opens, is_to_dialler) {
@@ -190,7 +196,7 @@ impl World {
             }
         };
         let Some(reply) = reply.filter(|_| letter.is_reply_read) else { return };
-        let packet = tidings.packet(knowledge, reply);
+        let packet = tidings.packet(knowledge, at, reply);
         let arrives_at = at.now + self.transit();
         self.letters.push(Letter {
             arrives_at,

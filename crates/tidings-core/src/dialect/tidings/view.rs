@@ -2,13 +2,12 @@
 
 use alloc::vec::Vec;
 
-use crate::config::Config;
 use crate::id::NodeId;
 use crate::knowledge::Knowledge;
 use crate::members::Peer;
 use crate::snapshot::Liveness;
 use crate::time::{Instant, Moment, millis};
-use crate::wire::tidings::{Entry, Message, Named, NodeHash, ProbeOutcome, Status};
+use crate::wire::tidings::{Entry, Kind, MOST_BUSY, Message, Named, NodeHash, ProbeOutcome, Status, Told};
 
 use super::detection::Detection;
 use super::membership::{Drawn, MOST_LOOKED_AT, Membership, Obituary, is_wanted};
@@ -99,16 +98,29 @@ impl View<'_> {
         self.namesake_of(knowledge, at, accused).filter(|entry| is_replaced || is_later(&entry.node))
     }
 
+    /// Returns what a packet says beside `message`. A busy node spends no bytes on other busy members.
+    pub(super) fn extras(&self, knowledge: &Knowledge, at: Moment, message: &Message) -> Told {
+        let busy_for = knowledge.pacer.busy_since(at.now).map(|since| at.now.saturating_duration_since(since));
+        let is_relayed = busy_for.is_none() && matches!(message.kind, Kind::Answer | Kind::More);
+        // Each message starts elsewhere in the order of hashes, so that all members get their turn.
+        let first = NodeHash(message.counter.wrapping_mul(0x9e37_79b9_7f4a_7c15));
+        let busy_members = self.detection.busy.spared(at.now, first, if is_relayed { MOST_BUSY } else { 0 }).collect();
+        Told { refusing: self.refusing(knowledge, message), busy_for, busy_members }
+    }
+
     /// Returns the members to flag as refusing in a message: accused or probed members whose ports refuse connections,
     /// and live members that are unreachable and whose calls this node awaits.
-    pub(super) fn refusing(&self, knowledge: &Knowledge, message: &Message) -> Vec<NodeHash> {
+    fn refusing(&self, knowledge: &Knowledge, message: &Message) -> Vec<NodeHash> {
         let peer = |member: &NodeHash| self.membership.peer(knowledge, *member);
         let hash = |node: &Named| match node {
             Named::Hash(hash) => *hash,
             Named::Id(id) => knowledge.hash_of(id),
         };
         let failed = message.report.filter(|report| matches!(report.outcome, ProbeOutcome::Failed { .. }));
-        let probed = failed.map(|report| report.target).filter(|of| peer(of).and_then(Peer::refused_at).is_some());
+        let probed = failed
+            .map(|report| report.target)
+            .or(message.ask)
+            .filter(|of| peer(of).and_then(Peer::refused_at).is_some());
         // If the message also has an entry for the probed member, the reader would apply the flag to that entry.
         let probed = probed.filter(|of| message.rumours.iter().all(|entry| hash(&entry.node) != *of));
         let listed = message.rumours.iter().filter_map(|entry| {
@@ -138,6 +150,13 @@ impl View<'_> {
         answering.nth(skipped).map(|(hash, id)| (hash, id.clone()))
     }
 
+    /// Returns the first member after this node that answers it and is not busy.
+    pub(super) fn idle_successor(&self, knowledge: &Knowledge, now: Instant) -> Option<Drawn> {
+        let mut successors =
+            (0..MOST_LOOKED_AT).map_while(|skipped| self.answering_successor(knowledge, self.membership.own, skipped));
+        successors.find(|(hash, _)| !self.detection.busy.is_spared(now, *hash))
+    }
+
     /// Returns this node's watcher: the member that it calls in each round, and that keeps a connection to it.
     pub(crate) fn watcher(&self, knowledge: &Knowledge) -> Option<NodeId> {
         self.answering_successor(knowledge, self.membership.own, 0)
@@ -150,52 +169,70 @@ impl View<'_> {
         self.detection.unanswered >= MOST_UNANSWERED && knowledge.rounds > FIRST_ROUNDS
     }
 
-    /// Returns a random live member that is not in `but`. Unreachable members are eligible in one of `one_in` draws, or
-    /// never if `one_in` is 0.
-    pub(super) fn draw_live(&self, knowledge: &mut Knowledge, but: &[NodeHash], one_in: usize) -> Option<Drawn> {
-        let proved = self.is_misled(knowledge).then(|| self.draw(knowledge, but, one_in, true));
-        proved.flatten().or_else(|| self.draw(knowledge, but, one_in, false))
+    /// Returns a random live member that is not in `but`, and is not busy if there is a choice. Unreachable members are
+    /// eligible in one of `one_in` draws, or never if `one_in` is 0.
+    pub(super) fn draw_live(
+        &self,
+        knowledge: &mut Knowledge,
+        now: Instant,
+        but: &[NodeHash],
+        one_in: usize,
+    ) -> Option<Drawn> {
+        self.draw_idle(knowledge, now, but, one_in).or_else(|| self.draw(knowledge, but, one_in, |_, _| true))
     }
 
-    /// Draws a member for `draw_live`. With `is_proved`, only members that have answered before are eligible.
-    fn draw(&self, knowledge: &mut Knowledge, but: &[NodeHash], one_in: usize, is_proved: bool) -> Option<Drawn> {
+    /// Like `draw_live`, but never returns a busy member.
+    pub(super) fn draw_idle(
+        &self,
+        knowledge: &mut Knowledge,
+        now: Instant,
+        but: &[NodeHash],
+        one_in: usize,
+    ) -> Option<Drawn> {
+        let is_idle = |hash, _: &Peer| !self.detection.busy.is_spared(now, hash);
+        let is_proved = |hash, peer: &Peer| is_idle(hash, peer) && peer.has_proved_itself();
+        let proved = self.is_misled(knowledge).then(|| self.draw(knowledge, but, one_in, is_proved));
+        proved.flatten().or_else(|| self.draw(knowledge, but, one_in, is_idle))
+    }
+
+    /// Draws a member for `draw_live`, among those that are eligible.
+    fn draw(
+        &self,
+        knowledge: &mut Knowledge,
+        but: &[NodeHash],
+        one_in: usize,
+        is_eligible: impl Fn(NodeHash, &Peer) -> bool,
+    ) -> Option<Drawn> {
         // Nearly all members are usually live, so the first draw usually succeeds.
         const DRAWS: usize = 24;
-        let len = knowledge.members.len();
-        let takes_unreachable = one_in > 0 && !self.detection.one_way.is_empty() && knowledge.random.chance(1, one_in);
-        let is_drawn = |hash: &NodeHash| {
-            !but.contains(hash) && (takes_unreachable || !self.detection.one_way.is_unreachable(*hash))
-        };
-        let is_wanted = |config: &Config, id: &NodeId, peer: &Peer| {
-            (!is_proved || peer.has_proved_itself()) && is_wanted(config, id, peer)
+        let (len, one_way) = (knowledge.members.len(), &self.detection.one_way);
+        let takes_unreachable = one_in > 0 && !one_way.is_empty() && knowledge.random.chance(1, one_in);
+        let take = |knowledge: &Knowledge, position| {
+            let (id, peer) = knowledge.members.at_position(position)?;
+            let hash = is_wanted(&knowledge.config, id, peer).then(|| knowledge.hash_of(id))?;
+            let is_drawn = !but.contains(&hash) && (takes_unreachable || !one_way.is_unreachable(hash));
+            (is_drawn && is_eligible(hash, peer)).then(|| (hash, id.clone()))
         };
         for _ in 0..DRAWS {
             let position = knowledge.random.index(len);
-            let (id, peer) = knowledge.members.at_position(position)?;
+            let (id, _) = knowledge.members.at_position(position)?;
             knowledge.stats.dials_refused += u64::from(!knowledge.config.allows_dial(id.gossip_advertise_addr()));
-            if is_wanted(&knowledge.config, id, peer) {
-                let hash = knowledge.hash_of(id);
-                if is_drawn(&hash) {
-                    return Some((hash, id.clone()));
-                }
+            if let Some(drawn) = take(knowledge, position) {
+                return Some(drawn);
             }
         }
         let first = knowledge.random.index(len);
-        let all = (first..len).chain(0..first).filter_map(|position| knowledge.members.at_position(position));
-        let live = all.filter(|(id, peer)| is_wanted(&knowledge.config, id, peer));
-        let mut live = live.map(|(id, _)| (knowledge.hash_of(id), id));
-        live.find(|(hash, _)| is_drawn(hash)).map(|(hash, id)| (hash, id.clone()))
+        (first..len).chain(0..first).find_map(|position| take(knowledge, position))
     }
 
-    /// Returns a random live member that has answered lately, other than `but`.
-    pub(super) fn draw_answerer(&self, knowledge: &mut Knowledge, at: Moment, but: NodeHash) -> Option<Drawn> {
-        let answerers: Vec<NodeHash> = self.detection.cases.answerers(at.now).filter(|hash| *hash != but).collect();
+    /// Returns a random live member that has answered lately, is not busy, and is not in `but`.
+    pub(super) fn draw_answerer(&self, knowledge: &mut Knowledge, at: Moment, but: &[NodeHash]) -> Option<Drawn> {
+        let Membership { table, .. } = self.membership;
+        let is_idle = |hash| !self.detection.busy.is_spared(at.now, hash);
+        let is_eligible = |hash: &NodeHash| !but.contains(hash) && table.is_live(*hash) && is_idle(*hash);
+        let answerers: Vec<NodeHash> = self.detection.cases.answerers(at.now).filter(is_eligible).collect();
         let drawn = *answerers.get(knowledge.random.index(answerers.len()))?;
-        self.membership
-            .table
-            .id_of(drawn)
-            .filter(|_| self.membership.table.is_live(drawn))
-            .map(|id| (drawn, id.clone()))
+        table.id_of(drawn).map(|id| (drawn, id.clone()))
     }
 
     /// Returns the live members that should call this node every round, and whose end it would not notice by dialling

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use crate::exchange::Purpose;
+use crate::exchange::{Priority, Purpose};
 use crate::id::NodeId;
 use crate::pacer::Dial;
 use crate::snapshot::Liveness;
@@ -48,7 +48,7 @@ impl Prober<'_> {
             self.declare_dead(id);
         } else if silence > until_asked && can_ask {
             if is_missed {
-                self.detection.cases.open_missing(self.at.now, hash, seen.instant(), config);
+                self.detection.cases.open_missing(self.at.now, hash, seen.instant());
             }
             // The member most likely calls its successor, but it may be unable to.
             let asks_successor = self.knowledge.random.chance(1, 2);
@@ -74,7 +74,7 @@ impl Prober<'_> {
             if seen > LastSeen::at(called_at + interval * 2) {
                 self.detection.one_way.excuse(self.at.now, hash);
             } else if is_long {
-                self.detection.cases.open_missing(self.at.now, hash, seen.instant(), &self.knowledge.config);
+                self.detection.cases.open_missing(self.at.now, hash, seen.instant());
             } else {
                 let next = self.view().answering_successor(self.knowledge, hash, 0);
                 self.ask_about(hash, next);
@@ -89,8 +89,9 @@ impl Prober<'_> {
             return;
         }
         let next = self.membership.table.successors(self.membership.own, 1).next();
-        let unreachable = next.filter(|(hash, _)| self.detection.one_way.is_unreachable(*hash));
-        self.knowledge.pacer.extend(unreachable.map(|(hash, id)| Dial::to(id, Purpose::Round(hash))));
+        if let Some((hash, id)) = next.filter(|(hash, _)| self.detection.one_way.is_unreachable(*hash)) {
+            self.want(Dial::to(id, Purpose::Round(hash)).with(Priority::Repair));
+        }
     }
 
     /// Occasionally dials a dead member in case it is back. The more dead members there are, the more often.
@@ -101,7 +102,7 @@ impl Prober<'_> {
         }
         let hash = dead.get(self.knowledge.random.index(dead.len())).copied().unwrap_or_default();
         if let Some(id) = self.membership.table.id_of(hash).filter(|id| self.knowledge.members.get(id).is_some()) {
-            self.knowledge.pacer.want(Dial::to(id, Purpose::Try));
+            self.want(Dial::to(id, Purpose::Try));
         }
     }
 }

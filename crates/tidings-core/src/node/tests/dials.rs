@@ -26,7 +26,7 @@ fn the_first_packet_to_an_address_of_hearsay_tells_of_nobody_else() {
     let node = net.node("a");
     hear_of(node, at, &id("x", 1), 5);
     for (name, told) in [("x", vec!["a", "x"]), ("b", vec!["a", "b", "c", "x"])] {
-        assert!(node.open_exchange(at, address(name), Purpose::Try), "{name}");
+        assert!(node.dial_at_once(at, address(name)).is_some(), "{name}");
         let mut entries = syn_entries(&node.poll_transmit().unwrap(), node);
         entries.sort();
         assert_eq!(entries, told, "to {name}");
@@ -60,7 +60,7 @@ fn a_former_members_certificate_is_not_demanded_for_ever_and_its_successor_is_le
     }
     assert_eq!(a.live_nodes().len(), 2);
     let dial = |a: &mut Node, second| {
-        assert!(a.open_exchange(at(second), former.gossip_advertise_addr().clone(), Purpose::Try));
+        assert!(a.dial_at_once(at(second), former.gossip_advertise_addr().clone()).is_some());
         a.poll_transmit().unwrap()
     };
     let demanded = Some("former.example".to_string());
@@ -157,7 +157,7 @@ fn rounds_go_on_while_many_probes_are_open() {
         now = a.poll_timeout().unwrap().max(now);
         a.handle_timeout(now);
         while a.poll_transmit().is_some() || a.poll_abort().is_some() {}
-        most_probes = most_probes.max(a.exchanges.probes());
+        most_probes = most_probes.max(a.exchanges.dialled() - a.exchanges.gossip());
     }
     assert!(most_probes > a.config().max_concurrent_gossip, "{most_probes}");
     assert_eq!(a.stats().exchanges_not_opened, not_opened);

@@ -1,5 +1,7 @@
 //! When a silent node is suspected and declared dead, and what refutes that.
 
+use alloc::vec::Vec;
+
 use super::*;
 use crate::suspicion::Accusation;
 
@@ -21,7 +23,7 @@ fn lived(millis: u64) -> LastSeen {
 fn with_case() -> Cases {
     let mut cases = Cases::default();
     (1..=5).for_each(|other| cases.answered(at(12_000), NodeHash(other)));
-    cases.open(at(10_500), X, at(10_000), true, &config());
+    cases.open(at(10_500), X, at(10_000), true);
     cases
 }
 
@@ -30,6 +32,7 @@ struct Suspect {
     cases: Cases,
     account: Account,
     config: Config,
+    is_busy: bool,
 }
 
 impl Suspect {
@@ -38,6 +41,7 @@ impl Suspect {
             cases: Cases::default(),
             account: Account { incarnation: 0, seen: lived(millis), accusation: None, replaced: None },
             config: config(),
+            is_busy: false,
         }
     }
 
@@ -56,7 +60,12 @@ impl Suspect {
     }
 
     fn is_dead(&mut self, now: u64) -> bool {
-        self.cases.next_verdict(at(now), &self.config, |_| Some(self.account.seen)) == Some(X)
+        self.cases.next_verdict(
+            at(now),
+            &self.config,
+            |_| Some(self.account.seen),
+            |_| self.is_busy.then_some(self.account.seen),
+        ) == Some(X)
     }
 }
 
@@ -122,7 +131,7 @@ fn a_sign_of_life_later_than_the_start_closes_a_case() {
 fn whom_nobody_answers_waits_twice_as_long_unless_there_are_only_two() {
     for (live, is_lone) in [(10, true), (2, false)] {
         let mut suspect = Suspect::seen_at(9_000);
-        suspect.cases.open(at(10_500), X, at(10_000), false, &config());
+        suspect.cases.open(at(10_500), X, at(10_000), false);
         (0..12).for_each(|instant| suspect.cases.fail(X, at(10_000 + 250 * instant), None));
         let complete = suspect.cases.complete(at(13_500), X, live, false, &config()).expect("no other path can be had");
         assert_eq!(complete.is_lone, is_lone);
@@ -216,7 +225,7 @@ fn the_more_exchanges_fail_the_less_is_one_failure_worth() {
 fn that_an_ended_node_does_not_answer_says_nothing_of_the_links() {
     let mut suspect = Suspect::seen_at(9_000);
     let quiet = suspect.cases.failure_ratio();
-    suspect.cases.open(at(10_500), X, at(10_000), true, &config());
+    suspect.cases.open(at(10_500), X, at(10_000), true);
     let doubtful = suspect.cases.failure_ratio();
     suspect.is_accused(12_500, (10_000, 12_000), false);
     assert!(doubtful > quiet && suspect.cases.failure_ratio() < (quiet + doubtful) / 2.0);
@@ -224,19 +233,48 @@ fn that_an_ended_node_does_not_answer_says_nothing_of_the_links() {
     assert!(suspect.cases.failure_ratio() > (quiet + doubtful) / 2.0, "it lives, so the link was bad");
 }
 
+/// Returns the times of the next probes against X, in milliseconds, each with whether a helper is asked too.
+fn turns(cases: &mut Cases, is_slow: bool, count: usize) -> Vec<(u64, bool)> {
+    let next = || {
+        let now = cases.next_due()?;
+        let turn = cases.next_probe(now).and_then(|who| cases.take_turn(now, who, is_slow, &config()))?;
+        Some((now.as_nanos() / 1_000_000, turn.asks_helper))
+    };
+    core::iter::from_fn(next).take(count).collect()
+}
+
 #[test]
-fn no_more_cases_are_open_than_there_are_probes_for() {
-    let mut cases = Cases::default();
-    (1..=100).for_each(|who| cases.open(at(10_500), NodeHash(who), at(10_000), true, &config()));
-    assert_eq!(cases.len(), 8);
-    assert!(cases.probes(NodeHash(1), &config()) < with_case().probes(X, &config()));
+fn probes_go_one_at_a_time_closer_together_under_loss_and_further_apart_for_a_busy_member() {
+    let usual = [(10_500, true), (10_625, false), (10_750, true), (10_875, false)];
+    let mut healthy = with_case();
+    (0..300).for_each(|_| healthy.exchange_succeeded());
+    assert_eq!(turns(&mut healthy, false, 4), usual);
+    assert_eq!(turns(&mut with_case(), true, 3), [(10_500, true), (11_500, true), (12_500, true)]);
+    let mut lossy = with_case();
+    (0..300).for_each(|_| lossy.exchange_failed());
+    assert_eq!(turns(&mut lossy, false, 13).last(), Some(&(10_749, true)), "twelve in a batch, and never more");
+}
+
+#[test]
+fn a_busy_suspect_gets_the_longest_time_for_as_long_as_it_counts_as_busy() {
+    let busy = || {
+        let mut suspect = Suspect { is_busy: true, ..Suspect::seen_at(10_000) };
+        suspect.is_accused(12_500, (10_000, 12_000), false);
+        suspect
+    };
+    let mut suspect = busy();
+    assert_eq!((14..60).find(|second| suspect.is_dead(second * 1_000)), Some(26));
+    let mut suspect = busy();
+    assert!(!suspect.is_dead(14_000));
+    suspect.is_busy = false;
+    assert!(suspect.is_dead(15_000));
 }
 
 #[test]
 fn a_case_that_comes_to_nothing_is_given_up() {
     let mut cases = with_case();
-    let batches = (0..200).filter(|batch| cases.next_batch(at(10_500 + 250 * batch)).is_some()).count();
-    assert_eq!((batches, cases.is_about(X), cases.next_due()), (60, false, None));
+    let last = turns(&mut cases, false, 1_000).last().map(|(millis, _)| *millis);
+    assert_eq!((last, cases.is_about(X), cases.next_due()), (Some(25_416), false, None));
 }
 
 #[test]

@@ -6,24 +6,25 @@ use bytes::Bytes;
 
 use crate::protobuf::{Fields, Sink};
 use crate::wire::tidings::{
-    Broadcast, Entry, Kind, Message, Named, NodeHash, Packet, ProbeOutcome, Range, Receipt, Refusal, Refusing, Report,
-    Status, UserMessage, tag,
+    Broadcast, Entry, Extras, Kind, Message, Named, Packet, ProbeOutcome, Range, Receipt, Refusal, Report, Status,
+    Told, UserMessage, tag,
 };
 
 /// Encodes a packet, without the length prefix used on streams.
 #[must_use]
 pub fn encode(packet: &Packet) -> Bytes {
-    encode_with(packet, &[])
+    encode_with(packet, &Told::default(), 0)
 }
 
-/// Encodes a packet like [`encode`], and appends the list of nodes whose ports refuse connections.
-pub(crate) fn encode_with(Packet { cluster_id, message }: &Packet, refusing: &[NodeHash]) -> Bytes {
+/// Encodes a packet like [`encode`], and appends its [`Extras`]; see there for `room`.
+pub(crate) fn encode_with(Packet { cluster_id, message }: &Packet, told: &Told, room: usize) -> Bytes {
     let len = message.body_len();
-    let mut out = Vec::with_capacity(len + cluster_id.len() + 16 + 8 * refusing.len());
+    let mut out =
+        Vec::with_capacity(len + cluster_id.len() + 16 + 8 * told.refusing.len() + 16 * told.busy_members.len());
     out.bytes(tag::CLUSTER_ID, cluster_id.as_bytes());
     out.head(tag::TIDINGS, len);
     message.write(&mut out);
-    Refusing::put(&mut out, refusing);
+    Extras::put(&mut out, told, room);
     Bytes::from(out)
 }
 

@@ -18,7 +18,7 @@ use crate::time::{Instant, millis};
 
 mod decode;
 mod encode;
-mod refusing;
+mod extras;
 mod request;
 mod tag;
 
@@ -27,7 +27,7 @@ pub use decode::{Decoded, decode};
 pub(crate) use decode::{decode_known, holds_message, peek_sender};
 pub use encode::encode;
 pub(crate) use encode::{encode_with, entry_len};
-pub(crate) use refusing::Refusing;
+pub(crate) use extras::{BusyMember, Extras, MOST_BUSY, Told};
 pub(crate) use request::{FollowUp, Request};
 
 /// The revision of the dialect that this node speaks.

@@ -4,6 +4,8 @@ pub(super) use crate::wire::reader::CLUSTER_ID;
 
 pub(super) const TIDINGS: u32 = 110;
 pub(super) const REFUSING: u32 = 111;
+pub(super) const BUSY_MS: u32 = 112;
+pub(super) const BUSY_MEMBERS: u32 = 113;
 
 pub(super) mod message {
     pub(crate) const KIND: u32 = 1;

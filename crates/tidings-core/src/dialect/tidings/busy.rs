@@ -1,0 +1,121 @@
+//! The members that are short of processor time.
+//!
+//! A busy member says so in each message, and the members that are not busy pass that on in their answers. Its own word
+//! would not be enough: by the time that a starved process has answered each peer once, their probes have buried it.
+
+use alloc::collections::BTreeMap;
+use core::time::Duration;
+
+use crate::time::Instant;
+use crate::wire::tidings::{BusyMember, NodeHash};
+
+/// A member is spared for this long after it last said that it is busy.
+const SPARED: Duration = Duration::from_secs(10);
+
+/// A member gets extra time to answer for this long after it last said that it is busy. That covers `SPARED` and the
+/// longest silence that is tolerated after it.
+const AWAITED: Duration = Duration::from_secs(30);
+
+/// A member's latest known word about itself.
+#[derive(Clone, Copy, Debug)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+struct Word {
+    /// Since when the member has been busy. `None` if it has recovered, so that older hearsay is ignored.
+    since: Option<Instant>,
+    said_at: Instant,
+}
+
+/// The members that have been busy lately.
+#[derive(Clone, Debug, Default)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(crate) struct Busy(BTreeMap<NodeHash, Word>);
+
+impl Busy {
+    /// Records a member's own word: for how long it has been busy, or `None` if it is not.
+    pub(super) fn hear_own(&mut self, now: Instant, member: NodeHash, busy_for: Option<Duration>) {
+        if busy_for.is_some() || self.0.contains_key(&member) {
+            self.0.insert(member, Word { since: busy_for.map(|time| now - time), said_at: now });
+        }
+    }
+
+    /// Records hearsay from a message that was written no earlier than `written`.
+    pub(super) fn hear_of(&mut self, written: Instant, BusyMember { member, age, busy_for }: BusyMember) {
+        let said_at = written - age;
+        if self.0.get(&member).is_none_or(|known| known.said_at < said_at) {
+            self.0.insert(member, Word { since: Some(written - busy_for), said_at });
+        }
+    }
+
+    /// Returns since when a member has been busy, if it has said so lately. It then gets no work that others can do.
+    pub(crate) fn since(&self, now: Instant, member: NodeHash) -> Option<Instant> {
+        self.0.get(&member).filter(|word| now < word.said_at + SPARED)?.since
+    }
+
+    /// Returns whether any member has been busy lately.
+    pub(crate) fn has_any(&self) -> bool {
+        !self.0.is_empty()
+    }
+
+    pub(super) fn is_spared(&self, now: Instant, member: NodeHash) -> bool {
+        self.since(now, member).is_some()
+    }
+
+    /// Returns whether a member may still be busy, and so gets more time to answer.
+    pub(super) fn is_awaited(&self, now: Instant, member: NodeHash) -> bool {
+        self.0.get(&member).is_some_and(|word| word.since.is_some() && now < word.said_at + AWAITED)
+    }
+
+    /// Returns the spared members among the first `most` records from `first` on, wrapping around at the end.
+    pub(super) fn spared(&self, now: Instant, first: NodeHash, most: usize) -> impl Iterator<Item = BusyMember> {
+        self.0.range(first..).chain(self.0.range(..first)).take(most).filter_map(move |(member, word)| {
+            let busy_for = now.saturating_duration_since(self.since(now, *member)?);
+            Some(BusyMember { member: *member, age: now.saturating_duration_since(word.said_at), busy_for })
+        })
+    }
+
+    /// Drops the words that no longer have any effect.
+    pub(super) fn expire(&mut self, now: Instant) {
+        self.0.retain(|_, word| now < word.said_at + if word.since.is_some() { AWAITED } else { SPARED });
+    }
+
+    pub(super) fn forget(&mut self, member: NodeHash) {
+        self.0.remove(&member);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::secs;
+
+    const MEMBER: NodeHash = NodeHash(7);
+    const SECOND: Duration = Duration::from_secs(1);
+
+    #[test]
+    fn a_busy_member_is_spared_for_ten_seconds_and_awaited_for_thirty_however_often_that_is_retold() {
+        let (mut first, mut second) = (Busy::default(), Busy::default());
+        first.hear_own(secs(100), MEMBER, Some(SECOND * 5));
+        for now in (101..120).map(secs) {
+            first.spared(now, NodeHash(9), 16).for_each(|told| second.hear_of(now, told));
+            core::mem::swap(&mut first, &mut second);
+        }
+        for busy in [first, second] {
+            assert_eq!([109, 110].map(|now| busy.since(secs(now), MEMBER)), [Some(secs(95)), None]);
+            assert_eq!([129, 130].map(|now| busy.is_awaited(secs(now), MEMBER)), [true, false]);
+        }
+    }
+
+    #[test]
+    fn a_members_word_that_it_has_recovered_beats_older_hearsay() {
+        let mut busy = Busy::default();
+        busy.hear_own(secs(100), MEMBER, Some(SECOND));
+        busy.hear_own(secs(103), MEMBER, None);
+        let told = |age| BusyMember { member: MEMBER, age: SECOND * age, busy_for: SECOND * 9 };
+        busy.hear_of(secs(105), told(3));
+        assert!(!busy.is_awaited(secs(105), MEMBER));
+        busy.hear_of(secs(105), told(1));
+        assert!(busy.is_spared(secs(105), MEMBER));
+        busy.expire(secs(134));
+        assert!(!busy.has_any());
+    }
+}

@@ -1,0 +1,68 @@
+//! How long a dial waits for its answer.
+
+use core::time::Duration;
+
+use crate::exchange::{Priority, Purpose};
+use crate::knowledge::Knowledge;
+use crate::members::Peer;
+use crate::pacer::{Carrier, Dial};
+use crate::time::Instant;
+use crate::wire::tidings::NodeHash;
+
+use super::detection::Detection;
+
+/// The minimum wait for the answer to a datagram before the question is repeated over a connection.
+const SHORTEST: Duration = Duration::from_millis(100);
+
+/// If either side is busy, a dial waits this many times `probe_timeout` before it counts as failed.
+const BUSY_TIMEOUTS: u32 = 6;
+
+/// The waits of one dial, from the moment when it is opened.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Waits {
+    /// The wait until an unanswered datagram is repeated over a connection. `None` if it is not.
+    pub(crate) until_fallback: Option<Duration>,
+    /// The wait until the exchange counts as failed.
+    pub(crate) until_late: Duration,
+    /// Whether the waits are longer because this node or the peer is busy.
+    pub(crate) is_for_busy: bool,
+}
+
+impl Detection {
+    /// Returns the time after which an exchange on `carrier` counts as failed.
+    pub(crate) fn timeout(&self, knowledge: &Knowledge, carrier: Carrier) -> Duration {
+        let in_datagrams = carrier == Carrier::Datagrams && self.in_datagrams.is_measured();
+        let round_trips = if in_datagrams { &self.in_datagrams } else { &self.over_connections };
+        round_trips.timeout(knowledge.config.detection.probe_timeout)
+    }
+
+    /// Returns the waits of a dial to `peer` that begins on `carrier`.
+    pub(crate) fn waits(
+        &self,
+        knowledge: &Knowledge,
+        now: Instant,
+        dial: &Dial,
+        peer: Option<(NodeHash, &Peer)>,
+        carrier: Carrier,
+    ) -> Waits {
+        let is_peer_busy = peer.is_some_and(|(hash, _)| self.busy.is_awaited(now, hash));
+        let is_for_busy = (is_peer_busy || knowledge.pacer.is_busy(now)) && !dial.expects_refusal;
+        let timeout = self.timeout(knowledge, carrier);
+        if is_for_busy {
+            // The answer is most likely late, not lost. A connection costs several times as much as a datagram, so only
+            // this node's own probes try one, and its proof of life if the peer should have answered by now.
+            let until_late = timeout.max(knowledge.config.detection.probe_timeout * BUSY_TIMEOUTS);
+            let is_worth_it =
+                matches!(dial.purpose, Purpose::Probe(_)) || (dial.priority == Priority::Vital && !is_peer_busy);
+            let falls_back = carrier == Carrier::Datagrams && is_worth_it;
+            return Waits { until_fallback: falls_back.then_some(until_late * 3 / 4), until_late, is_for_busy };
+        }
+        let until_fallback = (carrier == Carrier::Datagrams).then(|| {
+            let round_trip = peer.filter(|_| !is_peer_busy).and_then(|(_, peer)| peer.round_trip());
+            round_trip.map_or(self.in_datagrams.timeout(SHORTEST), |usual| SHORTEST.max(usual * 5 / 4))
+        });
+        // A connection takes twice as many round trips as the datagram before it.
+        let until_late = timeout.max(until_fallback.unwrap_or_default() * 8 / 3);
+        Waits { until_fallback, until_late, is_for_busy }
+    }
+}

@@ -1,0 +1,231 @@
+//! Opens the exchanges that the pacer releases. No other code sends an opening packet or asks for a connection.
+
+use core::time::Duration;
+
+use super::{Node, timing};
+use crate::config::ExchangeTimeouts;
+use crate::exchange::Exchanges;
+use crate::exchange::{ExchangeId, MOST_GIVEN_UP, Outcome, Pending, Priority, Purpose, Transmit, Unanswered};
+use crate::id::Address;
+use crate::id::hash::NodeHash;
+use crate::pacer::{Carrier, Dial, Handshake, LATE};
+use crate::time::{Instant, Moment};
+
+impl Node {
+    /// Lets the node conclude from late timers that it is short of processor time. Off until this is called.
+    ///
+    /// Turn it on if you call [`Node::handle_timeout`] within a few milliseconds of [`Node::poll_timeout`] whenever the
+    /// process can run, and leave it off if you poll the node at a fixed rate. When the process runs again after a
+    /// stall, hand in the packets that wait before you call `handle_timeout`.
+    ///
+    /// A node whose timers run late is *busy*; see [`Node::busy_since`].
+    pub fn detect_lateness(&mut self, now: Instant, is_on: bool) {
+        self.input(now, |node, _| node.knowledge.pacer.detects_lateness = is_on);
+    }
+
+    /// Declares what the caller's connections need before their first packet. By default, nothing. A busy node uses
+    /// this to weigh connections against datagrams.
+    pub fn set_handshake(&mut self, now: Instant, handshake: Handshake) {
+        self.input(now, |node, _| node.knowledge.pacer.handshake = handshake);
+    }
+
+    /// Reports that the peer's host has accepted the connection of a dialled exchange, before the handshake. Optional,
+    /// and only of use with a handshake: a stalled process never completes one, and the node then opens no second
+    /// connection to it for the same purpose.
+    pub fn handle_established(&mut self, now: Instant, exchange: ExchangeId) {
+        self.input(now, |node, _| node.exchanges.established(exchange));
+    }
+
+    /// Since when this node has been short of processor time, or `None` if it is not. Requires
+    /// [`Node::detect_lateness`].
+    ///
+    /// A node is busy once its timers have run late by 150 ms in all, until they have been on time for 5 s. It then
+    /// dials less, and waits longer before it declares a member dead. In [`Dialect::Tidings`](crate::Dialect) it also
+    /// tells its peers, which spare it and wait longer for it.
+    #[must_use]
+    pub fn busy_since(&self, now: Instant) -> Option<Instant> {
+        self.knowledge.pacer.busy_since(now.max(self.now))
+    }
+
+    /// Handles an input that comes `late` after the node's timer was due. That time does not count against peers.
+    pub(super) fn note_lateness(&mut self, late: Duration) {
+        if late >= LATE && self.knowledge.pacer.detects_lateness {
+            self.knowledge.stats.timers_late += 1;
+            let becomes_busy = self.knowledge.pacer.ran_late(self.now, late, &self.knowledge.config);
+            if let Some(tidings) = self.tidings.as_mut().filter(|_| becomes_busy) {
+                tidings.announce(self.now - late);
+            }
+            self.exchanges.postpone(late);
+            self.datagrams.postpone(late);
+        }
+    }
+
+    /// Queues a dial. It is opened at the end of this input, or when the pacer allows it.
+    pub(super) fn want(&mut self, dial: Dial) {
+        self.knowledge.pacer.want(self.now, dial);
+    }
+
+    /// Opens the queued dials, as far as the pacer allows.
+    pub(super) fn release_dials(&mut self, at: Moment) {
+        if self.knowledge.pacer.waiting() == 0 {
+            return;
+        }
+        self.knowledge.stats.dials_shed += self.knowledge.pacer.expire(at.now);
+        loop {
+            let may_repeat = self.may_repeat(at.now);
+            let Node { knowledge, exchanges, datagrams, .. } = self;
+            let may_hang =
+                |dial: &Dial| !may_repeat && !(dial.purpose.is_brief() && datagrams.may_reach(at.now, &dial.to));
+            let is_blocked = |dial: &Dial| may_hang(dial) && must_wait(exchanges, dial);
+            let Some(dial) = knowledge.pacer.release(at.now, is_blocked) else { return };
+            if may_hang(&dial) && self.count_waiting_as_probe(at, &dial) {
+                continue;
+            }
+            let purpose = dial.purpose;
+            if let (None, Purpose::Deliver(to)) = (self.open_exchange(at, dial), purpose) {
+                self.knowledge.messages.outbox.exchange_over(at.now, to);
+            }
+        }
+    }
+
+    /// Returns whether a connection may be opened beside one that hangs. Under heavy packet loss, that one is more likely
+    /// waiting for a retransmission than for the member, so a second one is an independent try.
+    fn may_repeat(&self, now: Instant) -> bool {
+        self.tidings.as_ref().is_some_and(|tidings| tidings.detection.loses_much())
+            && !self.knowledge.pacer.is_busy(now)
+    }
+
+    /// Opens an exchange that the user asks for. It is vital, so it need not wait.
+    pub(super) fn dial_at_once(&mut self, at: Moment, to: Address) -> Option<ExchangeId> {
+        self.open_exchange(at, Dial::new(to, Purpose::Try).with(Priority::Vital))
+    }
+
+    /// Returns whether a connection that the member has accepted and not answered takes the place of this probe. A
+    /// stopped process accepts connections too, so each timeout that passes counts as a failed probe.
+    fn count_waiting_as_probe(&mut self, at: Moment, dial: &Dial) -> bool {
+        let hanging = hanging(&self.exchanges, &dial.to, dial.purpose).filter(|_| dial.purpose.is_probe());
+        let Some((Unanswered { id, .. }, tidings)) = hanging.zip(self.tidings.as_mut()) else { return false };
+        let timeout = tidings.detection.timeout(&self.knowledge, Carrier::Connection);
+        let sent = match dial.purpose {
+            Purpose::Relay { .. } => Some(at.now - timeout),
+            _ => self.exchanges.count_waiting(id, at.now, timeout),
+        };
+        if let Some(sent) = sent {
+            let pending = Pending { purpose: dial.purpose, sent, carried_since: sent, is_late: false };
+            tidings.prober(&mut self.knowledge, at).failed(pending, None);
+        }
+        true
+    }
+
+    /// Opens an exchange in the cluster's dialect, unless `dial_allowed` or a limit prevents that.
+    fn open_exchange(&mut self, at: Moment, dial: Dial) -> Option<ExchangeId> {
+        if !self.knowledge.config.allows_dial(&dial.to) {
+            self.knowledge.stats.dials_refused += 1;
+            return None;
+        }
+        let (purpose, priority) = (dial.purpose, dial.priority);
+        let opening = match self.tidings.is_some() {
+            true => self.make_room(&dial).then(|| self.dial_tidings(at, dial)).flatten(),
+            false => self.dial_aiocluster(at, dial).map(|transmit| Opening { transmit, datagram: None }),
+        };
+        let Some(opening) = opening else {
+            self.knowledge.stats.exchanges_not_opened += 1;
+            return None;
+        };
+        self.knowledge.stats.exchanges_opened += 1;
+        if purpose.is_in_probe_budget() {
+            self.knowledge.pacer.charge_probe(at.now, &self.knowledge.config);
+        }
+        let exchange = opening.transmit.exchange;
+        self.send_opening(at, opening, priority);
+        Some(exchange)
+    }
+
+    /// Returns whether a place is free for `dial`. If none is, an unanswered exchange that matters less gives up its own.
+    fn make_room(&mut self, dial: &Dial) -> bool {
+        let is_full = |node: &Node| {
+            let (config, gossip) = (&node.knowledge.config, node.exchanges.gossip());
+            match dial.purpose.is_gossip() {
+                true => gossip >= config.max_concurrent_gossip,
+                false => node.exchanges.dialled() - gossip >= config.max_dialled() - config.max_concurrent_gossip,
+            }
+        };
+        // Connections that the caller has yet to cut count too.
+        let uncut = self.exchanges.aborts().len();
+        if !is_full(self) {
+            return self.exchanges.dialled() + uncut < self.knowledge.config.max_dialled() + MOST_GIVEN_UP;
+        }
+        let gives_way = |other: &Unanswered<'_>| {
+            let is_outranked = dial.priority <= Priority::Probe && other.priority > Priority::Probe;
+            let is_spent = other.is_late && !other.purpose.is_worth_waiting();
+            other.purpose.is_gossip() == dial.purpose.is_gossip() && (is_spent || is_outranked)
+        };
+        let others = self.exchanges.unanswered().filter(gives_way);
+        let least = others.min_by_key(|other| (!other.is_late, core::cmp::Reverse(other.priority)));
+        if let Some(exchange) = least.map(|other| other.id).filter(|_| uncut < MOST_GIVEN_UP) {
+            self.give_up_connection(exchange);
+            self.close(exchange, Outcome::Cancelled);
+        }
+        !is_full(self)
+    }
+
+    /// Sends an opening packet: in a datagram if it may and fits, and otherwise over a connection.
+    fn send_opening(&mut self, at: Moment, Opening { transmit, datagram }: Opening, priority: Priority) {
+        let Some(Question { reader, until_fallback, timeouts }) = datagram else {
+            return self.request_connection(at, transmit, priority);
+        };
+        let exchange = transmit.exchange;
+        if let Err(too_long) = self.datagrams.ask(at.now, transmit, reader, until_fallback.map(|wait| at.now + wait)) {
+            return self.request_connection(at, too_long, priority);
+        }
+        self.knowledge.pacer.charge(at.now, priority, Carrier::Datagrams, &self.knowledge.config);
+        self.exchanges.connected(timing(&self.knowledge.config, at).with(&timeouts), exchange);
+    }
+
+    /// Asks the caller for a connection, and charges for it.
+    pub(super) fn request_connection(&mut self, at: Moment, transmit: Transmit, priority: Priority) {
+        self.knowledge.pacer.charge(at.now, priority, Carrier::Connection, &self.knowledge.config);
+        self.knowledge.stats.connections_opened += 1;
+        self.transmits.push_back(transmit);
+    }
+
+    /// Returns whether a question whose datagram has no answer yet may be repeated over a connection. One connection
+    /// tells a refusal from silence for all probes of a member.
+    pub(super) fn may_fall_back(&self, now: Instant, exchange: ExchangeId) -> bool {
+        let Some(this) = self.exchanges.unanswered().find(|other| other.id == exchange) else { return false };
+        let is_enough = |other: Unanswered<'_>| {
+            let is_dialling = this.purpose.is_probe() && !other.is_late && !self.datagrams.carry(other.id);
+            other.is_like(this.to, this.purpose) && (other.is_established || is_dialling)
+        };
+        self.knowledge.pacer.admits(now, this.priority) && !self.exchanges.unanswered().any(is_enough)
+    }
+}
+
+/// The packet that opens an exchange.
+pub(super) struct Opening {
+    pub(super) transmit: Transmit,
+    /// Set if the packet may go in a datagram.
+    pub(super) datagram: Option<Question>,
+}
+
+/// How an opening packet is sent in a datagram.
+pub(super) struct Question {
+    pub(super) reader: NodeHash,
+    /// The wait before the packet is repeated over a connection. `None` if it is not.
+    pub(super) until_fallback: Option<Duration>,
+    pub(super) timeouts: ExchangeTimeouts,
+}
+
+/// Returns a connection for the same purpose that the node at `to` has accepted and not answered.
+fn hanging<'a>(exchanges: &'a Exchanges, to: &Address, purpose: Purpose) -> Option<Unanswered<'a>> {
+    exchanges.unanswered().find(|other| other.is_established && other.is_like(to, purpose))
+}
+
+/// Returns whether `dial` waits for the outcome of such a connection. A probe does not if that already gives its result.
+fn must_wait(exchanges: &Exchanges, dial: &Dial) -> bool {
+    hanging(exchanges, &dial.to, dial.purpose).is_some_and(|other| match dial.purpose {
+        Purpose::Probe(_) => false,
+        Purpose::Relay { .. } => !other.is_late,
+        _ => true,
+    })
+}

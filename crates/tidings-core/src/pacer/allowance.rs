@@ -1,0 +1,102 @@
+//! How much this node may spend on dials. It halves with lateness and grows in steps, as TCP's window does with loss.
+
+use alloc::collections::BTreeSet;
+use core::time::Duration;
+
+use super::bucket::Bucket;
+use crate::config::Config;
+use crate::id::hash::NodeHash;
+use crate::time::Instant;
+
+/// From this allowance on, there is no limit. It is more than a node spends when half of its cluster vanishes.
+const UNLIMITED: u32 = 1_024;
+
+/// The first halving starts from what the node has spent, but from no less than this. A quiet node spends next to
+/// nothing, and one stall should not leave it unable to probe.
+const LEAST_HALVED: u32 = 16;
+
+/// The allowance never falls below this, nor below half of a connection. So late peers cannot stop a node.
+const FLOOR: u32 = 2;
+
+/// The allowance doubles in each round once it has not been halved for this long. Until then it grows by a quarter.
+const CALM: Duration = Duration::from_secs(5);
+
+/// The late answers of this many members halve the allowance, if most answers of a round are late.
+const SEVERAL: usize = 3;
+
+/// The dials of this much time may be opened at once.
+const BURST: Duration = Duration::from_millis(500);
+
+/// The most time that a node can owe, however much it has spent.
+const MOST_OWED: Duration = Duration::from_secs(5);
+
+/// The cost that this node may spend in a *period*: a round, or a second if rounds are longer.
+#[derive(Clone, Debug, Default)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(super) struct Allowance {
+    /// The cost per period, and when it was last halved. `None` if there is no limit.
+    limit: Option<(u32, Instant)>,
+    bucket: Bucket,
+    /// The cost spent in this round and in the one before.
+    spent: [u32; 2],
+    /// The first answers of this round: how many more were late than on time, and some members whose answers were late.
+    late_surplus: i32,
+    late_members: BTreeSet<NodeHash>,
+}
+
+impl Allowance {
+    /// Returns when the next dial may be opened.
+    pub(super) fn opens_at(&self) -> Instant {
+        self.bucket.opens_at(BURST)
+    }
+
+    /// Returns how long this node needs to earn `cost`.
+    pub(super) fn time_for(&self, cost: u32, config: &Config) -> Duration {
+        self.limit.map_or(Duration::ZERO, |(limit, _)| period(config).saturating_mul(cost) / limit.max(1))
+    }
+
+    pub(super) fn spend(&mut self, now: Instant, cost: u32, config: &Config) {
+        self.spent[0] = self.spent[0].saturating_add(cost);
+        self.bucket.add(now, self.time_for(cost, config), MOST_OWED);
+    }
+
+    /// Halves the allowance, at most once in a period. `connection` is the cost of a connection.
+    pub(super) fn halve(&mut self, now: Instant, connection: u32, config: &Config) {
+        if self.limit.is_some_and(|(_, halved_at)| now < halved_at + period(config)) {
+            return;
+        }
+        let spent = self.spent[0].max(self.spent[1]) / periods_a_round(config);
+        let before = self.limit.map_or(UNLIMITED, |(limit, _)| limit).min(spent.max(LEAST_HALVED));
+        self.limit = Some(((before / 2).max(connection / 2).max(FLOOR), now));
+    }
+
+    pub(super) fn answered(&mut self, by: NodeHash, is_late: bool) {
+        self.late_surplus = self.late_surplus.saturating_add(if is_late { 1 } else { -1 });
+        if is_late && self.late_members.len() < SEVERAL {
+            self.late_members.insert(by);
+        }
+    }
+
+    /// Halves the allowance if answers were late, or raises it if nothing was.
+    pub(super) fn begin_round(&mut self, now: Instant, connection: u32, config: &Config) {
+        if self.late_members.len() >= SEVERAL && self.late_surplus > 0 {
+            self.halve(now, connection, config);
+        }
+        self.late_members.clear();
+        (self.late_surplus, self.spent) = (0, [0, self.spent[0]]);
+        let Some((limit, halved_at)) = self.limit.filter(|(_, halved_at)| now >= *halved_at + period(config)) else {
+            return;
+        };
+        let step = if now >= halved_at + CALM { limit } else { limit / 4 + 1 };
+        let raised = limit.saturating_add(step.saturating_mul(periods_a_round(config)));
+        self.limit = (raised < UNLIMITED).then_some((raised, halved_at));
+    }
+}
+
+fn period(config: &Config) -> Duration {
+    config.gossip_interval.min(Duration::from_secs(1))
+}
+
+fn periods_a_round(config: &Config) -> u32 {
+    u32::try_from(config.gossip_interval.as_secs()).unwrap_or(u32::MAX).max(1)
+}

@@ -1,0 +1,40 @@
+//! Tells from late timers whether this process is short of processor time.
+
+use core::time::Duration;
+
+use crate::time::Instant;
+
+/// A timer that runs this much later than it was set for is late. Schedulers and timer wheels account for less.
+pub(crate) const LATE: Duration = Duration::from_millis(50);
+
+/// A node is *busy* once its timers have been late by this much in all. That is early on purpose: under a quota, stalls
+/// grow from a fifth of a second to many seconds when the demand does not even double.
+const BUSY: Duration = Duration::from_millis(150);
+
+/// Lateness is forgotten once timers have been on time for this long.
+const MEMORY: Duration = Duration::from_secs(5);
+
+/// The recent lateness of this node's timers.
+#[derive(Clone, Copy, Debug, Default)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(super) struct Lateness {
+    #[cfg_attr(feature = "record", serde(deserialize_with = "crate::time::span"))]
+    sum: Duration,
+    /// When the first of these timers was due, and when the last one ran.
+    first_at: Instant,
+    last_at: Instant,
+}
+
+impl Lateness {
+    pub(super) fn note(&mut self, now: Instant, late: Duration) {
+        let due = now - late;
+        if self.sum.is_zero() || due >= self.last_at + MEMORY {
+            (self.sum, self.first_at) = (Duration::ZERO, due);
+        }
+        (self.sum, self.last_at) = (self.sum.saturating_add(late).min(BUSY), now);
+    }
+
+    pub(super) fn busy_since(&self, now: Instant) -> Option<Instant> {
+        (self.sum >= BUSY && now < self.last_at + MEMORY).then_some(self.first_at)
+    }
+}

@@ -1,0 +1,145 @@
+//! What the pacer releases, in which order, and how fast.
+
+use alloc::vec::Vec;
+
+use super::*;
+use crate::testing::config;
+
+fn at(millis: u64) -> Instant {
+    Instant::from_millis(100_000 + millis)
+}
+
+fn dial(number: u16, priority: Priority) -> Dial {
+    Dial::new(Address::new("peer", number), Purpose::News(NodeHash(number.into()))).with(priority)
+}
+
+/// Releases all that may be opened now, in datagrams.
+fn drain(pacer: &mut Pacer, now: Instant) -> Vec<Dial> {
+    pacer.expire(now);
+    let next = || {
+        let dial = pacer.release(now, |_| false)?;
+        pacer.charge(now, dial.priority, Carrier::Datagrams, &config("a"));
+        if dial.purpose.is_in_probe_budget() {
+            pacer.charge_probe(now, &config("a"));
+        }
+        Some(dial)
+    };
+    core::iter::from_fn(next).collect()
+}
+
+/// Runs rounds in which 40 dials of each of these priorities are wanted, and `each_round` happens. Returns the dials
+/// released in each round.
+fn rounds(
+    pacer: &mut Pacer,
+    seconds: core::ops::Range<u64>,
+    priorities: &[Priority],
+    each_round: impl Fn(&mut Pacer, Instant),
+) -> Vec<Vec<Dial>> {
+    let round = |second: u64| {
+        each_round(pacer, at(second * 1_000));
+        pacer.begin_round(at(second * 1_000), &config("a"));
+        let step = |step: u16| {
+            let now = at(second * 1_000 + u64::from(step) * 25);
+            priorities.iter().for_each(|priority| pacer.want(now, dial(step, *priority)));
+            drain(pacer, now)
+        };
+        (0..40).flat_map(step).collect()
+    };
+    seconds.map(round).collect()
+}
+
+fn runs_late(pacer: &mut Pacer, now: Instant) {
+    pacer.ran_late(now, Duration::from_millis(200), &config("a"));
+}
+
+fn counts(rounds: &[Vec<Dial>]) -> Vec<usize> {
+    rounds.iter().map(Vec::len).collect()
+}
+
+#[test]
+fn a_punctual_node_dials_at_once_in_the_order_of_priorities_and_only_once_for_each_purpose() {
+    let mut pacer = Pacer::default();
+    let wanted =
+        [(1, Priority::Repair), (2, Priority::Data), (3, Priority::Vital), (2, Priority::Data), (4, Priority::Probe)];
+    wanted.into_iter().for_each(|(number, priority)| pacer.want(at(0), dial(number, priority)));
+    let released: Vec<u16> = drain(&mut pacer, at(0)).iter().map(|dial| dial.to.port()).collect();
+    assert_eq!((released, pacer.due(at(0))), ([3, 4, 2, 1].to_vec(), None));
+}
+
+#[test]
+fn lateness_halves_the_allowance_down_to_a_floor_and_it_is_back_ten_seconds_after_the_last() {
+    let mut pacer = Pacer::default();
+    assert_eq!(counts(&rounds(&mut pacer, 0..2, &[Priority::Data], |_, _| {})), [40, 40]);
+    let late = counts(&rounds(&mut pacer, 2..10, &[Priority::Data], runs_late));
+    assert!(late[1] <= 11 && late[2] <= 6 && late[5..] == [2, 2, 2], "{late:?}");
+    let calm = counts(&rounds(&mut pacer, 10..20, &[Priority::Data], |_, _| {}));
+    assert!(calm[..4].iter().all(|count| *count <= 10) && calm[9] == 40, "{calm:?}");
+    assert!(!pacer.is_busy(at(20_000)));
+}
+
+#[test]
+fn vital_dials_always_pass_and_no_priority_starves() {
+    let mut pacer = Pacer::default();
+    let priorities = [Priority::Vital, Priority::Probe, Priority::Data, Priority::Repair];
+    let released = rounds(&mut pacer, 0..40, &priorities, runs_late).split_off(10).concat();
+    let [vital, probe, data, repair] = priorities.map(|of| released.iter().filter(|dial| dial.priority == of).count());
+    assert!(vital == 30 * 40 && probe > 4 * data && data >= 5 && repair >= 5, "{vital} {probe} {data} {repair}");
+}
+
+#[test]
+fn late_answers_lower_the_allowance_only_if_they_are_most_and_from_several_members() {
+    let released = |members: u64, on_time: usize| {
+        let answers = |pacer: &mut Pacer, _| {
+            (0..6).for_each(|answer| pacer.answered(NodeHash(answer % members), true));
+            (0..on_time).for_each(|_| pacer.answered(NodeHash(9), false));
+        };
+        counts(&rounds(&mut Pacer::default(), 0..10, &[Priority::Data], answers))[9]
+    };
+    assert_eq!([released(3, 0), released(2, 0), released(3, 6)], [2, 40, 40]);
+}
+
+#[test]
+fn a_node_is_busy_from_150_ms_of_lateness_until_it_has_been_punctual_for_five_seconds() {
+    let mut pacer = Pacer::default();
+    let mut late = |millis| {
+        pacer.ran_late(at(millis), Duration::from_millis(80), &config("a"));
+        [millis, millis + 4_999, millis + 5_000].map(|millis| pacer.busy_since(at(millis)))
+    };
+    assert_eq!((late(0), late(9_080)), ([None; 3], [None; 3]), "the first is forgotten");
+    assert_eq!(late(10_000), [Some(at(9_000)), Some(at(9_000)), None]);
+}
+
+#[test]
+fn probes_stay_within_their_budget_and_own_ones_go_first() {
+    let mut pacer = Pacer::default();
+    let mut released = Vec::new();
+    for step in 0..1_000_u16 {
+        let (now, target) = (at(u64::from(step) * 10), NodeHash(step.into()));
+        let relays = (0..5).map(|asker| Purpose::Relay { target, asked_by: NodeHash(asker) });
+        for purpose in relays.chain(step.is_multiple_of(2).then_some(Purpose::Probe(target))) {
+            pacer.want(now, Dial::new(Address::new("peer", 1), purpose));
+        }
+        released.extend(drain(&mut pacer, now));
+        assert!(step < 20 || pacer.due(now).is_some_and(|due| due > now));
+    }
+    let own = released.iter().filter(|dial| dial.priority == Priority::Probe).count();
+    assert!(own >= 499 && (960..=1_010).contains(&released.len()), "{own} of {}", released.len());
+}
+
+#[test]
+fn a_blocked_dial_waits_without_holding_up_others_and_only_deliveries_wait_for_ever() {
+    let mut pacer = Pacer::default();
+    (1..=2).for_each(|number| pacer.want(at(0), dial(number, Priority::Data)));
+    pacer.want(at(0), Dial::new(Address::new("peer", 1), Purpose::Deliver(NodeHash(1))));
+    let mut next = || pacer.release(at(0), |dial| dial.to.port() == 1).map(|dial| dial.to.port());
+    assert_eq!([next(), next()], [Some(2), None]);
+    assert_eq!([2_999, 3_000, 999_000].map(|millis| pacer.expire(at(millis))), [0, 1, 0]);
+    assert_eq!(pacer.waiting(), 1);
+}
+
+#[test]
+fn only_so_many_dials_wait() {
+    let mut pacer = Pacer::default();
+    (0..1_000).for_each(|number| pacer.want(at(0), dial(number, Priority::Relay)));
+    assert_eq!(pacer.waiting(), MOST_WAITING);
+}

@@ -1,0 +1,133 @@
+//! The fields of a packet that stand outside its message. Older nodes skip them.
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use crate::protobuf::Sink;
+use crate::time::millis;
+use crate::wire::reader::{Value, read_fields};
+use crate::wire::tidings::{NodeHash, tag};
+
+/// The maximum number of nodes in [`Refusing`]. Any further nodes are judged by their silence.
+const MOST_REFUSING: usize = 8;
+
+/// The maximum number of nodes in [`BusyMembers`].
+pub(crate) const MOST_BUSY: usize = 16;
+
+/// The encoded length of a [`BusyMember`].
+const BUSY_LEN: usize = 14;
+
+/// The most bytes that the key and the length of the list of busy members take.
+const BUSY_HEAD: usize = 4;
+
+/// The fields of one packet.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Extras<'a> {
+    pub(crate) refusing: Refusing<'a>,
+    /// For how long the sender has been short of processor time, if it is.
+    pub(crate) busy_for: Option<Duration>,
+    pub(crate) busy_members: BusyMembers<'a>,
+}
+
+/// The nodes whose ports refuse connections, according to the sender.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Refusing<'a>(&'a [u8]);
+
+/// Other members that are short of processor time, according to the sender.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct BusyMembers<'a>(&'a [u8]);
+
+/// A member that has said that it is short of processor time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct BusyMember {
+    pub(crate) member: NodeHash,
+    /// The time since the member said so.
+    pub(crate) age: Duration,
+    pub(crate) busy_for: Duration,
+}
+
+impl<'a> Extras<'a> {
+    /// Finds the fields in a packet that has been decoded.
+    pub(crate) fn of(packet: &'a [u8]) -> Extras<'a> {
+        let mut found = Extras::default();
+        let _ = read_fields("TidingsPacketPb", packet, |tag, value| {
+            match (tag, value) {
+                (tag::REFUSING, Value::Bytes(hashes)) => found.refusing = Refusing(hashes),
+                (tag::BUSY_MS, Value::Varint(ms)) => found.busy_for = (ms > 0).then(|| Duration::from_millis(ms)),
+                (tag::BUSY_MEMBERS, Value::Bytes(list)) => found.busy_members = BusyMembers(list),
+                _ => {}
+            }
+            Ok(())
+        });
+        found
+    }
+
+    /// Appends the fields to a packet. Busy members are added only while the packet stays within `room` bytes.
+    pub(super) fn put(packet: &mut Vec<u8>, told: &Told, room: usize) {
+        packet.packed(tag::REFUSING, told.refusing.iter().take(MOST_REFUSING).map(|node| node.0.to_le_bytes()));
+        packet.uint(tag::BUSY_MS, told.busy_for.map_or(0, |time| millis(time).max(1)));
+        let fitting = room.saturating_sub(packet.len() + BUSY_HEAD) / BUSY_LEN;
+        packet.packed(tag::BUSY_MEMBERS, told.busy_members.iter().take(fitting.min(MOST_BUSY)).map(BusyMember::encode));
+    }
+}
+
+/// The fields of a packet that this node sends; see [`Extras`].
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Told {
+    pub(crate) refusing: Vec<NodeHash>,
+    pub(crate) busy_for: Option<Duration>,
+    pub(crate) busy_members: Vec<BusyMember>,
+}
+
+impl Refusing<'_> {
+    pub(crate) fn contains(self, node: NodeHash) -> bool {
+        self.0.chunks_exact(8).take(MOST_REFUSING).any(|hash| hash == node.0.to_le_bytes())
+    }
+}
+
+impl BusyMembers<'_> {
+    pub(crate) fn iter(self) -> impl Iterator<Item = BusyMember> {
+        self.0.as_chunks::<BUSY_LEN>().0.iter().take(MOST_BUSY).map(BusyMember::decode)
+    }
+}
+
+impl BusyMember {
+    fn encode(&self) -> [u8; BUSY_LEN] {
+        let [a, b, c, d, e, f, g, h] = self.member.0.to_le_bytes();
+        let [i, j] = u16::try_from(millis(self.age)).unwrap_or(u16::MAX).to_le_bytes();
+        let [k, l, m, n] = u32::try_from(self.busy_for.as_secs()).unwrap_or(u32::MAX).to_le_bytes();
+        [a, b, c, d, e, f, g, h, i, j, k, l, m, n]
+    }
+
+    fn decode(&[hash @ .., i, j, k, l, m, n]: &[u8; BUSY_LEN]) -> BusyMember {
+        BusyMember {
+            member: NodeHash(u64::from_le_bytes(hash)),
+            age: Duration::from_millis(u16::from_le_bytes([i, j]).into()),
+            busy_for: Duration::from_secs(u32::from_le_bytes([k, l, m, n]).into()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn extras_are_read_as_they_were_written_and_busy_members_only_fill_the_room_that_is_left() {
+        let busy = |number| BusyMember {
+            member: NodeHash(u64::MAX - number),
+            age: Duration::from_millis(9_000 + number),
+            busy_for: Duration::from_secs(100_000),
+        };
+        let busy_for = Some(Duration::from_millis(1_500));
+        let told = Told { refusing: [NodeHash(3)].into(), busy_for, busy_members: (0..20).map(busy).collect() };
+        for (room, expected) in [(0, 0), (50, 2), (1_000, MOST_BUSY)] {
+            let mut packet = Vec::new();
+            Extras::put(&mut packet, &told, room);
+            let read = Extras::of(&packet);
+            assert!(read.refusing.contains(NodeHash(3)) && read.busy_for == busy_for);
+            assert_eq!(read.busy_members.iter().collect::<Vec<_>>(), told.busy_members[..expected]);
+            assert!(expected == 0 || packet.len() <= room);
+        }
+    }
+}

@@ -158,7 +158,15 @@ fn configs(
 fn provider() -> Result<Arc<CryptoProvider>, TlsError> {
     let installed = CryptoProvider::get_default().cloned();
     #[cfg(feature = "tls")]
-    #[allow(deprecated, reason = "rustls 0.23.48 prefers a provider that needs a C compiler")]
-    let installed = installed.or_else(|| Some(Arc::new(rustls::crypto::ring::default_provider())));
+    let installed = installed.or_else(|| Some(Arc::new(ring())));
     installed.ok_or(TlsError::NoProvider)
+}
+
+/// ring, with X25519 first. rustls 0.23.49 prefers P-384, which triples the processor time of a handshake.
+#[cfg(feature = "tls")]
+#[allow(deprecated, reason = "rustls 0.23.48 prefers a provider that needs a C compiler")]
+fn ring() -> CryptoProvider {
+    let mut provider = rustls::crypto::ring::default_provider();
+    provider.kx_groups.sort_by_key(|group| group.name() != rustls::NamedGroup::X25519);
+    provider
 }

@@ -407,6 +407,8 @@ impl<R: Runtime> Builder<R> {
 
         let mut node = record::machine(node);
         node.detect_refusals(clock.now(), self.detects_refusals);
+        node.detect_lateness(clock.now(), true);
+        node.set_handshake(clock.now(), protection.handshake());
         if let Some(overhead) = protection.datagram_overhead().filter(|_| datagrams.is_some()) {
             node.set_max_datagram_bytes(clock.now(), self.max_datagram_bytes - overhead);
         }

@@ -1,6 +1,7 @@
 //! Sending and receiving packets on one TCP connection.
 
 use std::fmt;
+use std::fs::File;
 use std::io;
 use std::time::Duration;
 
@@ -19,6 +20,9 @@ use crate::tls::Refusal;
 /// "Permission denied", on all Unix systems.
 const EACCES: i32 = 13;
 
+/// "Too many open files" in the system and in the process, on all Unix systems.
+const NO_DESCRIPTORS: [i32; 2] = [23, 24];
+
 /// Why an exchange failed.
 #[derive(Debug)]
 pub(crate) enum Failure {
@@ -34,6 +38,10 @@ pub(crate) enum Failure {
     ConnectTimedOut,
     /// A deadline passed after connecting.
     TimedOut { deadline: Deadline, after: Duration },
+    /// The node no longer needs the connection.
+    Superseded,
+    /// The dialler closed the connection before this busy node began the handshake.
+    Abandoned,
     /// This process was paused, so its packet is out of date.
     Stale,
     /// One side refused the other over TLS.
@@ -54,12 +62,29 @@ pub(crate) enum Failure {
 }
 
 impl Failure {
+    /// The failure of a name lookup. A resolver that cannot open its files and sockets often calls the name unknown, so
+    /// this checks whether the process can open anything.
+    pub(crate) fn of_lookup(error: io::Error) -> Failure {
+        let is_lack =
+            |error: &io::Error| cfg!(unix) && error.raw_os_error().is_some_and(|code| NO_DESCRIPTORS.contains(&code));
+        if is_lack(&error) {
+            return Failure::Unreached(error);
+        }
+        File::open("/dev/null").err().filter(is_lack).map_or(Failure::Unresolved(error), Failure::Unreached)
+    }
+
+    /// Whether the failure may have to do with the peer or its address.
+    pub(crate) fn concerns_peer(&self) -> bool {
+        !matches!(self.reason(), Outcome::Cancelled | Outcome::NotOpened)
+    }
+
     /// The category under which the failure is counted and remembered.
     pub(crate) fn outcome(&self) -> ExchangeOutcome {
         match self {
             Failure::Unresolved(_) | Failure::Unreached(_) | Failure::ConnectTimedOut => ExchangeOutcome::Refused,
             Failure::OnlyItself | Failure::NotAllowed => ExchangeOutcome::Skipped,
             Failure::TimedOut { .. } => ExchangeOutcome::TimedOut,
+            Failure::Superseded | Failure::Abandoned => ExchangeOutcome::Cancelled,
             // One that ended without a word too: a peer without TLS does that.
             Failure::Tls(_) => ExchangeOutcome::TlsRefused,
             Failure::Key(refusal) if refusal.is_silent() => ExchangeOutcome::Failed,
@@ -86,6 +111,7 @@ impl Failure {
             },
             Failure::OnlyItself | Failure::NotAllowed => Outcome::Skipped,
             Failure::ConnectTimedOut | Failure::TimedOut { .. } => Outcome::TimedOut,
+            Failure::Superseded | Failure::Abandoned => Outcome::Cancelled,
             // A node without a free place does the same, and so does a proxy whose node is down.
             Failure::Tls(refusal) if refusal.is_silent() => Outcome::Failed,
             Failure::Tls(_) => Outcome::TlsRefused,
@@ -113,6 +139,8 @@ impl fmt::Display for Failure {
             Failure::OnlyItself => f.write_str("all addresses of the host are this node's own"),
             Failure::NotAllowed => f.write_str("dial_allowed excludes all addresses of the host"),
             Failure::ConnectTimedOut => f.write_str("timed out while connecting"),
+            Failure::Superseded => f.write_str("this node no longer needs the connection"),
+            Failure::Abandoned => f.write_str("the peer gave up before the handshake"),
             Failure::Stale => f.write_str("this process was paused, and its packet is out of date"),
             Failure::TimedOut { deadline, after } => {
                 let step = match deadline {

@@ -8,9 +8,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use futures_lite::{AsyncReadExt, AsyncWriteExt, future};
-use tidings_core::{Abort, Address, ExchangeId, Member, Next, Outcome, PeerIdentity, Rejected, Transmit, Via};
+use tidings_core::{
+    Abort, Address, Deadline, ExchangeId, Handshake, Member, Next, Node, Outcome, PeerIdentity, Rejected, Transmit, Via,
+};
 use tracing::{Instrument, debug, debug_span, warn};
 
+use crate::busy::ReadAhead;
 use crate::connection::{Connection, Failure, Stream, Traffic, in_words};
 use crate::cut::Cut;
 use crate::deadline::{by, next, within};
@@ -21,6 +24,9 @@ use crate::shared::{Dial, Shared};
 
 /// How long a peer has to read why it is refused, and to say goodbye.
 const LINGER: Duration = Duration::from_secs(1);
+/// How long a busy node lets datagrams go first before a handshake. The connection often repeats the question of a datagram,
+/// and its dialler closes it as soon as that is answered.
+const DATAGRAMS_FIRST: Duration = Duration::from_millis(5);
 
 /// Opens an exchange for the node, in its own task.
 pub(crate) fn dial<R: Runtime>(shared: &Arc<Shared>, Dial { transmit, cut }: Dial) {
@@ -30,7 +36,7 @@ pub(crate) fn dial<R: Runtime>(shared: &Arc<Shared>, Dial { transmit, cut }: Dia
     let task = async move {
         let (shared, mut left) = (Arc::clone(&open.shared), None);
         let end = unless_cut(&open, dialled::<R>(&open, &transmit, &mut left)).await;
-        if matches!(end, Some(Err(_))) {
+        if matches!(&end, Some(Err(failure)) if failure.concerns_peer()) {
             shared.names.distrust(&transmit.to);
         }
         // How long the peer takes from here on says nothing of its health.
@@ -82,9 +88,12 @@ async fn dialled<R: Runtime>(
     let shared = &*open.shared;
     let (stream, address) = connect::<R>(shared, transmit).await?;
     open.is_connected.store(true, Ordering::Relaxed);
+    if shared.protection.handshake() != Handshake::None {
+        shared.with_node(|node, now| node.handle_established(now, transmit.exchange));
+    }
     let (stream, identity) = unless_refused(shared.protection.connect(stream, transmit).await, left)?;
     if !shared.with_node(|node, now| node.handle_connected(now, transmit.exchange)) {
-        return Err(Failure::Stale);
+        return Err(open.cut.abort().map_or(Failure::Stale, |abort| open.aborted(abort)));
     }
     let mut connection = Connection::new(stream, shared, &open.traffic);
     connection.send(&transmit.packet).await?;
@@ -107,6 +116,15 @@ async fn accepted<R: Runtime>(
     left: &mut Option<Stream>,
 ) -> Result<Option<Rejected>, Failure> {
     let shared = &*open.shared;
+    let mut stream = ReadAhead::new(stream);
+    if shared.protection.handshake() != Handshake::None && shared.read(Node::busy_since).is_some() {
+        if shared.protection.datagram_overhead().is_some() {
+            R::sleep(DATAGRAMS_FIRST).await;
+        }
+        if stream.is_abandoned().await {
+            return Err(Failure::Abandoned);
+        }
+    }
     let (stream, identity) = unless_refused(shared.protection.accept(stream).await, left)?;
     let connection = Connection::new(stream, shared, &open.traffic);
     converse(open, connection, Via::Accepted(open.exchange), &identity, left).await
@@ -207,7 +225,7 @@ async fn unless_cut<T>(open: &Open, exchange: impl Future<Output = Result<T, Fai
     };
     let aborted = async {
         let abort = open.cut.wait().await;
-        Some(Err(open.timed_out(abort)))
+        Some(Err(open.aborted(abort)))
     };
     future::or(cancelled, future::or(aborted, async { Some(exchange.await) })).await
 }
@@ -277,7 +295,10 @@ impl Open {
         }
     }
 
-    fn timed_out(&self, abort: &Abort) -> Failure {
+    fn aborted(&self, abort: &Abort) -> Failure {
+        if abort.deadline == Deadline::Superseded {
+            return Failure::Superseded;
+        }
         if !self.is_connected.load(Ordering::Relaxed) {
             return Failure::ConnectTimedOut;
         }
@@ -326,6 +347,9 @@ impl Open {
             }
             Some(Err(reason @ Failure::Tls(_))) if self.is_news(&reason) => warn!(%peer, %reason, "TLS refused"),
             Some(Err(reason @ Failure::Key(_))) if self.is_news(&reason) => warn!(%peer, %reason, "key refused"),
+            Some(Err(reason @ (Failure::Superseded | Failure::Abandoned))) => {
+                debug!(%peer, %reason, "exchange cancelled");
+            }
             Some(Err(reason)) => debug!(%peer, %reason, "exchange failed"),
             None => debug!(%peer, "exchange cancelled"),
         }
@@ -375,6 +399,7 @@ impl Open {
         let dialled = match end {
             Ok(None) => Dialled::Answered,
             Ok(Some(Rejected::OwnPacket)) | Err(Failure::OnlyItself) => Dialled::ThisNode,
+            Err(Failure::Superseded) => return,
             _ => Dialled::Failed { outcome: self.outcome.1, reason: &self.reason },
         };
         let seed = &self.address;
@@ -392,7 +417,7 @@ impl Drop for Open {
             true => self.shared.read(|node, _| node.exchange_peer(self.exchange).cloned()),
             false => self.shared.close(self.exchange, reason),
         };
-        if self.direction == Direction::Dialled && reason != Outcome::Done {
+        if self.direction == Direction::Dialled && !matches!(reason, Outcome::Done | Outcome::Cancelled) {
             self.note_member();
         }
         if reason == Outcome::TimedOut {

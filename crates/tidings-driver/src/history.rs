@@ -66,7 +66,7 @@ pub enum ExchangeOutcome {
     Failed,
     /// The TLS handshake failed, or one side rejected the other's certificate.
     TlsRefused,
-    /// The node was shut down, or its last handle was dropped.
+    /// The node was shut down, its last handle was dropped, or one side no longer needed the connection.
     Cancelled,
     /// One side rejected the other's cluster key, or the handshake failed.
     KeyRefused,

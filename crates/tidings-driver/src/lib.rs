@@ -19,6 +19,7 @@
 mod awaited;
 mod blocking;
 mod builder;
+mod busy;
 mod clock;
 mod cluster;
 mod companions;

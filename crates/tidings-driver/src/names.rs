@@ -147,7 +147,7 @@ impl Names {
         let (known, is_allowed) = (Arc::clone(&self.known), Arc::clone(&self.is_allowed));
         let (to, resolve_interval) = (to.clone(), self.resolve_interval);
         move |resolved| {
-            let mut addresses = resolved.map_err(Failure::Unresolved)?;
+            let mut addresses = resolved.map_err(Failure::of_lookup)?;
             if addresses.is_empty() {
                 let error = io::Error::new(io::ErrorKind::NotFound, "the host has no address");
                 return Err(Failure::Unresolved(error));

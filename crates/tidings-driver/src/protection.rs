@@ -4,7 +4,7 @@ use std::fmt;
 use std::io;
 
 use futures_io::{AsyncRead, AsyncWrite};
-use tidings_core::{PeerIdentity, Transmit};
+use tidings_core::{Handshake, PeerIdentity, Transmit};
 
 use crate::connection::{Failure, Stream};
 use crate::key::{DATAGRAM_OVERHEAD, Keyring, PUBLISHED};
@@ -122,6 +122,15 @@ impl Protection {
             Protection::Tls(_) => Encryption::Tls,
             Protection::Key(keys) if keys.encrypts() => Encryption::Key,
             Protection::None | Protection::Key(_) => Encryption::None,
+        }
+    }
+
+    /// The handshake with which this node's own connections begin.
+    pub(crate) fn handshake(&self) -> Handshake {
+        match self.encryption() {
+            Encryption::None => Handshake::None,
+            Encryption::Key => Handshake::Key,
+            Encryption::Tls => Handshake::Tls,
         }
     }
 

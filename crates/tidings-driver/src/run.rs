@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures_lite::future::{or, yield_now, zip};
 use tracing::{debug, error, info};
 
+use crate::busy::BusyLog;
 use crate::datagrams::Carrier;
 use crate::deadline::by;
 use crate::exchange;
@@ -19,6 +20,8 @@ use crate::shared::{Shared, Turn};
 
 /// The minimum sleep of the gossip loop. Timers are no more precise, and rounds are far apart.
 const SHORTEST_SLEEP: Duration = Duration::from_millis(1);
+/// How long overdue timers wait for the node to read what has arrived. The limit keeps a flood from starving them.
+const LONGEST_HOLD: Duration = Duration::from_millis(250);
 /// The first pause after the system fails to accept a connection. It doubles with each further failure, up to a
 /// maximum.
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
@@ -71,23 +74,34 @@ async fn flushes<R: Runtime>(shared: &Shared) {
 
 /// Opens the node's connections, carries its datagrams, and calls it when its timer is due, forever. It does not wait for
 /// exchanges.
+///
+/// After a stall, overdue timers are held until the loop has slept once without being woken. The runtime has then looked at
+/// its sockets, the datagrams that waited are read and answered, and exchanges have read their answers.
 async fn turns<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
     let mut carrier = Carrier::new::<R>(shared, port);
+    let mut busy_log = BusyLog::default();
+    let (mut held_since, mut has_slept) = (None, false);
     loop {
         // Listening begins before the turn, so that no wake-up falls between.
         let woken = shared.wake.listen();
-        let Turn { dials, datagrams, deadline } = shared.turn();
-        for dial in dials {
-            exchange::dial::<R>(shared, dial);
-        }
+        let now = R::now();
+        let holds_overdue = held_since.is_none_or(|since| !has_slept && now < since + LONGEST_HOLD);
+        let Turn { dials, datagrams, deadline, has_held_timers, is_busy } = shared.turn(holds_overdue);
+        held_since = has_held_timers.then(|| held_since.unwrap_or(now));
         for datagram in datagrams {
             carrier.send::<R>(datagram);
         }
+        for dial in dials {
+            exchange::dial::<R>(shared, dial);
+        }
+        busy_log.note(now, is_busy);
+        has_slept = false;
         let due = async {
             match deadline {
                 Some(deadline) => R::sleep_until(deadline.max(R::now() + SHORTEST_SLEEP)).await,
                 None => future::pending().await,
             }
+            has_slept = true;
         };
         let other = async {
             or(woken, due).await;

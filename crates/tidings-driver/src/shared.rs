@@ -32,6 +32,9 @@ use crate::seeds::{self, Dialled, Seeds};
 use crate::signal::Signal;
 use crate::stats::{Counters, DriverStats};
 
+/// A timer that is this late shows that the process has stalled. Timer wheels account for less.
+const OVERDUE: Duration = Duration::from_millis(20);
+
 /// Which live nodes [`Cluster::watch_live_nodes`](crate::Cluster::watch_live_nodes) reports.
 pub(crate) type LivenessPredicate = Box<dyn Fn(&NodeId, &NodeState) -> bool + Send + Sync>;
 
@@ -141,6 +144,9 @@ pub(crate) struct Turn {
     pub(crate) dials: Vec<Dial>,
     pub(crate) datagrams: Vec<Datagram>,
     pub(crate) deadline: Option<Instant>,
+    /// Timers are overdue and were not run.
+    pub(crate) has_held_timers: bool,
+    pub(crate) is_busy: bool,
 }
 
 impl Shared {
@@ -274,11 +280,14 @@ impl Shared {
         result
     }
 
-    /// Does what is due and says what to send and how long to wait.
-    pub(crate) fn turn(&self) -> Turn {
+    /// Does what is due and says what to send and how long to wait. With `holds_overdue`, timers do not run if they
+    /// are overdue, so that the caller can first read what has arrived during the stall.
+    pub(crate) fn turn(&self, holds_overdue: bool) -> Turn {
         let mut core = self.lock();
         let now = self.clock.now();
-        if core.node.poll_timeout().is_some_and(|due| due <= now) {
+        let due = core.node.poll_timeout().filter(|due| *due <= now);
+        let has_held_timers = holds_overdue && due.is_some_and(|due| due + OVERDUE <= now);
+        if due.is_some() && !has_held_timers {
             core.node.handle_timeout(now);
         }
         let news = self.drain(&mut core, now);
@@ -287,6 +296,8 @@ impl Shared {
             dials: std::mem::take(&mut core.outbox),
             datagrams: std::mem::take(&mut core.datagrams),
             deadline: core.armed.map(|armed| self.clock.system(armed)),
+            has_held_timers,
+            is_busy: core.node.busy_since(now).is_some(),
         };
         drop(core);
         self.log(&news);

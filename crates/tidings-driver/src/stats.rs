@@ -54,7 +54,8 @@ pub struct DriverStats {
     pub tls_full_handshakes: u64,
     /// TLS handshakes in either direction that resumed a session and exchanged no certificates.
     pub tls_resumed_handshakes: u64,
-    /// Exchanges cancelled because the node was shut down or its last handle was dropped.
+    /// Exchanges cancelled because the node was shut down, its last handle was dropped, or one side no longer needed the
+    /// connection.
     pub cancelled: u64,
     /// Datagrams sent.
     pub datagrams_sent: u64,
@@ -102,7 +103,7 @@ pub struct OutcomeCounts {
     pub tls_refused: u64,
     /// One side rejected the other's cluster key.
     pub key_refused: u64,
-    /// Ended by a shutdown, or by dropping the last handle.
+    /// Ended by a shutdown, by dropping the last handle, or because one side no longer needed the connection.
     pub cancelled: u64,
 }
 

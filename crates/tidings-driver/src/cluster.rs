@@ -214,6 +214,17 @@ impl<R: Runtime> Cluster<R> {
         self.shared().read(|node, now| node.unconfirmed_for(now))
     }
 
+    /// For how long this node has been short of processor time, or `None` if it is not.
+    ///
+    /// A node is *busy* when its timers run late, because of a CPU limit, a full host or a blocked executor. It then
+    /// gossips less and waits longer before it declares a member dead, and its peers wait longer for it. See
+    /// [`Node::busy_since`](tidings_core::Node::busy_since) for the thresholds, and
+    /// [`Member::busy_for`](tidings_core::Member::busy_for) for other members.
+    #[must_use]
+    pub fn busy_for(&self) -> Option<Duration> {
+        self.shared().read(|node, now| node.busy_since(now).map(|since| now.saturating_duration_since(since)))
+    }
+
     /// The live member whose newer key-values have been missing here for longest, and for how long nothing of them has
     /// arrived. `None` if there is none, or while the cluster speaks aiocluster's dialect.
     ///

@@ -247,3 +247,18 @@ async fn a_wrong_peer_at_an_address_is_told_again_after_the_right_one_answered_t
     };
     assert_eq!(lines.iter().filter(is_warning).count(), 2, "{lines:#?}");
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn a_lack_of_processor_time_is_one_warning_and_its_end_one_line() {
+    let (log, _guard) = collect();
+    let node = Cluster::builder("noted").gossip_interval(Duration::from_millis(50)).start().await.unwrap();
+    for _ in 0..3 {
+        thread::sleep(Duration::from_millis(300));
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    let is_end = |line: &String| line.contains("INFO") && line.contains("has enough processor time again");
+    until("its end", &log, || log.lines().iter().any(is_end)).await;
+    node.shutdown().await;
+    let line = warning_about(&log.lines(), "short of processor time");
+    assert!(line.contains("node{id=noted-") && line.contains("CPU limit"), "{line}");
+}

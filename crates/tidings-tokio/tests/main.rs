@@ -1,6 +1,7 @@
 //! The tests are one program: they wait most of the time, and so wait at the same time. Only those of the log are apart.
 
 mod arguments;
+mod busy;
 mod conformance;
 mod former_names;
 mod reading;

@@ -1,0 +1,140 @@
+//! A node that lacks processor time or file descriptors. Each test blocks the only thread of its node's runtime.
+
+use std::fs::File;
+use std::io::Write;
+use std::net::{TcpStream, UdpSocket};
+use std::process::Command;
+use std::time::{Duration, Instant};
+use std::{env, iter, thread};
+
+use tidings_conformance::key::{KeyFile, OLD};
+use tidings_tokio::{Builder, Cluster, Outcome, Transport};
+use tokio::runtime::Runtime;
+
+const PATIENCE: Duration = Duration::from_secs(60);
+/// Long enough to make a node busy.
+const STALL: Duration = Duration::from_millis(400);
+
+fn node(name: &str) -> Builder {
+    let cluster = thread::current().name().unwrap_or("busy").to_owned();
+    Cluster::builder(name).cluster_id(cluster).gossip_interval(Duration::from_millis(100))
+}
+
+async fn until(what: &str, holds: impl Fn() -> bool) {
+    let begin = Instant::now();
+    while !holds() {
+        assert!(begin.elapsed() < PATIENCE, "not within {PATIENCE:?}: {what}");
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+}
+
+/// A node on a runtime of its own, which a test does not block.
+struct Peer {
+    cluster: Cluster,
+    runtime: Option<Runtime>,
+}
+
+impl Peer {
+    async fn joining(builder: Builder, other: &Cluster) -> Peer {
+        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+        let cluster = runtime.spawn(builder.seed(other.local_addr()).start()).await.unwrap().unwrap();
+        until("both are live", || cluster.is_live(&other.id()) && other.is_live(&cluster.id())).await;
+        Peer { cluster, runtime: Some(runtime) }
+    }
+}
+
+impl Drop for Peer {
+    fn drop(&mut self) {
+        self.runtime.take().into_iter().for_each(Runtime::shutdown_background);
+    }
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn a_blocked_node_is_busy_for_itself_and_its_peer_until_it_runs_on_time() {
+    let blocked = node("blocked").start().await.unwrap();
+    let peer = Peer::joining(node("peer"), &blocked).await;
+    let at_peer = || peer.cluster.member("blocked").unwrap().busy_for;
+    thread::sleep(STALL);
+    until("the node is busy", || blocked.busy_for().is_some()).await;
+    until("the peer knows", || at_peer().is_some()).await;
+    for busy_for in [blocked.busy_for(), blocked.member("blocked").unwrap().busy_for, at_peer()] {
+        assert!(busy_for >= Some(STALL / 2), "it counts from the start of the stall: {busy_for:?}");
+    }
+    assert!(blocked.stats().core.timers_late > 0);
+    until("neither says so any more", || blocked.busy_for().is_none() && at_peer().is_none()).await;
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn datagrams_that_wait_are_read_before_overdue_timers_run() {
+    let blocked = node("blocked").transport(Transport::Udp).start().await.unwrap();
+    until("it runs", || blocked.stats().core.rounds > 0).await;
+    let (before, sender) = (blocked.stats().core.rounds, UdpSocket::bind("127.0.0.1:0").unwrap());
+    for _ in 0..20 {
+        sender.send_to(b"x", blocked.local_addr()).unwrap();
+    }
+    thread::sleep(STALL);
+    while blocked.stats().core.rounds == before {
+        tokio::task::yield_now().await;
+    }
+    assert!(blocked.stats().core.datagrams_received >= 20, "{:?}", blocked.stats().core);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn a_connection_is_cancelled_when_the_late_datagram_is_answered() {
+    let key = KeyFile::new(&[OLD]);
+    let keyed = |name| node(name).key_file(key.path()).transport(Transport::Udp);
+    let blocked = keyed("blocked").start().await.unwrap();
+    let peer = Peer::joining(keyed("peer"), &blocked).await;
+    let stats = || peer.cluster.stats();
+    until("datagrams carry exchanges", || stats().core.datagrams_received > 20).await;
+    let (before, begin) = (stats(), Instant::now());
+    while stats().core.connections_opened == before.core.connections_opened {
+        assert!(begin.elapsed() < PATIENCE, "the peer repeats no question over a connection");
+        thread::sleep(Duration::from_millis(20));
+    }
+    thread::sleep(Duration::from_millis(50));
+    let cancelled = || stats().driver.dialled_outcomes.cancelled;
+    until("the connection is cancelled", || cancelled() > before.driver.dialled_outcomes.cancelled).await;
+    assert_eq!(stats().driver.timed_out, before.driver.timed_out);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn a_busy_node_begins_no_handshake_with_a_dialler_that_has_gone() {
+    let key = KeyFile::new(&[OLD]);
+    let blocked = node("blocked").key_file(key.path()).start().await.unwrap();
+    until("it runs", || blocked.stats().core.rounds > 0).await;
+    // A node that began the handshake would refuse these bytes.
+    let [gone, _waiting] = [(); 2].map(|()| {
+        let mut stream = TcpStream::connect(blocked.local_addr()).unwrap();
+        stream.write_all(&[0; 64]).unwrap();
+        stream
+    });
+    drop(gone);
+    thread::sleep(STALL);
+    until("both have ended", || blocked.stats().driver.accepted_outcomes.total() >= 2).await;
+    let outcomes = blocked.stats().driver.accepted_outcomes;
+    assert_eq!((outcomes.cancelled, outcomes.key_refused), (1, 1), "{outcomes:?}");
+}
+
+/// Runs itself in a process with few descriptors, so that the other tests keep theirs.
+#[cfg(unix)]
+#[tokio::test(flavor = "current_thread")]
+async fn a_dial_without_descriptors_is_not_opened() {
+    const IS_LIMITED: &str = "TIDINGS_TEST_FEW_DESCRIPTORS";
+    if env::var_os(IS_LIMITED).is_none() {
+        let mut again = Command::new("sh");
+        again.args(["-c", "ulimit -n 64 && exec \"$@\"", "sh"]).arg(env::current_exe().unwrap());
+        let output = again.arg("a_dial_without_descriptors_is_not_opened").env(IS_LIMITED, "1").output().unwrap();
+        let printed = String::from_utf8_lossy(&output.stdout);
+        assert!(output.status.success() && printed.contains("1 passed"), "{printed}");
+        return;
+    }
+    let lacking = node("lacking").start().await.unwrap();
+    let other = node("other").start().await.unwrap();
+    let _all: Vec<File> = iter::from_fn(|| File::open("/dev/null").ok()).take(64).collect();
+    for host in ["127.0.0.1", "localhost"] {
+        let error = lacking.join([(host, other.local_addr().port())]).await.unwrap_err();
+        let failure = lacking.recent_exchanges().pop().and_then(|exchange| exchange.failure);
+        assert_eq!(failure, Some(Outcome::NotOpened), "{host}: {error}");
+    }
+}

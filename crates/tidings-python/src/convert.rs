@@ -131,6 +131,7 @@ pub(crate) fn member<'py>(py: Python<'py>, zero: Zero, member: &Member) -> PyRes
         member.phi,
         evidence,
         member.contact.failure.map(|failure| failure.outcome.to_string()),
+        member.busy_for,
     ))
 }
 

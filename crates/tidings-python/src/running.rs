@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use futures_lite::{StreamExt, stream};
 use pyo3::prelude::*;
@@ -165,6 +165,10 @@ impl Running {
 
     fn reachable_ratio(&self, py: Python<'_>) -> PyResult<f64> {
         self.with(py, Cluster::reachable_ratio)
+    }
+
+    fn busy_for(&self, py: Python<'_>) -> PyResult<Option<Duration>> {
+        self.with(py, Cluster::busy_for)
     }
 
     fn stats<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {

@@ -127,6 +127,23 @@ print("done")
     assert "DEBUG:tidings:" in result.stderr
 
 
+def test_a_process_that_stalls_is_busy() -> None:
+    result = run("""
+import asyncio, os, subprocess, tidings
+
+async def main():
+    async with tidings.Cluster("one", preset="local") as one:
+        await asyncio.sleep(0.1)
+        subprocess.run(f"kill -STOP {os.getpid()}; sleep 2; kill -CONT {os.getpid()}", shell=True)
+        while one.busy_for() is None:
+            await asyncio.sleep(0.01)
+        print(one.busy_for().total_seconds() > 0.5, one.member("one").busy_for.total_seconds() > 0.5)
+
+asyncio.run(main())
+""")
+    assert result.stdout == "True True\n", result.stderr
+
+
 def test_ctrl_c_says_goodbye() -> None:
     program = """
 import asyncio, signal, sys, tidings

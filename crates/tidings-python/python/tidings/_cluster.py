@@ -4,7 +4,7 @@ import asyncio
 import json
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping
 from contextlib import suppress
-from datetime import datetime
+from datetime import datetime, timedelta
 from types import TracebackType
 from typing import Any, Literal, Self
 
@@ -200,6 +200,10 @@ class Cluster:
     def reachable_ratio(self) -> float:
         """The part of the known members that is live. Below 0.5, this node is probably cut off."""
         return self._running.reachable_ratio()
+
+    def busy_for(self) -> timedelta | None:
+        """For how long this node has been short of processor time. `None` if it is not."""
+        return self._running.busy_for()
 
     def forget(self, node: NodeId) -> None:
         """Removes a dead node here before its time."""

@@ -143,6 +143,8 @@ class Member:
     evidence: Evidence | None
     failure: str | None
     """Why this node's last attempt to reach it failed."""
+    busy_for: timedelta | None = None
+    """For how long it has been short of processor time, by its own word. `None` if it is not."""
 
     @property
     def name(self) -> str:

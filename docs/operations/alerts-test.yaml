@@ -342,6 +342,33 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 10m
         exp_samples: []
+  - name: "TidingsAgentBusy: for eight minutes"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'tidings_busy_seconds{job="tidings", instance="a"}', values: '0 0 20+60x8'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="TidingsAgentBusy"}', value: 1}]
+  - name: "TidingsAgentBusy: on and off, for most of the time"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'tidings_busy_seconds{job="tidings", instance="a"}', values: '0 9 7 0 12 8 0 6 9 0 7'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="TidingsAgentBusy"}', value: 1}]
+  - name: "TidingsAgentBusy: for two minutes after its start"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'tidings_busy_seconds{job="tidings", instance="a"}', values: '5 65 0x8'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
   - name: "TidingsExchangesFailing: half of them time out"
     interval: 1m
     input_series:

@@ -128,7 +128,16 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} was stopped for a while, {{ printf \"%.0f\" $value }} times in 30 minutes"
           why: "The process got no CPU: throttling, swapping, a host that is too full. It misses rounds meanwhile."
-          action: "Take away its CPU limit, give it memory, or move it; look at what else runs there."
+          action: "Look at what else runs on its host. Give it more memory or CPU, or move it."
+
+      - alert: TidingsAgentBusy
+        # A share of the time, because an agent at the edge of its limit is busy on and off.
+        expr: sum_over_time((tidings_busy_seconds{job="tidings"} > bool 0)[10m:30s]) > 10
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} was short of processor time for more than 5 of the last 10 minutes"
+          why: "It gossips less, so its key-values are older, and both it and its peers take up to 16 s to see a death."
+          action: "See docs/operations.md, 'CPU limits'. Raise its limit if it is throttled; otherwise look at what else runs on its host."
 
       - alert: TidingsExchangesFailing
         expr: >

@@ -27,6 +27,8 @@ pub(crate) struct Member<K> {
     pub(crate) since: f64,
     /// Why it is in its state, or what else is wrong with it.
     pub(crate) why: Option<String>,
+    /// How long it has been short of processor time, in seconds. Older agents do not say.
+    pub(crate) busy_for: Option<f64>,
     pub(crate) run: Option<String>,
     pub(crate) phi: Option<f64>,
     pub(crate) heartbeat: u64,

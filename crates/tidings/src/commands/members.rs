@@ -59,10 +59,14 @@ pub(crate) fn summary<K>(members: &Members<K>) -> String {
 
 /// What is wrong and since when, behind a mark, and below it what to do.
 fn told(warning: &Warning, columns: usize) -> Vec<String> {
-    let since = warning.since.map(|since| format!(" (for {})", time(since))).unwrap_or_default();
-    let texts = [visible(&warning.text) + &since, visible(&warning.advice)];
+    let texts = [visible(&warning.text) + &lasting(warning.since), visible(&warning.advice)];
     let lines = texts.iter().flat_map(|text| wrapped(text, columns.saturating_sub(2)));
     lines.enumerate().map(|(at, line)| format!("{} {line}", if at == 0 { '!' } else { ' ' })).collect()
+}
+
+/// Says for how many seconds a trouble has lasted, if that is known.
+fn lasting(seconds: Option<f64>) -> String {
+    seconds.map(|seconds| format!(" (for {})", time(seconds))).unwrap_or_default()
 }
 
 /// The places of the members to show, in their order.
@@ -76,7 +80,7 @@ fn chosen<K>(members: &[Member<K>], args: &MembersArgs) -> Vec<usize> {
         let order = match args.sort {
             Order::Trouble => a.trouble().cmp(&b.trouble()).then_with(|| match a.trouble() {
                 Trouble::Dead | Trouble::Suspect | Trouble::Left => a.since.total_cmp(&b.since),
-                Trouble::Unreached | Trouble::None => std::cmp::Ordering::Equal,
+                Trouble::Impaired | Trouble::None => std::cmp::Ordering::Equal,
             }),
             Order::Name => std::cmp::Ordering::Equal,
             Order::Latest => a.since.total_cmp(&b.since),
@@ -93,7 +97,7 @@ enum Trouble {
     Dead,
     Suspect,
     /// It lives, and something is to be said of it.
-    Unreached,
+    Impaired,
     None,
     Left,
 }
@@ -104,7 +108,7 @@ impl<K> Member<K> {
             "dead" => Trouble::Dead,
             "suspect" => Trouble::Suspect,
             "left" => Trouble::Left,
-            _ if self.why.is_some() => Trouble::Unreached,
+            _ if self.why.is_some() => Trouble::Impaired,
             _ => Trouble::None,
         }
     }
@@ -148,8 +152,9 @@ fn member_table(members: &[&Member<u64>], args: &MembersArgs) -> Table {
     let mut table = Table::new(columns);
     for member in members {
         let since = time(member.since);
+        let why = member.why.clone().map(|why| why + &lasting(member.busy_for));
         let mut cells = vec![&*member.name, &*member.state, &*since];
-        cells.extend(has_why.then(|| member.why.as_deref().unwrap_or(NOTHING)));
+        cells.extend(has_why.then(|| why.as_deref().unwrap_or(NOTHING)));
         cells.extend(args.show.iter().map(|key| member.values.get(key).map_or(NOTHING, String::as_str)));
         cells.extend([&*member.address, member.run.as_deref().unwrap_or(NOTHING)]);
         let phi = member.phi.map_or_else(|| NOTHING.to_string(), |phi| format!("{phi:.2}"));

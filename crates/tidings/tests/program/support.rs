@@ -89,6 +89,13 @@ impl Running {
         kill_process(Pid::from_child(&self.child), signal).unwrap();
     }
 
+    /// Stops the process for long enough to make its node busy.
+    pub(crate) fn stall(&self) {
+        self.signal(Signal::STOP);
+        thread::sleep(Duration::from_millis(1_500));
+        self.signal(Signal::CONT);
+    }
+
     /// Waits for the end by itself; gives the rest of its output too.
     pub(crate) fn wait(&mut self) -> (ExitStatus, Vec<String>) {
         let status = eventually("end of the process", || self.child.try_wait().unwrap());

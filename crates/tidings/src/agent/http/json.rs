@@ -22,7 +22,7 @@ pub(crate) struct MembersJson<'a, K> {
     sequence: u64,
     /// What is wrong with this view as a whole.
     warnings: &'a [Warning],
-    /// What is wrong with the network or the settings.
+    /// What is wrong with the host, the network or the settings.
     notices: &'a [Warning],
     seeds: Vec<SeedJson<'a>>,
     members: Vec<MemberJson<'a, K>>,
@@ -60,6 +60,8 @@ struct MemberJson<'a, K> {
     failure: Option<FailureJson<'a>>,
     /// In seconds, by every account there is. Null for this node itself.
     silent_for: Option<f64>,
+    /// For how many seconds it has been short of processor time. Null if it is not.
+    busy_for: Option<f64>,
     /// Seven hexadecimal digits. Null while it is unknown.
     run: Option<String>,
     /// Null while it is unknown, and for this node itself.
@@ -161,6 +163,7 @@ fn describe<'a, K>(
         round_trip: member.contact.round_trip.map(|time| time.as_secs_f64()),
         failure: member.contact.failure.map(|failure| FailureJson::of(failure, failure.outcome.to_string().into())),
         silent_for: member.silent_for.map(seconds),
+        busy_for: member.busy_for.map(seconds),
         run: member.run.map(|run| run.to_string()),
         phi: member.phi,
         heartbeat: member.heartbeat,

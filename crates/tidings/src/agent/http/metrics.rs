@@ -92,6 +92,9 @@ struct Scrape {
     /// Live, suspect, dead and left.
     members: [u64; 4],
     unreached: u64,
+    busy_members: u64,
+    /// How long this node has been short of processor time.
+    busy_s: f64,
     name_conflicts: u64,
     /// The most suspected members' phi, the highest first.
     phi: Vec<(String, f64)>,
@@ -124,6 +127,8 @@ impl Scrape {
             speaks_aiocluster: api.cluster.dialect() == Dialect::Aiocluster,
             members: [Liveness::Live, Liveness::Suspect, Liveness::Dead, Liveness::Left].map(count),
             unreached: snapshot.members.iter().filter(|member| member.is_out_of_reach()).count() as u64,
+            busy_members: snapshot.members.iter().filter(|member| member.busy_for.is_some()).count() as u64,
+            busy_s: api.cluster.busy_for().unwrap_or_default().as_secs_f64(),
             name_conflicts: api.cluster.conflicts().len() as u64,
             phi,
             phi_threshold: api.cluster.config().failure_detector.phi_threshold,
@@ -158,6 +163,7 @@ impl Collector for Scrape {
         let mut out = Output(encoder);
         self.gossip(&mut out)?;
         self.members(&mut out)?;
+        self.load(&mut out)?;
         self.news(&mut out)?;
         self.events(&mut out)?;
         let unit = Some(&Unit::Seconds);
@@ -190,6 +196,7 @@ impl Scrape {
         out.counter("dials_unproven", "Exchanges opened to addresses known only by hearsay", core.dials_unproven)?;
         out.counter("dials_deferred", "Addresses skipped in rounds because they do not answer", core.dials_deferred)?;
         out.counter("dials_refused", "Addresses not dialled because dial_allowed excludes them", core.dials_refused)?;
+        out.counter("connections_opened", "Connections that this node dialled", core.connections_opened)?;
         out.counter("connections_refused", "Connections refused because of a limit", driver.accept_refused)?;
         out.counter("accept_errors", "Connections that the system failed to accept", driver.accept_errors)?;
         let bytes = [("sent", driver.bytes_sent), ("received", driver.bytes_received)];
@@ -241,7 +248,18 @@ impl Scrape {
             "broadcasts_dropped",
             "Broadcasts and queries dropped because the inbox was full, or too many came in their author's name",
             core.broadcasts_dropped,
-        )?;
+        )
+    }
+
+    /// Whether this node and its peers get the processor time that they need.
+    fn load(&self, out: &mut Output<'_>) -> fmt::Result {
+        let core = &self.stats.core;
+        let help = "For how long this node has been short of processor time, or 0";
+        let busy = ConstGauge::new(self.busy_s);
+        busy.encode(out.0.encode_descriptor("busy_seconds", help, None, MetricType::Gauge)?)?;
+        out.gauge("members_busy", "Members that are short of processor time, including this one", self.busy_members)?;
+        out.counter("timers_late", "Timers that ran at least 50 ms late", core.timers_late)?;
+        out.counter("dials_shed", "Dials that were dropped after waiting for seconds", core.dials_shed)?;
         out.counter("pauses", "Pauses of this process", core.pauses)
     }
 

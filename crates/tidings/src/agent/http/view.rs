@@ -29,8 +29,10 @@ impl View {
         match member.liveness {
             _ if member.id == self.snapshot.self_id => None,
             Liveness::Live => {
-                let failure = failure.filter(|_| member.is_out_of_reach())?;
-                Some(format!("heard through others; dialled: {}", failure.outcome))
+                let failure = failure.filter(|_| member.is_out_of_reach());
+                let unreached = failure.map(|failure| format!("heard through others; dialled: {}", failure.outcome));
+                let busy = member.busy_for.map(|_| "short of processor time".to_string());
+                unreached.into_iter().chain(busy).reduce(|first, second| format!("{first}; {second}"))
             }
             Liveness::Left => Some("said goodbye".to_string()),
             Liveness::Suspect | Liveness::Dead => Some(match (failure, teller) {

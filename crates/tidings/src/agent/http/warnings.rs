@@ -37,10 +37,10 @@ pub(crate) fn warnings(api: &ClusterApi, snapshot: &Snapshot, seeds: &[Seed]) ->
     found
 }
 
-/// What is wrong with the network or the settings, though the view may be right. Programs of the first version know no other
-/// codes among the warnings than those above.
+/// What is wrong with the host, the network or the settings, though the view may be right. Programs of the first version
+/// know no other codes among the warnings than those above.
 pub(crate) fn notices(api: &ClusterApi) -> Vec<Warning> {
-    missing_values(api).into_iter().chain(open_to_all(&api.cluster)).collect()
+    busy(&api.cluster).into_iter().chain(missing_values(api)).chain(open_to_all(&api.cluster)).collect()
 }
 
 fn conflicts(api: &ClusterApi) -> Vec<Warning> {
@@ -100,6 +100,15 @@ fn silent_seeds(seeds: &[Seed], is_alone: bool, now: Instant) -> Option<Warning>
         text: format!("{what}; {}{more}", reasons.join("; ")),
         since: Some(seconds(now.saturating_duration_since(since))),
         advice: "check the address, the node there and the firewall, or try another address with 'tidings join HOST:PORT'",
+    })
+}
+
+fn busy(cluster: &Cluster) -> Option<Warning> {
+    Some(Warning {
+        code: "busy",
+        text: "this node is short of processor time: it gossips less, and learns of deaths later".to_string(),
+        since: Some(seconds(cluster.busy_for()?)),
+        advice: "check whether its CPU limit throttles it, and what else runs on its host",
     })
 }
 

@@ -54,7 +54,7 @@ class Keys {
 
   #facts(member) {
     const facts = [
-      ["state", `${member.state} for ${age(member.since)}${member.why ? `: ${brief(member.why, 200)}` : ""}`],
+      ["state", `${member.state} for ${age(member.since)}${member.why ? `: ${brief(member.why, 200)}` : ""}${member.why && member.busy_for ? ` (for ${age(member.busy_for)})` : ""}`],
       ["last heard", lastHeard(member)], ["phi", phiText(member.phi)],
       ["address", brief(member.address)], ["run", member.run ?? "unknown"], ["heartbeat", count(member.heartbeat)],
       ["version", count(member.max_version)], ["generation", String(member.generation_id)],

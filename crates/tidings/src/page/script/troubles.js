@@ -5,6 +5,9 @@ const MOST_NAMED = 3;
 /** What is wrong with a member, the gravest first. */
 const GRAVITY = { dead: 0, suspect: 1, live: 3, left: 4 };
 
+/** The agent's words for a member that has no other trouble. */
+const BUSY = "short of processor time";
+
 /** A live member of which there is something to say is a small trouble. */
 const gravity = ({ state, why }) => (state === "live" && why ? 2 : GRAVITY[state] ?? 3);
 
@@ -50,10 +53,11 @@ class Troubles {
     tell(element.querySelector(".since"), since === undefined || since === null ? "" : of ? ` for ${age(since)}` : ` (for ${age(since)})`);
   }
 
-  #memberSaid({ name, state, since, why }) {
+  #memberSaid({ name, state, since, why, busy_for: busyFor }) {
     const button = make("button", "", make("bdi", "", brief(name, 60)));
     button.type = "button";
     button.addEventListener("click", () => this.choose(name));
+    if (why === BUSY) return { of: name, mark: "live warm", said: [button, ` has been ${BUSY}`], since: busyFor, more: "" };
     const isLive = state === "live";
     return {
       of: name, mark: isLive ? "live warm" : state, said: [button, isLive ? " is live but cannot be reached" : ` has been ${state}`],

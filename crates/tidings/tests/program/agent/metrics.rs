@@ -188,3 +188,15 @@ fn requests_are_counted_by_route_whatever_is_asked_for() {
     assert_eq!(count(&[("route", "/v1/members"), ("method", "GET"), ("status", "421")]), 20.0);
     assert_eq!(samples["tidings_http_requests_total"].len(), 4, "{samples:?}");
 }
+
+#[test]
+fn a_stall_shows_at_the_agent_and_at_its_peer() {
+    let one = Agent::start("one", &[]);
+    let slow = Agent::joining("slow", &one, &[]);
+    one.waits_for("slow", "live");
+    slow.process.stall();
+    let read = |agent: &Agent, name: &str| value(&parse(&open_metrics(agent)), name, &[]);
+    eventually("a busy agent", || (read(&slow, "tidings_busy_seconds") > 0.4).then_some(()));
+    assert!(read(&slow, "tidings_timers_late_total") >= 1.0);
+    eventually("a busy member", || (read(&one, "tidings_members_busy") >= 1.0).then_some(()));
+}

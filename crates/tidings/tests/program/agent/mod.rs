@@ -68,6 +68,7 @@ fn members_and_state_have_their_documented_shape() {
     let fields: Vec<&String> = seen.as_object().unwrap().keys().collect();
     let expected = [
         "address",
+        "busy_for",
         "evidence",
         "failure",
         "generation_id",

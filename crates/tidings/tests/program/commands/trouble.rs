@@ -49,6 +49,19 @@ fn that_a_port_refuses_is_told_unless_that_is_turned_off() {
 }
 
 #[test]
+fn a_member_that_stalls_is_short_of_processor_time() {
+    let one = Agent::start("one", &[]);
+    let slow = Agent::joining("slow", &one);
+    one.waits_for("slow", "live");
+    slow.process.stall();
+    shows(&slow, &["! ", "(for "], &["this node is short of processor time"]);
+    shows(&one, &["slow", "(for "], &["live", "short of processor time"]);
+    let busy_for = |agent: &Agent| agent.json(&["members", "--sort", "name"])["members"][1]["busy_for"].as_f64();
+    assert!(busy_for(&one) > Some(0.0));
+    eventually("its end", || busy_for(&one).or(busy_for(&slow)).is_none().then_some(()));
+}
+
+#[test]
 fn a_member_that_cannot_be_dialled_lives_and_that_is_told() {
     let (one, two) = (Agent::start("one", &[]), Agent::start("two", &[]));
     let nobody = "127.0.0.1:1";

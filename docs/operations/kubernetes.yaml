@@ -132,8 +132,8 @@ spec:
             failureThreshold: 3
           resources:
             requests: {cpu: 50m, memory: 64Mi}
-            # No limit on CPU: a pod that is throttled misses its rounds, and is taken for dead.
-            limits: {memory: 256Mi}
+            # An agent that reaches its CPU limit gossips less, and says so. See "CPU limits" in docs/operations.md.
+            limits: {cpu: 500m, memory: 256Mi}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -20,8 +20,9 @@ use crate::shared::{Shared, Turn};
 
 /// The minimum sleep of the gossip loop. Timers are no more precise, and rounds are far apart.
 const SHORTEST_SLEEP: Duration = Duration::from_millis(1);
-/// How long overdue timers wait for the node to read what has arrived. The limit keeps a flood from starving them.
-const LONGEST_HOLD: Duration = Duration::from_millis(250);
+/// The most turns of the gossip loop for which overdue timers wait while the node reads what has arrived. A process under
+/// a quota may get only a few dozen turns before it stalls again, and it has to prove in each slice that it lives.
+const MOST_HELD_TURNS: u32 = 8;
 /// The first pause after the system fails to accept a connection. It doubles with each further failure, up to a
 /// maximum.
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
@@ -80,21 +81,20 @@ async fn flushes<R: Runtime>(shared: &Shared) {
 async fn turns<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
     let mut carrier = Carrier::new::<R>(shared, port);
     let mut busy_log = BusyLog::default();
-    let (mut held_since, mut has_slept) = (None, false);
+    let (mut held_turns, mut has_slept) = (0, false);
     loop {
         // Listening begins before the turn, so that no wake-up falls between.
         let woken = shared.wake.listen();
-        let now = R::now();
-        let holds_overdue = held_since.is_none_or(|since| !has_slept && now < since + LONGEST_HOLD);
+        let holds_overdue = held_turns == 0 || (!has_slept && held_turns < MOST_HELD_TURNS);
         let Turn { dials, datagrams, deadline, has_held_timers, is_busy } = shared.turn(holds_overdue);
-        held_since = has_held_timers.then(|| held_since.unwrap_or(now));
+        held_turns = if has_held_timers { held_turns + 1 } else { 0 };
         for datagram in datagrams {
             carrier.send::<R>(datagram);
         }
         for dial in dials {
             exchange::dial::<R>(shared, dial);
         }
-        busy_log.note(now, is_busy);
+        busy_log.note(R::now(), is_busy);
         has_slept = false;
         let due = async {
             match deadline {

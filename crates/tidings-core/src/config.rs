@@ -106,7 +106,7 @@ pub struct DetectionConfig {
     /// The evidence required to accuse a node, 1 to 100. Evidence is -log10 of the probability that a live node fails
     /// to answer this many independent probes. Default: 12.
     pub threshold: f64,
-    /// The number of probes that a node may send to suspects per second, 4 to 10,000. Default: 96.
+    /// The number of probes that a node may send per second on average, for itself and for others, 4 to 10,000. Default: 96.
     pub probe_budget: u32,
     /// An exchange that takes longer than this counts as failed, unless exchanges usually take that long: 10 ms to 60
     /// s. Default: 500 ms.

@@ -132,3 +132,15 @@ fn a_name_is_found_however_it_is_imported() {
                   #[cfg(test)]\nmod tests { use crate::knowledge::Moment; }";
     assert_eq!(named(&code(source)), ["id", "wire", "node", "dialect"]);
 }
+
+/// `lateness.rs` tests the same from outside, for the dials that exist today.
+#[test]
+fn only_the_pacing_module_asks_for_connections_and_opens_exchanges_in_datagrams() {
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    let mut files = Vec::new();
+    rust_files(&source, &mut files);
+    for call in ["transmits.push", "datagrams.ask(", ".dial_aiocluster(", "self.dial_tidings("] {
+        let calls = |file: &&PathBuf| code(&fs::read_to_string(file).expect("a source is text")).contains(call);
+        assert_eq!(files.iter().filter(calls).collect::<Vec<_>>(), [&source.join("node/pacing.rs")], "{call}");
+    }
+}

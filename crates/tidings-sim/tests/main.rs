@@ -15,6 +15,7 @@ mod joining;
 mod leader;
 mod leaving;
 mod liars;
+mod load;
 mod long_packets;
 mod messages;
 mod moves;

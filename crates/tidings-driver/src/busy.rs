@@ -26,10 +26,7 @@ pub(crate) struct BusyLog {
 impl BusyLog {
     pub(crate) fn note(&mut self, now: Instant, is_busy: bool) {
         match self.change(now, is_busy) {
-            Some(true) => warn!(
-                "this node is short of processor time: its timers run late, so it gossips less; check its CPU limit \
-                 and whether anything blocks its executor"
-            ),
+            Some(true) => warn!("this node is short of processor time; check its CPU limit, and its host"),
             Some(false) => info!("this node has enough processor time again"),
             None => {}
         }

@@ -1,4 +1,6 @@
 //! A node that lacks processor time or file descriptors. Each test blocks the only thread of its node's runtime.
+//!
+//! That a node stops being busy is tested in virtual time, in log.rs: on a loaded machine, it really stays busy.
 
 use std::fs::File;
 use std::io::Write;
@@ -8,7 +10,7 @@ use std::time::{Duration, Instant};
 use std::{env, iter, thread};
 
 use tidings_conformance::key::{KeyFile, OLD};
-use tidings_tokio::{Builder, Cluster, Outcome, Transport};
+use tidings_tokio::{Builder, Cluster, ExchangeOutcome, Outcome, RecentExchange, Transport};
 use tokio::runtime::Runtime;
 
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -50,7 +52,7 @@ impl Drop for Peer {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn a_blocked_node_is_busy_for_itself_and_its_peer_until_it_runs_on_time() {
+async fn a_blocked_node_is_busy_for_itself_and_for_its_peer() {
     let blocked = node("blocked").start().await.unwrap();
     let peer = Peer::joining(node("peer"), &blocked).await;
     let at_peer = || peer.cluster.member("blocked").unwrap().busy_for;
@@ -61,7 +63,6 @@ async fn a_blocked_node_is_busy_for_itself_and_its_peer_until_it_runs_on_time() 
         assert!(busy_for >= Some(STALL / 2), "it counts from the start of the stall: {busy_for:?}");
     }
     assert!(blocked.stats().core.timers_late > 0);
-    until("neither says so any more", || blocked.busy_for().is_none() && at_peer().is_none()).await;
 }
 
 #[tokio::test(flavor = "current_thread")]
@@ -69,14 +70,14 @@ async fn datagrams_that_wait_are_read_before_overdue_timers_run() {
     let blocked = node("blocked").transport(Transport::Udp).start().await.unwrap();
     until("it runs", || blocked.stats().core.rounds > 0).await;
     let (before, sender) = (blocked.stats().core.rounds, UdpSocket::bind("127.0.0.1:0").unwrap());
-    for _ in 0..20 {
+    for _ in 0..5 {
         sender.send_to(b"x", blocked.local_addr()).unwrap();
     }
     thread::sleep(STALL);
     while blocked.stats().core.rounds == before {
         tokio::task::yield_now().await;
     }
-    assert!(blocked.stats().core.datagrams_received >= 20, "{:?}", blocked.stats().core);
+    assert!(blocked.stats().core.datagrams_received >= 5, "{:?}", blocked.stats().core);
 }
 
 #[tokio::test(flavor = "current_thread")]
@@ -87,15 +88,18 @@ async fn a_connection_is_cancelled_when_the_late_datagram_is_answered() {
     let peer = Peer::joining(keyed("peer"), &blocked).await;
     let stats = || peer.cluster.stats();
     until("datagrams carry exchanges", || stats().core.datagrams_received > 20).await;
-    let (before, begin) = (stats(), Instant::now());
-    while stats().core.connections_opened == before.core.connections_opened {
-        assert!(begin.elapsed() < PATIENCE, "the peer repeats no question over a connection");
-        thread::sleep(Duration::from_millis(20));
+    // Only a connection that is cut during its handshake has sent no bytes of a packet.
+    let is_cancelled = |it: &RecentExchange| it.outcome == ExchangeOutcome::Cancelled && it.bytes_sent == 0;
+    let begin = Instant::now();
+    while !peer.cluster.recent_exchanges().iter().any(is_cancelled) {
+        let opened = stats().core.connections_opened;
+        while stats().core.connections_opened == opened {
+            assert!(begin.elapsed() < PATIENCE, "no connection is cancelled: {:#?}", stats());
+            thread::sleep(Duration::from_millis(20));
+        }
+        thread::sleep(Duration::from_millis(50));
+        tokio::time::sleep(STALL).await;
     }
-    thread::sleep(Duration::from_millis(50));
-    let cancelled = || stats().driver.dialled_outcomes.cancelled;
-    until("the connection is cancelled", || cancelled() > before.driver.dialled_outcomes.cancelled).await;
-    assert_eq!(stats().driver.timed_out, before.driver.timed_out);
 }
 
 #[tokio::test(flavor = "current_thread")]

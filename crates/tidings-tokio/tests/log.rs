@@ -7,6 +7,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use tidings_conformance::certificates::{Authority, Files};
+use tidings_sim::runtime::{self, Runtime, Sim, Simulated};
 use tidings_tokio::{Builder, Cluster, ExchangeOutcome};
 use tracing::subscriber::DefaultGuard;
 use tracing_subscriber::fmt::MakeWriter;
@@ -229,6 +230,8 @@ async fn a_wrong_peer_at_an_address_is_told_again_after_the_right_one_answered_t
         *to.lock().expect("nobody panics") = answers.local_addr();
         let before = noted.recent_exchanges().last().map_or(0, |exchange| exchange.sequence);
         until("its answer", &log, || {
+            // A busy node dials others than the next member only while there is news.
+            noted.set("round", noted.stats().core.rounds).expect("a short key");
             noted.recent_exchanges().iter().any(|exchange| {
                 let is_there = exchange.address.to_string() == address.to_string();
                 exchange.sequence > before && is_there && exchange.outcome == outcome
@@ -248,17 +251,42 @@ async fn a_wrong_peer_at_an_address_is_told_again_after_the_right_one_answered_t
     assert_eq!(lines.iter().filter(is_warning).count(), 2, "{lines:#?}");
 }
 
-#[tokio::test(flavor = "current_thread")]
-async fn a_lack_of_processor_time_is_one_warning_and_its_end_one_line() {
+/// In virtual time, because on a loaded machine a real node stays busy.
+#[test]
+fn a_lack_of_processor_time_is_one_warning_and_its_end_one_line() {
     let (log, _guard) = collect();
-    let node = Cluster::builder("noted").gossip_interval(Duration::from_millis(50)).start().await.unwrap();
-    for _ in 0..3 {
-        thread::sleep(Duration::from_millis(300));
-        tokio::time::sleep(Duration::from_millis(100)).await;
+    let mut sim = Sim::new(1);
+    // Whether each of the two nodes takes the slow one for busy.
+    let is_busy = Arc::new(Mutex::new([false; 2]));
+    for (index, name) in ["slow", "peer"].into_iter().enumerate() {
+        let is_busy = Arc::clone(&is_busy);
+        sim.host(name, move || {
+            let is_busy = Arc::clone(&is_busy);
+            async move {
+                let builder = runtime::Cluster::builder(name).listen(format!("{name}:7000")).seed("peer:7000");
+                let node = builder.gossip_interval(Duration::from_millis(200)).start().await.unwrap();
+                for _ in 0..1_000 {
+                    is_busy.lock().unwrap()[index] = node.member("slow").is_some_and(|slow| slow.busy_for.is_some());
+                    Simulated::sleep(Duration::from_millis(50)).await;
+                }
+            }
+        });
     }
-    let is_end = |line: &String| line.contains("INFO") && line.contains("has enough processor time again");
-    until("its end", &log, || log.lines().iter().any(is_end)).await;
-    node.shutdown().await;
-    let line = warning_about(&log.lines(), "short of processor time");
-    assert!(line.contains("node{id=noted-") && line.contains("CPU limit"), "{line}");
+    sim.run_for(Duration::from_secs(10));
+    assert_eq!(*is_busy.lock().unwrap(), [false; 2]);
+    for _ in 0..3 {
+        sim.pause("slow");
+        sim.run_for(Duration::from_millis(500));
+        sim.resume("slow");
+        sim.run_for(Duration::from_secs(1));
+        assert_eq!(*is_busy.lock().unwrap(), [true; 2]);
+    }
+    sim.run_for(Duration::from_secs(6));
+    assert_eq!(*is_busy.lock().unwrap(), [false; 2]);
+
+    let lines = log.lines();
+    let line = warning_about(&lines, "short of processor time");
+    assert!(line.contains("node{id=slow-") && line.contains("CPU limit"), "{line}");
+    let ends = lines.iter().filter(|line| line.contains("INFO") && line.contains("has enough processor time again"));
+    assert_eq!(ends.count(), 1, "{lines:#?}");
 }

@@ -56,9 +56,8 @@ fn a_member_that_stalls_is_short_of_processor_time() {
     slow.process.stall();
     shows(&slow, &["! ", "(for "], &["this node is short of processor time"]);
     shows(&one, &["slow", "(for "], &["live", "short of processor time"]);
-    let busy_for = |agent: &Agent| agent.json(&["members", "--sort", "name"])["members"][1]["busy_for"].as_f64();
-    assert!(busy_for(&one) > Some(0.0));
-    eventually("its end", || busy_for(&one).or(busy_for(&slow)).is_none().then_some(()));
+    let members = one.json(&["members", "--sort", "name"]);
+    assert!(members["members"][1]["busy_for"].as_f64() > Some(0.0), "{members}");
 }
 
 #[test]

@@ -34,6 +34,16 @@ impl Agent {
         tidings(&[args, &["--api", &self.api]].concat())
     }
 
+    /// The output of `members`, without the two lines that an agent adds whenever the machine is loaded.
+    fn members(&self) -> String {
+        let out = self.run(&["members"]).done();
+        let mut lines: Vec<&str> = out.split_inclusive('\n').collect();
+        if let Some(at) = lines.iter().position(|line| line.starts_with("! this node is short of processor time")) {
+            lines.drain(at..at + 2);
+        }
+        lines.concat()
+    }
+
     pub(crate) fn json(&self, args: &[&str]) -> Value {
         let out = self.run(&[args, &["--json"]].concat()).done();
         assert!(out.ends_with('\n') && out.lines().count() == 1, "not one line: {out:?}");
@@ -110,7 +120,7 @@ fn the_ports_of_gossip_and_http_are_told_apart() {
 #[test]
 fn members_and_keys_are_tables_with_a_line_each() {
     let one = Agent::start("one", &["--cluster-id", "tables", "--set", "a=1", "--set", "b=two words"]);
-    let members = one.run(&["members"]).done();
+    let members = one.members();
     let lines: Vec<&str> = members.lines().collect();
     assert_eq!(lines[0], "cluster tables, as one sees it: 1 live");
     assert!(lines[1].starts_with("NODE  STATE  FOR  ADDRESS"), "{members}");
@@ -155,7 +165,7 @@ fn who_is_dead_is_shown_first_with_since_and_why() {
     drop(dies);
     stays.waits_for("dies", "dead");
     let row = eventually("why", || {
-        let members = stays.run(&["members"]).done();
+        let members = stays.members();
         assert!(members.starts_with("cluster default-cluster, as stays sees it: 1 live, 1 dead\n"), "{members}");
         let head = members.lines().position(|line| line.starts_with("NODE   STATE")).unwrap();
         members.lines().nth(head + 1).filter(|row| row.contains("connection refused")).map(ToString::to_string)
@@ -186,7 +196,7 @@ fn an_agent_is_told_whom_to_join_and_says_who_does_not_answer() {
     let lone = Agent::start("lone", &["--seed", nobody]);
     lone.run(&["join", nobody]).failed(1, &["no member of this cluster answered", nobody, "connection refused"]);
     let warning = eventually("a warning", || {
-        let members = lone.run(&["members"]).done();
+        let members = lone.members();
         members.lines().nth(1).filter(|line| line.starts_with("! ")).map(ToString::to_string)
     });
     assert!(warning.contains("no seed answers") && warning.contains(nobody), "{warning}");
@@ -333,7 +343,7 @@ fn a_node_that_was_restarted_is_shown_once() {
     eventually("the new run", || {
         (generation()? == (field(&back.ready, "generation_id").to_string(), true)).then_some(())
     });
-    let members = stays.run(&["members"]).done();
+    let members = stays.members();
     let members: Vec<&str> = members.lines().collect();
     assert!(members[0].ends_with("2 live") && members.len() == 4, "{members:#?}");
 }

@@ -292,8 +292,8 @@ impl Datagrams {
     }
 
     /// Records that the node at `to` has answered over a connection, after it had not answered a datagram.
-    pub(crate) fn missed(&mut self, now: Instant, to: Address) {
-        self.unheard.missed(now, to);
+    pub(crate) fn missed(&mut self, now: Instant, to: Address, loses_much: bool) {
+        self.unheard.missed(now, to, loses_much);
     }
 
     /// Stops using datagrams for an exchange. If this node dialled it, returns what is needed to open a connection.

@@ -111,7 +111,7 @@ impl Node {
     /// This raises the heartbeat, as in aiocluster.
     pub fn accept(&mut self, now: Instant, from: IpAddr) -> Option<ExchangeId> {
         self.input(now, |node, at| {
-            let may_have_waited = node.attention.longest_wait(at.now);
+            let may_have_waited = node.attention.longest_wait(at.now, node.knowledge.pacer.busy_since(at.now));
             let limits = &node.knowledge.config.limits;
             let (max, max_per_ip) = (limits.max_accepted_exchanges, limits.max_accepted_exchanges_per_ip);
             node.knowledge.own.heartbeat += 1;

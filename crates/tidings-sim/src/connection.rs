@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use tidings_core::{ExchangeId, Instant, Via};
+use tidings_core::{ExchangeId, Instant, NodeId, Via};
 
 use crate::costs::Handshake;
 
@@ -83,6 +83,8 @@ pub(crate) struct Connection {
     pub(crate) expects: Option<String>,
     /// The handshake that the dialler has begun.
     pub(crate) handshake: Option<&'static Handshake>,
+    /// On a realistic host: the node that dialled.
+    pub(crate) dialled_by: Option<NodeId>,
 }
 
 /// What a process sends first on a connection of its own.
@@ -149,7 +151,8 @@ impl Connections {
         let id = ConnectionId(self.last);
         let Dial { exchange, syn, expects } = dial;
         let (dialler, acceptor) = (end(from, exchange, true), end(to, None, false));
-        self.open.insert(id, Connection { dialler, acceptor, syn: Some(syn), expects, handshake: None });
+        self.open
+            .insert(id, Connection { dialler, acceptor, syn: Some(syn), expects, handshake: None, dialled_by: None });
         if let Some(exchange) = exchange {
             self.carriers.insert((from, exchange), (id, Side::Dialler));
         }

@@ -14,9 +14,11 @@ mod tests;
 mod user;
 mod work;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::io::Write;
 use std::net::{IpAddr, Ipv4Addr};
+use std::time::Duration;
 
 use tidings_core::wire::aiocluster::NodeDigest;
 use tidings_core::{Address, Event, Instant, Node, NodeId, Outcome, Response, Transmit, invariants};
@@ -37,6 +39,9 @@ use listeners::Listeners;
 pub use listeners::Listens;
 pub(crate) use tcp::Tcp;
 pub use work::QuotaId;
+
+/// A stall under a quota that lasts longer than this counts as a pause of the process.
+const PAUSE: Duration = Duration::from_secs(1);
 
 /// The total traffic on all links, without length prefixes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -92,6 +97,8 @@ pub struct World {
     /// Hosts have processors and TCP; see [`World::use_realistic_hosts`].
     is_realistic: bool,
     has_key: bool,
+    /// See [`World::last_established`].
+    last_established: BTreeMap<NodeId, Instant>,
     processors: Vec<Processor>,
     /// The node whose user has just got its turn.
     user: Option<usize>,
@@ -130,6 +137,7 @@ impl World {
             detects_refusals: false,
             is_realistic: false,
             has_key: false,
+            last_established: BTreeMap::new(),
             processors: Vec::new(),
             user: None,
         }
@@ -343,7 +351,9 @@ impl World {
         if host.setting != setting {
             return None;
         }
-        host.armed = None;
+        if host.armed.take().is_some_and(|due| self.is_realistic && self.now > due + PAUSE) {
+            host.resumed_at = self.now;
+        }
         self.trace.note(self.now, node, Note::Timer);
         let now = host.clock.read(self.now);
         match &mut host.program {

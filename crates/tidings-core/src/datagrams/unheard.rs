@@ -9,6 +9,9 @@ use crate::time::Instant;
 /// The number of consecutive unanswered datagrams after which only connections are used with a node.
 const MOST_MISSES: u32 = 4;
 
+/// The same while many exchanges fail. Packet loss alone would often cause four misses in a row, and TCP copes with it worse.
+const MOST_MISSES_UNDER_LOSS: u32 = 16;
+
 /// How long only connections are used. Doubles with each further miss, at most `MOST_DOUBLINGS` times.
 const WITHOUT: Duration = Duration::from_secs(60);
 const MOST_DOUBLINGS: u32 = 6;
@@ -40,13 +43,13 @@ impl Unheard {
         self.0.remove(node);
     }
 
-    pub(super) fn missed(&mut self, now: Instant, node: Address) {
+    pub(super) fn missed(&mut self, now: Instant, node: Address, loses_much: bool) {
         if self.0.len() >= MOST {
             self.0.clear();
         }
         let record = self.0.entry(node).or_insert(Record { times: 0, until: now });
         record.times = record.times.saturating_add(1);
-        if let Some(again) = record.times.checked_sub(MOST_MISSES) {
+        if let Some(again) = record.times.checked_sub(if loses_much { MOST_MISSES_UNDER_LOSS } else { MOST_MISSES }) {
             record.until = now + WITHOUT * (1 << again.min(MOST_DOUBLINGS));
         }
     }
@@ -64,7 +67,7 @@ mod tests {
         let asked = (0..86_400).filter(|second| {
             let is_asked = unheard.may_answer(secs(*second), &node);
             if is_asked {
-                unheard.missed(secs(*second), node.clone());
+                unheard.missed(secs(*second), node.clone(), false);
             }
             is_asked
         });
@@ -73,5 +76,15 @@ mod tests {
         assert!(asked.len() < 40, "{asked:?}");
         unheard.answered(&node);
         assert!(unheard.may_answer(secs(0), &node));
+    }
+
+    #[test]
+    fn under_heavy_loss_it_takes_more_misses_to_give_datagrams_up() {
+        let (mut unheard, node) = (Unheard::default(), Address::new("10.0.0.1", 7000));
+        let gives_up = |_: &u32| {
+            unheard.missed(secs(0), node.clone(), true);
+            !unheard.may_answer(secs(0), &node)
+        };
+        assert_eq!((1..100).find(gives_up), Some(MOST_MISSES_UNDER_LOSS));
     }
 }

@@ -69,10 +69,16 @@ impl Broadcasts {
         true
     }
 
-    /// Handles a broadcast received from `teller`, and relays it if it is new.
-    pub(crate) fn hear(&mut self, (now, active): (Instant, Instant), teller: NodeHash, broadcast: &Broadcast) -> Noted {
+    /// Handles a broadcast received from `teller`, and relays it if it is new. The packet has `waited` to be read.
+    pub(crate) fn hear(
+        &mut self,
+        (now, active): (Instant, Instant),
+        teller: NodeHash,
+        broadcast: &Broadcast,
+        waited: Duration,
+    ) -> Noted {
         let Broadcast { author, id, age_ms, wait_ms, body } = broadcast;
-        let age = Duration::from_millis((*age_ms).into());
+        let age = Duration::from_millis((*age_ms).into()).saturating_add(waited);
         // Ignore duplicates, expired broadcasts, and queries whose author no longer waits for answers.
         if age >= LIFE || *wait_ms == Some(0) || self.first_hand.holds(*author, *id) || self.relayed.holds(*author, *id)
         {

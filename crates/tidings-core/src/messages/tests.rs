@@ -71,7 +71,7 @@ proptest! {
                     let body = Bytes::from(vec![1, u8::try_from(number).unwrap()]);
                     let author = NodeHash(from as u64);
                     let broadcast = Broadcast { author, id: number, age_ms: 0, wait_ms: None, body: body.clone() };
-                    if messages.broadcasts.hear((now, now), author, &broadcast) == Noted::New {
+                    if messages.broadcasts.hear((now, now), author, &broadcast, Duration::ZERO) == Noted::New {
                         let message = Message { from: id(NAMES[from], 1), body, kind: MessageKind::Broadcast };
                         messages.deliver(message, &limits);
                     }
@@ -223,7 +223,7 @@ fn what_others_invent_in_a_members_name_leaves_it_its_own_broadcasts() {
     let mut broadcasts = Broadcasts::default();
     let mut hear = |teller, author, id| {
         let broadcast = Broadcast { author: NodeHash(author), id, age_ms: 0, wait_ms: None, body: Bytes::new() };
-        broadcasts.hear((secs(1), secs(1)), NodeHash(teller), &broadcast)
+        broadcasts.hear((secs(1), secs(1)), NodeHash(teller), &broadcast, Duration::ZERO)
     };
     let liar = 1_000;
     assert_eq!((0..200).filter(|id| hear(liar, 1, *id) == Noted::New).count(), 128);
@@ -244,7 +244,7 @@ fn a_query_whose_time_is_over_is_neither_passed_on_nor_heard() {
     assert_eq!(broadcasts.tell(secs(2), 9).first().and_then(|query| query.wait_ms), Some(1_000));
     assert_eq!(broadcasts.tell(secs(3), 9), []);
     let late = |wait_ms| Broadcast { author: NodeHash(2), id: 1, age_ms: 0, wait_ms, body: Bytes::new() };
-    let mut hear = |wait_ms| broadcasts.hear((secs(3), secs(3)), NodeHash(2), &late(wait_ms));
+    let mut hear = |wait_ms| broadcasts.hear((secs(3), secs(3)), NodeHash(2), &late(wait_ms), Duration::ZERO);
     assert_eq!((hear(Some(0)), hear(Some(1))), (Noted::Known, Noted::New));
 }
 
@@ -263,4 +263,15 @@ fn each_member_answers_once_and_in_time() {
     let body = Bytes::from_static(b"answer");
     assert_eq!(responses, [Response::Answer { query, from, body }, Response::QueryEnded { query }]);
     assert_eq!(messages.unread(), 0);
+}
+
+#[test]
+fn the_time_that_a_broadcast_has_waited_to_be_read_counts_towards_its_age() {
+    let broadcast = Broadcast { author: NodeHash(1), id: 1, age_ms: 5_000, wait_ms: None, body: Bytes::new() };
+    let hear = |waited| {
+        let mut broadcasts = Broadcasts::default();
+        broadcasts.hear((secs(100), secs(100)), NodeHash(2), &broadcast, Duration::from_secs(waited));
+        broadcasts.tell(secs(100), 1).first().map(|told| told.age_ms)
+    };
+    assert_eq!([0, 14, 15].map(hear), [Some(5_000), Some(19_000), None]);
 }

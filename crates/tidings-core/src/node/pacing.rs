@@ -74,8 +74,8 @@ impl Node {
         loop {
             let may_repeat = self.may_repeat(at.now);
             let Node { knowledge, exchanges, datagrams, .. } = self;
-            let may_hang =
-                |dial: &Dial| !may_repeat && !(dial.purpose.is_brief() && datagrams.may_reach(at.now, &dial.to));
+            let is_datagram = |dial: &Dial| dial.purpose.is_brief() && datagrams.may_reach(at.now, &dial.to);
+            let may_hang = |dial: &Dial| !may_repeat && !is_datagram(dial);
             let is_blocked = |dial: &Dial| may_hang(dial) && must_wait(exchanges, dial);
             let Some(dial) = knowledge.pacer.release(at.now, is_blocked) else { return };
             if may_hang(&dial) && self.count_waiting_as_probe(at, &dial) {
@@ -91,8 +91,11 @@ impl Node {
     /// Returns whether a connection may be opened beside one that hangs. Under heavy packet loss, that one is more likely
     /// waiting for a retransmission than for the member, so a second one is an independent try.
     fn may_repeat(&self, now: Instant) -> bool {
+        self.loses_much() && !self.knowledge.pacer.is_busy(now)
+    }
+
+    pub(super) fn loses_much(&self) -> bool {
         self.tidings.as_ref().is_some_and(|tidings| tidings.detection.loses_much())
-            && !self.knowledge.pacer.is_busy(now)
     }
 
     /// Opens an exchange that the user asks for. It is vital, so it need not wait.

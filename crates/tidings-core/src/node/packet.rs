@@ -63,10 +63,11 @@ impl Node {
         // datagrams.
         let is_probe = self.exchanges.purpose(exchange).is_some_and(|(purpose, _)| purpose.is_probe());
         if let Some(to) = self.datagrams.leave_to(exchange).filter(|_| !is_probe) {
-            self.datagrams.missed(at.now, to);
+            self.datagrams.missed(at.now, to, self.loses_much());
             self.knowledge.stats.datagrams_unanswered += 1;
         }
         let Some((id, mut round_trip)) = self.exchanges.answered(exchange, at.now) else { return };
+        self.attention.answer_read(at.now - round_trip);
         // The round trip decides how long a datagram may take, and one over a connection may include retransmissions.
         if !self.datagrams.carry(exchange) && self.datagrams.may_reach(at.now, id.gossip_advertise_addr()) {
             round_trip = self

@@ -16,6 +16,8 @@ use crate::time::Instant;
 pub(crate) struct Attention {
     /// The recently ended gaps between inputs, as (start, end).
     gaps: VecDeque<(Instant, Instant)>,
+    /// When this node asked the latest question whose answer it has read. Packets that are still queued came after that.
+    read_up_to: Instant,
 }
 
 /// The time allowed for working off the backlog after a gap.
@@ -35,10 +37,17 @@ impl Attention {
         }
     }
 
-    /// Returns the longest time that an input arriving now may have been queued.
-    pub(crate) fn longest_wait(&self, now: Instant) -> Duration {
+    /// Records that this node has read the answer to a question that it sent at `asked_at`.
+    pub(crate) fn answer_read(&mut self, asked_at: Instant) {
+        self.read_up_to = self.read_up_to.max(asked_at);
+    }
+
+    /// Returns the longest time that an input arriving now may have been queued. A node that has been busy since
+    /// `busy_since` may not have worked off its backlog at all.
+    pub(crate) fn longest_wait(&self, now: Instant, busy_since: Option<Instant>) -> Duration {
         let since = self.gaps.front().map_or(now, |(start, _)| *start);
-        now.saturating_duration_since(since) + SHORT * 2
+        let backlog_since = busy_since.map_or(now, |busy_since| busy_since.max(self.read_up_to));
+        now.saturating_duration_since(since.min(backlog_since)) + SHORT * 2
     }
 }
 
@@ -55,25 +64,33 @@ mod tests {
         for tenth in 0..100 {
             attention.input(Instant::from_millis(100 * tenth) - TENTH, Instant::from_millis(100 * tenth));
         }
-        assert_eq!(attention.longest_wait(secs(10)), SHORT * 2, "it was there all the time");
+        assert_eq!(attention.longest_wait(secs(10), None), SHORT * 2, "it was there all the time");
         // The process was paused from 9.9 s to 40 s, and now works off its backlog.
         for tenth in 0..30 {
             let now = secs(40) + Duration::from_millis(100 * tenth);
             attention.input(if tenth == 0 { Instant::from_millis(9_900) } else { now - TENTH }, now);
-            assert!(attention.longest_wait(now) >= now.saturating_duration_since(Instant::from_millis(9_900)));
+            assert!(attention.longest_wait(now, None) >= now.saturating_duration_since(Instant::from_millis(9_900)));
         }
         for tenth in 31..40 {
             let now = secs(40) + Duration::from_millis(100 * tenth);
             attention.input(now - TENTH, now);
         }
-        assert_eq!(attention.longest_wait(secs(44)), SHORT * 2, "that is over");
+        assert_eq!(attention.longest_wait(secs(44), None), SHORT * 2, "that is over");
     }
 
     #[test]
     fn nothing_has_waited_for_a_node_that_has_only_just_begun() {
         let mut attention = Attention::default();
         attention.input(secs(1_000), Instant::from_millis(1_000_100));
-        assert_eq!(attention.longest_wait(Instant::from_millis(1_000_100)), SHORT * 2);
+        assert_eq!(attention.longest_wait(Instant::from_millis(1_000_100), None), SHORT * 2);
+    }
+
+    #[test]
+    fn the_backlog_of_a_busy_node_reaches_back_to_the_last_question_whose_answer_it_has_read() {
+        let mut attention = Attention::default();
+        assert_eq!(attention.longest_wait(secs(60), Some(secs(40))), Duration::from_secs(20) + SHORT * 2);
+        attention.answer_read(secs(55));
+        assert_eq!(attention.longest_wait(secs(60), Some(secs(40))), Duration::from_secs(5) + SHORT * 2);
     }
 
     #[test]

@@ -64,6 +64,8 @@ impl Ages {
         }
         for member in node.snapshot(world.local_now(index)).members {
             let (Some(silent_for), Some(ended)) = (member.silent_for, runs.ended(&member.id)) else { continue };
+            // No acceptor can tell a connection that a kernel completes for an ended process from any other.
+            let ended = world.last_established(&member.id).map_or(ended, |established| established.max(ended));
             let silence = world.now().saturating_duration_since(ended);
             if silent_for < silence {
                 let id = &member.id;

@@ -23,6 +23,10 @@ impl World {
         if self.is_realistic {
             self.hosts[from].spent.connections += 1;
             self.spend(from, costs::DIAL);
+            let dialled_by = self.node(from).map(|node| node.id().clone());
+            if let Some(connection) = self.connections.get_mut(id) {
+                connection.dialled_by = dialled_by;
+            }
             self.send_opening(id, Side::Dialler, 0);
         } else if self.network.can_connect(from, to) {
             let at = self.hosts[from].passes(self.now) + self.network.latency();

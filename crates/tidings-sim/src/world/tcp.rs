@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use tidings_core::Instant;
+use tidings_core::{Instant, NodeId};
 
 use super::World;
 use crate::connection::{ConnectionId, Content, Flight, Side, State};
@@ -117,13 +117,22 @@ impl World {
 
     /// The acceptor's kernel hears from the dialler again, and offers the connection to its process.
     fn establish(&mut self, id: ConnectionId) -> Option<()> {
-        let end = self.connections.get_mut(id)?.end_mut(Side::Acceptor);
+        let connection = self.connections.get_mut(id)?;
+        let dialled_by = connection.dialled_by.clone();
+        let end = connection.end_mut(Side::Acceptor);
         if end.is_open && end.state == State::Opening {
             end.state = State::Established;
             let node = end.node;
             self.hand_over(node, SimEvent::Accept(id));
+            self.last_established.extend(dialled_by.map(|dialler| (dialler, self.now)));
         }
         Some(())
+    }
+
+    /// Returns when a peer's kernel last completed a connection that this node had dialled. That can be after the node's
+    /// end, because its kernel goes on repeating lost segments.
+    pub(crate) fn last_established(&self, dialler: &NodeId) -> Option<Instant> {
+        self.last_established.get(dialler).copied()
     }
 
     fn deliver(&mut self, id: ConnectionId, side: Side, content: Content) -> Option<()> {

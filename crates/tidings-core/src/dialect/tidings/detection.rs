@@ -234,10 +234,11 @@ impl Prober<'_> {
                 self.open_case(hash, sent, is_counted);
                 // Try the following member at once. If several neighbours end together, each would otherwise take
                 // another round to be missed.
-                if was_next && self.detection.cases.is_about(hash) {
-                    if let Some((hash, id)) = self.view().answering_successor(self.knowledge, self.membership.own, 0) {
-                        self.want(Dial::to(&id, Purpose::Round(hash)).with(Priority::Vital));
-                    }
+                if was_next
+                    && self.detection.cases.is_about(hash)
+                    && let Some((hash, id)) = self.view().answering_successor(self.knowledge, self.membership.own, 0)
+                {
+                    self.want(Dial::to(&id, Purpose::Round(hash)).with(Priority::Vital));
                 }
             }
             // When many members have vanished at once, rounds alone find too few of them.

@@ -14,7 +14,7 @@ use crate::messages::{
 };
 use crate::pacer::Dial;
 use crate::time::Moment;
-use crate::wire::tidings::{Entry, Message, Named, NodeHash, Receipt, Refusal, Status, entry_len};
+use crate::wire::tidings::{Entry, Message, Named, Receipt, Refusal, Status, entry_len};
 
 use super::Sender;
 use super::exchange::ENVELOPE;
@@ -139,7 +139,7 @@ impl Messenger<'_> {
         }
         let is_proven = is_proven(self.knowledge, from);
         if is_proven {
-            self.hear_broadcasts(from.hash, message);
+            self.hear_broadcasts(from, message);
         }
         if message.messages.is_empty() {
             return None;
@@ -161,7 +161,11 @@ impl Messenger<'_> {
         Some(receipt)
     }
 
-    fn hear_broadcasts(&mut self, teller: NodeHash, message: &Message) {
+    fn hear_broadcasts(&mut self, from: Sender<'_>, message: &Message) {
+        // Copies that wait in the sockets of one starved node after another would otherwise outlive the memory of their ids.
+        let is_busy = self.knowledge.pacer.is_busy(self.at.now);
+        let waited = if is_busy { from.seen().silence(self.at.now) } else { Duration::ZERO };
+        let teller = from.hash;
         let own = self.membership.own;
         for broadcast in message.broadcasts.iter().filter(|broadcast| broadcast.author != own) {
             // Only live members may broadcast. If the author is not known here yet, a later copy is accepted.
@@ -171,7 +175,8 @@ impl Messenger<'_> {
                 continue;
             };
             let from = author.clone();
-            let noted = self.knowledge.messages.broadcasts.hear((self.at.now, self.at.active), teller, broadcast);
+            let noted =
+                self.knowledge.messages.broadcasts.hear((self.at.now, self.at.active), teller, broadcast, waited);
             self.knowledge.stats.broadcasts_dropped += u64::from(noted == Noted::TooMany);
             if noted != Noted::New {
                 continue;

@@ -3,9 +3,11 @@
 //! That a node stops being busy is tested in virtual time, in log.rs: on a loaded machine, it really stays busy.
 
 use std::fs::File;
+use std::future::poll_fn;
 use std::io::Write;
 use std::net::{TcpStream, UdpSocket};
 use std::process::Command;
+use std::task::Poll;
 use std::time::{Duration, Instant};
 use std::{env, iter, thread};
 
@@ -74,10 +76,13 @@ async fn datagrams_that_wait_are_read_before_overdue_timers_run() {
         sender.send_to(b"x", blocked.local_addr()).unwrap();
     }
     thread::sleep(STALL);
-    while blocked.stats().core.rounds == before {
-        tokio::task::yield_now().await;
-    }
-    assert!(blocked.stats().core.datagrams_received >= 5, "{:?}", blocked.stats().core);
+    // A task that is always ready looks at the node whenever the node's own task yields.
+    let after_round = poll_fn(move |context| {
+        context.waker().wake_by_ref();
+        Some(blocked.stats().core).filter(|stats| stats.rounds > before).map_or(Poll::Pending, Poll::Ready)
+    });
+    let stats = tokio::spawn(after_round).await.unwrap();
+    assert!(stats.datagrams_received >= 5, "{stats:?}");
 }
 
 #[tokio::test(flavor = "current_thread")]

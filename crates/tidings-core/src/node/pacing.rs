@@ -4,8 +4,9 @@ use core::time::Duration;
 
 use super::{Node, timing};
 use crate::config::ExchangeTimeouts;
-use crate::exchange::Exchanges;
-use crate::exchange::{ExchangeId, MOST_GIVEN_UP, Outcome, Pending, Priority, Purpose, Transmit, Unanswered};
+use crate::exchange::{
+    ExchangeId, Exchanges, MOST_GIVEN_UP, Outcome, Pending, Priority, Purpose, Transmit, Unanswered,
+};
 use crate::id::Address;
 use crate::id::hash::NodeHash;
 use crate::pacer::{Carrier, Dial, Handshake, LATE};
@@ -16,7 +17,7 @@ impl Node {
     ///
     /// Turn it on if you call [`Node::handle_timeout`] within a few milliseconds of [`Node::poll_timeout`] whenever the
     /// process can run, and leave it off if you poll the node at a fixed rate. When the process runs again after a
-    /// stall, hand in the packets that wait before you call `handle_timeout`.
+    /// stall, hand in a few of the packets that wait before you call `handle_timeout`.
     ///
     /// A node whose timers run late is *busy*; see [`Node::busy_since`].
     pub fn detect_lateness(&mut self, now: Instant, is_on: bool) {

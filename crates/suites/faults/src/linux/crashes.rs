@@ -111,7 +111,7 @@ fn deaths_of(cluster: &Cluster<'_>, victim: &str) -> Result<Vec<usize>> {
 }
 
 /// Returns the bytes and the IP packets that all hosts have sent. Requests to an agent's HTTP API count too.
-fn sent(cluster: &Cluster<'_>) -> Result<[u64; 2]> {
+pub(crate) fn sent(cluster: &Cluster<'_>) -> Result<[u64; 2]> {
     let mut sum = [0; 2];
     for name in cluster.others(&[]) {
         let process = cluster.process_id(name)?;

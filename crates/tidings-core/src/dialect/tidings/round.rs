@@ -32,6 +32,9 @@ pub(super) const SELDOM: usize = 8;
 /// A busy node compares tables with a random member once in this many rounds, because that often takes a connection.
 const BUSY_ROUNDS: u64 = 2;
 
+/// While members are spared, one round in this many adds an exchange with any member, busy or not.
+const UNSPARING_ROUNDS: u64 = 16;
+
 /// The most challengers that one round dials to check whether they are running.
 const MOST_ASKED: usize = 2;
 
@@ -177,6 +180,13 @@ impl Tidings {
                 knowledge.pacer.want(at.now, Dial::to(&id, Purpose::Round(hash)));
             }
             return true;
+        }
+        // Whoever reports all other members as busy must not be the only one that this node compares tables with.
+        if knowledge.rounds.is_multiple_of(UNSPARING_ROUNDS)
+            && self.detection.busy.has_any()
+            && let Some((hash, id)) = view.draw(knowledge, &[], one_in, |_, _| true)
+        {
+            knowledge.pacer.want(at.now, Dial::to(&id, Purpose::Round(hash)).with(Priority::Repair));
         }
         // The call to a busy member may compare no tables either.
         let is_brief = self.detection.busy.is_awaited(at.now, first);

@@ -195,8 +195,8 @@ impl View<'_> {
         proved.flatten().or_else(|| self.draw(knowledge, but, one_in, is_idle))
     }
 
-    /// Draws a member for `draw_live`, among those that are eligible.
-    fn draw(
+    /// Like `draw_live`, among the members that are eligible.
+    pub(super) fn draw(
         &self,
         knowledge: &mut Knowledge,
         but: &[NodeHash],

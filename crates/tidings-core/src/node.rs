@@ -34,6 +34,9 @@ use crate::time::{Instant, Moment};
 /// The shortest delay that counts as a pause of this process. Shorter ones are normal scheduler jitter.
 const MIN_PAUSE: Duration = Duration::from_millis(250);
 
+/// The longest pause after which a node that detects its lateness keeps the evidence that it has gathered.
+const LONGEST_STALL: Duration = Duration::from_secs(1);
+
 /// One member of a cluster. It takes in the time and packets, and puts out packets and events. The crate's
 /// documentation shows the loop that drives it.
 #[derive(Clone, Debug)]
@@ -380,7 +383,9 @@ impl Node {
             // Delay exchange timeouts: answers may be waiting in sockets, which are read only after the timers run.
             self.exchanges.spare_until(self.clock.at(self.now) + MIN_PAUSE);
             let at = self.last_moment();
-            if let Some(tidings) = &mut self.tidings {
+            // A node that detects its lateness allows for short stalls anyway. If each dropped its cases, none would end.
+            let is_stall = self.knowledge.pacer.detects_lateness && self.now <= expected + LONGEST_STALL;
+            if let Some(tidings) = self.tidings.as_mut().filter(|_| !is_stall) {
                 tidings.woke(&self.knowledge, at, before);
             }
         }

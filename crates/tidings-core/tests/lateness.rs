@@ -48,9 +48,14 @@ fn index_of(socket: SocketAddr) -> usize {
 impl Net {
     /// Nodes with a cluster key that know each other. A `datagram_bytes` of 0 turns datagrams off.
     fn new(count: u8, dialect: Dialect, datagram_bytes: usize) -> Net {
+        Net::with_rounds_of(SECOND, count, dialect, datagram_bytes)
+    }
+
+    fn with_rounds_of(interval: Duration, count: u8, dialect: Dialect, datagram_bytes: usize) -> Net {
         let host = |index: u8| {
             let mut config = Config::new(NodeId::new(format!("node{index}"), 1, Address::from(socket(index.into()))));
             (config.dialect, config.seeds) = (Some(dialect), vec![Address::from(socket(0))]);
+            config.gossip_interval = interval;
             let mut node = Node::new(config, Instant::ZERO, [index + 1; 32]).expect("a valid config");
             node.set_max_datagram_bytes(Instant::ZERO, datagram_bytes);
             node.set_handshake(Instant::ZERO, Handshake::Key);
@@ -285,6 +290,18 @@ fn a_node_whose_answers_wait_behind_its_own_stalls_accuses_nobody() {
         assert!(net.alarms().is_empty(), "{:?}", net.alarms());
         assert_eq!(net.hosts[0].node.stats().accusations, 0);
     }
+}
+
+#[test]
+fn a_node_that_stalls_again_and_again_still_finds_a_stopped_member_dead() {
+    let mut net = Net::with_rounds_of(SECOND / 10, 2, Dialect::Tidings, 1_160);
+    net.stop(1, SECOND * 100);
+    for _ in 0..10 {
+        net.stop(0, SECOND * 2 / 5);
+        net.run(SECOND * 5 / 2);
+    }
+    assert!(net.hosts[0].node.stats().pauses > 5, "each stall is longer than a round");
+    assert_eq!(net.live_at(1), 1);
 }
 
 #[test]

@@ -32,7 +32,8 @@ pub(super) const SELDOM: usize = 8;
 /// A busy node compares tables with a random member once in this many rounds, because that often takes a connection.
 const BUSY_ROUNDS: u64 = 2;
 
-/// While members are spared, one round in this many adds an exchange with any member, busy or not.
+/// While members are spared, one round in this many adds an exchange with any member, busy or not. A busy node
+/// that is quiet opens its random exchanges as rarely.
 const UNSPARING_ROUNDS: u64 = 16;
 
 /// The most challengers that one round dials to check whether they are running.
@@ -175,7 +176,7 @@ impl Tidings {
                 knowledge.pacer.want(at.now, Dial::to(&id, Purpose::News(hash)).with(Priority::Vital));
             }
             // The call may compare no tables, and peers that spare this node compare none with it.
-            if differs && knowledge.rounds.is_multiple_of(BUSY_ROUNDS) {
+            if knowledge.rounds.is_multiple_of(if differs { BUSY_ROUNDS } else { UNSPARING_ROUNDS }) {
                 let (hash, id) = view.draw_live(knowledge, at.now, &[], one_in).unwrap_or((first, id));
                 knowledge.pacer.want(at.now, Dial::to(&id, Purpose::Round(hash)));
             }

@@ -40,8 +40,10 @@ struct Peer {
 
 impl Peer {
     async fn joining(builder: Builder, other: &Cluster) -> Peer {
-        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
-        let cluster = runtime.spawn(builder.seed(other.local_addr()).start()).await.unwrap().unwrap();
+        let runtime =
+            tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a runtime");
+        let started = runtime.spawn(builder.seed(other.local_addr()).start()).await;
+        let cluster = started.expect("no panic").expect("a free port");
         until("both are live", || cluster.is_live(&other.id()) && other.is_live(&cluster.id())).await;
         Peer { cluster, runtime: Some(runtime) }
     }

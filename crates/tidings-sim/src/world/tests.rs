@@ -122,7 +122,11 @@ fn a_process_that_runs_again_reads_a_limited_number_of_datagrams_and_then_runs_i
     pair.world.run_until(Instant::from_secs(4));
     let lines = String::from_utf8(pair.lines.0.lock().unwrap().clone()).unwrap();
     let (before_timer, after) = lines.split_once("1 wakes").unwrap();
-    assert_eq!((before_timer.matches("1 gets").count(), after.matches("1 gets").count()), (8, 248), "the kernel keeps 256");
+    assert_eq!(
+        (before_timer.matches("1 gets").count(), after.matches("1 gets").count()),
+        (8, 248),
+        "the kernel keeps 256"
+    );
 }
 
 fn run(text: &str) -> Report {

@@ -83,9 +83,10 @@ impl Prober<'_> {
     }
 
     /// Occasionally dials the next member in hash order if it is unreachable. Once it answers, it has to be asked in
-    /// each round again.
+    /// each round again. Under heavy loss it is dialled every time, because it may only have been unlucky.
     pub(super) fn try_next_unreachable(&mut self) {
-        if !self.detection.one_way.has_unreachable() || !self.knowledge.random.chance(1, SELDOM) {
+        let one_in = if self.detection.loses_much() { 1 } else { SELDOM };
+        if !self.detection.one_way.has_unreachable() || !self.knowledge.random.chance(1, one_in) {
             return;
         }
         let next = self.membership.table.successors(self.membership.own, 1).next();

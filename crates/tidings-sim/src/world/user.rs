@@ -73,8 +73,9 @@ impl World {
     /// # Errors
     /// As [`Recorder::query`].
     pub fn query(&mut self, index: usize, body: &[u8], timeout: Duration) -> Option<Result<MessageId, MessageError>> {
-        let what = format_args!("ask all with {} bytes for {timeout:?}", body.len());
-        self.command(index, what, |node, now| node.query(now, body, timeout))
+        self.command(index, format_args!("ask all with {} bytes for {timeout:?}", body.len()), |node, now| {
+            node.query(now, body, timeout)
+        })
     }
 
     /// Has a running node answer a query that it has received; `None`: it does not run.
@@ -82,8 +83,9 @@ impl World {
     /// # Errors
     /// As [`Recorder::answer`].
     pub fn answer(&mut self, index: usize, query: &Message, body: &[u8]) -> Option<Result<(), MessageError>> {
-        let what = format_args!("answer {} with {} bytes", query.from, body.len());
-        self.command(index, what, |node, now| node.answer(now, query, body))
+        self.command(index, format_args!("answer {} with {} bytes", query.from, body.len()), |node, now| {
+            node.answer(now, query, body)
+        })
     }
 
     /// Takes the next message out of a running node's inbox.

@@ -111,8 +111,7 @@ pub(super) fn values(stage: &Stage) -> Result<()> {
     }
     let tab = stage.open(&agents[0].page()?, DESKTOP)?;
     all_live(&tab, &["one", "two", "three"])?;
-    // An agent that was short of processor time while it started says so for some seconds.
-    tab.until("nothing is wrong, and nothing says so", "document.getElementById('troubles').hidden")?;
+    tab.holds("nothing is wrong, and nothing says so", "document.getElementById('troubles').hidden")?;
     let foot = "document.querySelector('.about').textContent";
     tab.until("the foot", &format!("/dialect tidings/.test({foot}) && /not encrypted/.test({foot})"))?;
 

@@ -147,6 +147,7 @@ mod members;
 mod messages;
 mod node;
 mod pacer;
+mod placement;
 mod presets;
 mod protobuf;
 mod reach;

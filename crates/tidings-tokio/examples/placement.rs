@@ -1,4 +1,4 @@
-//! Keys that each belong to one live member. By rendezvous hashing every member finds the same owner by itself, and when a
+//! Keys that each belong to one live member. With `Snapshot::owners` every member finds the same owner by itself, and when a
 //! member comes or goes, only its own keys move.
 //!
 //! Gossip does not promise one owner at a time: while members disagree on who is live, a key may have two. So the store to
@@ -13,17 +13,11 @@ use std::error::Error;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use hrw_hash::HrwNodes;
-use tidings_driver::core::{NodeId, Run};
+use tidings_driver::core::Run;
 use tidings_driver::{Cluster, Runtime};
 use tidings_tokio::Tokio;
 
 const KEYS: [&str; 8] = ["ada", "bo", "cleo", "dan", "eve", "finn", "gil", "hana"];
-
-/// The name of the live member that a key belongs to.
-fn owner(live: &[NodeId], key: &str) -> Option<String> {
-    HrwNodes::new(live.iter().map(NodeId::name)).sorted(&key).next().map(|name| (*name).to_owned())
-}
 
 /// Which process writes. The name alone does not say: a restarted member has it too.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,8 +58,9 @@ async fn work<R: Runtime>(cluster: Cluster<R>, store: Store) {
     let token = Token { name: cluster.id().name().to_owned(), run: cluster.run() };
     let mut members = cluster.watch_live_nodes();
     while cluster.is_running() {
-        let live = members.current();
-        for key in KEYS.into_iter().filter(|key| owner(&live, key).as_ref() == Some(&token.name)) {
+        let snapshot = cluster.snapshot();
+        for key in KEYS.into_iter().filter(|key| snapshot.owners(key, 1).iter().any(|owner| owner.name() == token.name))
+        {
             if !store.write(key, &token, "served") {
                 store.claim(key, &token);
             }
@@ -102,6 +97,18 @@ mod tests {
 
     const MINUTE: Duration = Duration::from_secs(60);
 
+    /// The owners of each of `KEYS`, in order. They depend only on the names.
+    const RANKINGS: [[&str; 3]; 8] = [
+        ["one", "three", "two"],
+        ["one", "three", "two"],
+        ["three", "two", "one"],
+        ["two", "one", "three"],
+        ["two", "one", "three"],
+        ["two", "three", "one"],
+        ["one", "three", "two"],
+        ["two", "one", "three"],
+    ];
+
     fn host(sim: &mut Sim, name: &'static str, store: &Store, tokens: &Arc<Mutex<Vec<Token>>>) {
         let (store, tokens) = (store.clone(), Arc::clone(tokens));
         sim.host(name, move || {
@@ -118,9 +125,9 @@ mod tests {
 
     /// Whether each key is claimed by its owner among these.
     fn is_placed(store: &Store, names: &[&str]) -> bool {
-        let owner = |key| HrwNodes::new(names.iter().copied()).sorted(key).next().copied();
         let owners = store.owners();
-        KEYS.iter().all(|key| owners.get(*key).map(String::as_str) == owner(key))
+        let owner = |ranking: [&'static str; 3]| ranking.into_iter().find(|name| names.contains(name));
+        KEYS.into_iter().zip(RANKINGS).all(|(key, ranking)| owners.get(key).map(String::as_str) == owner(ranking))
     }
 
     #[test]

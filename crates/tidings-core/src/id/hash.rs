@@ -1,4 +1,4 @@
-//! The hash that identifies nodes and forms fingerprints. It is the same on every machine and in every version.
+//! The hash that identifies nodes, forms fingerprints and places keys. It is the same on every machine and in every version.
 
 use crate::id::NodeId;
 
@@ -56,7 +56,8 @@ impl Mixer {
         self.0 = (folded ^ self.0.rotate_left(29)).wrapping_add(0x1319_8a2e_0370_7344);
     }
 
-    fn bytes(&mut self, bytes: &[u8]) {
+    #[inline]
+    pub(crate) fn bytes(&mut self, bytes: &[u8]) {
         self.number(bytes.len() as u64);
         let (whole, rest) = bytes.as_chunks();
         whole.iter().for_each(|chunk| self.number(u64::from_le_bytes(*chunk)));

@@ -126,6 +126,7 @@ impl NodeId {
 }
 
 impl NodeId {
+    #[inline]
     pub(crate) fn name_bytes(&self) -> &[u8] {
         self.bytes_at(self.0.places.name())
     }

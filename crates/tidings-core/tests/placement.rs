@@ -1,0 +1,110 @@
+//! `Snapshot::owners`: the test vectors, the balance of keys, and which keys move.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+use tidings_core::{Address, Config, Instant, Liveness, Member, Node, NodeId, Snapshot};
+
+const KEYS: usize = 100_000;
+
+/// Returns a snapshot in which exactly these members are live.
+fn cluster(names: impl IntoIterator<Item = impl Into<String>>) -> Snapshot {
+    let id = |name: String| NodeId::new(name, 1, Address::new("127.0.0.1", 7000));
+    let node = Node::new(Config::new(id("observer".into())), Instant::ZERO, [1; 32]).expect("the config is valid");
+    let mut snapshot = node.snapshot(Instant::ZERO);
+    let template = snapshot.members.remove(0);
+    for name in names {
+        let mut member = template.clone();
+        member.id = id(name.into());
+        snapshot.members.push(member);
+    }
+    snapshot.members.sort_by(|a, b| a.id.cmp(&b.id));
+    snapshot
+}
+
+fn numbered(count: usize) -> Snapshot {
+    cluster((0..count).map(|number| format!("node-{number}")))
+}
+
+fn keys(count: usize) -> impl Iterator<Item = String> {
+    (0..count).map(|number| format!("user:{number}"))
+}
+
+fn names(members: Vec<&Member>) -> Vec<&str> {
+    members.into_iter().map(Member::name).collect()
+}
+
+#[test]
+fn the_test_vectors_hold() {
+    let vectors: Value = serde_json::from_str(include_str!("../../../proto/placement.json")).unwrap();
+    let vectors = vectors.as_array().unwrap();
+    assert!(vectors.len() >= 30);
+    for vector in vectors {
+        let (key, weights) = (vector["key"].as_str().unwrap(), vector["weights"].as_object().unwrap());
+        let snapshot = cluster(weights.keys());
+        let weight = |member: &Member| u32::try_from(weights[member.name()].as_u64().unwrap()).unwrap();
+        assert_eq!(Value::from(names(snapshot.owners(key, usize::MAX))), vector["owners"], "{vector}");
+        let weighted = names(snapshot.owners_weighted(key, usize::MAX, weight));
+        assert_eq!(Value::from(weighted), vector["weighted_owners"], "{vector}");
+    }
+}
+
+#[test]
+fn a_21st_member_takes_a_21st_of_the_keys_and_no_other_key_moves() {
+    let (before, after) = (numbered(20), numbered(21));
+    let mut moved_from = BTreeMap::<&str, usize>::new();
+    for key in keys(KEYS) {
+        let (old, new) = (before.owners(&key, 1)[0].name(), after.owners(&key, 1)[0].name());
+        if old != new {
+            assert_eq!(new, "node-20", "{key} moved from {old}");
+            *moved_from.entry(old).or_default() += 1;
+        }
+    }
+    // Both bounds are four standard deviations.
+    let moved: usize = moved_from.values().sum();
+    assert!(moved.abs_diff(KEYS / 21) < 270, "{moved} keys moved");
+    assert!(moved_from.len() == 20 && moved_from.values().all(|keys| keys.abs_diff(238) < 62), "{moved_from:?}");
+}
+
+#[test]
+fn shares_follow_the_weights_and_a_higher_weight_only_attracts_keys() {
+    const KEYS: usize = 20_000;
+    let snapshot = cluster(["1", "2", "3", "4"]);
+    let weight = |member: &Member| member.name().parse::<u32>().unwrap();
+    let raised = |member: &Member| if member.name() == "2" { 5 } else { weight(member) };
+    let mut shares = [0_usize; 5];
+    for key in keys(KEYS) {
+        let owner = snapshot.owners_weighted(&key, 1, weight)[0];
+        shares[weight(owner) as usize] += 1;
+        assert!([owner.name(), "2"].contains(&snapshot.owners_weighted(&key, 1, raised)[0].name()), "{key}");
+    }
+    assert!(shares.iter().enumerate().all(|(weight, keys)| keys.abs_diff(weight * KEYS / 10) < 280), "{shares:?}");
+}
+
+#[test]
+fn neither_count_nor_condition_nor_equal_weights_change_the_order() {
+    let snapshot = numbered(12);
+    let is_odd = |name: &str| name.ends_with(['1', '3', '5', '7', '9']);
+    for key in keys(200) {
+        let all = names(snapshot.owners(&key, usize::MAX));
+        assert_eq!(all.len(), 12);
+        for count in [0, 1, 3, 12] {
+            assert_eq!(names(snapshot.owners(&key, count)), all[..count]);
+            assert_eq!(names(snapshot.owners_weighted(&key, count, |_| u32::MAX)), all[..count]);
+        }
+        let odd: Vec<&str> = all.into_iter().filter(|name| is_odd(name)).take(3).collect();
+        assert_eq!(names(snapshot.owners_where(&key, 3, |member| is_odd(member.name()))), odd);
+        assert_eq!(names(snapshot.owners_weighted(&key, 3, |member| is_odd(member.name()).into())), odd);
+    }
+}
+
+#[test]
+fn suspects_own_keys_and_members_that_died_or_left_do_not() {
+    let mut snapshot = cluster(["dead", "left", "suspect"]);
+    for (member, liveness) in snapshot.members.iter_mut().zip([Liveness::Dead, Liveness::Left, Liveness::Suspect]) {
+        member.liveness = liveness;
+    }
+    assert_eq!(names(snapshot.owners("key", 3)), ["suspect"]);
+    assert_eq!(names(snapshot.owners_weighted("key", 3, |_| 1)), ["suspect"]);
+    assert!(snapshot.owners_where("key", 3, |_| false).is_empty());
+}

@@ -18,6 +18,7 @@ use tidings_core::{
 };
 
 use crate::builder::Builder;
+use crate::changes::Changes;
 use crate::events::Subscription;
 use crate::given::{IntoAddress, IntoAddresses};
 use crate::history::RecentExchange;
@@ -354,6 +355,29 @@ impl<R: Runtime> Cluster<R> {
     /// snapshot and all other events are complete.
     pub fn subscribe_prefix(&self, prefix: impl Into<String>) -> Subscription {
         Subscription::new(self.shared(), Some(prefix.into()))
+    }
+
+    /// Returns a stream of the live members that are added, updated and removed, among those for which `condition`
+    /// returns `true`. Use it to keep one connection, or other state, for each member.
+    ///
+    /// The stream begins with the present members, including this node and suspects. It reports a restart as a removal
+    /// and an addition, and it never lags. The condition is checked when a member's keys or liveness change, but not
+    /// merely because time passes.
+    ///
+    /// ```
+    /// # use tidings_driver::{Change, Cluster, Runtime};
+    /// # async fn example<R: Runtime>(cluster: &Cluster<R>) {
+    /// let mut servers = cluster.changes(|member| member.get("address").is_some()).keys(["address"]);
+    /// while let Some(change) = servers.next().await {
+    ///     match change {
+    ///         Change::Added(new) | Change::Updated { new, .. } => println!("connect to {:?}", new.get("address")),
+    ///         Change::Removed(old) => println!("disconnect from {}", old.name()),
+    ///     }
+    /// }
+    /// # }
+    /// ```
+    pub fn changes(&self, condition: impl Fn(&Member) -> bool + Send + Sync + 'static) -> Changes {
+        Changes::new(self.shared(), Box::new(condition))
     }
 
     /// Watches the set of live nodes, starting with this one. The builder's

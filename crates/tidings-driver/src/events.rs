@@ -11,6 +11,7 @@ use futures_core::Stream;
 use futures_lite::stream;
 use tidings_core::{Event, EventKind, Member, NodeId, Snapshot};
 
+use crate::changes::Readers;
 use crate::shared::Shared;
 use crate::stats::{Counter, EventStats, HookCounters};
 
@@ -21,6 +22,7 @@ pub(crate) struct EventBus {
     _inactive: InactiveReceiver<Arc<Event>>,
     /// Notified after each event, and when the bus is closed.
     pub(crate) changes: event_listener::Event,
+    pub(crate) readers: Readers,
     counters: EventCounters,
     waiting: Mutex<Waiting>,
 }
@@ -72,6 +74,7 @@ impl EventBus {
             sender,
             _inactive: receiver.deactivate(),
             changes: event_listener::Event::new(),
+            readers: Readers::default(),
             counters: EventCounters::default(),
             waiting: Mutex::new(Waiting { max_bytes, ..Waiting::default() }),
         }
@@ -97,6 +100,7 @@ impl EventBus {
         if let Some(counter) = counter {
             counter.increment();
         }
+        self.readers.note(event);
         // With overflow allowed this fails only when nobody subscribes or the bus is closed: then nobody misses it.
         if self.sender.try_broadcast(Arc::clone(event)).is_ok() {
             self.drop_oldest(event.bytes());
@@ -119,6 +123,7 @@ impl EventBus {
     /// Closes the bus. Subscribers can still read the remaining events.
     pub(crate) fn close(&self) {
         self.sender.close();
+        self.readers.close();
         self.changes.notify(usize::MAX);
     }
 

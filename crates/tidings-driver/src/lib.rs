@@ -20,6 +20,7 @@ mod awaited;
 mod blocking;
 mod builder;
 mod busy;
+mod changes;
 mod clock;
 mod cluster;
 mod companions;
@@ -70,6 +71,7 @@ mod watch;
 pub use builder::{Builder, IntoValue};
 #[doc(hidden)]
 pub use builder::{Life, life};
+pub use changes::{Change, Changes};
 pub use cluster::{Answer, Answers, Cluster, JoinError, WaitError, WriteError};
 pub use death::Death;
 pub use error::StartError;

@@ -69,9 +69,9 @@ pub use tidings_driver::core::{
 #[doc(hidden)]
 pub use tidings_driver::read_text;
 pub use tidings_driver::{
-    Answer, Answers, ClusterStats, Death, Direction, DriverStats, Encryption, EventStats, ExchangeOutcome, HookStats,
-    JoinError, Lagged, LeaveReport, OutcomeCounts, RecentExchange, Seed, SeedState, ShutdownReport, StartError,
-    Subscription, Transport, WaitError, Watch, WriteError, core,
+    Answer, Answers, Change, Changes, ClusterStats, Death, Direction, DriverStats, Encryption, EventStats,
+    ExchangeOutcome, HookStats, JoinError, Lagged, LeaveReport, OutcomeCounts, RecentExchange, Seed, SeedState,
+    ShutdownReport, StartError, Subscription, Transport, WaitError, Watch, WriteError, core,
 };
 #[cfg(feature = "tls-no-provider")]
 pub use tidings_driver::{Tls, TlsError, rustls};

@@ -2,6 +2,7 @@
 
 mod arguments;
 mod busy;
+mod changes;
 mod conformance;
 mod former_names;
 mod reading;

@@ -1,0 +1,143 @@
+//! Tracks, for each stream of changes, which members may have changed since it last looked.
+
+use std::collections::BTreeSet;
+use std::mem;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::task::Waker;
+
+use tidings_core::{Event, EventKind, NodeId};
+
+/// The most ids that are kept for one stream. Beyond that, the stream compares all members.
+const MOST_IDS: usize = 1024;
+
+/// What a stream has to compare.
+#[derive(Debug, PartialEq)]
+pub(super) enum Stale {
+    Members(BTreeSet<NodeId>),
+    Everyone,
+    /// The node has stopped.
+    Closed,
+}
+
+impl Stale {
+    fn add(&mut self, id: &NodeId) {
+        if let Stale::Members(ids) = self {
+            ids.insert(id.clone());
+            if ids.len() > MOST_IDS {
+                *self = Stale::Everyone;
+            }
+        }
+    }
+}
+
+/// The state that one stream shares with the node.
+pub(super) struct Reader(Mutex<(Stale, Option<Waker>)>);
+
+impl Reader {
+    /// Takes the stale members. The next event about a member wakes `waker`.
+    pub(super) fn take(&self, waker: &Waker) -> Stale {
+        let (stale, waiting) = &mut *lock(&self.0);
+        if *stale == Stale::Closed {
+            return Stale::Closed;
+        }
+        *waiting = Some(waker.clone());
+        mem::replace(stale, Stale::Members(BTreeSet::new()))
+    }
+
+    fn mark(&self, mark: impl FnOnce(&mut Stale)) {
+        let mut state = lock(&self.0);
+        mark(&mut state.0);
+        let waiting = state.1.take();
+        drop(state);
+        if let Some(waker) = waiting {
+            waker.wake();
+        }
+    }
+}
+
+/// All streams of changes of one node.
+#[derive(Default)]
+pub(crate) struct Readers(Mutex<Registry>);
+
+#[derive(Default)]
+struct Registry {
+    readers: Vec<Weak<Reader>>,
+    last_sequence: u64,
+    is_closed: bool,
+}
+
+impl Registry {
+    fn mark(&self, mark: impl Fn(&mut Stale)) {
+        self.readers.iter().filter_map(Weak::upgrade).for_each(|reader| reader.mark(&mark));
+    }
+}
+
+impl Readers {
+    /// Registers a stream, which begins by comparing all members.
+    pub(super) fn add(&self) -> Arc<Reader> {
+        let mut registry = lock(&self.0);
+        if registry.is_closed {
+            return Arc::new(Reader(Mutex::new((Stale::Closed, None))));
+        }
+        let reader = Arc::new(Reader(Mutex::new((Stale::Everyone, None))));
+        registry.readers.retain(|reader| reader.strong_count() > 0);
+        registry.readers.push(Arc::downgrade(&reader));
+        reader
+    }
+
+    /// Marks the member that `event` is about as stale for every stream.
+    pub(crate) fn note(&self, event: &Event) {
+        let mut registry = lock(&self.0);
+        // The core drops events if one input causes more than it queues.
+        let follows_gap = mem::replace(&mut registry.last_sequence, event.sequence) + 1 != event.sequence;
+        if follows_gap || matches!(event.kind, EventKind::LeaveFinished { .. }) {
+            registry.mark(|stale| *stale = Stale::Everyone);
+        } else if let Some(id) = event.kind.node() {
+            registry.mark(|stale| stale.add(id));
+        }
+    }
+
+    /// Ends all streams, including those created later.
+    pub(crate) fn close(&self) {
+        let mut registry = lock(&self.0);
+        registry.mark(|stale| *stale = Stale::Closed);
+        registry.readers.clear();
+        registry.is_closed = true;
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use tidings_core::Address;
+
+    use super::*;
+
+    fn joined(sequence: u64) -> Event {
+        let node = NodeId::new(format!("node-{sequence}"), 1, Address::new("host", 1));
+        Event { sequence, kind: EventKind::NodeJoined { node } }
+    }
+
+    #[test]
+    fn a_stream_that_is_not_read_keeps_a_bounded_number_of_ids() {
+        let readers = Readers::default();
+        let [at_limit, past_limit] = [readers.add(), readers.add()];
+        assert!([&at_limit, &past_limit].iter().all(|reader| reader.take(Waker::noop()) == Stale::Everyone));
+        (1..=MOST_IDS as u64).for_each(|sequence| readers.note(&joined(sequence)));
+        assert!(matches!(at_limit.take(Waker::noop()), Stale::Members(ids) if ids.len() == MOST_IDS));
+        readers.note(&joined(MOST_IDS as u64 + 1));
+        assert_eq!(past_limit.take(Waker::noop()), Stale::Everyone);
+    }
+
+    #[test]
+    fn a_gap_in_the_events_makes_all_members_stale() {
+        let readers = Readers::default();
+        let reader = readers.add();
+        reader.take(Waker::noop());
+        readers.note(&joined(2));
+        assert_eq!(reader.take(Waker::noop()), Stale::Everyone);
+    }
+}

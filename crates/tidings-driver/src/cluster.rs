@@ -340,7 +340,6 @@ impl<R: Runtime> Cluster<R> {
     /// When the first certificate in the node's own chain expires. After that, peers reject the node. `None` without
     /// TLS, or if you supplied your own rustls configurations. The node logs a warning at its start and at every
     /// `reload_tls` if less than 30 days remain, or less than a tenth of the certificate's lifetime.
-    #[cfg(feature = "tls-no-provider")]
     #[must_use]
     pub fn certificate_expiry(&self) -> Option<std::time::SystemTime> {
         self.shared().protection.tls()?.certificate_expiry()

@@ -59,7 +59,8 @@ mod seeds;
 mod shared;
 mod signal;
 mod stats;
-mod text;
+#[doc(hidden)]
+pub mod text;
 #[cfg(feature = "tls-no-provider")]
 mod tls;
 #[cfg(not(feature = "tls-no-provider"))]

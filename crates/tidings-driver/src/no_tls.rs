@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::io;
+use std::time::SystemTime;
 
 use tidings_core::{Address, PeerIdentity};
 
@@ -11,6 +12,10 @@ pub(crate) enum Endpoint {}
 
 impl Endpoint {
     pub(crate) fn accepts_anybody(&self) -> bool {
+        match *self {}
+    }
+
+    pub(crate) fn certificate_expiry(&self) -> Option<SystemTime> {
         match *self {}
     }
 

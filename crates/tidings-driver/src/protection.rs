@@ -151,7 +151,6 @@ impl Protection {
         }
     }
 
-    #[cfg(feature = "tls-no-provider")]
     pub(crate) fn tls(&self) -> Option<&Endpoint> {
         match self {
             Protection::Tls(tls) => Some(tls),

@@ -1,8 +1,27 @@
-//! Text files as editors and Windows save them.
+//! Text as people write it, and as editors and Windows save it. The other crates of tidings share these functions.
 
 use std::fs;
 use std::io::{Error, ErrorKind, Result};
 use std::path::Path;
+
+/// Quotes in pairs; word processors and chats write the last two.
+pub const QUOTES: [[char; 2]; 4] = [['"', '"'], ['\'', '\''], ['“', '”'], ['‘', '’']];
+
+/// Spaces and line ends, and what cannot be seen at all: a zero-width space, a byte order mark.
+pub fn is_blank(c: char) -> bool {
+    c.is_whitespace() || matches!(c, '\u{200b}' | '\u{feff}')
+}
+
+/// The text without the blanks around it, and without the quotes around all of it: files of variables for containers and
+/// lists of arguments keep them.
+pub fn plain(text: &str) -> &str {
+    let text = text.trim_matches(is_blank);
+    let within = |[open, close]: [char; 2]| text.strip_prefix(open)?.strip_suffix(close);
+    match QUOTES.into_iter().find_map(|quotes| within(quotes).filter(|inner| !inner.contains(quotes))) {
+        Some(inner) => inner.trim_matches(is_blank),
+        None => text,
+    }
+}
 
 /// Reads a text file. The content is that of the file, without a byte order mark. UTF-16, which begins with one, is
 /// converted to UTF-8.
@@ -31,6 +50,17 @@ fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn blanks_and_quotes_around_a_text_are_left_out() {
+        for text in ["web-1", " web-1\r\n", "\"web-1\"", "'web-1'", " \" web-1 \" ", "“web-1”", "\u{feff}web-1\u{a0}"]
+        {
+            assert_eq!(plain(text), "web-1", "{text:?}");
+        }
+        for text in ["a b", "\"a\" and \"b\"", "it's", "\"", "'a\"", "{\"a\": 1}", ""] {
+            assert_eq!(plain(text), text, "these are part of it");
+        }
+    }
 
     #[test]
     fn a_text_is_the_same_however_it_was_saved() {

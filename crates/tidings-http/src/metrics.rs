@@ -1,14 +1,10 @@
-//! `GET /metrics`: metrics for Prometheus.
+//! A node's metrics for Prometheus.
 
 use std::fmt;
-use std::sync::atomic::Ordering;
-#[cfg(feature = "tls")]
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::SystemTime;
 
-use axum::extract::{MatchedPath, Request, State};
-use axum::http::{HeaderMap, Method, StatusCode, header};
-use axum::middleware::Next;
-use axum::response::{IntoResponse, Response};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelSet, EncodeMetric};
@@ -18,16 +14,12 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::{Registry, Unit};
-use tidings_tokio::core::PacketCounts;
-use tidings_tokio::{
-    Cluster, ClusterStats, Dialect, Encryption, Liveness, Member, NodeState, OutcomeCounts, ValueStatus,
+use tidings_driver::core::PacketCounts;
+use tidings_driver::{
+    Cluster, ClusterStats, Dialect, Encryption, Liveness, Member, NodeState, OutcomeCounts, Runtime, ValueStatus,
 };
-use tracing::debug;
 
-use super::Problem;
-use super::api::ClusterApi;
-use super::exposition::Format;
-use crate::agent::lines_lost;
+use crate::exposition::prometheus_text;
 
 /// Of so many members phi is told, those that are suspected most: a cluster may be large.
 const MEMBERS_WITH_PHI: usize = 20;
@@ -35,49 +27,106 @@ const MEMBERS_WITH_PHI: usize = 20;
 /// makes no series.
 const ROUNDS_BEFORE_PHI: u32 = 30;
 
-/// Requests by route, method and status.
-pub(crate) type Requests = Family<RequestLabels, Counter>;
+/// The metrics of one node, under the names that the agent uses. Each scrape reads them from the node.
+///
+/// This holds a handle to the node, and so does each registry that it is registered in.
+///
+/// ```
+/// use tidings_http::Metrics;
+/// use tidings_http::prometheus_client::{encoding::text::encode, registry::Registry};
+///
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let cluster = tidings_tokio::Cluster::builder("web-1").start().await?;
+/// let mut registry = Registry::default();
+/// Metrics::new(&cluster).register(&mut registry);
+///
+/// let mut text = String::new();
+/// encode(&mut text, &registry)?;
+/// assert!(text.contains("tidings_members{state=\"live\"} 1"));
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Clone)]
+pub struct Metrics {
+    scrape: Arc<dyn Fn() -> Scrape + Send + Sync>,
+    pub(crate) api: Arc<ApiCounts>,
+    /// Only the agent has a log that drops lines.
+    pub(crate) log_lines_lost: Option<fn() -> u64>,
+}
+
+/// What the HTTP API counts. Without an API, all stay zero.
+#[derive(Debug, Default)]
+pub(crate) struct ApiCounts {
+    pub(crate) requests: Family<RequestLabels, Counter>,
+    /// Open event streams.
+    pub(crate) streams: AtomicU64,
+    /// Events that were gone when a stream reached them, summed over all streams.
+    pub(crate) events_missed: AtomicU64,
+}
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+#[cfg_attr(not(feature = "router"), allow(dead_code, reason = "only the router counts requests"))]
 pub(crate) struct RequestLabels {
-    route: String,
-    method: String,
-    status: u16,
+    pub(crate) route: String,
+    pub(crate) method: String,
+    pub(crate) status: u16,
 }
 
-/// Counts a request under its route, of which there are few, not under its path.
-pub(crate) async fn count(State(requests): State<Requests>, request: Request, next: Next) -> Response {
-    let route = request.extensions().get::<MatchedPath>().map_or("none", MatchedPath::as_str).to_string();
-    let known = [Method::GET, Method::PUT, Method::DELETE, Method::POST, Method::HEAD, Method::OPTIONS];
-    let method = known.iter().find(|known| *known == request.method()).map_or("other", Method::as_str).to_string();
-    let path = request.uri().path().to_string();
-    let response = next.run(request).await;
-    debug!(method, path, status = response.status().as_u16(), "answered");
-    let labels = RequestLabels { route, method, status: response.status().as_u16() };
-    requests.get_or_create(&labels).inc();
-    response
+impl Metrics {
+    /// The metrics of this node. `tidings_uptime_seconds` counts from this call.
+    #[must_use]
+    pub fn new<R: Runtime>(cluster: &Cluster<R>) -> Metrics {
+        let (cluster, started) = (cluster.clone(), R::now());
+        let scrape = move || Scrape::of(&cluster, R::now().saturating_duration_since(started).as_secs_f64());
+        Metrics { scrape: Arc::new(scrape), api: Arc::default(), log_lines_lost: None }
+    }
+
+    /// Adds the metrics to `registry`, with the prefix `tidings`. The alerts and the dashboard expect no other prefix.
+    pub fn register(&self, registry: &mut Registry) {
+        registry.sub_registry_with_prefix("tidings").register_collector(Box::new(Registered(self.clone())));
+    }
+
+    /// The metrics in the OpenMetrics format.
+    pub(crate) fn open_metrics(&self) -> Result<String, fmt::Error> {
+        let (mut registry, mut text) = (Registry::default(), String::new());
+        self.register(&mut registry);
+        encode(&mut text, &registry)?;
+        Ok(text)
+    }
 }
 
-pub(crate) async fn metrics(State(api): State<ClusterApi>, headers: HeaderMap) -> Result<Response, Problem> {
-    let format = Format::asked_for(&headers);
-    let mut registry = Registry::with_prefix("tidings");
-    let id = api.cluster.id().name().to_string();
-    let cluster_id = api.cluster.snapshot().cluster_id.to_string();
-    registry.register("build", "The program's version", Info::new([("version", env!("CARGO_PKG_VERSION"))]));
-    let transport = if api.cluster.encryption() == Encryption::Tls { "tls" } else { "tcp" }.to_string();
-    let node = [("node", id), ("cluster_id", cluster_id), ("transport", transport)];
-    registry.register("node", "This node", Info::new(node));
-    registry.register("http_requests", "HTTP requests answered", api.requests.clone());
-    registry.register_collector(Box::new(Scrape::of(&api)));
-    let mut text = String::new();
-    match encode(&mut text, &registry) {
-        Ok(()) => {
-            let headers = [(header::CONTENT_TYPE, format.content_type()), (header::VARY, "accept")];
-            Ok((headers, format.of(text)).into_response())
-        }
-        Err(fmt::Error) => {
-            let detail = "the metrics cannot be written as text; this is a defect, please report it";
-            Err(Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "defect", detail))
+/// Writes the current metrics in Prometheus' text format (0.0.4). Append it to the output of another metrics library.
+impl fmt::Display for Metrics {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&prometheus_text(&self.open_metrics()?))
+    }
+}
+
+impl fmt::Debug for Metrics {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Metrics").finish_non_exhaustive()
+    }
+}
+
+/// Keeps [`Collector`] private, so that the metrics cannot be registered without their prefix.
+#[derive(Debug)]
+struct Registered(Metrics);
+
+impl Collector for Registered {
+    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let Metrics { scrape, api, log_lines_lost } = &self.0;
+        let mut out = Output(encoder);
+        let scrape = scrape();
+        scrape.encode(&mut out)?;
+        let help = "HTTP requests answered";
+        api.requests.encode(out.0.encode_descriptor("http_requests", help, None, MetricType::Counter)?)?;
+        out.gauge("event_streams", "Open event streams", api.streams.load(Ordering::Relaxed))?;
+        let lost = scrape.stats.events.lost + api.events_missed.load(Ordering::Relaxed);
+        out.counter("events_lost", "Events that readers missed, summed over all readers", lost)?;
+        match log_lines_lost {
+            Some(lost) => out.counter("log_lines_lost", "Log lines that could not be written", lost()),
+            None => Ok(()),
         }
     }
 }
@@ -85,6 +134,8 @@ pub(crate) async fn metrics(State(api): State<ClusterApi>, headers: HeaderMap) -
 /// All numbers at one moment.
 #[derive(Debug)]
 struct Scrape {
+    /// The labels of `tidings_node_info`.
+    node: [(&'static str, String); 3],
     stats: ClusterStats,
     uptime_s: f64,
     reachable_ratio: f64,
@@ -103,18 +154,16 @@ struct Scrape {
     tombstones: u64,
     /// How long this node's oldest unconfirmed write has been waiting.
     unconfirmed_s: f64,
-    streams: u64,
-    events_lost: u64,
     /// When the node's certificates end, in seconds since 1970; 0: it has none.
     certificate_expiry: u64,
 }
 
 impl Scrape {
-    fn of(api: &ClusterApi) -> Scrape {
-        let snapshot = api.cluster.snapshot();
-        let stats = api.cluster.stats();
+    fn of<R: Runtime>(cluster: &Cluster<R>, uptime_s: f64) -> Scrape {
+        let snapshot = cluster.snapshot();
+        let stats = cluster.stats();
         let count = |liveness| snapshot.members.iter().filter(|member| member.liveness == liveness).count() as u64;
-        let a_while = api.cluster.config().gossip_interval * ROUNDS_BEFORE_PHI;
+        let a_while = cluster.config().gossip_interval * ROUNDS_BEFORE_PHI;
         let is_suspect = |it: &Member| it.liveness == Liveness::Suspect && it.contact.round_trip.is_some();
         let known = snapshot.members.iter().filter(|it| it.unchanged_for >= a_while || is_suspect(it));
         let with_phi = known.filter_map(|member| Some((member.id.name().to_string(), member.phi?)));
@@ -122,22 +171,25 @@ impl Scrape {
         phi.sort_by(|(_, a), (_, b)| b.total_cmp(a));
         phi.truncate(MEMBERS_WITH_PHI);
         Scrape {
-            uptime_s: api.started.elapsed().as_secs_f64(),
-            reachable_ratio: api.cluster.reachable_ratio(),
-            speaks_aiocluster: api.cluster.dialect() == Dialect::Aiocluster,
+            node: [
+                ("node", snapshot.self_id.name().to_owned()),
+                ("cluster_id", snapshot.cluster_id.to_string()),
+                ("transport", if cluster.encryption() == Encryption::Tls { "tls" } else { "tcp" }.to_owned()),
+            ],
+            uptime_s,
+            reachable_ratio: cluster.reachable_ratio(),
+            speaks_aiocluster: cluster.dialect() == Dialect::Aiocluster,
             members: [Liveness::Live, Liveness::Suspect, Liveness::Dead, Liveness::Left].map(count),
             unreached: snapshot.members.iter().filter(|member| member.is_out_of_reach()).count() as u64,
             busy_members: snapshot.members.iter().filter(|member| member.busy_for.is_some()).count() as u64,
-            busy_s: api.cluster.busy_for().unwrap_or_default().as_secs_f64(),
-            name_conflicts: api.cluster.conflicts().len() as u64,
+            busy_s: cluster.busy_for().unwrap_or_default().as_secs_f64(),
+            name_conflicts: cluster.conflicts().len() as u64,
             phi,
-            phi_threshold: api.cluster.config().failure_detector.phi_threshold,
+            phi_threshold: cluster.config().failure_detector.phi_threshold,
             key_values: snapshot.members.iter().map(|member| member.state.len() as u64).sum(),
             tombstones: snapshot.members.iter().map(|member| tombstones(&member.state)).sum(),
-            unconfirmed_s: api.cluster.unconfirmed_for().unwrap_or_default().as_secs_f64(),
-            streams: api.streams_open(),
-            events_lost: stats.events.lost + api.events.missed.load(Ordering::Relaxed),
-            certificate_expiry: certificate_expiry(&api.cluster),
+            unconfirmed_s: cluster.unconfirmed_for().unwrap_or_default().as_secs_f64(),
+            certificate_expiry: certificate_expiry(cluster),
             stats,
         }
     }
@@ -147,40 +199,33 @@ fn tombstones(state: &NodeState) -> u64 {
     state.iter_all().filter(|(_, held)| held.status == ValueStatus::Deleted).count() as u64
 }
 
-#[cfg(feature = "tls")]
-fn certificate_expiry(cluster: &Cluster) -> u64 {
+fn certificate_expiry<R: Runtime>(cluster: &Cluster<R>) -> u64 {
     let end = cluster.certificate_expiry().and_then(|end| end.duration_since(SystemTime::UNIX_EPOCH).ok());
     end.map_or(0, |end| end.as_secs())
 }
 
-#[cfg(not(feature = "tls"))]
-fn certificate_expiry(_: &Cluster) -> u64 {
-    0
-}
-
-impl Collector for Scrape {
-    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let mut out = Output(encoder);
-        self.gossip(&mut out)?;
-        self.members(&mut out)?;
-        self.load(&mut out)?;
-        self.news(&mut out)?;
-        self.events(&mut out)?;
+impl Scrape {
+    fn encode(&self, out: &mut Output<'_>) -> fmt::Result {
+        let build = Info::new([("version", env!("CARGO_PKG_VERSION"))]);
+        build.encode(out.0.encode_descriptor("build", "The version of tidings", None, MetricType::Info)?)?;
+        Info::new(self.node.clone()).encode(out.0.encode_descriptor("node", "This node", None, MetricType::Info)?)?;
+        self.gossip(out)?;
+        self.members(out)?;
+        self.load(out)?;
+        self.news(out)?;
+        self.events(out)?;
         let unit = Some(&Unit::Seconds);
         let help = "Fraction of the known members that are still live";
         let share = ConstGauge::new(self.reachable_ratio);
         share.encode(out.0.encode_descriptor("reachable_ratio", help, None, MetricType::Gauge)?)?;
         let help = "1 while the cluster speaks aiocluster's dialect for a Python node, else 0";
         out.gauge("speaks_aiocluster", help, self.speaks_aiocluster.into())?;
-        out.counter("log_lines_lost", "Log lines that could not be written", lines_lost())?;
         let help = "Expiry of the node's certificate in seconds since 1970; 0 without TLS";
         out.gauge("certificate_expiry_timestamp_seconds", help, self.certificate_expiry)?;
         let uptime = ConstGauge::new(self.uptime_s);
         uptime.encode(out.0.encode_descriptor("uptime", "Time since the start", unit, MetricType::Gauge)?)
     }
-}
 
-impl Scrape {
     fn gossip(&self, out: &mut Output<'_>) -> fmt::Result {
         let ClusterStats { core, driver, .. } = &self.stats;
         out.counter("rounds", "Gossip rounds run", core.rounds)?;
@@ -319,9 +364,7 @@ impl Scrape {
             "events",
             "Events by kind; deletions count as key-changed",
             kinds.map(|(kind, count)| ([("kind", kind)], count)),
-        )?;
-        out.gauge("event_streams", "Open event streams", self.streams)?;
-        out.counter("events_lost", "Events that readers missed, summed over all readers", self.events_lost)
+        )
     }
 }
 

@@ -66,8 +66,6 @@ pub use tidings_driver::core::{
     MessageKind, NodeId, NodeState, Outcome, Run, SetError, Settings, SettingsRange, Snapshot, Stats, ValueStatus,
     VersionedValue,
 };
-#[doc(hidden)]
-pub use tidings_driver::read_text;
 pub use tidings_driver::{
     Answer, Answers, Change, Changes, ClusterStats, Death, Direction, DriverStats, Encryption, EventStats,
     ExchangeOutcome, HookStats, JoinError, Lagged, LeaveReport, OutcomeCounts, RecentExchange, Seed, SeedState,
@@ -75,6 +73,8 @@ pub use tidings_driver::{
 };
 #[cfg(feature = "tls-no-provider")]
 pub use tidings_driver::{Tls, TlsError, rustls};
+#[doc(hidden)]
+pub use tidings_driver::{read_text, text};
 
 /// The types that most programs need: `use tidings_tokio::prelude::*;`.
 ///

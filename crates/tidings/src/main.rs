@@ -1,19 +1,13 @@
 //! The `tidings` command. `demo` runs a whole cluster in one process, `agent` runs one cluster member with an HTTP
 //! API, and the other commands talk to a running agent.
 
-// The objects of the statistics have more members than `json!` takes otherwise.
-#![recursion_limit = "256"]
-
 mod agent;
-mod call;
 mod cli;
 mod commands;
 mod demo;
 #[cfg(feature = "key")]
 mod keygen;
 mod logfmt;
-mod members;
-mod page;
 mod shell;
 mod stop;
 mod words;

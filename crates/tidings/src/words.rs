@@ -7,24 +7,8 @@ use std::io::{self, Error, ErrorKind};
 use std::path::Path;
 use std::time::Duration;
 
-/// Quotes in pairs; word processors and chats write the last two.
-const QUOTES: [[char; 2]; 4] = [['"', '"'], ['\'', '\''], ['“', '”'], ['‘', '’']];
-
-/// Spaces and line ends, and what cannot be seen at all: a zero-width space, a byte order mark.
-fn is_blank(c: char) -> bool {
-    c.is_whitespace() || matches!(c, '\u{200b}' | '\u{feff}')
-}
-
-/// The text without the blanks around it, and without the quotes around all of it: files of variables for containers and
-/// lists of arguments keep them.
-pub(crate) fn plain(text: &str) -> &str {
-    let text = text.trim_matches(is_blank);
-    let within = |[open, close]: [char; 2]| text.strip_prefix(open)?.strip_suffix(close);
-    match QUOTES.into_iter().find_map(|quotes| within(quotes).filter(|inner| !inner.contains(quotes))) {
-        Some(inner) => inner.trim_matches(is_blank),
-        None => text,
-    }
-}
+pub(crate) use tidings_tokio::text::plain;
+use tidings_tokio::text::{QUOTES, is_blank};
 
 /// The parts of a list, which commas or blanks separate. There is always one: without any, the text itself.
 pub(crate) fn list(text: &str) -> Vec<&str> {
@@ -78,17 +62,6 @@ pub(crate) fn read(path: &Path) -> io::Result<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn blanks_and_quotes_around_a_text_are_left_out() {
-        for text in ["web-1", " web-1\r\n", "\"web-1\"", "'web-1'", " \" web-1 \" ", "“web-1”", "\u{feff}web-1\u{a0}"]
-        {
-            assert_eq!(plain(text), "web-1", "{text:?}");
-        }
-        for text in ["a b", "\"a\" and \"b\"", "it's", "\"", "'a\"", "{\"a\": 1}", ""] {
-            assert_eq!(plain(text), text, "these are part of it");
-        }
-    }
 
     #[test]
     fn a_list_has_commas_or_blanks() {

@@ -1,13 +1,13 @@
 //! What an agent reads: its settings, requests, and the events of another agent.
 //!
-//! These are the agent's own sources. Its crate is a program, so it has no library that others could call.
+//! The modules below are the agent's own sources. Its crate is a program, so it has no library that others could call.
 
 #[path = "../../../tidings/src/agent/config/mod.rs"]
 pub(crate) mod config;
-#[path = "../../../tidings/src/agent/http/mod.rs"]
-pub(crate) mod http;
 #[path = "../../../tidings/src/agent/reload.rs"]
 mod reload;
+#[path = "../../../tidings/src/agent/server/mod.rs"]
+pub(crate) mod server;
 #[path = "../../../tidings/src/commands/sse.rs"]
 mod sse;
 
@@ -25,26 +25,20 @@ use futures_lite::{StreamExt, stream};
 use hyper::server::conn::http1;
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
+use tidings_http::Api;
 use tidings_tokio::Cluster;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
 use tokio::runtime::{self, Runtime};
 
 use self::config::{Loaded, Settings, print};
-use self::http::{ClusterApi, Views};
+use self::reload::reload;
 
 /// In place of the agent's log. There is none here, nor a variable `RUST_LOG`.
 mod log {
-    pub(crate) fn lines_lost() -> u64 {
-        0
-    }
-
     pub(super) fn own_part(_: &str) -> String {
         String::new()
     }
 }
-
-pub(crate) use self::log::lines_lost;
-use self::reload::reload;
 
 /// Settings that are taken are printed as a file that gives the same settings.
 ///
@@ -103,9 +97,10 @@ impl Agent {
         let runtime = runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
         let (app, cluster) = runtime.block_on(async {
             let cluster = Cluster::builder("fuzz").listen("127.0.0.1:0").start().await.expect("a free port");
-            let api = ClusterApi::new(cluster.clone(), 2, None, Views::new(None));
-            let app = http::access::for_this_machine(http::router(api.clone()));
-            let app = http::counted(app, &api).layer(middleware::from_fn(without_joining));
+            let node = cluster.clone();
+            let api = Api::builder(&cluster).writable().loopback_only().max_streams(2);
+            let api = api.on_reload(move || reload(node.clone())).build();
+            let app = api.standalone().layer(middleware::from_fn(without_joining));
             (app.layer(middleware::map_response(without_waiting)), cluster)
         });
         Agent { app, cluster, runtime }

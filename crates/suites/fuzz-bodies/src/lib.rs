@@ -6,9 +6,6 @@
 //! The corpus runs all handwritten lines of the core's `wire` and `protobuf` modules. In the generated code, it misses
 //! only `as_str_name` and `from_str_name`, which prost writes for every enum and which nothing calls.
 
-// The agent's numbers are one long `json!`.
-#![recursion_limit = "256"]
-
 use bytes::Bytes;
 use tidings_core::record::Recording;
 use tidings_core::wire::aiocluster::{Decoded, Message, Packet, decode, encode};
@@ -19,10 +16,6 @@ mod against_prost;
 #[cfg(not(test))]
 #[allow(unused, unexpected_cfgs, reason = "much of the agent is not needed here")]
 mod agent;
-#[cfg(not(test))]
-#[allow(dead_code, reason = "the agent needs it")]
-#[path = "../../../tidings/src/call.rs"]
-mod call;
 mod cluster;
 mod conversation;
 pub mod corpus;
@@ -32,9 +25,6 @@ mod datagrams;
 #[path = "../../../tidings-core/src/wire/aiocluster/generated.rs"]
 mod generated;
 mod key_file;
-#[cfg(not(test))]
-#[path = "../../../tidings/src/members.rs"]
-mod members;
 pub mod recordings;
 mod scenario;
 mod sealed_datagrams;

@@ -3,42 +3,65 @@
 use std::net::IpAddr;
 
 use axum::Router;
-use axum::extract::Request;
+use axum::extract::{Request, State};
 use axum::http::uri::Authority;
-use axum::http::{HeaderMap, Method, StatusCode, Version, header};
+use axum::http::{StatusCode, Version, header};
 use axum::middleware::{self, Next};
-use axum::response::IntoResponse;
+use axum::response::Response;
 
 use super::Problem;
+use super::api::ClusterApi;
 use super::token::Token;
 
 /// What is served without a token: it tells nothing of the cluster.
-const OPEN: [&str; 6] = ["/", "/guide", "/healthz", "/readyz", "/page.json", "/v1/openapi.json"];
+const OPEN: [&str; 7] = ["/", "/index.html", "/guide", "/healthz", "/readyz", "/page.json", "/v1/openapi.json"];
 
 /// The path that other agents may read if they prove that they know the token, without sending it.
 const FOR_AGENTS: &str = "/v1/liveness";
 
-/// Lets in requests that name this machine as their host. A web page elsewhere can have its own name resolve to
-/// 127.0.0.1 (DNS rebinding); without this its scripts could read the cluster and write keys through the user's browser.
-pub(crate) fn for_this_machine(router: Router) -> Router {
-    router.layer(middleware::from_fn(async |request: Request, next: Next| {
-        match well_formed(&request).and_then(|()| named_host(request.headers())) {
-            Ok(()) => next.run(request).await,
-            Err(problem) => problem.into_response(),
-        }
-    }))
+/// Who may call the API.
+#[derive(Debug)]
+pub(super) enum Access {
+    Anybody,
+    /// Requests that name this machine as their host. A web page elsewhere can have its own name resolve to 127.0.0.1
+    /// (DNS rebinding); without this check its scripts could use the API through the user's browser.
+    Loopback,
+    /// Requests with the token, from any address, and all requests to public paths.
+    TokenHolders(Token),
 }
 
-/// Accepts requests with the token of the agent `name`, from any address, and all requests to public paths.
-pub(crate) fn for_token_holders(router: Router, name: String, token: Token) -> Router {
-    router.layer(middleware::from_fn(move |request: Request, next: Next| {
-        let problem = authorized(&name, &token, &request).and_then(|()| well_formed(&request)).err();
-        async {
-            match problem {
-                None => next.run(request).await,
-                Some(problem) => problem.into_response(),
-            }
+impl Access {
+    pub(super) fn token(&self) -> Option<&Token> {
+        match self {
+            Access::TokenHolders(token) => Some(token),
+            Access::Anybody | Access::Loopback => None,
         }
+    }
+}
+
+/// Passes a request on if its caller has access, and may do what it asks for.
+pub(super) async fn guard(State(api): State<ClusterApi>, request: Request, next: Next) -> Result<Response, Problem> {
+    match &api.access {
+        Access::Anybody => well_formed(&request)?,
+        Access::Loopback => well_formed(&request).and_then(|()| named_host(&request))?,
+        Access::TokenHolders(token) => {
+            authorized(api.cluster.id().name(), token, &request).and_then(|()| well_formed(&request))?;
+        }
+    }
+    // The method decides, so that no route can be overlooked.
+    if !(api.is_writable || request.method().is_safe()) {
+        let detail =
+            "this API is read-only; the service that contains the node can allow changes with ApiBuilder::writable";
+        return Err(Problem::new(StatusCode::FORBIDDEN, "read-only", detail));
+    }
+    Ok(next.run(request).await)
+}
+
+/// Restricts any router to requests that name this machine as their host.
+pub fn for_this_machine(router: Router) -> Router {
+    router.layer(middleware::from_fn(async |request: Request, next: Next| {
+        well_formed(&request).and_then(|()| named_host(&request))?;
+        Ok::<_, Problem>(next.run(request).await)
     }))
 }
 
@@ -62,7 +85,7 @@ fn authorized(name: &str, token: &Token, request: &Request) -> Result<(), Proble
 /// can be decoded.
 fn well_formed(request: &Request) -> Result<(), Problem> {
     one_host(request)?;
-    own_origin(request.method(), request.headers())?;
+    own_origin(request)?;
     let uri = request.uri();
     match [uri.path(), uri.query().unwrap_or_default()].into_iter().find(|part| !is_percent_encoded(part)) {
         None => Ok(()),
@@ -93,7 +116,8 @@ fn is_percent_encoded(text: &str) -> bool {
     str::from_utf8(&decoded).is_ok()
 }
 
-/// Two readers of one request must not take it to be for two hosts. Before HTTP/1.1 it may name none.
+/// Two readers of one request must not take it to be for two hosts. Before HTTP/1.1 it may name none, and
+/// HTTP/2 has the host in the URI.
 fn one_host(request: &Request) -> Result<(), Problem> {
     let mut hosts = request.headers().get_all(header::HOST).iter();
     let (first, second) = (hosts.next(), hosts.next());
@@ -104,6 +128,7 @@ fn one_host(request: &Request) -> Result<(), Problem> {
             second.is_none() && is_the_same && !host.host().is_empty() && !host.as_str().contains('@')
         }
         Some(_) => false,
+        None if request.version() > Version::HTTP_11 => request.uri().authority().is_some(),
         None => request.version() < Version::HTTP_11,
     };
     if is_one {
@@ -114,8 +139,16 @@ fn one_host(request: &Request) -> Result<(), Problem> {
     Err(Problem::new(StatusCode::BAD_REQUEST, "bad-host", detail))
 }
 
-fn named_host(headers: &HeaderMap) -> Result<(), Problem> {
-    let host = headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
+/// The host that the request is for, with its port.
+fn host(request: &Request) -> Option<&str> {
+    match request.headers().get(header::HOST) {
+        Some(host) => host.to_str().ok(),
+        None => request.uri().authority().map(Authority::as_str),
+    }
+}
+
+fn named_host(request: &Request) -> Result<(), Problem> {
+    let host = host(request).unwrap_or_default();
     if is_this_machine(host) {
         return Ok(());
     }
@@ -124,11 +157,12 @@ fn named_host(headers: &HeaderMap) -> Result<(), Problem> {
 }
 
 /// A browser says from which site a request comes that changes something.
-fn own_origin(method: &Method, headers: &HeaderMap) -> Result<(), Problem> {
-    let Some(origin) = headers.get(header::ORIGIN).filter(|_| !method.is_safe()) else { return Ok(()) };
+fn own_origin(request: &Request) -> Result<(), Problem> {
+    let Some(origin) = request.headers().get(header::ORIGIN).filter(|_| !request.method().is_safe()) else {
+        return Ok(());
+    };
     let authority = origin.to_str().ok().and_then(|origin| origin.split_once("://"));
-    let host = headers.get(header::HOST).and_then(|host| host.to_str().ok());
-    match (authority, host) {
+    match (authority, host(request)) {
         (Some(("http" | "https", authority)), Some(host)) if authority.eq_ignore_ascii_case(host) => Ok(()),
         _ => Err(Problem::new(
             StatusCode::FORBIDDEN,
@@ -139,7 +173,7 @@ fn own_origin(method: &Method, headers: &HeaderMap) -> Result<(), Problem> {
 }
 
 /// Whether a Host header (`host` or `host:port`) names a loopback address.
-pub(crate) fn is_this_machine(host: &str) -> bool {
+pub fn is_this_machine(host: &str) -> bool {
     let Ok(authority) = host.parse::<Authority>() else { return false };
     let host = authority.host();
     let ip = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>();

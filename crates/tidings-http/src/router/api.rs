@@ -5,13 +5,20 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
+use futures_lite::future::Boxed;
 use tidings_tokio::Cluster;
-use tokio::sync::{Notify, Semaphore};
 
+use super::access::Access;
 use super::events::EventLog;
 use super::large::LargeAnswers;
-use super::metrics::Requests;
+use super::mount::ApiBuilder;
 use super::views::Views;
+use crate::Metrics;
+
+/// The owner's handler of `POST /v1/leave`.
+pub(super) type OnLeave = Box<dyn Fn() + Send + Sync>;
+/// The owner's handler of `POST /v1/reload`.
+pub(super) type OnReload = Box<dyn Fn() -> Boxed<Result<(), String>> + Send + Sync>;
 
 /// One node behind the API. Clones are the same; the last one that is dropped lets the node go.
 #[derive(Clone)]
@@ -21,29 +28,32 @@ pub(crate) struct Inner {
     pub(crate) cluster: Cluster,
     pub(crate) started: Instant,
     pub(crate) events: Arc<EventLog>,
-    /// One permit for each further event stream.
-    pub(crate) streams: Arc<Semaphore>,
     pub(crate) max_streams: usize,
-    pub(crate) requests: Requests,
+    pub(crate) metrics: Metrics,
     pub(crate) large: LargeAnswers,
     pub(crate) views: Views,
-    leave: Option<Arc<Notify>>,
+    pub(super) access: Access,
+    pub(super) is_writable: bool,
+    pub(super) on_reload: Option<OnReload>,
+    on_leave: Option<OnLeave>,
     leaving: AtomicBool,
 }
 
 impl ClusterApi {
-    /// Creates the API of this node, with at most `max_streams` simultaneous event streams. Call it on the runtime.
-    /// `POST /v1/leave` notifies `leave`, and is refused if nobody listens. `views` asks the other agents.
-    pub(crate) fn new(cluster: Cluster, max_streams: usize, leave: Option<Arc<Notify>>, views: Views) -> ClusterApi {
+    /// Call it on the runtime.
+    pub(super) fn new(builder: ApiBuilder) -> ClusterApi {
+        let ApiBuilder { cluster, metrics, access, is_writable, max_streams, on_leave, on_reload } = builder;
         ClusterApi(Arc::new(Inner {
             started: Instant::now(),
             events: EventLog::follow(&cluster),
-            streams: Arc::new(Semaphore::new(max_streams)),
             max_streams,
-            requests: Requests::default(),
+            metrics,
             large: LargeAnswers::default(),
-            views,
-            leave,
+            views: Views::new(access.token().cloned()),
+            access,
+            is_writable,
+            on_reload,
+            on_leave,
             leaving: AtomicBool::new(false),
             cluster,
         }))
@@ -55,25 +65,18 @@ impl ClusterApi {
     }
 
     pub(crate) fn is_leaving(&self) -> bool {
-        self.leaving.load(Ordering::SeqCst) || !self.cluster.is_running()
+        self.was_told_to_leave() || !self.cluster.is_running()
     }
 
-    /// Whether the node runs, or is on its way to an orderly end.
-    #[cfg(unix)]
-    pub(crate) fn is_alive(&self) -> bool {
-        self.leaving.load(Ordering::SeqCst) || self.cluster.is_running()
+    pub(super) fn was_told_to_leave(&self) -> bool {
+        self.leaving.load(Ordering::SeqCst)
     }
 
-    /// The event streams that are open now.
-    pub(crate) fn streams_open(&self) -> u64 {
-        self.max_streams.saturating_sub(self.streams.available_permits()) as u64
-    }
-
-    /// Asks for the end. False: nobody here can do it.
+    /// Asks the node's owner to end it. Returns false if the owner takes no such requests.
     pub(crate) fn ask_to_leave(&self) -> bool {
-        let Some(leave) = &self.leave else { return false };
+        let Some(leave) = &self.on_leave else { return false };
         self.set_leaving();
-        leave.notify_one();
+        leave();
         true
     }
 }

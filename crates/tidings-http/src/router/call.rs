@@ -14,7 +14,7 @@ use tokio::net::TcpStream;
 /// # Errors
 ///
 /// Returns an error if the connection breaks, or if the response is not HTTP.
-pub(crate) async fn call(stream: TcpStream, request: Request<Full<Bytes>>) -> hyper::Result<Response<Incoming>> {
+pub async fn call(stream: TcpStream, request: Request<Full<Bytes>>) -> hyper::Result<Response<Incoming>> {
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
     tokio::spawn(connection);
     sender.send_request(request).await

@@ -1,7 +1,6 @@
 //! The latest events, each encoded once for all streams.
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -26,8 +25,6 @@ pub(crate) struct EventLog {
     ring: Mutex<Ring>,
     /// The newest event from before the log.
     first_floor: u64,
-    /// Events that were gone when a stream came to them, summed over streams.
-    pub(crate) missed: AtomicU64,
     /// Changes whenever there is more to read.
     news: watch::Sender<()>,
 }
@@ -112,8 +109,7 @@ impl EventLog {
             ended: false,
             isolated_since: None,
         };
-        let (missed, news) = (AtomicU64::new(0), watch::Sender::new(()));
-        EventLog { own, ring: Mutex::new(ring), first_floor: sequence, missed, news }
+        EventLog { own, ring: Mutex::new(ring), first_floor: sequence, news: watch::Sender::new(()) }
     }
 
     /// Tells when there is more to read.
@@ -151,9 +147,9 @@ impl EventLog {
         Read::Frames { frames: chunk.into_bytes(), sequence: ring.last }
     }
 
-    /// Counts the events between these two as missed. Those from before the log were never there to read.
-    pub(crate) fn count_missed(&self, after: u64, floor: u64) {
-        self.missed.fetch_add(floor - after.max(self.first_floor), Ordering::Relaxed);
+    /// How many events a reader missed between these two. Those from before the log were never there to read.
+    pub(crate) fn missed_between(&self, after: u64, floor: u64) -> u64 {
+        floor - after.max(self.first_floor)
     }
 
     /// What tells a reader that its picture is no longer whole.

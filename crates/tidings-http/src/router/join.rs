@@ -8,10 +8,10 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde_json::json;
 use tidings_tokio::JoinError;
+use tidings_tokio::text::plain;
 
 use super::api::ClusterApi;
 use super::problem::Problem;
-use crate::words::plain;
 
 /// Dials the address in the body once, and returns the node that answered.
 pub(crate) async fn join(

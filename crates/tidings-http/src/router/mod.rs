@@ -1,22 +1,21 @@
 //! Version 1 of a node's HTTP API. `crates/tidings/README.md` documents it for users.
 //!
-//! [`router`] contains the routes of one node, so that one server can offer several. [`access`] wraps it and controls
-//! who may use it.
+//! [`routes`] lists the routes of one node. [`mount`] adds the page, and wraps them in the checks of [`access`].
 
-pub(crate) mod access;
-pub(crate) mod api;
+mod access;
+mod api;
+mod call;
 mod choice;
 mod events;
 mod exchanges;
-mod exposition;
 mod join;
 mod json;
 mod keys;
 mod large;
-mod metrics;
-mod places;
+mod mount;
+mod page;
 mod problem;
-pub(crate) mod server;
+mod scrape;
 mod stats;
 mod stream;
 mod token;
@@ -24,33 +23,40 @@ mod view;
 mod views;
 mod warnings;
 
+/// Parts that the `tidings` program shares with this crate. They can change in any release.
+pub mod internal {
+    pub use super::access::{for_this_machine, is_this_machine};
+    pub use super::call::call;
+    pub use super::page::{PageNode, router as page};
+    pub use super::problem::Problem;
+    pub use super::warnings::{Warning, open_to_all};
+    pub use super::{unknown_path, wrong_method};
+}
+
 use std::time::Duration;
 
 use axum::extract::rejection::PathRejection;
 use axum::extract::{DefaultBodyLimit, Path, RawQuery, State};
 use axum::http::{StatusCode, header};
-use axum::middleware;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post, put};
 use axum::{Json, Router};
 use serde_json::json;
 use tidings_tokio::{ForgetError, NodeId, SeedState};
 
-pub(crate) use self::api::ClusterApi;
+use self::api::ClusterApi;
 use self::choice::Choice;
 use self::json::ValueJson;
-pub(crate) use self::problem::Problem;
-pub(crate) use self::token::Token;
+pub use self::mount::{Api, ApiBuilder};
+use self::problem::Problem;
+pub use self::token::{Token, TokenError};
 use self::view::View;
-pub(crate) use self::views::{PORT_KEY, Views};
-pub(crate) use self::warnings::open_to_all;
-use crate::members::named;
 
 /// The largest body that is read, in bytes. What the node takes is a little less: key and value have to fit a packet.
 const MAX_BODY_BYTES: usize = 65_507;
 
 /// Everything under `/v1`, `/healthz`, `/readyz` and `/metrics`.
-pub(crate) fn router(api: ClusterApi) -> Router {
+fn routes(api: ClusterApi) -> Router {
     let own_key = put(keys::set).get(keys::get).delete(keys::delete);
     Router::new()
         .route("/v1/members", get(members))
@@ -73,16 +79,9 @@ pub(crate) fn router(api: ClusterApi) -> Router {
         .route("/v1/openapi.json", get(openapi))
         .route("/healthz", get(health))
         .route("/readyz", get(ready))
-        .route("/metrics", get(metrics::metrics))
-        .fallback(unknown_path)
-        .method_not_allowed_fallback(wrong_method)
-        .layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
+        .route("/metrics", get(scrape::metrics))
+        .route_layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
         .with_state(api)
-}
-
-/// Counts all requests to `app`, also those that it refuses.
-pub(crate) fn counted(app: Router, api: &ClusterApi) -> Router {
-    app.layer(middleware::from_fn_with_state(api.requests.clone(), metrics::count))
 }
 
 async fn members(State(api): State<ClusterApi>, RawQuery(query): RawQuery) -> Result<Response, Problem> {
@@ -100,7 +99,7 @@ async fn node_keys(
 ) -> Result<Response, Problem> {
     let Path(name) = name?;
     let snapshot = api.cluster.snapshot();
-    let member = named(&snapshot, &name).ok_or_else(|| Problem::unknown_node(&name))?;
+    let member = snapshot.member(&name).ok_or_else(|| Problem::unknown_node(&name))?;
     Ok(Json(json::keys(&member.state)).into_response())
 }
 
@@ -118,7 +117,7 @@ async fn node_key(
 ) -> Result<Response, Problem> {
     let Path(NodeKey { name, key }) = path?;
     let snapshot = api.cluster.snapshot();
-    let member = named(&snapshot, &name).ok_or_else(|| Problem::unknown_node(&name))?;
+    let member = snapshot.member(&name).ok_or_else(|| Problem::unknown_node(&name))?;
     match member.state.get_versioned(&key).filter(|held| held.is_readable()) {
         Some(held) => Ok(Json(ValueJson::of(held)).into_response()),
         None => {
@@ -133,7 +132,7 @@ async fn node_key(
 async fn forget(State(api): State<ClusterApi>, name: Result<Path<String>, PathRejection>) -> Result<Response, Problem> {
     let Path(name) = name?;
     let snapshot = api.cluster.snapshot();
-    let id = named(&snapshot, &name).map_or_else(
+    let id = snapshot.member(&name).map_or_else(
         || NodeId::new(&*name, 0, api.cluster.id().gossip_advertise_addr().clone()),
         |member| member.id.clone(),
     );
@@ -148,7 +147,7 @@ async fn forget(State(api): State<ClusterApi>, name: Result<Path<String>, PathRe
 
 /// What this API is, for programs.
 async fn openapi() -> Response {
-    ([(header::CONTENT_TYPE, "application/json")], include_str!("../openapi.json")).into_response()
+    ([(header::CONTENT_TYPE, "application/json")], include_str!("../../openapi.json")).into_response()
 }
 
 async fn leave(State(api): State<ClusterApi>) -> Result<Response, Problem> {
@@ -161,7 +160,11 @@ async fn leave(State(api): State<ClusterApi>) -> Result<Response, Problem> {
 
 /// Reads the files with keys and certificates again, and waits for what comes of it.
 async fn reload(State(api): State<ClusterApi>) -> Result<Response, Problem> {
-    match crate::agent::reload(api.cluster.clone()).await {
+    let Some(reload) = &api.on_reload else {
+        let detail = "this node is part of a larger program, which alone can reload its keys or certificates";
+        return Err(Problem::new(StatusCode::CONFLICT, "not-reloaded", detail));
+    };
+    match reload().await {
         Ok(()) => Ok(Json(json!({})).into_response()),
         Err(reason) => Err(Problem::new(StatusCode::CONFLICT, "not-reloaded", reason)),
     }
@@ -198,12 +201,14 @@ fn lacks_values_since_its_start(api: &ClusterApi) -> bool {
     missing_for >= UNDER_WAY && missing_for + JOINING >= api.started.elapsed()
 }
 
-pub(crate) async fn unknown_path() -> Problem {
+/// Answers a request for a path that has no route.
+pub async fn unknown_path() -> Problem {
     let detail = "unknown path; /v1/openapi.json lists all paths";
     Problem::new(StatusCode::NOT_FOUND, "unknown-path", detail)
 }
 
-pub(crate) async fn wrong_method() -> Problem {
+/// Answers a request whose path has no route for its method.
+pub async fn wrong_method() -> Problem {
     let detail = "this path requires another method; see the Allow header";
     Problem::new(StatusCode::METHOD_NOT_ALLOWED, "wrong-method", detail)
 }

@@ -9,7 +9,7 @@ use tidings_tokio::{SetError, WriteError};
 
 /// An error status, a stable word for programs, and a sentence that says what is wrong and what to do.
 #[derive(Clone, Debug)]
-pub(crate) struct Problem {
+pub struct Problem {
     status: StatusCode,
     code: &'static str,
     detail: String,
@@ -19,7 +19,8 @@ pub(crate) struct Problem {
 }
 
 impl Problem {
-    pub(crate) fn new(status: StatusCode, code: &'static str, detail: impl Into<String>) -> Problem {
+    /// `code` is the stable word, and `detail` the sentence.
+    pub fn new(status: StatusCode, code: &'static str, detail: impl Into<String>) -> Problem {
         Problem { status, code, detail: detail.into(), hint: None, field: None, header: None }
     }
 
@@ -36,7 +37,7 @@ impl Problem {
     }
 
     /// Adds a header; its name is in lower case.
-    pub(crate) fn header(mut self, name: &'static str, value: &'static str) -> Problem {
+    pub fn header(mut self, name: &'static str, value: &'static str) -> Problem {
         self.header = Some((name, value));
         self
     }

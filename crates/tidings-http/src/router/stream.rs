@@ -1,6 +1,7 @@
 //! `GET /v1/events`: events as server-sent events.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use axum::body::{Body, Bytes};
@@ -10,12 +11,13 @@ use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use futures_lite::stream;
 use serde::Deserialize;
-use tokio::sync::{OwnedSemaphorePermit, watch};
+use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
 use super::api::ClusterApi;
 use super::events::{EventLog, Filter, Read, Start};
 use super::problem::Problem;
+use crate::metrics::ApiCounts;
 
 /// After so long without an event a comment shows that the stream is alive.
 const ALIVE_EVERY: Duration = Duration::from_secs(15);
@@ -40,7 +42,7 @@ pub(crate) async fn events(
     let seen = header.filter(|id| !id.is_empty()).or(after.as_deref());
     let newest = api.cluster.stats().core.events;
     let start = api.events.start(seen, newest).ok_or_else(|| bad_id(seen.unwrap_or_default()))?;
-    let Ok(permit) = Arc::clone(&api.streams).try_acquire_owned() else {
+    let Some(open) = OpenStream::take(&api) else {
         let detail =
             format!("all {} event streams of this node are in use; close one, or retry later", api.max_streams);
         let problem = Problem::new(StatusCode::SERVICE_UNAVAILABLE, "too-many-streams", detail);
@@ -57,7 +59,7 @@ pub(crate) async fn events(
         filter: Filter { member, key_prefix },
         sequence,
         greeting: Some(greeting),
-        _permit: permit,
+        open,
     };
     let body = stream::unfold(reader, |mut reader| async {
         let bytes = reader.next().await?;
@@ -79,6 +81,25 @@ fn bad_id(id: &str) -> Problem {
     Problem::new(StatusCode::BAD_REQUEST, "bad-event-id", detail).field("after")
 }
 
+/// Counts as an open stream until it is dropped.
+struct OpenStream(Arc<ApiCounts>);
+
+impl OpenStream {
+    /// Returns `None` if the limit is reached.
+    fn take(api: &ClusterApi) -> Option<OpenStream> {
+        let counts = &api.metrics.api;
+        let one_more = |open| (open < api.max_streams as u64).then_some(open + 1);
+        counts.streams.fetch_update(Relaxed, Relaxed, one_more).ok()?;
+        Some(OpenStream(Arc::clone(counts)))
+    }
+}
+
+impl Drop for OpenStream {
+    fn drop(&mut self) {
+        self.0.streams.fetch_sub(1, Relaxed);
+    }
+}
+
 /// One stream's place in the log. It keeps the log, not the node.
 struct Reader {
     log: Arc<EventLog>,
@@ -87,7 +108,7 @@ struct Reader {
     /// The last event that was sent or passed over.
     sequence: u64,
     greeting: Option<Bytes>,
-    _permit: OwnedSemaphorePermit,
+    open: OpenStream,
 }
 
 impl Reader {
@@ -111,7 +132,7 @@ impl Reader {
                     }
                 }
                 Read::Lagged { missed, sequence } => {
-                    self.log.count_missed(self.sequence, sequence);
+                    self.open.0.events_missed.fetch_add(self.log.missed_between(self.sequence, sequence), Relaxed);
                     self.sequence = sequence;
                     return Some(self.log.lagged(Some(missed), sequence));
                 }

@@ -6,8 +6,7 @@ use axum::http::{HeaderMap, HeaderValue, header};
 use hmac::{Hmac, Mac};
 use sha2::Sha256;
 use subtle::ConstantTimeEq;
-
-use crate::words::plain;
+use tidings_tokio::text::plain;
 
 /// The shortest token that is taken, in bytes.
 const SHORTEST: usize = 16;
@@ -17,24 +16,39 @@ const LONGEST: usize = 4_096;
 /// The authorization scheme of a [proof](Token::proof_for).
 const PROOF: &str = "Tidings-Proof";
 
-/// A secret that gives access to the API.
+/// A secret that gives access to the API. `openssl rand -hex 32` makes one.
 #[derive(Clone)]
-pub(crate) struct Token(Vec<u8>);
+pub struct Token(Vec<u8>);
+
+/// A text that cannot be a [`Token`]. The error does not contain the text.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TokenError {
+    bytes: usize,
+}
+
+impl fmt::Display for TokenError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "a token has {SHORTEST} to {LONGEST} printable ASCII characters and no spaces, and this one has {} bytes; \
+             `openssl rand -hex 32` makes one",
+            self.bytes
+        )
+    }
+}
+
+impl std::error::Error for TokenError {}
 
 impl Token {
     /// Takes the token without the blanks and quotes around it.
     ///
     /// # Errors
     ///
-    /// What a token has to be like.
-    pub(crate) fn new(text: &str) -> Result<Token, String> {
+    /// Returns an error unless the token has 16 to 4,096 printable ASCII characters and no spaces.
+    pub fn new(text: &str) -> Result<Token, TokenError> {
         let text = plain(text);
         if !(SHORTEST..=LONGEST).contains(&text.len()) || !text.bytes().all(|byte| byte.is_ascii_graphic()) {
-            return Err(format!(
-                "a token has {SHORTEST} to {LONGEST} printable ASCII characters and no spaces, and this one has {} bytes; \
-                 `openssl rand -hex 32` makes one",
-                text.len()
-            ));
+            return Err(TokenError { bytes: text.len() });
         }
         Ok(Token(text.as_bytes().to_vec()))
     }
@@ -120,7 +134,7 @@ mod tests {
             assert_eq!(Token::new(good).unwrap().0, SECRET.as_bytes(), "{good:?}");
         }
         for bad in ["", "0123456789abcde", "0123456789 abcdef", "0123456789abcdeü"] {
-            assert!(Token::new(bad).unwrap_err().contains("openssl"), "{bad:?}");
+            assert!(Token::new(bad).unwrap_err().to_string().contains("openssl"), "{bad:?}");
         }
         assert!(Token::new(&"x".repeat(LONGEST)).is_ok() && Token::new(&"x".repeat(LONGEST + 1)).is_err());
         assert!(!format!("{:?}", Token::new(SECRET)).contains(SECRET));

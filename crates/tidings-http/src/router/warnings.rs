@@ -13,15 +13,15 @@ const SILENT_AFTER: u32 = 3;
 
 /// One thing that is wrong. What is wrong with one member alone is told with that member.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct Warning {
+pub struct Warning {
     /// A stable word for programs.
     pub(crate) code: &'static str,
     /// What is wrong and why, in a sentence without a full stop.
-    pub(crate) text: String,
+    pub text: String,
     /// For so many seconds. Null while that is unknown.
     pub(crate) since: Option<f64>,
     /// What to do, in a sentence without a full stop.
-    pub(crate) advice: &'static str,
+    pub advice: &'static str,
 }
 
 /// The gravest first.
@@ -125,7 +125,7 @@ fn missing_values(api: &ClusterApi) -> Option<Warning> {
 }
 
 /// On loopback, only this machine's own programs can join.
-pub(crate) fn open_to_all(cluster: &Cluster) -> Option<Warning> {
+pub fn open_to_all(cluster: &Cluster) -> Option<Warning> {
     let address = cluster.local_addr();
     (cluster.is_open() && !address.ip().to_canonical().is_loopback()).then(|| Warning {
         code: "open-to-all",

@@ -3,10 +3,10 @@
 mod check;
 mod config;
 mod error;
-pub(crate) mod http;
 mod log;
 mod open_files;
 mod reload;
+pub(crate) mod server;
 mod service;
 mod start;
 
@@ -15,6 +15,8 @@ use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::sync::Arc;
 
+use tidings_http::internal::{is_this_machine, open_to_all};
+use tidings_http::{Api, Token, TokenError};
 use tidings_tokio::Cluster;
 use tokio::net::TcpListener;
 use tokio::sync::Notify;
@@ -25,13 +27,10 @@ pub(crate) use self::config::AgentArgs;
 use self::config::{ConfigError, Environment, HttpSettings, Loaded, environment};
 pub(crate) use self::config::{Settings, socket};
 pub(crate) use self::error::AgentError;
-use self::http::server::Server;
-use self::http::{ClusterApi, PORT_KEY, Token, Views};
 use self::log::Log;
-pub(crate) use self::log::lines_lost;
 use self::reload::reload;
+use self::server::Server;
 use crate::logfmt::Line;
-use crate::page::{self, PageNode};
 use crate::stop::Stop;
 use crate::words;
 
@@ -81,18 +80,18 @@ async fn run_node(mut loaded: Loaded, token: Option<Token>) -> Result<ExitCode, 
     let settings = &loaded.settings;
     let cluster = start::start(&loaded).await?;
     let leave = Arc::new(Notify::new());
-    let views = Views::new(token.clone());
-    let api = ClusterApi::new(cluster.clone(), settings.http.max_streams, Some(Arc::clone(&leave)), views);
-    let http = listener.map(|listener| serve(listener, &api, token, &settings.http)).transpose()?;
+    let api = api(&cluster, token, &settings.http, Arc::clone(&leave));
+    let http = listener.map(|listener| Server::start(listener, api.standalone(), settings.http.patience()));
+    let http = http.transpose().map_err(AgentError::Output)?;
     if let Some(http) = http.as_ref().filter(|_| settings.http.announce) {
-        tell_port(&cluster, http.address);
+        tell_port(&cluster, &api, http.address);
     }
     let mut beside = JoinSet::new();
-    beside.spawn(service::keep_alive(api.clone()));
+    beside.spawn(service::keep_alive(cluster.clone(), api.clone()));
     if let Some(reloads) = reload::on_hangup(settings, cluster.clone()).map_err(AgentError::Signals)? {
         beside.spawn(reloads);
     }
-    if let Some(warning) = http::open_to_all(&cluster) {
+    if let Some(warning) = open_to_all(&cluster) {
         warn!("{}; {}", warning.text, warning.advice);
     }
     announce(&cluster, http.as_ref().map(|http| http.address));
@@ -149,12 +148,12 @@ fn announce(cluster: &Cluster, http: Option<SocketAddr>) {
 }
 
 /// Publishes the port of this agent's API to the members. The host is that of its gossip address.
-fn tell_port(cluster: &Cluster, http: SocketAddr) {
+fn tell_port(cluster: &Cluster, api: &Api, http: SocketAddr) {
     let host = cluster.id().gossip_advertise_addr().host().to_owned();
-    if http.ip().to_canonical().is_loopback() && !http::access::is_this_machine(&host) {
+    if http.ip().to_canonical().is_loopback() && !is_this_machine(&host) {
         warn!("http.announce: the API listens at {http}, which agents on other hosts cannot reach");
     }
-    if let Err(error) = cluster.set(PORT_KEY, http.port()) {
+    if let Err(error) = api.announce(http.port()) {
         warn!(%error, "cannot publish the port of the API");
     }
 }
@@ -174,14 +173,15 @@ fn token(loaded: &Loaded, in_env: Option<&str>) -> Result<Option<Token>, ConfigE
     match (file, in_env) {
         (Some(path), in_env) if in_env.is_none() || loaded.is_flag("http.token_file") => {
             let text = words::read(path).map_err(|source| ConfigError::File { path: path.clone(), source })?;
-            let wrong = |advice| loaded.wrong("http.token_file", path.display().to_string(), advice);
+            let wrong =
+                |error: TokenError| loaded.wrong("http.token_file", path.display().to_string(), error.to_string());
             Token::new(&text).map(Some).map_err(wrong)
         }
         (_, Some(text)) => {
-            let wrong = |advice| ConfigError::Value {
+            let wrong = |error: TokenError| ConfigError::Value {
                 subject: format!("the token in {}", environment::TOKEN),
                 value: "not valid".to_string(),
-                advice,
+                advice: error.to_string(),
             };
             Token::new(text).map(Some).map_err(wrong)
         }
@@ -193,17 +193,17 @@ async fn listen_http(address: SocketAddr) -> Result<TcpListener, AgentError> {
     TcpListener::bind(address).await.map_err(|source| AgentError::Http { address, source })
 }
 
-fn serve(
-    listener: TcpListener,
-    api: &ClusterApi,
-    token: Option<Token>,
-    settings: &HttpSettings,
-) -> Result<Server, AgentError> {
-    let page = PageNode { name: api.cluster.id().name().to_owned(), api: String::new() };
-    let app = http::router(api.clone()).merge(page::router(vec![page]));
-    let app = match token {
-        Some(token) => http::access::for_token_holders(app, api.cluster.id().name().to_owned(), token),
-        None => http::access::for_this_machine(app),
-    };
-    Server::start(listener, http::counted(app, api), settings.patience()).map_err(AgentError::Output)
+/// The API of the agent's node. `POST /v1/leave` notifies `leave`.
+fn api(cluster: &Cluster, token: Option<Token>, settings: &HttpSettings, leave: Arc<Notify>) -> Api {
+    let node = cluster.clone();
+    let builder = Api::builder(cluster)
+        .writable()
+        .max_streams(settings.max_streams)
+        .log_lines_lost(log::lines_lost)
+        .on_leave(move || leave.notify_one())
+        .on_reload(move || reload(node.clone()));
+    match token {
+        Some(token) => builder.token(token).build(),
+        None => builder.loopback_only().build(),
+    }
 }

@@ -3,7 +3,7 @@
 use tracing::warn;
 
 use super::Settings;
-use super::http::server::WAITING_ROOM;
+use super::server::WAITING_ROOM;
 
 /// For everything but connections: the log, the runtime, certificates, lookups of names.
 const OTHERS: usize = 64;

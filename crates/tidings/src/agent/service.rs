@@ -12,10 +12,10 @@ use std::time::{Duration, Instant};
 
 #[cfg(unix)]
 use sd_notify::NotifyState;
+use tidings_http::Api;
+use tidings_tokio::Cluster;
 #[cfg(unix)]
 use tracing::warn;
-
-use super::http::ClusterApi;
 
 /// A round that is later than this many stands still.
 #[cfg(unix)]
@@ -45,26 +45,26 @@ pub(super) fn stopping() {
 
 /// Says twice in each of the watchdog's intervals that the node is alive, for as long as its gossip rounds go on.
 #[cfg(unix)]
-pub(super) async fn keep_alive(api: ClusterApi) {
+pub(super) async fn keep_alive(cluster: Cluster, api: Api) {
     let Some(interval) = sd_notify::watchdog_enabled() else { return };
     let mut ticks = tokio::time::interval((interval / 2).max(Duration::from_millis(1)));
-    let longest_pause = api.cluster.config().gossip_interval * MOST_ROUNDS_LATE;
+    let longest_pause = cluster.config().gossip_interval * MOST_ROUNDS_LATE;
     let (mut rounds, mut since) = (0, Instant::now());
     loop {
         ticks.tick().await;
-        let rounds_now = api.cluster.stats().core.rounds;
+        let rounds_now = cluster.stats().core.rounds;
         if rounds_now != rounds {
             (rounds, since) = (rounds_now, Instant::now());
         }
         // Also when it is leaving: that has a deadline of its own.
-        if api.is_alive() && since.elapsed() <= longest_pause {
+        if (api.is_leaving() || cluster.is_running()) && since.elapsed() <= longest_pause {
             tell(&[NotifyState::Watchdog]);
         }
     }
 }
 
 #[cfg(not(unix))]
-pub(super) async fn keep_alive(_: ClusterApi) {}
+pub(super) async fn keep_alive(_: Cluster, _: Api) {}
 
 #[cfg(unix)]
 fn tell(state: &[NotifyState<'_>]) {

@@ -11,12 +11,12 @@ use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
+use tidings_http::internal::call;
 use tokio::net::TcpStream;
 
 use super::address::ApiAddress;
 use super::args::ApiArgs;
 use super::error::{CommandError, Refusal};
-use crate::call::call;
 use crate::words::{plain, read};
 
 const TOKEN_VARIABLE: &str = "TIDINGS_HTTP_TOKEN";

@@ -8,7 +8,6 @@ use tokio::task::JoinSet;
 
 use super::detector;
 use super::view::{Row, State, Traffic, View};
-use crate::members::named;
 
 pub(crate) const CLUSTER_ID: &str = "demo";
 /// The key that the three-node example in aiocluster's documentation sets, and the one that the demo writes to.
@@ -125,7 +124,7 @@ impl Nodes {
     }
 
     fn row(&self, name: &str, watched: &Snapshot, live_at: usize, traffic: Option<Traffic>) -> Row {
-        let member = named(watched, name);
+        let member = watched.member(name);
         Row {
             name: name.to_string(),
             state: match member.map(|member| member.liveness) {

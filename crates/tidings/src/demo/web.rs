@@ -7,14 +7,14 @@ use axum::Router;
 use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use tidings_http::Api;
+use tidings_http::internal::{PageNode, Problem, for_this_machine, page, unknown_path, wrong_method};
 use tidings_tokio::Cluster;
 use tokio::net::TcpListener;
 use tower_service::Service as _;
 
 use crate::agent::Settings;
-use crate::agent::http::server::Server;
-use crate::agent::http::{self, ClusterApi, Problem, Views};
-use crate::page::{self, PageNode};
+use crate::agent::server::Server;
 
 /// The server and the ways through it.
 pub(crate) struct Web {
@@ -33,15 +33,17 @@ impl Web {
     /// Serves these nodes, which run, in the order in which they are to be offered.
     pub(crate) fn serve(listener: TcpListener, nodes: &[&Cluster]) -> io::Result<Web> {
         let doors: Vec<Door> = nodes.iter().map(|cluster| Door::open_to(cluster)).collect();
-        let pages = doors.iter().map(|door| PageNode { name: door.name.to_string(), api: door.path() }).collect();
-        let mut router =
-            page::router(pages).fallback(http::unknown_path).method_not_allowed_fallback(http::wrong_method);
+        let pages = doors
+            .iter()
+            .map(|door| PageNode { name: door.name.to_string(), api: door.path(), read_only: false })
+            .collect();
+        let mut router = page(pages).fallback(unknown_path).method_not_allowed_fallback(wrong_method);
         for door in &doors {
             let path = door.path();
             let door = door.clone();
             router = router.nest(&path, Router::new().fallback(async move |request| door.pass(request).await));
         }
-        let app = http::access::for_this_machine(router);
+        let app = for_this_machine(router);
         let server = Server::start(listener, app, Settings::default().http.patience())?;
         Ok(Web { doors, server })
     }
@@ -73,8 +75,7 @@ impl Web {
 }
 
 fn router(cluster: &Cluster) -> Router {
-    let api = ClusterApi::new(cluster.clone(), Settings::default().http.max_streams, None, Views::new(None));
-    http::counted(http::router(api.clone()), &api)
+    Api::builder(cluster).writable().build().standalone()
 }
 
 impl Door {

@@ -5,6 +5,7 @@
 mod agent;
 mod commands;
 mod demo;
+mod embedded;
 mod operations;
 mod released;
 mod support;

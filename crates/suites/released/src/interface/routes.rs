@@ -15,7 +15,9 @@ pub(super) fn lost_routes(released: &Path, today: &Path) -> Result<Vec<String>> 
 }
 
 fn document(repository: &Path) -> Result<Value> {
-    let path = repository.join("crates/tidings/src/agent/openapi.json");
+    // The first two releases have it in the program's crate.
+    let former = repository.join("crates/tidings/src/agent/openapi.json");
+    let path = if former.exists() { former } else { repository.join("crates/tidings-http/openapi.json") };
     Ok(serde_json::from_slice(&fs::read(&path).with_context(|| format!("cannot read {}", path.display()))?)?)
 }
 

@@ -5,11 +5,11 @@ use std::sync::LazyLock;
 use axum::response::Response;
 use pulldown_cmark::{CowStr, Event, Options, Parser, Tag, TagEnd, html};
 
-use crate::agent::http::Problem;
+use crate::router::Problem;
 
 static GUIDE: LazyLock<String> = LazyLock::new(|| {
     let document = include_str!("guide.html").replace("{{style}}", include_str!("style.css"));
-    document.replace("{{text}}", &rendered(include_str!("../../operations.md")))
+    document.replace("{{text}}", &rendered(include_str!("../../../operations.md")))
 });
 
 pub(super) async fn guide() -> Result<Response, Problem> {

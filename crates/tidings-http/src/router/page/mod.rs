@@ -14,7 +14,7 @@ use axum::{Json, Router};
 use serde::Serialize;
 use serde_json::json;
 
-use crate::agent::http::Problem;
+use super::Problem;
 
 const SCRIPTS: [&str; 12] = [
     include_str!("script/text.js"),
@@ -39,17 +39,22 @@ static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
 
 /// A node that the page can look through.
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct PageNode {
+pub struct PageNode {
     /// The node's name.
-    pub(crate) name: String,
+    pub name: String,
     /// What stands before `/v1` in the paths of its API: nothing, or as in `/nodes/one`.
-    pub(crate) api: String,
+    pub api: String,
+    /// Whether the page hides its controls for changing keys.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub read_only: bool,
 }
 
 /// `/`, the guide for who looks at it, and `/page.json`, which says through which nodes the page can look.
-pub(crate) fn router(nodes: Vec<PageNode>) -> Router {
+pub fn router(nodes: Vec<PageNode>) -> Router {
     let nodes = json!({"nodes": nodes});
-    let router = Router::new().route("/", get(document)).route("/guide", get(guide::guide));
+    // Nested under `/cluster`, the page is not at `/cluster/`. So the guide links to its other name.
+    let router =
+        Router::new().route("/", get(document)).route("/index.html", get(document)).route("/guide", get(guide::guide));
     router.route("/page.json", get(async move || Json(nodes)))
 }
 

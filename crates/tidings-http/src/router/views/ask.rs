@@ -13,8 +13,8 @@ use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 
 use super::{PORT_KEY, Seen};
-use crate::agent::http::token::Token;
-use crate::call::call;
+use crate::router::call::call;
+use crate::router::token::Token;
 
 /// The timeout for one agent.
 const PATIENCE: Duration = Duration::from_secs(2);

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tidings_tokio::{Address, Config, NodeId, Transport};
 
-use crate::agent::http::server::Patience;
+use crate::agent::server::Patience;
 
 /// Everything that an agent can be told.
 #[derive(Clone, Debug)]
@@ -123,7 +123,7 @@ impl Default for Settings {
                 token_file: None,
                 announce: false,
                 max_connections: 2_048,
-                max_streams: 1_024,
+                max_streams: tidings_http::ApiBuilder::DEFAULT_MAX_STREAMS,
                 read_timeout: 30 * second,
                 write_timeout: 30 * second,
             },

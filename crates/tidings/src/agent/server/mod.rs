@@ -1,5 +1,7 @@
 //! The HTTP server. It limits connections and waiting times, and always answers health checks.
 
+mod places;
+
 use std::collections::VecDeque;
 use std::io;
 use std::net::SocketAddr;
@@ -18,6 +20,7 @@ use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::graceful::GracefulShutdown;
 use hyper_util::service::TowerToHyperService;
+use tidings_http::internal::Problem;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
@@ -25,8 +28,7 @@ use tokio::task::{AbortHandle, JoinHandle, JoinSet};
 use tokio::time::{Instant, Sleep, sleep, timeout};
 use tracing::warn;
 
-use super::Problem;
-use super::places::Places;
+use self::places::Places;
 
 /// The most headers of a request; one with more is answered with 431, and so is one whose headers are too long.
 const MAX_HEADERS: usize = 64;

@@ -7,8 +7,9 @@ use boon::{Compiler, SchemaIndex, Schemas};
 use serde_json::{Value, json};
 
 /// Today's document.
-static TODAY: LazyLock<Document> =
-    LazyLock::new(|| Document::of(serde_json::from_str(include_str!("../../../src/agent/openapi.json")).unwrap()));
+static TODAY: LazyLock<Document> = LazyLock::new(|| {
+    Document::of(serde_json::from_str(include_str!("../../../../tidings-http/openapi.json")).unwrap())
+});
 /// That of the first released version, as its agent served it. What has been added since is no fault.
 static RELEASED: LazyLock<Document> = LazyLock::new(|| {
     let mut document = serde_json::from_str(include_str!("../../released/openapi.json")).unwrap();

@@ -6,7 +6,7 @@ use rustix::process::Signal;
 use super::with_agents::Agent;
 use crate::support::{eventually, field};
 
-const DOCUMENT: &str = include_str!("../../../operations.md");
+const DOCUMENT: &str = include_str!("../../../../../docs/operations.md");
 
 /// Waits until `agent` shows a line with all of `words`. The last ones are what the document quotes.
 fn shows(agent: &Agent, words: &[&str], quoted: &[&str]) -> String {

@@ -16,8 +16,10 @@ class Refused extends Error {
 /** There was no answer. */
 class Silent extends Error {}
 
-/** Relative, so that the page may also be served under a path. */
-const address = (path) => new URL(path.replace(/^\//, ""), document.baseURI);
+/** The folder of the API. A service may serve the page as /cluster, /cluster/ or /cluster/index.html. */
+const BASE = location.origin + location.pathname.replace(/(\/|\/index\.html)?$/, "/");
+
+const address = (path) => new URL(path.replace(/^\//, ""), BASE);
 
 const segment = (text) => encodeURIComponent(text);
 

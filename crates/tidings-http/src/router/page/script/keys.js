@@ -44,8 +44,8 @@ class Keys {
   /** The chosen member as it is now; its keys are read again when its version is another. */
   show(member, { self }) {
     if (!member) return;
-    this.isOwn = member.name === self;
-    byId("setter").hidden = !this.isOwn;
+    this.isWritable = member.name === self && !this.#session.node.read_only;
+    byId("setter").hidden = !this.isWritable;
     tell(byId("keys-of"), brief(member.name));
     this.#facts(member);
     const version = `${member.name} ${member.generation_id} ${member.max_version} ${member.last_gc_version} ${member.keys}`;
@@ -92,7 +92,7 @@ class Keys {
   }
 
   #newRow(key) {
-    const row = new KeyRow(key, this.isOwn, () => this.#delete(key));
+    const row = new KeyRow(key, this.isWritable, () => this.#delete(key));
     this.#rows.set(key, row);
     return row;
   }
@@ -160,14 +160,14 @@ function lastHeard({ name, silent_for: silentFor, heard_from: from }) {
 class KeyRow {
   #shown = "";
 
-  constructor(key, isOwn, remove) {
+  constructor(key, isWritable, remove) {
     const name = make("div", "", visible(key) || "(empty)");
     this.value = make("div");
     this.version = make("td", "number");
     this.status = make("td");
     const acts = make("td");
     // Keys that the cluster itself writes are not for users to delete.
-    if (isOwn && !key.startsWith("tidings.")) acts.append(this.#remover(key, remove));
+    if (isWritable && !key.startsWith("tidings.")) acts.append(this.#remover(key, remove));
     this.element = make("tr", "", make("td", "", name), make("td", "", this.value), this.version, this.status, acts);
     this.element.dataset.key = key;
   }

@@ -245,6 +245,7 @@ document.addEventListener("keydown", (event) => {
 setInterval(() => page.failing && showLink(), 1000);
 
 async function start() {
+  byId("guide").href = address(byId("guide").getAttribute("href"));
   for (let tries = 0; !page.nodes.length; tries += 1) {
     try {
       page.nodes = (await request("page.json")).nodes;

@@ -1,13 +1,48 @@
-//! The two text formats of metrics, and which of them a client reads: OpenMetrics, or Prometheus' own, which is older.
+//! `GET /metrics`, in the format that the client reads, and the count of requests.
 
-use std::fmt::Write;
+use std::fmt;
 
-use axum::http::{HeaderMap, header};
+use axum::extract::{MatchedPath, Request, State};
+use axum::http::{HeaderMap, Method, StatusCode, header};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
+use tracing::debug;
+
+use super::api::ClusterApi;
+use super::problem::Problem;
+use crate::exposition::prometheus_text;
+use crate::metrics::RequestLabels;
 
 const OPEN_METRICS: &str = "application/openmetrics-text";
 
+/// Counts a request under its route, of which there are few, not under its path.
+pub(super) async fn count(State(api): State<ClusterApi>, request: Request, next: Next) -> Response {
+    let route = request.extensions().get::<MatchedPath>().map_or("none", MatchedPath::as_str).to_string();
+    let known = [Method::GET, Method::PUT, Method::DELETE, Method::POST, Method::HEAD, Method::OPTIONS];
+    let method = known.iter().find(|known| *known == request.method()).map_or("other", Method::as_str).to_string();
+    let path = request.uri().path().to_string();
+    let response = next.run(request).await;
+    debug!(method, path, status = response.status().as_u16(), "answered");
+    let labels = RequestLabels { route, method, status: response.status().as_u16() };
+    api.metrics.api.requests.get_or_create(&labels).inc();
+    response
+}
+
+pub(super) async fn metrics(State(api): State<ClusterApi>, headers: HeaderMap) -> Result<Response, Problem> {
+    let format = Format::asked_for(&headers);
+    let open_metrics = api.metrics.open_metrics().map_err(|fmt::Error| {
+        let detail = "the metrics cannot be written as text; this is a defect, please report it";
+        Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "defect", detail)
+    })?;
+    let text = match format {
+        Format::OpenMetrics => open_metrics,
+        Format::Prometheus => prometheus_text(&open_metrics),
+    };
+    Ok(([(header::CONTENT_TYPE, format.content_type()), (header::VARY, "accept")], text).into_response())
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Format {
+enum Format {
     OpenMetrics,
     /// Version 0.0.4, which any client reads.
     Prometheus,
@@ -16,7 +51,7 @@ pub(super) enum Format {
 impl Format {
     /// OpenMetrics for a client that names it, as Prometheus does, and does not prefer plain text. Prometheus' own client
     /// libraries answer the others in plain text, too.
-    pub(super) fn asked_for(headers: &HeaderMap) -> Format {
+    fn asked_for(headers: &HeaderMap) -> Format {
         let accepted = headers.get_all(header::ACCEPT).iter().filter_map(|value| value.to_str().ok());
         let (mut open_metrics, mut text) = (0.0, 0.0);
         for range in accepted.flat_map(|value| value.split(',')) {
@@ -33,42 +68,11 @@ impl Format {
         if open_metrics > 0.0 && open_metrics >= text { Format::OpenMetrics } else { Format::Prometheus }
     }
 
-    pub(super) fn content_type(self) -> &'static str {
+    fn content_type(self) -> &'static str {
         match self {
             Format::OpenMetrics => "application/openmetrics-text; version=1.0.0; charset=utf-8",
             Format::Prometheus => "text/plain; version=0.0.4; charset=utf-8",
         }
-    }
-
-    /// The text in this format, from what it is in OpenMetrics. The samples are the same; a family is named as its samples
-    /// are, there are no units, and information is a gauge.
-    pub(super) fn of(self, open_metrics: String) -> String {
-        if self == Format::OpenMetrics {
-            return open_metrics;
-        }
-        let mut text = String::with_capacity(open_metrics.len());
-        let mut help = "";
-        for line in open_metrics.lines() {
-            let Some(rest) = line.strip_prefix("# ") else {
-                text.extend([line, "\n"]);
-                continue;
-            };
-            match rest.splitn(3, ' ').collect::<Vec<_>>()[..] {
-                ["HELP", _, words] => help = words,
-                ["TYPE", family, kind] => {
-                    let (suffix, kind) = match kind {
-                        "counter" => ("_total", kind),
-                        "info" => ("_info", "gauge"),
-                        _ => ("", kind),
-                    };
-                    // Only OpenMetrics escapes quotes here.
-                    let help = help.replace("\\\"", "\"");
-                    let _ = write!(text, "# HELP {family}{suffix} {help}\n# TYPE {family}{suffix} {kind}\n");
-                }
-                _ => {}
-            }
-        }
-        text
     }
 }
 
@@ -107,17 +111,5 @@ mod tests {
         ] {
             assert_eq!(asked(accept), Format::Prometheus, "{accept:?}");
         }
-    }
-
-    #[test]
-    fn families_are_named_as_their_samples_are() {
-        let open_metrics = "# HELP a_seconds A \\\"time\\\".\n# TYPE a_seconds counter\n# UNIT a_seconds seconds\n\
-                            a_seconds_total{x=\"# TYPE\"} 1\n# HELP b B.\n# TYPE b info\nb_info{v=\"1\"} 1\n\
-                            # HELP c C.\n# TYPE c gauge\nc 0.5\n# EOF\n";
-        let text = "# HELP a_seconds_total A \"time\".\n# TYPE a_seconds_total counter\n\
-                    a_seconds_total{x=\"# TYPE\"} 1\n# HELP b_info B.\n# TYPE b_info gauge\nb_info{v=\"1\"} 1\n\
-                    # HELP c C.\n# TYPE c gauge\nc 0.5\n";
-        assert_eq!(Format::Prometheus.of(open_metrics.into()), text);
-        assert_eq!(Format::OpenMetrics.of(open_metrics.into()), open_metrics);
     }
 }

@@ -1,0 +1,194 @@
+//! What a service uses to configure the API and to mount it.
+
+use std::fmt;
+
+use axum::Router;
+use axum::middleware::from_fn_with_state;
+use tidings_tokio::{Cluster, WriteError};
+
+use super::access::{self, Access};
+use super::api::{ClusterApi, OnLeave, OnReload};
+use super::page::{self, PageNode};
+use super::token::Token;
+use super::views::PORT_KEY;
+use super::{routes, scrape, unknown_path, wrong_method};
+use crate::Metrics;
+
+/// The HTTP API, the page and the metrics of one node. Clones share their state.
+///
+/// It holds a handle to the node, and so does each of its routers.
+///
+/// ```
+/// use axum::Router;
+/// use axum::routing::get;
+///
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let cluster = tidings_tokio::Cluster::builder("web-1").start().await?;
+/// let api = tidings_http::Api::builder(&cluster).build();
+/// let app: Router = Router::new().route("/", get(async || "the shop")).nest("/cluster", api.router());
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Clone)]
+pub struct Api(ClusterApi);
+
+impl Api {
+    /// Begins an API that anybody who reaches it can read, and through which nobody can change anything.
+    pub fn builder(cluster: &Cluster) -> ApiBuilder {
+        ApiBuilder {
+            cluster: cluster.clone(),
+            metrics: Metrics::new(cluster),
+            access: Access::Anybody,
+            is_writable: false,
+            max_streams: ApiBuilder::DEFAULT_MAX_STREAMS,
+            on_leave: None,
+            on_reload: None,
+        }
+    }
+
+    /// The routes, to nest in a service's router or to merge with it: the page at `/`, everything under `/v1`,
+    /// `/healthz`, `/readyz` and `/metrics`. Requests for other paths are left to the service.
+    pub fn router<S>(&self) -> Router<S> {
+        self.routes()
+            .route_layer(from_fn_with_state(self.0.clone(), access::guard))
+            .route_layer(from_fn_with_state(self.0.clone(), scrape::count))
+            .with_state(())
+    }
+
+    /// The same routes for a port of their own. This router also checks, counts and answers requests for unknown paths.
+    pub fn standalone(&self) -> Router {
+        self.routes()
+            .fallback(unknown_path)
+            .layer(from_fn_with_state(self.0.clone(), access::guard))
+            .layer(from_fn_with_state(self.0.clone(), scrape::count))
+    }
+
+    fn routes(&self) -> Router {
+        let name = self.0.cluster.id().name().to_owned();
+        let page = page::router(vec![PageNode { name, api: String::new(), read_only: !self.0.is_writable }]);
+        routes(self.0.clone()).merge(page).method_not_allowed_fallback(wrong_method)
+    }
+
+    /// The metrics that `/metrics` serves, including this API's requests and event streams.
+    #[must_use]
+    pub fn metrics(&self) -> &Metrics {
+        &self.0.metrics
+    }
+
+    /// Publishes the API's port as the key `agent.http`, so that `tidings views` on other members includes this node.
+    /// They expect the API at the root of that port, in plain HTTP, on the host of this node's gossip address.
+    ///
+    /// # Errors
+    ///
+    /// Returns the error of [`Cluster::set`].
+    pub fn announce(&self, port: u16) -> Result<(), WriteError> {
+        self.0.cluster.set(PORT_KEY, port).map(drop)
+    }
+
+    /// Makes `/healthz` and `/readyz` fail, and refuses further writes to keys. Call it before [`Cluster::leave`], so
+    /// that load balancers react early. Without this call, the same happens when the node has stopped.
+    pub fn set_leaving(&self) {
+        self.0.set_leaving();
+    }
+
+    /// Whether [`set_leaving`](Api::set_leaving) was called, or `POST /v1/leave` was accepted.
+    #[must_use]
+    pub fn is_leaving(&self) -> bool {
+        self.0.was_told_to_leave()
+    }
+}
+
+/// Configures an [`Api`].
+#[must_use]
+pub struct ApiBuilder {
+    pub(super) cluster: Cluster,
+    pub(super) metrics: Metrics,
+    pub(super) access: Access,
+    pub(super) is_writable: bool,
+    pub(super) max_streams: usize,
+    pub(super) on_leave: Option<OnLeave>,
+    pub(super) on_reload: Option<OnReload>,
+}
+
+impl ApiBuilder {
+    /// The default of [`max_streams`](ApiBuilder::max_streams).
+    pub const DEFAULT_MAX_STREAMS: usize = 1_024;
+
+    /// Requires the header `Authorization: Bearer TOKEN`. The page's document, the health checks and the OpenAPI
+    /// document stay public.
+    pub fn token(mut self, token: Token) -> ApiBuilder {
+        self.access = Access::TokenHolders(token);
+        self
+    }
+
+    /// Rejects requests whose `Host` is not a loopback name. On a server that listens on loopback, this keeps other
+    /// sites' pages out (DNS rebinding). It does not check the caller's address, and has no effect if a
+    /// [`token`](ApiBuilder::token) is set.
+    pub fn loopback_only(mut self) -> ApiBuilder {
+        if self.access.token().is_none() {
+            self.access = Access::Loopback;
+        }
+        self
+    }
+
+    /// Lets callers set and delete this node's keys, make it dial any address, and forget members. Protect such an API
+    /// with a [`token`](ApiBuilder::token) or with the service's own authentication. Default: all requests that would
+    /// change something get the status 403.
+    pub fn writable(mut self) -> ApiBuilder {
+        self.is_writable = true;
+        self
+    }
+
+    /// Limits the simultaneous readers of `/v1/events`. Further ones get the status 503.
+    pub fn max_streams(mut self, streams: usize) -> ApiBuilder {
+        self.max_streams = streams;
+        self
+    }
+
+    /// Makes `POST /v1/leave` of a [`writable`](ApiBuilder::writable) API call `leave`, which should start the
+    /// service's shutdown and return at once. Default: the request is refused.
+    pub fn on_leave(mut self, leave: impl Fn() + Send + Sync + 'static) -> ApiBuilder {
+        self.on_leave = Some(Box::new(leave));
+        self
+    }
+
+    /// Makes `POST /v1/reload` of a [`writable`](ApiBuilder::writable) API call `reload`, which should read the keys or
+    /// certificates again. The caller sees its error. Default: the request is refused.
+    pub fn on_reload<F>(mut self, reload: impl Fn() -> F + Send + Sync + 'static) -> ApiBuilder
+    where
+        F: Future<Output = Result<(), String>> + Send + 'static,
+    {
+        self.on_reload = Some(Box::new(move || Box::pin(reload())));
+        self
+    }
+
+    /// Adds the agent's metric `tidings_log_lines_lost_total`.
+    #[doc(hidden)]
+    pub fn log_lines_lost(mut self, count: fn() -> u64) -> ApiBuilder {
+        self.metrics.log_lines_lost = Some(count);
+        self
+    }
+
+    /// Creates the API, and spawns the task that keeps the latest events for its streams.
+    ///
+    /// # Panics
+    ///
+    /// Panics outside a tokio runtime, as [`tokio::spawn`] does.
+    #[must_use]
+    pub fn build(self) -> Api {
+        Api(ClusterApi::new(self))
+    }
+}
+
+impl fmt::Debug for Api {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Api").field("access", &self.0.access).field("writable", &self.0.is_writable).finish()
+    }
+}
+
+impl fmt::Debug for ApiBuilder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ApiBuilder").field("access", &self.access).field("writable", &self.is_writable).finish()
+    }
+}

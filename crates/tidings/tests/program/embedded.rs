@@ -1,0 +1,183 @@
+//! A service that mounts the router of tidings-http, as the commands and other callers see it.
+
+use std::collections::BTreeSet;
+use std::sync::mpsc;
+
+use axum::Router;
+use axum::body::Body;
+use axum::http::{Request, StatusCode, Version};
+use axum::routing::get;
+use serde_json::{Value, json};
+use tidings_http::prometheus_client::encoding::text::encode;
+use tidings_http::prometheus_client::registry::Registry;
+use tidings_http::{Api, ApiBuilder, Metrics, Token};
+use tidings_tokio::Cluster;
+use tokio::net::TcpListener;
+use tokio::runtime::{self, Runtime};
+use tower_service::Service as _;
+
+use crate::support::{DEADLINE, Running, eventually, field, http_client, run};
+
+const TOKEN: &str = "0123456789abcdef";
+
+struct Service {
+    cluster: Cluster,
+    api: Api,
+    http: String,
+    runtime: Runtime,
+}
+
+impl Service {
+    /// A service with a route and a fallback of its own, and the API under `/cluster`.
+    fn start(configure: impl FnOnce(ApiBuilder) -> ApiBuilder) -> Service {
+        Service::mounting(configure, |own, api| own.nest("/cluster", api.router()))
+    }
+
+    fn mounting(configure: impl FnOnce(ApiBuilder) -> ApiBuilder, mount: fn(Router, &Api) -> Router) -> Service {
+        let runtime = runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+        let (cluster, api, http) = runtime.block_on(async {
+            let cluster = Cluster::builder("shop").key_value("role", "web").start().await.unwrap();
+            let api = configure(Api::builder(&cluster)).build();
+            let own = Router::new().route("/orders", get(async || "orders"));
+            let app = mount(own.fallback(async || (StatusCode::NOT_FOUND, "no such page")), &api);
+            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let http = listener.local_addr().unwrap().to_string();
+            tokio::spawn(async { axum::serve(listener, app).await });
+            (cluster, api, http)
+        });
+        Service { cluster, api, http, runtime }
+    }
+
+    fn call(&self, method: &str, path: &str) -> (u16, String) {
+        let request = Request::builder().method(method).uri(format!("http://{}{path}", self.http));
+        let mut response = http_client().run(request.body("").unwrap()).unwrap();
+        (response.status().as_u16(), response.body_mut().read_to_string().unwrap())
+    }
+
+    fn command(&self, words: &[&str]) -> (Option<i32>, String, String) {
+        run(&[words, &["--api", &format!("{}/cluster", self.http)]].concat())
+    }
+
+    /// An agent that joins the service's cluster, and the address of its API.
+    fn agent(&self) -> (Running, String) {
+        let seed = self.cluster.local_addr().to_string();
+        let flags = ["--name", "agent", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--seed", &seed];
+        let mut agent = Running::start(&[&["agent"], &flags[..]].concat());
+        let ready = agent.line("agent", |line| line.starts_with("event=ready"));
+        (agent, field(&ready, "http").to_owned())
+    }
+}
+
+#[test]
+fn the_commands_read_a_service() {
+    let service = Service::start(|api| api);
+    let _agent = service.agent();
+    eventually("both members", || {
+        let (code, out, err) = service.command(&["members"]);
+        assert_eq!(code, Some(0), "{err}");
+        let is_live = |name: &str| out.lines().any(|line| line.contains(name) && line.contains("live"));
+        (is_live("shop") && is_live("agent")).then_some(())
+    });
+    assert_eq!(service.command(&["get", "role"]).1, "web");
+    let mut watch = Running::start(&["watch", "--api", &format!("{}/cluster", service.http)]);
+    eventually("a stream", || service.api.metrics().to_string().contains("tidings_event_streams 1").then_some(()));
+    service.cluster.set("colour", "green").unwrap();
+    watch.line("the change", |line| line.contains("green"));
+}
+
+#[test]
+fn by_default_no_documented_request_changes_anything() {
+    let service = Service::start(|api| api.on_leave(|| panic!("asked to leave")));
+    let document: Value = serde_json::from_str(&service.call("GET", "/cluster/v1/openapi.json").1).unwrap();
+    let mut refused = 0;
+    for (path, operations) in document["paths"].as_object().unwrap() {
+        for (method, operation) in operations.as_object().unwrap().iter().filter(|(method, _)| *method != "get") {
+            let path = format!("/cluster{}", path.replace("{name}", "shop").replace("{key}", "role"));
+            let (status, body) = service.call(&method.to_uppercase(), &path);
+            assert!(status == 403 && body.contains("\"read-only\""), "{method} {path}: {status} {body}");
+            assert!(operation["responses"]["403"].is_object(), "{method} {path}");
+            refused += 1;
+        }
+    }
+    assert!(refused >= 6, "{refused}");
+    let (code, _, err) = service.command(&["set", "role", "db"]);
+    assert!(code == Some(1) && err.contains("read-only"), "{code:?} {err}");
+    assert_eq!(service.cluster.get("role").as_deref(), Some("web"));
+    let page: Value = serde_json::from_str(&service.call("GET", "/cluster/page.json").1).unwrap();
+    assert_eq!(page, json!({"nodes": [{"name": "shop", "api": "", "read_only": true}]}));
+}
+
+#[test]
+fn a_writable_service_decides_about_leaving_and_reloading() {
+    let plain = Service::start(ApiBuilder::writable);
+    assert_eq!(plain.command(&["set", "role", "db"]).0, Some(0));
+    assert_eq!(plain.cluster.get("role").as_deref(), Some("db"));
+    for command in ["leave", "reload"] {
+        let (code, _, err) = plain.command(&[command]);
+        assert!(code == Some(1) && err.contains("larger program"), "{command}: {code:?} {err}");
+    }
+
+    let (leave, asked) = mpsc::channel();
+    let hooked = Service::start(|api| {
+        api.writable().on_leave(move || leave.send(()).unwrap()).on_reload(|| async { Err("sealed vault".into()) })
+    });
+    assert!(hooked.command(&["reload"]).2.contains("sealed vault"));
+    assert_eq!(hooked.call("POST", "/cluster/v1/leave").0, 202);
+    asked.recv_timeout(DEADLINE).unwrap();
+    assert_eq!(hooked.call("GET", "/cluster/healthz").0, 503);
+}
+
+#[test]
+fn a_token_guards_the_api_and_none_of_the_services_own_paths() {
+    let with_token = |api: ApiBuilder| api.token(Token::new(TOKEN).unwrap()).loopback_only();
+    let nested = Service::start(with_token);
+    let merged = Service::mounting(with_token, |own, api| own.merge(api.router()));
+    for (service, prefix) in [(&nested, "/cluster"), (&merged, "")] {
+        let status = |path: &str| service.call("GET", &format!("{prefix}{path}")).0;
+        assert_eq!(["/v1/members", "/metrics"].map(status), [401; 2], "{prefix}");
+        assert_eq!(["", "/index.html", "/guide", "/page.json", "/healthz"].map(status), [200; 5], "{prefix}");
+        assert_eq!(service.call("GET", "/orders"), (200, "orders".into()));
+        assert_eq!(service.call("GET", "/other"), (404, "no such page".into()));
+        let api = format!("{}{prefix}", service.http);
+        let mut members = Running::start_with(&["members", "--api", &api], &[("TIDINGS_HTTP_TOKEN", TOKEN)]);
+        assert!(members.wait().0.success(), "{}", members.log());
+    }
+}
+
+#[test]
+fn a_request_of_http_2_has_its_host_in_the_uri() {
+    let service = Service::start(|api| api.loopback_only().writable());
+    let status = |uri: &str, origin: &str| {
+        let request = Request::put(uri).version(Version::HTTP_2).header("origin", origin).body(Body::empty()).unwrap();
+        service.runtime.block_on(service.api.router::<()>().call(request)).unwrap().status().as_u16()
+    };
+    assert_eq!(status("https://localhost:8443/v1/keys/k", "https://localhost:8443"), 200);
+    assert_eq!(status("https://localhost:8443/v1/keys/k", "https://other.example"), 403);
+    assert_eq!(status("https://other.example/v1/keys/k", "https://other.example"), 421);
+    assert_eq!(status("/v1/keys/k", "https://localhost:8443"), 400);
+}
+
+#[test]
+fn a_services_registry_has_the_metrics_of_an_agent() {
+    let families = |text: &str| -> BTreeSet<String> {
+        text.lines().filter(|line| line.starts_with("# TYPE ")).map(str::to_owned).collect()
+    };
+    let service = Service::start(|api| api);
+    let metrics = Metrics::new(&service.cluster);
+    let mut registry = Registry::default();
+    metrics.register(&mut registry);
+    let (_agent, http) = service.agent();
+    let scraped = eventually("a second member in the registry", || {
+        let mut text = String::new();
+        encode(&mut text, &registry).unwrap();
+        text.contains("tidings_members{state=\"live\"} 2").then_some(text)
+    });
+
+    for (accept, text) in [("application/openmetrics-text", scraped), ("text/plain", metrics.to_string())] {
+        let response = http_client().get(format!("http://{http}/metrics")).header("accept", accept).call();
+        let mut expected = families(&response.unwrap().body_mut().read_to_string().unwrap());
+        expected.retain(|family| !family.contains("log_lines_lost"));
+        assert!(expected.len() > 40, "{expected:?}");
+        assert_eq!(families(&text), expected, "{accept}");
+    }
+}

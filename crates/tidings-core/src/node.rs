@@ -378,6 +378,9 @@ impl Node {
         let deadline = if self.now >= before + least { self.next_deadline(before) } else { None };
         let Some(expected) = deadline.map(|deadline| deadline.max(before)) else { return self.last_moment() };
         self.note_lateness(self.now.saturating_duration_since(expected));
+        if let Some(tidings) = self.tidings.as_mut().filter(|_| self.now > expected + LONGEST_STALL) {
+            tidings.detection.stalls.note(expected, self.now, &self.knowledge.config);
+        }
         if self.clock.notice(self.now, expected, tolerance) {
             self.knowledge.stats.pauses += 1;
             // Delay exchange timeouts: answers may be waiting in sockets, which are read only after the timers run.

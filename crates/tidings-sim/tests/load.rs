@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::common;
 use tidings_core::Dialect;
 use tidings_sim::{Checks, Crash, FalseDeaths, HostReport, Setup, Usage, swarm};
 
@@ -111,5 +112,29 @@ fn a_small_swarm_passes_on_realistic_hosts() {
                 "tidings-sim run --swarm-seed {seed} --edition 2 --dialect {dialect}"
             );
         }
+    }
+}
+
+#[test]
+fn a_node_that_runs_for_a_moment_every_ten_seconds_forgets_ended_members() {
+    const GRACE: Duration = Duration::from_secs(60);
+    for restarts in [false, true] {
+        let mut world = common::cluster(1, 5, |config| {
+            config.dialect = Some(Dialect::Tidings);
+            config.failure_detector.dead_node_grace_period = GRACE;
+        });
+        let ended = world.node(4).expect("it runs").id().clone();
+        world.pause(3);
+        world.power_off(4);
+        if restarts {
+            world.restart(4, common::wall_clock(&world)).expect("a valid config");
+        }
+        for _ in 0..10 {
+            world.run_until(world.now() + Duration::from_secs(10));
+            world.resume(3);
+            world.run_until(world.now() + Duration::from_millis(1));
+            world.pause(3);
+        }
+        assert_eq!(common::liveness(&world, 3, &ended), None, "restarts: {restarts}");
     }
 }

@@ -1,5 +1,6 @@
-//! Failure detection. The tidings dialect uses `account`, which nodes tell each other, and `cases`; aiocluster's uses
-//! `window`, `health` and `coverage`. Both use `clock` and `attention`, which track this process's own pauses.
+//! Failure detection. The tidings dialect uses `account`, which nodes tell each other, `cases` and `stalls`;
+//! aiocluster's uses `window`, `health` and `coverage`. Both use `clock` and `attention`, which track this process's
+//! own pauses.
 
 mod account;
 mod attention;
@@ -7,6 +8,7 @@ mod cases;
 mod clock;
 mod coverage;
 mod health;
+mod stalls;
 mod window;
 
 pub(crate) use account::{Account, Accusation, Accuser};
@@ -15,4 +17,5 @@ pub(crate) use cases::{BATCH, Cases, time_to_refute};
 pub(crate) use clock::ActiveClock;
 pub(crate) use coverage::DigestCoverage;
 pub(crate) use health::LocalHealth;
+pub(crate) use stalls::Stalls;
 pub use window::{Detector, HeartbeatWindow};

@@ -11,7 +11,7 @@ use crate::knowledge::Knowledge;
 use crate::members::Peer;
 use crate::pacer::{Carrier, Dial};
 use crate::snapshot::Liveness;
-use crate::suspicion::{Account, Accusation, Accuser, Cases};
+use crate::suspicion::{Account, Accusation, Accuser, Cases, Stalls};
 use crate::time::{Instant, LastSeen, Moment};
 use crate::wire::tidings::{NodeHash, ProbeOutcome, Report};
 
@@ -45,6 +45,7 @@ const UNANSWERED: u32 = 3;
 pub(crate) struct Detection {
     pub(super) cases: Cases,
     pub(crate) busy: Busy,
+    pub(crate) stalls: Stalls,
     pub(super) refusals: Refusals,
     /// How long answers take on each carrier. They are measured apart, because TCP's retransmissions say nothing about the
     /// time that a datagram needs.

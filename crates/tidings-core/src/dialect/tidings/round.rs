@@ -153,6 +153,7 @@ impl Tidings {
             {
                 self.prober(knowledge, at).look_after_unreachable(hash, &id);
             }
+            self.prober(knowledge, at).give_up_while_stalled(hash, &id);
         }
     }
 

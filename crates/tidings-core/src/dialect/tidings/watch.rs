@@ -4,8 +4,10 @@ use alloc::vec::Vec;
 
 use crate::exchange::{Priority, Purpose};
 use crate::id::NodeId;
+use crate::members::Peer;
 use crate::pacer::Dial;
 use crate::snapshot::Liveness;
+use crate::suspicion::{Account, Accusation, Accuser};
 use crate::time::LastSeen;
 use crate::wire::tidings::NodeHash;
 
@@ -55,6 +57,27 @@ impl Prober<'_> {
             let helper = self.view().answering_successor(self.knowledge, hash, 0).filter(|_| asks_successor);
             self.ask_about(hash, helper);
         }
+    }
+
+    /// Declares a member dead that has been silent for the whole grace period, if this node has stalled for half of it.
+    ///
+    /// Such a node completes no case and no comparison of tables, and may miss the news of a death or a restart. It would
+    /// list the member for ever. It has no evidence either, so it tells no peer.
+    pub(super) fn give_up_while_stalled(&mut self, hash: NodeHash, id: &NodeId) {
+        let grace = self.knowledge.config.failure_detector.dead_node_grace_period;
+        if self.detection.stalls.lasted(self.at.now) < grace / 2 {
+            return;
+        }
+        let peer = self.knowledge.members.get(id).filter(|peer| peer.liveness() == Liveness::Live);
+        let Some(known) = peer.filter(|peer| peer.silence(self.at.now) >= grace).map(Peer::account) else { return };
+        if known.standing().is_none() {
+            let own = self.knowledge.config.node_id.clone();
+            let accusation = Some(Accusation::new(known.incarnation, known.seen, known.seen));
+            let by = Accuser { id: &own, strength: None, is_lone: true, port_refuses: false };
+            self.hear_account((hash, id), Account { accusation, ..known }, Some(by));
+        }
+        self.detection.cases.decide(hash, self.at.now);
+        self.declare_dead(id);
     }
 
     /// Handles unreachable members that have stopped calling this node.

@@ -1,0 +1,53 @@
+//! Detects that this process stalls too often to declare any member dead.
+
+use core::time::Duration;
+
+use crate::config::Config;
+use crate::suspicion::time_to_refute;
+use crate::time::Instant;
+
+/// The latest series of long stalls. Each stall drops the open cases and postpones the verdicts, so a process that never
+/// runs for long between two of them concludes nothing.
+#[derive(Clone, Copy, Debug, Default)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(crate) struct Stalls(Option<Series>);
+
+#[derive(Clone, Copy, Debug)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+struct Series {
+    /// The end of the first stall. One stall makes no series, however long it is.
+    since: Instant,
+    /// The earliest time for a verdict after the last stall.
+    until: Instant,
+}
+
+impl Stalls {
+    /// Records a stall from `began` to `now`.
+    pub(crate) fn note(&mut self, began: Instant, now: Instant, config: &Config) {
+        let since = self.0.filter(|series| began < series.until).map_or(now, |series| series.since);
+        self.0 = Some(Series { since, until: now + time_to_refute(config) });
+    }
+
+    /// Returns for how long stalls have prevented all verdicts.
+    pub(crate) fn lasted(&self, now: Instant) -> Duration {
+        let series = self.0.filter(|series| now < series.until);
+        series.map_or(Duration::ZERO, |series| now.saturating_duration_since(series.since))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{config, secs};
+
+    #[test]
+    fn a_series_lasts_until_the_process_runs_for_long_enough_to_make_a_verdict() {
+        let (mut stalls, config) = (Stalls::default(), config("a"));
+        stalls.note(secs(0), secs(100), &config);
+        assert_eq!(stalls.lasted(secs(100)), Duration::ZERO);
+        stalls.note(secs(101), secs(120), &config);
+        assert_eq!([120, 122].map(|now| stalls.lasted(secs(now)).as_secs()), [20, 0]);
+        stalls.note(secs(122), secs(140), &config);
+        assert_eq!(stalls.lasted(secs(140)), Duration::ZERO);
+    }
+}

@@ -53,7 +53,7 @@ pub use check::{Rule, Violation};
 pub use fault::{Fault, FaultKind, Generation};
 pub use forgery::{ForgedStatus, Forgery};
 pub use host::{Process, Refuser};
-pub use link::{Delivery, Latency, LinkConfig, Network};
+pub use link::{Delivery, Detour, Latency, LinkConfig, Network};
 pub use measure::{FalsePositives, Measure, Percentiles, Sample};
 pub use outcome::Report;
 pub use queue::Queue;

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::ops::RangeInclusive;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -121,6 +122,16 @@ pub enum Delivery {
     },
 }
 
+/// Where the datagrams go that are addressed to a node; see [`Network::misdirect_datagrams`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Detour {
+    /// To the node with this index, as through a stale entry in a NAT's table.
+    To(usize),
+    /// Back to the sender, as from an echo service.
+    Back,
+}
+
 /// All links with their current faults. Nodes are identified by their index.
 #[derive(Debug)]
 pub struct Network {
@@ -142,6 +153,10 @@ pub struct Network {
     walled_in: BTreeSet<usize>,
     /// The share of all links that carry no datagrams, and which: others with each number.
     only_connections: (f64, u64),
+    /// The nodes whose UDP ports lead elsewhere.
+    detours: BTreeMap<usize, Detour>,
+    /// The probability that a datagram is held back, and for how long.
+    late: Option<(f64, RangeInclusive<Duration>)>,
     /// When each node has sent what it was given to send.
     free_at: BTreeMap<usize, Instant>,
 }
@@ -161,6 +176,8 @@ impl Network {
             longest: BTreeMap::new(),
             walled_in: BTreeSet::new(),
             only_connections: (0.0, 0),
+            detours: BTreeMap::new(),
+            late: None,
             free_at: BTreeMap::new(),
         }
     }
@@ -213,6 +230,31 @@ impl Network {
         !is_among(self.only_connections, from, to) && !self.walled_in.contains(&from) && !self.walled_in.contains(&to)
     }
 
+    /// Sends the datagrams for a node's advertised address elsewhere, or ends that. Connections, and answers to the node's
+    /// own datagrams, still reach it.
+    pub fn misdirect_datagrams(&mut self, node: usize, detour: Option<Detour>) {
+        match detour {
+            Some(detour) => drop(self.detours.insert(node, detour)),
+            None => drop(self.detours.remove(&node)),
+        }
+    }
+
+    pub(crate) fn detour(&self, node: usize) -> Option<Detour> {
+        self.detours.get(&node).copied()
+    }
+
+    /// Holds back each datagram with this probability, for a time within `by`. It then reaches whichever process runs on
+    /// the host.
+    pub fn delay_datagrams(&mut self, probability: f64, by: RangeInclusive<Duration>) {
+        self.late = (probability > 0.0).then_some((probability, by));
+    }
+
+    /// Draws whether a datagram is held back, and for how long.
+    pub(crate) fn datagram_delay(&mut self) -> Option<Duration> {
+        let (probability, by) = self.late.as_ref()?;
+        self.random.chance(*probability).then(|| self.random.duration(*by.start(), *by.end()))
+    }
+
     /// Sets the probability that packets from and to this node are lost.
     pub fn set_loss(&mut self, node: usize, loss: f64) {
         self.losses.insert(node, loss);
@@ -250,6 +292,7 @@ impl Network {
         self.losses.clear();
         self.longest.clear();
         self.walled_in.clear();
+        self.late = None;
     }
 
     /// Ends all that holds for this one node, which is gone.
@@ -260,6 +303,7 @@ impl Network {
         self.losses.remove(&node);
         self.longest.remove(&node);
         self.walled_in.remove(&node);
+        self.detours.remove(&node);
         self.free_at.remove(&node);
     }
 

@@ -57,6 +57,11 @@ pub struct Hosts {
     pub datagrams: bool,
     /// The fraction of links that drop all datagrams, 0 to 1.
     pub tcp_only_links: f64,
+    /// The fraction of hosts whose UDP port leads to another host, or back to the sender, 0 to 1. Connections and answers
+    /// still reach them. Healing does not end this.
+    pub misdirected_hosts: f64,
+    /// The probability that a datagram takes between a second and two minutes longer, 0 to 1.
+    pub late_datagrams: f64,
     /// Whether the nodes write in turn, at even intervals, and always their first key. Otherwise, writer, time and key
     /// are random. [`Workload::writes_per_s`](crate::Workload::writes_per_s) sets the rate.
     pub steady_writes: bool,
@@ -95,7 +100,15 @@ fn usual_period() -> Duration {
 
 impl Default for Hosts {
     fn default() -> Hosts {
-        Hosts { key: false, datagrams: true, tcp_only_links: 0.0, steady_writes: false, quotas: Vec::new() }
+        Hosts {
+            key: false,
+            datagrams: true,
+            tcp_only_links: 0.0,
+            misdirected_hosts: 0.0,
+            late_datagrams: 0.0,
+            steady_writes: false,
+            quotas: Vec::new(),
+        }
     }
 }
 
@@ -155,9 +168,14 @@ impl Hosts {
         if self.key && scenario.tls {
             return Err(ScenarioError::new("hosts.key and tls are both true; choose one of them".to_string()));
         }
-        if !(0.0..=1.0).contains(&self.tcp_only_links) {
-            let share = self.tcp_only_links;
-            return Err(ScenarioError::new(format!("hosts.tcp_only_links is {share}, allowed: 0 to 1")));
+        for (name, share) in [
+            ("tcp_only_links", self.tcp_only_links),
+            ("misdirected_hosts", self.misdirected_hosts),
+            ("late_datagrams", self.late_datagrams),
+        ] {
+            if !(0.0..=1.0).contains(&share) {
+                return Err(ScenarioError::new(format!("hosts.{name} is {share}, allowed: 0 to 1")));
+            }
         }
         (1..).zip(&self.quotas).try_for_each(|(number, quota)| {
             quota.validate(scenario).map_err(|error| ScenarioError::new(format!("quota {number}: {error}")))
@@ -221,6 +239,8 @@ mod tests {
         for (text, named) in [
             (format!("tls = true\n{QUOTA}"), "hosts.key and tls"),
             ("hosts.tcp_only_links = 2.0".to_string(), "hosts.tcp_only_links is 2"),
+            ("hosts.misdirected_hosts = -1.0".to_string(), "hosts.misdirected_hosts is -1"),
+            ("hosts.late_datagrams = nan".to_string(), "hosts.late_datagrams is NaN"),
             (QUOTA.replace("2ms", "0ms"), "quota 1: time is 0ns"),
             (QUOTA.replace("2ms", "101ms"), "quota 1: time is 101ms"),
             (format!("{QUOTA}period = '2s'"), "quota 1: period is 2s"),

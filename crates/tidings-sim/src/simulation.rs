@@ -9,6 +9,7 @@ mod users;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
+use std::ops::RangeInclusive;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ use tidings_core::{Dialect, EventKind, ForgetError, Instant, NodeId};
 
 use crate::check::{Checker, Precedence, Rule, Violation, Words};
 use crate::fault::{FaultKind, Generation};
-use crate::link::{Latency, LinkConfig};
+use crate::link::{Detour, Latency, LinkConfig};
 use crate::measure::Measure;
 use crate::outcome::Report;
 use crate::plan::{Action, Guest};
@@ -90,9 +91,26 @@ fn equip(world: &mut World, scenario: &Scenario, hosts: Option<&Hosts>) {
     if let Some(hosts) = hosts {
         world.use_realistic_hosts(hosts.key);
         world.network().drop_datagrams(hosts.tcp_only_links, scenario.seed);
+        world.network().delay_datagrams(hosts.late_datagrams, LATE_BY);
+        misdirect(world, scenario, hosts.misdirected_hosts);
     } else if scenario.seed % 4 == 3 {
         let share = [0.1, 0.5, 1.0][usize::try_from(scenario.seed / 4 % 3).unwrap_or(0)];
         world.network().drop_datagrams(share, scenario.seed);
+    }
+}
+
+/// The delay of a late datagram. With its latency, it stays within the two minutes that RFC 8085 says to expect.
+const LATE_BY: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(118);
+
+/// Lets the UDP ports of this share of the hosts lead elsewhere: one in four back to the sender.
+fn misdirect(world: &mut World, scenario: &Scenario, share: f64) {
+    let mut random = Random::from_seed(scenario.seed.rotate_left(8) ^ 0xd17e);
+    for host in 0..scenario.nodes {
+        if random.chance(share) {
+            let other = (host + 1 + random.index(scenario.nodes.max(2) - 1)) % scenario.nodes;
+            let detour = if random.chance(0.25) { Detour::Back } else { Detour::To(other) };
+            world.network().misdirect_datagrams(host, Some(detour));
+        }
     }
 }
 

@@ -1,5 +1,6 @@
 //! Random scenarios: every seed describes a different one, and failing ones are shrunk.
 
+mod datagrams;
 mod hosts;
 mod life;
 
@@ -51,6 +52,12 @@ pub fn scenario(seed: u64) -> Scenario {
 #[must_use]
 pub fn setup(seed: u64) -> Setup {
     hosts::with_hosts(scenario(seed))
+}
+
+/// Generates the third edition of a seed: its [`setup`], with datagrams that go astray or arrive minutes late.
+#[must_use]
+pub fn third_edition(seed: u64) -> Setup {
+    datagrams::with_strays(setup(seed))
 }
 
 /// Adds what chance alone brings about too seldom: late in a longer run a node, well known by then, comes back with the
@@ -296,10 +303,11 @@ mod tests {
             scenario.validate().unwrap();
             let text = toml::to_string(&scenario).unwrap();
             assert_eq!(toml::from_str::<Scenario>(&text).unwrap(), scenario, "{text}");
-            let setup = setup(seed);
-            setup.validate().unwrap();
-            let text = toml::to_string(&setup).unwrap();
-            assert_eq!(toml::from_str::<Setup>(&text).unwrap(), setup, "{text}");
+            for setup in [setup(seed), third_edition(seed)] {
+                setup.validate().unwrap();
+                let text = toml::to_string(&setup).unwrap();
+                assert_eq!(toml::from_str::<Setup>(&text).unwrap(), setup, "{text}");
+            }
         }
     }
 

@@ -4,7 +4,7 @@ use tidings_core::Dialect;
 use tidings_sim::{Checks, Setup, run, swarm};
 
 /// Each of these failed once. The number is the seed, the rest says what it found; `tidings` before it: in that dialect.
-/// `edition 2` before both: in that edition of the swarm.
+/// `edition 2` or `edition 3` before both: in that edition of the swarm.
 const REGRESSIONS: &str = include_str!("regressions.txt");
 
 #[test]
@@ -12,9 +12,10 @@ fn what_was_once_found_stays_mended() {
     let lines = REGRESSIONS.lines().filter(|line| !line.starts_with('#') && !line.is_empty());
     let mut count = 0;
     for line in lines {
-        let (line, setup, edition): (_, fn(u64) -> Setup, _) = match line.strip_prefix("edition 2 ") {
-            Some(line) => (line, swarm::setup, " --edition 2"),
-            None => (line, |seed| swarm::scenario(seed).into(), ""),
+        let (line, setup, edition): (_, fn(u64) -> Setup, _) = match line.split_at_checked("edition N ".len()) {
+            Some(("edition 2 ", line)) => (line, swarm::setup, " --edition 2"),
+            Some(("edition 3 ", line)) => (line, swarm::third_edition, " --edition 3"),
+            _ => (line, |seed| swarm::scenario(seed).into(), ""),
         };
         let (line, dialect, flag) = match line.strip_prefix("tidings ") {
             Some(line) => (line, Dialect::Tidings, " --dialect tidings"),

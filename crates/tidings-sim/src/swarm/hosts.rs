@@ -69,5 +69,7 @@ pub(super) fn simpler(hosts: &Hosts) -> Vec<Option<Hosts>> {
     }
     all.push(Some(Hosts { key: false, ..hosts.clone() }));
     all.push(Some(Hosts { tcp_only_links: 0.0, ..hosts.clone() }));
+    all.push(Some(Hosts { misdirected_hosts: 0.0, ..hosts.clone() }));
+    all.push(Some(Hosts { late_datagrams: 0.0, ..hosts.clone() }));
     all
 }

@@ -9,11 +9,11 @@ use tidings_core::{PeerIdentity, Recipient, invariants};
 use super::World;
 use crate::costs;
 use crate::host::Program;
-use crate::link::Delivery;
+use crate::link::{Delivery, Detour};
 use crate::queue::SimEvent;
 use crate::trace::{Note, header_len};
 
-/// What would be under way for longer is lost: nobody holds back datagrams for so long.
+/// A datagram that would take longer is lost, unless the network [holds it back](crate::Network::delay_datagrams).
 const LONGEST_WAY: Duration = Duration::from_secs(1);
 
 /// A datagram on its way to a node.
@@ -21,8 +21,8 @@ const LONGEST_WAY: Duration = Duration::from_secs(1);
 pub(crate) struct Post {
     from: usize,
     pub(crate) node: usize,
-    /// The run of the process at that node: a later one never sees it.
-    run: u64,
+    /// The run of the process at that node: a later one never sees it. `None` if the datagram was held back.
+    run: Option<u64>,
     payload: Bytes,
     is_copy: bool,
 }
@@ -44,6 +44,12 @@ impl World {
             Recipient::Source(source) => Some(usize::from(source.port())),
         };
         let Some(to) = to.filter(|to| *to < self.hosts.len()) else { return };
+        let (source, to) = match self.network.detour(to).filter(|_| !is_answer) {
+            Some(Detour::To(other)) if other < self.hosts.len() => (from, other),
+            Some(Detour::To(_)) => return,
+            Some(Detour::Back) => (to, from),
+            None => (from, to),
+        };
         if [from, to].iter().any(|host| self.hosts[*host].identity != PeerIdentity::Plaintext) {
             return;
         }
@@ -61,8 +67,10 @@ impl World {
         for (at, is_copy) in [(Some(at), false), (again, true)] {
             let at = at.map(|at| self.hosts[to].passes(at)).filter(|at| *at <= self.now + LONGEST_WAY);
             let Some(at) = at else { continue };
-            let post = Post { from, node: to, run: self.hosts[to].run, payload: payload.clone(), is_copy };
-            self.queue.push(at, SimEvent::Datagram(post));
+            let delay = self.network.datagram_delay();
+            let run = delay.is_none().then_some(self.hosts[to].run);
+            let post = Post { from: source, node: to, run, payload: payload.clone(), is_copy };
+            self.queue.push(at + delay.unwrap_or_default(), SimEvent::Datagram(post));
         }
     }
 
@@ -82,7 +90,7 @@ impl World {
         let source = SocketAddr::new(self.hosts[from].ip, u16::try_from(from).ok()?);
         let host = &mut self.hosts[node];
         let Program::Node(recorder) = &mut host.program else { return None };
-        if host.run != run {
+        if run.is_some_and(|run| run != host.run) {
             return None;
         }
         self.trace.note(self.now, node, Note::Delivered { from, payload, is_copy });

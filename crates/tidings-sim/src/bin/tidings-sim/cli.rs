@@ -194,7 +194,7 @@ pub(crate) struct SearchArgs {
     pub(crate) dialect: Option<Dialect>,
 
     /// Edition of the swarm, which decides what a seed means.
-    #[arg(long, default_value = "2")]
+    #[arg(long, default_value = "3")]
     pub(crate) edition: Edition,
 
     /// Folder for the shrunk scenarios of failed seeds.
@@ -305,6 +305,8 @@ pub(crate) enum Edition {
     IdealHosts,
     #[value(name = "2")]
     RealisticHosts,
+    #[value(name = "3")]
+    StrayDatagrams,
 }
 
 impl Edition {
@@ -312,6 +314,7 @@ impl Edition {
         match self {
             Edition::IdealHosts => tidings_sim::swarm::scenario(seed).into(),
             Edition::RealisticHosts => tidings_sim::swarm::setup(seed),
+            Edition::StrayDatagrams => tidings_sim::swarm::third_edition(seed),
         }
     }
 }

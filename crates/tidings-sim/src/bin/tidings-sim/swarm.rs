@@ -85,7 +85,11 @@ pub(crate) fn outcome(setup: &Setup) -> Outcome {
 
 /// The command that shows what happens with a seed.
 pub(crate) fn command(seed: u64, edition: Edition, dialect: Dialect) -> String {
-    let edition = if edition == Edition::RealisticHosts { " --edition 2" } else { "" };
+    let edition = match edition {
+        Edition::IdealHosts => "",
+        Edition::RealisticHosts => " --edition 2",
+        Edition::StrayDatagrams => " --edition 3",
+    };
     let dialect = if dialect == Dialect::Tidings { " --dialect tidings" } else { "" };
     format!("tidings-sim run --swarm-seed {seed}{edition}{dialect} --trace")
 }

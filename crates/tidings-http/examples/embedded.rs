@@ -19,7 +19,6 @@ use axum::routing::get;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
-use tidings_http::Api;
 use tidings_tokio::Cluster;
 use tokio::net::TcpListener;
 
@@ -33,7 +32,9 @@ async fn main() -> Result<(), Box<dyn Error>> {
     };
     let listener = TcpListener::bind(http).await?;
     let cluster = Cluster::builder(name).listen(gossip).seeds(seeds).key_value("role", "shop").start().await?;
-    let api = Api::builder(&cluster).build();
+
+    let api = tidings_http::Api::builder(&cluster).build();
+    let app = Router::new().nest("/cluster", api.router());
 
     let visits: Counter = Counter::default();
     let mut registry = Registry::default();
@@ -41,10 +42,9 @@ async fn main() -> Result<(), Box<dyn Error>> {
     api.metrics().register(&mut registry);
     let registry = Arc::new(registry);
 
-    let app = Router::new()
+    let app = app
         .route("/", get(async move || format!("You are visitor {}.\n", visits.inc() + 1)))
-        .route("/metrics", get(async move || scrape(&registry)))
-        .nest("/cluster", api.router());
+        .route("/metrics", get(async move || scrape(&registry)));
     println!("event=ready address={} http={}", cluster.local_addr(), listener.local_addr()?);
 
     // Leaving ends the event streams, which the server would otherwise wait for.

@@ -174,7 +174,7 @@ impl ApiBuilder {
     ///
     /// # Panics
     ///
-    /// Panics outside a tokio runtime, as [`tokio::spawn`] does.
+    /// Panics outside a tokio runtime, as `tokio::spawn` does.
     #[must_use]
     pub fn build(self) -> Api {
         Api(ClusterApi::new(self))

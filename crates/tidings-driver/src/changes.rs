@@ -16,7 +16,7 @@ use futures_lite::stream;
 use tidings_core::{Member, NodeId, NodeState};
 
 pub(crate) use self::stale::Readers;
-use self::stale::{Reader, Stale};
+use self::stale::{Reader, Selection, Stale};
 use crate::shared::Shared;
 
 /// An item of [`Changes`]. For each name, the order is `Added`, any number of `Updated`, and `Removed`.
@@ -53,8 +53,6 @@ impl Change {
 pub struct Changes {
     shared: Arc<Shared>,
     condition: Box<dyn Fn(&Member) -> bool + Send + Sync>,
-    /// The keys that matter. `None` means all keys.
-    selection: Option<Selection>,
     /// The members that were added and not yet removed, by name.
     reported: BTreeMap<String, Member>,
     /// The members to compare before the next batch is taken, so that one busy member cannot starve the others.
@@ -67,7 +65,6 @@ impl Changes {
         Changes {
             shared: Arc::clone(shared),
             condition,
-            selection: None,
             reported: BTreeMap::new(),
             batch: BTreeSet::new(),
             reader: shared.bus.readers.add(),
@@ -78,14 +75,23 @@ impl Changes {
     /// [`key_prefix`](Changes::key_prefix), add to them. With an empty list, no key causes an update.
     ///
     /// The condition may still read any key: members are added and removed as before.
-    pub fn keys(mut self, keys: impl IntoIterator<Item = impl Into<String>>) -> Changes {
-        self.selection.get_or_insert_default().keys.extend(keys.into_iter().map(Into::into));
+    pub fn keys(self, keys: impl IntoIterator<Item = impl Into<String>>) -> Changes {
+        let keys: Vec<String> = keys.into_iter().map(Into::into).collect();
+        self.reader.select(|selection| selection.keys.extend(keys));
         self
     }
 
     /// Like [`keys`](Changes::keys), for all keys that begin with `prefix`.
-    pub fn key_prefix(mut self, prefix: impl Into<String>) -> Changes {
-        self.selection.get_or_insert_default().prefixes.push(prefix.into());
+    pub fn key_prefix(self, prefix: impl Into<String>) -> Changes {
+        let prefix = prefix.into();
+        self.reader.select(|selection| selection.prefixes.push(prefix));
+        self
+    }
+
+    /// Declares that the condition reads only the chosen [`keys`](Changes::keys). Changes of other keys then do not
+    /// even wake the reading task. Without this call, they wake it to check the condition, and yield no item.
+    pub fn ignore_other_keys(self) -> Changes {
+        self.reader.select(|selection| selection.ignores_others = true);
         self
     }
 
@@ -116,7 +122,8 @@ impl Changes {
         match current {
             Some(new) if is_same_process(reported, &new) => {
                 let old = std::mem::replace(reported, new.clone());
-                let is_updated = old.id != new.id || keys_differ(self.selection.as_ref(), &old.state, &new.state);
+                let is_updated =
+                    old.id != new.id || keys_differ(self.reader.selection().as_deref(), &old.state, &new.state);
                 is_updated.then(|| Change::Updated { old: Box::new(old), new })
             }
             successor => {
@@ -154,17 +161,10 @@ impl fmt::Debug for Changes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Changes")
             .field("node", &self.shared.id)
-            .field("selection", &self.selection)
+            .field("selection", &self.reader.selection())
             .field("members", &self.reported.keys())
             .finish_non_exhaustive()
     }
-}
-
-/// The keys whose changes are reported.
-#[derive(Debug, Default)]
-struct Selection {
-    keys: Vec<String>,
-    prefixes: Vec<String>,
 }
 
 fn keys_differ(selection: Option<&Selection>, old: &Arc<NodeState>, new: &Arc<NodeState>) -> bool {
@@ -175,7 +175,7 @@ fn keys_differ(selection: Option<&Selection>, old: &Arc<NodeState>, new: &Arc<No
         return false;
     }
     let differ_under = |prefix: &str| texts(old, prefix).ne(texts(new, prefix));
-    let Some(Selection { keys, prefixes }) = selection else { return differ_under("") };
+    let Some(Selection { keys, prefixes, .. }) = selection else { return differ_under("") };
     keys.iter().any(|key| old.get(key) != new.get(key)) || prefixes.iter().any(|prefix| differ_under(prefix))
 }
 

@@ -3,7 +3,11 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::future::pending;
+use std::pin::pin;
 use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::{Context, Wake, Waker};
 use std::time::Duration;
 
 use futures_lite::future::{block_on, poll_once};
@@ -107,6 +111,31 @@ fn only_keys_that_matter_cause_updates_but_the_condition_reads_all() {
     assert_eq!(hosts.read(&mut changes), ["updated b 1 to 1"]);
     hosts.set("b", "status", "draining");
     assert_eq!(hosts.read(&mut changes), ["removed b 1"]);
+}
+
+#[test]
+fn a_key_that_is_ignored_does_not_wake_the_reader() {
+    struct Wakes(AtomicUsize);
+
+    impl Wake for Wakes {
+        fn wake(self: Arc<Self>) {
+            self.0.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    let mut hosts = Hosts::start(8, &["a", "b"], |builder| builder.key_value("address", "1"));
+    let mut changes = hosts.node("a").changes(has_address).keys(["address"]).ignore_other_keys().key_prefix("shard/");
+    assert_eq!(hosts.read(&mut changes).len(), 2);
+    for (key, expected_wakes) in [("load", 0), ("address", 1), ("address2", 0), ("shard/7", 1)] {
+        let wakes = Arc::new(Wakes(AtomicUsize::new(0)));
+        let waker = Waker::from(Arc::clone(&wakes));
+        assert!(pin!(changes.next()).poll(&mut Context::from_waker(&waker)).is_pending());
+        hosts.set("b", key, "2");
+        assert_eq!(hosts.read(&mut changes).len(), expected_wakes, "{key}");
+        assert_eq!(wakes.0.load(Ordering::Relaxed), expected_wakes, "{key}");
+    }
+    hosts.sim.crash("b");
+    assert_eq!(hosts.read(&mut changes), ["removed b 2"]);
 }
 
 #[test]

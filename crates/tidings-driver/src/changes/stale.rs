@@ -30,13 +30,49 @@ impl Stale {
     }
 }
 
+/// The keys whose changes a stream reports.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Selection {
+    pub(super) keys: Vec<String>,
+    pub(super) prefixes: Vec<String>,
+    /// The condition reads no other keys.
+    pub(super) ignores_others: bool,
+}
+
+impl Selection {
+    fn ignores(&self, key: &str) -> bool {
+        self.ignores_others
+            && !self.keys.iter().any(|chosen| chosen == key)
+            && !self.prefixes.iter().any(|prefix| key.starts_with(prefix))
+    }
+}
+
 /// The state that one stream shares with the node.
-pub(super) struct Reader(Mutex<(Stale, Option<Waker>)>);
+pub(super) struct Reader(Mutex<ReaderState>);
+
+struct ReaderState {
+    stale: Stale,
+    waiting: Option<Waker>,
+    /// `None` means all keys.
+    selection: Option<Arc<Selection>>,
+}
 
 impl Reader {
+    fn new(stale: Stale) -> Arc<Reader> {
+        Arc::new(Reader(Mutex::new(ReaderState { stale, waiting: None, selection: None })))
+    }
+
+    pub(super) fn selection(&self) -> Option<Arc<Selection>> {
+        lock(&self.0).selection.clone()
+    }
+
+    pub(super) fn select(&self, change: impl FnOnce(&mut Selection)) {
+        change(Arc::make_mut(lock(&self.0).selection.get_or_insert_default()));
+    }
+
     /// Takes the stale members. The next event about a member wakes `waker`.
     pub(super) fn take(&self, waker: &Waker) -> Stale {
-        let (stale, waiting) = &mut *lock(&self.0);
+        let ReaderState { stale, waiting, .. } = &mut *lock(&self.0);
         if *stale == Stale::Closed {
             return Stale::Closed;
         }
@@ -44,10 +80,14 @@ impl Reader {
         mem::replace(stale, Stale::Members(BTreeSet::new()))
     }
 
-    fn mark(&self, mark: impl FnOnce(&mut Stale)) {
+    /// Applies `mark` and wakes the stream, unless the cause is a change of a `key` that it ignores.
+    fn mark(&self, key: Option<&str>, mark: impl FnOnce(&mut Stale)) {
         let mut state = lock(&self.0);
-        mark(&mut state.0);
-        let waiting = state.1.take();
+        if key.zip(state.selection.as_deref()).is_some_and(|(key, selection)| selection.ignores(key)) {
+            return;
+        }
+        mark(&mut state.stale);
+        let waiting = state.waiting.take();
         drop(state);
         if let Some(waker) = waiting {
             waker.wake();
@@ -67,8 +107,8 @@ struct Registry {
 }
 
 impl Registry {
-    fn mark(&self, mark: impl Fn(&mut Stale)) {
-        self.readers.iter().filter_map(Weak::upgrade).for_each(|reader| reader.mark(&mark));
+    fn mark(&self, key: Option<&str>, mark: impl Fn(&mut Stale)) {
+        self.readers.iter().filter_map(Weak::upgrade).for_each(|reader| reader.mark(key, &mark));
     }
 }
 
@@ -77,9 +117,9 @@ impl Readers {
     pub(super) fn add(&self) -> Arc<Reader> {
         let mut registry = lock(&self.0);
         if registry.is_closed {
-            return Arc::new(Reader(Mutex::new((Stale::Closed, None))));
+            return Reader::new(Stale::Closed);
         }
-        let reader = Arc::new(Reader(Mutex::new((Stale::Everyone, None))));
+        let reader = Reader::new(Stale::Everyone);
         registry.readers.retain(|reader| reader.strong_count() > 0);
         registry.readers.push(Arc::downgrade(&reader));
         reader
@@ -91,16 +131,18 @@ impl Readers {
         // The core drops events if one input causes more than it queues.
         let follows_gap = mem::replace(&mut registry.last_sequence, event.sequence) + 1 != event.sequence;
         if follows_gap || matches!(event.kind, EventKind::LeaveFinished { .. }) {
-            registry.mark(|stale| *stale = Stale::Everyone);
+            registry.mark(None, |stale| *stale = Stale::Everyone);
+        } else if let EventKind::KeyChanged { node, key, .. } = &event.kind {
+            registry.mark(Some(key), |stale| stale.add(node));
         } else if let Some(id) = event.kind.node() {
-            registry.mark(|stale| stale.add(id));
+            registry.mark(None, |stale| stale.add(id));
         }
     }
 
     /// Ends all streams, including those created later.
     pub(crate) fn close(&self) {
         let mut registry = lock(&self.0);
-        registry.mark(|stale| *stale = Stale::Closed);
+        registry.mark(None, |stale| *stale = Stale::Closed);
         registry.readers.clear();
         registry.is_closed = true;
     }

@@ -2,6 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use crate::deadline::LONGEST_TIMEOUT;
+
 /// Maps the runtime's monotonic clock to the core's [`Instant`](tidings_core::Instant): nanoseconds since the node started.
 ///
 /// The runtime's clock may stop while the machine is suspended. The core's goes on, so that what the node knew before is as
@@ -28,6 +30,11 @@ impl Clock {
     /// The current reading of the runtime's clock.
     pub(crate) fn system_now(&self) -> Instant {
         (self.read)()
+    }
+
+    /// The runtime's instant at which `timeout` from now is over.
+    pub(crate) fn after(&self, timeout: Duration) -> Instant {
+        self.system_now() + timeout.min(LONGEST_TIMEOUT)
     }
 
     /// The runtime's instant for `at`, limited to what the runtime's clock can represent.

@@ -78,6 +78,14 @@ impl<R: Runtime> Cluster<R> {
         Cluster { handle: Arc::new(Handle { shared, port }), runtime: PhantomData }
     }
 
+    /// A handle to the same node whose type names another runtime, for code that is not generic. A handle takes its
+    /// clock and its timers from the node, and never from its type.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn retyped<Other: Runtime>(&self) -> Cluster<Other> {
+        Cluster { handle: Arc::clone(&self.handle), runtime: PhantomData }
+    }
+
     fn shared(&self) -> &Arc<Shared> {
         &self.handle.shared
     }
@@ -424,7 +432,7 @@ impl<R: Runtime> Cluster<R> {
                 node.leave(now);
             });
             let told = or(shared.left.wait(), shared.stopping.wait());
-            shared.by(R::now() + shared.timeouts.leave, told).await;
+            shared.by(shared.clock.after(shared.timeouts.leave), told).await;
         }
         let notified = shared.notified.get().copied();
         let shutdown = self.shutdown().await;
@@ -454,7 +462,7 @@ impl<R: Runtime> Cluster<R> {
 
 impl<R: Runtime> Clone for Cluster<R> {
     fn clone(&self) -> Cluster<R> {
-        Cluster { handle: Arc::clone(&self.handle), runtime: PhantomData }
+        self.retyped()
     }
 }
 

@@ -9,7 +9,7 @@ use tidings_core::{Address, DialError, NodeId, Outcome, ParseAddressError};
 
 use super::Cluster;
 use crate::cut::Cut;
-use crate::deadline::{after, next};
+use crate::deadline::next;
 use crate::given::IntoAddresses;
 use crate::runtime::Runtime;
 use crate::shared::Shared;
@@ -97,7 +97,7 @@ impl<R: Runtime> Cluster<R> {
                 && let Some(address) = waiting.pop_front()
             {
                 match shared.dial(&address) {
-                    Ok(exchange) => open.push(Box::pin(answer(shared, address, exchange, after::<R>(timeout)))),
+                    Ok(exchange) => open.push(Box::pin(answer(shared, address, exchange, shared.clock.after(timeout)))),
                     // Its turn comes when one of the others is over.
                     Err(DialError::Busy) if !open.is_empty() => {
                         waiting.push_front(address);

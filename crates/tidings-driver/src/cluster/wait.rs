@@ -10,7 +10,7 @@ use std::time::Duration;
 use tidings_core::{Liveness, Member, NodeId, Snapshot};
 
 use super::Cluster;
-use crate::deadline::{LONGEST_TIMEOUT, after};
+use crate::deadline::LONGEST_TIMEOUT;
 use crate::runtime::Runtime;
 
 /// Why a wait ended without its result.
@@ -147,7 +147,7 @@ impl<R: Runtime> Cluster<R> {
         };
         let mut looking = pin!(looking);
         let found = loop {
-            let deadline = after::<R>(timeout);
+            let deadline = shared.clock.after(timeout);
             let found = shared.by(deadline, looking.as_mut()).await;
             // A longer timeout than a timer supports goes on.
             if found.is_some() || timeout <= LONGEST_TIMEOUT || shared.stopped.is_raised() {

@@ -3,15 +3,16 @@
 use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Instant;
 
 use futures_lite::future::Boxed;
 use tidings_tokio::Cluster;
+use tokio::time::Instant;
 
 use super::access::Access;
 use super::events::EventLog;
 use super::large::LargeAnswers;
 use super::mount::ApiBuilder;
+use super::runtime::NodeRuntime;
 use super::views::Views;
 use crate::Metrics;
 
@@ -25,7 +26,9 @@ pub(super) type OnReload = Box<dyn Fn() -> Boxed<Result<(), String>> + Send + Sy
 pub(crate) struct ClusterApi(Arc<Inner>);
 
 pub(crate) struct Inner {
+    /// Its type names tokio, whichever runtime it has.
     pub(crate) cluster: Cluster,
+    pub(crate) runtime: NodeRuntime,
     pub(crate) started: Instant,
     pub(crate) events: Arc<EventLog>,
     pub(crate) max_streams: usize,
@@ -42,7 +45,7 @@ pub(crate) struct Inner {
 impl ClusterApi {
     /// Call it on the runtime.
     pub(super) fn new(builder: ApiBuilder) -> ClusterApi {
-        let ApiBuilder { cluster, metrics, access, is_writable, max_streams, on_leave, on_reload } = builder;
+        let ApiBuilder { cluster, runtime, metrics, access, is_writable, max_streams, on_leave, on_reload } = builder;
         ClusterApi(Arc::new(Inner {
             started: Instant::now(),
             events: EventLog::follow(&cluster),
@@ -56,6 +59,7 @@ impl ClusterApi {
             on_leave,
             leaving: AtomicBool::new(false),
             cluster,
+            runtime,
         }))
     }
 

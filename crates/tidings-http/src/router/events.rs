@@ -2,12 +2,13 @@
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use axum::body::Bytes;
 use serde_json::{Value, json};
 use tidings_tokio::{Cluster, Event, EventKind, Evidence, NodeId, Subscription};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use super::json::{ValueJson, seconds};
 

@@ -1,7 +1,6 @@
 //! `GET /v1/exchanges`: recent exchanges with other nodes.
 
 use std::collections::BTreeMap;
-use std::time::Instant;
 
 use axum::Json;
 use axum::extract::rejection::QueryRejection;
@@ -52,7 +51,7 @@ pub(crate) async fn exchanges(
     // Where nobody answered, the address still tells who was meant.
     let names: BTreeMap<_, _> =
         snapshot.members.iter().map(|member| (member.id.gossip_advertise_addr(), member.id.name())).collect();
-    let now = Instant::now();
+    let now = (api.runtime.now)();
     let exchanges: Vec<_> = recent
         .iter()
         .filter(|exchange| exchange.sequence > after)

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde::Serialize;
 use tidings_tokio::{DialFailure, Liveness, Member, NodeId, NodeState, Seed, SeedState, ValueStatus, VersionedValue};
@@ -178,7 +178,7 @@ fn describe<'a, K>(
         sequence: snapshot.sequence,
         warnings: &view.warnings,
         notices: &view.notices,
-        seeds: view.seeds.iter().map(SeedJson::of).collect(),
+        seeds: view.seeds.iter().map(|seed| SeedJson::of(seed, view.at)).collect(),
         members: snapshot.members.iter().map(member).collect(),
     }
 }
@@ -191,14 +191,14 @@ impl<'a> FailureJson<'a> {
 }
 
 impl SeedJson<'_> {
-    fn of(seed: &Seed) -> SeedJson<'_> {
+    fn of(seed: &Seed, now: Instant) -> SeedJson<'_> {
         let (state, reason) = match &seed.state {
             SeedState::Reachable => ("reachable", None),
             SeedState::ThisNode => ("self", None),
             SeedState::Unreachable { reason, .. } => ("unreachable", Some(&**reason)),
             _ => ("untried", None),
         };
-        let answered = seed.answered.map(|at| seconds(at.elapsed()));
+        let answered = seed.answered.map(|at| seconds(now.saturating_duration_since(at)));
         let failure = seed.failure.map(|failure| FailureJson::of(failure, reason.unwrap_or_default().into()));
         SeedJson { address: seed.address.to_string(), state, answered, failure, reason }
     }

@@ -13,8 +13,10 @@ mod json;
 mod keys;
 mod large;
 mod mount;
+mod owners;
 mod page;
 mod problem;
+mod runtime;
 mod scrape;
 mod stats;
 mod stream;
@@ -68,6 +70,8 @@ fn routes(api: ClusterApi) -> Router {
         .route("/v1/keys", get(keys::all))
         .route("/v1/keys/", own_key.clone())
         .route("/v1/keys/{*key}", own_key)
+        .route("/v1/owners/", get(owners::owners))
+        .route("/v1/owners/{*key}", get(owners::owners))
         .route("/v1/events", get(stream::events))
         .route("/v1/exchanges", get(exchanges::exchanges))
         .route("/v1/stats", get(stats::stats))

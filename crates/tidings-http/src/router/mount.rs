@@ -4,11 +4,13 @@ use std::fmt;
 
 use axum::Router;
 use axum::middleware::from_fn_with_state;
+use tidings_driver::Runtime;
 use tidings_tokio::{Cluster, WriteError};
 
 use super::access::{self, Access};
 use super::api::{ClusterApi, OnLeave, OnReload};
 use super::page::{self, PageNode};
+use super::runtime::NodeRuntime;
 use super::token::Token;
 use super::views::PORT_KEY;
 use super::{routes, scrape, unknown_path, wrong_method};
@@ -35,9 +37,12 @@ pub struct Api(ClusterApi);
 
 impl Api {
     /// Begins an API that anybody who reaches it can read, and through which nobody can change anything.
-    pub fn builder(cluster: &Cluster) -> ApiBuilder {
+    ///
+    /// The router needs tokio. The node may also be one of `tidings-turmoil`, for tests in virtual time.
+    pub fn builder<R: Runtime>(cluster: &tidings_driver::Cluster<R>) -> ApiBuilder {
         ApiBuilder {
-            cluster: cluster.clone(),
+            cluster: cluster.retyped(),
+            runtime: NodeRuntime::of::<R>(),
             metrics: Metrics::new(cluster),
             access: Access::Anybody,
             is_writable: false,
@@ -103,6 +108,7 @@ impl Api {
 #[must_use]
 pub struct ApiBuilder {
     pub(super) cluster: Cluster,
+    pub(super) runtime: NodeRuntime,
     pub(super) metrics: Metrics,
     pub(super) access: Access,
     pub(super) is_writable: bool,

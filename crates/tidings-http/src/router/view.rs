@@ -1,5 +1,7 @@
 //! A snapshot of the cluster with explanations, as shown to users.
 
+use std::time::Instant;
+
 use tidings_tokio::{Liveness, Member, Outcome, Seed, Snapshot};
 
 use super::api::ClusterApi;
@@ -8,6 +10,8 @@ use super::warnings::{Warning, notices, warnings};
 /// The cluster as one node sees it, with what is wrong and why.
 pub(crate) struct View {
     pub(crate) snapshot: Snapshot,
+    /// When the snapshot was taken, by the clock of the node's runtime.
+    pub(crate) at: Instant,
     pub(crate) seeds: Vec<Seed>,
     pub(crate) warnings: Vec<Warning>,
     pub(crate) notices: Vec<Warning>,
@@ -17,7 +21,7 @@ impl View {
     pub(crate) fn of(api: &ClusterApi) -> View {
         let (snapshot, seeds) = (api.cluster.snapshot(), api.cluster.seeds());
         let warnings = warnings(api, &snapshot, &seeds);
-        View { snapshot, seeds, warnings, notices: notices(api) }
+        View { snapshot, at: (api.runtime.now)(), seeds, warnings, notices: notices(api) }
     }
 
     /// Why a member is in its state, or what else is wrong with it, in a few words. `None`: there is nothing to say.

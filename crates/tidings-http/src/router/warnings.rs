@@ -32,7 +32,7 @@ pub(crate) fn warnings(api: &ClusterApi, snapshot: &Snapshot, seeds: &[Seed]) ->
         .members
         .iter()
         .all(|member| member.id == snapshot.self_id || !matches!(member.liveness, Liveness::Live | Liveness::Suspect));
-    found.extend(silent_seeds(seeds, is_alone, Instant::now()));
+    found.extend(silent_seeds(seeds, is_alone, (api.runtime.now)()));
     found.extend(snapshot.settings_range().and_then(differing_settings));
     found
 }

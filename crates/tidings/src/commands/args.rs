@@ -75,6 +75,10 @@ pub(crate) enum AgentCommand {
         #[command(flatten)]
         api: ApiArgs,
     },
+    /// List the live members on which a key is placed, with the primary owner first.
+    ///
+    /// The result is the same as that of 'owners' in the library.
+    Owners(OwnersArgs),
     /// Print a line for each event from now on.
     Watch(WatchArgs),
     /// Compare the views of several agents, to detect a split cluster.
@@ -152,6 +156,32 @@ pub(crate) enum Order {
     Latest,
     /// The highest phi first.
     Phi,
+}
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct OwnersArgs {
+    /// Any text to place, such as a user's id.
+    #[arg(value_name = "KEY")]
+    pub(crate) key: String,
+
+    /// The number of owners.
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    pub(crate) count: usize,
+
+    /// Consider only members with this key, or with this key-value. If you give several, members must have all of them.
+    #[arg(long, value_name = "KEY[=VALUE]")]
+    pub(crate) having: Vec<String>,
+
+    /// Weigh each member by the integer that it publishes in this key. A member without one owns nothing.
+    #[arg(long, value_name = "KEY", value_parser = key)]
+    pub(crate) weight: Option<String>,
+
+    /// Add a column for each of these keys, such as address,zone.
+    #[arg(long, value_name = "KEYS", value_delimiter = ',', value_parser = key)]
+    pub(crate) show: Vec<String>,
+
+    #[command(flatten)]
+    pub(crate) api: ApiArgs,
 }
 
 #[derive(Args, Clone, Debug)]

@@ -1,5 +1,5 @@
-//! The commands that talk to an agent: `members`, `keys`, `key`, `get`, `set`, `delete`, `watch`, `views`,
-//! `join`, `forget`, `reload`, `leave`.
+//! The commands that talk to an agent: `members`, `keys`, `key`, `get`, `set`, `delete`, `owners`, `watch`,
+//! `views`, `join`, `forget`, `reload`, `leave`.
 
 mod address;
 mod answers;
@@ -10,6 +10,7 @@ mod join;
 mod keys;
 mod members;
 mod output;
+mod owners;
 mod sse;
 mod table;
 mod text;
@@ -52,6 +53,7 @@ async fn carry_out(command: AgentCommand) -> Result<(), CommandError> {
         AgentCommand::Get { words, api } => keys::get(&words, &api).await,
         AgentCommand::Set { key, value, ttl, api } => keys::set(key, value, ttl, &api).await,
         AgentCommand::Delete { key, api } => keys::delete(&key, &api).await,
+        AgentCommand::Owners(args) => owners::owners(&args).await,
         AgentCommand::Watch(args) => watch::watch(&args).await,
         AgentCommand::Views(args) => views::views(&args).await,
         AgentCommand::Join { address, api } => join::join(&address, &api).await,

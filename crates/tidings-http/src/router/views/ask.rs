@@ -9,11 +9,11 @@ use axum::http::header::{AUTHORIZATION, HOST};
 use axum::http::{HeaderValue, Request, StatusCode};
 use http_body_util::{BodyExt, Full, Limited};
 use tidings_tokio::{Address, DialRule, Member};
-use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 
 use super::{PORT_KEY, Seen};
 use crate::router::call::call;
+use crate::router::runtime::{Connection, NodeRuntime};
 use crate::router::token::Token;
 
 /// The timeout for one agent.
@@ -38,13 +38,23 @@ impl Target {
 }
 
 /// Returns the agent's view, or why there is none.
-pub(super) async fn ask(target: &Target, rules: &[DialRule], token: Option<&Token>) -> Result<Seen, String> {
-    let answer = timeout(PATIENCE, answer(target, rules, token)).await;
+pub(super) async fn ask(
+    runtime: NodeRuntime,
+    target: &Target,
+    rules: &[DialRule],
+    token: Option<&Token>,
+) -> Result<Seen, String> {
+    let answer = timeout(PATIENCE, answer(runtime, target, rules, token)).await;
     answer.unwrap_or_else(|_| Err(format!("no answer within {PATIENCE:?}")))
 }
 
-async fn answer(target: &Target, rules: &[DialRule], token: Option<&Token>) -> Result<Seen, String> {
-    let stream = connect(&target.api, rules).await?;
+async fn answer(
+    runtime: NodeRuntime,
+    target: &Target,
+    rules: &[DialRule],
+    token: Option<&Token>,
+) -> Result<Seen, String> {
+    let stream = connect(runtime, &target.api, rules).await?;
     let mut request = Request::get("/v1/liveness").header(HOST, target.api.to_string());
     if let Some(token) = token {
         let proof = HeaderValue::try_from(token.proof_for(&target.name)).map_err(|error| error.to_string())?;
@@ -67,12 +77,12 @@ async fn answer(target: &Target, rules: &[DialRule], token: Option<&Token>) -> R
 }
 
 /// Connects to the first address of the host that `dial_allowed` permits.
-async fn connect(api: &Address, rules: &[DialRule]) -> Result<TcpStream, String> {
-    let found = lookup_host((api.host(), api.port())).await.map_err(|error| said(&error))?;
+async fn connect(runtime: NodeRuntime, api: &Address, rules: &[DialRule]) -> Result<Box<dyn Connection>, String> {
+    let found = (runtime.resolve)(api.clone()).await.map_err(|error| said(&error))?;
     let may_dial = |address: &SocketAddr| rules.is_empty() || rules.iter().any(|rule| rule.contains(*address));
     let mut problem = format!("dial_allowed excludes {api}");
-    for address in found.filter(may_dial) {
-        match TcpStream::connect(address).await {
+    for address in found.into_iter().filter(may_dial) {
+        match (runtime.connect)(address).await {
             Ok(stream) => return Ok(stream),
             Err(error) => problem = said(&error),
         }

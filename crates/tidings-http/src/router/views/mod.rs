@@ -8,7 +8,7 @@ mod compare;
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State;
@@ -17,11 +17,13 @@ use serde::{Deserialize, Serialize};
 use tidings_tokio::{Cluster, Liveness, Member, Snapshot};
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 use self::ask::Target;
 use self::compare::Comparison;
 use super::api::ClusterApi;
 use super::json::seconds;
+use super::runtime::NodeRuntime;
 use super::token::Token;
 
 /// The key under which an agent publishes the port of its API.
@@ -103,7 +105,7 @@ pub(crate) async fn views(State(api): State<ClusterApi>) -> Response {
     if let Some((_, views)) = last.as_ref().filter(|(at, _)| at.elapsed() < KEPT) {
         return Json(views).into_response();
     }
-    let views = ask_all(&api.cluster, api.views.token.as_ref()).await;
+    let views = ask_all(&api.cluster, api.runtime, api.views.token.as_ref()).await;
     let (_, views) = last.insert((Instant::now(), views));
     Json(&*views).into_response()
 }
@@ -121,7 +123,7 @@ fn seen(snapshot: &Snapshot) -> Seen {
     Seen { by: snapshot.self_id.name().to_owned(), members: members.collect() }
 }
 
-async fn ask_all(cluster: &Cluster, token: Option<&Arc<Token>>) -> ViewsJson {
+async fn ask_all(cluster: &Cluster, runtime: NodeRuntime, token: Option<&Arc<Token>>) -> ViewsJson {
     let snapshot = cluster.snapshot();
     let config = cluster.config();
     let rules: Arc<[_]> = config.dial_allowed.into();
@@ -130,7 +132,7 @@ async fn ask_all(cluster: &Cluster, token: Option<&Arc<Token>>) -> ViewsJson {
     for target in targets.clone() {
         let (rules, token) = (Arc::clone(&rules), token.cloned());
         asking.spawn(async move {
-            let answer = ask::ask(&target, &rules, token.as_deref()).await;
+            let answer = ask::ask(runtime, &target, &rules, token.as_deref()).await;
             (target.name, answer)
         });
     }

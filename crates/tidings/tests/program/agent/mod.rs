@@ -10,7 +10,7 @@ mod page;
 mod process;
 mod service;
 mod settings;
-mod specification;
+pub(crate) mod specification;
 mod stream;
 mod tls;
 mod token;

@@ -1,6 +1,7 @@
 //! The commands that talk to an agent: against real agents, and against what only looks like one.
 
 mod fake;
+mod owners;
 mod shell;
 mod tidings;
 mod trouble;

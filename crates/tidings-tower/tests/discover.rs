@@ -1,0 +1,45 @@
+//! What a balancer is told, through tower's own trait.
+
+use std::error::Error;
+use std::future::poll_fn;
+use std::pin::Pin;
+
+use futures_lite::future::poll_once;
+use tidings_tokio::Cluster;
+use tower::discover::{Change, Discover};
+
+async fn next(discover: &mut (impl Discover<Key = String, Service = u16> + Unpin)) -> String {
+    match poll_once(poll_fn(|context| Pin::new(&mut *discover).poll_discover(context))).await {
+        None => "nothing".to_owned(),
+        Some(None) => "end".to_owned(),
+        Some(Some(Err(_))) => "error".to_owned(),
+        Some(Some(Ok(Change::Insert(name, port)))) => format!("insert {name} {port}"),
+        Some(Some(Ok(Change::Remove(name)))) => format!("remove {name}"),
+    }
+}
+
+#[tokio::test]
+async fn services_follow_a_members_key_and_a_bad_value_only_removes_that_member() -> Result<(), Box<dyn Error>> {
+    let node = Cluster::builder("one").cluster_id("discover").key_value("port", 1).start().await?;
+    let changes = node.changes(|member| member.get("port").is_some()).keys(["port"]);
+    let mut discover = tidings_tower::discover(changes, |member| member.get("port").unwrap_or_default().parse::<u16>());
+    assert_eq!(next(&mut discover).await, "insert one 1");
+
+    let steps = [
+        ("load", "9", "nothing"),
+        ("port", "2", "insert one 2"),
+        ("port", "http", "remove one"),
+        ("port", "3", "insert one 3"),
+    ];
+    for (key, value, expected) in steps {
+        node.set(key, value)?;
+        assert_eq!(next(&mut discover).await, expected, "{key}={value}");
+    }
+    node.delete("port")?;
+    assert_eq!(next(&mut discover).await, "remove one");
+
+    // A balancer polls again after the end.
+    node.shutdown().await;
+    assert_eq!([next(&mut discover).await, next(&mut discover).await], ["end"; 2]);
+    Ok(())
+}

@@ -1,0 +1,45 @@
+//! `tidings owners`.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+
+use super::args::OwnersArgs;
+use super::client::{Client, segment};
+use super::error::CommandError;
+use super::output::Output;
+use super::table::{Table, address, text};
+
+#[derive(Deserialize)]
+struct Owners {
+    owners: Vec<Owner>,
+}
+
+#[derive(Deserialize)]
+struct Owner {
+    name: String,
+    address: String,
+    state: String,
+    values: BTreeMap<String, String>,
+}
+
+/// Prints the owners of a key, the primary owner first.
+pub(crate) async fn owners(args: &OwnersArgs) -> Result<(), CommandError> {
+    let mut path = format!("/v1/owners/{}?count={}", segment(&args.key), args.count);
+    for (name, values) in [("having", &*args.having), ("weight", args.weight.as_slice()), ("show", &*args.show)] {
+        path.extend(values.iter().map(|value| format!("&{name}={}", segment(value))));
+    }
+    let (document, Owners { owners }) = Client::new(&args.api)?.get(&path).await?;
+    let mut output = Output::new();
+    if args.api.json {
+        return output.document(&document);
+    }
+    let columns = [text("NODE"), text("STATE"), address("ADDRESS")];
+    let shown = args.show.iter().map(|key| text(key));
+    let mut table = Table::new(Vec::from_iter(columns.into_iter().chain(shown)));
+    for owner in &owners {
+        let values = args.show.iter().map(|key| owner.values.get(key).map_or("-", String::as_str));
+        table.row([&*owner.name, &*owner.state, &*owner.address].into_iter().chain(values));
+    }
+    output.table(&table)
+}

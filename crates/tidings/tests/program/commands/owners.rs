@@ -1,0 +1,66 @@
+//! `tidings owners` and its route, against the test vectors that the library also meets.
+
+use serde_json::{Value, json};
+
+use super::with_agents::Agent;
+use crate::agent::specification::check;
+use crate::support::{eventually, field, http_client};
+
+fn names(answer: &Value) -> Value {
+    answer["owners"].as_array().unwrap().iter().map(|owner| owner["name"].clone()).collect()
+}
+
+fn get(agent: &Agent, path: &str) -> (u16, Value) {
+    let mut response = http_client().get(format!("http://{}{path}", field(&agent.ready, "http"))).call().unwrap();
+    let (status, body) = (response.status().as_u16(), response.body_mut().read_to_string().unwrap());
+    let body = serde_json::from_str(&body).unwrap();
+    check("GET", path, status, response.headers()["content-type"].to_str().unwrap(), &body);
+    (status, body)
+}
+
+#[test]
+fn the_command_agrees_with_the_test_vectors_and_applies_conditions() {
+    let one = Agent::start("one", &["--set", "weight=1", "--set", "role=store"]);
+    let seed = field(&one.ready, "address");
+    let _two = Agent::start("two", &["--set", "weight=2", "--set", "role=a=b", "--seed", seed]);
+    let _three = Agent::start("three", &["--set", "weight=3", "--seed", seed]);
+    let owners = |more: &[&str]| names(&one.json(&[&["owners"], more].concat()));
+    eventually("all weights", || {
+        (owners(&["a", "--count=9", "--weight=weight"]) == json!(["two", "three", "one"])).then_some(())
+    });
+
+    let vectors: Vec<Value> = serde_json::from_str(include_str!("../../../../../proto/placement.json")).unwrap();
+    let weights = json!({"one": 1, "two": 2, "three": 3});
+    let vectors: Vec<_> = vectors.iter().filter(|vector| vector["weights"] == weights).collect();
+    assert!(vectors.iter().any(|vector| vector["owners"] != vector["weighted_owners"]));
+    for vector in vectors {
+        let key = vector["key"].as_str().unwrap();
+        assert_eq!(owners(&[key, "--count=3"]), vector["owners"], "{key:?}");
+        assert_eq!(owners(&[key, "--count=3", "--weight=weight"]), vector["weighted_owners"], "{key:?}");
+    }
+
+    eventually("the roles", || (owners(&["a", "--count=3", "--having=role"]) == json!(["two", "one"])).then_some(()));
+    assert_eq!(owners(&["a"]), json!(["two"]));
+    assert_eq!(owners(&["a", "--having=role=store", "--weight=weight"]), json!(["one"]));
+    assert_eq!(owners(&["a", "--having=role=a=b", "--having=weight"]), json!(["two"]));
+    assert_eq!(owners(&["a", "--having=role=store", "--having=weight=2"]), json!([]));
+    assert_eq!(owners(&["a", "--weight=role"]), json!([]));
+}
+
+#[test]
+fn the_answers_are_as_documented_and_a_bad_query_is_explained() {
+    let one = Agent::start("one", &["--set", "grpc=10.0.0.7:50051"]);
+    let address = field(&one.ready, "address");
+    let owner = json!({"name": "one", "address": address, "state": "live", "values": {"grpc": "10.0.0.7:50051"}});
+    assert_eq!(get(&one, "/v1/owners/user/42?count=2&show=grpc&show=zone"), (200, json!({"owners": [owner]})));
+    assert_eq!(names(&get(&one, "/v1/owners/").1), json!(["one"]));
+
+    let table = one.run(&["owners", "user:42", "--show", "grpc,zone"]).done();
+    let words: Vec<Vec<&str>> = table.lines().map(|line| line.split_whitespace().collect()).collect();
+    assert_eq!(words, [["NODE", "STATE", "ADDRESS", "grpc", "zone"], ["one", "live", address, "10.0.0.7:50051", "-"]]);
+
+    for (query, words) in [("count=-1", "\"-1\""), ("count=1&count=2", "twice"), ("cuont=2", "?count=NUMBER")] {
+        let (status, problem) = get(&one, &format!("/v1/owners/key?{query}"));
+        assert!(status == 400 && problem["detail"].as_str().unwrap().contains(words), "{query}: {problem}");
+    }
+}

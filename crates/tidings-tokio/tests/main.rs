@@ -8,3 +8,4 @@ mod former_names;
 mod reading;
 mod readme;
 mod runtime;
+mod services_page;

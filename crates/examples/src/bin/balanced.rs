@@ -1,0 +1,119 @@
+//! A tonic client that balances its calls over the servers of a cluster, while servers come, leave and are killed.
+//!
+//! `cargo run -p tidings-examples --bin balanced` is the client. It starts each server as a process of this program.
+#![allow(clippy::print_stdout, reason = "it is there to be watched")]
+
+use std::collections::BTreeSet;
+use std::env;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use tidings_tokio::{Cluster, Member};
+use tokio::io::{AsyncReadExt, stdin};
+use tokio::time::{Instant, sleep};
+use tonic::transport::server::TcpIncoming;
+use tonic::transport::{Endpoint, Server};
+use tonic::{Request, Response, Status};
+use tower::BoxError;
+use tower::balance::p2c::Balance;
+use tower::buffer::Buffer;
+use tower::load::{CompleteOnResponse, PendingRequestsDiscover};
+
+use self::rpc::greeter_client::GreeterClient;
+use self::rpc::greeter_server::{Greeter, GreeterServer};
+
+#[allow(unreachable_pub, missing_docs, unused_qualifications, clippy::all, reason = "generated")]
+mod rpc {
+    type Nothing = ();
+
+    include!(concat!(env!("OUT_DIR"), "/balanced.Greeter.rs"));
+}
+
+#[tokio::main]
+async fn main() -> Result<(), BoxError> {
+    match &env::args().skip(1).collect::<Vec<_>>()[..] {
+        [] => client().await,
+        [name, seed] => server(name, seed).await,
+        _ => Err("this example takes no arguments".into()),
+    }
+}
+
+async fn client() -> Result<(), BoxError> {
+    let cluster = Cluster::builder("client").cluster_id("balanced").start().await?;
+
+    let servers = cluster.changes(|member| member.get("grpc").is_some()).keys(["grpc"]);
+    let discover = tidings_tower::discover(servers, |member: &Member| {
+        let url = format!("http://{}", member.get("grpc").unwrap_or_default());
+        Endpoint::from_shared(url).map(|endpoint| endpoint.connect_lazy())
+    });
+    let balance = Balance::new(PendingRequestsDiscover::new(discover, CompleteOnResponse::default()));
+    let client = GreeterClient::new(Buffer::new(balance, 1024));
+
+    let greet = async || client.clone().greet(()).await.map(Response::into_inner);
+    let seed = cluster.local_addr().to_string();
+    let start = |name| Command::new(env::current_exe()?).args([name, &*seed]).stdin(Stdio::piped()).spawn();
+
+    let (mut one, mut two) = (start("one")?, start("two")?);
+    follow("one and two start", &["one", "two"], greet).await?;
+    let mut three = start("three")?;
+    follow("three joins", &["one", "three", "two"], greet).await?;
+    drop(one.stdin.take());
+    follow("one leaves", &["three", "two"], greet).await?;
+    two.kill()?;
+    follow("two is killed", &["three"], greet).await?;
+    for server in [&mut one, &mut two, &mut three] {
+        server.wait()?;
+    }
+    Ok(())
+}
+
+/// Makes calls until a hundred in a row succeed, and are answered by exactly the `expected` servers.
+async fn follow(
+    what: &str,
+    expected: &[&str],
+    greet: impl AsyncFn() -> Result<String, Status>,
+) -> Result<(), BoxError> {
+    let (start, mut failed) = (Instant::now(), 0);
+    while start.elapsed() < Duration::from_secs(60) {
+        let (mut names, failed_before) = (BTreeSet::new(), failed);
+        for _ in 0..100 {
+            match greet().await {
+                Ok(name) => _ = names.insert(name),
+                Err(_) => failed += 1,
+            }
+            sleep(Duration::from_millis(2)).await;
+        }
+        if failed == failed_before && names.iter().eq(expected) {
+            println!("{what}: calls go to {names:?}, and {failed} failed in the {:.1?} until then", start.elapsed());
+            return Ok(());
+        }
+    }
+    Err(format!("{what}: the calls do not go to {expected:?}").into())
+}
+
+/// Answers with its name.
+struct Named(String);
+
+#[tonic::async_trait]
+impl Greeter for Named {
+    async fn greet(&self, _: Request<()>) -> Result<Response<String>, Status> {
+        Ok(Response::new(self.0.clone()))
+    }
+}
+
+/// Serves until its standard input closes.
+async fn server(name: &str, seed: &str) -> Result<(), BoxError> {
+    let incoming = TcpIncoming::bind(([127, 0, 0, 1], 0).into())?.with_nodelay(Some(true));
+    let builder = Cluster::builder(name).cluster_id("balanced").seed(seed);
+    let cluster = builder.key_value("grpc", incoming.local_addr()?).start().await?;
+    let withdrawn = async {
+        let _ = stdin().read(&mut [0]).await;
+        if cluster.delete("grpc").is_ok() {
+            sleep(Duration::from_secs(2)).await;
+        }
+    };
+    let service = GreeterServer::new(Named(name.to_owned()));
+    Server::builder().serve_with_incoming_shutdown(service, incoming, withdrawn).await?;
+    cluster.leave().await;
+    Ok(())
+}

@@ -1,0 +1,111 @@
+//! Keeps a connection to each server, and sends each call to the owners of its key.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use futures_util::future::try_join_all;
+use tidings_driver::{Change, Cluster, Member, Runtime, Snapshot};
+use tokio::sync::watch;
+use tonic::Status;
+use tonic::transport::{Channel, Endpoint};
+
+use super::rpc::store_client::StoreClient;
+use super::rpc::{Entries, Entry};
+use super::{ADDRESS, DRAINING};
+
+const REPLICAS: usize = 2;
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Makes a channel without waiting: `Endpoint::connect_lazy`, or its equal on a simulated network.
+pub type Connect = fn(&Endpoint) -> Channel;
+
+/// The servers at one moment.
+pub(super) struct Servers {
+    snapshot: Snapshot,
+    pub(super) by_name: BTreeMap<String, StoreClient<Channel>>,
+}
+
+impl Servers {
+    /// Follows the cluster until its node stops.
+    pub(super) fn watch<R: Runtime>(cluster: &Cluster<R>, connect: Connect) -> watch::Receiver<Arc<Servers>> {
+        let (cluster, mut by_name) = (cluster.clone(), BTreeMap::new());
+        let (sender, servers) =
+            watch::channel(Arc::new(Servers { snapshot: cluster.snapshot(), by_name: by_name.clone() }));
+        let serves = |member: &Member| member.get(ADDRESS).is_some() && member.get(DRAINING).is_none();
+        let mut changes = cluster.changes(serves).keys([ADDRESS]);
+        tokio::spawn(async move {
+            while let Some(change) = changes.next().await {
+                let name = change.member().name().to_owned();
+                match (&change, endpoint(change.member())) {
+                    (Change::Removed(_), _) | (_, None) => by_name.remove(&name),
+                    (_, Some(endpoint)) => by_name.insert(name, StoreClient::new(connect(&endpoint))),
+                };
+                sender.send_replace(Arc::new(Servers { snapshot: cluster.snapshot(), by_name: by_name.clone() }));
+            }
+        });
+        servers
+    }
+
+    pub(super) fn owners(&self, key: &str) -> Result<Vec<&str>, Status> {
+        let owners = self.snapshot.owners_where(key, REPLICAS, |member| self.by_name.contains_key(member.name()));
+        if owners.is_empty() {
+            return Err(Status::unavailable("no server is live"));
+        }
+        Ok(owners.into_iter().map(Member::name).collect())
+    }
+
+    pub(super) async fn put(&self, server: &str, entries: Vec<Entry>) -> Result<(), Status> {
+        in_time(self.by_name[server].clone().put(Entries { entries })).await
+    }
+
+    async fn get(&self, server: &str, key: &str) -> Result<Entry, Status> {
+        in_time(self.by_name[server].clone().get(key.to_owned())).await
+    }
+}
+
+fn endpoint(member: &Member) -> Option<Endpoint> {
+    let endpoint = Endpoint::from_shared(format!("http://{}", member.get(ADDRESS)?)).ok()?;
+    // Without pings, a connection that a partition has broken is never replaced.
+    Some(endpoint.connect_timeout(TIMEOUT).http2_keep_alive_interval(TIMEOUT).keep_alive_timeout(TIMEOUT))
+}
+
+async fn in_time<T>(call: impl Future<Output = tonic::Result<tonic::Response<T>>>) -> Result<T, Status> {
+    let answer = tokio::time::timeout(TIMEOUT, call).await.map_err(|_| Status::deadline_exceeded("no answer"))?;
+    Ok(answer?.into_inner())
+}
+
+/// A client of the store. It does not repeat calls that fail.
+#[derive(Clone)]
+pub struct Client {
+    servers: watch::Receiver<Arc<Servers>>,
+    clock: fn() -> SystemTime,
+}
+
+impl Client {
+    /// A client for the servers in this cluster.
+    pub fn new<R: Runtime>(cluster: &Cluster<R>, connect: Connect) -> Client {
+        Client { servers: Servers::watch(cluster, connect), clock: R::wall_clock }
+    }
+
+    /// Waits until exactly this many servers take calls, or the node has stopped.
+    pub async fn wait_for_servers(&self, count: usize) {
+        let _ = self.servers.clone().wait_for(|servers| servers.by_name.len() == count).await;
+    }
+
+    /// Stores a value on all owners of its key. After an error, some of them may have it.
+    pub async fn put(&self, key: &str, value: &str) -> Result<(), Status> {
+        let micros = (self.clock)().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros();
+        let entry = Entry { key: key.into(), version: micros.try_into().unwrap_or(u64::MAX), value: value.into() };
+        let servers = Arc::clone(&self.servers.borrow());
+        let calls = servers.owners(key)?.into_iter().map(|owner| servers.put(owner, vec![entry.clone()]));
+        try_join_all(calls).await.map(drop)
+    }
+
+    /// Reads from all owners, since a new one may not have the key yet.
+    pub async fn get(&self, key: &str) -> Result<Option<String>, Status> {
+        let servers = Arc::clone(&self.servers.borrow());
+        let entries = try_join_all(servers.owners(key)?.into_iter().map(|owner| servers.get(owner, key))).await?;
+        Ok(entries.into_iter().max().filter(|entry| entry.version > 0).map(|entry| entry.value))
+    }
+}

@@ -1,0 +1,9 @@
+//! The tests of the examples, in one program.
+#![cfg(test)]
+
+mod http;
+mod load;
+mod network;
+#[cfg(unix)]
+mod processes;
+mod simulated;

@@ -1,0 +1,84 @@
+//! The examples as real processes on loopback, with the default settings.
+#![allow(clippy::print_stdout, reason = "--nocapture shows the figures")]
+
+use std::process::Command;
+use std::time::Duration;
+
+use tidings_examples::sharded::Client;
+use tidings_harness::Running;
+use tidings_tokio::Cluster;
+use tokio::task::block_in_place;
+use tokio::time::{Instant, sleep, timeout};
+use tonic::transport::Endpoint;
+
+use crate::load::Load;
+
+const SERVERS: [&str; 4] = ["a", "b", "c", "d"];
+const PATIENCE: Duration = Duration::from_secs(60);
+/// Enough for the servers to pass on their keys.
+const SETTLE: Duration = Duration::from_secs(2);
+const RECOVERY: Duration = Duration::from_secs(3);
+
+fn start(name: &str, seed: &Cluster) -> Running {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_sharded"));
+    command.args(["serve", name, "127.0.0.1:0", &seed.local_addr().to_string()]);
+    block_in_place(|| Running::start(&mut command, "event=ready")).unwrap()
+}
+
+/// Sends SIGTERM, and waits until the server has drained.
+async fn terminate(server: &mut Running) {
+    let signal = format!("kill -TERM {}", server.child().id());
+    assert!(block_in_place(|| Command::new("sh").args(["-c", &signal]).status()).unwrap().success());
+    let deadline = Instant::now() + PATIENCE;
+    while server.ended().unwrap().is_none() && Instant::now() < deadline {
+        sleep(Duration::from_millis(20)).await;
+    }
+    assert!(server.ended().unwrap().is_some_and(|status| status.success()), "{:?}", server.log());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_store_survives_a_rolling_restart_without_a_failed_call_and_kills_within_three_seconds() {
+    let cluster = Cluster::builder("client").cluster_id("sharded").start().await.unwrap();
+    let client = Client::new(&cluster, Endpoint::connect_lazy);
+    let serving = async |count| timeout(PATIENCE, client.wait_for_servers(count)).await.expect("the servers");
+    let mut servers = SERVERS.map(|name| start(name, &cluster));
+    serving(4).await;
+
+    let load = Load::start(&client).await;
+    for (server, name) in servers.iter_mut().zip(SERVERS) {
+        terminate(server).await;
+        *server = start(name, &cluster);
+        serving(4).await;
+        sleep(SETTLE).await;
+    }
+    let record = load.finish().await;
+    println!("rolling restart: {} of {} calls failed", record.failures.len(), record.calls);
+    assert!(record.calls > 1_000 && record.failures.is_empty(), "{:?}", record.failures);
+
+    for (server, left) in servers.iter_mut().zip([3, 2]) {
+        let load = Load::start(&client).await;
+        server.kill();
+        let killed = Instant::now();
+        serving(left).await;
+        sleep(RECOVERY).await;
+        let failures = load.finish().await.failures;
+        let (last, why) = failures.last().expect("calls to a killed server fail");
+        println!("kill -9: {} calls failed, the last after {:.2?}", failures.len(), *last - killed);
+        assert!(*last - killed < RECOVERY, "after {:?}: {why}", *last - killed);
+    }
+}
+
+#[test]
+fn the_balancer_follows_servers_that_come_leave_and_are_killed() {
+    let output = Command::new(env!("CARGO_BIN_EXE_balanced")).output().unwrap();
+    let out = String::from_utf8_lossy(&output.stdout);
+    println!("{out}");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    for expected in [
+        r#"three joins: calls go to {"one", "three", "two"}, and 0 failed"#,
+        r#"one leaves: calls go to {"three", "two"}, and 0 failed"#,
+        r#"two is killed: calls go to {"three"}"#,
+    ] {
+        assert!(out.contains(expected), "{expected}");
+    }
+}

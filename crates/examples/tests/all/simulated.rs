@@ -1,0 +1,129 @@
+//! The sharded store under turmoil: tonic and the cluster in virtual time. `SEED=7` chooses another run.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use tidings_examples::sharded::{self, Client};
+use tidings_turmoil::Cluster;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep};
+
+use crate::load::Load;
+use crate::network::{Listener, connect};
+
+const SERVERS: [&str; 4] = ["a", "b", "c", "d"];
+const SEEDS: [&str; 2] = ["a:7000", "b:7000"];
+/// Enough for the servers to pass on their keys.
+const SETTLE: Duration = Duration::from_secs(2);
+
+/// Lets the test's client do what turmoil allows only between steps.
+#[derive(Clone, Default)]
+struct Control {
+    stops: Rc<RefCell<BTreeMap<&'static str, oneshot::Sender<()>>>>,
+    crashes: Rc<RefCell<Vec<&'static str>>>,
+    /// These hosts start again once their server has ended.
+    restarts: Rc<RefCell<Vec<&'static str>>>,
+}
+
+impl Control {
+    fn drain(&self, name: &str) {
+        self.stops.borrow_mut().remove(name);
+    }
+}
+
+async fn server(name: &'static str, stop: oneshot::Receiver<()>) -> turmoil::Result {
+    let cluster = Cluster::builder(name).listen(format!("{name}:7000")).seeds(SEEDS).start().await?;
+    let (incoming, stop) = (Listener::bind(50051).await?.incoming(), async { _ = stop.await });
+    sharded::serve(cluster, format!("{name}:50051"), incoming, connect, stop).await.map_err(|error| error as _)
+}
+
+/// Runs the servers, and `test` on a client that has found them.
+fn run(test: impl AsyncFnOnce(Client, Control) + 'static) {
+    let seed = std::env::var("SEED").map_or(1, |seed| seed.parse().expect("SEED is a number"));
+    let mut builder = tidings_turmoil::simulation(seed);
+    builder.simulation_duration(Duration::from_secs(300)).max_message_latency(Duration::from_millis(20));
+    let (mut sim, control) = (builder.tick_duration(Duration::from_millis(2)).build(), Control::default());
+    for name in SERVERS {
+        let control = control.clone();
+        sim.host(name, move || {
+            let (sender, stop) = oneshot::channel();
+            control.stops.borrow_mut().insert(name, sender);
+            server(name, stop)
+        });
+    }
+    let for_test = control.clone();
+    sim.client("client", async move {
+        let cluster = Cluster::builder("client").listen("client:7000").seeds(SEEDS).start().await?;
+        let client = Client::new(&cluster, connect);
+        client.wait_for_servers(SERVERS.len()).await;
+        test(client, for_test).await;
+        Ok(())
+    });
+    while !sim.step().unwrap() {
+        control.crashes.take().into_iter().for_each(|name| sim.crash(name));
+        let (running, ended) = control.restarts.take().into_iter().partition(|name| sim.is_host_running(*name));
+        control.restarts.replace(running);
+        ended.into_iter().for_each(|name| sim.bounce(name));
+    }
+}
+
+#[test]
+fn a_rolling_restart_under_load_fails_no_call_and_loses_no_key() {
+    run(async |client, control| {
+        let load = Load::start(&client).await;
+        for name in SERVERS {
+            control.drain(name);
+            control.restarts.borrow_mut().push(name);
+            client.wait_for_servers(3).await;
+            client.wait_for_servers(4).await;
+            sleep(SETTLE).await;
+        }
+        let record = load.finish().await;
+        assert!(record.calls > 1_000 && record.failures.is_empty(), "{} calls: {:?}", record.calls, record.failures);
+    });
+}
+
+#[test]
+fn no_key_is_lost_when_both_of_its_owners_drain_at_once() {
+    run(async |client, control| {
+        let load = Load::start(&client).await;
+        ["a", "b", "c"].into_iter().for_each(|name| control.drain(name));
+        sleep(Duration::from_secs(10)).await;
+        load.finish().await;
+    });
+}
+
+#[test]
+fn calls_recover_from_each_crash_and_the_keys_get_a_second_copy_again() {
+    // A crashed host of turmoil is silent, so its death takes longer to detect than that of a killed process.
+    const RECOVERY: Duration = Duration::from_secs(8);
+    run(async |client, control| {
+        let (load, mut crashes) = (Load::start(&client).await, Vec::new());
+        for name in ["a", "c"] {
+            control.crashes.borrow_mut().push(name);
+            crashes.push(Instant::now());
+            sleep(RECOVERY + 2 * SETTLE).await;
+        }
+        let mut failures = load.finish().await.failures;
+        assert!(!failures.is_empty());
+        failures.retain(|(at, _)| !crashes.iter().any(|crash| (*crash..*crash + RECOVERY).contains(at)));
+        assert_eq!(failures, []);
+    });
+}
+
+#[test]
+fn writes_during_a_partition_survive_its_end() {
+    run(async |client, _| {
+        let load = Load::start(&client).await;
+        let links = || ["a", "b", "c", "client"].into_iter().map(|other| ("d", other));
+        links().for_each(|(one, other)| turmoil::partition(one, other));
+        client.wait_for_servers(3).await;
+        sleep(Duration::from_secs(5)).await;
+        links().for_each(|(one, other)| turmoil::repair(one, other));
+        client.wait_for_servers(4).await;
+        sleep(Duration::from_secs(5)).await;
+        load.finish().await;
+    });
+}

@@ -1,0 +1,157 @@
+//! Clusters under turmoil, through its faults.
+#![cfg(test)]
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::future::pending;
+use std::rc::Rc;
+use std::sync::mpsc::channel;
+use std::time::Duration;
+
+use futures_lite::future::block_on;
+use tidings_driver::{Liveness, Runtime, StartError, Transport};
+use tidings_turmoil::{Builder, Cluster, Turmoil, simulation};
+use turmoil::{IpVersion, Sim};
+
+const NAMES: [&str; 3] = ["a", "b", "c"];
+const MINUTE: Duration = Duration::from_secs(60);
+
+/// Three hosts with one node each.
+struct Hosts {
+    sim: Sim<'static>,
+    nodes: Rc<RefCell<BTreeMap<&'static str, Cluster>>>,
+}
+
+impl Hosts {
+    fn start(mut builder: turmoil::Builder, configure: impl Fn(Builder) -> Builder + Clone + 'static) -> Hosts {
+        let mut hosts = Hosts { sim: builder.tick_duration(Duration::from_millis(5)).build(), nodes: Rc::default() };
+        for name in NAMES {
+            let (nodes, configure) = (Rc::clone(&hosts.nodes), configure.clone());
+            hosts.sim.host(name, move || {
+                let builder = Cluster::builder(name).listen(format!("{name}:7000")).seeds(["a:7000", "b:7000"]);
+                let (builder, nodes) = (configure(builder), Rc::clone(&nodes));
+                async move {
+                    let node = builder.start().await?;
+                    nodes.borrow_mut().insert(name, node);
+                    pending().await
+                }
+            });
+        }
+        hosts.until(|hosts| hosts.live() == [3; 3]);
+        hosts
+    }
+
+    fn node(&self, name: &str) -> Cluster {
+        self.nodes.borrow()[name].clone()
+    }
+
+    /// How many members are live for each node.
+    fn live(&self) -> [usize; 3] {
+        NAMES.map(|name| self.nodes.borrow().get(name).map_or(0, |node| node.live_nodes().len()))
+    }
+
+    /// Steps until the condition holds, and returns how long that took.
+    #[track_caller]
+    fn until(&mut self, condition: impl Fn(&Hosts) -> bool) -> Duration {
+        let start = self.sim.elapsed();
+        while !condition(self) {
+            assert!(self.sim.elapsed() - start < MINUTE, "not within a minute; live: {:?}", self.live());
+            self.sim.step().unwrap();
+        }
+        self.sim.elapsed() - start
+    }
+
+    fn run_for(&mut self, time: Duration) {
+        let end = self.sim.elapsed() + time;
+        self.until(|hosts| hosts.sim.elapsed() >= end);
+    }
+}
+
+#[test]
+fn a_partition_is_silence_and_keys_cross_it_after_the_repair() {
+    for (version, transport) in [(IpVersion::V4, Transport::default()), (IpVersion::V6, Transport::Tcp)] {
+        let mut builder = simulation(1);
+        builder.ip_version(version);
+        let mut hosts = Hosts::start(builder, move |builder| builder.transport(transport));
+        hosts.run_for(Duration::from_secs(10));
+        assert_eq!(hosts.node("a").stats().driver.datagrams_sent > 0, transport != Transport::Tcp);
+
+        hosts.sim.partition("a", "c");
+        hosts.sim.partition("b", "c");
+        hosts.node("c").set("written", "apart").unwrap();
+        let took = hosts.until(|hosts| hosts.live()[..2] == [2, 2]);
+        let evidence = hosts.node("a").member("c").unwrap().evidence.unwrap();
+        assert!(!evidence.port_refuses && took > Duration::from_secs(3), "after {took:?}: {evidence}");
+
+        hosts.sim.repair("a", "c");
+        hosts.sim.repair("b", "c");
+        hosts.until(|hosts| hosts.live() == [3; 3] && hosts.node("a").member("c").unwrap().get("written").is_some());
+    }
+}
+
+#[test]
+fn a_crashed_host_is_dead_and_returns_as_a_new_run_although_the_test_keeps_its_handle() {
+    let (sender, died) = channel();
+    let mut hosts = Hosts::start(simulation(2), move |builder| {
+        let sender = sender.clone();
+        builder.on_died(move |death| drop(sender.send(format!("{death:?}"))))
+    });
+    let before = hosts.node("c");
+    hosts.sim.crash("c");
+    assert!(!before.is_running());
+    hosts.until(|hosts| hosts.live()[..2] == [2, 2]);
+    hosts.run_for(Duration::from_millis(10));
+    assert_eq!(died.try_iter().count(), 2);
+
+    hosts.sim.bounce("c");
+    hosts.until(|hosts| hosts.live() == [3; 3]);
+    let after = hosts.node("a").member("c").unwrap();
+    assert!(after.run != Some(before.run()) && after.id.generation_id() > before.id().generation_id(), "{after:?}");
+}
+
+#[test]
+fn a_client_sees_refusals_and_can_leave() {
+    let mut hosts = Hosts::start(simulation(3), |builder| builder);
+    hosts.sim.client("visitor", async {
+        let closed = Turmoil::connect((turmoil::lookup("a"), 1).into()).await;
+        assert_eq!(closed.unwrap_err().kind(), std::io::ErrorKind::ConnectionRefused);
+        let builder = Cluster::builder("visitor").listen("0.0.0.0:0").advertise("visitor:0");
+        let node = builder.seeds(["nobody:7000", "c:7000"]).start().await?;
+        node.wait_for_members(4, MINUTE).await?;
+        node.leave().await;
+        Ok(())
+    });
+    hosts.until(|hosts| hosts.node("a").member("visitor").is_some_and(|member| member.liveness == Liveness::Left));
+}
+
+#[test]
+fn a_handle_has_the_simulations_time_between_steps() {
+    let mut hosts = Hosts::start(simulation(4), |builder| builder);
+    hosts.run_for(Duration::from_secs(30));
+    let lag = hosts
+        .sim
+        .elapsed()
+        .abs_diff(hosts.node("a").now().saturating_duration_since(tidings_driver::core::Instant::ZERO));
+    assert!(lag < Duration::from_secs(1), "{lag:?}");
+    assert_eq!(hosts.node("a").busy_for(), None);
+}
+
+#[test]
+fn a_seed_repeats_its_run() {
+    let run = |seed| {
+        let mut builder = simulation(seed);
+        builder.fail_rate(0.02);
+        let mut hosts = Hosts::start(builder, |builder| builder);
+        hosts.sim.bounce("b");
+        hosts.run_for(Duration::from_secs(20));
+        format!("{:?}", NAMES.map(|name| (hosts.node(name).snapshot(), hosts.node(name).stats())))
+    };
+    assert_eq!(run(5), run(5));
+    assert_ne!(run(5), run(6));
+}
+
+#[test]
+fn a_node_does_not_start_outside_a_simulation() {
+    let error = block_on(Cluster::builder("a").start()).unwrap_err();
+    assert!(matches!(&error, StartError::Runtime(why) if why.to_string().contains("turmoil")), "{error}");
+}

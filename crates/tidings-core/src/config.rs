@@ -353,7 +353,13 @@ impl Config {
     pub(crate) fn check_seeds(&self, seeds: &[Address]) -> Result<(), ConfigError> {
         for seed in seeds {
             text("seeds.host", seed.host(), self.limits.decode.max_name_bytes)?;
-            within("seeds.port", seed.port(), 1..=u16::MAX)?;
+            if seed.is_srv_with_port() {
+                let allowed = String::from("dnssrv+NAME without a port, because the SRV records have the ports");
+                return Err(ConfigError { field: "seeds", value: seed.to_string(), allowed });
+            }
+            if seed.srv_name().is_none() {
+                within("seeds.port", seed.port(), 1..=u16::MAX)?;
+            }
             if !self.allows_dial(seed) {
                 let allowed = String::from("an address that dial_allowed permits; add its network there");
                 return Err(ConfigError { field: "seeds", value: seed.to_string(), allowed });
@@ -369,7 +375,7 @@ impl Config {
         rules.is_empty()
             || match address.to_socket_addr() {
                 Some(address) => self.allows_dial_to(address),
-                None => rules.iter().any(|rule| rule.contains_port(address.port())),
+                None => address.srv_name().is_some() || rules.iter().any(|rule| rule.contains_port(address.port())),
             }
     }
 

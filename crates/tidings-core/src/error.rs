@@ -17,6 +17,14 @@ pub struct ConfigError {
     pub allowed: String,
 }
 
+impl ConfigError {
+    /// Creates the error for a setting that a driver refuses.
+    #[must_use]
+    pub fn new(field: &'static str, value: impl Into<String>, allowed: impl Into<String>) -> ConfigError {
+        ConfigError { field, value: value.into(), allowed: allowed.into() }
+    }
+}
+
 impl fmt::Display for ConfigError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} is {}; allowed: {}", self.field, self.value, self.allowed)

@@ -7,7 +7,7 @@ use crate::runtime::Runtime;
 use crate::signal::Signal;
 
 /// Runs `work` where it may block, and returns its result.
-pub(crate) async fn blocking<R: Runtime, T: Send + 'static>(
+pub(crate) async fn blocking<R: Runtime + ?Sized, T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
     let done = Arc::new(Done { result: Mutex::new(None), ended: Signal::default() });

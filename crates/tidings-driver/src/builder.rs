@@ -3,6 +3,8 @@
 mod addresses;
 mod former;
 mod hooks;
+#[cfg(feature = "key")]
+mod key;
 mod loopback;
 mod port;
 mod value;
@@ -23,14 +25,16 @@ use tidings_core::{
 };
 use tracing::Instrument;
 
+use crate::advertise::{self, Advertise};
 use crate::clock::Clock;
 use crate::cluster::Cluster;
 use crate::companions::Companions;
 use crate::error::StartError;
 use crate::events::Subscription;
-use crate::given::IntoKeyValues;
+use crate::given::{self, IntoKeyValues};
 use crate::hooks::Hooks;
 use crate::key::Keyring;
+use crate::lookups::check_seeds;
 use crate::names::Names;
 use crate::port::Port;
 use crate::protection::Protection;
@@ -39,6 +43,7 @@ use crate::remembered::remember;
 use crate::run::{accept, run};
 use crate::runtime::Runtime;
 use crate::shared::{LivenessPredicate, Shared, SharedSettings, Timeouts};
+use crate::source::Source;
 use crate::tls::Endpoint;
 use crate::transport::Transport;
 
@@ -66,7 +71,7 @@ const LARGEST_EVENT_BUFFER: usize = 1 << 24;
 /// The settings that `start` uses before there is a node.
 struct Prepared {
     listen: Address,
-    advertise: Option<Address>,
+    advertise: Option<Advertise>,
     seeds: Vec<Address>,
     tls: Option<Endpoint>,
 }
@@ -83,6 +88,7 @@ pub struct Builder<R> {
     listen: Given,
     advertise: Option<Given>,
     seeds: Vec<Given>,
+    dials_from_listen: bool,
     remembered: Option<PathBuf>,
     hooks: Hooks,
     generation: Option<u64>,
@@ -101,7 +107,9 @@ pub struct Builder<R> {
     #[cfg(feature = "tls-no-provider")]
     tls: Option<crate::Tls>,
     #[cfg(feature = "key")]
-    key_file: Option<PathBuf>,
+    keys: Option<crate::key::KeySource>,
+    #[cfg(feature = "key")]
+    allows_world_readable_key: bool,
     record: Option<record::Target>,
     runtime: PhantomData<fn() -> R>,
 }
@@ -113,6 +121,7 @@ impl<R: Runtime> Builder<R> {
             listen: Ok(DEFAULT_LISTEN.into()),
             advertise: None,
             seeds: Vec::new(),
+            dials_from_listen: true,
             remembered: None,
             hooks: Hooks::default(),
             generation: None,
@@ -130,7 +139,9 @@ impl<R: Runtime> Builder<R> {
             #[cfg(feature = "tls-no-provider")]
             tls: None,
             #[cfg(feature = "key")]
-            key_file: None,
+            keys: None,
+            #[cfg(feature = "key")]
+            allows_world_readable_key: false,
             record: None,
             runtime: PhantomData,
         }
@@ -262,25 +273,6 @@ impl<R: Runtime> Builder<R> {
         self
     }
 
-    /// Keeps everybody out who does not have the cluster's key, and encrypts all connections with it. Default: no key.
-    ///
-    /// The file has one key to a line, 64 hexadecimal digits as `openssl rand -hex 32` prints them. Lines that begin with
-    /// `#` are comments. On Unix, the file must not be readable by everybody. The node uses the first key on the
-    /// connections that it opens, and accepts all of them, up to 8.
-    ///
-    /// To change the key of a running cluster, change the file on all nodes in three steps, and have each node read it with
-    /// [`Cluster::reload_key`]: add the new key as the last line, move it to the first, then remove the old key. To give a
-    /// cluster its first key, use the line `plaintext` in place of the old key; it stands for connections without
-    /// encryption. `reload_key` refuses a step that comes too early.
-    ///
-    /// Each node publishes short ids of its keys under `cluster.key`. Python nodes cannot join a cluster with a key, and TLS
-    /// does not go together with it. Whoever has the key is trusted like any member.
-    #[cfg(feature = "key")]
-    pub fn key_file(mut self, path: impl Into<PathBuf>) -> Self {
-        self.key_file = Some(path.into());
-        self
-    }
-
     /// Chooses what carries gossip. By default, short packets go over UDP, on the port of the same number as for TCP, and all
     /// else over TCP. If datagrams get no answer, for example because a firewall drops them, TCP takes their place. Nodes with
     /// different settings understand each other.
@@ -377,7 +369,8 @@ impl<R: Runtime> Builder<R> {
     }
 
     /// Checks all settings as [`start`](Builder::start) does, and reads the files of keys and certificates, but
-    /// opens no socket and starts nothing. Whether the address can be listened on is not known before the start.
+    /// opens no socket and starts nothing. Whether the address can be listened on, and which one
+    /// [`advertise`](Builder::advertise) chooses, is not known before the start.
     ///
     /// # Errors
     ///
@@ -387,7 +380,15 @@ impl<R: Runtime> Builder<R> {
         let clock = Clock::start(R::now, R::suspended);
         // Port 0 stands for one that only a socket can have.
         let port = listen.port().max(1);
-        self.node(advertised_address(advertise.as_ref().unwrap_or(&listen), port)?, seeds, tls, clock).map(drop)
+        let advertised = match advertise {
+            None => listen,
+            Some(Advertise::Address(address)) => {
+                advertise::warn_of_keyword::<R>(&address);
+                address
+            }
+            Some(_) => DEFAULT_LISTEN.into(),
+        };
+        self.node(advertised_address(&advertised, port)?, seeds, tls, clock).map(drop)
     }
 
     /// Opens the listening socket and starts the node's task on the current runtime. Also reads the TLS
@@ -401,7 +402,11 @@ impl<R: Runtime> Builder<R> {
         R::available().map_err(StartError::Runtime)?;
         let transport = if tls.is_some() { Transport::Tcp } else { self.transport };
         let Bound { listener, local_addr, datagrams } = Bound::<R>::new(&listen, transport).await?;
-        let advertised = advertised_address(advertise.as_ref().unwrap_or(&listen), local_addr.port())?;
+        let advertised = match &advertise {
+            Some(advertise) => advertise.choose::<R>(local_addr, &seeds).await.map_err(StartError::Advertise)?,
+            None => listen.clone(),
+        };
+        let advertised = advertised_address(&advertised, local_addr.port())?;
         let clock = Clock::start(R::now, R::suspended);
         let (node, protection, seed) = self.node(advertised, seeds, tls, clock)?;
 
@@ -419,6 +424,8 @@ impl<R: Runtime> Builder<R> {
         let own = own_addresses(local_addr, node.id().gossip_advertise_addr());
         let settings = SharedSettings {
             local_addr,
+            source: if self.dials_from_listen { Source::listening_at(local_addr) } else { Source::default() },
+            seed_port: seed_port(&listen),
             timer: Box::new(R::timer()),
             names: Names::new(clock, self.resolve_interval, own, usize::from(seed[0])).allowing(is_allowed),
             timeouts: self.timeouts,
@@ -443,6 +450,12 @@ impl<R: Runtime> Builder<R> {
         }
         R::spawn(run.instrument(shared.span.clone()));
         shared.read(|node, _| loopback::warn(node.id().gossip_advertise_addr(), node.seeds()));
+        if let Some(Advertise::Address(address)) = advertise
+            && address.to_socket_addr().is_none()
+            && !advertise::warn_of_keyword::<R>(&address)
+        {
+            R::spawn(advertise::look_up::<R>(address).instrument(shared.span.clone()));
+        }
         Ok(Cluster::new(shared, port))
     }
 
@@ -450,10 +463,11 @@ impl<R: Runtime> Builder<R> {
     fn prepare(&mut self) -> Result<Prepared, StartError> {
         self.check_driver()?;
         let named = |field| move |source| StartError::Address { field, source };
+        let listen = self.listen.clone().map_err(named("listen"))?;
         let prepared = Prepared {
-            listen: self.listen.clone().map_err(named("listen"))?,
-            advertise: self.advertise.take().transpose().map_err(named("advertise"))?,
-            seeds: mem::take(&mut self.seeds).into_iter().collect::<Result<_, _>>().map_err(named("seed"))?,
+            advertise: self.advertise.take().map(Advertise::given).transpose()?,
+            seeds: given::seeds(mem::take(&mut self.seeds), seed_port(&listen)).map_err(named("seed"))?,
+            listen,
             #[cfg(feature = "tls-no-provider")]
             tls: self.tls.take().map(|tls| Endpoint::new(tls, self.tls_name.clone())).transpose()?,
             #[cfg(not(feature = "tls-no-provider"))]
@@ -483,11 +497,14 @@ impl<R: Runtime> Builder<R> {
             change(&mut config);
         }
         config.node_id = node_id;
+        check_seeds::<R>(&config.seeds)?;
 
         #[cfg(feature = "key")]
-        let keys = match self.key_file.take() {
+        let keys = match self.keys.take() {
             Some(_) if tls.is_some() => return Err(crate::KeyError::Tls.into()),
-            Some(path) => Some(Keyring::new(path, config.cluster_id.clone(), R::random_seed)?),
+            Some(source) => {
+                Some(Keyring::new(source, self.allows_world_readable_key, config.cluster_id.clone(), R::random_seed)?)
+            }
             None => None,
         };
         #[cfg(not(feature = "key"))]
@@ -536,6 +553,11 @@ fn generation_from_wall_clock<R: Runtime>() -> Result<u64, StartError> {
     let since_1970 = R::wall_clock().duration_since(UNIX_EPOCH).map_err(|_| StartError::Clock)?;
     // A u64 of nanoseconds lasts until the year 2554.
     Ok(u64::try_from(since_1970.as_nanos()).unwrap_or(u64::MAX))
+}
+
+/// The port of seeds that have none. A port that the system chooses for this node is no seed's.
+fn seed_port(listen: &Address) -> Option<u16> {
+    Some(listen.port()).filter(|port| *port != 0)
 }
 
 /// The address that others dial: `address`, with the actual port in place of port 0.

@@ -1,6 +1,8 @@
 //! The handle to a running node.
 
 mod join;
+#[cfg(feature = "key")]
+mod key;
 mod messages;
 mod wait;
 mod write;
@@ -13,15 +15,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_lite::future::or;
-use tidings_core::{
-    Address, Config, ConfigError, Conflict, Dialect, ForgetError, Member, NodeId, NodeState, Run, Snapshot,
-};
+use tidings_core::{Config, ConfigError, Conflict, Dialect, ForgetError, Member, NodeId, NodeState, Run, Snapshot};
 
 use crate::builder::Builder;
 use crate::changes::Changes;
 use crate::events::Subscription;
-use crate::given::{IntoAddress, IntoAddresses};
+use crate::given::{self, IntoAddress, IntoAddresses};
 use crate::history::RecentExchange;
+use crate::lookups::check_seeds;
 use crate::port::Port;
 use crate::protection::Encryption;
 use crate::report::{LeaveReport, ShutdownReport};
@@ -302,14 +303,15 @@ impl<R: Runtime> Cluster<R> {
         Ok(id)
     }
 
-    /// Replaces the seeds from the next round on.
+    /// Replaces the seeds from the next round on. They have the forms that [`Builder::seed`] takes.
     ///
     /// # Errors
     ///
     /// Returns an error if the builder would refuse an address. The seeds then stay as they were.
     pub fn set_seeds<A>(&self, seeds: impl IntoAddresses<A>) -> Result<(), ConfigError> {
-        let seeds = seeds.into_addresses().collect::<Result<Vec<Address>, _>>()?;
         let shared = self.shared();
+        let seeds = given::seeds(seeds.into_addresses(), shared.seed_port)?;
+        check_seeds::<R>(&seeds)?;
         shared.with_node(|node, _| node.set_seeds(seeds.clone()))?;
         shared.seeds.keep(&seeds);
         Ok(())
@@ -328,21 +330,6 @@ impl<R: Runtime> Cluster<R> {
     #[cfg(feature = "tls-no-provider")]
     pub fn reload_tls(&self) -> Result<(), crate::TlsError> {
         self.shared().protection.tls().ok_or(crate::TlsError::NotConfigured)?.reload()
-    }
-
-    /// Reads the key file again, to change the cluster's key without a restart. New connections use the new keys; open
-    /// connections are not affected. The call blocks while it reads the file.
-    ///
-    /// [`Builder::key_file`](crate::Builder::key_file) has the steps of a change.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the file is invalid, or if a live member and this node could not reach each other with the new
-    /// keys. The node then keeps its current keys.
-    #[cfg(feature = "key")]
-    pub fn reload_key(&self) -> Result<(), crate::KeyError> {
-        let shared = self.shared();
-        shared.protection.key().ok_or(crate::KeyError::NotConfigured)?.reload(shared)
     }
 
     /// When the first certificate in the node's own chain expires. After that, peers reject the node. `None` without

@@ -6,6 +6,8 @@ use std::io;
 
 use tidings_core::{Address, ConfigError, ParseAddressError, SetError};
 
+use crate::advertise::{AdvertiseError, OTHER_FORMS};
+
 /// Why [`Builder::start`](crate::Builder::start) failed.
 ///
 /// After an error nothing is running and no port is held.
@@ -48,10 +50,12 @@ pub enum StartError {
         /// The address.
         address: Address,
     },
+    /// The node cannot choose an address to advertise.
+    Advertise(AdvertiseError),
     /// The TLS settings are invalid.
     #[cfg(feature = "tls-no-provider")]
     Tls(crate::TlsError),
-    /// The key file is invalid.
+    /// The cluster's keys or their file are invalid.
     #[cfg(feature = "key")]
     Key(crate::KeyError),
     /// A protocol setting is out of range.
@@ -94,6 +98,7 @@ impl fmt::Display for StartError {
             StartError::Runtime(error) => {
                 write!(f, "start: this is not inside the node's async runtime ({error}); await start within it")
             }
+            StartError::Address { field: "advertise", source } => write!(f, "advertise: {source}; {OTHER_FORMS}"),
             StartError::Address { field, source } => write!(f, "{field}: {source}"),
             StartError::Resolve { address, source } => write!(
                 f,
@@ -110,9 +115,10 @@ impl fmt::Display for StartError {
             }
             StartError::AdvertiseUnspecified { address } => write!(
                 f,
-                "advertise: other nodes cannot dial {address}; set advertise to an address that they can reach, such as \
-                 node1.example:7001"
+                "advertise: other nodes cannot dial {address}; set advertise to auto, or to an address that they can \
+                 reach, such as node1.example:7001"
             ),
+            StartError::Advertise(error) => error.fmt(f),
             #[cfg(feature = "tls-no-provider")]
             StartError::Tls(error) => error.fmt(f),
             #[cfg(feature = "key")]
@@ -129,7 +135,7 @@ impl fmt::Display for StartError {
                 f,
                 "record: cannot record to {} ({source}); use a path in an existing folder where this process can \
                  create files",
-                path.display()
+                crate::text::shown_path(path)
             ),
             StartError::Hooks(error) => write!(
                 f,
@@ -157,6 +163,7 @@ impl Error for StartError {
             StartError::Tls(error) => Some(error),
             #[cfg(feature = "key")]
             StartError::Key(error) => Some(error),
+            StartError::Advertise(error) => Some(error),
             StartError::Config(error) => Some(error),
             StartError::KeyValue { source, .. } => Some(source),
             #[cfg(feature = "record")]

@@ -201,7 +201,9 @@ async fn connect<R: Runtime>(shared: &Shared, transmit: &Transmit) -> Result<(R:
     let (mut open, mut failure) = (Vec::new(), Failure::ConnectTimedOut);
     loop {
         let address = waiting.next();
-        open.extend(address.map(|address| Box::pin(async move { (R::connect(address).await, address) })));
+        open.extend(address.map(|address| {
+            Box::pin(async move { (shared.source.connect::<R>(address, transmit.connect_timeout).await, address) })
+        }));
         let ended = match waiting.len() {
             0 => next(&mut open).await,
             _ => match within::<R, _>(share, next(&mut open)).await {

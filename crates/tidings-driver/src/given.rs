@@ -69,6 +69,14 @@ impl<I: IntoIterator<Item: PlainAddress>> IntoAddresses<Plain> for I {
     }
 }
 
+/// Seeds, among them texts that only a seed can be: a host without a port, which gets `port`, and `dnssrv+NAME`.
+pub(crate) fn seeds(
+    given: impl IntoIterator<Item = Result<Address, ParseAddressError>>,
+    port: Option<u16>,
+) -> Result<Vec<Address>, ParseAddressError> {
+    given.into_iter().map(|seed| seed.or_else(|error| Address::parse_seed(error.text(), port))).collect()
+}
+
 /// An address that the core does not convert.
 #[doc(hidden)]
 pub trait PlainAddress {

@@ -12,10 +12,12 @@
 //! The feature `key` encrypts connections with a key that all members share: see `Builder::key_file`. The feature `tls`
 //! does it with certificates, which also prove names: see `Builder::tls`. The feature `record`
 //! writes a node's inputs to a file for replay: see `Builder::record`. The feature `serde` serialises snapshots,
-//! events, counters and settings, and `json` stores values of your own types: see `Cluster::set_json`.
+//! events, counters and settings, and `json` stores values of your own types: see `Cluster::set_json`. The feature
+//! `dnssrv` finds seeds by SRV records: see [`Builder::seed`].
 
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests of single parts run in real time"))]
 
+mod advertise;
 mod awaited;
 mod blocking;
 mod builder;
@@ -35,6 +37,9 @@ mod exchange;
 mod given;
 mod history;
 mod hooks;
+mod host;
+#[cfg(test)]
+mod imaginary;
 #[cfg(feature = "key")]
 mod key;
 #[cfg(not(feature = "key"))]
@@ -58,6 +63,9 @@ mod runtime;
 mod seeds;
 mod shared;
 mod signal;
+mod source;
+#[cfg(feature = "dnssrv")]
+mod srv;
 mod stats;
 #[doc(hidden)]
 pub mod text;
@@ -69,6 +77,9 @@ mod tls;
 mod transport;
 mod watch;
 
+#[doc(hidden)]
+pub use advertise::Advertise;
+pub use advertise::AdvertiseError;
 pub use builder::{Builder, IntoValue};
 #[doc(hidden)]
 pub use builder::{Life, life};
@@ -79,8 +90,10 @@ pub use error::StartError;
 pub use events::{Lagged, Subscription};
 pub use given::{IntoAddress, IntoAddresses, IntoKeyValues};
 pub use history::{Direction, ExchangeOutcome, RecentExchange};
+#[doc(hidden)]
+pub use host::begin_connect;
 #[cfg(feature = "key")]
-pub use key::KeyError;
+pub use key::{ClusterKeys, KeyError};
 pub use protection::Encryption;
 pub use report::{LeaveReport, ShutdownReport};
 pub use runtime::{DatagramSocket, Runtime, Sleep};

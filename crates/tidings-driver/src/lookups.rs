@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use event_listener::{Event, IntoNotification};
-use tidings_core::Address;
+use tidings_core::{Address, ConfigError};
 
 use crate::connection::Failure;
 use crate::runtime::Runtime;
@@ -37,7 +37,7 @@ impl Lookups {
         let (to, answered) = (to.clone(), Arc::clone(&answer));
         R::spawn(async move {
             let _place = place;
-            let learned = learn(R::resolve(to.host(), to.port()).await);
+            let learned = learn(look_up::<R>(&to).await);
             *answered.learned.lock().unwrap_or_else(PoisonError::into_inner) = Some(learned);
             answered.is_there.raise();
         });
@@ -58,6 +58,23 @@ impl Lookups {
             ended.await;
         }
     }
+}
+
+/// What a seed of the form `dnssrv+NAME` needs.
+const NEEDS_SRV: &str = "host:port, or dnssrv+NAME in a program that is built with the feature dnssrv";
+
+/// Refuses `dnssrv+NAME` if the runtime cannot look it up.
+pub(crate) fn check_seeds<R: Runtime>(seeds: &[Address]) -> Result<(), ConfigError> {
+    match seeds.iter().find(|seed| seed.srv_name().is_some_and(|name| R::resolve_srv(name).is_none())) {
+        Some(seed) => Err(ConfigError::new("seeds", seed.to_string(), NEEDS_SRV)),
+        None => Ok(()),
+    }
+}
+
+async fn look_up<R: Runtime>(to: &Address) -> io::Result<Vec<SocketAddr>> {
+    let Some(name) = to.srv_name() else { return R::resolve(to.host(), to.port()).await };
+    let unsupported = || io::Error::new(io::ErrorKind::Unsupported, format!("write {NEEDS_SRV}"));
+    R::resolve_srv(name).ok_or_else(unsupported)?.await
 }
 
 struct Answer<T> {

@@ -245,6 +245,8 @@ mod tests {
         let second = Duration::from_secs(1);
         let timeouts = Timeouts { leave: second, shutdown: second };
         let settings = SharedSettings {
+            source: crate::source::Source::default(),
+            seed_port: None,
             local_addr: SocketAddr::from((Ipv4Addr::LOCALHOST, 1)),
             timer: Box::new(|_| Box::pin(future::pending())),
             names: Names::new(clock, second, [], 0),

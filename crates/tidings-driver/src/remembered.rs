@@ -14,6 +14,7 @@ use crate::cluster::live;
 use crate::deadline::within;
 use crate::runtime::Runtime;
 use crate::shared::Shared;
+use crate::text::shown_path;
 
 /// How many members to remember.
 const MOST_REMEMBERED: usize = 128;
@@ -59,7 +60,7 @@ impl Remembered {
     async fn read<R: Runtime>(path: PathBuf) -> Remembered {
         let from = path.clone();
         let addresses = blocking::<R, _>(move || file::read(&from)).await.unwrap_or_else(|error| {
-            warn!(path = %path.display(), %error, "cannot load remembered members; the node uses only its seeds");
+            warn!(path = %shown_path(&path), %error, "cannot load remembered members; the node uses only its seeds");
             Vec::new()
         });
         Remembered { path, addresses, looks_since_write: LOOKS_A_WRITE, looks_alone: 0, next: 0, pause: 1 }
@@ -106,7 +107,7 @@ impl Remembered {
         let (path, text) = (self.path.clone(), file::text_of(&addresses));
         match blocking::<R, _>(move || file::replace(&path, &text)).await {
             Ok(()) => (self.addresses, self.next) = (addresses, 0),
-            Err(error) => warn!(path = %self.path.display(), %error, "cannot store members; the node continues"),
+            Err(error) => warn!(path = %shown_path(&self.path), %error, "cannot store members; the node continues"),
         }
     }
 }

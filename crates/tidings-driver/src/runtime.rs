@@ -2,7 +2,7 @@
 
 use std::future::{self, Future};
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::thread;
@@ -11,8 +11,8 @@ use std::time::{Duration, Instant, SystemTime};
 use futures_io::{AsyncRead, AsyncWrite};
 use futures_lite::future::block_on;
 
-use crate::clock;
 use crate::deadline::{after, within};
+use crate::{clock, host};
 
 /// What the function that [`Runtime::timer`] returns gives: a future that completes at the chosen time.
 pub type Sleep = Pin<Box<dyn Future<Output = ()> + Send>>;
@@ -42,8 +42,10 @@ pub trait DatagramSocket: Send + Sync {
 /// for tests, make it generic over this trait and use these functions to sleep, spawn and connect. All functions are
 /// called in the runtime's context, except [`now`](Runtime::now), [`suspended`](Runtime::suspended) and what
 /// [`timer`](Runtime::timer) returns. Every future may be dropped before it completes. If your runtime wraps another
-/// one, forward these three as well, [`spawn_blocking`](Runtime::spawn_blocking) and
-/// [`bind_datagrams`](Runtime::bind_datagrams).
+/// one, forward these three as well, [`spawn_blocking`](Runtime::spawn_blocking),
+/// [`bind_datagrams`](Runtime::bind_datagrams) and [`connect_from`](Runtime::connect_from). A runtime with a network of
+/// its own also replaces [`interfaces`](Runtime::interfaces), [`route_source`](Runtime::route_source) and
+/// [`resolve_srv`](Runtime::resolve_srv).
 pub trait Runtime: Send + Sync + 'static {
     /// A listening TCP socket. Dropping it frees its port.
     type Listener: Send + Sync + 'static;
@@ -88,6 +90,37 @@ pub trait Runtime: Send + Sync + 'static {
     /// Returns the system's error.
     fn connect(address: SocketAddr) -> impl Future<Output = io::Result<Self::Stream>> + Send;
 
+    /// Connects to `address` from `source`, an address of this host with port 0. Default: an error, and nodes use
+    /// [`connect`](Runtime::connect).
+    ///
+    /// # Errors
+    ///
+    /// Returns the system's error, or one of kind [`Unsupported`](io::ErrorKind::Unsupported) if the runtime cannot
+    /// choose the source.
+    fn connect_from(source: SocketAddr, address: SocketAddr) -> impl Future<Output = io::Result<Self::Stream>> + Send {
+        let _ = (source, address);
+        future::ready(Err(io::ErrorKind::Unsupported.into()))
+    }
+
+    /// The address, with port 0, from which [`connect`](Runtime::connect) would reach `to`. This sends nothing and does
+    /// not block. Default: what the system's routes say.
+    ///
+    /// # Errors
+    ///
+    /// Returns the system's error, for example if there is no route.
+    fn route_source(to: SocketAddr) -> io::Result<SocketAddr> {
+        host::route_source(to)
+    }
+
+    /// Each address of this host, with the name of its interface. Default: the system's.
+    ///
+    /// # Errors
+    ///
+    /// Returns the system's error.
+    fn interfaces() -> io::Result<Vec<(String, IpAddr)>> {
+        host::interfaces()
+    }
+
     /// Binds a UDP socket to `address`, for short packets. Default: an error, and nodes use TCP only.
     ///
     /// # Errors
@@ -104,6 +137,22 @@ pub trait Runtime: Send + Sync + 'static {
     ///
     /// Returns the system resolver's error. For an unknown name the result may be an error or an empty list.
     fn resolve(host: &str, port: u16) -> impl Future<Output = io::Result<Vec<SocketAddr>>> + Send;
+
+    /// Returns a future that resolves the SRV records of `name` to the addresses and ports of all their targets, or `None`
+    /// if the runtime cannot look up such records. Nothing is sent before the future is polled. Default: asks the system's
+    /// name servers if the feature `dnssrv` is on, and `None` otherwise.
+    fn resolve_srv(name: &str) -> Option<impl Future<Output = io::Result<Vec<SocketAddr>>> + Send> {
+        #[cfg(feature = "dnssrv")]
+        {
+            let name = name.to_owned();
+            Some(crate::blocking::blocking::<Self, _>(move || crate::srv::resolve(&name)))
+        }
+        #[cfg(not(feature = "dnssrv"))]
+        {
+            let _ = name;
+            None::<future::Ready<_>>
+        }
+    }
 
     /// Completes at `deadline`, to within a few milliseconds.
     fn sleep_until(deadline: Instant) -> impl Future<Output = ()> + Send;

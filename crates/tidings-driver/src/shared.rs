@@ -30,6 +30,7 @@ use crate::report::ShutdownReport;
 use crate::runtime::Sleep;
 use crate::seeds::{self, Dialled, Seeds};
 use crate::signal::Signal;
+use crate::source::Source;
 use crate::stats::{Counters, DriverStats};
 
 /// A timer that is this late shows that the process has stalled. Timer wheels account for less.
@@ -52,6 +53,9 @@ pub(crate) struct Timeouts {
 pub(crate) struct Shared {
     pub(crate) id: NodeId,
     pub(crate) local_addr: SocketAddr,
+    pub(crate) source: Source,
+    /// The port of seeds that have none; `None` if the system chose this node's.
+    pub(crate) seed_port: Option<u16>,
     pub(crate) max_frame: usize,
     pub(crate) timeouts: Timeouts,
     pub(crate) protection: Protection,
@@ -157,6 +161,8 @@ impl Shared {
             max_frame: node.config().limits.decode.max_packet_bytes,
             id,
             local_addr: settings.local_addr,
+            source: settings.source,
+            seed_port: settings.seed_port,
             timeouts: settings.timeouts,
             protection: settings.protection,
             predicate: settings.predicate,
@@ -465,6 +471,8 @@ struct News {
 /// What [`Shared::new`] needs beside the node.
 pub(crate) struct SharedSettings {
     pub(crate) local_addr: SocketAddr,
+    pub(crate) source: Source,
+    pub(crate) seed_port: Option<u16>,
     pub(crate) timer: Timer,
     pub(crate) names: Names,
     pub(crate) timeouts: Timeouts,

@@ -1,5 +1,6 @@
 //! Text as people write it, and as editors and Windows save it. The other crates of tidings share these functions.
 
+use std::borrow::Cow;
 use std::fs;
 use std::io::{Error, ErrorKind, Result};
 use std::path::Path;
@@ -30,20 +31,67 @@ pub fn plain(text: &str) -> &str {
 ///
 /// The file cannot be read, or is no UTF-16 although it begins like it.
 pub fn read_text(path: impl AsRef<Path>) -> Result<Vec<u8>> {
-    let bytes = fs::read(path)?;
-    match &*bytes {
-        [0xEF, 0xBB, 0xBF, text @ ..] => Ok(text.to_vec()),
-        [0xFF, 0xFE, text @ ..] => from_utf16(text, u16::from_le_bytes),
-        [0xFE, 0xFF, text @ ..] => from_utf16(text, u16::from_be_bytes),
-        _ => Ok(bytes),
+    Ok(decode(&fs::read(path)?)?.into_owned())
+}
+
+/// The text in a file's bytes, as [`read_text`] returns it.
+pub(crate) fn decode(bytes: &[u8]) -> Result<Cow<'_, [u8]>> {
+    match bytes {
+        [0xEF, 0xBB, 0xBF, text @ ..] => Ok(text.into()),
+        [0xFF, 0xFE, text @ ..] => from_utf16(text, u16::from_le_bytes).map(Cow::from),
+        [0xFE, 0xFF, text @ ..] => from_utf16(text, u16::from_be_bytes).map(Cow::from),
+        _ => Ok(bytes.into()),
     }
 }
 
+/// Allocates once, so that a secret in the text is in one place only.
 fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<Vec<u8>> {
-    let units: Vec<u16> = bytes.chunks(2).map(|pair| unit([pair[0], *pair.get(1).unwrap_or(&0)])).collect();
-    match String::from_utf16(&units) {
-        Ok(text) if bytes.len().is_multiple_of(2) => Ok(text.into_bytes()),
-        _ => Err(Error::new(ErrorKind::InvalidData, "it begins as UTF-16 and is not; save it as UTF-8")),
+    let chars = char::decode_utf16(bytes.chunks_exact(2).map(|pair| unit([pair[0], pair[1]])));
+    if !bytes.len().is_multiple_of(2) || chars.clone().any(|c| c.is_err()) {
+        return Err(Error::new(ErrorKind::InvalidData, "it begins as UTF-16 and is not; save it as UTF-8"));
+    }
+    let mut text = String::with_capacity(bytes.len() / 2 * 3);
+    text.extend(chars.flatten());
+    Ok(text.into_bytes())
+}
+
+/// Whether `text` holds what looks like a key, even a damaged one: 32 hexadecimal digits or more, 16 bytes or more in
+/// base64, or a private key in PEM.
+pub fn holds_secret(text: &str) -> bool {
+    let is_secret = |word: &str| {
+        let has = |is: fn(&u8) -> bool| word.as_bytes().iter().any(is);
+        let is_mixed = has(u8::is_ascii_uppercase) && has(u8::is_ascii_lowercase);
+        let digits = word.strip_prefix("0x").unwrap_or(word);
+        match word.strip_suffix('=') {
+            Some(encoded) => encoded.len() >= 22 && is_mixed,
+            None if word.len() == 43 && is_mixed => true,
+            None => digits.len() >= 32 && digits.bytes().all(|byte| byte.is_ascii_hexdigit()),
+        }
+    };
+    let words = text.split(|c: char| !c.is_ascii_alphanumeric() && !"+/=-_".contains(c));
+    text.contains("PRIVATE KEY-----") || words.flat_map(|word| word.split_inclusive('=')).any(is_secret)
+}
+
+/// Whether `path` leads nowhere and looks like a secret that was given in place of its file.
+pub fn is_secret_path(path: &Path) -> bool {
+    let parts = [Some(path.as_os_str()), path.file_name()];
+    parts.into_iter().flatten().any(|part| holds_secret(&part.to_string_lossy())) && !path.exists()
+}
+
+/// A path for a message. A relative one is shown with the directory that it starts from, and a secret in place of a path is
+/// not shown.
+pub fn shown_path(path: &Path) -> String {
+    if is_secret_path(path) {
+        return "(not shown: it looks like a secret, and not like the path of its file)".to_owned();
+    }
+    let shown = path.display();
+    match std::env::current_dir() {
+        _ if path.is_absolute() => shown.to_string(),
+        Ok(directory) => {
+            let home = if path.starts_with("~") { "; only a shell expands ~" } else { "" };
+            format!("{shown} (relative to the working directory {}{home})", directory.display())
+        }
+        Err(error) => format!("{shown} (relative to the working directory, which is unknown: {error})"),
     }
 }
 
@@ -60,6 +108,38 @@ mod tests {
         for text in ["a b", "\"a\" and \"b\"", "it's", "\"", "'a\"", "{\"a\": 1}", ""] {
             assert_eq!(plain(text), text, "these are part of it");
         }
+    }
+
+    #[test]
+    fn a_secret_in_place_of_a_path_is_not_shown() {
+        let hex = "1f0e1d0c1b0a190817061504130211000f0e0d0c0b0a09080706050403020100";
+        let base64 = "/+8CAwQFBgcICQoLDA0ODxAREhMUFRY/GBkaGxwdHh8=";
+        for secret in [
+            hex,
+            &hex[9..],
+            base64,
+            &base64[..43],
+            "AAECAwQFBgcICQoLDA0ODw==",
+            &format!("0x{hex}"),
+            &format!("/etc/tidings/{hex}"),
+            &format!("key={hex}"),
+            &format!("plaintext\n\"{base64}\" # new"),
+            "-----BEGIN EC PRIVATE KEY-----\nAAAA\n-----END EC PRIVATE KEY-----",
+        ] {
+            assert!(shown_path(Path::new(secret)).starts_with("(not shown"), "{secret}");
+        }
+        for path in ["key", "/etc/tidings/cluster.key", &format!("/var/lib/docker/volumes/{hex}/_data/key")] {
+            assert!(shown_path(Path::new(path)).starts_with(path), "{path}");
+        }
+    }
+
+    #[test]
+    fn a_relative_path_is_shown_with_its_start() {
+        let here = std::env::current_dir().unwrap();
+        assert_eq!(shown_path(&here), here.display().to_string());
+        let expected = format!("keys/one (relative to the working directory {})", here.display());
+        assert_eq!(shown_path(Path::new("keys/one")), expected);
+        assert!(shown_path(Path::new("~/key")).ends_with("only a shell expands ~)"));
     }
 
     #[test]

@@ -50,11 +50,9 @@ use std::net::SocketAddr;
 use std::time::Instant;
 
 use smol::net::{TcpListener, TcpStream};
-use smol::{Timer, net};
+use smol::{Async, Timer, net};
 use tidings_driver::{DatagramSocket, Runtime};
 
-#[cfg(feature = "key")]
-pub use tidings_driver::KeyError;
 #[expect(deprecated, reason = "a former name")]
 pub use tidings_driver::LiveNodes;
 #[cfg(feature = "json")]
@@ -66,10 +64,12 @@ pub use tidings_driver::core::{
     VersionedValue,
 };
 pub use tidings_driver::{
-    Answer, Answers, Change, Changes, ClusterStats, Death, Direction, DriverStats, Encryption, EventStats,
-    ExchangeOutcome, HookStats, JoinError, Lagged, LeaveReport, OutcomeCounts, RecentExchange, Seed, SeedState,
-    ShutdownReport, StartError, Subscription, Transport, WaitError, Watch, WriteError, core,
+    AdvertiseError, Answer, Answers, Change, Changes, ClusterStats, Death, Direction, DriverStats, Encryption,
+    EventStats, ExchangeOutcome, HookStats, JoinError, Lagged, LeaveReport, OutcomeCounts, RecentExchange, Seed,
+    SeedState, ShutdownReport, StartError, Subscription, Transport, WaitError, Watch, WriteError, core,
 };
+#[cfg(feature = "key")]
+pub use tidings_driver::{ClusterKeys, KeyError};
 #[cfg(feature = "tls-no-provider")]
 pub use tidings_driver::{Tls, TlsError, rustls};
 
@@ -133,6 +133,12 @@ impl Runtime for Smol {
 
     async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
         TcpStream::connect(address).await.map(prepared)
+    }
+
+    async fn connect_from(source: SocketAddr, address: SocketAddr) -> io::Result<TcpStream> {
+        let stream = Async::new_nonblocking(tidings_driver::begin_connect(source, address)?)?;
+        stream.writable().await?;
+        stream.get_ref().take_error()?.map_or_else(|| Ok(prepared(stream.into())), Err)
     }
 
     async fn bind_datagrams(address: SocketAddr) -> io::Result<Box<dyn DatagramSocket>> {

@@ -50,12 +50,10 @@ use std::time::Instant;
 
 use futures_lite::future::block_on;
 use tidings_driver::{DatagramSocket, Runtime, Sleep};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::runtime::Handle;
 
 pub use stream::Stream;
-#[cfg(feature = "key")]
-pub use tidings_driver::KeyError;
 #[expect(deprecated, reason = "a former name")]
 pub use tidings_driver::LiveNodes;
 #[cfg(feature = "json")]
@@ -66,15 +64,17 @@ pub use tidings_driver::core::{
     MessageKind, NodeId, NodeState, Outcome, Run, SetError, Settings, SettingsRange, Snapshot, Stats, ValueStatus,
     VersionedValue,
 };
+#[doc(hidden)]
+pub use tidings_driver::{Advertise, read_text, text};
 pub use tidings_driver::{
-    Answer, Answers, Change, Changes, ClusterStats, Death, Direction, DriverStats, Encryption, EventStats,
-    ExchangeOutcome, HookStats, JoinError, Lagged, LeaveReport, OutcomeCounts, RecentExchange, Seed, SeedState,
-    ShutdownReport, StartError, Subscription, Transport, WaitError, Watch, WriteError, core,
+    AdvertiseError, Answer, Answers, Change, Changes, ClusterStats, Death, Direction, DriverStats, Encryption,
+    EventStats, ExchangeOutcome, HookStats, JoinError, Lagged, LeaveReport, OutcomeCounts, RecentExchange, Seed,
+    SeedState, ShutdownReport, StartError, Subscription, Transport, WaitError, Watch, WriteError, core,
 };
+#[cfg(feature = "key")]
+pub use tidings_driver::{ClusterKeys, KeyError};
 #[cfg(feature = "tls-no-provider")]
 pub use tidings_driver::{Tls, TlsError, rustls};
-#[doc(hidden)]
-pub use tidings_driver::{read_text, text};
 
 /// The types that most programs need: `use tidings_tokio::prelude::*;`.
 ///
@@ -140,6 +140,12 @@ impl Runtime for Tokio {
 
     async fn connect(address: SocketAddr) -> io::Result<Stream> {
         TcpStream::connect(address).await.map(prepared)
+    }
+
+    async fn connect_from(source: SocketAddr, address: SocketAddr) -> io::Result<Stream> {
+        let socket = if source.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+        socket.bind(source)?;
+        socket.connect(address).await.map(prepared)
     }
 
     async fn bind_datagrams(address: SocketAddr) -> io::Result<Box<dyn DatagramSocket>> {

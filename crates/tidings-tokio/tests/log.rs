@@ -290,3 +290,19 @@ fn a_lack_of_processor_time_is_one_warning_and_its_end_one_line() {
     let ends = lines.iter().filter(|line| line.contains("INFO") && line.contains("has enough processor time again"));
     assert_eq!(ends.count(), 1, "{lines:#?}");
 }
+
+#[test]
+fn an_advertised_name_that_this_host_cannot_resolve_is_warned_of() {
+    let (log, _guard) = collect();
+    let mut sim = Sim::new(1);
+    sim.block_on(Duration::from_secs(60), async {
+        for (name, advertise) in [("a", "test:7001"), ("b", "tset:7002"), ("c", "eth0:7003")] {
+            let _node = runtime::Cluster::builder(name).advertise(advertise).start().await.expect("a start");
+            Simulated::sleep(Duration::from_secs(1)).await;
+        }
+    });
+    let lines = log.lines();
+    assert!(warning_about(&lines, "tset").contains("cannot resolve"));
+    assert!(warning_about(&lines, "eth0").contains("write interface:eth0"));
+    assert_eq!(lines.iter().filter(|line| line.contains("WARN")).count(), 2, "{lines:?}");
+}

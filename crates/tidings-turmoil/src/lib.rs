@@ -1,7 +1,7 @@
 //! Runs tidings under [turmoil](https://docs.rs/turmoil), to test a tokio service and its cluster in virtual time.
 //!
 //! Start a [`Cluster`] in a host or a client of turmoil. It has the same methods as on any runtime, and uses turmoil's
-//! clock, names, TCP and UDP.
+//! clock, names, TCP and UDP. Turmoil has no interfaces, routes or SRV records, so let a node listen on its host's name.
 //!
 //! ```
 //! use std::time::Duration;
@@ -115,6 +115,18 @@ impl Runtime for Turmoil {
             };
             return result.map(TcpStream::compat);
         }
+    }
+
+    fn route_source(_: SocketAddr) -> io::Result<SocketAddr> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    fn interfaces() -> io::Result<Vec<(String, IpAddr)>> {
+        Err(io::Error::new(io::ErrorKind::Unsupported, "turmoil has no interfaces"))
+    }
+
+    fn resolve_srv(_: &str) -> Option<impl Future<Output = io::Result<Vec<SocketAddr>>> + Send> {
+        None::<std::future::Ready<_>>
     }
 
     async fn bind_datagrams(address: SocketAddr) -> io::Result<Box<dyn DatagramSocket>> {

@@ -131,7 +131,7 @@ mod tests {
             (&["demo", "--nodes", "0"], "--nodes", "1..=64"),
             (&["demo", "--nodes", "65"], "--nodes", "1..=64"),
             (&["demo", "--for", "20"], "--for", "time unit needed"),
-            (&["agent", "--name", "a", "--seed", "here"], "--seed", "write host:port"),
+            (&["agent", "--name", "a", "--seed", "here:"], "--seed", "write host:port"),
             (&["agent", "--name", "a", "--set", "role"], "--set", "write KEY=VALUE"),
             (&["agent", "--name", "a", "--http", "8000"], "--http", "127.0.0.1:8000"),
         ];

@@ -6,12 +6,15 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::path::Path;
 
+use tidings_tokio::text::shown_path;
+use zeroize::Zeroizing;
+
 /// Writes a random key to a new file that only its owner can read, or prints it. `if_missing`: a file that exists is kept.
 pub(crate) fn keygen(path: Option<&Path>, if_missing: bool) -> Result<(), Box<dyn Error>> {
-    let mut secret = [0; 32];
-    getrandom::fill(&mut secret)?;
-    let mut line = String::with_capacity(65);
-    for byte in secret {
+    let mut secret = Zeroizing::new([0; 32]);
+    getrandom::fill(&mut *secret)?;
+    let mut line = Zeroizing::new(String::with_capacity(65));
+    for byte in &*secret {
         write!(line, "{byte:02x}")?;
     }
     line.push('\n');
@@ -23,9 +26,9 @@ pub(crate) fn keygen(path: Option<&Path>, if_missing: bool) -> Result<(), Box<dy
     }
     written.map_err(|error| match error.kind() {
         io::ErrorKind::AlreadyExists => {
-            format!("{} exists, and its keys may be in use; choose another file", path.display())
+            format!("{} exists, and its keys may be in use; choose another file", shown_path(path))
         }
-        _ => format!("cannot write a key to {}: {error}", path.display()),
+        _ => format!("cannot write a key to {}: {error}", shown_path(path)),
     })?;
     Ok(())
 }

@@ -8,6 +8,7 @@ use std::path::Path;
 
 use clap::CommandFactory;
 use clap_complete::Shell;
+use tidings_tokio::text::shown_path;
 
 use crate::cli::Cli;
 
@@ -25,7 +26,7 @@ pub(crate) fn completions(shell: Shell) -> Result<(), Box<dyn Error>> {
 /// Writes a page for the command and one for each of its parts into a directory, which is made if it is not there.
 pub(crate) fn manual(directory: &Path) -> Result<(), Box<dyn Error>> {
     fs::create_dir_all(directory).and_then(|()| clap_mangen::generate_to(Cli::command(), directory)).map_err(
-        |error| format!("cannot write manual pages into {}: {error}; use another directory", directory.display()),
+        |error| format!("cannot write manual pages into {}: {error}; use another directory", shown_path(directory)),
     )?;
     Ok(())
 }

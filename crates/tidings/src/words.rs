@@ -7,6 +7,7 @@ use std::io::{self, Error, ErrorKind};
 use std::path::Path;
 use std::time::Duration;
 
+use tidings_tokio::Address;
 pub(crate) use tidings_tokio::text::plain;
 use tidings_tokio::text::{QUOTES, is_blank};
 
@@ -15,6 +16,15 @@ pub(crate) fn list(text: &str) -> Vec<&str> {
     let text = plain(text);
     let parts: Vec<_> = text.split(|c| c == ',' || is_blank(c)).map(plain).filter(|part| !part.is_empty()).collect();
     if parts.is_empty() { vec![text] } else { parts }
+}
+
+/// A seed, as text: one without a port gets that of the node, which may not be known yet.
+pub(crate) fn seed(text: &str) -> Result<String, String> {
+    let text = plain(text);
+    match Address::parse_seed(text, Some(1)) {
+        Ok(_) => Ok(text.to_string()),
+        Err(error) => Err(format!("{error}; or write a host alone, or dnssrv+NAME")),
+    }
 }
 
 /// A key and its value, `KEY=VALUE`. Blanks around the `=` are for the reader; a value otherwise stays as it is.

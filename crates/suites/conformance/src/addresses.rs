@@ -34,6 +34,32 @@ pub async fn listening_and_advertised_address_may_differ<R: Runtime>() {
     assert_ne!(translated.local_addr().port(), 7001);
 }
 
+/// `auto` and a network find the address on the runtime's own host. Here that is loopback, like the seed.
+pub async fn the_advertised_address_is_chosen<R: Runtime>() {
+    let first = start(node::<R>("first").listen("0.0.0.0:0").advertise("network:127.0.0.1/32")).await;
+    let second =
+        start(node::<R>("second").listen("0.0.0.0:0").advertise("auto").seed(first.id().gossip_advertise_addr())).await;
+    for node in [&first, &second] {
+        assert_eq!(*node.id().gossip_advertise_addr(), Address::new("127.0.0.1", node.local_addr().port()));
+    }
+    until::<R>("both are alive", || sees(&first, &second) && sees(&second, &first)).await;
+    let error = expect_refusal(node::<R>("a").advertise("interface:none")).await;
+    assert!(error.contains("interface:none") && error.contains("127.0.0.1 (lo"), "{error}");
+}
+
+/// The peer sees the source that was asked for, and a failure is reported as one.
+pub async fn a_connection_has_the_chosen_source<R: Runtime>() {
+    let listener = R::bind(crate::peer::ANY_PORT).await.expect("a free port");
+    let address = R::local_addr(&listener).expect("its address");
+    let source = SocketAddr::from(([127, 0, 0, 4], 0));
+    let _stream = soon::<R, _>("the dial", R::connect_from(source, address)).await.expect("a connection");
+    let (_, peer) = soon::<R, _>("the connection", R::accept(&listener)).await.expect("a connection");
+    assert_eq!(peer.ip(), source.ip());
+    // The listener holds this port, on another address.
+    let refused = R::connect_from(source, SocketAddr::from(([127, 0, 0, 5], address.port()))).await;
+    assert_eq!(refused.err().map(|error| error.kind()), Some(io::ErrorKind::ConnectionRefused));
+}
+
 /// A host name will do as a seed, and as the address to listen on.
 pub async fn host_names_are_resolved<R: Runtime>() {
     let first = start(node::<R>("first").listen("localhost:0")).await;
@@ -109,7 +135,7 @@ pub async fn bad_addresses_are_refused_with_a_reason<R: Runtime>() {
         (node("a").advertise("here:99999"), &["advertise", "\"here:99999\"", "host:port"]),
         (node("a").seed("::1:7001"), &["seed", "\"::1:7001\"", "[2001:db8::7]:7001"]),
         (node("a").listen(taken.to_string()), &["listen", &taken.to_string(), "port 0"]),
-        (node("a").listen("0.0.0.0:0"), &["advertise", "0.0.0.0:0", "node1.example"]),
+        (node("a").listen("0.0.0.0:0"), &["advertise", "0.0.0.0:0", "auto", "node1.example"]),
         (node("a").listen("no-such-host.invalid:0"), &["listen", "no-such-host.invalid:0", "127.0.0.1:7001"]),
     ];
     for (builder, words) in cases {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::{env, fs, process};
 
-use tidings_driver::{Builder, Cluster, KeyError, Runtime, StartError};
+use tidings_driver::{Builder, Cluster, ClusterKeys, KeyError, Runtime, StartError};
 
 use crate::peer::{ANY_PORT, Peer, framed, syn};
 use crate::wait::{soon, until};
@@ -210,6 +210,34 @@ pub async fn the_key_changes_in_mid_traffic<R: Runtime>() {
     }
 }
 
+/// Keys in memory are the same as those in a file, and change in the same steps. By force, a member is shut out.
+pub async fn keys_in_memory_change_and_shut_a_member_out<R: Runtime>() {
+    let keys = |lines: &[&str]| lines.join("\n").parse::<ClusterKeys>().expect("keys");
+    let file = KeyFile::new(&[OLD]);
+    let out = start(node::<R>("out").key_file(file.path())).await;
+    let from_memory = |name| node::<R>(name).keys(keys(&[OLD])).seed(out.local_addr());
+    let stay = [start(from_memory("n1")).await, start(from_memory("n2")).await];
+    let [n1, n2] = &stay;
+    let knows = |one, other| {
+        sees(one, other) && value_at(one, other, "cluster.key") == other.get("cluster.key").map(|ids| ids.to_string())
+    };
+    let all_know = || knows(n1, n2) && knows(n2, n1) && knows(n1, &out) && knows(n2, &out);
+    until::<R>("all know all", all_know).await;
+    assert!(matches!(n1.reload_key(), Err(KeyError::NotConfigured)), "it has no file");
+
+    stay.iter().for_each(|node| node.set_keys(keys(&[OLD, NEW])).expect("a step that cuts nobody off"));
+    until::<R>("all know of the new key", all_know).await;
+    assert!(matches!(n1.set_keys(keys(&[NEW, OLD])), Err(KeyError::CutsOff { members }) if members == ["out"]));
+    assert_eq!(n1.force_set_keys(keys(&[NEW, OLD])).expect("a forced step"), ["out"]);
+    n2.force_set_keys(keys(&[NEW, OLD])).expect("a forced step");
+    stay.iter().for_each(|node| drop(node.force_set_keys(keys(&[NEW])).expect("a forced step")));
+    until::<R>("it is shut out", || stay.iter().all(|node| !sees(node, &out) && !sees(&out, node))).await;
+    n1.set("later", "1").expect("a short value");
+    until::<R>("the others go on", || sees(n2, n1) && value_at(n2, n1, "later").is_some()).await;
+    assert_eq!(value_at(&out, n1, "later"), None);
+    assert!(!format!("{:?}", keys(&[NEW])).contains(&NEW[..12]));
+}
+
 /// Each error names the file and what to do, and no error shows a key.
 pub async fn a_bad_key_file_is_refused_with_a_reason<R: Runtime>() {
     let refusal = async |file: &KeyFile| match node::<R>("refused").key_file(file.path()).start().await {
@@ -223,11 +251,22 @@ pub async fn a_bad_key_file_is_refused_with_a_reason<R: Runtime>() {
     let missing = KeyFile::new(&[OLD]);
     fs::remove_file(missing.path()).expect("the file");
     assert!(refusal(&missing).await.contains("check that this process can read it"));
+    let error = node::<R>("refused").key_file(env::temp_dir()).check().expect_err("a directory").to_string();
+    assert!(error.contains("is a directory") && !error.contains("chmod"), "{error}");
+    let error = node::<R>("refused").key_file(OLD).check().expect_err("a key for a path");
+    assert!(error.to_string().contains("looks like a key") && !format!("{error} {error:?}").contains(OLD), "{error}");
+    fs::write(broken.path(), [0xf7; 32]).expect("the file");
+    assert!(refusal(&broken).await.contains("is not text"));
     #[cfg(unix)]
     {
         let public = KeyFile::new(&[OLD]);
         public.allow(0o644);
         assert!(refusal(&public).await.contains("chmod 640"));
+        let allowing = || node::<R>("allowing").key_file(public.path()).allow_world_readable_key(true).check();
+        for (mode, is_taken) in [(0o444, true), (0o644, true), (0o666, false), (0o602, false)] {
+            public.allow(mode);
+            assert_eq!(allowing().is_ok(), is_taken, "{mode:o}");
+        }
         public.allow(0o440);
         start(node::<R>("started").key_file(public.path())).await;
     }

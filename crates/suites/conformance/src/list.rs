@@ -48,9 +48,11 @@ macro_rules! scenarios {
                 all_addresses_of_a_host_are_tried
                 the_advertised_address_changes_while_the_node_runs
                 the_identity_is_the_builders
+                the_advertised_address_is_chosen
                 bad_settings_are_refused_with_a_reason
                 [
                     port_zero_is_reported
+                    a_connection_has_the_chosen_source
                     bad_addresses_are_refused_with_a_reason
                 ];
             events:
@@ -107,6 +109,7 @@ macro_rules! scenarios {
                 bytes_without_the_key_are_refused
                 traffic_is_encrypted
                 the_key_changes_in_mid_traffic
+                keys_in_memory_change_and_shut_a_member_out
                 a_bad_key_file_is_refused_with_a_reason
                 [];
             datagrams:
@@ -145,6 +148,9 @@ macro_rules! scenarios {
                 a_name_that_fails_is_resolved_again_at_once
                 a_name_outlives_its_resolver
                 seeds_can_be_replaced_at_run_time
+                a_seed_without_a_port_has_the_nodes_own
+                srv_records_lead_to_the_cluster
+                an_srv_seed_proves_its_domain
                 three_nodes_form_over_ipv6
                 [
                     what_may_not_be_dialled_is_not_dialled_whatever_its_name

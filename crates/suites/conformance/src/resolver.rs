@@ -100,6 +100,11 @@ impl<R: Runtime> Runtime for Named<R> {
         }
     }
 
+    /// A zone's answer serves for its SRV records too.
+    fn resolve_srv(name: &str) -> Option<impl Future<Output = io::Result<Vec<SocketAddr>>> + Send> {
+        records().contains_key(name).then(|| Self::resolve(name, 0))
+    }
+
     fn sleep_until(deadline: Instant) -> impl Future<Output = ()> + Send {
         R::sleep_until(deadline)
     }

@@ -213,3 +213,60 @@ async fn rounds<R: Runtime>(node: &Cluster<R>, count: u64) {
     let rounds = node.stats().core.rounds;
     until::<R>("more rounds", || node.stats().core.rounds >= rounds + count).await;
 }
+
+/// A host alone has the node's own port, as a seed, as a new seed, and to join; unless the system chose that port.
+pub async fn a_seed_without_a_port_has_the_nodes_own<R: Runtime>() {
+    let first = started::<R>("first").await;
+    let beside = |name, ip| node::<R>(name).listen((ip, first.local_addr().port()));
+    let second = start(beside("second", "127.0.0.2").seed("127.0.0.1")).await;
+    until::<R>("both are alive", || sees(&first, &second) && sees(&second, &first)).await;
+    let third = start(beside("third", "127.0.0.3")).await;
+    assert_eq!(third.join(["127.0.0.1"]).await, Ok(first.id()));
+    third.set_seeds(["127.0.0.2"]).expect("a host");
+    assert_eq!(third.seeds()[0].address, *second.id().gossip_advertise_addr());
+
+    let error = node::<R>("any-port").seed("127.0.0.1").check().expect_err("no port").to_string();
+    assert!(error.contains("host:port"), "{error}");
+    assert!(first.set_seeds(["127.0.0.2"]).is_err());
+}
+
+/// The records may appear after the start, and bring their own ports, which `dial_allowed` has to permit.
+pub async fn srv_records_lead_to_the_cluster<R: Runtime>() {
+    const SEED: &str = "dnssrv+_gossip._tcp.srv.example";
+    let zone = Zone("_gossip._tcp.srv.example");
+    zone.answers(Answer::Fails);
+    let first = start(node::<Named<R>>("first").seed(SEED)).await;
+    let only_first = format!("127.0.0.1:{}", first.local_addr().port()).parse().expect("a rule");
+    let second = start(node::<Named<R>>("second").seed(SEED).dial_allowed([only_first])).await;
+    until::<R>("the lookup fails", || second.seeds()[0].failure.is_some()).await;
+    assert_eq!(second.seeds()[0].address.to_string(), SEED);
+    zone.leads_to([first.local_addr()]);
+    until::<R>("both are alive", || sees(&first, &second) && sees(&second, &first)).await;
+
+    // This runtime can look up no other name.
+    for (seed, way_out) in [("dnssrv+other.example", "feature dnssrv"), (&format!("{SEED}:7000"), "without a port")] {
+        let error = node::<Named<R>>("refused").seed(seed).check().expect_err(seed).to_string();
+        assert!(error.contains(seed) && error.contains(way_out), "{error}");
+        assert!(first.set_seeds([seed]).is_err());
+    }
+}
+
+/// Over TLS, a seed from SRV records has to prove the name of the records without their service and protocol.
+pub async fn an_srv_seed_proves_its_domain<R: Runtime>() {
+    use crate::certificates::{Authority, Files};
+
+    let authority = Authority::new("srv");
+    let files = ["first.example", "second.example"].map(|name| Files::new(&authority.certify(&[name]), &[&authority]));
+    let secure = |name, files: &Files| {
+        let [certificates, key, authorities] =
+            ["certificates.pem", "key.pem", "authorities.pem"].map(|file| files.path(file));
+        node::<Named<R>>(name).tls_name(name).tls(tidings_driver::Tls::from_pem_files(certificates, key, authorities))
+    };
+    let first = start(secure("first.example", &files[0])).await;
+    let second = start(secure("second.example", &files[1])).await;
+    let zones = [Zone("_gossip._tcp.first.example"), Zone("_gossip._tcp.wrong.example")];
+    zones.iter().for_each(|zone| zone.leads_to([first.local_addr()]));
+    second.join(["dnssrv+_gossip._tcp.wrong.example"]).await.expect_err("another name");
+    second.set_seeds(["dnssrv+_gossip._tcp.first.example"]).expect("a seed");
+    until::<R>("both are alive", || sees(&first, &second) && sees(&second, &first)).await;
+}

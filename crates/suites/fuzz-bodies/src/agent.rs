@@ -99,7 +99,7 @@ impl Agent {
             let cluster = Cluster::builder("fuzz").listen("127.0.0.1:0").start().await.expect("a free port");
             let node = cluster.clone();
             let api = Api::builder(&cluster).writable().loopback_only().max_streams(2);
-            let api = api.on_reload(move || reload(node.clone())).build();
+            let api = api.on_reload(move |is_forced| reload(node.clone(), is_forced)).build();
             let app = api.standalone().layer(middleware::from_fn(without_joining));
             (app.layer(middleware::map_response(without_waiting)), cluster)
         });

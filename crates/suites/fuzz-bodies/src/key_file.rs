@@ -10,7 +10,7 @@ use crate::secret_file::{KEY, OTHER_KEY, SecretFile};
 /// A longer text may be too long a file in UTF-16.
 const MOST_BYTES: usize = 8_000;
 
-/// A file is refused without showing a key, or each of its lines counts. It means the same as Windows would save it.
+/// A file is refused without showing a key, or each of its words counts. It means the same as Windows would save it.
 ///
 /// # Panics
 ///
@@ -23,12 +23,18 @@ pub fn key_file(data: &[u8]) {
         assert_eq!(published_ids(&as_on_windows(text)), ids);
     }
     let Some(ids) = ids else { return };
-    let lines: Vec<_> = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
-    assert_eq!(lines.len(), ids.len());
+    // What is left without comments, quotes, brackets and commas.
+    let is_of_key = |letter: char| letter.is_ascii_alphanumeric() || "+/=-_".contains(letter);
+    let lines = text.lines().filter_map(|line| line.split('#').next());
+    let words: Vec<_> =
+        lines.flat_map(|line| line.split(|letter| !is_of_key(letter))).filter(|word| !word.is_empty()).collect();
+    assert_eq!(words.len(), ids.len());
     assert!(ids.len() <= 8 && ids.iter().any(|id| id != "plaintext"), "{ids:?}");
-    for (line, id) in lines.into_iter().zip(ids) {
-        let is_key = line.len() == 64 && line.bytes().all(|byte| byte.is_ascii_hexdigit());
-        assert!(if id == "plaintext" { line == id } else { is_key }, "{line:?} is taken for {id}");
+    for (word, id) in words.into_iter().zip(ids) {
+        let digits = word.strip_prefix("0x").unwrap_or(word);
+        let is_hexadecimal = digits.len() == 64 && digits.bytes().all(|byte| byte.is_ascii_hexdigit());
+        let is_key = is_hexadecimal || word.trim_end_matches('=').len() == 43;
+        assert!(if id == "plaintext" { word == id } else { is_key }, "{word:?} is taken for {id}");
     }
 }
 

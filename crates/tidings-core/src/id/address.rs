@@ -3,11 +3,13 @@
 use alloc::string::String;
 use core::convert::Infallible;
 use core::fmt;
-use core::net::{IpAddr, SocketAddr, SocketAddrV6};
+use core::net::{IpAddr, Ipv6Addr, SocketAddr, SocketAddrV6};
 
 use crate::error::ConfigError;
 
 use super::host::Host;
+
+const SRV_PREFIX: &str = "dnssrv+";
 
 /// The address where a node accepts gossip: a host name or an IP address, and a TCP port.
 ///
@@ -39,6 +41,42 @@ impl Address {
     #[must_use]
     pub fn new(host: impl AsRef<str>, port: u16) -> Address {
         Address::of(host.as_ref().as_bytes(), port)
+    }
+
+    /// Parses a seed: `host:port`, a host alone, which gets `default_port`, or `dnssrv+NAME`, which stands for the
+    /// targets of that name's SRV records; see [`srv_name`](Address::srv_name).
+    ///
+    /// ```
+    /// use tidings_core::Address;
+    ///
+    /// assert_eq!(Address::parse_seed("node1.example", Some(7000)), Ok(Address::new("node1.example", 7000)));
+    /// assert_eq!(Address::parse_seed("10.0.0.7:7001", Some(7000)), Ok(Address::new("10.0.0.7", 7001)));
+    /// assert!(Address::parse_seed("node1.example", None).is_err());
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// Returns an error for any other text, and for an IPv6 address without brackets whose end could be a port.
+    pub fn parse_seed(text: &str, default_port: Option<u16>) -> Result<Address, ParseAddressError> {
+        if text.strip_prefix(SRV_PREFIX).is_some_and(is_dns_name) {
+            return Ok(Address::new(text, 0));
+        }
+        match default_port.zip(host_alone(text)) {
+            Some((port, host)) => Ok(Address::new(host, port)),
+            None => text.parse(),
+        }
+    }
+
+    /// The DNS name whose SRV records give the hosts and ports, if this address is a seed of the form `dnssrv+NAME`.
+    /// The port of such an address is 0.
+    #[must_use]
+    pub fn srv_name(&self) -> Option<&str> {
+        if self.port == 0 { self.host().strip_prefix(SRV_PREFIX) } else { None }
+    }
+
+    /// Whether a port was given together with `dnssrv+`, so that no resolver knows the host.
+    pub(crate) fn is_srv_with_port(&self) -> bool {
+        self.port != 0 && self.host().starts_with(SRV_PREFIX)
     }
 
     /// Creates an address from the UTF-8 bytes of a host, and a port.
@@ -74,6 +112,26 @@ impl Address {
     }
 }
 
+/// The host without its brackets, if `text` is a host without a port.
+fn host_alone(text: &str) -> Option<&str> {
+    let is_ipv6 = |host: &str| host.split_once('%').map_or(host, |(ip, _)| ip).parse::<Ipv6Addr>().is_ok();
+    if let Some(host) = text.strip_prefix('[') {
+        return host.strip_suffix(']').filter(|host| is_ipv6(host));
+    }
+    let is_host = match text.rsplit_once(':') {
+        Some((host, port)) => is_ipv6(text) && !(is_ipv6(host) && port.parse::<u16>().is_ok()),
+        None => is_dns_name(text) || text.parse::<IpAddr>().is_ok(),
+    };
+    is_host.then_some(text)
+}
+
+/// The last label of a name is never a number. Resolvers take `7000` and `10.7` for IPv4 addresses.
+fn is_dns_name(text: &str) -> bool {
+    let is_label = |label: &str| !label.is_empty() && label.chars().all(|c| c.is_alphanumeric() || "-_".contains(c));
+    let mut labels = text.strip_suffix('.').unwrap_or(text).rsplit('.');
+    labels.clone().all(is_label) && labels.next().is_some_and(|last| !last.bytes().all(|byte| byte.is_ascii_digit()))
+}
+
 #[cfg(feature = "serde")]
 impl serde::Serialize for Address {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -84,14 +142,18 @@ impl serde::Serialize for Address {
 #[cfg(feature = "serde")]
 impl<'de> serde::Deserialize<'de> for Address {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Address, D::Error> {
-        crate::readable::deserialize(deserializer, str::parse, |(host, port)| Address { host, port })
+        let parse = |text: &str| Address::parse_seed(text, None);
+        crate::readable::deserialize(deserializer, parse, |(host, port)| Address { host, port })
     }
 }
 
-/// `host:port`, with brackets around IPv6 addresses.
+/// `host:port`, with brackets around IPv6 addresses, or `dnssrv+NAME`.
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (host, port) = (self.host(), self.port);
+        if self.srv_name().is_some() {
+            return f.write_str(host);
+        }
         if host.contains(':') { write!(f, "[{host}]:{port}") } else { write!(f, "{host}:{port}") }
     }
 }
@@ -193,6 +255,14 @@ pub struct ParseAddressError {
     text: String,
 }
 
+impl ParseAddressError {
+    /// The text that is not an address.
+    #[must_use]
+    pub fn text(&self) -> &str {
+        &self.text
+    }
+}
+
 impl fmt::Display for ParseAddressError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
@@ -251,6 +321,27 @@ mod tests {
         }
         assert_eq!("[::1]:80".parse::<Address>().unwrap().host(), "::1");
         assert_eq!("[fe80::1%eth0]:80".parse::<Address>().unwrap().to_socket_addr(), None, "who dials resolves that");
+    }
+
+    #[test]
+    fn a_seed_needs_no_port() {
+        for (text, expected) in [
+            ("node1", "node1:7000"),
+            ("node1.example.", "node1.example.:7000"),
+            ("10.0.0.7", "10.0.0.7:7000"),
+            ("10.0.0.7:1", "10.0.0.7:1"),
+            ("[fd00::1:2]", "[fd00::1:2]:7000"),
+            ("fd00::7", "[fd00::7]:7000"),
+            ("fe80::7%3", "[fe80::7%3]:7000"),
+            ("dnssrv+_gossip._tcp.example", "dnssrv+_gossip._tcp.example"),
+        ] {
+            let seed = Address::parse_seed(text, Some(7000)).unwrap();
+            assert_eq!(seed.to_string(), expected);
+            assert_eq!(Address::parse_seed(expected, None), Ok(seed));
+        }
+        for text in ["", "7001", "10.0.7", "10.0.0.7.7001", "::1:7001", "[node1]", "node1:", "a/b", "a..b", "dnssrv+"] {
+            assert_eq!(Address::parse_seed(text, Some(7000)).unwrap_err().text(), text);
+        }
     }
 
     #[test]

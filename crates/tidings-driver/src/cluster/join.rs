@@ -10,7 +10,7 @@ use tidings_core::{Address, DialError, NodeId, Outcome, ParseAddressError};
 use super::Cluster;
 use crate::cut::Cut;
 use crate::deadline::next;
-use crate::given::IntoAddresses;
+use crate::given::{self, IntoAddresses};
 use crate::runtime::Runtime;
 use crate::shared::Shared;
 
@@ -61,7 +61,7 @@ impl<R: Runtime> Cluster<R> {
     /// Dials all the given addresses and returns the first node that answers. That node and the members it knows
     /// appear in the snapshot soon after; use [`wait_for_members`](Cluster::wait_for_members) to wait for them.
     ///
-    /// Each address is dialled once, and no more at a time than half of
+    /// The addresses have the forms of a [`seed`](crate::Builder::seed). Each is dialled once, and no more at a time than half of
     /// [`max_concurrent_gossip`](tidings_core::Config::max_concurrent_gossip). For addresses that should be
     /// retried, use [`set_seeds`](Cluster::set_seeds).
     ///
@@ -79,7 +79,7 @@ impl<R: Runtime> Cluster<R> {
     /// Returns an error if no address answers, or only nodes of other clusters do. Each has the builder's
     /// `exchange_timeout` from its dial on. The error gives the reason for each address.
     pub fn join<A>(&self, addresses: impl IntoAddresses<A>) -> impl Future<Output = Result<NodeId, JoinError>> + Send {
-        self.join_one_of(addresses.into_addresses().collect())
+        self.join_one_of(given::seeds(addresses.into_addresses(), self.shared().seed_port))
     }
 
     async fn join_one_of(&self, addresses: Result<Vec<Address>, ParseAddressError>) -> Result<NodeId, JoinError> {

@@ -27,7 +27,7 @@ impl Keyring {
         let (nonce, _) = random.split_first_chunk::<NONCE>().ok_or(io::ErrorKind::InvalidData)?;
         datagram.extend_from_slice(nonce);
         datagram.extend_from_slice(payload);
-        let tag = XChaCha20Poly1305::new(&key.datagrams.into())
+        let tag = XChaCha20Poly1305::new((&*key.datagrams).into())
             .encrypt_inout_detached(&XNonce::from(*nonce), self.cluster_id.as_bytes(), (&mut datagram[NONCE..]).into())
             .map_err(io::Error::other)?;
         datagram.extend_from_slice(&tag);
@@ -41,7 +41,7 @@ impl Keyring {
         let opened = keys.accepted().any(|key| {
             let Some((nonce, rest)) = datagram.split_first_chunk_mut::<NONCE>() else { return false };
             let Some((payload, tag)) = rest.split_last_chunk_mut::<TAG>() else { return false };
-            XChaCha20Poly1305::new(&key.datagrams.into())
+            XChaCha20Poly1305::new((&*key.datagrams).into())
                 .decrypt_inout_detached(
                     &XNonce::from(*nonce),
                     self.cluster_id.as_bytes(),
@@ -59,10 +59,9 @@ impl Keyring {
 
 #[cfg(test)]
 mod tests {
-    use std::path::PathBuf;
     use std::sync::RwLock;
 
-    use super::super::ring::{Entry, Key, Keys};
+    use super::super::ring::{ClusterKeys, Entry, Key};
     use super::*;
 
     const PAYLOAD: &[u8] = b"\x07news of n1";
@@ -71,7 +70,7 @@ mod tests {
     fn ring(cluster_id: &str, keys: &str) -> Keyring {
         let entry = |key: &str| key.parse().map_or(Entry::Plaintext, |number| Entry::Key(Key::new(&[number; 32])));
         Keyring {
-            path: PathBuf::new(),
+            file: None,
             cluster_id: cluster_id.into(),
             random: || {
                 let mut random = [0; 32];
@@ -79,7 +78,7 @@ mod tests {
                 Ok(random)
             },
             reloading: std::sync::Mutex::default(),
-            current: RwLock::new(Keys::new(keys.split(' ').map(entry).collect()).into()),
+            current: RwLock::new(ClusterKeys(keys.split(' ').map(entry).collect()).into()),
         }
     }
 

@@ -1,4 +1,4 @@
-//! Errors in a node's key file.
+//! Errors in a node's keys.
 
 use std::error::Error;
 use std::fmt;
@@ -7,8 +7,10 @@ use std::path::PathBuf;
 
 use tidings_core::SetError;
 
+use crate::text::shown_path;
+
 /// Why [`Builder::start`](crate::Builder::start) or [`Cluster::reload_key`](crate::Cluster::reload_key) rejected the key
-/// file. No text contains a key.
+/// file, or why keys in memory were rejected. No text contains a key.
 ///
 /// If `start` returns this error, no node is running. If `reload_key` does, the node keeps its current keys.
 #[derive(Debug)]
@@ -20,6 +22,13 @@ pub enum KeyError {
         path: PathBuf,
         /// The system's error.
         source: io::Error,
+    },
+    /// There is no such file, and the path looks like a key.
+    KeyAsPath,
+    /// The path is that of a directory.
+    Directory {
+        /// The directory.
+        path: PathBuf,
     },
     /// Everybody on this machine can read or change the file.
     Public {
@@ -45,6 +54,15 @@ pub enum KeyError {
         /// The file.
         path: PathBuf,
     },
+    /// One of the keys in memory is invalid.
+    Invalid {
+        /// The number of its line, or its position among keys that are given as bytes, from 1.
+        line: usize,
+        /// What is wrong with it.
+        fault: &'static str,
+    },
+    /// The keys in memory are none.
+    Empty,
     /// With the new keys, this node and these live members could not open connections to each other. They have to read
     /// their own files first.
     CutsOff {
@@ -55,7 +73,7 @@ pub enum KeyError {
     Publish(SetError),
     /// The node has TLS, which already encrypts its connections.
     Tls,
-    /// The node has no key file.
+    /// The node has no key file, or no keys to replace.
     NotConfigured,
 }
 
@@ -63,33 +81,47 @@ impl fmt::Display for KeyError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             KeyError::File { path, source } => {
-                write!(f, "key_file: {}: {source}; check that this process can read it", path.display())
+                write!(f, "key_file: {}: {source}; check that this process can read it", shown_path(path))
             }
+            KeyError::KeyAsPath => f.write_str(
+                "key_file: there is no such file, and the value, which is not shown, looks like a key; write the key into a \
+                 file, and give the path of that file",
+            ),
+            KeyError::Directory { path } => write!(
+                f,
+                "key_file: {} is a directory; name the file in it that holds the key. Kubernetes mounts a secret as a \
+                 directory, and Docker creates one in place of a mounted file that the host lacks",
+                shown_path(path)
+            ),
             KeyError::Public { path } => write!(
                 f,
-                "key_file: everybody on this machine can read or change {}; allow only its owner and group, for example \
-                 with 'chmod 640', or with 'defaultMode: 0440' for a secret of Kubernetes",
-                path.display()
+                "key_file: everybody on this machine can read or change {}; allow only its owner and group: 'chmod 640' for \
+                 a file, 'mode: 0440' with a 'gid' for a secret of Docker Swarm, 'defaultMode: 0440' with an 'fsGroup' for \
+                 one of Kubernetes. Where no other user shares the file system, allow_world_readable_key accepts a file that \
+                 everybody can read, but not change",
+                shown_path(path)
             ),
+            KeyError::Invalid { line, fault } => write!(f, "keys: line {line} {fault}"),
+            KeyError::Empty => f.write_str("keys: there is no key; 'openssl rand -hex 32' makes one"),
             KeyError::TooMuch { path } => {
-                write!(f, "key_file: {} is longer than 64 KiB; a key is one line", path.display())
+                write!(f, "key_file: {} is longer than 64 KiB; a key is one line", shown_path(path))
             }
-            KeyError::Line { path, line, fault } => write!(f, "key_file: line {line} of {} {fault}", path.display()),
+            KeyError::Line { path, line, fault } => write!(f, "key_file: line {line} of {} {fault}", shown_path(path)),
             KeyError::NoKey { path } => {
-                write!(f, "key_file: {} holds no key; 'openssl rand -hex 32' makes one", path.display())
+                write!(f, "key_file: {} holds no key; 'openssl rand -hex 32' makes one", shown_path(path))
             }
             KeyError::CutsOff { members } => {
                 const SHOWN: usize = 8;
                 let names: Vec<_> = members.iter().take(SHOWN).map(|name| format!("{name:?}")).collect();
-                write!(f, "key_file: the new keys would cut this node off from {}", names.join(", "))?;
+                write!(f, "the new keys would cut this node off from {}", names.join(", "))?;
                 if let Some(more @ 1..) = members.len().checked_sub(SHOWN) {
                     write!(f, " and {more} more")?;
                 }
-                f.write_str("; let every member accept a key before any uses it, and use a new one before you remove the old one")
+                f.write_str("; let every member accept a key before any uses it, and use a new one before you remove the old one. To shut these members out, force the change")
             }
-            KeyError::Publish(source) => write!(f, "key_file: the ids of the keys cannot be published: {source}"),
-            KeyError::Tls => f.write_str("key_file: TLS already encrypts this node's connections; set one of the two"),
-            KeyError::NotConfigured => f.write_str("key_file: not set; configure it with Builder::key_file"),
+            KeyError::Publish(source) => write!(f, "the ids of the keys cannot be published: {source}"),
+            KeyError::Tls => f.write_str("key_file: TLS already encrypts this node's connections; set either TLS or a key"),
+            KeyError::NotConfigured => f.write_str("key_file: not set; configure it with Builder::key_file, or give keys with Builder::keys and change them with Cluster::set_keys"),
         }
     }
 }

@@ -12,6 +12,7 @@ mod file;
 mod refusal;
 mod ring;
 mod sealed;
+mod text;
 
 use std::io;
 use std::path::PathBuf;
@@ -27,13 +28,15 @@ use snow::types::{Cipher, Dh, Hash, Random};
 use tidings_core::{Lifetime, NodeId};
 
 pub use error::KeyError;
+pub use ring::ClusterKeys;
 
 pub(crate) use datagram::OVERHEAD as DATAGRAM_OVERHEAD;
 pub(crate) use refusal::Refusal;
 
 use crate::connection::{Failure, Stream};
 use crate::shared::Shared;
-use ring::{Key, Keys};
+use file::KeyFile;
+use ring::Key;
 use sealed::Sealed;
 
 /// The key-value with the ids of the keys that a node accepts, the one that it uses first.
@@ -50,13 +53,28 @@ const REFUSED: u8 = 0;
 /// More than a handshake or a usual packet.
 const BUFFER: usize = 1_024;
 
+/// Where a node gets its first keys.
+pub(crate) enum KeySource {
+    File(PathBuf),
+    Memory(ClusterKeys),
+}
+
+/// What a change of keys is checked against.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Check {
+    /// This node and each live member must still reach each other.
+    Members,
+    Nothing,
+}
+
 /// The keys of a running node.
 pub(crate) struct Keyring {
-    path: PathBuf,
+    /// `None`: the keys came from memory.
+    file: Option<KeyFile>,
     /// Both sides must agree on it.
     cluster_id: String,
     random: RandomSeed,
-    current: RwLock<Arc<Keys>>,
+    current: RwLock<Arc<ClusterKeys>>,
     /// Held during a reload, so that the keys in use are those that were published last.
     reloading: Mutex<()>,
 }
@@ -65,15 +83,26 @@ pub(crate) struct Keyring {
 type RandomSeed = fn() -> io::Result<[u8; 32]>;
 
 impl Keyring {
-    /// Reads the key file.
-    pub(crate) fn new(path: PathBuf, cluster_id: String, random: RandomSeed) -> Result<Keyring, KeyError> {
-        let current = RwLock::new(Arc::new(file::read(&path)?));
-        Ok(Keyring { path, cluster_id, random, current, reloading: Mutex::default() })
+    /// Reads the key file, if that is the source.
+    pub(crate) fn new(
+        source: KeySource,
+        allows_world_readable: bool,
+        cluster_id: String,
+        random: RandomSeed,
+    ) -> Result<Keyring, KeyError> {
+        let (keys, file) = match source {
+            KeySource::File(path) => {
+                let file = KeyFile { path, allows_world_readable };
+                (file.read()?, Some(file))
+            }
+            KeySource::Memory(keys) => (keys, None),
+        };
+        Ok(Keyring { file, cluster_id, random, current: RwLock::new(Arc::new(keys)), reloading: Mutex::default() })
     }
 
     /// What the node publishes of its keys.
     pub(crate) fn published(&self) -> String {
-        self.current().to_string()
+        self.current().ids()
     }
 
     /// Whether connections that the node opens are encrypted.
@@ -86,25 +115,33 @@ impl Keyring {
         self.current().accepts_plaintext()
     }
 
-    /// Reads the file again, for new connections, and publishes the ids of the keys. After an error, the old keys stay in
-    /// use.
-    pub(crate) fn reload(&self, shared: &Shared) -> Result<(), KeyError> {
+    /// Takes `keys`, or else those in the file, for new connections, and publishes their ids. Returns the live members that
+    /// they cut off. After an error, the old keys stay in use.
+    pub(crate) fn change(
+        &self,
+        shared: &Shared,
+        keys: Option<ClusterKeys>,
+        check: Check,
+    ) -> Result<Vec<String>, KeyError> {
         let _alone = self.reloading.lock().unwrap_or_else(PoisonError::into_inner);
-        let keys = file::read(&self.path)?;
+        let keys = match keys {
+            Some(keys) => keys,
+            None => self.file.as_ref().ok_or(KeyError::NotConfigured)?.read()?,
+        };
         let members = shared.read(|node, _| {
             let others = node.live_nodes().into_iter().filter(|id| id != node.id());
             let reaches = |id: &NodeId| keys.reaches(node.node_state(id).and_then(|state| state.get(PUBLISHED)));
             others.filter(|id| !reaches(id)).map(|id| id.name().to_owned()).collect::<Vec<_>>()
         });
-        if !members.is_empty() {
+        if check == Check::Members && !members.is_empty() {
             return Err(KeyError::CutsOff { members });
         }
-        let published = keys.to_string();
+        let published = keys.ids();
         shared
             .with_node(|node, now| node.set(now, PUBLISHED, &published, Lifetime::Forever))
             .map_err(KeyError::Publish)?;
         *self.current.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(keys);
-        Ok(())
+        Ok(members)
     }
 
     /// Proves this node's key to the peer that it has dialled, and has it prove its own.
@@ -175,7 +212,7 @@ impl Keyring {
         Ok(Box::new(sealed.await.map_err(alone)?))
     }
 
-    fn current(&self) -> Arc<Keys> {
+    fn current(&self) -> Arc<ClusterKeys> {
         Arc::clone(&self.current.read().unwrap_or_else(PoisonError::into_inner))
     }
 

@@ -1,46 +1,82 @@
 //! The keys that a node uses and accepts.
 
 use std::fmt;
+use std::str::FromStr;
 
 use blake2::Blake2sMac256;
-use blake2::digest::{KeyInit, Mac};
+use blake2::digest::{FixedOutput, KeyInit, Mac};
+use zeroize::Zeroizing;
 
-/// What a node uses and accepts, in the order of its key file. The first is used on connections that it opens.
-pub(super) struct Keys(Vec<Entry>);
+use super::error::KeyError;
+use super::text;
 
+/// Each key is tried on each connection that a stranger opens.
+const MOST_KEYS: usize = 8;
+
+/// The keys that a node accepts, up to 8. It uses the first one on the connections that it opens.
+///
+/// As text, they are what a key file holds: one key to a line, or several with commas between them. A key is 32 random
+/// bytes, as 64 hexadecimal digits or in base64, with or without quotes. `#` begins a comment. The word `plaintext` stands
+/// for connections without encryption, while a cluster gets its first key.
+///
+/// ```
+/// use tidings_driver::ClusterKeys;
+///
+/// let keys: ClusterKeys = "plaintext\nAAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8= # an example".parse()?;
+/// assert!(keys.ids().starts_with("plaintext "));
+/// # Ok::<(), tidings_driver::KeyError>(())
+/// ```
+///
+/// The value holds only keys that are derived from the given ones, and wipes them when it is dropped. `Debug` shows
+/// the ids. Wiping the text or the bytes that it was made from is up to you.
+#[derive(Clone)]
+pub struct ClusterKeys(pub(super) Vec<Entry>);
+
+#[derive(Clone)]
 pub(super) enum Entry {
     /// Connections without encryption.
     Plaintext,
-    Key(Key),
+    /// In a box, so that moving the entry leaves no copy of the key behind.
+    Key(Box<Key>),
 }
 
-/// What is derived from a key of the file. The key itself is not kept.
+/// What is derived from a cluster's key. The key itself is not kept.
+#[derive(Clone)]
 pub(super) struct Key {
     /// The pre-shared key of connections.
-    pub(super) connections: [u8; 32],
+    pub(super) connections: Zeroizing<[u8; 32]>,
     /// Encrypts datagrams.
-    pub(super) datagrams: [u8; 32],
+    pub(super) datagrams: Zeroizing<[u8; 32]>,
     /// Names the key to others, who learn nothing of it.
     id: String,
 }
 
 impl Key {
-    pub(super) fn new(secret: &[u8; 32]) -> Key {
-        let id = derive(secret, "tidings key id");
-        Key {
-            connections: derive(secret, "tidings connections"),
-            datagrams: derive(secret, "tidings datagrams"),
-            id: id[..4].iter().map(|b| format!("{b:02x}")).collect(),
-        }
+    pub(super) fn new(secret: &[u8; 32]) -> Box<Key> {
+        let mut id = [0; 32];
+        derive(secret, "tidings key id", &mut id);
+        let id = id[..4].iter().map(|byte| format!("{byte:02x}")).collect();
+        let mut key = Box::new(Key { connections: Zeroizing::default(), datagrams: Zeroizing::default(), id });
+        derive(secret, "tidings connections", &mut key.connections);
+        derive(secret, "tidings datagrams", &mut key.datagrams);
+        key
     }
 }
 
-/// A key for one purpose.
-fn derive(secret: &[u8; 32], purpose: &str) -> [u8; 32] {
-    Blake2sMac256::new(&(*secret).into()).chain_update(purpose).finalize().into_bytes().into()
+/// Derives a key for one purpose.
+fn derive(secret: &[u8; 32], purpose: &str, derived: &mut [u8; 32]) {
+    FixedOutput::finalize_into(Blake2sMac256::new(secret.into()).chain_update(purpose), derived.into());
 }
 
 impl Entry {
+    /// The entry for a key, unless the key is plainly not random.
+    pub(super) fn of(secret: &[u8; 32]) -> Result<Entry, &'static str> {
+        if secret.iter().all(|byte| *byte == secret[0]) {
+            return Err("is no random key; 'openssl rand -hex 32' makes one");
+        }
+        Ok(Entry::Key(Key::new(secret)))
+    }
+
     pub(super) fn id(&self) -> &str {
         match self {
             Entry::Plaintext => PLAINTEXT_ID,
@@ -49,18 +85,74 @@ impl Entry {
     }
 }
 
-const PLAINTEXT_ID: &str = "plaintext";
+pub(super) const PLAINTEXT_ID: &str = "plaintext";
 
-impl Keys {
-    pub(super) fn new(entries: Vec<Entry>) -> Keys {
-        Keys(entries)
+/// What is wrong with a list of keys. No text repeats a key.
+#[derive(Debug)]
+pub(super) enum Fault {
+    /// The number of a line or of a key, from 1, and what is wrong with it.
+    At(usize, &'static str),
+    NoKey,
+}
+
+impl From<Fault> for KeyError {
+    fn from(fault: Fault) -> KeyError {
+        match fault {
+            Fault::At(line, fault) => KeyError::Invalid { line, fault },
+            Fault::NoKey => KeyError::Empty,
+        }
+    }
+}
+
+impl FromStr for ClusterKeys {
+    type Err = KeyError;
+
+    fn from_str(text: &str) -> Result<ClusterKeys, KeyError> {
+        Ok(text::parse(text)?)
+    }
+}
+
+impl ClusterKeys {
+    /// Takes keys as their 32 random bytes.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if there are no keys or more than 8, if one is repeated, or if all bytes of one are the same.
+    pub fn from_bytes<'a>(keys: impl IntoIterator<Item = &'a [u8; 32]>) -> Result<ClusterKeys, KeyError> {
+        Ok(ClusterKeys::collect((1..).zip(keys.into_iter().map(Entry::of)))?)
+    }
+
+    /// Checks entries, each with the number by which an error names it.
+    pub(super) fn collect(
+        numbered: impl Iterator<Item = (usize, Result<Entry, &'static str>)>,
+    ) -> Result<ClusterKeys, Fault> {
+        let mut entries: Vec<Entry> = Vec::new();
+        for (number, entry) in numbered {
+            let entry = entry.map_err(|fault| Fault::At(number, fault))?;
+            if entries.iter().any(|other| other.id() == entry.id()) {
+                return Err(Fault::At(number, "repeats an earlier key"));
+            }
+            if entries.len() == MOST_KEYS {
+                return Err(Fault::At(number, "is one too many; a node holds at most 8 keys"));
+            }
+            entries.push(entry);
+        }
+        let keys = ClusterKeys(entries);
+        if keys.accepted().next().is_some() { Ok(keys) } else { Err(Fault::NoKey) }
+    }
+
+    /// The ids of the keys with blanks between them, as a node publishes them under `cluster.key`. An id reveals nothing of
+    /// its key.
+    #[must_use]
+    pub fn ids(&self) -> String {
+        self.0.iter().map(Entry::id).collect::<Vec<_>>().join(" ")
     }
 
     /// What this node uses on connections that it opens, and for datagrams; `None`: no encryption.
     pub(super) fn used(&self) -> Option<&Key> {
         match self.0.first()? {
             Entry::Plaintext => None,
-            Entry::Key(key) => Some(key),
+            Entry::Key(key) => Some(&**key),
         }
     }
 
@@ -68,7 +160,7 @@ impl Keys {
     pub(super) fn accepted(&self) -> impl Iterator<Item = &Key> {
         self.0.iter().filter_map(|entry| match entry {
             Entry::Plaintext => None,
-            Entry::Key(key) => Some(key),
+            Entry::Key(key) => Some(&**key),
         })
     }
 
@@ -87,11 +179,9 @@ impl Keys {
     }
 }
 
-/// What the node publishes of its keys: their ids, the one that it uses first.
-impl fmt::Display for Keys {
+impl fmt::Debug for ClusterKeys {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let ids: Vec<_> = self.0.iter().map(Entry::id).collect();
-        f.write_str(&ids.join(" "))
+        f.debug_tuple("ClusterKeys").field(&self.ids()).finish()
     }
 }
 
@@ -99,19 +189,19 @@ impl fmt::Display for Keys {
 mod tests {
     use super::*;
 
-    fn keys(entries: &str) -> Keys {
+    fn keys(entries: &str) -> ClusterKeys {
         let entry = |number: &str| match number.parse() {
             Ok(number) => Entry::Key(Key::new(&[number; 32])),
             Err(_) => Entry::Plaintext,
         };
-        Keys::new(entries.split(' ').map(entry).collect())
+        ClusterKeys(entries.split(' ').map(entry).collect())
     }
 
     /// The three steps from no key to one, and from one key to the next. No step cuts a node off that has made the one before.
     #[test]
     fn neighbouring_steps_of_a_change_reach_each_other() {
         let reach = |ours: &str, theirs: Option<&str>| {
-            let theirs = theirs.map(|theirs| keys(theirs).to_string());
+            let theirs = theirs.map(|theirs| keys(theirs).ids());
             keys(ours).reaches(theirs.as_deref())
         };
         for steps in [["- 1", "1 -", "1"], ["1 2", "2 1", "2"]] {
@@ -126,8 +216,8 @@ mod tests {
 
     #[test]
     fn an_id_tells_keys_apart() {
-        assert_eq!(keys("1").to_string(), keys("1").to_string());
-        assert_ne!(keys("1").to_string(), keys("2").to_string());
-        assert_eq!(keys("1").to_string().len(), 8);
+        assert_eq!(keys("1").ids(), keys("1").ids());
+        assert_ne!(keys("1").ids(), keys("2").ids());
+        assert_eq!(keys("1").ids().len(), 8);
     }
 }

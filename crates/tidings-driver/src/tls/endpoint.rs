@@ -46,6 +46,15 @@ struct Current {
     sessions: Option<Span>,
 }
 
+/// The name of SRV records without the labels for service and protocol. A certificate must contain this name, and not
+/// that of a target, which whoever answers the lookup could choose.
+fn domain_of(mut name: &str) -> &str {
+    while let Some((_, rest)) = name.split_once('.').filter(|_| name.starts_with('_')) {
+        name = rest;
+    }
+    name
+}
+
 impl Endpoint {
     /// Loads the certificates and keys, for a node with this `tls_name`.
     pub(crate) fn new(tls: Tls, tls_name: Option<String>) -> Result<Endpoint, TlsError> {
@@ -186,7 +195,7 @@ impl Endpoint {
             (None, Some(default)) => return Ok(default.clone()),
             (None, None) => match to.to_socket_addr() {
                 Some(address) => return Ok(address.ip().into()),
-                None => to.host(),
+                None => to.srv_name().map_or(to.host(), domain_of),
             },
         };
         ServerName::try_from(name.to_owned()).map_err(|_| Refusal::BadName(name.to_owned()))

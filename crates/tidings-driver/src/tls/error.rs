@@ -9,6 +9,8 @@ use rustls::pki_types::pem;
 use tidings_core::CertificateNames;
 use x509_cert::der::DateTime;
 
+use crate::text::shown_path;
+
 /// Why [`Builder::start`](crate::Builder::start) or [`Cluster::reload_tls`](crate::Cluster::reload_tls) rejected the
 /// TLS settings.
 ///
@@ -23,6 +25,8 @@ pub enum TlsError {
         /// The error from the system or the parser.
         source: pem::Error,
     },
+    /// There is no such file, and the path looks like a private key.
+    KeyAsPath,
     /// The file contains no certificate.
     NoCertificate {
         /// The file.
@@ -118,9 +122,13 @@ impl fmt::Display for TlsError {
                 write!(
                     f,
                     "tls: {}: {source}; check that this process can read it and that it is a PEM file",
-                    path.display()
+                    shown_path(path)
                 )
             }
+            TlsError::KeyAsPath => f.write_str(
+                "tls: a path, which is not shown, looks like a private key; write the key into a file, and give the path of \
+                 that file",
+            ),
             TlsError::NoCertificate { path } => write!(
                 f,
                 "tls: {} holds no certificate; it must contain at least one, between BEGIN CERTIFICATE and END CERTIFICATE",
@@ -213,6 +221,7 @@ impl Error for TlsError {
             | TlsError::CertificateExpired { .. }
             | TlsError::CertificateNotYetValid { .. }
             | TlsError::UntrustedCertificate { .. }
+            | TlsError::KeyAsPath
             | TlsError::NoTlsName
             | TlsError::TlsNameMismatch { .. }
             | TlsError::InvalidName { .. }

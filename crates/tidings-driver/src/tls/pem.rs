@@ -7,16 +7,24 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use x509_cert::der::{Reader, SliceReader};
 
 use super::error::TlsError;
-use crate::text::read_text;
+use crate::text::{is_secret_path, read_text};
 
 /// The private key in a file.
 pub(super) fn private_key_in(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
-    let unreadable = |source| TlsError::File { path: path.to_owned(), source };
+    let unreadable = |source| unreadable(path, source);
     let text = sections_in(path).map_err(unreadable)?;
     if is_encrypted(&text) {
         return Err(TlsError::EncryptedKey { path: path.to_owned() });
     }
     PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(unreadable)
+}
+
+/// The error for a file. A private key that was given in place of the path stays out of it, since `Debug` would show it.
+fn unreadable(path: &Path, source: pem::Error) -> TlsError {
+    match is_secret_path(path) {
+        true => TlsError::KeyAsPath,
+        false => TlsError::File { path: path.to_owned(), source },
+    }
 }
 
 /// Whether a key asks for a password: in its label, or in the older form behind it.
@@ -27,7 +35,7 @@ fn is_encrypted(text: &str) -> bool {
 /// The certificates in a file: one at least.
 pub(super) fn certificates_in(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let certificates = sections_in(path).and_then(|text| CertificateDer::pem_slice_iter(text.as_bytes()).collect());
-    let certificates: Vec<_> = certificates.map_err(|source| TlsError::File { path: path.to_owned(), source })?;
+    let certificates: Vec<_> = certificates.map_err(|source| unreadable(path, source))?;
     match certificates.is_empty() {
         true => Err(TlsError::NoCertificate { path: path.to_owned() }),
         false => Ok(certificates.into_iter().map(alone).collect()),

@@ -19,7 +19,7 @@ use crate::Metrics;
 /// The owner's handler of `POST /v1/leave`.
 pub(super) type OnLeave = Box<dyn Fn() + Send + Sync>;
 /// The owner's handler of `POST /v1/reload`.
-pub(super) type OnReload = Box<dyn Fn() -> Boxed<Result<(), String>> + Send + Sync>;
+pub(super) type OnReload = Box<dyn Fn(bool) -> Boxed<Result<(), String>> + Send + Sync>;
 
 /// One node behind the API. Clones are the same; the last one that is dropped lets the node go.
 #[derive(Clone)]

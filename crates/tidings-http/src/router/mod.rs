@@ -38,11 +38,13 @@ pub mod internal {
 use std::time::Duration;
 
 use axum::extract::rejection::PathRejection;
-use axum::extract::{DefaultBodyLimit, Path, RawQuery, State};
+use axum::extract::rejection::QueryRejection;
+use axum::extract::{DefaultBodyLimit, Path, Query, RawQuery, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post, put};
 use axum::{Json, Router};
+use serde::Deserialize;
 use serde_json::json;
 use tidings_tokio::{ForgetError, NodeId, SeedState};
 
@@ -162,13 +164,23 @@ async fn leave(State(api): State<ClusterApi>) -> Result<Response, Problem> {
     Err(Problem::new(StatusCode::CONFLICT, "cannot-leave", detail))
 }
 
+#[derive(Deserialize)]
+struct ReloadParameters {
+    #[serde(default)]
+    force: bool,
+}
+
 /// Reads the files with keys and certificates again, and waits for what comes of it.
-async fn reload(State(api): State<ClusterApi>) -> Result<Response, Problem> {
+async fn reload(
+    State(api): State<ClusterApi>,
+    parameters: Result<Query<ReloadParameters>, QueryRejection>,
+) -> Result<Response, Problem> {
+    let Query(ReloadParameters { force }) = parameters?;
     let Some(reload) = &api.on_reload else {
         let detail = "this node is part of a larger program, which alone can reload its keys or certificates";
         return Err(Problem::new(StatusCode::CONFLICT, "not-reloaded", detail));
     };
-    match reload().await {
+    match reload(force).await {
         Ok(()) => Ok(Json(json!({})).into_response()),
         Err(reason) => Err(Problem::new(StatusCode::CONFLICT, "not-reloaded", reason)),
     }

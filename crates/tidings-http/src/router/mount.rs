@@ -160,12 +160,13 @@ impl ApiBuilder {
     }
 
     /// Makes `POST /v1/reload` of a [`writable`](ApiBuilder::writable) API call `reload`, which should read the keys or
-    /// certificates again. The caller sees its error. Default: the request is refused.
-    pub fn on_reload<F>(mut self, reload: impl Fn() -> F + Send + Sync + 'static) -> ApiBuilder
+    /// certificates again. Its argument is `true` for `tidings reload --force`, which asks for `Cluster::force_reload_key`.
+    /// The caller sees its error. Default: the request is refused.
+    pub fn on_reload<F>(mut self, reload: impl Fn(bool) -> F + Send + Sync + 'static) -> ApiBuilder
     where
         F: Future<Output = Result<(), String>> + Send + 'static,
     {
-        self.on_reload = Some(Box::new(move || Box::pin(reload())));
+        self.on_reload = Some(Box::new(move |is_forced| Box::pin(reload(is_forced))));
         self
     }
 

@@ -50,7 +50,8 @@
 //!   Connections are refused if nothing listens, and hang if the host is missing or cut off. When a process crashes,
 //!   its connections are reset.
 //! - **UDP**: each datagram arrives on its own, late, twice or not at all.
-//! - **Names**: a host's name resolves to its address, and `localhost` to the host itself.
+//! - **Names**: a host's name resolves to its address, and `localhost` to the host itself. The address is that of the
+//!   interface `eth0`. There are no SRV records.
 //! - **Processes**: a host runs one process. It ends with its main task, and takes all spawned tasks with it.
 //! - **Task order**: if several tasks can run, the next one is chosen at random, so each seed tests a different
 //!   order. [`Sim::set_task_delay`] also makes tasks late.
@@ -67,9 +68,9 @@ mod socket;
 mod tcp;
 mod udp;
 
-use std::future::Future;
+use std::future::{Future, Ready};
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::{Duration, Instant, SystemTime};
 
 pub use sim::Sim;
@@ -113,6 +114,16 @@ impl Runtime for Simulated {
         Stream::connect(address).await
     }
 
+    fn route_source(to: SocketAddr) -> io::Result<SocketAddr> {
+        let own = engine::with(|engine| engine.own_ip()).ok_or_else(engine::outside)?;
+        Ok(SocketAddr::new(if to.ip().is_loopback() { to.ip() } else { own }, 0))
+    }
+
+    fn interfaces() -> io::Result<Vec<(String, IpAddr)>> {
+        let own = engine::with(|engine| engine.own_ip()).ok_or_else(engine::outside)?;
+        Ok(vec![("lo".to_owned(), Ipv4Addr::LOCALHOST.into()), ("eth0".to_owned(), own)])
+    }
+
     async fn bind_datagrams(address: SocketAddr) -> io::Result<Box<dyn DatagramSocket>> {
         Ok(Box::new(udp::Socket::bind(address)?))
     }
@@ -120,6 +131,10 @@ impl Runtime for Simulated {
     async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
         let ip = engine::with(|engine| engine.resolve(host)).unwrap_or_else(|| Err(engine::outside()))?;
         Ok(vec![SocketAddr::new(ip, port)])
+    }
+
+    fn resolve_srv(_: &str) -> Option<impl Future<Output = io::Result<Vec<SocketAddr>>> + Send> {
+        None::<Ready<_>>
     }
 
     fn sleep_until(deadline: Instant) -> impl Future<Output = ()> + Send {

@@ -178,6 +178,11 @@ impl Engine {
         host.map(|host| host.ip.into()).ok_or_else(unknown)
     }
 
+    /// The address of the host whose code runs.
+    pub(super) fn own_ip(&self) -> IpAddr {
+        self.hosts[self.host].ip.into()
+    }
+
     /// The host at `ip`, as seen from the host whose code runs.
     fn host_at(&self, ip: IpAddr) -> Option<usize> {
         if ip.is_loopback() { Some(self.host) } else { self.host_with(ip) }

@@ -2,6 +2,7 @@
 
 use std::process::ExitCode;
 
+use tidings_tokio::text::shown_path;
 use tracing::warn;
 
 use super::config::{self, Loaded};
@@ -10,7 +11,7 @@ use super::{AgentError, start, token, write_out};
 
 /// Prints the settings whatever they are worth, and fails if an agent would not start with them.
 pub(super) fn print_and_check(mut loaded: Loaded, token_in_env: Option<&str>) -> Result<ExitCode, AgentError> {
-    write_out(&config::print(&loaded, token_in_env.is_some())).map_err(AgentError::Output)?;
+    write_out(&config::print(&loaded.without_secrets(), token_in_env.is_some())).map_err(AgentError::Output)?;
     let absent = loaded.be_a_template();
     let has_token =
         token(&loaded, token_in_env)?.is_some() || absent.iter().any(|(name, _)| *name == "http.token_file");
@@ -18,7 +19,7 @@ pub(super) fn print_and_check(mut loaded: Loaded, token_in_env: Option<&str>) ->
     let log = Log::start(&loaded.settings.log)?;
     loaded.doubts.iter().for_each(|doubt| warn!("{doubt}"));
     for (name, path) in absent {
-        warn!("{name}: there is no {} on this machine, so that it was not checked", path.display());
+        warn!("{name}: there is no {} on this machine, so that it was not checked", shown_path(&path));
     }
     let checked = start::check(&loaded);
     log.finish();

@@ -25,7 +25,7 @@ impl AgentError {
         match self {
             AgentError::Config(_) | AgentError::LogFilter(_) => true,
             AgentError::Start(source) => match **source {
-                StartError::AdvertiseUnspecified { .. } => true,
+                StartError::AdvertiseUnspecified { .. } | StartError::Advertise(_) => true,
                 #[cfg(feature = "tls")]
                 StartError::Tls(_) => true,
                 #[cfg(feature = "key")]

@@ -18,6 +18,7 @@ use std::sync::Arc;
 use tidings_http::internal::{is_this_machine, open_to_all};
 use tidings_http::{Api, Token, TokenError};
 use tidings_tokio::Cluster;
+use tidings_tokio::text::shown_path;
 use tokio::net::TcpListener;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
@@ -173,8 +174,7 @@ fn token(loaded: &Loaded, in_env: Option<&str>) -> Result<Option<Token>, ConfigE
     match (file, in_env) {
         (Some(path), in_env) if in_env.is_none() || loaded.is_flag("http.token_file") => {
             let text = words::read(path).map_err(|source| ConfigError::File { path: path.clone(), source })?;
-            let wrong =
-                |error: TokenError| loaded.wrong("http.token_file", path.display().to_string(), error.to_string());
+            let wrong = |error: TokenError| loaded.wrong("http.token_file", shown_path(path), error.to_string());
             Token::new(&text).map(Some).map_err(wrong)
         }
         (_, Some(text)) => {
@@ -201,7 +201,7 @@ fn api(cluster: &Cluster, token: Option<Token>, settings: &HttpSettings, leave: 
         .max_streams(settings.max_streams)
         .log_lines_lost(log::lines_lost)
         .on_leave(move || leave.notify_one())
-        .on_reload(move || reload(node.clone()));
+        .on_reload(move |is_forced| reload(node.clone(), is_forced));
     match token {
         Some(token) => builder.token(token).build(),
         None => builder.loopback_only().build(),

@@ -9,9 +9,10 @@ use tracing::{error, info};
 use super::Settings;
 
 /// Reads the files again and returns why the node keeps what it had, if it does. The log has it, too.
-pub(super) async fn reload(cluster: Cluster) -> Result<(), String> {
+/// `is_forced`: new keys are taken even if they cut live members off.
+pub(super) async fn reload(cluster: Cluster, is_forced: bool) -> Result<(), String> {
     // It waits for files.
-    let read = tokio::task::spawn_blocking(move || read_again(&cluster)).await;
+    let read = tokio::task::spawn_blocking(move || read_again(&cluster, is_forced)).await;
     match read.unwrap_or_else(|error| Err(format!("the files cannot be read: {error}"))) {
         Ok(true) => {
             info!("the files of keys and certificates were read again; new connections use them");
@@ -29,18 +30,27 @@ pub(super) async fn reload(cluster: Cluster) -> Result<(), String> {
 }
 
 /// False: there is nothing to read again.
-fn read_again(cluster: &Cluster) -> Result<bool, String> {
+fn read_again(cluster: &Cluster, is_forced: bool) -> Result<bool, String> {
     #[cfg(feature = "key")]
-    match cluster.reload_key() {
+    match if is_forced { cluster.force_reload_key() } else { cluster.reload_key().map(|()| Vec::new()) } {
+        Ok(cut_off) => {
+            if !cut_off.is_empty() {
+                tracing::warn!("the forced change of keys cuts this node off from {cut_off:?}");
+            }
+            return Ok(true);
+        }
         Err(tidings_tokio::KeyError::NotConfigured) => {}
-        read => return read.map(|()| true).map_err(|error| error.to_string()),
+        Err(error @ tidings_tokio::KeyError::CutsOff { .. }) => {
+            return Err(format!("{error} with 'tidings reload --force'"));
+        }
+        Err(error) => return Err(error.to_string()),
     }
     #[cfg(feature = "tls")]
     match cluster.reload_tls() {
         Err(tidings_tokio::TlsError::NotConfigured) => {}
         read => return read.map(|()| true).map_err(|error| error.to_string()),
     }
-    let _ = cluster;
+    let _ = (cluster, is_forced);
     Ok(false)
 }
 
@@ -59,7 +69,7 @@ pub(super) fn on_hangup(settings: &Settings, cluster: Cluster) -> io::Result<Opt
         while hangup.recv().await.is_some() {
             service::reloading();
             // The log says what comes of it.
-            let _ = reload(cluster.clone()).await;
+            let _ = reload(cluster.clone(), false).await;
             service::ready();
         }
     }))

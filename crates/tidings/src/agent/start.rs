@@ -1,5 +1,7 @@
 //! Starts a node from the agent's settings.
 
+#[cfg(not(all(feature = "key", feature = "tls")))]
+use tidings_tokio::text::shown_path;
 use tidings_tokio::{Builder, Cluster, StartError};
 
 use super::AgentError;
@@ -25,6 +27,7 @@ fn builder(settings: &Settings) -> Builder {
     let mut builder = Cluster::builder(&settings.name)
         .listen(&settings.listen)
         .seeds(&settings.seeds)
+        .dial_from_listen(settings.dials_from_listen)
         .key_values(settings.key_values.iter().cloned())
         .transport(settings.transport)
         .max_datagram_bytes(settings.max_datagram_bytes)
@@ -39,7 +42,7 @@ fn builder(settings: &Settings) -> Builder {
             config.seeds = seeds;
         });
     if let Some(advertise) = &settings.advertise {
-        builder = builder.advertise(advertise);
+        builder = builder.advertise(advertise.to_string());
     }
     if let Some(generation) = settings.generation {
         builder = builder.generation(generation);
@@ -83,7 +86,7 @@ fn with_tls(builder: Builder, loaded: &Loaded) -> Result<Builder, ConfigError> {
     match files.iter().find_map(|(name, file)| Some((*name, file.as_ref()?))) {
         Some((name, file)) => {
             let advice = "this program was built without TLS; build it with the feature tls";
-            Err(loaded.wrong(name, format!("{:?}", file.display()), advice.to_string()))
+            Err(loaded.wrong(name, shown_path(file), advice.to_string()))
         }
         None => Ok(builder),
     }
@@ -92,7 +95,7 @@ fn with_tls(builder: Builder, loaded: &Loaded) -> Result<Builder, ConfigError> {
 #[cfg(feature = "key")]
 fn with_key(builder: Builder, loaded: &Loaded) -> Result<Builder, ConfigError> {
     Ok(match &loaded.settings.key_file {
-        Some(file) => builder.key_file(file),
+        Some(file) => builder.key_file(file).allow_world_readable_key(loaded.settings.allows_world_readable_key),
         None => builder,
     })
 }
@@ -102,7 +105,7 @@ fn with_key(builder: Builder, loaded: &Loaded) -> Result<Builder, ConfigError> {
     match &loaded.settings.key_file {
         Some(file) => {
             let advice = "this program was built without cluster keys; build it with the feature key";
-            Err(loaded.wrong("key_file", format!("{:?}", file.display()), advice.to_string()))
+            Err(loaded.wrong("key_file", shown_path(file), advice.to_string()))
         }
         None => Ok(builder),
     }
@@ -114,6 +117,10 @@ fn refusal(loaded: &Loaded, error: StartError) -> AgentError {
     match error {
         StartError::Config(error) => wrong(setting(error.field), error.value, error.allowed),
         StartError::Setting { field, value, allowed } => wrong(field, value, allowed.to_string()),
+        StartError::Address { field: "seed", source } => {
+            let advice = "write host:port; a seed without a port has this node's, and listen leaves that to the system";
+            loaded.wrong("seeds", format!("{:?}", source.text()), advice.to_string()).into()
+        }
         StartError::KeyValue { source, .. } => {
             ConfigError::Part { subject: loaded.subject("key_values"), source }.into()
         }

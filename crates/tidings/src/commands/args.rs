@@ -87,7 +87,7 @@ pub(crate) enum AgentCommand {
     Views(ApiArgs),
     /// Make the agent join a cluster through one of its nodes. The agent dials it once.
     Join {
-        /// The node's gossip address, such as 10.0.0.1:7000.
+        /// The node's gossip address, such as 10.0.0.1:7000, or dnssrv+NAME.
         #[arg(value_name = "HOST:PORT", value_parser = address)]
         address: Address,
         #[command(flatten)]
@@ -103,7 +103,13 @@ pub(crate) enum AgentCommand {
         api: ApiArgs,
     },
     /// Make the agent read its certificates or its key file again, and fail if it keeps the old ones.
-    Reload(ApiArgs),
+    Reload {
+        /// Take the new keys even if live members lack them, to shut those members out. It has no effect on certificates.
+        #[arg(long)]
+        force: bool,
+        #[command(flatten)]
+        api: ApiArgs,
+    },
     /// Make the agent leave the cluster and stop.
     Leave(ApiArgs),
 }
@@ -228,7 +234,7 @@ fn key(text: &str) -> Result<String, Infallible> {
 }
 
 fn address(text: &str) -> Result<Address, ParseAddressError> {
-    plain(text).parse()
+    Address::parse_seed(plain(text), None)
 }
 
 fn some_time(text: &str) -> Result<Duration, String> {

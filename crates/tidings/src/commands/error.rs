@@ -88,7 +88,7 @@ impl fmt::Display for CommandError {
                 })
             }
             CommandError::TokenFile { path, problem } => {
-                write!(f, "--token-file: {}: {problem}", path.display())
+                write!(f, "--token-file: {}: {problem}", tidings_tokio::text::shown_path(path))
             }
             CommandError::TokenVariable => f.write_str(
                 "TIDINGS_HTTP_TOKEN is not a valid token: it must be one word of visible ASCII characters; correct it or \

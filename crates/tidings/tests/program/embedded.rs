@@ -119,7 +119,7 @@ fn a_writable_service_decides_about_leaving_and_reloading() {
 
     let (leave, asked) = mpsc::channel();
     let hooked = Service::start(|api| {
-        api.writable().on_leave(move || leave.send(()).unwrap()).on_reload(|| async { Err("sealed vault".into()) })
+        api.writable().on_leave(move || leave.send(()).unwrap()).on_reload(|_| async { Err("sealed vault".into()) })
     });
     assert!(hooked.command(&["reload"]).2.contains("sealed vault"));
     assert_eq!(hooked.call("POST", "/cluster/v1/leave").0, 202);

@@ -5,6 +5,7 @@ use std::io;
 use std::path::PathBuf;
 
 use tidings_tokio::SetError;
+use tidings_tokio::text::shown_path;
 
 /// Nothing was started.
 #[derive(Debug)]
@@ -13,6 +14,8 @@ pub(crate) enum ConfigError {
     File { path: PathBuf, source: io::Error },
     /// It is not TOML. `look_alike`: a character in that line that looks like another.
     Syntax { path: PathBuf, source: Box<toml::de::Error>, look_alike: Option<char> },
+    /// It is not TOML, in a line that seems to hold a secret.
+    Secret { path: PathBuf, line: usize },
     /// It names a setting that there is not.
     Unknown { path: PathBuf, name: String, hint: String },
     /// A value is none that the setting takes. `subject`: the setting, as it was given.
@@ -30,7 +33,7 @@ impl fmt::Display for ConfigError {
                 write!(f, "{}: {source}", path.display())
             }
             ConfigError::File { path, source } => {
-                write!(f, "{}: {source}; use a file that this process can read", path.display())
+                write!(f, "{}: {source}; use a file that this process can read", shown_path(path))
             }
             ConfigError::Syntax { path, source, look_alike } => {
                 write!(f, "{}: {}; ", path.display(), source.to_string().trim())?;
@@ -39,6 +42,12 @@ impl fmt::Display for ConfigError {
                 }
                 f.write_str("--print-config shows the correct format")
             }
+            ConfigError::Secret { path, line } => write!(
+                f,
+                "{}: line {line} is not TOML, and is not shown because it looks like a secret; a key belongs in a file of its \
+                 own, whose path is the setting key_file",
+                path.display()
+            ),
             ConfigError::Unknown { path, name, hint } => {
                 write!(f, "{}: unknown setting {name}; {hint}", path.display())
             }

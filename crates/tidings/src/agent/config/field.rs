@@ -8,14 +8,14 @@ use std::time::Duration;
 
 use tidings_tokio::Dialect;
 use tidings_tokio::core::ParseDialRuleError;
-use tidings_tokio::{Address, DialRule, Transport};
+use tidings_tokio::{Address, Advertise, DialRule, Transport};
 use toml::Value;
 
 use super::settings::{LogFormat, Settings};
-use crate::words::{duration, key_value, list, plain};
+use crate::words::{duration, key_value, list, plain, seed};
 
 /// Finds a value of type `T` among the settings.
-type Place<T> = fn(&mut Settings) -> &mut T;
+pub(super) type Place<T> = fn(&mut Settings) -> &mut T;
 
 /// Where a setting's value is kept, which says what it may be.
 #[derive(Clone, Copy, Debug)]
@@ -25,8 +25,8 @@ pub(crate) enum Field {
     Id(Place<String>),
     OptionalText(Place<Option<String>>),
     Address(Place<Address>),
-    OptionalAddress(Place<Option<Address>>),
-    Addresses(Place<Vec<Address>>),
+    Advertise(Place<Option<Advertise>>),
+    Seeds(Place<Vec<String>>),
     Rules(Place<Vec<DialRule>>),
     Pairs(Place<Vec<(String, String)>>),
     Time(Place<Duration>),
@@ -55,7 +55,7 @@ pub(crate) enum Given<'a> {
 impl Field {
     /// Whether several may be given, one by one.
     pub(crate) fn is_list(&self) -> bool {
-        matches!(self, Field::Addresses(_) | Field::Rules(_) | Field::Pairs(_))
+        matches!(self, Field::Seeds(_) | Field::Rules(_) | Field::Pairs(_))
     }
 
     /// Puts a value in its place.
@@ -65,13 +65,13 @@ impl Field {
     /// What to write instead; nothing has changed.
     pub(crate) fn put(&self, settings: &mut Settings, given: Given<'_>) -> Result<(), String> {
         match self {
-            Field::Text(place) => *place(settings) = plain(text(given)?).to_string(),
-            Field::Id(place) => *place(settings) = text(given)?.to_string(),
+            Field::Text(place) => *place(settings) = plain(&name(given)?).to_string(),
+            Field::Id(place) => *place(settings) = name(given)?,
             Field::OptionalText(place) => *place(settings) = Some(plain(text(given)?).to_string()),
             Field::Address(place) => *place(settings) = address(text(given)?)?,
-            Field::OptionalAddress(place) => *place(settings) = Some(address(text(given)?)?),
-            Field::Addresses(place) => {
-                *place(settings) = texts(given)?.into_iter().flat_map(list).map(address).collect::<Result<_, _>>()?;
+            Field::Advertise(place) => *place(settings) = Some(plain(text(given)?).parse()?),
+            Field::Seeds(place) => {
+                *place(settings) = texts(given)?.into_iter().flat_map(list).map(seed).collect::<Result<_, _>>()?;
             }
             Field::Rules(place) => {
                 let rule = |text: &str| text.parse().map_err(|error: ParseDialRuleError| error.to_string());
@@ -101,8 +101,8 @@ impl Field {
             Field::Text(place) | Field::Id(place) => quoted(place(settings)),
             Field::OptionalText(place) => quoted(place(settings).as_deref()?),
             Field::Address(place) => quoted(&place(settings).to_string()),
-            Field::OptionalAddress(place) => quoted(&place(settings).as_ref()?.to_string()),
-            Field::Addresses(place) => strings(place(settings)),
+            Field::Advertise(place) => quoted(&place(settings).as_ref()?.to_string()),
+            Field::Seeds(place) => strings(place(settings)),
             Field::Rules(place) => strings(place(settings)),
             Field::Pairs(place) => {
                 let pairs = place(settings).iter().map(|(key, value)| format!("{} = {}", quoted(key), quoted(value)));
@@ -153,10 +153,19 @@ fn text(given: Given<'_>) -> Result<&str, String> {
     .ok_or_else(|| r#"write text in quotes, such as "one""#.to_string())
 }
 
+/// Text, or a whole number, as templates write the name of a numbered node.
+fn name(given: Given<'_>) -> Result<String, String> {
+    match given {
+        Given::Toml(Value::Integer(number)) => Ok(number.to_string()),
+        given => text(given).map(str::to_string),
+    }
+}
+
 fn texts(given: Given<'_>) -> Result<Vec<&str>, String> {
     let wanted = || r#"write a list of strings, such as ["a:1", "b:2"]"#.to_string();
     match given {
         Given::Words(words) => Ok(words.iter().map(String::as_str).collect()),
+        Given::Toml(Value::String(one)) => Ok(vec![one]),
         Given::Toml(value) => {
             value.as_array().ok_or_else(wanted)?.iter().map(|item| item.as_str().ok_or_else(wanted)).collect()
         }
@@ -183,11 +192,9 @@ fn pairs_in(given: Given<'_>) -> Result<Vec<(String, String)>, String> {
     match given {
         Given::Words(words) => words.iter().map(|word| key_value(word)).collect(),
         Given::Toml(value) => {
-            let wanted = || r#"write a table of strings, such as { role = "web" }"#.to_string();
-            let pair = |(key, value): (&String, &Value)| match &**key {
-                "" => Err("a key must not be empty".to_string()),
-                _ => Ok((key.clone(), value.as_str().ok_or_else(wanted)?.to_string())),
-            };
+            let wanted = || r#"write a table, such as { role = "web" }"#.to_string();
+            let pair =
+                |(key, value): (&String, &Value)| Ok((key.clone(), value.as_str().ok_or_else(wanted)?.to_string()));
             value.as_table().ok_or_else(wanted)?.iter().map(pair).collect()
         }
     }

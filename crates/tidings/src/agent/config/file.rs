@@ -2,9 +2,13 @@
 
 use std::path::Path;
 
+use serde::Deserialize;
+use tidings_tokio::text::holds_secret;
+use toml::de::{DeTable, Deserializer};
 use toml::{Table, Value};
 
 use super::error::ConfigError;
+use super::key_values;
 use super::table::{Name, SETTINGS};
 use crate::words;
 
@@ -18,8 +22,14 @@ pub(super) fn read(path: &Path) -> Result<String, ConfigError> {
 
 /// Every setting that the text of the file gives, those by former names first.
 pub(super) fn settings(path: &Path, text: &str) -> Result<Vec<(Name, Value)>, ConfigError> {
-    let table: Table = text.parse().map_err(|source: toml::de::Error| {
-        let look_alike = source.span().and_then(|span| words::look_alike(line_at(text, span.start)));
+    let table = parse(text).map_err(|mut source| {
+        let at = source.span().map(|span| span.start);
+        if let Some(at) = at.filter(|at| holds_secret(line_at(text, *at))) {
+            let line = text.bytes().take(at).filter(|byte| *byte == b'\n').count() + 1;
+            return ConfigError::Secret { path: path.into(), line };
+        }
+        source.set_input(Some(text));
+        let look_alike = at.and_then(|at| words::look_alike(line_at(text, at)));
         ConfigError::Syntax { path: path.into(), source: Box::new(source), look_alike }
     })?;
     let mut found = Vec::new();
@@ -32,8 +42,17 @@ pub(super) fn settings(path: &Path, text: &str) -> Result<Vec<(Name, Value)>, Co
     Ok(found)
 }
 
-/// The line that holds the byte at `at`.
+fn parse(text: &str) -> Result<Table, toml::de::Error> {
+    let mut document = DeTable::parse(text)?;
+    if let Some(table) = document.get_mut().get_mut("key_values") {
+        key_values::keep_digits(table.get_mut());
+    }
+    Table::deserialize(Deserializer::from(document))
+}
+
+/// The line that holds the byte at `at`. The end of the text belongs to the last line, which the parser then shows.
 fn line_at(text: &str, at: usize) -> &str {
+    let text = if at >= text.len() { text.strip_suffix('\n').unwrap_or(text) } else { text };
     let (before, after) = text.split_at_checked(at).unwrap_or((text, ""));
     let begin = before.rfind('\n').map_or(0, |end| end + 1);
     let end = after.find('\n').map_or(text.len(), |length| before.len() + length);
@@ -60,6 +79,11 @@ fn is_section(name: &str) -> bool {
 /// What may have been meant.
 fn hint(name: &str) -> String {
     let (section, key) = name.rsplit_once('.').unwrap_or(("", name));
+    if !section.is_empty() && SETTINGS.iter().any(|setting| setting.name == key) {
+        return format!(
+            "it is below the line [{section}]; for the setting {key}, move it above the first line in [brackets]"
+        );
+    }
     let candidates = SETTINGS.iter().flat_map(|setting| [setting.name, setting.section()]);
     let likeness = |candidate: &str| {
         let whole = strsim::normalized_levenshtein(candidate, name);

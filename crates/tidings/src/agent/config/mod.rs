@@ -6,6 +6,7 @@ pub(crate) mod environment;
 mod error;
 mod field;
 mod file;
+mod key_values;
 mod print;
 mod settings;
 mod table;
@@ -16,11 +17,13 @@ use std::mem::discriminant;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use tidings_tokio::text::{holds_secret, is_secret_path, shown_path};
+
 pub(crate) use self::args::AgentArgs;
 pub(crate) use self::environment::Environment;
 pub(crate) use self::error::ConfigError;
 pub(crate) use self::field::socket;
-use self::field::{Field, Given};
+use self::field::{Field, Given, Place};
 pub(crate) use self::print::print;
 pub(crate) use self::settings::{HttpSettings, LogFormat, LogSettings, Settings};
 use self::table::{Name, SETTINGS};
@@ -98,6 +101,8 @@ impl Loaded {
         };
         loaded.doubts.extend(environment.slips().map(slip));
         loaded.doubt_ends();
+        loaded.doubt_published_settings();
+        loaded.doubt_relative_paths();
         Ok(loaded)
     }
 
@@ -147,6 +152,48 @@ impl Loaded {
         self.doubts.extend(doubts);
     }
 
+    /// Doubts a flag or a variable such as `--set key_file=..`, which sets a setting in other programs, if that setting is
+    /// not given. [`read_text`](Loaded::read_text) doubts the file's.
+    fn doubt_published_settings(&mut self) {
+        let Some(origin @ (Origin::Flag(_) | Origin::Environment(_))) = self.origin("key_values") else { return };
+        let doubt = |(key, _): &(String, String)| {
+            let name = Name::resembling(key).filter(|name| self.origin(name.setting.name).is_none())?;
+            Some(format!(
+                "{origin}: {key} is published as a key-value, and does not change the setting of that name; for the setting, \
+                 use --{} or {}",
+                name.flag(),
+                name.env()
+            ))
+        };
+        let doubts: Vec<_> = self.settings.key_values.iter().filter_map(doubt).collect();
+        self.doubts.extend(doubts);
+    }
+
+    /// Doubts a path in the file that would be right if it were relative to the file.
+    fn doubt_relative_paths(&mut self) {
+        for (name, place) in files() {
+            let (Some(Origin::File(file)), Some(path)) = (self.origins.get(name), place(&mut self.settings)) else {
+                continue;
+            };
+            let beside = file.parent().map(|folder| folder.join(&path)).and_then(|beside| beside.canonicalize().ok());
+            if let Some(beside) = beside.filter(|_| !path.exists()) {
+                let (file, path, beside) = (file.display(), shown_path(path), beside.display());
+                self.doubts.push(format!("{file}: {name} is {path}; for the file beside the settings, write {beside}"));
+            }
+        }
+    }
+
+    /// A copy that can be shown, even if a secret was given in place of the path of its file.
+    pub(crate) fn without_secrets(&self) -> Loaded {
+        let mut copy = self.clone();
+        for (_, place) in files() {
+            if let Some(path) = place(&mut copy.settings).as_mut().filter(|path| is_secret_path(path)) {
+                *path = shown_path(path).into();
+            }
+        }
+        copy
+    }
+
     /// Where a setting comes from; `None`: it is the default.
     pub(crate) fn origin(&self, name: &str) -> Option<&Origin> {
         self.origins.get(name)
@@ -164,10 +211,8 @@ impl Loaded {
             self.settings.name = "any".to_string();
         }
         let settings = &mut self.settings;
-        let absent = SETTINGS.iter().filter_map(|setting| match setting.field {
-            Field::File(place) => Some((setting.name, place(settings).clone().filter(|file| !file.exists())?)),
-            _ => None,
-        });
+        let absent =
+            files().filter_map(|(name, place)| Some((name, place(settings).clone().filter(|file| !file.exists())?)));
         let absent: Vec<_> = absent.collect();
         for (name, _) in &absent {
             match *name {
@@ -234,7 +279,11 @@ impl Loaded {
 
     /// Takes the settings from the text of the file at `path`.
     pub(crate) fn read_text(&mut self, path: &Path, text: &str) -> Result<(), ConfigError> {
-        for (name, value) in file::settings(path, text)? {
+        for (name, mut value) in file::settings(path, text)? {
+            if let (Field::Pairs(_), toml::Value::Table(table)) = (name.setting.field, &mut value) {
+                *table = key_values::flatten(path, table)?;
+                self.doubts.extend(key_values::doubts(path, table));
+            }
             self.put(name, Given::Toml(&value), Origin::File(path.to_path_buf()))?;
         }
         Ok(())
@@ -274,6 +323,14 @@ impl Loaded {
     }
 }
 
+/// The settings that are paths.
+fn files() -> impl Iterator<Item = (&'static str, Place<Option<PathBuf>>)> {
+    SETTINGS.iter().filter_map(|setting| match setting.field {
+        Field::File(place) => Some((setting.name, place)),
+        _ => None,
+    })
+}
+
 /// What to write instead of a former name, as it was given.
 fn deprecation(name: Name, origin: &Origin) -> String {
     let present = Name { name: name.setting.name, setting: name.setting };
@@ -296,6 +353,9 @@ fn shown(given: Given<'_>) -> String {
         Given::Words(words) => format!("{:?}", words.join(",")),
         Given::Toml(value) => value.to_string(),
     };
+    if holds_secret(&whole) {
+        return "not shown, because it looks like a secret".to_string();
+    }
     match whole.char_indices().nth(60) {
         Some((cut, _)) => format!("{}…", &whole[..cut]),
         None => whole,

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use tidings_tokio::{Address, Config, NodeId, Transport};
+use tidings_tokio::{Address, Advertise, Config, NodeId, Transport};
 
 use crate::agent::server::Patience;
 
@@ -14,14 +14,16 @@ use crate::agent::server::Patience;
 pub(crate) struct Settings {
     pub(crate) name: String,
     pub(crate) listen: Address,
-    pub(crate) advertise: Option<Address>,
+    pub(crate) advertise: Option<Advertise>,
     pub(crate) generation: Option<u64>,
-    pub(crate) seeds: Vec<Address>,
+    pub(crate) seeds: Vec<String>,
+    pub(crate) dials_from_listen: bool,
     pub(crate) transport: Transport,
     pub(crate) max_datagram_bytes: usize,
     pub(crate) detects_refusals: bool,
     /// `None`: the cluster has no key.
     pub(crate) key_file: Option<PathBuf>,
+    pub(crate) allows_world_readable_key: bool,
     pub(crate) key_values: Vec<(String, String)>,
     /// The protocol's; of its `node_id` and `seeds` nothing is used.
     pub(crate) protocol: Config,
@@ -106,10 +108,12 @@ impl Default for Settings {
             advertise: None,
             generation: None,
             seeds: Vec::new(),
+            dials_from_listen: true,
             transport: Transport::Auto,
             max_datagram_bytes: 1_200,
             detects_refusals: true,
             key_file: None,
+            allows_world_readable_key: false,
             key_values: Vec::new(),
             protocol: Config::new(NodeId::new("", 0, listen.clone())),
             listen,

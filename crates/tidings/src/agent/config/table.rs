@@ -2,8 +2,8 @@
 //! environment variables, the file and the help are generated from it.
 
 use super::field::Field::{
-    self, Address, Addresses, Bounded, Count, Decimal, File, Id, Number, OptionalAddress, OptionalNumber, OptionalText,
-    OptionalTime, Pairs, Rules, Socket, Switch, Text, Time,
+    self, Address, Advertise, Bounded, Count, Decimal, File, Id, Number, OptionalNumber, OptionalText, OptionalTime,
+    Pairs, Rules, Seeds, Socket, Switch, Text, Time,
 };
 
 use super::settings::Settings;
@@ -46,6 +46,12 @@ impl Name {
         former.chain(SETTINGS.iter().map(|setting| Name { name: setting.name, setting }))
     }
 
+    /// The setting that `key` names, in any case and with `-` for `_`.
+    pub(crate) fn resembling(key: &str) -> Option<Name> {
+        let key = key.to_lowercase().replace('-', "_");
+        Name::all().find(|name| name.name == key)
+    }
+
     pub(crate) fn is_former(&self) -> bool {
         self.name != self.setting.name
     }
@@ -85,7 +91,9 @@ impl Setting {
     pub(crate) fn placeholder(&self) -> &'static str {
         match self.field {
             Text(_) | Id(_) | OptionalText(_) => "TEXT",
-            Address(_) | OptionalAddress(_) | Addresses(_) => "HOST:PORT",
+            Address(_) => "HOST:PORT",
+            Advertise(_) => "HOST:PORT|auto",
+            Seeds(_) => "HOST[:PORT]",
             Rules(_) => "NETWORK",
             Pairs(_) => "KEY=VALUE",
             Time(_) | OptionalTime(_) => "TIME",
@@ -114,17 +122,19 @@ pub(crate) const SETTINGS: &[Setting] = &[
     without_default("name", "The node's name. It must be unique in the cluster and the same at every start.", r#""one""#,
         Text(|s| &mut s.name)),
     row("listen", "The address to listen on for gossip. Port 0 lets the system choose a port.", Address(|s| &mut s.listen)),
-    without_default("advertise", "The address where other nodes reach this one, if it differs from the listening address.",
-        r#""node1.example:7000""#, OptionalAddress(|s| &mut s.advertise)),
-    row("seeds", "Nodes to contact first. A host name may resolve to many nodes, as with a Kubernetes headless service.",
-        Addresses(|s| &mut s.seeds)),
+    without_default("advertise", "The address where other nodes reach this one, if it differs from the listening address. auto, interface:eth0 or network:10.0.0.0/8 choose one of this host's.",
+        r#""node1.example:7000""#, Advertise(|s| &mut s.advertise)),
+    row("seeds", "Nodes to contact first. A host name may resolve to many nodes, as with a Kubernetes headless service. Without a port, it has this node's. dnssrv+NAME looks up SRV records.",
+        Seeds(|s| &mut s.seeds)),
     row("transport", "What carries gossip. auto: UDP for short packets, where it gets through, and TCP for all else. tcp: only TCP. udp: as auto, and the port must be free for UDP.",
         Field::Transport(|s| &mut s.transport)),
     row("dial_allowed", "Networks and ports that this node may dial, including seeds, such as 10.0.0.0/8:7000. Empty allows all.",
         Rules(|s| &mut s.protocol.dial_allowed)),
+    row("dial_from_listen", "If this node listens on one address other than loopback, open connections from it, for firewalls that filter by source.",
+        Switch(|s| &mut s.dials_from_listen)),
     row("cluster_id", "The cluster's id. Nodes with different ids never exchange data.",
         Id(|s| &mut s.protocol.cluster_id)),
-    without_default("dialect", "Fixes the dialect. By default, the cluster speaks tidings, and switches to aiocluster while a Python node is live.",
+    without_default("dialect", "Fixes the dialect. By default, the cluster speaks tidings, and switches to aiocluster while an aiocluster node is live.",
         r#""tidings""#, Field::Dialect(|s| &mut s.protocol.dialect)),
     without_default("generation", "A number that must be higher at every start. By default, the wall clock in nanoseconds.",
         "1", OptionalNumber(|s| &mut s.generation)),
@@ -132,6 +142,8 @@ pub(crate) const SETTINGS: &[Setting] = &[
         Switch(|s| &mut s.protocol.strict_node_names)),
     without_default("key_file", "File with the cluster's key, which all members need: see 'tidings keygen'. It encrypts gossip and keeps everybody else out.",
         r#""/etc/tidings/key""#, File(|s| &mut s.key_file)),
+    row("allow_world_readable_key", "Accept a key file that every user can read, as Docker and Kubernetes mount secrets by default.",
+        Switch(|s| &mut s.allows_world_readable_key)),
     row("key_values", "This node's initial key-values.", Pairs(|s| &mut s.key_values)),
     row("gossip_interval", "Time between two gossip rounds, 1ms to 1h.", Time(|s| &mut s.protocol.gossip_interval)),
     row("gossip_count", "Number of live nodes to contact in each round, 1 to 64.", Count(|s| &mut s.protocol.gossip_count)),
@@ -166,7 +178,7 @@ pub(crate) const SETTINGS: &[Setting] = &[
     row("detection.probe_timeout", "Time limit for the answer to a probe, 10ms to 60s. Use about five times the usual round trip.",
         Time(|s| &mut s.protocol.detection.probe_timeout)),
 
-    row("failure_detector.phi_threshold", "With a Python node in the cluster, a node is dead when phi exceeds this value: above 0, up to 1000.",
+    row("failure_detector.phi_threshold", "With an aiocluster node in the cluster, a node is dead when phi exceeds this value: above 0, up to 1000.",
         Decimal(|s| &mut s.protocol.failure_detector.phi_threshold)),
     row("failure_detector.sampling_window_size", "Number of heartbeat intervals in the mean.",
         Number(|s| &mut s.protocol.failure_detector.sampling_window_size)),

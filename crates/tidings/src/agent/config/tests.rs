@@ -98,11 +98,11 @@ fn flags_win_over_the_environment_and_that_over_the_file() {
         ("TIDINGS_LISTEN", ""),
     ];
     let loaded = load(&["--seed", "flag:1", "--seed", "flag:2"], &env).unwrap();
-    assert_eq!(loaded.settings.seeds, [Address::new("flag", 1), Address::new("flag", 2)]);
+    assert_eq!(loaded.settings.seeds, ["flag:1", "flag:2"]);
     assert_eq!((&*loaded.settings.name, &*loaded.settings.protocol.cluster_id), ("env", "file"));
     assert_eq!(loaded.settings.http.max_streams, 7);
     assert_eq!(loaded.settings.listen, Address::new("127.0.0.1", 7000), "a variable set to nothing is none");
-    assert_eq!(load(&[], &env).unwrap().settings.seeds, [Address::new("env", 1), Address::new("env", 2)]);
+    assert_eq!(load(&[], &env).unwrap().settings.seeds, ["env:1", "env:2"]);
 
     let printed = print(&loaded, true);
     for origin in [
@@ -180,10 +180,15 @@ fn each_error_of_a_file_names_file_setting_value_and_way_out() {
         ("gossip_interval = '1'", &["gossip_interval is \"1\"", "write a time with its unit"]),
         ("gossip_count = -1", &["gossip_count is -1", "whole number"]),
         ("gossip_count = 1.5", &["gossip_count is 1.5", "whole number"]),
-        ("name = 1", &["name is 1", "text in quotes"]),
-        ("seeds = 'a:1'", &["seeds is \"a:1\"", "a list of strings"]),
-        ("seeds = ['a']", &["seeds is [\"a\"]", "host:port"]),
-        ("key_values = { k = 1 }", &["key_values is { k = 1 }", "a table of strings"]),
+        ("name = true", &["name is true", "text in quotes"]),
+        ("seeds = 7000", &["seeds is 7000", "a list of strings"]),
+        ("seeds = ['a:b']", &["seeds is [\"a:b\"]", "host:port", "dnssrv+NAME"]),
+        ("advertise = 'eth0'", &["advertise is \"eth0\"", "interface:eth0"]),
+        ("[log]\nkey_file = '/k'", &["log.key_file", "move it above the first line in [brackets]"]),
+        ("key_values = 1", &["key_values is 1", "write a table"]),
+        ("[key_values]\na = 'x'\nb.c = [1]", &["the key \"b.c\" in key_values is [1]:", "one text"]),
+        ("[key_values]\nseeds = ['a:1']", &["the key \"seeds\"", "above the first line in [brackets]"]),
+        ("[key_values]\n'a.b' = 1\na.b = 2", &["the key \"a.b\"", "given twice"]),
         ("[tls]\nserver_auth_only = 'yes'", &["tls.server_auth_only is \"yes\"", "true or false"]),
         ("[http]\nmax_streams = 0", &["http.max_streams is 0", "allowed: 1 to 65536"]),
         ("[http]\nlisten = 8000", &["http.listen is 8000", "text in quotes"]),
@@ -192,7 +197,7 @@ fn each_error_of_a_file_names_file_setting_value_and_way_out() {
         ("gossip_count = 'three'", &["gossip_count is \"three\"", "in digits"]),
         ("gossip_count = 99999999999999999999", &["line 1"]),
         ("resolve_interval = '5M'", &["resolve_interval is \"5M\"", "write m for minutes"]),
-        ("key_values = { '' = 'x' }", &["key_values is", "must not be empty"]),
+        ("key_values = { '' = 'x' }", &["the key \"\" in key_values", "must not be empty"]),
         ("detection.threshold = nan", &["detection.threshold is nan", "write a number"]),
         ("name\u{a0}= 'a'", &["line 1", "U+00A0"]),
         ("name = “a”", &["line 1", "U+201C"]),
@@ -217,7 +222,7 @@ fn each_error_of_a_file_names_file_setting_value_and_way_out() {
 #[test]
 fn each_error_of_flags_and_variables_names_them() {
     let flags: [(&[&str], &str, &str); 10] = [
-        (&["--seed", "here"], "--seed", "write host:port"),
+        (&["--seed", "here:"], "--seed", "write host:port"),
         (&["--set", "role"], "--set", "write KEY=VALUE"),
         (&["--http", "8000"], "--http", "127.0.0.1:8000"),
         (&["--gossip-interval", "1"], "--gossip-interval", "with its unit"),
@@ -257,7 +262,7 @@ fn an_api_for_others_needs_a_token() {
 #[test]
 fn a_list_given_by_flags_is_in_order() {
     let loaded = load(&["--seed", "a:1", "--set", "k=v=w", "--seed", "[::1]:2", "--set", "empty="], &[]).unwrap();
-    assert_eq!(loaded.settings.seeds, [Address::new("a", 1), Address::new("::1", 2)]);
+    assert_eq!(loaded.settings.seeds, ["a:1", "[::1]:2"]);
     let pairs = [("k", "v=w"), ("empty", "")].map(|(key, value)| (key.to_string(), value.to_string()));
     assert_eq!(loaded.settings.key_values, pairs);
     assert_eq!(loaded.settings.protocol.gossip_interval, Duration::from_secs(1));
@@ -327,14 +332,64 @@ fn what_may_have_been_meant_otherwise_is_told() {
     for (words, env, told) in [
         (&["--cluster-id", "prod "][..], &[][..], &["--cluster-id", "\"prod \""][..]),
         (&["--set", "role=\"web\""], &[], &["--set", "\"role\"", "quotes"]),
+        (&["--set", "key-file=/k"], &[], &["--set: key-file is published", "use --key-file"]),
+        (
+            &[],
+            &[("TIDINGS_KEY_VALUES", "tls.key=/k")],
+            &["TIDINGS_KEY_VALUES: tls.key is published", "TIDINGS_TLS_KEY"],
+        ),
         (&[], &[("TIDINGS_SET", "role=web")], &["TIDINGS_SET", "TIDINGS_KEY_VALUES"]),
         (&[], &[("RUST_LOG", "my_service=debug")], &["RUST_LOG", "my_service", "no effect"]),
     ] {
         let doubts = doubts(words, env);
         assert!(told.iter().all(|word| doubts.contains(word)), "{words:?} {env:?}: {doubts}");
     }
+    assert_eq!(doubts(&["--name", "a", "--set", "name=a"], &[]), "", "the setting is given too");
     // Both are sure of themselves.
     assert_eq!(doubts(&["--set", "conf={\"a\": 1}"], &[("RUST_LOG", "info,my_service=debug")]), "");
+}
+
+#[test]
+fn key_values_are_published_as_they_are_written() {
+    let text = "[key_values]\nport = 8080\nready = true\nservice.orders = 'x'\nversion = 1.10\nsince = 2026-01-31\n\
+                size = 1_000\n'a.b' = { c = -2.50 }\n[key_values.zone]\nname = 'b'";
+    let file = TemporaryFile::new("key-values", text);
+    let loaded = load(&["--config", file.path()], &[]).unwrap();
+    let pairs: Vec<_> = loaded.settings.key_values.iter().map(|(key, value)| format!("{key}={value}")).collect();
+    let expected =
+        "a.b.c=-2.50 port=8080 ready=true service.orders=x since=2026-01-31 size=1000 version=1.10 zone.name=b";
+    assert_eq!((pairs.join(" "), loaded.doubts), (expected.to_string(), Vec::new()));
+}
+
+#[test]
+fn a_number_is_a_name_and_one_text_a_list() {
+    let file = TemporaryFile::new("unquoted", "name = 7\ncluster_id = 2026\nseeds = 'a, dnssrv+b'");
+    let settings = load(&["--config", file.path()], &[]).unwrap().settings;
+    assert_eq!((&*settings.name, &*settings.protocol.cluster_id), ("7", "2026"));
+    assert_eq!(settings.seeds, ["a", "dnssrv+b"]);
+}
+
+#[test]
+fn every_setting_below_key_values_is_warned_of() {
+    for key in Name::all().map(|name| name.name).chain(["key-file", "KEY_FILE"]) {
+        let file = TemporaryFile::new("appended", &format!("[key_values]\nrole = 'web'\n{key} = 'hidden'"));
+        // The flag replaces the table, and the setting is still not set.
+        let doubts = load(&["--config", file.path(), "--set", "zone=b"], &[]).unwrap().doubts;
+        let [doubt] = &doubts[..] else { panic!("{key}: {doubts:?}") };
+        assert!(doubt.contains(&format!("{key} is in the table key_values")) && !doubt.contains("hidden"), "{doubt}");
+    }
+}
+
+#[test]
+fn a_path_that_is_meant_relative_to_the_file_is_warned_of() {
+    let key = TemporaryFile::new("beside", "");
+    let name = key.0.file_name().unwrap().to_str().unwrap();
+    let file = TemporaryFile::new("relative", &format!("tls.key = '{name}'"));
+    let doubts = load(&["--config", file.path()], &[]).unwrap().doubts.join("; ");
+    let here = format!("relative to the working directory {}", std::env::current_dir().unwrap().display());
+    let meant = format!("write {}", key.0.canonicalize().unwrap().display());
+    assert!(doubts.contains(&here) && doubts.ends_with(&meant), "{doubts}");
+    assert!(load(&["--config", "none.toml"], &[]).map(drop).unwrap_err().contains(&here));
 }
 
 #[test]

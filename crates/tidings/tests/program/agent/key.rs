@@ -89,6 +89,106 @@ fn a_key_file_for_everybody_is_refused() {
     fs::set_permissions(Path::new(&key), fs::Permissions::from_mode(0o644)).unwrap();
     let (code, _, err) = run(&["agent", "--name", "one", "--listen", "127.0.0.1:0", "--key-file", &key]);
     assert!(code == Some(2) && err.contains("chmod 640"), "{code:?} {err}");
+    for remedy in ["Docker Swarm", "defaultMode: 0440", "allow_world_readable_key"] {
+        assert!(err.contains(remedy), "{err}");
+    }
+    let allowing = Agent::start("one", &["--key-file", &key, "--allow-world-readable-key"]);
+    assert_eq!(allowing.get("/v1/stats")["encryption"], "key");
+}
+
+#[test]
+fn a_secret_in_the_wrong_place_is_never_printed() {
+    let folder = Folder::new("misplaced");
+    let file = |name: &str, text: String| {
+        fs::write(folder.0.join(name), text).unwrap();
+        folder.0.join(name).to_str().unwrap().to_owned()
+    };
+    for secret in [run(&["keygen"]).1.trim(), "k/8CAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="] {
+        let pem = format!("--tls-key=-----BEGIN PRIVATE KEY-----\n{secret}\n-----END PRIVATE KEY-----");
+        let files = [
+            file("key", format!("{secret}\n")),
+            file("quoted", format!("key_file = '{secret}'")),
+            file("unquoted", format!("\nkey_file = {secret}\n")),
+            file("list", format!("key_file = ['{secret}']")),
+        ];
+        let flags = [
+            vec!["--key-file", secret],
+            vec!["--http-token-file", secret],
+            vec![&pem, "--tls-certificates", secret, "--tls-authorities", secret, "--tls-name", "one"],
+            vec!["--config", secret],
+        ];
+        for flags in flags.into_iter().chain(files.iter().map(|file| vec!["--config", file])) {
+            for (command, may_pass) in [(&["agent"][..], false), (&["agent", "--print-config"], true)] {
+                let (code, out, err) = run(&[command, &["--name", "one", "--listen", "127.0.0.1:0"], &flags].concat());
+                assert!(code == Some(2) || may_pass, "{flags:?}: {code:?}");
+                assert!(err.contains("not shown") && !(out + &err).contains(&secret[4..20]), "{flags:?}: {err}");
+            }
+        }
+    }
+}
+
+/// With the steps of docs/operations.md.
+#[test]
+fn a_forced_reload_shuts_a_member_out() {
+    let folder = Folder::new("force");
+    let (key, kept) = (folder.key("key"), folder.key("kept"));
+    let (old, new) = (fs::read_to_string(&kept).unwrap(), fs::read_to_string(&key).unwrap());
+    fs::write(&key, &old).unwrap();
+    let mut one = Agent::start("one", &["--key-file", &key]);
+    let two = Agent::joining("two", &one, &["--key-file", &key]);
+    let out = Agent::joining("out", &one, &["--key-file", &kept]);
+    for agent in [&one, &two] {
+        for name in ["one", "two", "out"] {
+            agent.waits_for_member(name, |member| member["state"] == "live" && member["keys"] == 1);
+        }
+    }
+    let reload = |agent: &Agent, flags: &[&str]| run(&[&["reload", "--api", &agent.http()], flags].concat());
+    let step = |lines: [&str; 2], flags: &[&str]| {
+        fs::write(&key, lines.concat()).unwrap();
+        assert_eq!([&one, &two].map(|agent| reload(agent, flags).0), [Some(0); 2], "{flags:?}");
+    };
+    step([&old, &new], &[]);
+    fs::write(&key, &new).unwrap();
+    let (code, _, err) = reload(&one, &[]);
+    assert!(code == Some(1) && err.contains("\"out\"") && err.contains("tidings reload --force"), "{err}");
+    one.call("POST", "/v1/reload?force=perhaps", b"").is_problem(400, "bad-query", "force");
+    step([&new, &old], &["--force"]);
+    step([&new, ""], &["--force"]);
+    one.waits_for("out", "dead");
+    out.waits_for("one", "dead");
+    one.waits_for("two", "live");
+    let log = one.process.log();
+    assert!(log.lines().any(|line| line.contains("forced change") && line.contains("out")), "{log}");
+}
+
+/// A core dump or swap would have it. The test reads the memory of the agent that it has started.
+#[cfg(target_os = "linux")]
+#[test]
+fn the_text_of_a_key_does_not_stay_in_memory() {
+    use std::os::unix::fs::FileExt;
+
+    let folder = Folder::new("wiped");
+    let key = folder.key("key");
+    let secret = fs::read_to_string(&key).unwrap();
+    // A freed block is soon used again from its beginning, so the key stands far behind that.
+    fs::write(&key, format!("#{}\n{secret}", " ".repeat(60_000))).unwrap();
+    let agent = Agent::start("one", &["--key-file", &key]);
+    assert_eq!(agent.call("POST", "/v1/reload", b"").status, 200);
+    let process = format!("/proc/{}", agent.process.child.id());
+    let memory = fs::File::open(format!("{process}/mem")).unwrap();
+    let mut has_path = false;
+    for line in fs::read_to_string(format!("{process}/maps")).unwrap().lines().filter(|line| line.contains(" rw")) {
+        let mut bounds = line.split(['-', ' ']).map(|bound| u64::from_str_radix(bound, 16).unwrap());
+        let (start, end) = (bounds.next().unwrap(), bounds.next().unwrap());
+        let mut bytes = vec![0; usize::try_from(end - start).unwrap()];
+        // A thread's stack may be gone by now.
+        if memory.read_exact_at(&mut bytes, start).is_ok() {
+            let text = String::from_utf8_lossy(&bytes);
+            assert!(!text.contains(secret.trim()), "the key is in {line}");
+            has_path |= text.contains(&key);
+        }
+    }
+    assert!(has_path, "the search finds what the agent does hold");
 }
 
 /// In the log, in `tidings members` and on the page, which both read the warnings.

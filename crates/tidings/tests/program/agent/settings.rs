@@ -186,3 +186,48 @@ fn a_file_of_the_first_released_version_means_what_it_meant() {
     let printed: Table = str::from_utf8(&output.stdout).unwrap().parse().unwrap();
     check("agent", &Value::Table(SETTINGS.parse().unwrap()), Some(&Value::Table(printed)));
 }
+
+#[test]
+fn the_log_says_what_became_of_advertise() {
+    let logged = |advertise: &str| {
+        let mut agent = Agent::start("one", &["--advertise", advertise]);
+        agent.process.signal(rustix::process::Signal::TERM);
+        agent.process.wait();
+        agent.process.log()
+    };
+    let loopback = if cfg!(target_os = "linux") { "lo" } else { "lo0" };
+    let log = logged(&format!("interface:{loopback}"));
+    assert!(log.contains(&format!("interface:{loopback} chose 127.0.0.1:")) && !log.contains("WARN"), "{log}");
+    let log = logged(&format!("{loopback}:7000"));
+    assert!(log.contains("WARN") && log.contains(&format!("write interface:{loopback}")), "{log}");
+    assert!(logged("auto:7000").contains("write auto without a port"));
+
+    for (flags, words) in
+        [(["--advertise", "interface:none"], "candidates: "), (["--seed", "localhost"], "write host:port")]
+    {
+        let (code, _, err) = run(&[&["agent", "--name", "a", "--listen", "127.0.0.1:0"], &flags[..]].concat());
+        assert!(code == Some(2) && err.contains(words), "{code:?} {err}");
+    }
+}
+
+#[test]
+fn a_setting_below_key_values_and_a_relative_path_are_explained() {
+    let path = std::env::temp_dir().join(format!("tidings-appended-{}.toml", std::process::id()));
+    fs::write(&path, "[key_values]\nport = 8080\nkey_file = '/etc/tidings/key'\n").unwrap();
+    let mut agent = Agent::start("one", &["--config", path.to_str().unwrap()]);
+    fs::remove_file(&path).unwrap();
+    assert_eq!(agent.get("/v1/keys/port")["value"], "8080");
+    agent.process.signal(rustix::process::Signal::TERM);
+    agent.process.wait();
+    let log = agent.process.log();
+    assert!(log.contains("WARN") && log.contains("key_file is in the table key_values"), "{log}");
+
+    let here = format!("none (relative to the working directory {})", std::env::current_dir().unwrap().display());
+    let agent = ["agent", "--name", "a", "--listen", "127.0.0.1:0"];
+    let tls = ["--tls-key", "none", "--tls-certificates", "none", "--tls-authorities", "none", "--tls-name", "a"];
+    for flags in [&["--key-file", "none"][..], &["--http-token-file", "none"], &tls] {
+        let (_, _, err) = run(&[&agent[..], flags].concat());
+        assert!(err.contains(&here), "{err}");
+    }
+    assert!(run(&["members", "--token-file", "none"]).2.contains(&here));
+}

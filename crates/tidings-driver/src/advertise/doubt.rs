@@ -1,0 +1,34 @@
+//! Warns of an advertised host name that peers may be unable to resolve. It is no error: they may have other name servers.
+
+use tidings_core::Address;
+use tracing::warn;
+
+use crate::runtime::Runtime;
+
+/// Warns if the host is `auto` or the name of an interface, and returns whether it did.
+pub(crate) fn warn_of_keyword<R: Runtime>(address: &Address) -> bool {
+    let host = address.host();
+    let is_interface = || R::interfaces().is_ok_and(|all| all.iter().any(|(name, _)| name == host));
+    let meant = match host {
+        _ if address.to_socket_addr().is_some() => return false,
+        "auto" => "for an address that the node chooses, write auto without a port".to_owned(),
+        _ if is_interface() => format!("for the address of that interface, write interface:{host}"),
+        _ => return false,
+    };
+    warn!("advertise: {address} tells other nodes to resolve the host name {host:?}; {meant}");
+    true
+}
+
+/// Warns if this host cannot resolve the name.
+pub(crate) async fn look_up<R: Runtime>(address: Address) {
+    let reason = match R::resolve(address.host(), address.port()).await {
+        Ok(addresses) if !addresses.is_empty() => return,
+        Ok(_) => "it has no address".to_owned(),
+        Err(error) => error.to_string(),
+    };
+    warn!(
+        "advertise: this host cannot resolve {:?} ({reason}); nodes that cannot either do not reach this one. Correct the \
+         name, or write auto, interface:NAME or an IP address",
+        address.host()
+    );
+}

@@ -1,0 +1,50 @@
+//! The cluster's key.
+
+use std::path::PathBuf;
+
+use super::Builder;
+use crate::key::{ClusterKeys, KeySource};
+use crate::runtime::Runtime;
+
+impl<R: Runtime> Builder<R> {
+    /// Keeps everybody out who does not have the cluster's key, and encrypts all connections with it. Default: no key.
+    ///
+    /// The file has the text of [`ClusterKeys`]: one key to a line, as `openssl rand -hex 32` or `openssl rand -base64 32`
+    /// prints it. On Unix, the file must not be readable by everybody, unless
+    /// [`allow_world_readable_key`](Builder::allow_world_readable_key) is set.
+    ///
+    /// To change the key of a running cluster, change the file on all nodes in three steps, and have each node read it with
+    /// [`Cluster::reload_key`](crate::Cluster::reload_key): add the new key as the last line, move it to the first, then
+    /// remove the old key. To give a cluster its first key, use the line `plaintext` in place of the old key; it stands for
+    /// connections without encryption. `reload_key` refuses a step that comes too early.
+    ///
+    /// Each node publishes short ids of its keys under `cluster.key`. aiocluster nodes cannot join a cluster with a key, and
+    /// TLS does not go together with it. Whoever has the key is trusted like any member.
+    pub fn key_file(mut self, path: impl Into<PathBuf>) -> Self {
+        self.keys = Some(KeySource::File(path.into()));
+        self
+    }
+
+    /// Does the same as [`key_file`](Builder::key_file) with keys in memory, for example from a vault. Of the two, the
+    /// last call counts. [`Cluster::set_keys`](crate::Cluster::set_keys) changes the keys of a running node.
+    ///
+    /// ```
+    /// # use tidings_driver::{Cluster, KeyError, Runtime};
+    /// # fn example<R: Runtime>(secret: &str) -> Result<(), KeyError> {
+    /// let builder = Cluster::<R>::builder("web-1").keys(secret.parse()?);
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn keys(mut self, keys: ClusterKeys) -> Self {
+        self.keys = Some(KeySource::Memory(keys));
+        self
+    }
+
+    /// Sets whether a key file is accepted that every user can read, as Docker (mode 0444) and Kubernetes (0644) mount
+    /// secrets by default. Use it where no other user shares the file system. A file that every user can change is always
+    /// refused. Default: `false`.
+    pub fn allow_world_readable_key(mut self, is_allowed: bool) -> Self {
+        self.allows_world_readable_key = is_allowed;
+        self
+    }
+}

@@ -1,0 +1,58 @@
+//! Changing the cluster's key while the node runs.
+
+use super::Cluster;
+use crate::key::{Check, ClusterKeys, KeyError};
+use crate::runtime::Runtime;
+
+impl<R: Runtime> Cluster<R> {
+    /// Reads the key file again, to change the cluster's key without a restart. New connections use the new keys. The call
+    /// blocks while it reads the file.
+    ///
+    /// [`Builder::key_file`](crate::Builder::key_file) has the steps of a change.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the node has no key file, if the file is invalid, or if a live member and this node could not
+    /// reach each other with the new keys. The node then keeps its current keys.
+    pub fn reload_key(&self) -> Result<(), KeyError> {
+        self.change_keys(None, Check::Members).map(drop)
+    }
+
+    /// Does the same as [`reload_key`](Cluster::reload_key), even if that cuts this node off from live members, and returns
+    /// their names.
+    ///
+    /// To shut a member out, change the key in the usual three steps on all other nodes, and force the last two.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the node has no key file, or if the file is invalid. The node then keeps its current keys.
+    pub fn force_reload_key(&self) -> Result<Vec<String>, KeyError> {
+        self.change_keys(None, Check::Nothing)
+    }
+
+    /// Does the same as [`reload_key`](Cluster::reload_key) with keys in memory. A node with a key file uses them until it
+    /// reads the file again.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the node was started without keys, or if a live member and this node could not reach each other
+    /// with the new keys. The node then keeps its current keys.
+    pub fn set_keys(&self, keys: ClusterKeys) -> Result<(), KeyError> {
+        self.change_keys(Some(keys), Check::Members).map(drop)
+    }
+
+    /// Does the same as [`force_reload_key`](Cluster::force_reload_key) with keys in memory.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the node was started without keys, or has left.
+    pub fn force_set_keys(&self, keys: ClusterKeys) -> Result<Vec<String>, KeyError> {
+        self.change_keys(Some(keys), Check::Nothing)
+    }
+
+    /// `None`: the keys in the node's file.
+    fn change_keys(&self, keys: Option<ClusterKeys>, check: Check) -> Result<Vec<String>, KeyError> {
+        let shared = self.shared();
+        shared.protection.key().ok_or(KeyError::NotConfigured)?.change(shared, keys, check)
+    }
+}

@@ -1,0 +1,41 @@
+//! What the operating system knows of this host's addresses and routes.
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, UdpSocket};
+
+use socket2::{Domain, Socket, Type};
+
+/// Each address of this host, with the name of its interface.
+pub(crate) fn interfaces() -> io::Result<Vec<(String, IpAddr)>> {
+    Ok(if_addrs::get_if_addrs()?.into_iter().map(|interface| (interface.name, interface.addr.ip())).collect())
+}
+
+/// The source address of this host's route to `to`, with port 0. Connecting a UDP socket sends nothing.
+pub(crate) fn route_source(to: SocketAddr) -> io::Result<SocketAddr> {
+    let any: IpAddr = if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+    let socket = UdpSocket::bind((any, 0))?;
+    socket.connect(to)?;
+    let mut source = socket.local_addr()?;
+    source.set_port(0);
+    Ok(source)
+}
+
+/// Begins to connect from `source` without blocking, for runtimes that cannot bind a stream. The stream becomes writable
+/// when the attempt is over, and `take_error` then has the result.
+///
+/// # Errors
+///
+/// Returns the system's error if the attempt fails at once.
+pub fn begin_connect(source: SocketAddr, address: SocketAddr) -> io::Result<TcpStream> {
+    let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
+    socket.set_nonblocking(true)?;
+    socket.bind(&source.into())?;
+    match socket.connect(&address.into()) {
+        #[cfg(unix)]
+        Err(error) if error.raw_os_error() == Some(libc::EINPROGRESS) => {}
+        #[cfg(not(unix))]
+        Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+        result => result?,
+    }
+    Ok(socket.into())
+}

@@ -1,11 +1,11 @@
 # An image of the agent: docker build -t tidings -f docs/operations/Dockerfile .
-FROM rust:1-slim-bookworm AS build
+FROM rust:1-slim-trixie AS build
 WORKDIR /tidings
 COPY . .
 RUN cargo build --locked --profile dist -p tidings
 
 # A C library, certificates and no shell. It runs as user 65532.
-FROM gcr.io/distroless/cc-debian12:nonroot
+FROM gcr.io/distroless/cc-debian13:nonroot
 COPY --from=build /tidings/target/dist/tidings /usr/local/bin/tidings
 EXPOSE 7000/tcp 7000/udp 8000/tcp
 ENTRYPOINT ["/usr/local/bin/tidings"]

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use std::{env, thread};
 
 use anyhow::{Context, Result, bail};
-use tidings_harness::Program;
+use tidings_harness::{Program, repository};
 
 use super::markdown::{Found, Page};
 
@@ -58,6 +58,7 @@ pub fn play(steps: &[Step], program: &Program) -> Result<()> {
     path.push(env::var_os("PATH").unwrap_or_default());
     let mut shell = Command::new("bash")
         .env("PATH", path)
+        .env("CHECKOUT", repository())
         .current_dir(folder.path())
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -67,6 +68,8 @@ pub fn play(steps: &[Step], program: &Program) -> Result<()> {
     let mut output = BufReader::new(shell.stdout.take().context("bash has no output")?).lines();
     // With jobs, as in a terminal. The end of its input ends the shell, and all that it started.
     writeln!(input, "exec 2>&1; set -m; trap 'kill -9 $(jobs -p) 2>/dev/null' EXIT")?;
+    // A reader works in the checkout.
+    writeln!(input, r#"cargo() {{ (cd "$CHECKOUT" && command cargo "$@" </dev/null); }}"#)?;
 
     let mut run = |command: &str| -> Result<Vec<String>> {
         writeln!(input, "{command}\nprintf '\\n%s\\n' '{DONE}'")?;
@@ -96,7 +99,19 @@ pub fn play(steps: &[Step], program: &Program) -> Result<()> {
     });
     drop(input);
     shell.wait()?;
-    played
+    played?;
+    all_are_ignored(folder.path())
+}
+
+/// Fails if git would offer to commit one of the files in `folder`, were they in the checkout.
+fn all_are_ignored(folder: &Path) -> Result<()> {
+    for file in folder.read_dir()? {
+        let name = file?.file_name();
+        if !Command::new("git").args(["check-ignore", "-q"]).arg(&name).current_dir(repository()).status()?.success() {
+            bail!("the commands leave {} behind; add it to .gitignore", name.display());
+        }
+    }
+    Ok(())
 }
 
 fn alike(page: &[String], shown: &[String]) -> bool {

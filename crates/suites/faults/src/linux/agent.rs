@@ -37,10 +37,15 @@ impl Agent {
         let name = host.name();
         let mut command = host.namespace().command(program.path());
         command.args(["agent", "--name", name, "--set", &format!("host={name}")]);
-        command.args(["--listen", &host.listen_address(), "--advertise", &host.gossip_address()]);
+        match host.settings() {
+            Some(file) => command.arg("--config").arg(file),
+            None => command
+                .args(["--listen", &host.listen_address(), "--advertise", &host.gossip_address()])
+                .args(seeds.iter().flat_map(|seed| ["--seed", seed])),
+        };
         command.args(["--http", &host.http_address()]);
         command.args(["--gossip-interval", &format!("{}ms", gossip_interval.as_millis())]);
-        command.args(seeds.iter().flat_map(|seed| ["--seed", seed])).args(flags);
+        command.args(flags);
         // The log tells of every death, however short. Ctrl-C in a terminal is for this program, not for the agents.
         command.env("RUST_LOG", "info").process_group(0);
         let process = Running::start(&mut command, "event=ready").with_context(|| format!("the agent of {name}"))?;

@@ -91,10 +91,16 @@ impl<'a> Cluster<'a> {
 
     /// Starts the agent of this host, with the seed as its seed unless it is the seed itself.
     pub(crate) fn start_agent(&mut self, name: &str) -> Result<()> {
+        self.start_agent_with(name, &[])
+    }
+
+    /// The same with more flags.
+    pub(crate) fn start_agent_with(&mut self, name: &str, more: &[&str]) -> Result<()> {
         interrupt::check()?;
         let seeds = if name == self.seed { Vec::new() } else { vec![self.network.host(&self.seed)?.gossip_address()] };
         let host = self.network.host(name)?;
-        let flags = self.secrets.flags(name, &host.address().to_string());
+        let mut flags = self.secrets.flags(name, &host.address().to_string());
+        flags.extend(more.iter().map(|flag| flag.to_string()));
         let agent = Agent::start(self.program, host, &seeds, self.gossip_interval, &flags)?;
         self.agents.insert(name.to_owned(), agent);
         Ok(())
@@ -188,6 +194,11 @@ impl<'a> Cluster<'a> {
         self.network.renumber(name, address)?;
         self.tell(format_args!("{name} has moved to {address}"));
         Ok(())
+    }
+
+    /// The hosts and their switch.
+    pub(crate) const fn network(&self) -> &Network {
+        &self.network
     }
 
     /// The names of all hosts.

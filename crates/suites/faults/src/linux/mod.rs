@@ -11,6 +11,7 @@ mod fault;
 mod interrupt;
 mod leftovers;
 mod measure;
+mod name_server;
 mod namespace;
 mod network;
 mod report;

@@ -56,12 +56,14 @@ impl Namespace {
 
     /// Writes a file that programs inside see as /etc/`file`. Those that run already see the change if they were
     /// started with an earlier content of it.
-    pub(crate) fn write_file(&self, file: &str, content: &str) -> Result<()> {
+    /// Returns the path that the file has for all programs.
+    pub(crate) fn write_file(&self, file: &str, content: &str) -> Result<PathBuf> {
         let directory = Path::new(FILES).join(&self.name);
         fs::create_dir_all(&directory).with_context(|| format!("cannot make {}", directory.display()))?;
         let path = directory.join(file);
         // In place: a running program sees this very file, not what would take its name.
-        fs::write(&path, content).with_context(|| format!("cannot write {}", path.display()))
+        fs::write(&path, content).with_context(|| format!("cannot write {}", path.display()))?;
+        Ok(path)
     }
 
     /// Does `work` in a thread inside; sockets made there stay inside.

@@ -18,6 +18,7 @@ pub(crate) struct View {
 pub(crate) struct Member {
     pub(crate) name: String,
     pub(crate) generation_id: u64,
+    pub(crate) address: String,
     pub(crate) state: Liveness,
     pub(crate) max_version: u64,
     pub(crate) keys: BTreeMap<String, Held>,

@@ -1,11 +1,12 @@
 //! Hosts that name each other otherwise than by IPv4 address.
 
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 
 use anyhow::{Result, ensure};
 
-use crate::linux::cluster::Cluster;
+use crate::linux::cluster::{Cluster, SOON};
 use crate::linux::fault::Rule;
+use crate::linux::view::Liveness;
 
 pub(super) fn by_name(cluster: &mut Cluster<'_>) -> Result<()> {
     cluster.everyone_is_live()?;
@@ -28,4 +29,57 @@ pub(super) fn ipv6_only(cluster: &mut Cluster<'_>) -> Result<()> {
     cluster.everyone_is_live()?;
     cluster.set("host-2", "colour", "green")?;
     cluster.reads(&cluster.others(&[]), "host-2", "colour", "green")
+}
+
+pub(super) fn one_file(cluster: &mut Cluster<'_>) -> Result<()> {
+    cluster.everyone_is_live()?;
+    for name in cluster.others(&[]) {
+        let address = cluster.host(name)?.gossip_address();
+        is_live_at(cluster, name, &address)?;
+        cluster.says("what it chose", name, SOON, |_| cluster.log_has(name, &format!("auto chose {address}")))?;
+    }
+    // Too long for a datagram.
+    let long = "x".repeat(3_000);
+    cluster.set("host-4", "long", &long)?;
+    cluster.until("a long value is read everywhere", &cluster.others(&[]), SOON, |view| {
+        view.reads("host-4", "long", &long)
+    })?;
+
+    // host-4 gets two more addresses, which its routes never choose. The others learn of one only if host-4 gets through.
+    let first = cluster.host("host-4")?.address();
+    let [second, third] = [104, 204].map(|last| IpAddr::from([10, 77, 0, last]));
+    cluster.leave("host-4")?;
+    cluster
+        .host("host-4")?
+        .namespace()
+        .ip(&format!("addr add {second}/24 dev eth0\naddr add {third}/24 dev eth0\n"))?;
+    accept_host_4_from(cluster, second)?;
+    let listen = format!("{second}:7000");
+    cluster.start_agent_with("host-4", &["--listen", &listen, "--transport=tcp", "--dial-from-listen=false"])?;
+    cluster.says("that its seed is silent", "host-4", SOON, |_| cluster.log_has("host-4", "tries): timed out"))?;
+    cluster.holds_live(&["host-4"], &["host-4"], SOON)?;
+    cluster.kill("host-4")?;
+    cluster.start_agent_with("host-4", &["--listen", &listen, "--transport=tcp"])?;
+    is_live_at(cluster, "host-4", &listen)?;
+
+    cluster.leave("host-4")?;
+    accept_host_4_from(cluster, first)?;
+    let listen = format!("{third}:7000");
+    cluster.start_agent_with("host-4", &["--listen", &listen, "--transport=tcp"])?;
+    is_live_at(cluster, "host-4", &listen)?;
+    cluster.everyone_is_live()
+}
+
+fn is_live_at(cluster: &Cluster<'_>, name: &str, address: &str) -> Result<()> {
+    cluster.until(&format!("{name} is live at {address}"), &cluster.others(&[]), SOON, |view| {
+        view.member(name).is_some_and(|member| member.state == Liveness::Live && member.address == address)
+    })
+}
+
+fn accept_host_4_from(cluster: &Cluster<'_>, source: IpAddr) -> Result<()> {
+    let hosts = cluster.network().hosts().iter();
+    let sources: Vec<_> = hosts.map(|host| if host.name() == "host-4" { source } else { host.address() }).collect();
+    cluster.network().accept_only(&sources)?;
+    cluster.tell(format_args!("the firewalls accept host-4 only from {source}"));
+    Ok(())
 }

@@ -62,6 +62,12 @@ pub(crate) const ALL: &[Scenario] = &[
         play: addresses::by_name,
     },
     Scenario {
+        name: "one-file",
+        about: "hosts with two interfaces and firewalls by source form a cluster from one settings file, with auto and SRV records",
+        setup: || Setup { hosts: 4, addressing: Addressing::Chosen, ..Setup::default() },
+        play: addresses::one_file,
+    },
+    Scenario {
         name: "ipv6",
         about: "hosts without any IPv4 address form a cluster",
         setup: || Setup { addressing: Addressing::Ipv6, ..Setup::default() },

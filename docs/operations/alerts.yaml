@@ -205,7 +205,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The cluster does not fit a packet of {{ $labels.instance }}"
-          why: "Its digests are partial: all goes on, but news and deaths take longer, and Python peers are sent too much."
+          why: "Its digests are partial: all goes on, but news and deaths take longer, and aiocluster peers are sent too much."
           action: "Raise max_payload_size on every agent, and limits.decode.max_packet_bytes to twice that."
 
       - alert: TidingsDeltasTruncated

@@ -1,6 +1,6 @@
 //! Agreement on the cluster's dialect. All nodes switch together, without false deaths.
 //!
-//! aiocluster's failure detector needs a rising heartbeat from every node. So a cluster with a live Python node
+//! aiocluster's failure detector needs a rising heartbeat from every node. So a cluster with a live aiocluster node
 //! speaks aiocluster's dialect on all nodes. The nodes agree on a single number: how often the cluster has switched.
 //! It starts at 0 with the tidings dialect, and after an odd number of switches the cluster speaks aiocluster's.
 //! Every packet carries the number, and a node that receives a higher one follows.
@@ -108,7 +108,7 @@ impl Agreement {
     fn change_to(&mut self, now: Instant, changes: u32) -> ClaimEffect {
         let before = self.dialect();
         self.changes = changes;
-        // Each relay adds the longest transit time to an age, so news of a Python node may seem a minute old at once.
+        // Each relay adds the longest transit time to an age, so news of an aiocluster node may seem a minute old at once.
         self.stays_until = now + if changes > 1 { BETWEEN_RETURNS } else { QUIET };
         // No death is detected while the dialect changes. So a third return within `BETWEEN_RETURNS`, which may be
         // forged, is answered with another change. That keeps the cluster on the dialect that all nodes understand.

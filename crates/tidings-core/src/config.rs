@@ -73,10 +73,10 @@ pub struct Config {
     /// When a silent node counts as dead in [`Dialect::Aiocluster`], and when dead nodes are forgotten.
     pub failure_detector: FailureDetectorConfig,
     /// The dialect that this node speaks. By default (`None`) it is [`Dialect::Tidings`], and the whole cluster
-    /// switches to [`Dialect::Aiocluster`] while a Python node is live. `None` and [`Dialect::Tidings`] require a
+    /// switches to [`Dialect::Aiocluster`] while an aiocluster node is live. `None` and [`Dialect::Tidings`] require a
     /// `max_payload_size` of at least 4,096.
     ///
-    /// With [`Dialect::Tidings`], Python nodes cannot join, and neither can anyone who imitates one.
+    /// With [`Dialect::Tidings`], aiocluster nodes cannot join, and neither can anyone who imitates one.
     pub dialect: Option<Dialect>,
     /// When a silent node counts as dead in [`Dialect::Tidings`].
     pub detection: DetectionConfig,

@@ -143,7 +143,7 @@ pub enum EventKind {
         /// The packet limit in bytes.
         max_payload_size: usize,
     },
-    /// The cluster has switched to another dialect, because a Python node joined or the last one is gone. The switch
+    /// The cluster has switched to another dialect, because an aiocluster node joined or the last one is gone. The switch
     /// causes no false deaths.
     DialectChanged {
         /// The new dialect.
@@ -220,10 +220,10 @@ impl fmt::Display for EventKind {
                 write!(f, "raise max_payload_size ({max_payload_size}) on every node")
             }
             EventKind::DialectChanged { dialect: Dialect::Aiocluster } => {
-                write!(f, "the cluster switched to aiocluster's dialect for a Python node")
+                write!(f, "the cluster switched to aiocluster's dialect for an aiocluster node")
             }
             EventKind::DialectChanged { dialect: Dialect::Tidings } => {
-                write!(f, "the cluster switched back to the tidings dialect: no Python node is live")
+                write!(f, "the cluster switched back to the tidings dialect: no aiocluster node is live")
             }
             EventKind::LeaveFinished { notified, missing: 0 } => write!(f, "left; notified {notified} nodes"),
             EventKind::LeaveFinished { notified, missing } => {

@@ -248,7 +248,7 @@ impl Node {
     /// same.
     ///
     /// Peers that run tidings accept the change without reporting a death: at once if a certificate proves the node's
-    /// identity, and otherwise when the old id has been silent for as long as a death takes. Python peers see a new
+    /// identity, and otherwise when the old id has been silent for as long as a death takes. aiocluster peers see a new
     /// node join and the old one die.
     ///
     /// # Errors

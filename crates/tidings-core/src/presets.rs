@@ -38,7 +38,7 @@ impl Preset {
 /// `local`, 1.7 s with `lan` and 3.3 s with `wan`.
 impl Config {
     /// For nodes on one machine, and for demos and tests. A round takes place every 200 ms, and a member is dead
-    /// after a silence of 2 s (with a Python node, 2 to 5 s). A process that pauses for that long is declared dead.
+    /// after a silence of 2 s (with an aiocluster node, 2 to 5 s). A process that pauses for that long is declared dead.
     #[must_use]
     pub fn local(self) -> Config {
         // The expected interval stays half of the mean: with four rounds, two to three seconds of silence are a death.
@@ -48,14 +48,14 @@ impl Config {
     }
 
     /// For nodes in one data centre. This is the default. A round takes place every second, and a member is dead after a
-    /// silence of 4 s (with a Python node, 4 to 8 s).
+    /// silence of 4 s (with an aiocluster node, 4 to 8 s).
     #[must_use]
     pub fn lan(self) -> Config {
         Preset::lan().of(self)
     }
 
     /// For nodes that are far apart. A round takes place every second, and a member is dead after a silence of 8 s
-    /// (with a Python node, 9 to 15 s), so a network outage of a few seconds causes no false alarms.
+    /// (with an aiocluster node, 9 to 15 s), so a network outage of a few seconds causes no false alarms.
     #[must_use]
     pub fn wan(self) -> Config {
         // Enough for a connection whose first packets are lost three times.

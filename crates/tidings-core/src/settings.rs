@@ -30,7 +30,7 @@ impl Settings {
         }
     }
 
-    /// Returns `None` if no settings were reported, as with a Python node.
+    /// Returns `None` if no settings were reported, as with an aiocluster node.
     pub(crate) fn if_known(self) -> Option<Settings> {
         (self != Settings::default()).then_some(self)
     }

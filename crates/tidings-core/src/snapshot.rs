@@ -110,12 +110,12 @@ pub struct Member {
     /// [`Dialect::Tidings`](crate::Dialect) it is the strength of this node's evidence, or 0. `None` for this node itself,
     /// and for dead members, whose last value is in `evidence`.
     pub phi: Option<f64>,
-    /// Identifies the member's process. `None` if unknown, as for Python nodes.
+    /// Identifies the member's process. `None` if unknown, as for aiocluster nodes.
     pub run: Option<Run>,
     /// The member's highest known heartbeat.
     pub heartbeat: u64,
     /// The settings that the member reported in its last exchange with this node. `None` if it has not reported any,
-    /// as for Python nodes.
+    /// as for aiocluster nodes.
     pub settings: Option<Settings>,
     /// For how long the member has been short of processor time; see [`Node::busy_since`](crate::Node::busy_since).
     /// `None` if it is not, or if this node has not heard that it said so within the last 10 s.

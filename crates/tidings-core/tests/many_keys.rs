@@ -1,4 +1,4 @@
-//! An owner with many keys: how fast it releases them to Python peers, and what it keeps in memory.
+//! An owner with many keys: how fast it releases them to aiocluster peers, and what it keeps in memory.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;

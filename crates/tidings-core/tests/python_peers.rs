@@ -1,4 +1,4 @@
-//! How a node judges Python peers: who is dead, and who is two.
+//! How a node judges aiocluster peers: who is dead, and who is two.
 
 use std::time::Duration;
 

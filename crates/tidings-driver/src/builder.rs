@@ -184,7 +184,7 @@ impl<R: Runtime> Builder<R> {
         self.config(move |config| config.detection = settings)
     }
 
-    /// Configures the phi-accrual failure detector, which decides instead while a Python node is live.
+    /// Configures the phi-accrual failure detector, which decides instead while an aiocluster node is live.
     /// [`local`](Builder::local), [`lan`](Builder::lan) and [`wan`](Builder::wan) set it too.
     pub fn failure_detector(self, settings: FailureDetectorConfig) -> Self {
         self.config(move |config| config.failure_detector = settings)
@@ -236,7 +236,7 @@ impl<R: Runtime> Builder<R> {
     /// names. Peers expect this name when they dial the node, and reject its packets if the certificate does not
     /// contain it. Without TLS the name has no effect. Default: none.
     ///
-    /// Python peers require the literal name in the certificate. Peers that run tidings also accept a wildcard:
+    /// aiocluster peers require the literal name in the certificate. Peers that run tidings also accept a wildcard:
     /// `*.nodes.example` matches `node1.nodes.example`.
     pub fn tls_name(mut self, name: impl Into<String>) -> Self {
         self.tls_name = Some(name.into());
@@ -259,9 +259,9 @@ impl<R: Runtime> Builder<R> {
     }
 
     /// Fixes the dialect that this node speaks. By default nodes speak [`Dialect::Tidings`], and the whole cluster
-    /// switches to [`Dialect::Aiocluster`] while a Python node is live.
+    /// switches to [`Dialect::Aiocluster`] while an aiocluster node is live.
     ///
-    /// With [`Dialect::Tidings`], Python nodes cannot join.
+    /// With [`Dialect::Tidings`], aiocluster nodes cannot join.
     pub fn dialect(self, dialect: Dialect) -> Self {
         self.config(move |config| config.dialect = Some(dialect))
     }

@@ -179,7 +179,7 @@ fn keys_differ(selection: Option<&Selection>, old: &Arc<NodeState>, new: &Arc<No
     keys.iter().any(|key| old.get(key) != new.get(key)) || prefixes.iter().any(|prefix| differ_under(prefix))
 }
 
-/// A process keeps its run when it moves, and a restart may keep the id. Python nodes have no run.
+/// A process keeps its run when it moves, and a restart may keep the id. aiocluster nodes have no run.
 fn is_same_process(old: &Member, new: &Member) -> bool {
     old.run.zip(new.run).map_or(old.id == new.id, |(old, new)| old == new)
 }

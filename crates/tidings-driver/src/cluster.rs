@@ -285,7 +285,7 @@ impl<R: Runtime> Cluster<R> {
     ///
     /// Peers that run tidings do not report a death. They accept the new address at once if both sides use TLS, and
     /// otherwise once the old address has been silent for about as long as a death takes. All of them, and this node,
-    /// emit [`EventKind::NodeMoved`](tidings_core::EventKind::NodeMoved). Python peers see a new node join and the
+    /// emit [`EventKind::NodeMoved`](tidings_core::EventKind::NodeMoved). aiocluster peers see a new node join and the
     /// old one die.
     ///
     /// # Errors

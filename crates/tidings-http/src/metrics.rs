@@ -218,7 +218,7 @@ impl Scrape {
         let help = "Fraction of the known members that are still live";
         let share = ConstGauge::new(self.reachable_ratio);
         share.encode(out.0.encode_descriptor("reachable_ratio", help, None, MetricType::Gauge)?)?;
-        let help = "1 while the cluster speaks aiocluster's dialect for a Python node, else 0";
+        let help = "1 while the cluster speaks aiocluster's dialect for an aiocluster node, else 0";
         out.gauge("speaks_aiocluster", help, self.speaks_aiocluster.into())?;
         let help = "Expiry of the node's certificate in seconds since 1970; 0 without TLS";
         out.gauge("certificate_expiry_timestamp_seconds", help, self.certificate_expiry)?;
@@ -329,14 +329,14 @@ impl Scrape {
         out.gauge("members_unreached", "Live members that this node only hears about from others", self.unreached)?;
         out.gauge("name_conflicts", "Names that two running processes use", self.name_conflicts)?;
         let phi = self.phi.iter().map(|(name, phi)| ([("member", name.as_str())], *phi));
-        out.gauges_f64("member_phi", "Phi of the most suspected members; while no Python node is in the cluster, the strength of the evidence against them", phi)?;
+        out.gauges_f64("member_phi", "Phi of the most suspected members; while no aiocluster node is in the cluster, the strength of the evidence against them", phi)?;
         let highest = self.phi.first().map_or(0.0, |(_, phi)| *phi);
         let metric =
             out.0.encode_descriptor("member_phi_max", "The highest phi of any member", None, MetricType::Gauge)?;
         ConstGauge::new(highest).encode(metric)?;
         let metric = out.0.encode_descriptor(
             "phi_threshold",
-            "While a Python node is in the cluster, members with a higher phi are dead",
+            "While an aiocluster node is in the cluster, members with a higher phi are dead",
             None,
             MetricType::Gauge,
         )?;

@@ -1,4 +1,4 @@
-//! What the presets mean in seconds while a Python node is live: docs/settings.md has the ranges, `--nocapture` the rest.
+//! What the presets mean in seconds while an aiocluster node is live: docs/settings.md has the ranges, `--nocapture` the rest.
 
 use std::time::Duration;
 

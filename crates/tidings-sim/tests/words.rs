@@ -250,7 +250,7 @@ fn that_a_python_peer_is_marked_is_not_believed_of_hearsay() {
     world.run_until(secs(30));
     let owner = id_of(&world, 0);
     let bound = |world: &World| world.heard(python, &owner).and_then(|entry| entry.released_version);
-    assert!(bound(&world).is_some(), "the owner paces its news for the Python peer");
+    assert!(bound(&world).is_some(), "the owner paces its news for the aiocluster peer");
 
     let mut stranger = liar(&[], Lie::Revision { revision: 1 }, &[0, 1, 2]);
     (stranger.about, stranger.most) = (vec!["python".into()], 3);
@@ -259,7 +259,7 @@ fn that_a_python_peer_is_marked_is_not_believed_of_hearsay() {
     assert!(world.lies_told(stranger) > 0);
     world.retire(stranger);
     world.run_until(secs(120));
-    assert!(bound(&world).is_some(), "it is still what protects the Python peer");
+    assert!(bound(&world).is_some(), "it is still what protects the aiocluster peer");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! A member of a mixed cluster: the same verbs for a Python node and for one of ours.
+//! A member of a mixed cluster: the same verbs for an aiocluster node and for one of ours.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -33,7 +33,7 @@ pub(crate) struct Spec {
     pub(crate) gossip_interval: Duration,
     /// How long a tombstone, or a key that is set for the grace period, is kept.
     pub(crate) grace_period: Duration,
-    /// The most bytes in a packet it sends; a Python node refuses packets above it, too.
+    /// The most bytes in a packet it sends; an aiocluster node refuses packets above it, too.
     pub(crate) max_payload_bytes: u32,
     /// `None`: traffic is in the clear.
     pub(crate) security: Option<Security>,

@@ -1,4 +1,4 @@
-//! A cluster of Python nodes and of ours on loopback, and the waiting for what should come about in it.
+//! A cluster of aiocluster nodes and of ours on loopback, and the waiting for what should come about in it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -24,7 +24,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// What a mixed cluster is started with.
 #[derive(Clone, Debug)]
 pub(crate) struct Setup {
-    /// How many Python nodes, named py-1, py-2, ...
+    /// How many aiocluster nodes, named py-1, py-2, ...
     pub(crate) python: usize,
     /// How many of ours, named ours-1, ours-2, ...
     pub(crate) ours: usize,
@@ -115,11 +115,11 @@ impl MixedCluster {
         Ok(member)
     }
 
-    /// The Python node of this name.
+    /// The aiocluster node of this name.
     pub(crate) fn python(&self, name: &str) -> Result<&PythonPeer> {
         match self.member(name)? {
             Member::Python(peer) => Ok(peer),
-            Member::Ours(_) => bail!("{name} is not a Python node"),
+            Member::Ours(_) => bail!("{name} is not an aiocluster node"),
         }
     }
 
@@ -127,11 +127,11 @@ impl MixedCluster {
     pub(crate) fn ours(&self, name: &str) -> Result<&OurPeer> {
         match self.member(name)? {
             Member::Ours(peer) => Ok(peer),
-            Member::Python(_) => bail!("{name} is a Python node"),
+            Member::Python(_) => bail!("{name} is an aiocluster node"),
         }
     }
 
-    /// All Python nodes.
+    /// All aiocluster nodes.
     pub(crate) fn python_peers(&self) -> impl Iterator<Item = &PythonPeer> {
         self.members().filter_map(|member| match member {
             Member::Python(peer) => Some(&**peer),
@@ -180,12 +180,12 @@ impl MixedCluster {
         Wait { cluster: self, what: what.into(), within, among: None, detail: Detail::KeyValues }
     }
 
-    /// Ends a Python node as its owner would, and says what it was started with.
+    /// Ends an aiocluster node as its owner would, and says what it was started with.
     pub(crate) async fn stop_python(&mut self, name: &str) -> Result<Spec> {
         let (spec, member) = self.members.remove(name).with_context(|| format!("{name} is not a member"))?;
         match member {
             Member::Python(peer) => peer.stop().await?,
-            Member::Ours(_) => bail!("{name} is not a Python node"),
+            Member::Ours(_) => bail!("{name} is not an aiocluster node"),
         }
         Ok(spec)
     }
@@ -221,7 +221,7 @@ impl Wait<'_> {
         self
     }
 
-    /// Asks for the number of keys and not for the keys, which spares a Python node with thousands of them.
+    /// Asks for the number of keys and not for the keys, which spares an aiocluster node with thousands of them.
     pub(crate) const fn counting_keys(mut self) -> Self {
         self.detail = Detail::KeyCounts;
         self

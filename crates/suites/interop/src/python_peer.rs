@@ -290,7 +290,7 @@ impl PythonPeer {
     /// Adds which node it was and what it last wrote to standard error.
     pub(crate) fn explain(&self, error: anyhow::Error) -> anyhow::Error {
         let stderr = self.last_words().unwrap_or_else(|| "nothing".to_owned());
-        error.context(format!("the Python node {}; its standard error: {stderr}\nwhat went wrong", self.node_id))
+        error.context(format!("the aiocluster node {}; its standard error: {stderr}\nwhat went wrong", self.node_id))
     }
 
     /// What the node last wrote to standard error, if anything.

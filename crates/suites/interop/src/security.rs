@@ -60,7 +60,7 @@ impl Security {
         }
     }
 
-    /// For a Python node.
+    /// For an aiocluster node.
     pub(crate) fn of_python(&self) -> PythonTls {
         PythonTls {
             certificates: self.files.path("certificates.pem"),

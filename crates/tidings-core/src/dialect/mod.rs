@@ -1,6 +1,6 @@
 //! The two dialects, and the only code that decides which one is spoken with a peer.
 //!
-//! Tidings and Python nodes share the dialect [`aiocluster`]. The dialect [`tidings`] is only spoken between tidings
+//! Tidings and aiocluster nodes share the dialect [`aiocluster`]. The dialect [`tidings`] is only spoken between tidings
 //! nodes; the config decides whether it is used.
 
 use alloc::boxed::Box;

@@ -124,7 +124,7 @@ impl fmt::Display for MessageError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             MessageError::OtherDialect => f.write_str(
-                "the cluster speaks aiocluster's dialect, which has no messages; upgrade the Python nodes, or change \
+                "the cluster speaks aiocluster's dialect, which has no messages; upgrade the aiocluster nodes, or change \
                  `dialect`",
             ),
             MessageError::TooLong { len, limit } => {

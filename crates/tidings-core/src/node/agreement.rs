@@ -49,7 +49,7 @@ impl Node {
         let heard = match claim {
             Some(claim) => agreement.hear(at.now, claim, written, transit, is_proved),
             None if is_proved => agreement.hear_aiocluster(at.now),
-            // An unproven peer that looks like a Python node changes nothing. Dial its advertised address to check.
+            // An unproven peer that looks like an aiocluster node changes nothing. Dial its advertised address to check.
             None if agreement.dialect() == Dialect::Tidings => ClaimEffect::Doubtful,
             None => ClaimEffect::Nothing,
         };
@@ -91,7 +91,7 @@ impl Node {
         self.next_round = self.next_round.min(at.now);
     }
 
-    /// Returns to the tidings dialect when no Python node needs aiocluster's any more. Called once per round.
+    /// Returns to the tidings dialect when no aiocluster node needs aiocluster's any more. Called once per round.
     pub(super) fn return_if_quiet(&mut self, at: Moment) {
         if self.config().dialect.is_some() {
             return;
@@ -115,7 +115,7 @@ impl Node {
         self.want(Dial::new(to, Purpose::Try));
     }
 
-    /// Builds the opening packet for a peer whose dialect is unknown: a Syn followed by `message`. A Python node reads
+    /// Builds the opening packet for a peer whose dialect is unknown: a Syn followed by `message`. An aiocluster node reads
     /// the Syn, and a tidings node reads `message`.
     pub(super) fn greet(&mut self, at: Moment, to: &Address, message: &Bytes) -> Bytes {
         let syn = self.aiocluster.syn(&mut self.knowledge, at, to, false);

@@ -12,7 +12,7 @@ use crate::time::{Instant, Moment};
 /// # Messages
 ///
 /// Key-values describe a state, and every member eventually has them; messages announce something that happens. They
-/// require [`Dialect::Tidings`](crate::Dialect): while a Python node is live, all of these methods return an error.
+/// require [`Dialect::Tidings`](crate::Dialect): while an aiocluster node is live, all of these methods return an error.
 ///
 /// | | reaches | at most | delivery |
 /// |---|---|---|---|

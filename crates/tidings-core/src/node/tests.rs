@@ -518,7 +518,7 @@ fn an_empty_ack_ends_an_exchange() {
     assert_eq!((a.stats().exchanges_completed, a.stats().packets_received.total()), (1, 2));
 }
 
-/// How many exchanges a node opens when a stranger dials in as `count` Python nodes, one after the other, which nobody can
+/// How many exchanges a node opens when a stranger dials in as `count` aiocluster nodes, one after the other, which nobody can
 /// reach.
 fn dials_for_invented(dialect: Option<Dialect>, count: u64) -> (usize, usize) {
     let mut a = node_with(Config { dialect, ..config("a") });

@@ -110,7 +110,7 @@ impl Node {
         let tls_name = peer.and_then(|(id, _)| id.tls_name()).map(String::from);
         let tls_name = self.knowledge.demanded(tls_name, is_live);
         let mut packet = self.tidings.as_mut()?.open(&mut self.knowledge, at, opened);
-        // The peer may be a Python node, or a tidings node that currently speaks aiocluster's dialect.
+        // The peer may be an aiocluster node, or a tidings node that currently speaks aiocluster's dialect.
         if purpose == Purpose::Try && self.config().dialect.is_none() {
             packet = self.greet(at, &to, &packet);
         }

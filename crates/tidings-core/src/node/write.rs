@@ -46,7 +46,7 @@ impl Node {
     /// Gives each of this node's live keys a new version, with its value unchanged, so that every node receives it
     /// again. Returns the number of keys.
     ///
-    /// Use it after a Python node has joined through another Python node and permanently lacks some of this node's
+    /// Use it after an aiocluster node has joined through another aiocluster node and permanently lacks some of this node's
     /// keys (see docs/protocol-aiocluster.md). It sends all keys through the cluster again. Between tidings nodes it is
     /// never needed.
     pub fn republish(&mut self, now: Instant) -> usize {

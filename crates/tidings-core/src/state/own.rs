@@ -19,7 +19,7 @@ pub enum Lifetime {
     /// Until it is deleted.
     Forever,
     /// Until the grace period (`marked_for_deletion_grace_period`) ends, like aiocluster's "set with TTL". The `get`
-    /// of Python peers does not return such values.
+    /// of aiocluster peers does not return such values.
     GracePeriod,
     /// For this duration, after which this node deletes the key. Peers see a normal value followed by its deletion.
     /// If this node dies earlier, the value remains until the node is forgotten.

@@ -1,7 +1,7 @@
 //! The 20 defects of Python aiocluster 1.1.0, as docs/protocol-aiocluster.md numbers them: `defect_NN_...` shows that ours
-//! has not got it, `survives_defect_NN_...` that a Python peer which has it does no harm here, or no more than it must.
+//! has not got it, `survives_defect_NN_...` that an aiocluster peer which has it does no harm here, or no more than it must.
 //!
-//! Python peers are played through the wire by `python_peer`, with the defects that lose keys; real ones are met in
+//! aiocluster peers are played through the wire by `python_peer`, with the defects that lose keys; real ones are met in
 //! `tidings-interop`. Everything goes through the public interface of the core. What concerns the driver is tested on
 //! each runtime by the conformance suite:
 //!

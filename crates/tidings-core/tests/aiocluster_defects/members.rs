@@ -19,7 +19,7 @@ fn knows(node: &Node, now: Instant, id: &NodeId) -> bool {
     node.snapshot(now).get(id).is_some()
 }
 
-/// Lets a Python node be heard for so many seconds.
+/// Lets an aiocluster node be heard for so many seconds.
 fn beats(python: &mut PythonPeer, now: &mut Instant, node: &mut Node, seconds: u32) {
     for _ in 0..seconds {
         python.dials(*now, node);

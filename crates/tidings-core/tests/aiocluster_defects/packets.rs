@@ -44,7 +44,7 @@ fn marked(message: Message) -> Bytes {
     })
 }
 
-/// A digest of a Python node that has heard once of so many others.
+/// A digest of an aiocluster node that has heard once of so many others.
 fn digest_of(peer: &str, others: std::ops::Range<usize>) -> Digest {
     let mut python = PythonPeer::new(peer);
     for number in others {
@@ -121,7 +121,7 @@ fn survives_defect_01_of_a_relay_with_holes() {
     assert_eq!(held(&node, &owner.id), 2_001);
 }
 
-/// One Python node that gets ahead of another by more than a packet would hand on a hole for ever.
+/// One aiocluster node that gets ahead of another by more than a packet would hand on a hole for ever.
 #[test]
 fn survives_defect_01_of_python_nodes_among_themselves() {
     let mut owner = ours("owner", |_| ());

@@ -17,8 +17,8 @@ use tidings_core::{
 pub(crate) const CLUSTER_ID: &str = "default-cluster";
 pub(crate) const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
-/// What a Python node here puts into one delta: a little less than its payload size, so that digest and envelope have
-/// room as well (defect 2) and another Python node takes the packet.
+/// What an aiocluster node here puts into one delta: a little less than its payload size, so that digest and envelope have
+/// room as well (defect 2) and another aiocluster node takes the packet.
 const DELTA_BUDGET: usize = 60_000;
 
 /// A key's value, version and status.
@@ -29,7 +29,7 @@ pub(crate) struct Held {
     pub(crate) status: ValueStatus,
 }
 
-/// A Python node's copy of one node's state, also of its own.
+/// An aiocluster node's copy of one node's state, also of its own.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Replica {
     pub(crate) heartbeat: u64,
@@ -38,14 +38,14 @@ pub(crate) struct Replica {
     pub(crate) keys: BTreeMap<String, Held>,
 }
 
-/// A Python node.
+/// An aiocluster node.
 #[derive(Clone, Debug)]
 pub(crate) struct PythonPeer {
     pub(crate) id: NodeId,
     pub(crate) replicas: BTreeMap<NodeId, Replica>,
 }
 
-/// What a node of ours said in an exchange with a Python node: its digest, and what it sent.
+/// What a node of ours said in an exchange with an aiocluster node: its digest, and what it sent.
 #[derive(Debug)]
 pub(crate) struct Said {
     pub(crate) digest: Digest,
@@ -169,7 +169,7 @@ impl PythonPeer {
         Said { digest, delta }
     }
 
-    /// Opens an exchange with another Python node.
+    /// Opens an exchange with another aiocluster node.
     pub(crate) fn dials_python(&mut self, other: &mut PythonPeer) {
         for peer in [&mut *self, &mut *other] {
             peer.beat();

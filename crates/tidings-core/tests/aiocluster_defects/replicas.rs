@@ -32,7 +32,7 @@ fn owner_of_three(now: Instant) -> Node {
     owner
 }
 
-/// A Python owner with a live key below a tombstone that it has collected, and one above.
+/// An aiocluster owner with a live key below a tombstone that it has collected, and one above.
 fn python_owner() -> PythonPeer {
     let mut owner = PythonPeer::new("owner");
     for key in ["live", "gone"] {

@@ -1,4 +1,4 @@
-//! `Node::republish`: the cure where a Python node got an owner's keys from another, with holes (1).
+//! `Node::republish`: the cure where an aiocluster node got an owner's keys from another, with holes (1).
 
 use std::time::Duration;
 

@@ -26,7 +26,7 @@ use crate::shared::Shared;
 ///
 /// By default, no message arrives twice. Messages wait in the member's inbox until its program takes them with
 /// [`receive`](Cluster::receive). If a program does not read its messages, its inbox fills up and senders get an
-/// error. While a Python node is live in the cluster, all of these methods return [`MessageError::OtherDialect`].
+/// error. While an aiocluster node is live in the cluster, all of these methods return [`MessageError::OtherDialect`].
 ///
 /// The receiver recognises a copy for 30 s or, while it has room, for three times its own exchange timeout. So a
 /// sender whose timeout is far above the default can deliver a message twice.
@@ -83,7 +83,7 @@ impl<R: Runtime> Cluster<R> {
     /// # Errors
     ///
     /// Returns an error, and sends nothing, if the message is too long, if this node has sent 100 broadcasts in the last
-    /// minute or has stopped, or while the cluster speaks aiocluster's dialect for a Python node.
+    /// minute or has stopped, or while the cluster speaks aiocluster's dialect for an aiocluster node.
     pub fn broadcast(&self, body: impl AsRef<[u8]>) -> Result<(), MessageError> {
         let body = body.as_ref();
         self.unless_over(|node, now| node.broadcast(now, body).map(|_| ()))

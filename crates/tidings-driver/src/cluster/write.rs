@@ -54,7 +54,7 @@ impl std::error::Error for WriteError {
 /// # Writing
 ///
 /// A node writes only its own keys. Values are strings; the write methods accept anything that implements `Display`.
-/// Encode binary data first, for example as base64, because the wire format shared with Python nodes carries only
+/// Encode binary data first, for example as base64, because the wire format shared with aiocluster nodes carries only
 /// strings.
 ///
 /// ```
@@ -99,7 +99,7 @@ impl<R: Runtime> Cluster<R> {
     ///
     /// No reader sees a state between two of the changes on this node. Other nodes receive a short batch at once, if its keys
     /// and values have about 200 bytes at most. Of a longer one they may see a part first, and the rest about a second
-    /// later. If they must never see that, put all of it under one key. Python nodes may receive the changes one by one.
+    /// later. If they must never see that, put all of it under one key. aiocluster nodes may receive the changes one by one.
     ///
     /// # Errors
     ///
@@ -153,7 +153,7 @@ impl<R: Runtime> Cluster<R> {
     /// Gives each of the node's own live keys a new version, with its value unchanged, so that every peer receives it
     /// again. Returns the number of keys. This emits no events and does not extend lifetimes.
     ///
-    /// Use it after a Python node has joined late and lacks some of these keys because another Python node truncated
+    /// Use it after an aiocluster node has joined late and lacks some of these keys because another aiocluster node truncated
     /// them. Nodes that run tidings never need it. Each call sends all of the node's keys through the whole cluster
     /// again, so do not call it periodically.
     ///

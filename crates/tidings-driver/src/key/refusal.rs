@@ -31,12 +31,12 @@ impl fmt::Display for Refusal {
                 f.write_str("it does not accept this node's key, or has another cluster id; compare both")
             }
             Refusal::UnknownKey => f.write_str("it uses a key that this node does not accept, or another cluster id"),
-            Refusal::Plaintext => {
-                f.write_str("it uses no key, and this node demands one; Python nodes cannot join a cluster with a key")
-            }
+            Refusal::Plaintext => f.write_str(
+                "it uses no key, and this node demands one; aiocluster nodes cannot join a cluster with a key",
+            ),
             Refusal::Ended(error) => write!(
                 f,
-                "it ends the handshake ({error}); it has no key file, or is a Python node, which cannot use one"
+                "it ends the handshake ({error}); it has no key file, or is an aiocluster node, which cannot use one"
             ),
         }
     }

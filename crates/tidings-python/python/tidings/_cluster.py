@@ -169,7 +169,7 @@ class Cluster:
         return self._running.get_versioned(key)
 
     def republish(self) -> int:
-        """Sends all keys again, for Python nodes that joined late. Nobody sees a change."""
+        """Sends all keys again, for aiocluster nodes that joined late. Nobody sees a change."""
         return self._running.republish()
 
     # The members.

@@ -23,7 +23,7 @@ pub(super) fn setup() -> Setup {
     Setup { python: 3, ours: 2, grace_period: GRACE_PERIOD, ..Setup::default() }
 }
 
-/// What Python nodes lose of each other's keys is theirs; ours hold all that the owner set and did not delete.
+/// What aiocluster nodes lose of each other's keys is theirs; ours hold all that the owner set and did not delete.
 pub(super) async fn of_python(cluster: &mut MixedCluster) -> Result<()> {
     let keys = collected_under_a_writer(cluster, "py-2").await?;
     tell_what_is_lost(cluster, "py-2", &keys).await?;
@@ -117,7 +117,7 @@ async fn tell_what_is_lost(cluster: &MixedCluster, owner: &str, keys: &Keys) -> 
     Ok(())
 }
 
-/// The one of ours who comes later can hear of it from Python nodes alone.
+/// The one of ours who comes later can hear of it from aiocluster nodes alone.
 pub(super) fn python_nodes() -> Setup {
     Setup { python: 3, ours: 0, grace_period: GRACE_PERIOD, ..Setup::default() }
 }

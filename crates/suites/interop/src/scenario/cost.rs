@@ -1,4 +1,4 @@
-//! What our presence costs the Python nodes: bytes and exchanges, in steady state and with a dead owner.
+//! What our presence costs the aiocluster nodes: bytes and exchanges, in steady state and with a dead owner.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -26,14 +26,14 @@ const MEASUREMENT: Duration = Duration::from_secs(12);
 const BYTES_ALLOWED: f64 = 1.25;
 const EXCHANGES_ALLOWED: f64 = 1.15;
 
-/// What the average Python node sent and received in one round. Not in a second: how many rounds that has depends on how busy
+/// What the average aiocluster node sent and received in one round. Not in a second: how many rounds that has depends on how busy
 /// the machine is.
 struct Cost {
     bytes: f64,
     exchanges: f64,
 }
 
-/// Five Python nodes, whom five of ours join, and then five more of their own kind instead.
+/// Five aiocluster nodes, whom five of ours join, and then five more of their own kind instead.
 pub(super) fn setup() -> Setup {
     Setup { python: 5, ours: 0, ..Setup::default() }
 }
@@ -83,11 +83,11 @@ async fn with_five_more(cluster: &mut MixedCluster, kind: Kind) -> Result<Cost> 
     sleep(SETTLING).await;
 
     let cost = average(cluster).await?;
-    cluster.tell(format_args!("with five more of {kind:?}: {cost} at each of the five Python nodes"));
+    cluster.tell(format_args!("with five more of {kind:?}: {cost} at each of the five aiocluster nodes"));
     Ok(cost)
 }
 
-/// Of the five Python nodes that were there from the start.
+/// Of the five aiocluster nodes that were there from the start.
 async fn average(cluster: &MixedCluster) -> Result<Cost> {
     let (before, rounds_before) = (totals(cluster).await?, rounds(cluster).await?);
     sleep(MEASUREMENT).await;
@@ -107,7 +107,7 @@ async fn totals(cluster: &MixedCluster) -> Result<(u64, u64)> {
     Ok(totals)
 }
 
-/// The rounds of the average member. One of ours raises its heartbeat once a round, a Python node also for each exchange that it
+/// The rounds of the average member. One of ours raises its heartbeat once a round, an aiocluster node also for each exchange that it
 /// accepts.
 async fn rounds(cluster: &MixedCluster) -> Result<f64> {
     let (mut rounds, mut members) = (0, 0.0);

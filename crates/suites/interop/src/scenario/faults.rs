@@ -1,4 +1,4 @@
-//! Python peers that are hard to live with: packets over the limit, a clock that went back, silence in mid-exchange.
+//! aiocluster peers that are hard to live with: packets over the limit, a clock that went back, silence in mid-exchange.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -15,7 +15,7 @@ const DEATH: Duration = Duration::from_secs(30);
 /// Each value waits for the next round: 4 s in all. aiocluster, whose rounds wait for their slowest exchange, needs 10 s.
 const TWENTY_STEPS: Duration = Duration::from_secs(8);
 
-/// aiocluster budgets the delta alone: with digest and envelope the packet passes the limit, and other Python nodes
+/// aiocluster budgets the delta alone: with digest and envelope the packet passes the limit, and other aiocluster nodes
 /// refuse it for ever. One with a higher limit sends such packets from the start.
 pub(super) async fn oversized_packets(cluster: &mut MixedCluster) -> Result<()> {
     let mut spec = cluster.new_spec(Kind::Python, "py-large")?;

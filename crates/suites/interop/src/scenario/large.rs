@@ -1,4 +1,4 @@
-//! More news than a packet holds. aiocluster truncates a delta and yet says that it is whole, so that other Python nodes
+//! More news than a packet holds. aiocluster truncates a delta and yet says that it is whole, so that other aiocluster nodes
 //! stop asking, and hand on copies with holes.
 
 use std::collections::BTreeMap;
@@ -25,7 +25,7 @@ pub(super) fn ten_members() -> Setup {
     Setup { python: 5, ours: 5, ..Setup::default() }
 }
 
-/// Four Python nodes, an owner beside them, and two of ours from the start; two more of ours come later.
+/// Four aiocluster nodes, an owner beside them, and two of ours from the start; two more of ours come later.
 pub(super) fn relays() -> Setup {
     Setup { python: 4, ours: 2, ..Setup::default() }
 }
@@ -68,11 +68,11 @@ pub(super) async fn an_owner_dies_and_leaves_holes(cluster: &mut MixedCluster) -
         .await
 }
 
-/// An owner sets 5,000 keys and, once every Python node believes that it has them, 300 more, which reach them all.
+/// An owner sets 5,000 keys and, once every aiocluster node believes that it has them, 300 more, which reach them all.
 /// Gives all of them.
 async fn holes_at_the_relays(cluster: &mut MixedCluster) -> Result<BTreeMap<String, String>> {
     let mut spec = cluster.new_spec(Kind::Python, "py-owner")?;
-    // Python nodes refuse its packets otherwise: with its delta at the limit a packet is over it.
+    // aiocluster nodes refuse its packets otherwise: with its delta at the limit a packet is over it.
     spec.max_payload_bytes = 60_000;
     cluster.join(spec).await?;
     cluster.everyone_is_live().await?;
@@ -82,7 +82,7 @@ async fn holes_at_the_relays(cluster: &mut MixedCluster) -> Result<BTreeMap<Stri
     owner.set_many(&truth).await?;
     cluster.tell(format_args!("py-owner sets {KEYS} keys, {} bytes", bytes_of(&truth)));
     cluster
-        .wait("every Python node believes that it has them", NEWS)
+        .wait("every aiocluster node believes that it has them", NEWS)
         .among(Kind::Python)
         .counting_keys()
         .until(|view| view.replica("py-owner").is_some_and(|replica| replica.max_version >= KEYS as u64))
@@ -93,7 +93,7 @@ async fn holes_at_the_relays(cluster: &mut MixedCluster) -> Result<BTreeMap<Stri
     let further = pairs("further item", 300);
     owner.set_many(&further).await?;
     cluster
-        .wait("300 further ones are at every Python node", NEWS)
+        .wait("300 further ones are at every aiocluster node", NEWS)
         .among(Kind::Python)
         .until(|view| view.replica("py-owner").is_some_and(|replica| missing(&further, replica) == 0))
         .await?;
@@ -135,7 +135,7 @@ pub(super) fn missing(truth: &BTreeMap<String, String>, replica: &Replica) -> us
     truth.iter().filter(|(key, value)| !is_held(key, value)).count()
 }
 
-/// Python nodes may miss some for ever, which is no failure of ours: it is told.
+/// aiocluster nodes may miss some for ever, which is no failure of ours: it is told.
 pub(super) async fn tell_what_is_missing(
     cluster: &MixedCluster,
     owner: &str,

@@ -1,4 +1,4 @@
-//! A Python node that joins late. Another Python node hands it an owner's keys cut short, as if they were all: what then
+//! An aiocluster node that joins late. Another aiocluster node hands it an owner's keys cut short, as if they were all: what then
 //! is missing comes from nobody, for it asks nobody, until the owner publishes its keys again.
 
 use std::collections::BTreeMap;
@@ -18,8 +18,8 @@ const A_WHILE: Duration = Duration::from_secs(6);
 
 const KEYS: usize = 200;
 
-/// Large, so that what is cut short leaves room for the digest beside it: otherwise the packet passes the limit, and a
-/// Python node refuses it.
+/// Large, so that what is cut short leaves room for the digest beside it: otherwise the packet passes the limit, and an
+/// aiocluster node refuses it.
 const VALUE_BYTES: usize = 2_000;
 
 pub(super) async fn python(cluster: &mut MixedCluster) -> Result<()> {

@@ -11,7 +11,7 @@ use crate::mixed_cluster::Setup;
 const NEWS: Duration = Duration::from_secs(10);
 const DEATH: Duration = Duration::from_secs(30);
 
-/// The one who leaves is the only one of ours: whoever comes later hears of it from Python nodes alone.
+/// The one who leaves is the only one of ours: whoever comes later hears of it from aiocluster nodes alone.
 pub(super) fn setup() -> Setup {
     Setup { python: 3, ours: 1, ..Setup::default() }
 }
@@ -29,7 +29,7 @@ pub(super) async fn through_a_python_relay(cluster: &mut MixedCluster) -> Result
     let spec = cluster.new_spec(Kind::Ours, "ours-late")?;
     cluster.join(spec).await?;
     cluster
-        .wait("ours-late, who met only Python nodes, knows that it left", NEWS)
+        .wait("ours-late, who met only aiocluster nodes, knows that it left", NEWS)
         .among(Kind::Ours)
         .until(|view| view.left.contains(&gone))
         .await?;

@@ -12,7 +12,7 @@ use crate::mixed_cluster::{MixedCluster, Setup};
 const NEWS: Duration = Duration::from_secs(15);
 const NODES: usize = 5;
 
-/// After so long without a Python node a cluster changes over.
+/// After so long without an aiocluster node a cluster changes over.
 const QUIET: Duration = Duration::from_secs(60);
 
 pub(super) fn setup() -> Setup {
@@ -46,7 +46,7 @@ pub(super) async fn rolling(cluster: &mut MixedCluster) -> Result<()> {
             .await?;
         cluster.everyone_is_live().await?;
     }
-    ensure!(cluster.python_peers().next().is_none(), "a Python node is left");
+    ensure!(cluster.python_peers().next().is_none(), "an aiocluster node is left");
     change_over(cluster, &mut truth, count, &names).await
 }
 
@@ -64,17 +64,17 @@ async fn change_over(
     };
     let died =
         || -> Result<u64> { names.iter().map(|name| Ok(cluster.ours(name)?.cluster().stats().events.died)).sum() };
-    ensure!(all(Dialect::Aiocluster)?, "they changed over while a Python node had just been there");
+    ensure!(all(Dialect::Aiocluster)?, "they changed over while an aiocluster node had just been there");
     while !all(Dialect::Tidings)? {
         count = write_for_a_while(cluster, truth, count).await?;
-        // By then the last Python node has been found dead.
+        // By then the last aiocluster node has been found dead.
         if began.elapsed() > QUIET / 2 {
             deaths.get_or_insert(died()?);
         }
         ensure!(began.elapsed() < 2 * QUIET, "some speak aiocluster's dialect still");
     }
     cluster.tell(format_args!(
-        "all speak tidings' dialect ({:.0} s after the last Python node)",
+        "all speak tidings' dialect ({:.0} s after the last aiocluster node)",
         began.elapsed().as_secs_f64()
     ));
     write_for_a_while(cluster, truth, count).await?;

@@ -92,7 +92,7 @@ impl NodeDigest {
         let allowance = Duration::from_millis(unsaid) + sender.transit;
         NodeReport {
             id: &self.node_id,
-            // Python peers know nothing of run numbers.
+            // aiocluster peers know nothing of run numbers.
             run: self.run.filter(|_| sender.is_marked()),
             word,
             written: sender.written,

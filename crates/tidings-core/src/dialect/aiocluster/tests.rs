@@ -1,4 +1,4 @@
-//! Exchanges between nodes of ours, and with what a Python peer would say.
+//! Exchanges between nodes of ours, and with what an aiocluster peer would say.
 
 use alloc::format;
 use alloc::string::{String, ToString};

@@ -72,7 +72,7 @@ fn what_others_say_of_a_nodes_kind_ends_with_its_own_word() {
     world.hear(&entry(&a, 1));
     assert_eq!(known(&world), Some(run(1)), "a relay says that it is one of ours");
     world.hear_itself(&NodeDigest { run: None, ..entry(&a, 2) });
-    assert_eq!(known(&world), None, "it is a Python node");
+    assert_eq!(known(&world), None, "it is an aiocluster node");
     world.hear(&entry(&a, 3));
     assert_eq!(known(&world), None);
 }

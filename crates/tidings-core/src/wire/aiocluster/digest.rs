@@ -34,7 +34,7 @@ pub struct NodeDigest {
     pub max_version: u64,
     /// The version up to which the sender's copy is complete. `None` if it equals `max_version`.
     pub complete_version: Option<u64>,
-    /// Identifies the node's process. `None` for Python nodes, or if unknown.
+    /// Identifies the node's process. `None` for aiocluster nodes, or if unknown.
     pub run: Option<Run>,
     /// The version up to which the node's key-values may be sent to unmarked peers. `None` if there is no known
     /// limit.

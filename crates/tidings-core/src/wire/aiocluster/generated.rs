@@ -7,7 +7,7 @@ pub struct PacketPb {
     /// Two clusters with different ids never exchange state.
     #[prost(string, tag = "1")]
     pub cluster_id: ::prost::alloc::string::String,
-    /// Which revision of tidings' rules the sender follows; 0 or absent: it is not one of us (a Python peer).
+    /// Which revision of tidings' rules the sender follows; 0 or absent: it is not one of us (an aiocluster peer).
     #[prost(uint32, tag = "100")]
     pub protocol_revision: u32,
     /// The sender's own settings, for operators to see; 0 or absent: it does not say. Nothing is decided by them. Only in Syn
@@ -103,7 +103,7 @@ pub struct NodeDigestPb {
     /// Which process this is: a random number of each start, below 2^28. 0 or absent: not known to be one of us.
     #[prost(uint32, tag = "101")]
     pub run: u32,
-    /// The version up to which this node's key-values may be relayed to Python peers; absent: no bound is known.
+    /// The version up to which this node's key-values may be relayed to aiocluster peers; absent: no bound is known.
     #[prost(uint64, optional, tag = "102")]
     pub released_version: ::core::option::Option<u64>,
     /// How long this node had been silent when the packet was written, in milliseconds, rounded up; absent in a packet of
@@ -142,7 +142,7 @@ pub struct NodeDeltaPb {
     /// In increasing order of version.
     #[prost(message, repeated, tag = "4")]
     pub key_values: ::prost::alloc::vec::Vec<KeyValueUpdatePb>,
-    /// Where the receiver stands after this delta (a Python peer sends its own max_version, even with a delta cut short).
+    /// Where the receiver stands after this delta (an aiocluster peer sends its own max_version, even with a delta cut short).
     #[prost(uint64, optional, tag = "5")]
     pub max_version: ::core::option::Option<u64>,
     /// The version up to which the sender's own copy has no holes, however short this delta was cut.

@@ -101,7 +101,7 @@ fn a_farewell_crosses_a_python_relay_and_is_no_key_of_the_users() {
     assert_eq!(events(&mut a), ["leaver-1-leaver:7000 left"]);
 }
 
-/// What the Python node "owner" answers to a Syn of `a` at this address, knowing what the Syn's digest shows of it.
+/// What the aiocluster node "owner" answers to a Syn of `a` at this address, knowing what the Syn's digest shows of it.
 fn answer_of_owner(a: &mut Gossip, dialled: &Address, key_values: &[KeyValueUpdate], last_gc_version: u64) -> Delta {
     let owner = id("owner", 1);
     let Message::Syn { digest } = read(&a.syn(at(9), dialled)) else { panic!() };

@@ -141,6 +141,7 @@ impl Member {
 
     /// Whether the member is live. This includes suspected members until they are declared dead.
     #[must_use]
+    #[inline]
     pub fn is_live(&self) -> bool {
         self.liveness.is_live()
     }
@@ -180,6 +181,7 @@ pub enum Liveness {
 impl Liveness {
     /// Whether this is `Live` or `Suspect`.
     #[must_use]
+    #[inline]
     pub const fn is_live(self) -> bool {
         matches!(self, Liveness::Live | Liveness::Suspect)
     }

@@ -29,6 +29,7 @@
 mod datagrams;
 mod world;
 
+use std::future::Ready;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::pin::pin;
@@ -118,15 +119,15 @@ impl Runtime for Turmoil {
     }
 
     fn route_source(_: SocketAddr) -> io::Result<SocketAddr> {
-        Err(io::ErrorKind::Unsupported.into())
+        Err(own_address_unknown())
     }
 
     fn interfaces() -> io::Result<Vec<(String, IpAddr)>> {
-        Err(io::Error::new(io::ErrorKind::Unsupported, "turmoil has no interfaces"))
+        Err(own_address_unknown())
     }
 
     fn resolve_srv(_: &str) -> Option<impl Future<Output = io::Result<Vec<SocketAddr>>> + Send> {
-        None::<std::future::Ready<_>>
+        None::<Ready<_>>
     }
 
     async fn bind_datagrams(address: SocketAddr) -> io::Result<Box<dyn DatagramSocket>> {
@@ -169,6 +170,10 @@ impl Runtime for Turmoil {
     fn random_seed() -> io::Result<[u8; 32]> {
         Ok(world::random_seed())
     }
+}
+
+fn own_address_unknown() -> io::Error {
+    io::Error::new(io::ErrorKind::Unsupported, "turmoil does not tell a host its address; advertise the host's name")
 }
 
 /// Turmoil binds only loopback and wildcard addresses. A host has one address, so the wildcard stands for it.

@@ -151,6 +151,20 @@ fn a_seed_repeats_its_run() {
 }
 
 #[test]
+fn a_node_does_not_take_its_address_from_the_real_machine() -> turmoil::Result {
+    let mut sim = simulation(7).build();
+    sim.client("a", async {
+        for advertise in ["auto", "interface:lo", "network:127.0.0.0/8"] {
+            let error = Cluster::builder("a").listen("0.0.0.0:7000").advertise(advertise).start().await.unwrap_err();
+            let way_out = if advertise == "auto" { "advertise" } else { "advertise the host's name" };
+            assert!(error.to_string().contains(way_out), "{advertise}: {error}");
+        }
+        Ok(())
+    });
+    sim.run()
+}
+
+#[test]
 fn a_node_does_not_start_outside_a_simulation() {
     let error = block_on(Cluster::builder("a").start()).unwrap_err();
     assert!(matches!(&error, StartError::Runtime(why) if why.to_string().contains("turmoil")), "{error}");

@@ -17,6 +17,8 @@ const SERVERS: [&str; 4] = ["a", "b", "c", "d"];
 const PATIENCE: Duration = Duration::from_secs(60);
 /// Enough for the servers to pass on their keys.
 const SETTLE: Duration = Duration::from_secs(2);
+/// A kill is detected quickly only once a member's watcher has connected to it, which takes some rounds after a start.
+const UNTIL_WATCHED: Duration = Duration::from_secs(8);
 const RECOVERY: Duration = Duration::from_secs(3);
 
 fn start(name: &str, seed: &Cluster) -> Running {
@@ -57,6 +59,7 @@ async fn the_store_survives_a_rolling_restart_without_a_failed_call_and_kills_wi
 
     for (server, left) in servers.iter_mut().zip([3, 2]) {
         let load = Load::start(&client).await;
+        sleep(UNTIL_WATCHED).await;
         server.kill();
         let killed = Instant::now();
         serving(left).await;

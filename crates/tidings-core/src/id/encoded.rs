@@ -39,6 +39,7 @@ impl Places {
         self.begin as usize..
     }
 
+    #[inline]
     pub(super) fn name(self) -> Range<usize> {
         (self.name_end - self.name_len) as usize..self.name_end as usize
     }

@@ -50,6 +50,7 @@ impl Default for Mixer {
 
 impl Mixer {
     #[allow(clippy::cast_possible_truncation, reason = "both halves of the product are folded")]
+    #[inline]
     pub(crate) fn number(&mut self, number: u64) {
         let wide = u128::from(self.0 ^ number) * u128::from(0x9e37_79b9_7f4a_7c15_u64);
         let folded = (wide >> 64) as u64 ^ wide as u64;
@@ -66,6 +67,7 @@ impl Mixer {
         }
     }
 
+    #[inline]
     pub(crate) fn finish(mut self) -> u64 {
         self.number(0xa409_3822_299f_31d0);
         self.0 ^= self.0 >> 31;

@@ -13,6 +13,8 @@ use tidings_tokio::Address;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_util::compat::FuturesAsyncReadCompatExt;
 
+type Io<T> = Boxed<io::Result<T>>;
+
 pub(crate) trait Connection: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Connection for T {}
@@ -21,8 +23,8 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Connection for T {}
 #[derive(Clone, Copy)]
 pub(crate) struct NodeRuntime {
     pub(crate) now: fn() -> Instant,
-    pub(crate) resolve: fn(Address) -> Boxed<io::Result<Vec<SocketAddr>>>,
-    pub(crate) connect: fn(SocketAddr) -> Boxed<io::Result<Box<dyn Connection>>>,
+    pub(crate) resolve: fn(Address) -> Io<Vec<SocketAddr>>,
+    pub(crate) connect: fn(SocketAddr) -> Io<Box<dyn Connection>>,
 }
 
 impl NodeRuntime {

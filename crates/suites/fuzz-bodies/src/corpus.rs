@@ -1,4 +1,4 @@
-//! The inputs of each target: its [seeds](crate::seeds), and what fuzzing has found, in `fuzz/corpus/TARGET.tar`.
+//! The inputs of each target: its [seeds], and what fuzzing has found, in `fuzz/corpus/TARGET.tar`.
 //!
 //! A fuzzer wants a file for each input, so [`unpack`] writes the folder `fuzz/corpus/TARGET`, which git ignores.
 

@@ -25,6 +25,8 @@ pub(crate) enum Field {
     Id(Place<String>),
     OptionalText(Place<Option<String>>),
     Address(Place<Address>),
+    // The driver hides this type, so a link to it would lead nowhere.
+    #[doc(hidden)]
     Advertise(Place<Option<Advertise>>),
     Seeds(Place<Vec<String>>),
     Rules(Place<Vec<DialRule>>),

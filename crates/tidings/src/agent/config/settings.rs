@@ -14,6 +14,8 @@ use crate::agent::server::Patience;
 pub(crate) struct Settings {
     pub(crate) name: String,
     pub(crate) listen: Address,
+    // The driver hides this type, so a link to it would lead nowhere.
+    #[doc(hidden)]
     pub(crate) advertise: Option<Advertise>,
     pub(crate) generation: Option<u64>,
     pub(crate) seeds: Vec<String>,

@@ -185,6 +185,7 @@ pub use members::ForgetError;
 pub use messages::{Message, MessageError, MessageId, MessageKind, Response};
 pub use node::{DialError, Node};
 pub use pacer::Handshake;
+pub use placement::owners_among;
 pub use settings::{Settings, SettingsRange};
 pub use snapshot::{Contact, DialFailure, Liveness, Member, Snapshot};
 #[cfg(feature = "json")]

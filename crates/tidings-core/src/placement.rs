@@ -44,7 +44,7 @@ impl Snapshot {
         count: usize,
         mut condition: impl FnMut(&Member) -> bool,
     ) -> Vec<&Member> {
-        self.first(key.as_ref(), count, |member, score| condition(member).then_some(Reverse(score)))
+        first(key.as_ref(), count, self.candidates(), |member, score| condition(member).then_some(Reverse(score)))
     }
 
     /// Like [`owners`](Snapshot::owners), but each member is the primary owner of a share of the keys in proportion to
@@ -63,30 +63,63 @@ impl Snapshot {
         count: usize,
         mut weight: impl FnMut(&Member) -> u32,
     ) -> Vec<&Member> {
-        self.first(key.as_ref(), count, |member, score| {
-            let weight = weight(member);
-            (weight > 0).then(|| (Ratio { distance: distance(score), weight }, Reverse(score)))
-        })
+        first(key.as_ref(), count, self.candidates(), |member, score| weighted(score, weight(member)))
     }
 
-    /// Returns the `count` live members of the lowest rank, in order. `rank` gets each member's score, and returns `None`
-    /// to leave the member out. Members are sorted by name, so their index breaks ties.
-    fn first<R: Ord>(&self, key: &[u8], count: usize, mut rank: impl FnMut(&Member, u64) -> Option<R>) -> Vec<&Member> {
-        let mut after_key = Mixer::default();
-        after_key.bytes(key);
-        let mut best = BinaryHeap::with_capacity(count.min(self.members.len()));
-        for (index, member) in self.members.iter().enumerate().filter(|(_, member)| member.is_live()) {
-            let mut mixer = after_key;
-            mixer.bytes(member.id.name_bytes());
-            let Some(rank) = rank(member, mixer.finish()) else { continue };
-            if best.len() < count {
-                best.push((rank, index));
-            } else if let Some(mut last) = best.peek_mut().filter(|last| rank < last.0) {
-                *last = (rank, index);
-            }
-        }
-        best.into_sorted_vec().into_iter().filter_map(|(_, index)| self.members.get(index)).collect()
+    /// The live members with their names, in order of name.
+    fn candidates(&self) -> impl Iterator<Item = (&[u8], &Member)> {
+        self.live().map(|member| (member.id.name_bytes(), member))
     }
+}
+
+/// Like [`Snapshot::owners_weighted`], for a caller that has only the names of the live members, each with its weight. Pass
+/// them in order of name, as a snapshot has them.
+///
+/// ```
+/// let owners = tidings_core::owners_among("user:1", 2, [("one", 1), ("three", 1), ("two", 1)]);
+/// assert_eq!(owners, ["two", "three"]);
+/// ```
+pub fn owners_among<'a>(
+    key: impl AsRef<[u8]>,
+    count: usize,
+    weights: impl IntoIterator<Item = (&'a str, u32)>,
+) -> Vec<&'a str> {
+    let candidates = weights.into_iter().map(|(name, weight)| (name.as_bytes(), (name, weight)));
+    let owners = first(key.as_ref(), count, candidates, |(_, weight), score| weighted(score, weight));
+    owners.into_iter().map(|(name, _)| name).collect()
+}
+
+/// Returns the `count` candidates of the lowest rank, in order. `rank` gets each candidate's score, and returns `None` to
+/// leave the candidate out. Candidates are sorted by name, so their index breaks ties.
+fn first<'a, T: Copy, R: Ord>(
+    key: &[u8],
+    count: usize,
+    candidates: impl Iterator<Item = (&'a [u8], T)>,
+    mut rank: impl FnMut(T, u64) -> Option<R>,
+) -> Vec<T> {
+    let mut after_key = Mixer::default();
+    after_key.bytes(key);
+    // The heap refers to candidates by their index in `taken`, since they have no order of their own.
+    let (mut best, mut taken) = (BinaryHeap::new(), Vec::new());
+    for (name, candidate) in candidates {
+        let mut mixer = after_key;
+        mixer.bytes(name);
+        let Some(rank) = rank(candidate, mixer.finish()) else { continue };
+        if best.len() < count {
+            best.push((rank, taken.len()));
+        } else if let Some(mut last) = best.peek_mut().filter(|last| rank < last.0) {
+            *last = (rank, taken.len());
+        } else {
+            continue;
+        }
+        taken.push(candidate);
+    }
+    best.into_sorted_vec().into_iter().filter_map(|(_, index)| taken.get(index).copied()).collect()
+}
+
+/// The rank of a candidate with this score and weight. A weight of 0 has none.
+fn weighted(score: u64, weight: u32) -> Option<(Ratio, Reverse<u64>)> {
+    (weight > 0).then(|| (Ratio { distance: distance(score), weight }, Reverse(score)))
 }
 
 /// Computes `-log2(score / 2^64)` with 32 fractional bits, by repeated squaring. A higher score never has a greater

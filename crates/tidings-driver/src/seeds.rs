@@ -46,6 +46,16 @@ pub enum SeedState {
     },
 }
 
+/// Names the seeds that cannot be reached, each with the reason, as the end of a sentence.
+pub(crate) fn failures(seeds: &[Seed]) -> String {
+    const MOST_NAMED: usize = 10;
+    let failed = seeds.iter().filter_map(|seed| match &seed.state {
+        SeedState::Unreachable { reason, .. } => Some(format!("; seed {} failed: {reason}", seed.address)),
+        _ => None,
+    });
+    failed.take(MOST_NAMED).collect()
+}
+
 /// How a dial of a seed ended.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Dialled<'a> {

@@ -6,10 +6,11 @@
 use std::future::Future;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 use std::thread::{self, JoinHandle};
-use std::{io, mem, process};
+use std::{io, mem};
 
-use pyo3::exceptions::PyRuntimeError;
 use pyo3::prelude::*;
+use pyo3::sync::PyOnceLock;
+use pyo3::types::PyType;
 use tokio::runtime::Runtime;
 use tokio::task::AbortHandle;
 use tracing::Dispatch;
@@ -17,6 +18,7 @@ use tracing::dispatcher::with_default;
 
 use crate::error::Error;
 use crate::log;
+use crate::owned::Owned;
 
 type Call = Box<dyn FnOnce(Python<'_>) + Send>;
 
@@ -47,28 +49,28 @@ impl Background {
         py.detach(|| with_default(&self.log, act))
     }
 
-    /// Does `work` on the member's thread. Returns an asyncio future of the running loop, with what `convert` makes of the
-    /// result. If that is cancelled, so is the work.
+    /// Does `work` on the member's thread. Returns a `concurrent.futures.Future`, with what `convert` makes of the result. If
+    /// that is cancelled, so is the work.
     pub(crate) fn future<'py, T: Send + 'static>(
         &self,
         py: Python<'py>,
         work: impl Future<Output = Result<T, Error>> + Send + 'static,
         convert: impl for<'a> FnOnce(Python<'a>, T) -> PyResult<Bound<'a, PyAny>> + Send + 'static,
     ) -> PyResult<Bound<'py, PyAny>> {
-        let event_loop = py.import("asyncio")?.call_method0("get_running_loop")?;
-        let future = event_loop.call_method0("create_future")?;
-        let runtime = locked(&self.runtime);
-        let (Some(runtime), Some(calls)) = (&*runtime, self.messenger.calls()) else {
+        static FUTURE: PyOnceLock<Py<PyType>> = PyOnceLock::new();
+        let future = FUTURE.import(py, "concurrent.futures", "Future")?.call0()?;
+        // No lock is held while Python runs: it may switch to a thread that waits for that lock.
+        let runtime = locked(&self.runtime).as_ref().map(|runtime| runtime.handle().clone());
+        let (Some(runtime), Some(calls)) = (runtime, self.messenger.calls()) else {
             future.call_method1("set_exception", (PyErr::from(Error::stopped()),))?;
             return Ok(future);
         };
-        let mut promise =
-            Promise { calls, event_loop: Some(event_loop.unbind()), future: Some(future.clone().unbind()) };
+        let mut promise = Promise { calls, future: Some(future.clone().unbind()) };
         let task = runtime.spawn(async move {
             let result = work.await;
             promise.keep(move |py| convert(py, result?).map(Bound::unbind));
         });
-        future.call_method1("add_done_callback", (Bound::new(py, Cancel(task.abort_handle()))?,))?;
+        future.call_method1("add_done_callback", (Cancel(Owned::new(task.abort_handle())),))?;
         Ok(future)
     }
 
@@ -83,7 +85,8 @@ impl Background {
     /// The same, and waits until nothing here will use the interpreter again.
     pub(crate) fn end(&self, py: Python<'_>) {
         self.stop();
-        if let Some(thread) = locked(&self.messenger.thread).take() {
+        let thread = locked(&self.messenger.thread).take();
+        if let Some(thread) = thread {
             // It cannot panic: what it calls are no hooks of a user's.
             let _ = py.detach(|| thread.join());
         }
@@ -133,24 +136,21 @@ impl Messenger {
     }
 }
 
-/// Settles an asyncio future, even if the work for it is dropped.
+/// Settles a future of Python's, even if the work for it is dropped.
 struct Promise {
     calls: mpsc::Sender<Call>,
-    event_loop: Option<Py<PyAny>>,
     future: Option<Py<PyAny>>,
 }
 
 impl Promise {
     fn keep(&mut self, result: impl FnOnce(Python<'_>) -> PyResult<Py<PyAny>> + Send + 'static) {
-        let (Some(event_loop), Some(future)) = (self.event_loop.take(), self.future.take()) else { return };
+        let Some(future) = self.future.take() else { return };
         let call = move |py: Python<'_>| {
-            let (value, error) = match result(py) {
-                Ok(value) => (value, None),
-                Err(error) => (py.None(), Some(error)),
+            // A future that was cancelled meanwhile refuses both, and nobody waits for it.
+            let _ = match result(py) {
+                Ok(value) => future.call_method1(py, "set_result", (value,)),
+                Err(error) => future.call_method1(py, "set_exception", (error,)),
             };
-            // A loop that was closed meanwhile refuses the call, and nobody waits there.
-            let _ = wrap_pyfunction!(settle, py)
-                .and_then(|settle| event_loop.call_method1(py, "call_soon_threadsafe", (settle, future, value, error)));
         };
         let _ = self.calls.send(Box::new(call));
     }
@@ -162,55 +162,15 @@ impl Drop for Promise {
     }
 }
 
-/// Called by the event loop. By then, the future may have been cancelled.
-#[pyfunction]
-fn settle(future: &Bound<'_, PyAny>, value: &Bound<'_, PyAny>, error: &Bound<'_, PyAny>) -> PyResult<()> {
-    if future.call_method0("done")?.is_truthy()? {
-        return Ok(());
-    }
-    match error.is_none() {
-        true => future.call_method1("set_result", (value,)),
-        false => future.call_method1("set_exception", (error,)),
-    }
-    .map(drop)
-}
-
 /// What a future calls when it is done, cancelled included.
 #[pyclass(frozen)]
-struct Cancel(AbortHandle);
+struct Cancel(Owned<AbortHandle>);
 
 #[pymethods]
 impl Cancel {
     fn __call__(&self, _future: &Bound<'_, PyAny>) {
-        self.0.abort();
-    }
-}
-
-/// Something with threads, which a fork of the process does not have. There it is neither used nor dropped.
-pub(crate) struct Owned<T> {
-    process: u32,
-    value: Option<T>,
-}
-
-impl<T> Owned<T> {
-    pub(crate) fn new(value: T) -> Owned<T> {
-        Owned { process: process::id(), value: Some(value) }
-    }
-
-    pub(crate) fn get(&self) -> PyResult<&T> {
-        self.value.as_ref().filter(|_| self.process == process::id()).ok_or_else(|| {
-            PyRuntimeError::new_err(
-                "this cluster was started before the process was forked, and runs only in the parent; start one after \
-                 the fork, or use multiprocessing's start method \"spawn\"",
-            )
-        })
-    }
-}
-
-impl<T> Drop for Owned<T> {
-    fn drop(&mut self) {
-        if self.process != process::id() {
-            mem::forget(self.value.take());
+        if let Ok(task) = self.0.get() {
+            task.abort();
         }
     }
 }

@@ -8,8 +8,8 @@ use pyo3::sync::PyOnceLock;
 use pyo3::types::{PyModule, PyTuple};
 use tidings_tokio::core::Instant;
 use tidings_tokio::{
-    Address, Event, EventKind, Evidence, Liveness, Member, Message, MessageKind, NodeId, NodeState, Snapshot,
-    ValueStatus, VersionedValue,
+    Address, Change, Conflict, Event, EventKind, Evidence, Liveness, Member, Message, MessageKind, NodeId, NodeState,
+    RecentExchange, Snapshot, ValueStatus, VersionedValue,
 };
 
 /// The wall clock at the instant zero of a member's own.
@@ -132,6 +132,7 @@ pub(crate) fn member<'py>(py: Python<'py>, zero: Zero, member: &Member) -> PyRes
         evidence,
         member.contact.failure.map(|failure| failure.outcome.to_string()),
         member.busy_for,
+        member.is_out_of_reach(),
     ))
 }
 
@@ -208,4 +209,30 @@ pub(crate) fn message<'py>(
 
 pub(crate) fn answer<'py>(py: Python<'py>, from: &NodeId, body: &[u8]) -> PyResult<Bound<'py, PyAny>> {
     class(py, "Answer")?.call1((node_id(py, from)?, body))
+}
+
+pub(crate) fn change<'py>(py: Python<'py>, zero: Zero, change: &Change) -> PyResult<Bound<'py, PyAny>> {
+    let (kind, old) = match change {
+        Change::Added(_) => ("added", None),
+        Change::Updated { old, .. } => ("updated", Some(member(py, zero, old)?)),
+        Change::Removed(_) => ("removed", None),
+    };
+    class(py, "Change")?.call1((kind, member(py, zero, change.member())?, old))
+}
+
+pub(crate) fn conflict<'py>(py: Python<'py>, conflict: &Conflict) -> PyResult<Bound<'py, PyAny>> {
+    class(py, "Conflict")?.call1((node_id(py, &conflict.node)?, node_id(py, &conflict.other)?, conflict.active_for))
+}
+
+pub(crate) fn exchange<'py>(py: Python<'py>, exchange: &RecentExchange) -> PyResult<Bound<'py, PyAny>> {
+    class(py, "Exchange")?.call1((
+        exchange.direction.to_string(),
+        (exchange.address.host(), exchange.address.port()),
+        exchange.peer.as_ref().map(|peer| node_id(py, peer)).transpose()?,
+        exchange.outcome.to_string(),
+        exchange.failure.map(|failure| failure.to_string()),
+        exchange.duration,
+        exchange.bytes_sent,
+        exchange.bytes_received,
+    ))
 }

@@ -5,13 +5,25 @@ use std::time;
 
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
+use serde::Deserialize;
 use tidings_tokio::core::{Instant, Node};
 use tidings_tokio::{Address, Config, Lifetime, NodeId};
 
 use crate::background::locked;
 use crate::convert::{self, Zero};
 use crate::error::Error;
-use crate::settings::{self, Settings};
+use crate::settings;
+
+/// The settings that are checked before the start.
+#[derive(Deserialize)]
+struct Settings {
+    name: String,
+    generation: u64,
+    listen: Address,
+    tls_name: Option<String>,
+    #[serde(rename = "seeds")]
+    _seeds: Vec<Address>,
+}
 
 #[pyclass(frozen, module = "tidings._native")]
 pub(crate) struct Draft {
@@ -36,13 +48,11 @@ impl Draft {
         preset: &str,
         protocol: &Bound<'_, PyDict>,
     ) -> PyResult<Draft> {
-        let Settings { name, generation, advertise, tls_name, .. } = settings::read(settings)?;
-        // Port 0 stands for one that only a socket can have.
-        let address = advertise.map_or_else(
-            || Address::new("127.0.0.1", 1),
-            |address| Address::new(address.host(), address.port().max(1)),
-        );
-        let node_id = NodeId::with_tls_name(name, generation.unwrap_or(0), address, tls_name);
+        let Settings { name, generation, listen, tls_name, .. } = settings::read(settings)?;
+        // A wildcard and port 0 stand for what only a socket can have.
+        let is_wildcard = listen.to_socket_addr().is_some_and(|address| address.ip().is_unspecified());
+        let address = Address::new(if is_wildcard { "127.0.0.1" } else { listen.host() }, listen.port().max(1));
+        let node_id = NodeId::with_tls_name(name, generation, address, tls_name);
         let config = Config { node_id, ..settings::protocol(py, preset, protocol)? };
         // It never rolls dice: it meets nobody.
         let node = Node::new(config, Instant::ZERO, [0; 32]).map_err(Error::from)?;

@@ -31,6 +31,14 @@ impl Error {
         Error { number: i64::try_from(lagged.0).ok().map(|lost| ("lost", lost)), ..Error::new("LaggedError", lagged) }
     }
 
+    pub(crate) fn forked() -> Error {
+        Error::new(
+            "StoppedError",
+            "this cluster was started before the process was forked, and runs only in the parent; start one after the \
+             fork, or use multiprocessing's start method \"spawn\"",
+        )
+    }
+
     pub(crate) fn stopped() -> Error {
         Error::new("StoppedError", "the node has left or is shut down; start it again first")
     }

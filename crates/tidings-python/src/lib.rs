@@ -7,9 +7,22 @@ mod convert;
 mod draft;
 mod error;
 mod feed;
+#[cfg(unix)]
+mod fork;
 mod log;
+mod owned;
 mod running;
 mod settings;
+#[cfg(unix)]
+mod sockets;
+
+#[cfg(unix)]
+type Runtime = sockets::ClosedInForks;
+#[cfg(not(unix))]
+type Runtime = tidings_tokio::Tokio;
+
+type Cluster = tidings_driver::Cluster<Runtime>;
+type Builder = tidings_driver::Builder<Runtime>;
 
 /// The module `tidings._native`.
 #[pyo3::pymodule]
@@ -22,4 +35,16 @@ mod _native {
     use super::feed::Feed;
     #[pymodule_export]
     use super::running::Running;
+    #[pymodule_export]
+    use super::settings::check;
+
+    #[pymodule_export]
+    const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+    /// The names that own `key`, of those that have these weights.
+    #[pyo3::pyfunction]
+    fn owners(key: &[u8], count: usize, weights: Vec<(String, u32)>) -> Vec<String> {
+        let weights = weights.iter().map(|(name, weight)| (name.as_str(), *weight));
+        tidings_tokio::core::owners_among(key, count, weights).into_iter().map(str::to_owned).collect()
+    }
 }

@@ -1,23 +1,26 @@
 //! A member that runs.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
+use std::task::Poll;
 use std::time::{Duration, SystemTime};
 
 use futures_lite::{StreamExt, stream};
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
 use pythonize::pythonize;
-use tidings_tokio::{Batch, Cluster, Lifetime, Message, NodeId, SeedState};
+use tidings_tokio::{Batch, Lifetime, Member, Message, NodeId, SeedState, Snapshot, Subscription, WaitError};
 
-use crate::background::{Background, Owned};
+use crate::Cluster;
+use crate::background::{Background, locked};
 use crate::convert::{self, GivenId, Zero};
 use crate::error::Error;
-use crate::feed::{Events, Feed, Item};
-use crate::settings::{self, Settings, duration};
+use crate::feed::{Feed, Item};
+use crate::owned::Owned;
+use crate::settings::{self, duration};
 
-/// Its calls that take time return futures of asyncio.
-#[pyclass(frozen, weakref, module = "tidings._native")]
+/// Its calls that take time return a `concurrent.futures.Future`.
+#[pyclass(frozen, module = "tidings._native")]
 pub(crate) struct Running(Owned<Inner>);
 
 struct Inner {
@@ -49,6 +52,27 @@ impl Running {
         Ok(self.with(py, act)?.map_err(Error::from)?)
     }
 
+    /// Does something that takes time.
+    fn later<'py, T: Send + 'static, F: Future<Output = Result<T, Error>> + Send + 'static>(
+        &self,
+        py: Python<'py>,
+        work: impl FnOnce(Cluster) -> F,
+        convert: impl for<'a> FnOnce(Python<'a>, T) -> PyResult<Bound<'a, PyAny>> + Send + 'static,
+    ) -> PyResult<Bound<'py, PyAny>> {
+        let Inner { cluster, background, .. } = self.0.get()?;
+        background.future(py, work(cluster.clone()), convert)
+    }
+
+    /// The snapshot with which a subscription begins, and its events.
+    fn events<'py>(&self, py: Python<'py>, events: Subscription) -> PyResult<(Bound<'py, PyAny>, Feed)> {
+        let Inner { zero, background, .. } = self.0.get()?;
+        let zero = *zero;
+        let snapshot = convert::snapshot(py, zero, events.snapshot())?;
+        let items = events
+            .map(move |event| -> Item { Box::new(move |py| convert::event(py, zero, &event.map_err(Error::lagged)?)) });
+        Ok((snapshot, Feed::new(items, background)))
+    }
+
     fn zero(&self) -> PyResult<Zero> {
         Ok(self.0.get()?.zero)
     }
@@ -56,7 +80,7 @@ impl Running {
 
 #[pymethods]
 impl Running {
-    /// A future: a member with these settings.
+    /// A future: a member with these settings, its first snapshot, and all its events.
     #[staticmethod]
     fn start<'py>(
         py: Python<'py>,
@@ -65,14 +89,19 @@ impl Running {
         protocol: &Bound<'py, PyDict>,
         log_level: u8,
     ) -> PyResult<Bound<'py, PyAny>> {
-        let builder = settings::read::<Settings>(settings)?.builder(settings::protocol(py, preset, protocol)?)?;
+        let builder = settings::builder(settings, preset, protocol)?;
         let background = Arc::new(Background::start(log_level)?);
         let started = Arc::clone(&background);
-        let start = async { builder.start().await.map_err(Error::from) };
-        background.future(py, start, move |py, cluster| {
+        let start = async {
+            let cluster = builder.start().await?;
+            // The runtime has one thread, so the node has not run yet, and no event is missed.
+            Ok((cluster.subscribe(), cluster))
+        };
+        background.future(py, start, move |py, (events, cluster)| {
             let zero = Zero::new(cluster.now());
             let running = Running(Owned::new(Inner { cluster, zero, background: started }));
-            Ok(Bound::new(py, running)?.into_any())
+            let (snapshot, events) = running.events(py, events)?;
+            Ok((running, snapshot, events).into_pyobject(py)?.into_any())
         })
     }
 
@@ -85,8 +114,9 @@ impl Running {
         Ok((address.ip().to_string(), address.port()))
     }
 
-    fn is_running(&self, py: Python<'_>) -> PyResult<bool> {
-        self.with(py, Cluster::is_running)
+    /// In a fork, it is not.
+    fn is_running(&self) -> bool {
+        self.0.get().is_ok_and(|inner| inner.cluster.is_running() && !inner.background.is_stopped())
     }
 
     fn set(&self, py: Python<'_>, key: &str, value: &str) -> PyResult<u64> {
@@ -171,6 +201,35 @@ impl Running {
         self.with(py, Cluster::busy_for)
     }
 
+    fn is_live(&self, py: Python<'_>, id: GivenId) -> PyResult<bool> {
+        self.with(py, |cluster| cluster.is_live(&id.into()))
+    }
+
+    fn is_open(&self, py: Python<'_>) -> PyResult<bool> {
+        self.with(py, Cluster::is_open)
+    }
+
+    fn unconfirmed_for(&self, py: Python<'_>) -> PyResult<Option<Duration>> {
+        self.with(py, Cluster::unconfirmed_for)
+    }
+
+    fn missing_key_values<'py>(&self, py: Python<'py>) -> PyResult<Option<(Bound<'py, PyAny>, Duration)>> {
+        let missing = self.with(py, Cluster::missing_key_values)?;
+        missing.map(|(id, time)| Ok((convert::node_id(py, &id)?, time))).transpose()
+    }
+
+    fn conflicts<'py>(&self, py: Python<'py>) -> PyResult<Vec<Bound<'py, PyAny>>> {
+        self.with(py, Cluster::conflicts)?.iter().map(|conflict| convert::conflict(py, conflict)).collect()
+    }
+
+    fn recent_exchanges<'py>(&self, py: Python<'py>) -> PyResult<Vec<Bound<'py, PyAny>>> {
+        self.with(py, Cluster::recent_exchanges)?.iter().map(|exchange| convert::exchange(py, exchange)).collect()
+    }
+
+    fn config<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        Ok(pythonize(py, &self.with(py, Cluster::config)?)?)
+    }
+
     fn stats<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
         Ok(pythonize(py, &self.with(py, Cluster::stats)?)?)
     }
@@ -212,30 +271,35 @@ impl Running {
 
     /// A future, since files are read.
     fn reload_tls<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
-        let Inner { cluster, background, .. } = self.0.get()?;
-        let cluster = cluster.clone();
-        background.future(py, async move { Ok(cluster.reload_tls()?) }, none)
+        self.later(py, |cluster| async move { Ok(cluster.reload_tls()?) }, none)
     }
 
-    fn reload_key<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
-        let Inner { cluster, background, .. } = self.0.get()?;
-        let cluster = cluster.clone();
-        background.future(py, async move { Ok(cluster.reload_key()?) }, none)
+    /// The names of the live members that are cut off.
+    fn reload_key<'py>(&self, py: Python<'py>, force: bool) -> PyResult<Bound<'py, PyAny>> {
+        let reload = |cluster: Cluster| async move {
+            Ok(if force { cluster.force_reload_key() } else { cluster.reload_key().map(|()| Vec::new()) }?)
+        };
+        self.later(py, reload, |py, names| names.into_pyobject(py))
+    }
+
+    /// The same with the text of a key file.
+    fn set_keys(&self, py: Python<'_>, keys: &str, force: bool) -> PyResult<Vec<String>> {
+        self.attempt(py, |cluster| match force {
+            true => cluster.force_set_keys(keys.parse()?),
+            false => cluster.set_keys(keys.parse()?).map(|()| Vec::new()),
+        })
     }
 
     /// The address of a member that answered.
     fn join<'py>(&self, py: Python<'py>, addresses: Vec<String>) -> PyResult<Bound<'py, PyAny>> {
-        let Inner { cluster, background, .. } = self.0.get()?;
-        let cluster = cluster.clone();
-        let join = async move { Ok(cluster.join(addresses).await?) };
-        background.future(py, join, |py, peer| convert::node_id(py, &peer))
+        let join = |cluster: Cluster| async move { Ok(cluster.join(addresses).await?) };
+        self.later(py, join, |py, peer| convert::node_id(py, &peer))
     }
 
     fn wait_for_members<'py>(&self, py: Python<'py>, count: usize, timeout: f64) -> PyResult<Bound<'py, PyAny>> {
-        let Inner { cluster, background, .. } = self.0.get()?;
-        let (cluster, timeout) = (cluster.clone(), duration("timeout", timeout)?);
-        let wait = async move { Ok(cluster.wait_for_members(count, timeout).await?) };
-        background.future(py, wait, |py, live| Ok(convert::node_ids(py, &live)?.into_pyobject(py)?.into_any()))
+        let timeout = duration("timeout", timeout)?;
+        let wait = |cluster: Cluster| async move { Ok(cluster.wait_for_members(count, timeout).await?) };
+        self.later(py, wait, |py, live| Ok(convert::node_ids(py, &live)?.into_pyobject(py)?.into_any()))
     }
 
     fn wait_for_key<'py>(
@@ -245,20 +309,81 @@ impl Running {
         name: Option<String>,
         timeout: f64,
     ) -> PyResult<Bound<'py, PyAny>> {
-        let Inner { cluster, background, .. } = self.0.get()?;
-        let (cluster, timeout) = (cluster.clone(), duration("timeout", timeout)?);
-        let wait = async move { Ok(cluster.wait_for_key(name.as_deref(), &key, timeout).await?) };
-        background.future(py, wait, |py, (node, value)| {
+        let timeout = duration("timeout", timeout)?;
+        let wait = |cluster: Cluster| async move { Ok(cluster.wait_for_key(name.as_deref(), &key, timeout).await?) };
+        self.later(py, wait, |py, (node, value)| {
             Ok((convert::node_id(py, &node)?, &*value).into_pyobject(py)?.into_any())
         })
     }
 
+    /// One step of a wait for a condition that only Python can check: the first snapshot after the event `sequence`. Of the
+    /// wait's `timeout`, `waited` seconds have passed.
+    fn snapshot_after<'py>(
+        &self,
+        py: Python<'py>,
+        sequence: u64,
+        timeout: f64,
+        waited: f64,
+    ) -> PyResult<Bound<'py, PyAny>> {
+        // A deadline that has passed gives a negative timeout.
+        let (zero, after) = (self.zero()?, duration("timeout", if timeout < 0.0 { 0.0 } else { timeout })?);
+        let left = after.saturating_sub(duration("waited", waited)?);
+        let is_newer = move |snapshot: &Snapshot| snapshot.sequence > sequence && !left.is_zero();
+        let wait = |cluster: Cluster| async move {
+            let awaited = "a condition".to_owned();
+            Ok(cluster.wait_for(is_newer, left).await.map_err(|error| match error {
+                WaitError::TimedOut { found, .. } => WaitError::TimedOut { awaited, found, after },
+                WaitError::Stopped { found, .. } => WaitError::Stopped { awaited, found },
+                other => other,
+            })?)
+        };
+        self.later(py, wait, move |py, snapshot| convert::snapshot(py, zero, &snapshot))
+    }
+
     /// The state now, and the events after it.
     fn subscribe<'py>(&self, py: Python<'py>, prefix: String) -> PyResult<(Bound<'py, PyAny>, Feed)> {
+        self.events(py, self.with(py, |cluster| cluster.subscribe_prefix(prefix))?)
+    }
+
+    /// The members that are added, updated and removed. If `condition` raises an exception, that is the last item.
+    fn changes(
+        &self,
+        py: Python<'_>,
+        condition: Py<PyAny>,
+        keys: Option<Vec<String>>,
+        prefixes: Vec<String>,
+        ignore_other_keys: bool,
+    ) -> PyResult<Feed> {
         let Inner { zero, background, .. } = self.0.get()?;
-        let events = self.with(py, |cluster| cluster.subscribe_prefix(prefix))?;
-        let snapshot = convert::snapshot(py, *zero, events.snapshot())?;
-        Ok((snapshot, Feed::new(Events(events, *zero), background)))
+        let zero = *zero;
+        let failure = Arc::new(Mutex::new(None));
+        let failed = Arc::clone(&failure);
+        // A feed is polled by its reader, so this never runs on the thread that gossips.
+        let holds = move |member: &Member| {
+            if locked(&failed).is_some() {
+                return false;
+            }
+            let holds =
+                Python::attach(|py| condition.bind(py).call1((convert::member(py, zero, member)?,))?.is_truthy());
+            holds.map_err(|error| *locked(&failed) = Some(error)).unwrap_or(false)
+        };
+        let changes = self.with(py, |cluster| cluster.changes(holds))?;
+        let changes = prefixes.into_iter().fold(changes, |changes, prefix| changes.key_prefix(prefix));
+        let changes = if ignore_other_keys { changes.ignore_other_keys() } else { changes };
+        let mut changes = Some(match keys {
+            Some(keys) => changes.keys(keys),
+            None => changes,
+        });
+        let items = stream::poll_fn(move |context| -> Poll<Option<Item>> {
+            let next = changes.as_mut().map_or(Poll::Ready(None), |changes| changes.poll_next(context));
+            let Some(error) = locked(&failure).take() else {
+                let item = |change| -> Item { Box::new(move |py| convert::change(py, zero, &change)) };
+                return next.map(|change| change.map(item));
+            };
+            changes = None;
+            Poll::Ready(Some(Box::new(|_| Err(error))))
+        });
+        Ok(Feed::new(items, background))
     }
 
     /// The live members with their key-values, whenever they change.
@@ -287,9 +412,7 @@ impl Running {
     }
 
     fn send<'py>(&self, py: Python<'py>, to: GivenId, body: Vec<u8>) -> PyResult<Bound<'py, PyAny>> {
-        let Inner { cluster, background, .. } = self.0.get()?;
-        let (cluster, to) = (cluster.clone(), NodeId::from(to));
-        background.future(py, async move { Ok(cluster.send(&to, body).await?) }, none)
+        self.later(py, |cluster| async move { Ok(cluster.send(&to.into(), body).await?) }, none)
     }
 
     fn broadcast(&self, py: Python<'_>, body: &[u8]) -> PyResult<()> {
@@ -305,7 +428,7 @@ impl Running {
             let item: Item = Box::new(move |py| convert::answer(py, &answer.from, &answer.body));
             Some((item, answers))
         });
-        Ok(Feed::new(Box::pin(items), &self.0.get()?.background))
+        Ok(Feed::new(items, &self.0.get()?.background))
     }
 
     /// The messages to this member.
@@ -319,7 +442,7 @@ impl Running {
             });
             Some((item, cluster))
         });
-        Ok(Feed::new(Box::pin(items), background))
+        Ok(Feed::new(items, background))
     }
 
     fn answer(&self, py: Python<'_>, query: &Bound<'_, Received>, body: &[u8]) -> PyResult<()> {
@@ -329,24 +452,16 @@ impl Running {
 
     /// Says goodbye and stops. How many members were told, and whether it gave up on others.
     fn leave<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
-        let Inner { cluster, background, .. } = self.0.get()?;
-        let cluster = cluster.clone();
-        background.future(py, async move { Ok(cluster.leave().await) }, |py, report| {
-            Ok((report.notified, report.timed_out).into_pyobject(py)?.into_any())
-        })
+        let leave = |cluster: Cluster| async move { Ok(cluster.leave().await) };
+        self.later(py, leave, |py, report| Ok((report.notified, report.timed_out).into_pyobject(py)?.into_any()))
     }
 
     fn shutdown<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
-        let Inner { cluster, background, .. } = self.0.get()?;
-        let cluster = cluster.clone();
-        background.future(
-            py,
-            async move {
-                cluster.shutdown().await;
-                Ok(())
-            },
-            none,
-        )
+        let shutdown = |cluster: Cluster| async move {
+            cluster.shutdown().await;
+            Ok(())
+        };
+        self.later(py, shutdown, none)
     }
 
     /// Ends the threads soon. In a fork there are none.

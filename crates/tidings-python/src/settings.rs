@@ -9,25 +9,32 @@ use pyo3::types::PyDict;
 use pythonize::{Depythonizer, depythonize, pythonize};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use tidings_tokio::{Address, Builder, Cluster, Config, Tls};
+use tidings_tokio::{Address, Config, Tls, Transport};
 
 use crate::error::Error;
+use crate::{Builder, Cluster};
 
 /// All that a member is started with, named as the library's builder names it.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Settings {
-    pub(crate) name: String,
-    pub(crate) generation: Option<u64>,
+struct Settings {
+    name: String,
+    generation: Option<u64>,
     listen: Option<Address>,
-    pub(crate) advertise: Option<Address>,
+    advertise: Option<String>,
+    dial_from_listen: Option<bool>,
     #[serde(default)]
-    seeds: Vec<Address>,
+    seeds: Vec<String>,
     #[serde(default)]
     key_values: Vec<(String, String)>,
-    pub(crate) tls_name: Option<String>,
+    tls_name: Option<String>,
     tls: Option<TlsFiles>,
     key_file: Option<PathBuf>,
+    /// The text of a key file.
+    keys: Option<String>,
+    allow_world_readable_key: Option<bool>,
+    transport: Option<String>,
+    max_datagram_bytes: Option<usize>,
     detect_refusals: Option<bool>,
     remember_members: Option<PathBuf>,
     resolve_interval: Option<f64>,
@@ -92,8 +99,20 @@ fn merge(into: &Bound<'_, PyDict>, from: &Bound<'_, PyDict>) -> PyResult<()> {
     Ok(())
 }
 
+/// The builder of a member with these settings.
+pub(crate) fn builder(settings: &Bound<'_, PyDict>, preset: &str, given: &Bound<'_, PyDict>) -> PyResult<Builder> {
+    Ok(read::<Settings>(settings)?.builder(protocol(settings.py(), preset, given)?)?)
+}
+
+/// Fails as the start of a member with these settings would.
+#[pyfunction]
+pub(crate) fn check(settings: &Bound<'_, PyDict>, preset: &str, protocol: &Bound<'_, PyDict>) -> PyResult<()> {
+    let builder = builder(settings, preset, protocol)?;
+    Ok(settings.py().detach(|| builder.check()).map_err(Error::from)?)
+}
+
 impl Settings {
-    pub(crate) fn builder(self, protocol: Config) -> Result<Builder, Error> {
+    fn builder(self, protocol: Config) -> Result<Builder, Error> {
         let time = |name, seconds: Option<f64>| seconds.map(|seconds| duration(name, seconds)).transpose();
         let builder = Cluster::builder(self.name).seeds(self.seeds).key_values(self.key_values).config(move |config| {
             let seeds = mem::take(&mut config.seeds);
@@ -105,6 +124,11 @@ impl Settings {
         let builder = set(builder, self.tls_name, Builder::tls_name);
         let builder = set(builder, self.tls.map(Tls::from), Builder::tls);
         let builder = set(builder, self.key_file, Builder::key_file);
+        let builder = set(builder, self.keys.map(|keys| keys.parse()).transpose()?, Builder::keys);
+        let builder = set(builder, self.allow_world_readable_key, Builder::allow_world_readable_key);
+        let builder = set(builder, self.dial_from_listen, Builder::dial_from_listen);
+        let builder = set(builder, self.transport.as_deref().map(transport).transpose()?, Builder::transport);
+        let builder = set(builder, self.max_datagram_bytes, Builder::max_datagram_bytes);
         let builder = set(builder, self.detect_refusals, Builder::detect_refusals);
         let builder = set(builder, self.remember_members, Builder::remember_members);
         let builder = set(builder, time("resolve_interval", self.resolve_interval)?, Builder::resolve_interval);
@@ -112,6 +136,11 @@ impl Settings {
         let builder = set(builder, time("shutdown_timeout", self.shutdown_timeout)?, Builder::shutdown_timeout);
         Ok(set(builder, self.event_buffer, Builder::event_buffer))
     }
+}
+
+fn transport(name: &str) -> Result<Transport, Error> {
+    let found = [Transport::Auto, Transport::Tcp, Transport::Udp].into_iter().find(|each| each.to_string() == name);
+    found.ok_or_else(|| Error::setting(format!("transport is {name:?}; allowed: \"auto\", \"tcp\", \"udp\"")))
 }
 
 /// Calls a setter if there is a value for it.

@@ -2,9 +2,14 @@
 
 import asyncio
 import itertools
+import os
 import random
+import signal
 import socket
-from collections.abc import Awaitable, Callable, Coroutine
+import subprocess
+import sys
+import time
+from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from contextlib import suppress
 from functools import wraps
 from pathlib import Path
@@ -12,6 +17,7 @@ from typing import Any, ParamSpec
 
 import pytest
 import trustme
+from tidings import blocking
 
 P = ParamSpec("P")
 
@@ -39,6 +45,14 @@ async def until(condition: Callable[[], object], what: str = "") -> None:
         raise AssertionError(f"{what or condition} did not happen") from None
 
 
+def eventually(condition: Callable[[], object], what: str) -> None:
+    """The same without asyncio."""
+    end = time.monotonic() + PATIENCE
+    while not condition():
+        assert time.monotonic() < end, f"{what} did not happen"
+        time.sleep(0.02)
+
+
 async def patiently(awaitable: Awaitable[object]) -> None:
     await asyncio.wait_for(awaitable, PATIENCE)
 
@@ -53,6 +67,29 @@ def free_port() -> int:
         with suppress(OSError), socket.create_server(("127.0.0.1", port)):
             return port
     raise AssertionError("there are no ports")
+
+
+def address_of(cluster: blocking.Cluster) -> str:
+    return "{}:{}".format(*cluster.address)
+
+
+Program = Callable[[str], subprocess.Popen[str]]
+
+
+@pytest.fixture
+def program() -> Iterator[Program]:
+    """Starts Python programs. They and their children end with the test."""
+    started: list[subprocess.Popen[str]] = []
+
+    def start(text: str) -> subprocess.Popen[str]:
+        pipe, command = subprocess.PIPE, [sys.executable, "-c", text]
+        started.append(subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=pipe, text=True, process_group=0))
+        return started[-1]
+
+    yield start
+    for process in started:
+        with process, suppress(ProcessLookupError):
+            os.killpg(process.pid, signal.SIGKILL)
 
 
 class Authority:

@@ -48,6 +48,11 @@ class Heard:
         self.changed.append((node.name, key, old and old.value, new.value))
 
 
+def state_at(cluster: Any, name: str) -> Any:
+    [state] = [state for node, state in cluster.snapshot().node_states.items() if node.name == name]
+    return state
+
+
 def value_at(cluster: Any, name: str, key: str) -> str | None:
     for node, state in cluster.snapshot().node_states.items():
         if node.name == name and (held := state.get(key)) is not None:

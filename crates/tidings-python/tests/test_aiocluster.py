@@ -1,20 +1,22 @@
 """What programs for aiocluster rely on. Each test runs with the real library, and with this one in its place."""
 
 import asyncio
+import copy
 import dataclasses
 import errno
 import importlib
 import logging
+import pickle
 import ssl
 from collections.abc import Iterator
 from contextlib import AsyncExitStack
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from functools import partial
 from typing import Any
 
 import pytest
 from conftest import Authority, free_port, in_loop, patiently, until
-from nodes import LIBRARIES, Heard, Library, value_at
+from nodes import LIBRARIES, Heard, Library, state_at, value_at
 from tidings import Cluster
 
 
@@ -105,6 +107,88 @@ async def test_own_keys_before_and_after_the_start(library: Library) -> None:
     cluster.set("three", "3")
 
 
+@in_loop
+async def test_keys_with_a_grace_period_are_hidden_at_once(library: Library, other: Library) -> None:
+    first = library.cluster("first")
+    second = other.cluster("second", first)
+    async with first, second:
+        first.set("service", "here")
+        await until(lambda: value_at(second, "first", "service") == "here", "the key's arrival")
+        first.delete_after_ttl("service")
+        first.delete_after_ttl("none")
+        first.set_with_ttl("brief", "1")
+        await until(lambda: state_at(second, "first").get_versioned("brief"), "the arrival of both")
+        assert (first.get("service"), first.get("brief"), first.get_versioned("none")) == (None, None, None)
+        for state in (first.self_node_state(), state_at(first, "first"), state_at(second, "first")):
+            for key, value in (("service", "here"), ("brief", "1")):
+                held = state.get_versioned(key)
+                assert (state.get(key), held.value, held.is_deleted()) == (None, value, True)
+                assert held.status.name == "DELETE_AFTER_TTL"
+        first.set("service", "here")
+        await until(lambda: value_at(second, "first", "service") == "here", "the key's return")
+
+
+@in_loop
+async def test_writes_through_the_own_state_reach_others(library: Library) -> None:
+    first = library.cluster("first")
+    second = library.cluster("second", first)
+    heard, state = Heard(first), first.self_node_state()
+    state.set("early", "0")
+    async with first, second:
+        state.set("one", "1")
+        state.set("two", "2")
+        state.delete("two")
+        state.set_with_ttl("three", "3")
+        state.set_with_ttl("three", "3")
+        state.set("four", "4")
+        state.delete_after_ttl("four")
+        state_at(first, "first").set("five", "5")
+        await until(lambda: value_at(second, "first", "five") == "5", "the keys' arrival")
+        for found in (state, state_at(second, "first")):
+            assert isinstance(found.key_values, dict)
+            assert {key: (it.value, it.version, it.status.name) for key, it in found.key_values.items()} == {
+                "early": ("0", 1, "SET"),
+                "one": ("1", 2, "SET"),
+                "two": ("", 4, "DELETED"),
+                "three": ("3", 5, "DELETE_AFTER_TTL"),
+                "four": ("4", 7, "DELETE_AFTER_TTL"),
+                "five": ("5", 8, "SET"),
+            }
+            assert (found.node.name, found.max_version, found.digest().max_version) == ("first", 8, 8)
+            assert [key for key, _ in found.stale_key_values(5)] == ["four", "five"]
+            assert dataclasses.asdict(found)["key_values"]["one"]["value"] == "1"
+            for copied in (copy.deepcopy(found), pickle.loads(pickle.dumps(found))):
+                assert copied.key_values == found.key_values
+                copied.set("one", "changed")
+                assert found.get("one").value == "1"
+    assert heard.changed == []
+
+
+def test_a_state_by_itself(library: Library) -> None:
+    entities, states = (importlib.import_module(f"{library.module.__name__}.{it}") for it in ("entities", "state"))
+    node = entities.NodeId("a", 7, ("host", 1))
+    assert node.long_name() == "a-7-host:1"
+    state = states.NodeState(node)
+    assert state == states.NodeState(node, 0, {}, 0, 0)
+    for _ in range(2):
+        state.set("one", "1")
+        state.set_with_ttl("two", "2")
+        state.delete("none")
+        state.delete_after_ttl("none")
+    assert (state.max_version, state.get("one").version, state.get("two")) == (2, 1, None)
+    state.set_with_version("three", "3", 9)
+    state.set_versioned("three", entities.VersionedValue("old", 8, entities.VersionStatusEnum.SET, datetime.now(UTC)))
+    assert state.get("three").value == "3"
+    state.delete("three")
+    state.gc_marked_for_deletion(timedelta(hours=1))
+    assert list(state.key_values) == ["one", "two", "three"]
+    state.gc_marked_for_deletion(timedelta(hours=1), datetime.now(UTC) + timedelta(hours=2))
+    assert list(state.key_values) == ["one"]
+    assert [state.apply_heartbeat(beat) for beat in (3, 3, 2, 5)] == [False, False, False, True]
+    assert state.inc_heartbeat() == 6
+    assert state.digest() == entities.NodeDigest(node, 6, 10, 10)
+
+
 def test_an_empty_queue_for_hooks_is_refused(library: Library) -> None:
     with pytest.raises(ValueError, match="hook_queue_maxsize"):
         library.cluster("a", hook_queue_maxsize=0)
@@ -136,6 +220,22 @@ async def test_localhost_is_an_address_of_ipv4(library: Library) -> None:
         assert cluster.self_node_id == node_id
         _, writer = await asyncio.open_connection("127.0.0.1", node_id.gossip_advertise_addr[1])
         writer.close()
+
+
+@pytest.mark.parametrize(("host", "kind"), [("0.0.0.0", int), ("127.0.0.1", str)])
+@in_loop
+async def test_a_wildcard_and_a_port_as_text(library: Library, host: str, kind: type) -> None:
+    first, port = library.cluster("first"), free_port()
+    node_id = library.module.NodeId("second", gossip_advertise_addr=(host, kind(port)))
+    config = dataclasses.replace(library.config("second", first), node_id=node_id)
+    async with first, library.module.Cluster(config, {"colour": "green"}) as second:
+        assert second.self_node_id == second.live_nodes()[0] == node_id
+        assert second.snapshot().node_states[node_id].get("colour").value == "green"
+        _, writer = await asyncio.open_connection("127.0.0.1", port)
+        writer.close()
+        # The real library listens on a port given as text, but cannot encode it for others.
+        if kind is int or not library.is_real:
+            await until(lambda: value_at(first, "second", "colour") == "green", "the key's arrival")
 
 
 @in_loop
@@ -322,11 +422,11 @@ async def test_closing_cancels_hooks(library: Library, settings: dict[str, Any])
 async def test_hooks_may_use_the_cluster(library: Library) -> None:
     cluster = library.cluster("a")
 
-    async def copy(_node: object, key: str, _old: object, new: Any) -> None:
+    async def repeat(_node: object, key: str, _old: object, new: Any) -> None:
         if key == "source":
             cluster.set("copy", new.value)
 
-    cluster.on_key_change(copy)
+    cluster.on_key_change(repeat)
     async with cluster:
         cluster.set("source", "text")
         await until(lambda: cluster.get("copy") == "text")

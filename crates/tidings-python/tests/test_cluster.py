@@ -1,21 +1,26 @@
 """The package's own interface."""
 
 import asyncio
+import importlib.metadata
 import secrets
+import socket
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import pytest
-from conftest import PATIENCE, Authority, in_loop, patiently, until
+import tidings
+from conftest import PATIENCE, Authority, free_port, in_loop, patiently, until
 from tidings import (
     Cluster,
     JoinError,
     LaggedError,
     ListenError,
     MessageError,
+    NodeId,
     SettingError,
     StoppedError,
     Tls,
@@ -78,8 +83,10 @@ async def test_writing() -> None:
         await until(lambda: one.get("brief") is None)
         with pytest.raises(WriteError, match="tidings"):
             one.set("tidings.mine", "x")
-        with pytest.raises(TypeError, match=r"'port' is 8080"):
-            one.set("port", 8080)  # type: ignore[arg-type]
+        one.write({"port": 8080, "ready": True})
+        assert (one.get("port"), one.get("ready")) == ("8080", "true")
+        with pytest.raises(TypeError, match=r"'port' is None"):
+            one.set("port", None)  # type: ignore[arg-type]
 
 
 @in_loop
@@ -219,6 +226,109 @@ async def test_errors_say_what_to_do() -> None:
     async with one:
         one.set("key", "value")
         assert one.id.generation_id > former.generation_id
+
+
+@in_loop
+async def test_values_of_members() -> None:
+    async with pair() as (one, two):
+        two.set_json("shards", [1, 2])
+        two.write({"port": 8080, "role": "web"})
+        await one.wait_for_key("port", timeout=PATIENCE)
+        [member] = one.snapshot().with_value("port", 8080)
+        assert one.snapshot().with_value("port", 8081) == ()
+        assert one.snapshot().get(two.id) is not None
+        assert (member.get_json("shards"), two.get_json("shards"), two.get_json("none")) == ([1, 2], [1, 2], None)
+        with pytest.raises(ValueError, match="'role' at 'two' is no JSON"):
+            member.get_json("role")
+        change = await anext(one.changes(lambda member: "role" in member))
+        assert (change.kind, change.member.id) == ("added", two.id)
+    assert tidings.__version__ == importlib.metadata.version("tidings")
+
+
+@in_loop
+async def test_callbacks_may_be_async_and_end_before_leave_returns() -> None:
+    heard = []
+    one = Cluster("one", preset="local", shutdown_timeout=PATIENCE)
+
+    @one.on_key_change
+    async def slowly(_node: NodeId, key: str, _old: str | None, _new: str | None) -> None:
+        await asyncio.sleep(0.01)
+        heard.append(key)
+
+    async with one, Cluster("two", preset="local", seeds=[one.address]):
+        await one.wait_for_members(2, PATIENCE)
+        one.on_join(lambda node: heard.append(node.name))
+        await until(lambda: heard == ["two"], "the call for a node that was there")
+        for key in "abc":
+            one.set(key, "")
+    assert heard == ["two", "a", "b", "c"]
+
+
+@in_loop
+async def test_seeds_as_programs_have_them() -> None:
+    port = free_port()
+    async with Cluster("one", seeds=None, listen=("127.0.0.1", str(port))) as one:
+        assert one.seeds() == []
+        one.set_seeds(["127.0.0.1"])
+        await until(lambda: [seed.state for seed in one.seeds()] == ["this-node"], "the dial of its own port")
+        given = f"127.0.0.1:{port}, 127.0.0.1:{free_port()} ,".split(",")
+        async with Cluster("two", seeds=given, listen="0.0.0.0:0", advertise="auto") as two:
+            await two.wait_for_members(2, PATIENCE)
+            assert two.id.gossip_advertise_addr == ("127.0.0.1", two.address[1])
+            assert len(two.seeds()) == 2
+    async with Cluster("three", listen="0.0.0.0:0", advertise="network:127.0.0.0/8") as three:
+        assert three.id.gossip_advertise_addr[0] == "127.0.0.1"
+    # Without the feature for SRV records, this is refused.
+    Cluster("four", seeds=["dnssrv+_gossip._tcp.nodes.test"]).check()
+
+
+@in_loop
+async def test_a_wait_says_which_seed_failed() -> None:
+    seed = f"127.0.0.1:{free_port()}"
+    async with Cluster("one", preset="local", seeds=[seed]) as one:
+        await until(lambda: one.seeds()[0].state == "unreachable")
+        for wait in (one.wait_for_members(2, 0), one.wait_for_key("key", None, 0), one.wait_for(lambda _: False, 0)):
+            with pytest.raises(WaitError, match=f"seed {seed} failed: .*refused"):
+                await wait
+
+
+@in_loop
+async def test_the_transport_can_be_chosen() -> None:
+    async with Cluster("one", transport="tcp") as one, Cluster("two", max_datagram_bytes=600) as two:
+        with socket.socket(type=socket.SOCK_DGRAM) as datagrams:
+            with pytest.raises(OSError, match="in use"):
+                datagrams.bind(two.address)
+            datagrams.bind(one.address)
+    with pytest.raises(SettingError, match='transport is "quic"; allowed'):
+        Cluster("one", transport="quic").check()  # type: ignore[arg-type]
+    with pytest.raises(SettingError, match="max_datagram_bytes: 1 is not from"):
+        Cluster("one", max_datagram_bytes=1).check()
+
+
+@in_loop
+async def test_keys_from_memory_can_be_changed() -> None:
+    old, new = secrets.token_bytes(32), secrets.token_hex(32)
+    async with pair(keys=old) as (one, two):
+        assert one.encryption == "key"
+        with pytest.raises(SettingError, match="two") as error:
+            one.set_keys(new)
+        assert new not in str(error.value)
+        steps: list[list[str | bytes]] = [[old, new], [new, old]]
+        for keys in steps:
+            for node in (one, two):
+                await until(partial(takes, node, keys), "the next step")
+        async with Cluster("three", keys=[new, old]) as three:
+            assert await three.join(one.address) == one.id
+            assert "two" in one.set_keys(secrets.token_bytes(32), force=True)
+    with pytest.raises(SettingError, match="keys and key_file are both set"):
+        Cluster("one", keys=new, key_file="key")
+
+
+def takes(node: Cluster, keys: list[str | bytes]) -> bool:
+    """A node refuses a step until it has heard that the others have taken the one before."""
+    with suppress(SettingError):
+        return node.set_keys(keys) == []
+    return False
 
 
 @in_loop

@@ -2,10 +2,12 @@
 
 import asyncio
 import dataclasses
+import importlib
 import ssl
 import threading
 import time
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -15,20 +17,42 @@ from nodes import LIBRARIES, Heard, Library, value_at
 
 @pytest.mark.parametrize("name", LIBRARIES)
 @in_loop
-async def test_keys_with_a_grace_period_can_be_read(name: str) -> None:
+async def test_setting_a_key_again_starts_its_grace_period_anew(name: str) -> None:
     library = Library(name)
     cluster = library.cluster("a")
     for _ in ("before the start", "after it"):
         cluster.set_with_ttl("one", "1")
-        assert cluster.get("one") == (None if library.is_real else "1")
         first = cluster.get_versioned("one").version
         cluster.set_with_ttl("one", "1")
         assert (cluster.get_versioned("one").version > first) is not library.is_real
-        cluster.set("two", "2")
-        cluster.delete_after_ttl("two")
-        assert cluster.get("two") == (None if library.is_real else "2")
         await cluster.start()
     await cluster.close()
+
+
+def test_the_node_keeps_its_own_versions() -> None:
+    state = Library("tidings.aiocluster").cluster("a").self_node_state()
+    for write in (state.inc_heartbeat, lambda: state.set_with_version("key", "value", 7)):
+        with pytest.raises(NotImplementedError, match="change its keys with set"):
+            write()
+
+
+def test_what_is_missing_stands_in_the_manual() -> None:
+    def public(library: str, module: str, name: str) -> set[str]:
+        found = getattr(importlib.import_module(f"{library}.{module}"), name)
+        return {each for each in dir(found) if not each.startswith("_")}
+
+    classes = [(module, name) for module in ("entities", "server") for name in exported(module)]
+    missing = set()
+    for module, name in [*classes, ("state", "NodeState")]:
+        missing |= public("aiocluster", module, name) - public("tidings.aiocluster", module, name)
+    assert missing == {"apply_delta", "from_pb", "to_pb"}
+    manual = (Path(__file__).parents[3] / "docs" / "migration.md").read_text()
+    assert all(f"`{name}`" in manual for name in missing)
+
+
+def exported(module: str) -> tuple[str, ...]:
+    names: tuple[str, ...] = importlib.import_module(f"aiocluster.{module}").__all__
+    return names
 
 
 @in_loop

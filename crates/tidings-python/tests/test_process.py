@@ -11,6 +11,7 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
+import pytest
 from conftest import PATIENCE, free_port, in_loop, until
 from tidings import Cluster, aiocluster
 
@@ -31,7 +32,7 @@ def wait_for_no_threads() -> None:
         time.sleep(0.01)
 
 
-def test_no_thread_is_left() -> None:
+def test_no_thread_is_left(caplog: pytest.LogCaptureFixture) -> None:
     async def leave() -> None:
         async with Cluster("one"):
             assert threads()
@@ -52,8 +53,14 @@ def test_no_thread_is_left() -> None:
         kept.append(cluster)
         await cluster.start()
 
-    for program in (leave, drop, forget, forget_in_aiocluster):
-        asyncio.run(program())
+    asyncio.run(leave())
+    wait_for_no_threads()
+    assert "without a goodbye" not in caplog.text
+    for program, why in ((drop, "last reference"), (forget, "event loop"), (forget_in_aiocluster, "event loop")):
+        caplog.clear()
+        with pytest.warns(ResourceWarning, match=f"'one' stopped without a goodbye, because its {why}"):
+            asyncio.run(program())
+        assert why in caplog.text
         wait_for_no_threads()
 
 

@@ -21,7 +21,7 @@ pub enum WaitError {
     TimedOut {
         /// The awaited condition.
         awaited: String,
-        /// The members at the end of the wait.
+        /// The members at the end of the wait, and the seeds that could not be reached.
         found: String,
         /// The timeout.
         after: Duration,
@@ -30,7 +30,7 @@ pub enum WaitError {
     Stopped {
         /// The awaited condition.
         awaited: String,
-        /// The members at the end of the wait.
+        /// The members at the end of the wait, and the seeds that could not be reached.
         found: String,
     },
 }
@@ -156,6 +156,7 @@ impl<R: Runtime> Cluster<R> {
         };
         found.ok_or_else(|| {
             let (awaited, found) = explain(&snapshot());
+            let found = found + &crate::seeds::failures(&self.seeds());
             match shared.stopped.is_raised() {
                 true => WaitError::Stopped { awaited, found },
                 false => WaitError::TimedOut { awaited, found, after: timeout },

@@ -1,8 +1,10 @@
 """Cluster membership, failure detection and key-values by gossip.
 
+`Cluster` is for asyncio, and `tidings.blocking.Cluster` for programs without it.
 Programs for aiocluster run with `from tidings.aiocluster import Cluster, Config, NodeId`.
 """
 
+from tidings import blocking
 from tidings._cluster import Cluster
 from tidings._errors import (
     ForgetError,
@@ -19,11 +21,16 @@ from tidings._errors import (
     WriteError,
 )
 from tidings._feeds import Events
+from tidings._native import VERSION as _VERSION
 from tidings._settings import Tls
 from tidings._types import (
     Answer,
+    Change,
+    Conflict,
+    Death,
     Event,
     Evidence,
+    Exchange,
     LeaveReport,
     Liveness,
     Member,
@@ -36,12 +43,18 @@ from tidings._types import (
     VersionedValue,
 )
 
+__version__ = _VERSION
+
 __all__ = [
     "Answer",
+    "Change",
     "Cluster",
+    "Conflict",
+    "Death",
     "Event",
     "Events",
     "Evidence",
+    "Exchange",
     "ForgetError",
     "JoinError",
     "LaggedError",
@@ -65,4 +78,5 @@ __all__ = [
     "VersionedValue",
     "WaitError",
     "WriteError",
+    "blocking",
 ]

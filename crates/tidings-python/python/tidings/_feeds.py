@@ -1,11 +1,13 @@
-"""Async iterators over what a node hears."""
+"""Waiting in asyncio: for the native half's futures, and for what a node hears."""
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
+from concurrent.futures import Future
+from contextlib import suppress
 from typing import Generic, Self, TypeVar
 
 from tidings._errors import StoppedError
-from tidings._native import Feed
+from tidings._sources import Source
 from tidings._types import Event, Snapshot
 
 T = TypeVar("T")
@@ -13,10 +15,32 @@ T = TypeVar("T")
 _MOST_AT_ONCE = 100
 
 
+async def awaited(future: Future[T]) -> T:
+    """Waits for a future, and cancels it if the wait is. Unlike `wrap_future`, it is silent if the loop was closed."""
+    loop, done = asyncio.get_running_loop(), asyncio.Event()
+
+    def wake(_: object) -> None:
+        with suppress(RuntimeError):
+            loop.call_soon_threadsafe(done.set)
+
+    future.add_done_callback(wake)
+    try:
+        await done.wait()
+    finally:
+        future.cancel()
+    return future.result()
+
+
+async def ready(source: Source[T]) -> None:
+    """Waits until there may be something to take, or the node has stopped."""
+    with suppress(StoppedError):
+        await awaited(source.ready())
+
+
 class Items(AsyncIterator[T], Generic[T]):
     """Ends when the node does. Nothing is lost if you stop waiting for an item: the next call returns it."""
 
-    def __init__(self, feed: Feed[T]) -> None:
+    def __init__(self, feed: Source[T]) -> None:
         self._feed = feed
         self._at_once = 0
 
@@ -28,55 +52,21 @@ class Items(AsyncIterator[T], Generic[T]):
             # Others have their turn, however much there is to read.
             self._at_once = 0
             await asyncio.sleep(0)
-        more = True
-        while True:
-            item = self._feed.take()
-            if item is not None:
-                self._at_once += 1
-                return item
-            if not more:
+        while (item := self._feed.take()) is None:
+            if self._feed.has_ended():
                 raise StopAsyncIteration
             self._at_once = 0
-            more = await is_ready(self._feed)
-
-
-async def is_ready(feed: Feed[T]) -> bool:
-    """Waits until there is something to take; `False` at the end."""
-    try:
-        return await feed.ready()
-    except StoppedError:
-        return False
+            await ready(self._feed)
+        self._at_once += 1
+        return item
 
 
 class Events(Items[Event]):
     """All events after `snapshot`, without a gap.
 
-    Who reads too slowly loses the oldest, and gets a `LaggedError` that says how many. After it, the iterator goes on.
+    A slow reader loses the oldest, and gets a `LaggedError` that says how many. After it, the iterator goes on.
     """
 
-    def __init__(self, snapshot: Snapshot, feed: Feed[Event]) -> None:
+    def __init__(self, snapshot: Snapshot, feed: Source[Event]) -> None:
         super().__init__(feed)
         self.snapshot = snapshot
-
-
-class Changes(AsyncIterator[T], Generic[T]):
-    """The current value first, and then the latest after each change. Who reads slowly skips what is between."""
-
-    def __init__(self, values: AsyncIterator[T], seen: Callable[[T], object] = lambda value: value) -> None:
-        self._values = values
-        self._seen = seen
-        self._last: object = _NOTHING
-
-    def __aiter__(self) -> Self:
-        return self
-
-    async def __anext__(self) -> T:
-        async for value in self._values:
-            seen = self._seen(value)
-            if seen != self._last:
-                self._last = seen
-                return value
-        raise StopAsyncIteration
-
-
-_NOTHING = object()

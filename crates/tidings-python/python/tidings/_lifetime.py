@@ -1,30 +1,47 @@
-"""Ends the threads of nodes whose event loop or interpreter ends."""
+"""Ends the threads of nodes whose handle, event loop or interpreter ends."""
 
 import atexit
-from collections.abc import AsyncGenerator
-from typing import Any
+import logging
+import warnings
+from collections.abc import AsyncGenerator, Callable
+from concurrent.futures import Future
+from typing import Self, TypeVar
 from weakref import WeakSet
 
 from tidings._errors import StoppedError
+from tidings._feeds import awaited
 from tidings._native import Running
-from tidings._settings import log_level
 
-_running: WeakSet[Running] = WeakSet()
+T = TypeVar("T")
+
+_logger = logging.getLogger("tidings")
+
+
+class Lease:
+    """Keeps a node running. Only its handle refers to this, so that iterators and callbacks keep no node alive."""
+
+    def __init__(self, running: Running) -> None:
+        self.running = running
+        _leases.add(self)
+
+    async def end_with_loop(self) -> Self:
+        self._loop_end = _stop_with_loop(self.running)
+        await anext(self._loop_end)
+        return self
+
+    def __del__(self) -> None:
+        # At the interpreter's end the node has stopped, and this module may be gone.
+        if self.running.is_running():
+            _abandon(self.running, "its last reference was dropped; keep the cluster in a variable until it has left")
+
+
+_leases: WeakSet[Lease] = WeakSet()
 
 
 @atexit.register
 def _end_all() -> None:
-    for running in list(_running):
-        running.end()
-
-
-async def start(settings: dict[str, Any], preset: str, protocol: dict[str, Any]) -> tuple[Running, object]:
-    """Starts a node. It stops with the event loop, and when the second object that is returned is dropped."""
-    running = await Running.start(settings, preset, protocol, log_level())
-    _running.add(running)
-    loop_end = _stop_with_loop(running)
-    await anext(loop_end)
-    return running, loop_end
+    for lease in list(_leases):
+        lease.running.end()
 
 
 async def _stop_with_loop(running: Running) -> AsyncGenerator[None]:
@@ -32,14 +49,22 @@ async def _stop_with_loop(running: Running) -> AsyncGenerator[None]:
     try:
         yield
     finally:
-        running.stop()
+        if running.is_running():
+            _abandon(running, "its event loop ended; use `async with`, or tidings.blocking.Cluster without asyncio")
 
 
-async def shut_down(running: Running) -> None:
-    """Ends a node and then its threads, even if nobody waits for that any more."""
+def _abandon(running: Running, why: str) -> None:
+    text = f"node {running.id().name!r} stopped without a goodbye, because {why}"
+    running.stop()
+    _logger.warning("%s", text)
+    warnings.warn(text, ResourceWarning, stacklevel=1)
+
+
+async def end(running: Running, how: Callable[[Running], Future[T]]) -> T | None:
+    """Ends a node and then its threads, even if nobody waits for that any more. `None` if it had ended before."""
     try:
-        await running.shutdown()
+        return await awaited(how(running))
     except StoppedError:
-        pass
+        return None
     finally:
         running.stop()

@@ -2,16 +2,21 @@
 
 import logging
 import os
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
-from typing import Any, TypeAlias
+from ipaddress import IPv4Address, IPv6Address
+from numbers import Number
+from typing import Any, TypeAlias, TypeVar
 
 from tidings._errors import SettingError
-from tidings._types import Address
+
+T = TypeVar("T")
 
 Seconds: TypeAlias = float | timedelta
-AnyAddress: TypeAlias = str | Address
+AnyAddress: TypeAlias = str | tuple[str, int | str]
+AnyKeys: TypeAlias = str | bytes | Sequence[str | bytes]
+Value: TypeAlias = str | int | float | IPv4Address | IPv6Address
 AnyPath: TypeAlias = str | os.PathLike[str]
 
 
@@ -47,21 +52,52 @@ def tls_files(tls: Tls) -> dict[str, object]:
 def address(field: str, given: AnyAddress) -> str:
     """`"host:port"`, with an IPv6 address in brackets."""
     if isinstance(given, str):
-        return given
+        return given.strip()
     match given:
-        case (str(host), int(port)):
+        case (str(host), int(port) | str(port)):
+            host, port = host.strip(), str(port).strip()
             return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
     raise SettingError(f'{field} is {given!r}; allowed: "host:port" or a pair such as ("10.0.0.7", 7000)')
 
 
+def addresses(field: str, given: Iterable[AnyAddress] | None) -> list[str]:
+    """Leaves out empty texts, as `"".split(",")` gives one."""
+    return [text for each in several(field, given or ()) if (text := address(field, each))]
+
+
+def several(field: str, given: Iterable[T]) -> list[T]:
+    """Refuses a text, which would count as a list of its letters."""
+    if isinstance(given, str):
+        raise SettingError(f"{field} is {given!r}; allowed: a list, such as {given.split(',')!r}")
+    return list(given)
+
+
+def key_text(keys: AnyKeys) -> str:
+    """Keys as a key file has them. No error shows them."""
+    if isinstance(keys, str):
+        return keys
+    if isinstance(keys, bytes):
+        return keys.hex() if len(keys) == 32 else keys.decode(errors="replace")
+    if isinstance(keys, list | tuple):
+        return "\n".join(map(key_text, keys))
+    raise SettingError(f"keys is a {type(keys).__name__}; allowed: the text of a key file, 32 bytes, or a list of keys")
+
+
 def text(key: str, value: object) -> str:
-    """The value of a key, which has to be text."""
+    """The value of a key, as the cluster carries it."""
     if isinstance(value, str):
         return value
-    raise TypeError(f"the value of {key!r} is {value!r}; allowed: text, such as str({value!r}) or that of json.dumps")
+    if isinstance(value, bool):
+        return "true" if value else "false"
+    if isinstance(value, Number | IPv4Address | IPv6Address):
+        return str(value)
+    raise TypeError(
+        f"the value of {key!r} is {value!r}; allowed: text, a number, a bool or an IP address; "
+        "for anything else, use str() or JSON"
+    )
 
 
-def pairs(key_values: Mapping[str, str] | None) -> list[tuple[str, str]]:
+def pairs(key_values: Mapping[str, Value] | None) -> list[tuple[str, str]]:
     return [(key, text(key, value)) for key, value in (key_values or {}).items()]
 
 

@@ -1,14 +1,15 @@
 """What the cluster knows, as values that never change."""
 
+import json
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from enum import IntEnum, StrEnum
-from typing import TYPE_CHECKING, Literal, TypeAlias
+from typing import Any, Literal, TypeAlias
 
-if TYPE_CHECKING:
-    from tidings._native import Values
+from tidings._native import Values, owners
+from tidings._settings import Value, text
 
 Address: TypeAlias = tuple[str, int]
 """A host name or an IP address without brackets, and a port."""
@@ -58,7 +59,7 @@ class KeyValues(Mapping[str, VersionedValue]):
 
     __slots__ = ("_values",)
 
-    def __init__(self, values: "Values") -> None:
+    def __init__(self, values: Values) -> None:
         self._values = values
 
     def __getitem__(self, key: str) -> VersionedValue:
@@ -98,6 +99,18 @@ class NodeState:
     def get_versioned(self, key: str) -> VersionedValue | None:
         """The same, and deleted keys too."""
         return self.key_values.get(key)
+
+    def get_json(self, key: str) -> Any:
+        """The key's value, decoded from JSON. `None` if it is not set, and a `ValueError` if it is no JSON."""
+        held = self.get(key)
+        return None if held is None else decoded(self.node.name, key, held.value)
+
+
+def decoded(name: str, key: str, value: str) -> Any:
+    try:
+        return json.loads(value)
+    except ValueError as error:
+        raise ValueError(f"the value of {key!r} at {name!r} is no JSON: {error}; read it with get") from None
 
 
 _RESERVED = "tidings."
@@ -145,6 +158,8 @@ class Member:
     """Why this node's last attempt to reach it failed."""
     busy_for: timedelta | None = None
     """For how long it has been short of processor time, by its own word. `None` if it is not."""
+    is_out_of_reach: bool = False
+    """Whether it is live, but this node's last three dials of it have failed."""
 
     @property
     def name(self) -> str:
@@ -167,6 +182,10 @@ class Member:
     def get(self, key: str) -> str | None:
         held = self.state.get(key)
         return None if held is None else held.value
+
+    def get_json(self, key: str) -> Any:
+        """The key's value, decoded from JSON. `None` if it is not set, and a `ValueError` if it is no JSON."""
+        return self.state.get_json(key)
 
     def __getitem__(self, key: str) -> str:
         held = self.state.get(key)
@@ -194,8 +213,68 @@ class Snapshot:
     def member(self, name: str) -> Member | None:
         return next((member for member in self.members if member.name == name), None)
 
+    def get(self, node: NodeId) -> Member | None:
+        """The member with exactly this id."""
+        return next((member for member in self.members if member.id == node), None)
+
     def live(self) -> tuple[Member, ...]:
         return tuple(member for member in self.members if member.is_live)
+
+    def with_key(self, key: str) -> tuple[Member, ...]:
+        """The live members that have the key."""
+        return tuple(member for member in self.live() if key in member)
+
+    def with_value(self, key: str, value: Value) -> tuple[Member, ...]:
+        """The live members at which the key has this value."""
+        wanted = text(key, value)
+        return tuple(member for member in self.live() if member.get(key) == wanted)
+
+    def owners(
+        self,
+        key: str | bytes,
+        count: int = 1,
+        *,
+        where: Callable[[Member], object] | None = None,
+        weight: Callable[[Member], int] | None = None,
+    ) -> tuple[Member, ...]:
+        """The `count` live members that own a key of yours, the primary owner first. Rust and agents find the same.
+
+        Only members for which `where` is true count. With `weight`, each owns a share in proportion to it.
+        """
+        if not isinstance(key, str | bytes):
+            raise TypeError(f"key is {key!r}; allowed: text or bytes")
+        if not isinstance(count, int) or count < 0:
+            raise ValueError(f"count is {count!r}; allowed: a whole number, 0 or more")
+        members = {member.name: member for member in self.live() if where is None or where(member)}
+        weights = [(name, 1 if weight is None else weight(members[name])) for name in sorted(members)]
+        for name, given in weights:
+            if not isinstance(given, int) or not 0 <= given < 2**32:
+                raise ValueError(f"the weight of {name!r} is {given!r}; allowed: a whole number from 0 to 4294967295")
+        names = owners(key.encode() if isinstance(key, str) else key, min(count, len(members)), weights)
+        return tuple(members[name] for name in names)
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """A member that was added, updated or removed. A restart is a removal and an addition."""
+
+    kind: Literal["added", "updated", "removed"]
+    member: Member
+    """The member now, or the last state of one that was removed."""
+    old: Member | None
+    """The member before an update."""
+
+
+@dataclass(frozen=True, slots=True)
+class Death:
+    """A member that fell silent or restarted. `str()` says why."""
+
+    node: NodeId
+    evidence: Evidence | None = None
+    restarted_as: NodeId | None = None
+
+    def __str__(self) -> str:
+        return "restarted" if self.restarted_as else str(self.evidence or "silent")
 
 
 EventKind: TypeAlias = Literal[
@@ -287,3 +366,27 @@ class LeaveReport:
 
     notified: int
     timed_out: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Conflict:
+    """Two running processes with one name. The keys of `other` are ignored."""
+
+    node: NodeId
+    other: NodeId
+    active_for: timedelta
+
+
+@dataclass(frozen=True, slots=True)
+class Exchange:
+    """An exchange with another node that has ended."""
+
+    direction: Literal["dialled", "accepted"]
+    address: Address
+    peer: NodeId | None
+    outcome: str
+    """Such as `completed` or `timed-out`."""
+    failure: str | None
+    duration: timedelta
+    bytes_sent: int
+    bytes_received: int

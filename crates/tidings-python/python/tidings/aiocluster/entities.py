@@ -3,15 +3,48 @@
 import re
 import ssl
 from dataclasses import dataclass, field
-from datetime import timedelta
-from typing import Any
+from datetime import datetime, timedelta
+from typing import Any, overload
 
+from tidings import _types
 from tidings._errors import SettingError, StartError
 from tidings._settings import Tls, address, pairs, plain, tls_files
-from tidings._types import Address, NodeId, VersionedValue
+from tidings._types import Address, NodeId
 from tidings._types import ValueStatus as VersionStatusEnum
 
-__all__ = ("Config", "FailureDetectorConfig", "NodeId", "Tls", "VersionStatusEnum", "VersionedValue")
+__all__ = ("Config", "FailureDetectorConfig", "NodeDigest", "NodeId", "Tls", "VersionStatusEnum", "VersionedValue")
+
+
+@dataclass(unsafe_hash=True)
+class VersionedValue:
+    """The value of a key, at one version."""
+
+    value: str
+    version: int
+    status: VersionStatusEnum
+    status_change_ts: datetime
+
+    def is_deleted(self) -> bool:
+        """Whether the key is deleted, or will be after the grace period. `get` finds it in neither case."""
+        return self.status != VersionStatusEnum.SET
+
+
+@overload
+def versioned(held: _types.VersionedValue) -> VersionedValue: ...
+@overload
+def versioned(held: None) -> None: ...
+def versioned(held: _types.VersionedValue | None) -> VersionedValue | None:
+    return None if held is None else VersionedValue(held.value, held.version, held.status, held.status_change_ts)
+
+
+@dataclass(frozen=True, slots=True)
+class NodeDigest:
+    """How far a node's state has come."""
+
+    node_id: NodeId
+    heartbeat: int
+    last_gc_version: int
+    max_version: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,6 +119,8 @@ def member_settings(config: Config, key_values: dict[str, str] | None) -> dict[s
             )
     node = config.node_id
     advertised = address("node_id.gossip_advertise_addr", node.gossip_advertise_addr)
+    # Where "localhost" has an IPv6 address, a node would listen on that one alone. No host means all interfaces.
+    listen = re.sub("^:", "0.0.0.0:", re.sub("^localhost:", "127.0.0.1:", advertised))
     tls = None if config.tls is None else tls_files(config.tls)
     if tls is not None and config.tls_server_hostname is not None:
         tls["default_server_name"] = config.tls_server_hostname
@@ -93,9 +128,8 @@ def member_settings(config: Config, key_values: dict[str, str] | None) -> dict[s
         {
             "name": node.name,
             "generation": node.generation_id,
-            # Where "localhost" has an IPv6 address, a node would listen on that one alone.
-            "listen": re.sub("^localhost:", "127.0.0.1:", advertised),
-            "advertise": advertised,
+            "listen": listen,
+            "advertise": "auto" if listen.startswith(("0.0.0.0:", "[::]:")) else advertised,
             "seeds": [address("seed_nodes", seed) for seed in config.seed_nodes],
             "key_values": pairs(key_values),
             "tls_name": node.tls_name,

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Any, TypeAlias
 
-from tidings._types import NodeId, VersionedValue
+from tidings.aiocluster.entities import NodeId, VersionedValue
 
 __all__ = ("HookStats",)
 

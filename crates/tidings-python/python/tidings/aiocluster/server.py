@@ -3,20 +3,30 @@
 import asyncio
 import logging
 import sys
-from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 from random import Random
 from types import TracebackType
-from typing import Any, Self
+from typing import Self
 
-from tidings import _lifetime
 from tidings._errors import LaggedError, SettingError, StoppedError
-from tidings._feeds import is_ready
+from tidings._feeds import awaited, ready
+from tidings._lifetime import Lease, end
 from tidings._native import Draft, Feed, Running
-from tidings._settings import text
-from tidings._types import Event, Liveness, Member, NodeId, NodeState, Snapshot, VersionedValue
-from tidings.aiocluster.entities import Config, member_settings, protocol_settings, rename
+from tidings._presence import Presence, Step
+from tidings._settings import log_level, text
+from tidings._types import Death, Event, Liveness, Member, NodeId, Snapshot
+from tidings.aiocluster._own import OwnState
+from tidings.aiocluster.entities import (
+    Config,
+    VersionedValue,
+    member_settings,
+    protocol_settings,
+    rename,
+    versioned,
+)
 from tidings.aiocluster.hooks import HookQueue, HookStats, KeyChangeCallback, NodeEventCallback
+from tidings.aiocluster.state import NodeState, copy_of
 
 __all__ = ("Cluster", "ClusterSnapshot", "HookStats")
 
@@ -63,11 +73,11 @@ class Cluster:
             pass
         self._member: Draft | Running = draft
         self._events: Draft | Feed[Event] = draft
-        self._early_writes: list[Callable[[Draft | Running], object]] = []
-        self._live: set[NodeId] = set()
-        self._known_until = 0
+        self._early_writes: list[tuple[str, ...]] = []
+        self._actual_id = draft.snapshot().self_id
+        self._presence = Presence()
         self._listener: asyncio.Task[None] | None = None
-        self._loop_end: object = None
+        self._lease: Lease | None = None
         self._started = False
         self._closing = False
 
@@ -90,20 +100,30 @@ class Cluster:
             return
         self._started = True
         try:
-            running, self._loop_end = await _lifetime.start(self._settings, "lan", self._protocol)
+            running, _, feed = await self._start()
         except BaseException as error:
             self._started = False
             rename(error)
             raise
+        self._lease = await Lease(running).end_with_loop()
         self._hear()
+        self._member, self._events, self._actual_id = running, feed, running.id()
         for write in self._early_writes:
-            write(running)
+            self._write(*write, is_heard=False)
         self._early_writes.clear()
-        snapshot, feed = running.subscribe("")
-        self._member, self._events = running, feed
-        self._compare(snapshot)
         self._hooks.start()
         self._listener = asyncio.create_task(self._listen(feed), name="tidings-events")
+
+    async def _start(self) -> tuple[Running, Snapshot, Feed[Event]]:
+        try:
+            return await awaited(Running.start(self._settings, "lan", self._protocol, log_level()))
+        except SettingError as error:
+            if self._settings["advertise"] != "auto" or not str(error).startswith("advertise"):
+                raise
+            # aiocluster advertises the wildcard itself, which leads only to the same host.
+            _logger.warning("%s; this node advertises 127.0.0.1", error)
+        settings = {**self._settings, "advertise": "127.0.0.1:0"}
+        return await awaited(Running.start(settings, "lan", self._protocol, log_level()))
 
     async def close(self) -> None:
         """Stops gossiping, and ends the hooks as configured. The others notice some seconds later."""
@@ -111,7 +131,7 @@ class Cluster:
             return
         self._closing = True
         try:
-            await _lifetime.shut_down(self._member)
+            await end(self._member, Running.shutdown)
             self._hear()
         finally:
             if self._listener is not None:
@@ -141,59 +161,36 @@ class Cluster:
         return self._hooks.stats()
 
     async def _listen(self, feed: Feed[Event]) -> None:
-        while await is_ready(feed):
+        while not feed.has_ended():
             # Others have their turn, however much has happened.
-            self._hear(most=100)
+            if self._hear(most=100):
+                await ready(feed)
+            else:
+                await asyncio.sleep(0)
 
-    def _hear(self, most: int = sys.maxsize) -> None:
-        """Passes on the events that are there."""
+    def _hear(self, most: int = sys.maxsize, own_keys: bool = True) -> bool:
+        """Passes on the events that are there. Returns whether that was all."""
         for _ in range(most):
             try:
                 event = self._events.take()
             except LaggedError as error:
                 _logger.warning("%s", error)
                 self._hooks.lost(error.lost)
-                if isinstance(self._member, Running):
-                    self._compare(self._member.snapshot())
+                self._pass_on(self._presence.compare(self._member.snapshot()))
                 continue
             if event is None:
-                return
-            self._pass_on(event)
+                return True
+            if event.key is None or event.node is None:
+                self._pass_on(self._presence.after(event))
+            elif own_keys or event.node != self._actual_id:
+                change = (self._shown(event.node), event.key, versioned(event.old), versioned(event.new))
+                self._hooks.put(tuple(self._key_hooks), *change)
+        return False
 
-    def _pass_on(self, event: Event) -> None:
-        match event:
-            case Event(node=NodeId() as node, key=str(key), old=old, new=VersionedValue() as new):
-                self._hooks.put(tuple(self._key_hooks), node, key, old, new)
-            case Event(sequence=sequence) if sequence <= self._known_until:
-                pass
-            case Event(kind="member-live", node=NodeId() as node):
-                self._joined(node)
-            case Event(kind="member-dead" | "member-left", node=NodeId() as node):
-                self._left(node)
-            case Event(kind="member-restarted", other=NodeId() as former):
-                self._left(former)
-            case Event(kind="member-moved", node=NodeId() as node, other=NodeId() as former) if former in self._live:
-                self._left(former)
-                self._joined(node)
-
-    def _compare(self, snapshot: Snapshot) -> None:
-        """Finds out who came and went from the members themselves."""
-        self._known_until = snapshot.sequence
-        live = {member.id for member in snapshot.live() if member.id != snapshot.self_id}
-        for node in self._live - live:
-            self._left(node)
-        for node in live - self._live:
-            self._joined(node)
-
-    def _joined(self, node: NodeId) -> None:
-        if node not in self._live:
-            self._live.add(node)
-            self._hooks.put(tuple(self._join_hooks), node)
-
-    def _left(self, node: NodeId) -> None:
-        if node in self._live:
-            self._live.remove(node)
-            self._hooks.put(tuple(self._leave_hooks), node)
+    def _pass_on(self, steps: list[Step]) -> None:
+        for kind, about in steps:
+            hooks = self._join_hooks if kind == "join" else self._leave_hooks
+            self._hooks.put(tuple(hooks), about.node if isinstance(about, Death) else about)
 
     # This node's keys.
 
@@ -202,57 +199,89 @@ class Cluster:
         return None if held is None or held.is_deleted() else held.value
 
     def get_versioned(self, key: str) -> VersionedValue | None:
-        return self._member.get_versioned(key)
+        return versioned(self._member.get_versioned(key))
 
     def set(self, key: str, value: str) -> None:
-        self._write(lambda member: member.set(key, text(key, value)))
+        self._write("set", key, value)
 
     def set_with_ttl(self, key: str, value: str) -> None:
-        """Sets a key until `marked_for_deletion_grace_period` is over. Setting it again starts that anew."""
-        self._write(lambda member: member.set_for_grace_period(key, text(key, value)))
+        """Sets a key until `marked_for_deletion_grace_period` is over. Setting it again starts that anew.
+
+        As in aiocluster, only `get_versioned` finds it: other nodes cannot tell this from `delete_after_ttl`.
+        """
+        self._write("set_with_ttl", key, value)
 
     def delete(self, key: str) -> None:
-        self._write(lambda member: member.delete(key))
+        self._write("delete", key)
 
     def delete_after_ttl(self, key: str) -> None:
-        """Deletes a key when `marked_for_deletion_grace_period` is over."""
-        self._write(lambda member: member.delete_after_ttl(key))
+        """Hides a key from `get`. `get_versioned` finds it until `marked_for_deletion_grace_period` is over."""
+        self._write("delete_after_ttl", key)
 
-    def _write(self, write: Callable[[Any], object]) -> None:
+    def _write(self, method: str, key: str, value: str = "", *, is_heard: bool = True) -> None:
+        member, value = self._member, text(key, value)
         try:
-            write(self._member)
+            self._hear()
+            if method == "set":
+                member.set(key, value)
+            elif method == "delete":
+                member.delete(key)
+            elif method == "delete_after_ttl":
+                member.delete_after_ttl(key)
+            else:
+                member.set_for_grace_period(key, value)
         except StoppedError as error:
             _logger.warning("%s", error)
             return
-        if isinstance(self._member, Draft):
-            self._early_writes.append(write)
-        self._hear()
+        if isinstance(member, Draft):
+            self._early_writes.append((method, key, value))
+        self._hear(own_keys=is_heard)
 
     # The cluster.
 
     @property
     def self_node_id(self) -> NodeId:
-        return self._member.id() if isinstance(self._member, Running) else self._config.node_id
+        """The id in the settings, or with port 0, the one that the node has got."""
+        has_chosen_port = isinstance(self._member, Running) and self._settings["listen"].endswith(":0")
+        return self._actual_id if has_chosen_port else self._config.node_id
+
+    def _shown(self, node: NodeId) -> NodeId:
+        """A program knows its node by the id that it gave, even if that has a wildcard or a port as text."""
+        return self.self_node_id if node == self._actual_id else node
 
     def self_node_state(self) -> NodeState:
-        snapshot = self._member.snapshot()
-        return next(member.state for member in snapshot.members if member.id == snapshot.self_id)
+        """This node's keys, now and later. As in aiocluster, hooks do not hear of writes through it."""
+        return OwnState.of(self._own_copy, partial(self._write, is_heard=False))
+
+    def _own_copy(self) -> NodeState:
+        name = self._actual_id.name
+        own = self._member.member(name) if isinstance(self._member, Running) else self._member.snapshot().member(name)
+        assert own is not None
+        return copy_of(self.self_node_id, own.state)
 
     def snapshot(self) -> ClusterSnapshot:
-        """All nodes with their keys. It stays as it is."""
+        """All nodes with their keys. It stays as it is, but for writes through this node's own state in it."""
         snapshot = self._member.snapshot()
         others = [member for member in snapshot.members if member.id != snapshot.self_id]
+        own = next(copy_of(self.self_node_id, each.state) for each in snapshot.members if each.id == snapshot.self_id)
+
+        def write(*arguments: str) -> None:
+            nonlocal own
+            self._write(*arguments, is_heard=False)
+            own = self._own_copy()
+
+        states = {member.id: copy_of(member.id, member.state) for member in others}
         return ClusterSnapshot(
             cluster_id=snapshot.cluster_id,
-            self_node_id=snapshot.self_id,
-            node_states={member.id: member.state for member in snapshot.members},
+            self_node_id=self.self_node_id,
+            node_states={self.self_node_id: OwnState.of(lambda: own, write), **states},
             live_nodes=[member.id for member in others if member.is_live],
             dead_nodes=[member.id for member in others if _is_gone(member)],
         )
 
     def live_nodes(self) -> list[NodeId]:
         """The live nodes, this one first."""
-        return self._member.live_nodes() if isinstance(self._member, Running) else [self.self_node_id]
+        return [self.self_node_id, *(self._member.live_nodes()[1:] if isinstance(self._member, Running) else [])]
 
     def dead_nodes(self) -> list[NodeId]:
         """The nodes that are silent, and those of which too little was heard."""

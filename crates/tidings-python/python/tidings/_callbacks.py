@@ -1,0 +1,79 @@
+"""Finds out which callbacks each event is for."""
+
+import asyncio
+import logging
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from typing import Literal, TypeAlias
+
+from tidings._errors import LaggedError
+from tidings._native import Feed, Running
+from tidings._presence import Presence, Step
+from tidings._sources import Derived
+from tidings._types import Event, Snapshot
+
+Call: TypeAlias = tuple[Callable[..., object], tuple[object, ...]]
+
+_logger = logging.getLogger("tidings")
+
+
+@dataclass(frozen=True, slots=True)
+class Callback:
+    kind: Literal["join", "leave", "death", "key"]
+    function: Callable[..., object]
+    prefix: str = ""
+
+
+class Calls(Derived[Event]):
+    """The calls that are due, event by event. It has no queue of its own, so the node knows how far it has read."""
+
+    def __init__(self, callbacks: list[Callback], running: Running, snapshot: Snapshot, events: Feed[Event]) -> None:
+        """`callbacks` may grow. Call `wake` then."""
+        super().__init__(events)
+        self._given = callbacks
+        self._callbacks: list[Callback] = []
+        self._running = running
+        self._presence = Presence()
+        self._presence.compare(snapshot)
+        self.caller: object = None
+        """The thread or task that makes the calls."""
+
+    def wake(self) -> None:
+        self._feed.wake()
+
+    def take(self) -> list[Call] | None:
+        try:
+            event = self._feed.take()
+        except LaggedError as error:
+            _logger.warning("callbacks are too slow, and %d events were lost; raise event_buffer", error.lost)
+            return self._adopt() + self._of_steps(self._presence.compare(self._running.snapshot()))
+        # Only now, so that a callback gets every event that happened after it was added.
+        calls = self._adopt()
+        if event is None:
+            return calls or None
+        if event.key is None:
+            return calls + self._of_steps(self._presence.after(event))
+        old = None if event.old is None or event.old.is_deleted() else event.old.value
+        wanting = (each for each in self._callbacks if each.kind == "key" and event.key.startswith(each.prefix))
+        return calls + [(each.function, (event.node, event.key, old, event.value)) for each in wanting]
+
+    def _adopt(self) -> list[Call]:
+        """Takes on the new callbacks. Those for joins hear of the nodes that are there."""
+        new = self._given[len(self._callbacks) :]
+        self._callbacks += new
+        return [(each.function, (node,)) for each in new if each.kind == "join" for node in self._presence.live]
+
+    def _of_steps(self, steps: list[Step]) -> list[Call]:
+        return [(each.function, (about,)) for kind, about in steps for each in self._callbacks if each.kind == kind]
+
+
+@contextmanager
+def logged(function: object, task: "asyncio.Task[None] | None" = None) -> Iterator[None]:
+    """Logs what a callback raises. A cancellation is passed on only if it is that of `task`."""
+    try:
+        yield
+    except (Exception, asyncio.CancelledError) as error:
+        if isinstance(error, asyncio.CancelledError) and task is not None and task.cancelling():
+            raise
+        _logger.exception("the callback %s failed; it is called again for the next event", function)

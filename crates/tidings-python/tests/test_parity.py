@@ -1,0 +1,144 @@
+"""What Rust has and Python lacks, each with the reason. The crates' `api.txt` files say what Rust has."""
+
+import dataclasses
+import inspect
+import json
+import re
+from datetime import timedelta
+from pathlib import Path
+
+import pytest
+from tidings import Cluster, Liveness, Member, NodeId, NodeState, Snapshot, blocking
+
+REPOSITORY = Path(__file__).parents[3]
+
+FORMER = "a former name"
+PRESET = "the argument preset"
+PROTOCOL = "a part of the argument protocol"
+
+HANDLE_LACKS = {
+    "builder": "the constructor takes the settings",
+    "delete_after_ttl": "it is for aiocluster's programs, which have tidings.aiocluster; set takes a lifetime",
+    "force_set_keys": "set_keys(force=True)",
+    "is_encrypted": "encryption",
+    "live_nodes_watch": FORMER,
+    "local_addr": "address",
+    "node_state": "member(name).state",
+    "now": "times are datetimes and timedeltas, so the node's own clock is of no use",
+    "phi": "member(name).phi",
+    "receive": "messages()",
+    "run": "it tells two processes with one id apart, which changes() and the callbacks do for their reader",
+    "set_with": "set(lifetime=..)",
+    "subscribe": "events()",
+    "subscribe_prefix": "events(prefix)",
+}
+
+BUILDER_LACKS = {
+    "connect_timeout": PROTOCOL,
+    "detection": PROTOCOL,
+    "dial_allowed": PROTOCOL,
+    "exchange_timeout": PROTOCOL,
+    "failure_detector": PROTOCOL,
+    "inbound_timeout": FORMER,
+    "key_value": "key_values",
+    "lan": PRESET,
+    "liveness_predicate": "gossip would wait for the interpreter; changes() and watch_members() take a condition",
+    "local": PRESET,
+    "on_death": FORMER,
+    "packet_timeout": PROTOCOL,
+    "read_timeout": FORMER,
+    "record": "recordings are for those who debug the protocol, and the wheel is built without them",
+    "seed": "seeds",
+    "strict_node_names": PROTOCOL,
+    "wan": PRESET,
+    "write_timeout": FORMER,
+}
+
+SNAPSHOT_LACKS = {
+    "owners_weighted": "owners(weight=..)",
+    "owners_where": "owners(where=..)",
+    "settings_range": "the node logs it if members' settings do not fit each other",
+}
+
+
+def in_rust(crate: str, kind: str) -> set[str]:
+    listing = (REPOSITORY / "crates" / crate / "api.txt").read_text()
+    found = set(re.findall(rf"^pub (?:async |const )?fn \w+::{kind}(?:<R>)?::(\w+)", listing, re.MULTILINE))
+    assert found
+    return found - {"clone", "fmt"}
+
+
+def public(kind: type) -> set[str]:
+    return {name for name in dir(kind) if not name.startswith("_")}
+
+
+def test_the_handle() -> None:
+    assert in_rust("tidings-driver", "Cluster") - set(dir(Cluster("one"))) == set(HANDLE_LACKS)
+
+
+def test_the_settings() -> None:
+    ours = set(inspect.signature(Cluster).parameters) | public(Cluster)
+    assert in_rust("tidings-driver", "Builder") - ours == set(BUILDER_LACKS)
+
+
+def test_snapshots_and_members() -> None:
+    assert in_rust("tidings-core", "Snapshot") - public(Snapshot) == set(SNAPSHOT_LACKS)
+    assert in_rust("tidings-core", "Member") <= public(Member)
+
+
+def test_settings_that_are_a_part_of_protocol() -> None:
+    protocol = {
+        "detection": {"suspicion_time": 9},
+        "dial_allowed": ["127.0.0.0/8"],
+        "exchange_timeouts": {"connect": 1, "packet": 2, "total": 9},
+        "failure_detector": {"phi_threshold": 9},
+        "strict_node_names": True,
+    }
+    with blocking.Cluster("one", tls_name="one", protocol=protocol) as one:
+        for name, given in protocol.items():
+            found = one.config()[name]
+            assert given.items() <= found.items() if isinstance(given, dict) else given == found
+
+
+def test_the_blocking_handle_has_the_same_calls() -> None:
+    assert public(blocking.Cluster) == public(Cluster)
+    for name in public(Cluster):
+        if callable(call := getattr(Cluster, name)):
+            ours, theirs = inspect.signature(getattr(blocking.Cluster, name)), inspect.signature(call)
+            assert list(ours.parameters) == list(theirs.parameters), name
+            assert not inspect.iscoroutinefunction(getattr(blocking.Cluster, name)), name
+
+
+def snapshot_of(*names: str) -> Snapshot:
+    ids = [NodeId(name) for name in sorted(names)]
+    members = tuple(Member(id, Liveness.LIVE, NodeState(id), timedelta(), None, None, None, None) for id in ids)
+    return Snapshot("test", ids[0], members, 0)
+
+
+def names(members: tuple[Member, ...]) -> list[str]:
+    return [member.name for member in members]
+
+
+def test_owners_match_the_specified_vectors() -> None:
+    vectors = json.loads((REPOSITORY / "proto" / "placement.json").read_text())
+    assert len(vectors) > 10
+    for vector in vectors:
+        key, weights = vector["key"], vector["weights"]
+        snapshot = snapshot_of(*weights)
+        for count in range(len(weights) + 2):
+            assert names(snapshot.owners(key, count)) == vector["owners"][:count]
+            weighted = snapshot.owners(key.encode(), count, weight=lambda member: weights[member.name])  # noqa: B023
+            assert names(weighted) == vector["weighted_owners"][:count]
+
+
+def test_owners_are_live_and_fit_the_condition() -> None:
+    snapshot = snapshot_of("one", "two", "three")
+    assert names(snapshot.owners("user:1", 3)) == ["two", "three", "one"]
+    assert names(snapshot.owners("user:1", where=lambda member: member.name != "two")) == ["three"]
+    one, three, two = snapshot.members
+    after = dataclasses.replace(snapshot, members=(one, three, dataclasses.replace(two, liveness=Liveness.DEAD)))
+    assert names(after.owners("user:1", 3)) == ["three", "one"]
+    with pytest.raises(ValueError, match="the weight of 'one' is -1"):
+        snapshot.owners("user:1", weight=lambda _: -1)
+    with pytest.raises(ValueError, match="count is -1"):
+        snapshot.owners("user:1", -1)

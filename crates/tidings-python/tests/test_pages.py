@@ -23,8 +23,17 @@ def test_the_programs_of_pages(tmp_path: Path) -> None:
     programs = []
     for page in PAGES:
         for number, text in enumerate(re.findall("```python\n(.*?)```", page.read_text(), re.DOTALL)):
+            # A block that names its file is a recipe, for which `recipes` has the servers and the tests.
+            if re.match(r"# \S+\.py\n", text):
+                continue
             programs.append(tmp_path / f"{page.stem.lower()}_{number}.py")
             programs[-1].write_text(text)
     assert len(programs) >= len(PAGES)
     run("-m", "mypy", *programs)
-    assert run(tmp_path / "python_0.py") == "db-1 serves the database at 10.0.0.5:5432\n"
+    for program in ("python_0.py", "readme_1.py"):
+        assert run(tmp_path / program) == "db-1 serves the database at 10.0.0.5:5432\n"
+
+
+def test_the_readme_works_on_its_own() -> None:
+    links = re.findall(r"\]\((.*?)\)", PAGES[0].read_text())
+    assert [link for link in links if not link.startswith("https://")] == []

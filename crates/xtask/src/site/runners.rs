@@ -10,11 +10,14 @@ use super::book::Book;
 use super::markdown::{Found, Page};
 
 /// A line of code that begins with one of these is a command.
-const PROGRAMS: [&str; 14] = [
+const PROGRAMS: [&str; 18] = [
     "cargo",
+    "celery",
     "curl",
     "docker",
+    "flask",
     "for",
+    "gunicorn",
     "install",
     "kubectl",
     "openssl",
@@ -25,6 +28,7 @@ const PROGRAMS: [&str; 14] = [
     "tidings",
     "tidings-sim",
     "useradd",
+    "uvicorn",
 ];
 
 /// What runs the commands of the pages: a table of their beginnings.

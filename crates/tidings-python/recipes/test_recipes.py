@@ -1,0 +1,238 @@
+"""The files and commands of docs/python.md, with the real servers.
+
+A real agent is their seed, and has to see each worker join and then say goodbye. `TIDINGS_PROGRAM` names
+the program `tidings`.
+"""
+
+import json
+import os
+import re
+import secrets
+import signal
+import socket
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, suppress
+from pathlib import Path
+from urllib.request import urlopen
+
+import pytest
+
+PAGE = (Path(__file__).parents[3] / "docs" / "python.md").read_text()
+FILES = {name: text for text, name in re.findall(r"```python\n(# (\S+\.py)\n.*?)```", PAGE, re.DOTALL)}
+COMMANDS = re.findall(r"^    ((?:uvicorn|gunicorn|flask|celery) .*)$", PAGE, re.MULTILINE)
+
+# Only a test that fails waits for so long.
+PATIENCE = 90.0
+
+# A broker and a store for results that need no server.
+CELERY_CONFIG = """
+broker_url = "filesystem://"
+broker_transport_options = {"data_folder_in": "queue", "data_folder_out": "queue"}
+result_backend = "file://queue"
+"""
+
+DJANGO_URLS = """
+from django.http import JsonResponse
+from django.urls import path
+from member import cluster
+
+urlpatterns = [path("", lambda _: JsonResponse([node.name for node in cluster.live_nodes()], safe=False))]
+"""
+
+
+def eventually(condition: Callable[[], object], what: str) -> None:
+    end = time.monotonic() + PATIENCE
+    while True:
+        with suppress(OSError):
+            if condition():
+                return
+        assert time.monotonic() < end, f"{what} did not happen"
+        time.sleep(0.1)
+
+
+class Host:
+    """A folder with the page's files, an agent, and one server."""
+
+    def __init__(self, folder: Path, stack: ExitStack) -> None:
+        self.folder, self._stack = folder, stack
+        for name, text in FILES.items():
+            (folder / name).write_text(text)
+        key = folder / "key"
+        key.touch(0o600)
+        key.write_text(secrets.token_hex(32))
+        self._environment = {**os.environ, "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
+        flags = ["--name=agent", "--listen=127.0.0.1:0", "--http=127.0.0.1:0", f"--key-file={key}"]
+        self._start("agent", [os.environ["TIDINGS_PROGRAM"], "agent", *flags])
+        eventually(lambda: re.search("^event=ready.*\n", self.log("agent"), re.MULTILINE), "the agent's start")
+        [(seed, http)] = re.findall(r"^event=ready.* address=(\S+) .*http=(\S+)", self.log("agent"), re.MULTILINE)
+        self._agent = f"http://{http}"
+        self._environment |= {"SEEDS": seed, "CLUSTER_KEY": key.read_text(), "AGENT": self._agent}
+        # It keeps the port from others, and lets a server bind it.
+        reserved = stack.enter_context(socket.socket())
+        reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        reserved.bind(("127.0.0.1", 0))
+        self._port = port = reserved.getsockname()[1]
+        self._environment |= {"UVICORN_PORT": str(port), "FLASK_RUN_PORT": str(port)}
+        self._environment |= {"GUNICORN_CMD_ARGS": f"--bind 127.0.0.1:{port}", "HOME": str(folder)}
+
+    def _start(self, name: str, command: list[str]) -> subprocess.Popen[bytes]:
+        with (self.folder / f"{name}.log").open("w") as log:
+            process = subprocess.Popen(
+                command,
+                cwd=self.folder,
+                env=self._environment,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                process_group=0,
+            )
+
+        @self._stack.callback
+        def end() -> None:
+            with process, suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGKILL)
+            print(f"--- {name}\n{self.log(name)}")
+
+        return process
+
+    def log(self, name: str) -> str:
+        return (self.folder / f"{name}.log").read_text()
+
+    def serve(self, command: str) -> None:
+        self.server = self._start("server", command.split())
+
+    def run(self, *command: str) -> str:
+        return subprocess.check_output(command, cwd=self.folder, env=self._environment, text=True, timeout=PATIENCE)
+
+    def members(self, *states: str) -> set[str]:
+        """Those that the agent knows, but for itself."""
+        with urlopen(f"{self._agent}/v1/members", timeout=PATIENCE) as answer:
+            return {member["name"] for member in json.load(answer)["members"] if member["state"] in states} - {"agent"}
+
+    def live(self) -> set[str]:
+        return self.members("live", "suspect")
+
+    def page(self) -> set[str]:
+        with urlopen(f"http://127.0.0.1:{self._port}/", timeout=PATIENCE) as answer:
+            return set(json.load(answer))
+
+    def task(self) -> set[str]:
+        return set(self.run("python", "-c", "import tasks; print(*tasks.members.delay().get())").split())
+
+    def hang_up(self) -> None:
+        self.server.send_signal(signal.SIGHUP)
+
+    def edit(self, name: str) -> None:
+        """Changes a file until a worker has gone: a reloader misses changes before its first look."""
+        before = self.live()
+
+        def has_reloaded() -> bool:
+            with (self.folder / name).open("a") as file:
+                file.write("\n")
+            time.sleep(2)
+            return not before <= self.live()
+
+        eventually(has_reloaded, "the reload")
+
+    def workers(self, count: int, ask: Callable[[], set[str]], gone: set[str]) -> set[str]:
+        """Waits until those that are `gone` have left, and new workers know each other and the agent."""
+        eventually(lambda: gone <= self.members("left"), f"the goodbye of {gone}")
+        eventually(lambda: len(self.live()) == count, f"the start of {count} workers")
+        eventually(lambda: ask() == self.live() | {"agent"}, "an answer with all members")
+        return self.live()
+
+    def terminate(self) -> None:
+        self.server.terminate()
+        assert self.server.wait(PATIENCE) == 0
+        eventually(lambda: not self.live(), "the end of all workers")
+        assert not re.search("Traceback|without a goodbye", self.log("server"))
+
+    def go_through(self, count: int, ask: Callable[[], set[str]], reload: Callable[[], None]) -> set[str]:
+        """A start, a reload and SIGTERM. Returns the workers that ran last."""
+        first = self.workers(count, ask, set())
+        reload()
+        second = self.workers(count, ask, first)
+        self.terminate()
+        return second
+
+
+@pytest.fixture
+def host(tmp_path: Path) -> Iterator[Host]:
+    with ExitStack() as stack:
+        yield Host(tmp_path, stack)
+
+
+WITH_WORKERS = [
+    "uvicorn asgi:app --workers 2",
+    "gunicorn web:app --workers 2",
+    "gunicorn web:app --workers 2 --preload",
+]
+UVICORN_RELOADER = "uvicorn asgi:app --reload"
+FLASK_RELOADER = "flask --app web run --reload"
+CELERY = "celery --app tasks worker --concurrency 2"
+BESIDE_AN_AGENT = "gunicorn beside:app --workers 2"
+
+
+def test_every_command_of_the_page_is_run() -> None:
+    assert sorted(COMMANDS) == sorted([*WITH_WORKERS, UVICORN_RELOADER, FLASK_RELOADER, CELERY, BESIDE_AN_AGENT])
+
+
+def test_the_files_have_the_right_types(host: Host) -> None:
+    flags = ["--strict", "--ignore-missing-imports", "--allow-untyped-decorators"]
+    # That name is no module's.
+    (host.folder / "gunicorn.conf.py").rename(host.folder / "gunicorn_conf.py")
+    assert f"no issues found in {len(FILES)} source files" in host.run("mypy", *flags, ".")
+
+
+@pytest.mark.parametrize("file", ["service.py", "script.py"])
+def test_sigterm_ends_a_program(host: Host, file: str) -> None:
+    host.serve(f"python {file}")
+    eventually(host.live, "the start")
+    started = host.live()
+    host.terminate()
+    assert host.members("left") == started
+
+
+@pytest.mark.parametrize("command", WITH_WORKERS)
+def test_workers(host: Host, command: str) -> None:
+    host.serve(command)
+    assert host.go_through(2, host.page, host.hang_up) <= host.members("left")
+
+
+def test_django(host: Host) -> None:
+    host.run("django-admin", "startproject", "shop", ".")
+    (host.folder / "shop" / "urls.py").write_text(DJANGO_URLS)
+    host.serve("gunicorn shop.wsgi --workers 2 --preload")
+    assert host.go_through(2, host.page, host.hang_up) <= host.members("left")
+
+
+def test_the_reloader_of_uvicorn(host: Host) -> None:
+    host.serve(UVICORN_RELOADER)
+    assert host.go_through(1, host.page, lambda: host.edit("asgi.py")) <= host.members("left")
+
+
+def test_the_reloader_of_flask(host: Host) -> None:
+    host.serve(FLASK_RELOADER)
+    assert host.go_through(1, host.page, lambda: host.edit("web.py")) <= host.members("dead")
+
+
+def test_celery(host: Host) -> None:
+    (host.folder / "celeryconfig.py").write_text(CELERY_CONFIG)
+    (host.folder / "queue").mkdir()
+    host.serve(CELERY)
+    assert host.go_through(2, host.task, host.hang_up) <= host.members("left")
+
+
+def test_workers_beside_an_agent(host: Host) -> None:
+    # These workers are no members.
+    (host.folder / "gunicorn.conf.py").unlink()
+    host.serve(BESIDE_AN_AGENT)
+    host.workers(0, host.page, set())
+    host.hang_up()
+    eventually(lambda: host.log("server").count("Worker exiting") == 2, "the reload")
+    host.workers(0, host.page, set())
+    host.terminate()
+    assert host.members("left", "dead") == set()

@@ -16,8 +16,9 @@ use crate::pacer::Carrier;
 use crate::rng::Random;
 use crate::time::{Instant, Timers};
 use crate::wire::datagram::{Addressee, Body, HEADER, TOKEN, encode};
-use crate::wire::tidings::NodeHash;
+use crate::wire::tidings::{CLOCK_LEN, NodeHash, Origin, with_clock};
 use proof::Proofs;
+pub(crate) use unheard::Miss;
 use unheard::Unheard;
 
 /// A datagram to send, from [`Node::poll_datagram`](crate::Node::poll_datagram).
@@ -73,9 +74,9 @@ pub struct Carried {
 /// The maximum number of ended exchanges waiting to be drained. Beyond it, the oldest are dropped.
 const MOST_ENDED: usize = 256;
 
-/// The longest time that a datagram is assumed to be in transit. A connection proves that the peer was alive when it
-/// was established; a datagram only proves that the sender was alive this long ago.
-const TRANSIT: Duration = Duration::from_secs(1);
+/// The least time that a question is taken to have been in transit. A connection proves that the peer was alive when it
+/// was established; a datagram only proves that the sender was alive when it sent it.
+pub(crate) const TRANSIT: Duration = Duration::from_secs(1);
 
 /// An exchange that datagrams carry.
 #[derive(Clone, Debug)]
@@ -92,8 +93,8 @@ struct Open {
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 enum Side {
-    /// This node opened the exchange. `transmit` is kept for the fallback to a connection.
-    Dialled { transmit: Transmit, has_proved: bool },
+    /// This node opened the exchange with the member `reader`. `transmit` is kept for the fallback to a connection.
+    Dialled { transmit: Transmit, reader: NodeHash, has_proved: bool, has_strayed: bool },
     /// A peer opened the exchange. `held` is an answer that is too long for a datagram and waits for a connection.
     Accepted { from: SocketAddr, held: Option<(Bytes, Next)> },
 }
@@ -102,6 +103,14 @@ enum Side {
 pub(crate) struct Handover {
     pub(crate) number: u32,
     pub(crate) transmit: Transmit,
+}
+
+/// A question whose datagram got no answer, and that was repeated over a connection.
+pub(crate) struct Repeated {
+    pub(crate) to: Address,
+    pub(crate) reader: NodeHash,
+    /// Whether the datagram reached another node, or came back.
+    pub(crate) has_strayed: bool,
 }
 
 /// The exchange that a peer's datagram answers.
@@ -136,7 +145,7 @@ pub(crate) struct Datagrams {
 }
 
 impl Datagrams {
-    pub(crate) fn new(now: Instant, mut random: Random) -> Datagrams {
+    pub(crate) fn new(mut random: Random) -> Datagrams {
         Datagrams {
             max_bytes: 0,
             waiting: VecDeque::new(),
@@ -146,7 +155,7 @@ impl Datagrams {
             silent: Timers::default(),
             redialled: BTreeMap::new(),
             unheard: Unheard::default(),
-            proofs: Proofs::new(now, &mut random),
+            proofs: Proofs::new(&mut random),
             random,
             ended: VecDeque::new(),
         }
@@ -165,9 +174,9 @@ impl Datagrams {
         if self.is_used() { Carrier::Datagrams } else { Carrier::Connection }
     }
 
-    /// Returns whether `packet` fits in a datagram. Leaves room for a token, as a question may be resent with one.
+    /// Returns whether `packet` fits in a datagram. Leaves room for the clock and a token, which a question may need.
     fn fits(&self, packet: &[u8]) -> bool {
-        HEADER + TOKEN + packet.len() <= self.max_bytes
+        HEADER + TOKEN + CLOCK_LEN + packet.len() <= self.max_bytes
     }
 
     /// Returns the undrained datagrams.
@@ -211,9 +220,9 @@ impl Datagrams {
         if let Some(silent_at) = silent_at {
             self.silent.set(exchange, silent_at);
         }
-        let side = Side::Dialled { transmit, has_proved: false };
+        let side = Side::Dialled { transmit, reader, has_proved: false, has_strayed: false };
         self.open.insert(exchange, Open { number, began: now, sent: 0, received: 0, side });
-        self.send_question(exchange, reader.into());
+        self.send_question(now, exchange, reader.into());
         Ok(())
     }
 
@@ -228,27 +237,44 @@ impl Datagrams {
             if let Some(silent_at) = self.silent.get(&exchange) {
                 self.silent.set(exchange, silent_at + now.saturating_duration_since(*began));
             }
-            self.send_question(exchange, Addressee::Token(token));
+            self.send_question(now, exchange, Addressee::Token(token));
         }
     }
 
-    fn send_question(&mut self, exchange: ExchangeId, to: Addressee) {
+    fn send_question(&mut self, now: Instant, exchange: ExchangeId, to: Addressee) {
         if let Some(Open { number, sent, side: Side::Dialled { transmit, .. }, .. }) = self.open.get_mut(&exchange) {
-            let payload = encode(*number, &Body::Question { to, packet: &transmit.packet });
+            let payload = encode(*number, &Body::Question { to, packet: &with_clock(&transmit.packet, now) });
             *sent = sent.saturating_add(payload.len() as u64);
             self.waiting.push_back(Datagram { to: Recipient::Node(transmit.to.clone()), payload });
         }
     }
 
-    /// Records an answer to this node's question with this number, and returns the exchange.
-    pub(crate) fn answered(&mut self, number: u32) -> Option<Answered> {
+    /// Returns the exchange that this node opened with this number.
+    pub(crate) fn dialled(&self, number: u32) -> Option<Answered> {
         let exchange = *self.dialled.get(&number)?;
-        let late = self.redialled.get(&exchange);
-        if let Side::Dialled { transmit, .. } = &late.or(self.open.get(&exchange))?.side {
+        let is_late = self.redialled.contains_key(&exchange);
+        Some(if is_late { Answered::Late(exchange) } else { Answered::InDatagrams(exchange) })
+    }
+
+    /// Records that `sender` has written in the exchange that this node opened with this number. Returns the exchange if
+    /// `sender` is the member that was asked.
+    ///
+    /// Otherwise the question is repeated over a connection at once. Only that tells whether another node has the
+    /// member's address now, or merely gets its datagrams.
+    pub(crate) fn answered(&mut self, now: Instant, number: u32, sender: NodeHash) -> Option<Answered> {
+        let exchange = *self.dialled.get(&number)?;
+        let open = self.open.get_mut(&exchange).or(self.redialled.get_mut(&exchange))?;
+        let Side::Dialled { transmit, reader, has_strayed, .. } = &mut open.side else { return None };
+        if sender == *reader {
             self.unheard.answered(&transmit.to);
+            self.silent.cancel(&exchange);
+            return self.dialled(number);
         }
-        self.silent.cancel(&exchange);
-        Some(if late.is_some() { Answered::Late(exchange) } else { Answered::InDatagrams(exchange) })
+        *has_strayed = true;
+        if self.carry(exchange) {
+            self.silent.set(exchange, now);
+        }
+        None
     }
 
     /// Gives all questions `time` more before they fall back, because this node ran late by that much.
@@ -284,16 +310,17 @@ impl Datagrams {
         }
     }
 
-    /// Leaves a repeated question to its connection. Returns the dialled address if a datagram was still awaited.
-    pub(crate) fn leave_to(&mut self, connection: ExchangeId) -> Option<Address> {
+    /// Leaves a repeated question to its connection. Returns the question if a datagram was still awaited.
+    pub(crate) fn leave_to(&mut self, connection: ExchangeId) -> Option<Repeated> {
         let Open { number, side, .. } = self.redialled.remove(&connection)?;
         self.dialled.remove(&number);
-        if let Side::Dialled { transmit, .. } = side { Some(transmit.to) } else { None }
+        let Side::Dialled { transmit, reader, has_strayed, .. } = side else { return None };
+        Some(Repeated { to: transmit.to, reader, has_strayed })
     }
 
     /// Records that the node at `to` has answered over a connection, after it had not answered a datagram.
-    pub(crate) fn missed(&mut self, now: Instant, to: Address, loses_much: bool) {
-        self.unheard.missed(now, to, loses_much);
+    pub(crate) fn missed(&mut self, now: Instant, to: Address, miss: Miss) {
+        self.unheard.missed(now, to, miss);
     }
 
     /// Stops using datagrams for an exchange. If this node dialled it, returns what is needed to open a connection.
@@ -306,17 +333,26 @@ impl Datagrams {
 
     // ---- exchanges that peers open ----
 
-    /// Returns whether the sender's address is proved: by `token` if there is one, and otherwise by an earlier token.
-    pub(crate) fn is_proved(&mut self, from: IpAddr, token: Option<u64>) -> bool {
-        match token {
-            Some(token) => self.proofs.check(from, token),
-            None => self.proofs.is_proved(from),
+    /// Returns how long ago, at most, a question was sent. Returns `None` unless its source is proved: by `token` if
+    /// there is one, and otherwise by an earlier token.
+    pub(crate) fn age(
+        &mut self,
+        now: Instant,
+        from: SocketAddr,
+        origin: Origin,
+        token: Option<u64>,
+    ) -> Option<Duration> {
+        let Some(token) = token else { return self.proofs.age(now, from, origin.run, origin.clock_ms?) };
+        let issued_at = self.proofs.issued_at(now, from.ip(), token)?;
+        if let Some(clock_ms) = origin.clock_ms {
+            self.proofs.note(from, origin.run, clock_ms, issued_at);
         }
+        Some(now.saturating_duration_since(issued_at))
     }
 
     /// Sends the sender a token, which it must return to prove its address.
     pub(crate) fn challenge(&mut self, now: Instant, from: SocketAddr, number: u32) {
-        let token = self.proofs.token(now, from.ip(), &mut self.random);
+        let token = self.proofs.token(now, from.ip());
         let payload = encode(number, &Body::Prove(token));
         self.waiting.push_back(Datagram { to: Recipient::Source(from), payload });
     }
@@ -439,7 +475,7 @@ mod tests {
     #[test]
     fn two_open_exchanges_get_different_numbers_even_if_the_same_one_is_drawn() {
         let (timeouts, to) = (config("me").exchange_timeouts, Address::new("peer", 7_000));
-        let (mut exchanges, mut datagrams) = (Exchanges::default(), Datagrams::new(NOW, random(1)));
+        let (mut exchanges, mut datagrams) = (Exchanges::default(), Datagrams::new(random(1)));
         datagrams.set_max_bytes(1_200);
         let opened = [(); 2].map(|()| {
             let timing = Timing { now: NOW, active: NOW, timeouts: &timeouts };
@@ -452,7 +488,7 @@ mod tests {
         });
         let numbers = opened.map(|exchange| datagrams.open[&exchange].number);
         assert_eq!(
-            numbers.map(|number| datagrams.answered(number)),
+            numbers.map(|number| datagrams.dialled(number)),
             opened.map(|exchange| Some(Answered::InDatagrams(exchange)))
         );
     }

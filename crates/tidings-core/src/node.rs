@@ -89,7 +89,7 @@ impl Node {
             aiocluster: Aiocluster::default(),
             exchanges: Exchanges::default(),
             // A separate generator, so that using datagrams does not affect the node's other random draws.
-            datagrams: Datagrams::new(now, Random::from_seed(seed.map(|byte| !byte))),
+            datagrams: Datagrams::new(Random::from_seed(seed.map(|byte| !byte))),
             kept: Kept::default(),
             transmits: VecDeque::new(),
             seeds,
@@ -113,19 +113,7 @@ impl Node {
     ///
     /// This raises the heartbeat, as in aiocluster.
     pub fn accept(&mut self, now: Instant, from: IpAddr) -> Option<ExchangeId> {
-        self.input(now, |node, at| {
-            let may_have_waited = node.attention.longest_wait(at.now, node.knowledge.pacer.busy_since(at.now));
-            let limits = &node.knowledge.config.limits;
-            let (max, max_per_ip) = (limits.max_accepted_exchanges, limits.max_accepted_exchanges_per_ip);
-            node.knowledge.own.heartbeat += 1;
-            let accepted =
-                node.exchanges.accept(timing(&node.knowledge.config, at), may_have_waited, from, max, max_per_ip);
-            match accepted {
-                Some(_) => node.knowledge.stats.exchanges_accepted += 1,
-                None => node.knowledge.stats.exchanges_refused += 1,
-            }
-            accepted
-        })
+        self.input(now, |node, at| node.accept_after(at, from, node.longest_wait(at)))
     }
 
     /// Reports that the connection of a dialled exchange is established, including TLS. Returns `true` if the packet
@@ -398,6 +386,25 @@ impl Node {
     /// Returns the time of the last input.
     fn last_moment(&self) -> Moment {
         Moment { now: self.now, active: self.clock.at(self.now) }
+    }
+
+    /// Returns the longest time that this input may have waited for this process.
+    fn longest_wait(&self, at: Moment) -> Duration {
+        self.attention.longest_wait(at.now, self.knowledge.pacer.busy_since(at.now))
+    }
+
+    /// Accepts an exchange that the peer opened up to `may_have_waited` ago.
+    fn accept_after(&mut self, at: Moment, from: IpAddr, may_have_waited: Duration) -> Option<ExchangeId> {
+        let limits = &self.knowledge.config.limits;
+        let (max, max_per_ip) = (limits.max_accepted_exchanges, limits.max_accepted_exchanges_per_ip);
+        self.knowledge.own.heartbeat += 1;
+        let accepted =
+            self.exchanges.accept(timing(&self.knowledge.config, at), may_have_waited, from, max, max_per_ip);
+        match accepted {
+            Some(_) => self.knowledge.stats.exchanges_accepted += 1,
+            None => self.knowledge.stats.exchanges_refused += 1,
+        }
+        accepted
     }
 
     fn close(&mut self, exchange: ExchangeId, outcome: Outcome) {

@@ -8,6 +8,7 @@ use prost::encoding::encoded_len_varint;
 const VARINT: u64 = 0;
 const FIXED64: u64 = 1;
 pub(crate) const LENGTH_DELIMITED: u64 = 2;
+pub(crate) const FIXED32: u64 = 5;
 
 /// A protobuf message.
 pub(crate) trait Fields {

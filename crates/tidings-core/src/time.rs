@@ -54,6 +54,11 @@ impl Instant {
         self.0
     }
 
+    /// Returns the whole milliseconds since the origin.
+    pub(crate) const fn as_millis(self) -> u64 {
+        self.as_nanos() / 1_000_000
+    }
+
     /// The time from `earlier` to `self`, or zero if `earlier` is later.
     #[must_use]
     pub const fn saturating_duration_since(self, earlier: Instant) -> Duration {

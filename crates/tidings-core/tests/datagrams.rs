@@ -18,6 +18,8 @@ struct Net {
     nodes: Vec<Node>,
     /// Whether a datagram arrives.
     arrives: Fate,
+    /// The node in front of which something sends every datagram back.
+    echo: Option<usize>,
     /// Connections so far, and what datagrams have carried: who sent it, and where it went.
     connections: usize,
     datagrams: Vec<(usize, SocketAddr, Datagram)>,
@@ -46,7 +48,8 @@ impl Net {
             node
         };
         let nodes = (0..count).map(node).collect();
-        let mut net = Net { now: Instant::ZERO, nodes, arrives: |_, _| true, connections: 0, datagrams: Vec::new() };
+        let mut net =
+            Net { now: Instant::ZERO, nodes, arrives: |_, _| true, echo: None, connections: 0, datagrams: Vec::new() };
         net.run(Duration::from_secs(20));
         assert!(net.nodes.iter().all(|node| node.live_nodes().len() == count));
         net.forget();
@@ -92,6 +95,7 @@ impl Net {
         self.datagrams.push((from, to, datagram.clone()));
         let is_lost = !(self.arrives)(from, &datagram);
         if let Some(to) = (0..self.nodes.len()).find(|index| socket(*index) == to && !is_lost) {
+            let (from, to) = if self.echo == Some(to) { (to, from) } else { (from, to) };
             assert_eq!(self.nodes[to].handle_datagram(self.now, socket(from), &datagram.payload), None);
         }
     }
@@ -216,6 +220,76 @@ fn a_datagram_that_is_played_to_another_member_is_no_sign_of_life() {
             assert!(format!("{:?}", node.snapshot(net.now)) == before, "{other} believes what {from} sent to {to}");
         }
     }
+}
+
+#[test]
+fn a_datagram_that_comes_back_is_no_answer() {
+    let mut net = Net::new(3, |_| true);
+    net.echo = Some(1);
+    net.run(Duration::from_secs(300));
+    assert!(net.nodes.iter().all(|node| node.live_nodes().len() == 3 && node.stats().accusations == 0));
+    let echoed = net.datagrams.iter().filter(|(_, _, datagram)| datagram.to == Recipient::Node(socket(1).into()));
+    assert!(echoed.count() <= 12, "connections take over");
+}
+
+/// A connection continues an exchange that the acceptor does not have: it has expired, or the acceptor has restarted
+/// since, with datagrams or without.
+#[test]
+fn the_continuation_of_an_unknown_exchange_is_ended_and_not_rejected() {
+    let mut net = Net::new(2, |index| index == 0);
+    for (index, rest) in [(0, &b""[..]), (0, b"\x0a\x02hi"), (1, b""), (1, b"\x0a\x02hi")] {
+        let (node, packet) = (&mut net.nodes[index], [b"\x37abcd", rest].concat());
+        let exchange = node.accept(net.now, socket(5).ip()).expect("a free place");
+        let reply = node.handle_packet(net.now, Via::Accepted(exchange), &packet, &PeerIdentity::Plaintext);
+        assert_eq!((reply.packet.as_deref(), reply.next, reply.rejected), (Some(&b"\x3fabcd"[..]), Next::Close, None));
+    }
+}
+
+#[test]
+fn an_answer_that_is_too_long_for_a_datagram_waits_for_a_slow_connection() {
+    let mut net = Net::new(2, |_| true);
+    // Only the datagrams of exchanges that node 0 opens arrive, and no connection is opened.
+    net.nodes[1].set(net.now, "long", &"x".repeat(50_000), Lifetime::Forever).expect("a valid key");
+    let (resume, began) = loop {
+        net.now += Duration::from_millis(10);
+        net.nodes[0].handle_timeout(net.now);
+        while let Some(datagram) = net.nodes[0].poll_datagram() {
+            net.post(0, datagram);
+            while let Some(answer) = net.nodes[1].poll_datagram() {
+                if matches!(answer.to, Recipient::Source(_)) {
+                    net.post(1, answer);
+                }
+            }
+        }
+        if let Some(transmit) = net.nodes[0].poll_transmit().filter(|transmit| transmit.packet[0] == 0x37) {
+            break (transmit.packet, net.now);
+        }
+        assert!(net.now < Instant::from_secs(60), "no exchange moves to a connection");
+    };
+    while net.now < began + Duration::from_secs(5) {
+        net.now += Duration::from_millis(10);
+        net.nodes[1].handle_timeout(net.now);
+    }
+    let exchange = net.nodes[1].accept(net.now, socket(0).ip()).expect("a free place");
+    let reply = net.nodes[1].handle_packet(net.now, Via::Accepted(exchange), &resume, &PeerIdentity::Plaintext);
+    assert!(reply.packet.is_some_and(|packet| packet.len() > 50_000), "{:?}", reply.rejected);
+}
+
+/// Older nodes send no clock, so only a token can date their questions.
+#[test]
+fn a_question_without_a_clock_is_answered_after_a_token() {
+    const CLOCK: usize = 6;
+    let mut net = Net::new(2, |_| true);
+    net.now += Duration::from_secs(1);
+    net.nodes[0].handle_timeout(net.now);
+    let mut answers = Vec::new();
+    while let Some(Datagram { payload, .. }) = net.nodes[0].poll_datagram() {
+        net.nodes[1].handle_datagram(net.now, socket(0), &payload[..payload.len() - CLOCK]);
+        let answer = net.nodes[1].poll_datagram().expect("an answer");
+        answers.push(answer.payload[0]);
+        net.post(1, answer);
+    }
+    assert_eq!(answers, [0x27, 0x17]);
 }
 
 #[test]

@@ -30,6 +30,7 @@ mod runs;
 mod runtime;
 mod settings;
 mod strangers_addresses;
+mod stray_datagrams;
 mod upgrade;
 mod virtual_address;
 mod words;

@@ -19,6 +19,16 @@ const MOST_DOUBLINGS: u32 = 6;
 /// The maximum number of nodes remembered. Beyond it, datagrams are tried again for all.
 const MOST: usize = 1 << 14;
 
+/// What became of a datagram that its addressee did not answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Miss {
+    Silence,
+    /// Silence, while many of this node's exchanges fail.
+    SilenceUnderLoss,
+    /// The datagram reached another node, or came back. Chance does not explain that, so once is enough.
+    Stray,
+}
+
 /// The nodes that answered over a connection after a datagram went unanswered.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
@@ -43,13 +53,18 @@ impl Unheard {
         self.0.remove(node);
     }
 
-    pub(super) fn missed(&mut self, now: Instant, node: Address, loses_much: bool) {
+    pub(super) fn missed(&mut self, now: Instant, node: Address, miss: Miss) {
         if self.0.len() >= MOST {
             self.0.clear();
         }
         let record = self.0.entry(node).or_insert(Record { times: 0, until: now });
-        record.times = record.times.saturating_add(1);
-        if let Some(again) = record.times.checked_sub(if loses_much { MOST_MISSES_UNDER_LOSS } else { MOST_MISSES }) {
+        // Datagrams that were under way together count once.
+        if now < record.until {
+            return;
+        }
+        let most = if miss == Miss::SilenceUnderLoss { MOST_MISSES_UNDER_LOSS } else { MOST_MISSES };
+        record.times = record.times.saturating_add(1).max(if miss == Miss::Stray { most } else { 0 });
+        if let Some(again) = record.times.checked_sub(most) {
             record.until = now + WITHOUT * (1 << again.min(MOST_DOUBLINGS));
         }
     }
@@ -67,7 +82,7 @@ mod tests {
         let asked = (0..86_400).filter(|second| {
             let is_asked = unheard.may_answer(secs(*second), &node);
             if is_asked {
-                unheard.missed(secs(*second), node.clone(), false);
+                unheard.missed(secs(*second), node.clone(), Miss::Silence);
             }
             is_asked
         });
@@ -79,10 +94,17 @@ mod tests {
     }
 
     #[test]
+    fn one_stray_datagram_ends_their_use_for_a_minute_and_so_do_several_at_once() {
+        let (mut unheard, node) = (Unheard::default(), Address::new("10.0.0.1", 7000));
+        (0..5).for_each(|_| unheard.missed(secs(0), node.clone(), Miss::Stray));
+        assert_eq!([59, 60].map(|second| unheard.may_answer(secs(second), &node)), [false, true]);
+    }
+
+    #[test]
     fn under_heavy_loss_it_takes_more_misses_to_give_datagrams_up() {
         let (mut unheard, node) = (Unheard::default(), Address::new("10.0.0.1", 7000));
         let gives_up = |_: &u32| {
-            unheard.missed(secs(0), node.clone(), true);
+            unheard.missed(secs(0), node.clone(), Miss::SilenceUnderLoss);
             !unheard.may_answer(secs(0), &node)
         };
         assert_eq!((1..100).find(gives_up), Some(MOST_MISSES_UNDER_LOSS));

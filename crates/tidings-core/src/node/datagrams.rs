@@ -6,13 +6,15 @@
 use core::net::SocketAddr;
 
 use super::{Node, timing};
-use crate::datagrams::{Answered, Carried, Datagram, Handover};
+use crate::config::ExchangeTimeouts;
+use crate::datagrams::{Answered, Carried, Datagram, Handover, Miss, Repeated, TRANSIT};
 use crate::exchange::{ExchangeId, Next, Outcome, Rejected, Reply, Transmit, Via};
+use crate::id::Address;
 use crate::identity::PeerIdentity;
 use crate::pacer::Carrier;
 use crate::time::{Instant, Moment};
 use crate::wire::datagram::{self, Addressee, Body};
-use crate::wire::tidings::peek_sender;
+use crate::wire::tidings::Origin;
 
 impl Node {
     /// Declares that the caller sends and receives datagrams of up to `max_bytes` from now on, or none if that is 0.
@@ -49,12 +51,9 @@ impl Node {
             let (via, packet) = match body {
                 Body::Question { to, packet } => (node.accept_question(at, from, number, to, packet)?, packet),
                 Body::More(packet) => (Via::Accepted(node.datagrams.accepted(number, from.ip())?), packet),
-                Body::Answer(packet) => match node.datagrams.answered(number)? {
-                    Answered::InDatagrams(exchange) => (Via::Dialled(exchange), packet),
-                    Answered::Late(connection) => (Via::Dialled(node.return_to_datagrams(at, connection)?), packet),
-                },
+                Body::Answer(packet) => (Via::Dialled(node.accept_answer(at, number, packet)?), packet),
                 Body::Connect => {
-                    match node.datagrams.answered(number)? {
+                    match node.datagrams.dialled(number)? {
                         Answered::InDatagrams(exchange) => node.resume(at, exchange, b""),
                         Answered::Late(connection) => drop(node.datagrams.leave_to(connection)),
                     }
@@ -72,6 +71,9 @@ impl Node {
             let exchange = via.exchange();
             node.datagrams.received(exchange, datagram.len());
             let Reply { packet, next, rejected } = node.handle_packet(now, via, packet, &PeerIdentity::Plaintext);
+            if let Via::Accepted(exchange) = via {
+                node.allow_for_connecting(at, exchange);
+            }
             if let Some(packet) = packet
                 && !node.datagrams.go_on(exchange, &packet, next)
             {
@@ -86,8 +88,8 @@ impl Node {
         })
     }
 
-    /// Accepts an exchange that a peer opens with a datagram, if the source address is proved and the datagram is not a
-    /// replay. If either is in doubt, sends the peer a token to return.
+    /// Accepts an exchange that a peer opens with a datagram, if the source address is proved and the datagram is neither
+    /// a replay nor too old. If any of that is in doubt, sends the peer a token to return.
     fn accept_question(
         &mut self,
         at: Moment,
@@ -96,30 +98,75 @@ impl Node {
         to: Addressee,
         packet: &[u8],
     ) -> Option<Via> {
-        let Some((sender, run, counter)) = peek_sender(packet) else {
-            self.knowledge.stats.rejected.malformed += 1;
-            return None;
-        };
-        let last = self.tidings.as_ref()?.membership.last_counter(&self.knowledge, sender, run);
-        if last.is_some_and(|last| counter <= last) || self.datagrams.accepted(number, from.ip()).is_some() {
+        let origin = self.origin_of(packet)?;
+        let own = self.knowledge.hash_of(self.id());
+        if (origin.sender, origin.run) == (own, self.knowledge.run) {
+            // This node's own question has come back.
+            self.datagrams.answered(at.now, number, own);
             return None;
         }
-        let is_fresh = match to {
-            Addressee::Token(token) => self.datagrams.is_proved(from.ip(), Some(token)),
+        let last = self.tidings.as_ref()?.membership.last_counter(&self.knowledge, origin.sender, origin.run);
+        if last.is_some_and(|last| origin.counter <= last) || self.datagrams.accepted(number, from.ip()).is_some() {
+            return None;
+        }
+        let age = match to {
+            Addressee::Token(token) => self.datagrams.age(at.now, from, origin, Some(token)),
             // The counter rules out a replay only if this node knows an earlier counter of the sender's run, and the
             // question is addressed to this node.
-            Addressee::Hash(_) => {
-                let own = self.knowledge.hash_of(self.id());
-                last.is_some() && to == own.into() && self.datagrams.is_proved(from.ip(), None)
-            }
+            Addressee::Hash(_) if last.is_some() && to == own.into() => self.datagrams.age(at.now, from, origin, None),
+            Addressee::Hash(_) => None,
         };
-        if !is_fresh {
+        // A question that seems too old may come from a process whose clock has fallen behind. Its sender can tell.
+        let waited = self.longest_wait(at);
+        let Some(age) = age.filter(|age| *age <= origin.void_after + waited) else {
             self.datagrams.challenge(at.now, from, number);
             return None;
-        }
-        let exchange = self.accept(at.now, from.ip().to_canonical())?;
+        };
+        let exchange = self.accept_after(at, from.ip().to_canonical(), waited.max(age.saturating_sub(TRANSIT)))?;
         self.datagrams.accept(at.now, exchange, from, number);
         Some(Via::Accepted(exchange))
+    }
+
+    /// Returns the exchange that an answer belongs to, if it comes from the member that this node has asked.
+    fn accept_answer(&mut self, at: Moment, number: u32, packet: &[u8]) -> Option<ExchangeId> {
+        // An answer to no open exchange is merely late.
+        self.datagrams.dialled(number)?;
+        let Origin { sender, .. } = self.origin_of(packet)?;
+        match self.datagrams.answered(at.now, number, sender)? {
+            Answered::InDatagrams(exchange) => Some(exchange),
+            Answered::Late(connection) => self.return_to_datagrams(at, connection),
+        }
+    }
+
+    fn origin_of(&mut self, packet: &[u8]) -> Option<Origin> {
+        let origin = Origin::of(packet);
+        self.knowledge.stats.rejected.malformed += u64::from(origin.is_none());
+        origin
+    }
+
+    /// Gives the peer of an accepted exchange the time to connect, in case it needs a connection for its next step.
+    fn allow_for_connecting(&mut self, at: Moment, exchange: ExchangeId) {
+        let usual = &self.knowledge.config.exchange_timeouts;
+        let timeouts = ExchangeTimeouts { packet: usual.connect + usual.packet, ..usual.clone() };
+        self.exchanges.begin_step(timing(&self.knowledge.config, at).with(&timeouts), exchange);
+    }
+
+    /// Handles an answer on a dialled exchange. If a connection has brought it from a member that did not answer the same
+    /// question in a datagram, datagrams may not reach that member.
+    pub(super) fn note_unanswered_datagram(&mut self, at: Moment, exchange: ExchangeId) {
+        let Some(Repeated { to, reader, has_strayed }) = self.datagrams.leave_to(exchange) else { return };
+        let is_reader = self.exchanges.peer(exchange).is_some_and(|id| self.knowledge.hash_of(id) == reader);
+        // The peer ignores a probe that is overtaken by the next one, so silence after a probe shows nothing.
+        let is_probe = self.exchanges.purpose(exchange).is_some_and(|(purpose, _)| purpose.is_probe());
+        if is_reader && (has_strayed || !is_probe) {
+            self.miss_datagram(at, to, has_strayed);
+        }
+    }
+
+    fn miss_datagram(&mut self, at: Moment, to: Address, has_strayed: bool) {
+        let silence = if self.loses_much() { Miss::SilenceUnderLoss } else { Miss::Silence };
+        self.datagrams.missed(at.now, to, if has_strayed { Miss::Stray } else { silence });
+        self.knowledge.stats.datagrams_unanswered += 1;
     }
 
     /// Repeats over connections the questions whose datagrams got no answer in time. Whichever answer comes first is used.
@@ -179,20 +226,49 @@ impl Node {
 
     /// Handles a packet that continues, over a connection, an exchange that began in datagrams. Returns `None` for any
     /// other packet.
-    pub(super) fn take_resumed(&mut self, now: Instant, via: Via, packet: &[u8], peer: &PeerIdentity) -> Option<Reply> {
-        let (number, body) = datagram::decode(packet).filter(|_| self.datagrams.is_used())?;
-        let rest = match (via, body) {
-            (Via::Accepted(_), Body::Resume(rest)) => rest,
-            (Via::Dialled(_), Body::End) => return Some(Reply { packet: None, next: Next::Close, rejected: None }),
-            _ => return None,
-        };
+    pub(super) fn take_resumed(&mut self, at: Moment, via: Via, packet: &[u8], peer: &PeerIdentity) -> Option<Reply> {
+        match (via, datagram::decode(packet)?) {
+            (Via::Accepted(connection), (number, Body::Resume(rest))) => {
+                let last = Reply { packet: None, next: Next::Close, rejected: None };
+                let reply = self.take_over(at, connection, number, rest, peer).unwrap_or(last);
+                let end = || datagram::encode(number, &Body::End);
+                Some(Reply { packet: reply.packet.or_else(|| Some(end())), ..reply })
+            }
+            (Via::Dialled(exchange), (_, Body::End)) if self.datagrams.is_used() => {
+                self.hear_end(at, exchange);
+                Some(Reply { packet: None, next: Next::Close, rejected: None })
+            }
+            _ => None,
+        }
+    }
+
+    /// Continues the exchange with this number on `connection`. Returns `None` if it has expired, or began at another
+    /// node or before a restart.
+    fn take_over(
+        &mut self,
+        at: Moment,
+        connection: ExchangeId,
+        number: u32,
+        packet: &[u8],
+        peer: &PeerIdentity,
+    ) -> Option<Reply> {
         let (begun, held) = self.datagrams.hand_over(number)?;
-        self.exchanges.take_over(via.exchange(), begun);
-        if rest.is_empty() {
+        self.exchanges.take_over(connection, begun);
+        if packet.is_empty() {
             return held.map(|(packet, next)| Reply { packet: Some(packet), next, rejected: None });
         }
-        let reply = self.handle_packet(now, via, rest, peer);
-        let end = || datagram::encode(number, &Body::End);
-        Some(Reply { packet: reply.packet.or_else(|| Some(end())), ..reply })
+        Some(self.handle_packet(at.now, Via::Accepted(connection), packet, peer))
+    }
+
+    /// Handles the acceptor's word that it has nothing to send. If this node came to fetch an answer, the datagram has
+    /// failed, and not the member: that answer has expired, or another node holds it.
+    fn hear_end(&mut self, at: Moment, exchange: ExchangeId) {
+        let Some(to) = self.exchanges.unanswered().find(|other| other.id == exchange).map(|this| this.to.clone())
+        else {
+            return;
+        };
+        self.forget_answer(at, exchange);
+        self.exchanges.answered(exchange, at.now);
+        self.miss_datagram(at, to, false);
     }
 }

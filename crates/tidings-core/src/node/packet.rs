@@ -24,7 +24,7 @@ impl Node {
     /// the reply says.
     pub fn handle_packet(&mut self, now: Instant, via: Via, packet: &[u8], peer: &PeerIdentity) -> Reply {
         self.input(now, |node, at| {
-            if let Some(reply) = node.take_resumed(now, via, packet, peer) {
+            if let Some(reply) = node.take_resumed(at, via, packet, peer) {
                 return reply;
             }
             let reply = node.take_packet(at, via, packet, peer).unwrap_or_else(|why| Reply::rejecting(why, None));
@@ -59,13 +59,7 @@ impl Node {
     /// Records an accepted packet on a dialled exchange as the peer's answer, with its round-trip time.
     fn hear_answer(&mut self, at: Moment, via: Via) {
         let Via::Dialled(exchange) = via else { return };
-        // The peer ignores a probe that is overtaken by the next one. So only other questions show that a path drops
-        // datagrams.
-        let is_probe = self.exchanges.purpose(exchange).is_some_and(|(purpose, _)| purpose.is_probe());
-        if let Some(to) = self.datagrams.leave_to(exchange).filter(|_| !is_probe) {
-            self.datagrams.missed(at.now, to, self.loses_much());
-            self.knowledge.stats.datagrams_unanswered += 1;
-        }
+        self.note_unanswered_datagram(at, exchange);
         let Some((id, mut round_trip)) = self.exchanges.answered(exchange, at.now) else { return };
         self.attention.answer_read(at.now - round_trip);
         // The round trip decides how long a datagram may take, and one over a connection may include retransmissions.

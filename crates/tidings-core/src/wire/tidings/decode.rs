@@ -74,25 +74,6 @@ pub(crate) fn holds_message(bytes: &[u8]) -> bool {
     is_found
 }
 
-/// Returns the sender, run and counter of a packet's message, without decoding the rest.
-pub(crate) fn peek_sender(bytes: &[u8]) -> Option<(NodeHash, Run, u64)> {
-    let (mut sender, mut run, mut counter) = (None, None, 0);
-    read_fields(PACKET, bytes, |tag, value| match (tag, value) {
-        (tag::TIDINGS, Value::Bytes(body)) => read_fields(MESSAGE, body, |tag, value| {
-            match (tag, value) {
-                (tag::message::SENDER, Value::Fixed64(hash)) => sender = Some(NodeHash(hash)),
-                (tag::message::RUN, Value::Varint(number)) => run = Run::new(uint32(number)),
-                (tag::message::COUNTER, Value::Varint(number)) => counter = number,
-                _ => {}
-            }
-            Ok(())
-        }),
-        _ => Ok(()),
-    })
-    .ok()?;
-    Some((sender?, run?, counter))
-}
-
 const PACKET: &str = "TidingsPacketPb";
 const MESSAGE: &str = "TidingsPb";
 

@@ -19,15 +19,17 @@ use crate::time::{Instant, millis};
 mod decode;
 mod encode;
 mod extras;
+mod origin;
 mod request;
 mod tag;
 
 pub use crate::id::hash::{NodeHash, hash_of};
 pub use decode::{Decoded, decode};
-pub(crate) use decode::{decode_known, holds_message, peek_sender};
+pub(crate) use decode::{decode_known, holds_message};
 pub use encode::encode;
 pub(crate) use encode::{encode_with, entry_len};
 pub(crate) use extras::{BusyMember, Extras, MOST_BUSY, Told};
+pub(crate) use origin::{CLOCK_LEN, Origin, with_clock};
 pub(crate) use request::{FollowUp, Request};
 
 /// The revision of the dialect that this node speaks.

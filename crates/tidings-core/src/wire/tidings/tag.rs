@@ -6,6 +6,7 @@ pub(super) const TIDINGS: u32 = 110;
 pub(super) const REFUSING: u32 = 111;
 pub(super) const BUSY_MS: u32 = 112;
 pub(super) const BUSY_MEMBERS: u32 = 113;
+pub(super) const CLOCK_MS: u32 = 115;
 
 pub(super) mod message {
     pub(crate) const KIND: u32 = 1;

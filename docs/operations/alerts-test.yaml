@@ -407,6 +407,24 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 15m
         exp_samples: []
+  - name: "TidingsKeyRefused: a peer with another key"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'tidings_exchanges_total{job="tidings", instance="a", direction="accepted", outcome="key-refused"}', values: '0x3 0+5x12'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{alertname="TidingsKeyRefused"}', value: 1}]
+  - name: "TidingsKeyRefused: none refused"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="tidings", instance="a"}', values: '1x60'}
+      - {series: 'tidings_exchanges_total{job="tidings", instance="a", direction="accepted", outcome="key-refused"}', values: '0x15'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: []
   - name: "TidingsCertificateExpiresSoon: in six days"
     interval: 1m
     input_series:

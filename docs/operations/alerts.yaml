@@ -161,6 +161,16 @@ groups:
           why: "A certificate has run out, is of an authority that is not trusted, or lacks the name; or a peer speaks no TLS."
           action: "The log at warn names the peer and the reason. Renew the files, then reload the agent that has them."
 
+      - alert: TidingsKeyRefused
+        expr: >
+          sum by (instance) (increase(tidings_exchanges_total{job="tidings", outcome="key-refused"}[15m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The cluster key ends exchanges of {{ $labels.instance }}"
+          why: "A peer has another key or another cluster_id, or a change of keys has skipped a step."
+          action: "The log at warn names the peer. Compare the key files and cluster_id, then reload the agent that is wrong."
+
       - alert: TidingsCertificateExpiresSoon
         expr: >
           tidings_certificate_expiry_timestamp_seconds{job="tidings"} > 0

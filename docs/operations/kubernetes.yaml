@@ -40,6 +40,7 @@ data:
     listen = "0.0.0.0:7000"
     seeds = ["tidings:7000"]
     key_file = "/etc/tidings-key/key"
+    # Keep the key behind Istio or Linkerd: their mTLS does not cover UDP. To rely on it alone, set transport = "tcp".
     # The lifetime of the service's DNS records is 30 s by default.
     resolve_interval = "30s"
 

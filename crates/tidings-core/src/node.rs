@@ -467,6 +467,9 @@ impl Node {
         let is_news = |peer: &Peer| carrier == Carrier::Connection || peer.refused_at().is_none();
         if let Some(id) = self.peer_at(address).filter(|(_, peer)| is_news(peer)).map(|(id, _)| id.clone()) {
             self.knowledge.members.failed(&id, self.now, outcome);
+            if carrier == Carrier::Connection {
+                self.knowledge.members.connected(&id, self.now, Some(outcome));
+            }
         }
     }
 

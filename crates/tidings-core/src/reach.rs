@@ -14,13 +14,16 @@ const TOGETHER: Duration = Duration::from_secs(60);
 ///
 /// Members that stop one after another and are replaced under other names do not indicate a broken network. So dead
 /// members count only for a while, unless so many died that this node may be cut off. Then they count until it reaches
-/// half of the members again.
+/// half of the members again. Members that were never live at the same time count as one.
 #[derive(Clone, Copy, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Reach {
     reachable: usize,
     known: usize,
     counts_from: Instant,
+    /// The most members that were live at once, in the period before `period_began` and since.
+    most_live: [usize; 2],
+    period_began: Instant,
 }
 
 impl Reach {
@@ -39,6 +42,9 @@ impl Reach {
         if !self.is_isolated() {
             let together = TOGETHER.max(config.gossip_interval.saturating_mul(TOGETHER_ROUNDS));
             self.counts_from = self.counts_from.max(now - together);
+            if now >= self.period_began + together {
+                (self.most_live, self.period_began) = ([self.most_live[1], self.reachable], now);
+            }
         }
         self.counts_from
     }
@@ -47,7 +53,9 @@ impl Reach {
     /// reconnected.
     pub(crate) fn note(&mut self, live: usize, lost: usize) -> Option<EventKind> {
         let was_isolated = self.is_isolated();
-        (self.reachable, self.known) = (live, live + lost);
+        self.most_live[1] = self.most_live[1].max(live);
+        let [before, since] = self.most_live;
+        (self.reachable, self.known) = (live, (live + lost).min(before.max(since)));
         let Reach { reachable, known, .. } = *self;
         match (was_isolated, self.is_isolated()) {
             (false, true) => Some(EventKind::Isolated { reachable, known }),
@@ -66,6 +74,7 @@ mod tests {
     fn it_is_told_once_that_fewer_than_half_are_reached_and_once_that_this_is_over() {
         let mut reach = Reach::default();
         assert_eq!((reach.share(), reach.note(0, 0)), (1.0, None), "it knew nobody");
+        reach.note(8, 0);
         assert_eq!(reach.note(4, 4), None, "half of them is not fewer");
         assert_eq!(reach.note(3, 5), Some(EventKind::Isolated { reachable: 3, known: 8 }));
         assert_eq!((reach.note(0, 8), reach.share(), reach.is_isolated()), (None, 0.0, true));
@@ -74,10 +83,35 @@ mod tests {
         assert_eq!(reach.note(0, 0), Some(EventKind::Reconnected { reachable: 0, known: 0 }), "they are forgotten");
     }
 
+    /// Notes these numbers in each of these seconds, and returns the events.
+    fn events(reach: &mut Reach, seconds: core::ops::Range<u64>, live: usize, lost: usize) -> usize {
+        let note = |second| {
+            reach.counts_from(secs(second), &config("a"));
+            reach.note(live, lost)
+        };
+        seconds.filter_map(note).count()
+    }
+
+    #[test]
+    fn members_that_replace_each_other_cut_nobody_off_and_hide_no_split() {
+        let mut reach = Reach::default();
+        assert_eq!(events(&mut reach, 0..10, 5, 0) + events(&mut reach, 10..600, 4, 15), 0);
+        assert_eq!((events(&mut reach, 600..4_000, 1, 18), reach.is_isolated()), (1, true));
+        assert_eq!((events(&mut reach, 4_000..4_001, 4, 900), reach.share()), (1, 1.0));
+    }
+
+    #[test]
+    fn a_crash_loop_is_not_measured_against_the_size_that_the_cluster_once_had() {
+        let mut reach = Reach::default();
+        assert_eq!(events(&mut reach, 0..10, 100, 0) + events(&mut reach, 10..200, 4, 0), 0);
+        assert_eq!(events(&mut reach, 200..600, 4, 15), 0);
+    }
+
     #[test]
     fn the_dead_count_for_a_minute_and_longer_only_while_it_may_be_cut_off() {
         let (mut reach, mut config) = (Reach::default(), config("a"));
         assert_eq!(reach.counts_from(secs(100), &config), secs(40));
+        reach.note(4, 0);
         reach.note(1, 3);
         assert_eq!(reach.counts_from(secs(4_000), &config), secs(40));
         reach.note(3, 3);

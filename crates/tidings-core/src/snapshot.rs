@@ -155,6 +155,15 @@ impl Member {
         self.is_live() && self.contact.failure.is_some_and(is_failing)
     }
 
+    /// Why TCP does not reach this live member, even if UDP does: its last connections, at least three, have failed, and
+    /// the last of them within two minutes. Long values need TCP.
+    #[must_use]
+    pub fn failing_connections(&self) -> Option<Outcome> {
+        const RECENT: Duration = Duration::from_secs(120);
+        let failure = self.contact.connection_failure.filter(|_| self.is_live())?;
+        (failure.consecutive_failures >= 3 && failure.ago <= RECENT).then_some(failure.outcome)
+    }
+
     /// The value of one of the member's keys. `None` if the key does not exist or is deleted.
     #[must_use]
     pub fn get(&self, key: &str) -> Option<&str> {
@@ -214,6 +223,10 @@ pub struct Contact {
     /// Why this node cannot reach the member at its advertised address. `None` if the last attempt succeeded, or
     /// there was none since the member joined or came back to life.
     pub failure: Option<DialFailure>,
+    /// Like `failure`, for TCP alone: an answer over UDP does not clear it. Connections can be rare, so mind its age.
+    pub connection_failure: Option<DialFailure>,
+    /// Whether the member answers over TCP but not over UDP, so that this node now uses only TCP with it.
+    pub datagrams_fail: bool,
 }
 
 /// Why dialling a member or a seed fails.

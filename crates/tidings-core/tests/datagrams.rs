@@ -20,6 +20,8 @@ struct Net {
     arrives: Fate,
     /// The node in front of which something sends every datagram back.
     echo: Option<usize>,
+    /// The node whose connections fail in both directions, and how.
+    without_tcp: Option<(usize, Outcome)>,
     /// Connections so far, and what datagrams have carried: who sent it, and where it went.
     connections: usize,
     datagrams: Vec<(usize, SocketAddr, Datagram)>,
@@ -48,8 +50,15 @@ impl Net {
             node
         };
         let nodes = (0..count).map(node).collect();
-        let mut net =
-            Net { now: Instant::ZERO, nodes, arrives: |_, _| true, echo: None, connections: 0, datagrams: Vec::new() };
+        let mut net = Net {
+            now: Instant::ZERO,
+            nodes,
+            arrives: |_, _| true,
+            echo: None,
+            without_tcp: None,
+            connections: 0,
+            datagrams: Vec::new(),
+        };
         net.run(Duration::from_secs(20));
         assert!(net.nodes.iter().all(|node| node.live_nodes().len() == count));
         net.forget();
@@ -104,6 +113,9 @@ impl Net {
         self.connections += 1;
         let now = self.now;
         let acceptor = (0..self.nodes.len()).find(|index| Address::from(socket(*index)) == to).expect("a node");
+        if let Some((_, outcome)) = self.without_tcp.filter(|(node, _)| [dialler, acceptor].contains(node)) {
+            return self.nodes[dialler].handle_closed(now, exchange, outcome);
+        }
         let accepted = self.nodes[acceptor].accept(now, socket(dialler).ip()).expect("a free place");
         assert!(self.nodes[dialler].handle_connected(now, exchange));
         for (index, via) in [(acceptor, Via::Accepted(accepted)), (dialler, Via::Dialled(exchange))].into_iter().cycle()
@@ -185,6 +197,34 @@ fn where_only_connections_pass_nobody_is_suspected_and_datagrams_become_rare() {
     net.forget();
     net.run(Duration::from_secs(60));
     assert!(net.connections <= 6, "{}: they find out when datagrams pass again", net.connections);
+}
+
+#[test]
+fn where_only_datagrams_pass_short_values_arrive_and_the_failing_connections_are_shown() {
+    for outcome in [Outcome::Refused, Outcome::Unreachable, Outcome::Failed] {
+        let mut net = Net::new(3, |_| true);
+        net.without_tcp = Some((2, outcome));
+        net.nodes[2].set(net.now, "long", &"x".repeat(3_000), Lifetime::Forever).expect("a valid key");
+        net.nodes[2].set(net.now, "short", "behind it", Lifetime::Forever).expect("a valid key");
+        net.run(Duration::from_secs(60));
+        assert_eq!([0, 1].map(|index| net.get(index, 2, "short")), [Some("behind it"); 2], "{outcome}");
+        let shown = |net: &Net| net.nodes[0].member(net.now, "node2").expect("a member").failing_connections();
+        for _ in 0..60 {
+            net.run(Duration::from_secs(1));
+            assert_eq!(shown(&net), Some(outcome));
+        }
+        net.without_tcp = None;
+        net.run(Duration::from_secs(180));
+        assert_eq!((net.get(0, 2, "long").is_some(), shown(&net)), (true, None));
+    }
+}
+
+#[test]
+fn a_member_that_datagrams_do_not_reach_is_shown() {
+    let mut net = Net::new(2, |index| index == 0);
+    net.run(Duration::from_secs(10));
+    let contact = net.nodes[0].member(net.now, "node1").expect("a member").contact;
+    assert_eq!((contact.datagrams_fail, contact.connection_failure), (true, None));
 }
 
 #[test]

@@ -180,6 +180,12 @@ impl<R: Runtime> Cluster<R> {
         self.shared().read(|node, _| node.reachable_ratio())
     }
 
+    /// Whether short exchanges travel over UDP, to the members that it reaches. All others use TCP.
+    #[must_use]
+    pub fn uses_datagrams(&self) -> bool {
+        self.shared().read(|node, _| node.uses_datagrams())
+    }
+
     /// All counters since the node started.
     #[must_use]
     pub fn stats(&self) -> ClusterStats {

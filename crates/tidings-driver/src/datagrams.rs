@@ -25,6 +25,9 @@ const SLICE: Duration = Duration::from_millis(10);
 /// How long to wait after the system fails to receive.
 const PAUSE: Duration = Duration::from_millis(100);
 
+/// Windows reports this to a socket whose earlier datagram has outlived its TTL.
+const WSAENETRESET: i32 = 10_052;
+
 /// The gossip loop's end of the UDP socket. The loop sends and receives by itself: on a runtime with several threads, a
 /// wake-up from another loop would cost more than the exchange.
 pub(crate) struct Carrier<'a> {
@@ -101,6 +104,7 @@ impl<'a> Carrier<'a> {
                 Ok(received) => return received,
                 // Some systems report here that nobody listens where a datagram was sent.
                 Err(error) if error.kind() == io::ErrorKind::ConnectionReset => {}
+                Err(error) if cfg!(windows) && error.raw_os_error() == Some(WSAENETRESET) => {}
                 Err(error) => {
                     warn!(%error, "cannot receive datagrams; trying again after a pause");
                     (self.slice_ends, self.received) = (R::now() + PAUSE, MOST);

@@ -376,6 +376,24 @@ impl Open {
         }
     }
 
+    /// Logs that a member answers over TCP but not over UDP.
+    fn note_failing_datagrams(&self) {
+        let member = self.shared.read(|node, now| node.uses_datagrams().then(|| node.member_at(now, &self.address))?);
+        if let Some(member) = member.filter(|member| member.contact.datagrams_fail)
+            && self.shared.refusals.is_news(
+                self.shared.clock.system_now(),
+                member.name().to_owned(),
+                "no UDP".to_owned(),
+            )
+        {
+            let (name, address) = (member.name(), &self.address);
+            tracing::info!(
+                parent: &self.shared.span,
+                "{name} answers at {address} over TCP only: it uses no UDP, or datagrams are dropped or reach another node"
+            );
+        }
+    }
+
     /// Logs whose key-values have not arrived for so long that this exchange has probably failed for the same reason.
     fn note_missing_values(&self) {
         let (missing, suspicion) =
@@ -389,10 +407,13 @@ impl Open {
             )
         {
             let name = owner.name();
-            warn!(
-                parent: &self.shared.span,
-                "key-values of {name} do not arrive: long messages may not get through; check the MTU of the path"
-            );
+            let cause = match self.shared.read(|node, now| node.member(now, name)?.failing_connections()) {
+                Some(outcome) if outcome != Outcome::TimedOut => {
+                    format!("TCP to it fails ({outcome}); check its firewall")
+                }
+                _ => "long messages may not get through; check the MTU of the path".to_owned(),
+            };
+            warn!(parent: &self.shared.span, "key-values of {name} do not arrive: {cause}");
         }
     }
 
@@ -422,7 +443,10 @@ impl Drop for Open {
         if self.direction == Direction::Dialled && !matches!(reason, Outcome::Done | Outcome::Cancelled) {
             self.note_member();
         }
-        if reason == Outcome::TimedOut {
+        if self.direction == Direction::Dialled && reason == Outcome::Done {
+            self.note_failing_datagrams();
+        }
+        if matches!(reason, Outcome::TimedOut | Outcome::Refused | Outcome::Unreachable) {
             self.note_missing_values();
         }
         let peer = peer.or_else(|| self.cut.abort()?.peer.clone());

@@ -93,7 +93,8 @@ impl Purpose {
 
     /// Returns whether the packets of both sides nearly always fit in datagrams.
     pub(crate) fn is_brief(self) -> bool {
-        self.is_in_probe_budget() || matches!(self, Purpose::Round(_) | Purpose::News(_) | Purpose::Report { .. })
+        self.is_in_probe_budget()
+            || matches!(self, Purpose::Round(_) | Purpose::News(_) | Purpose::Report { .. } | Purpose::Fetch(_))
     }
 
     /// Returns whether a late answer still matters so much that the exchange keeps its place when places are scarce.

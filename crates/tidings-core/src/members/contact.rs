@@ -20,13 +20,32 @@ pub(super) struct Failure {
     consecutive_failures: u32,
 }
 
+impl Failure {
+    fn after(before: Option<Failure>, at: Instant, outcome: Outcome) -> Failure {
+        let before = before.map_or(0, |failure| failure.consecutive_failures);
+        Failure { outcome, at, consecutive_failures: before.saturating_add(1) }
+    }
+
+    fn shown(self, now: Instant) -> DialFailure {
+        DialFailure::new(self.outcome, now.saturating_duration_since(self.at), self.consecutive_failures)
+    }
+}
+
 impl Members {
+    /// Records how a connection to a member went: it failed with `outcome`, or was answered.
+    pub(crate) fn connected(&mut self, id: &NodeId, now: Instant, outcome: Option<Outcome>) {
+        let Some(peer) = self.peers.get_mut(id) else { return };
+        let Some(outcome) = outcome else { return peer.clear_aside(|aside| aside.connection_failure = None) };
+        let failure = &mut peer.aside_mut().connection_failure;
+        *failure = Some(Failure::after(*failure, now, outcome));
+    }
+
     /// Records the answer to a dial. Returns whether `id` is a member.
     pub(crate) fn answered(&mut self, id: &NodeId, round_trip: Duration) -> bool {
         let Some(peer) = self.peers.get_mut(id) else { return false };
         let micros = u32::try_from(round_trip.as_micros()).unwrap_or(u32::MAX);
         peer.round_trip = Some(NonZeroU32::new(micros).unwrap_or(NonZeroU32::MIN));
-        peer.forget_failure();
+        peer.clear_aside(|aside| aside.failure = None);
         true
     }
 
@@ -34,8 +53,7 @@ impl Members {
     pub(crate) fn failed(&mut self, id: &NodeId, now: Instant, outcome: Outcome) {
         let Some(peer) = self.peers.get_mut(id) else { return };
         let failure = &mut peer.aside_mut().failure;
-        let before = failure.map_or(0, |failure| failure.consecutive_failures);
-        *failure = Some(Failure { outcome, at: now, consecutive_failures: before.saturating_add(1) });
+        *failure = Some(Failure::after(*failure, now, outcome));
     }
 }
 
@@ -75,7 +93,7 @@ impl Peer {
 
     /// Clears the last dial failure, which no longer matters once the peer is live.
     pub(super) fn forget_failure(&mut self) {
-        self.clear_aside(|aside| aside.failure = None);
+        self.clear_aside(|aside| (aside.failure, aside.connection_failure) = (None, None));
     }
 
     /// Returns why the peer is suspect or dead.
@@ -89,11 +107,9 @@ impl Peer {
         Contact {
             heard_from: self.pulse.heard_from().cloned(),
             round_trip: self.round_trip(),
-            failure: failure.map(|Failure { outcome, at, consecutive_failures }| DialFailure {
-                outcome,
-                ago: now.saturating_duration_since(at),
-                consecutive_failures,
-            }),
+            failure: failure.map(|failure| failure.shown(now)),
+            connection_failure: self.aside().and_then(|aside| Some(aside.connection_failure?.shown(now))),
+            datagrams_fail: false,
         }
     }
 }

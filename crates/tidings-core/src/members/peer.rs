@@ -83,6 +83,8 @@ pub(crate) struct Aside {
     pub(super) evidence: Option<Evidence>,
     /// Why the last dial failed.
     pub(super) failure: Option<Failure>,
+    /// Why the last connection failed. An answer in a datagram leaves this alone.
+    pub(super) connection_failure: Option<Failure>,
     /// Whether the peer was forgotten and has come back.
     pub(super) has_returned: bool,
     /// The version up to which the peer's key-values may be sent to unmarked peers.
@@ -104,6 +106,7 @@ impl Aside {
                 replaced: None,
                 evidence: None,
                 failure: None,
+                connection_failure: None,
                 has_returned: false,
                 released_version: None,
                 holding: None,

@@ -25,6 +25,12 @@ impl Node {
         self.input(now, |node, _| node.datagrams.set_max_bytes(max_bytes));
     }
 
+    /// Whether short exchanges travel in datagrams: the caller sends them, and the cluster speaks the tidings dialect.
+    #[must_use]
+    pub fn uses_datagrams(&self) -> bool {
+        self.datagrams.is_used() && self.tidings.is_some()
+    }
+
     /// Returns the next datagram to send. Drain it after every input and command. Datagrams may get lost, so ignore
     /// errors.
     pub fn poll_datagram(&mut self) -> Option<Datagram> {

@@ -71,6 +71,9 @@ impl Node {
                 .and_then(Peer::round_trip)
                 .map_or(round_trip, |last| last.min(round_trip));
         }
+        if !self.datagrams.carry(exchange) {
+            self.knowledge.members.connected(&id, at.now, None);
+        }
         if self.knowledge.members.answered(&id, round_trip) {
             self.seed_search.end();
         }

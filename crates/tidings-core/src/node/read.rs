@@ -214,7 +214,11 @@ impl View<'_> {
             unchanged_for: self.now.saturating_duration_since(peer.since()),
             evidence: peer.evidence().cloned(),
             silent_for: Some(peer.silence(self.now)),
-            contact: peer.contact(self.now),
+            contact: Contact {
+                datagrams_fail: self.node.uses_datagrams()
+                    && !self.node.datagrams.may_reach(self.now, id.gossip_advertise_addr()),
+                ..peer.contact(self.now)
+            },
             phi: peer.phi(self.active, &self.detector),
             run: peer.run(),
             heartbeat: peer.pulse.heartbeat(),

@@ -34,7 +34,9 @@ impl<R: Runtime> Bound<R> {
                 Ok(socket) => return Ok(Bound { listener, local_addr, datagrams: Some(socket) }),
                 Err(error) => error,
             };
-            if error.kind() == io::ErrorKind::AddrInUse && address.port() == 0 && taken.len() < MOST_TRIED {
+            // Windows denies access to the ports in its excluded ranges, which differ between TCP and UDP.
+            let is_taken = matches!(error.kind(), io::ErrorKind::AddrInUse | io::ErrorKind::PermissionDenied);
+            if is_taken && address.port() == 0 && taken.len() < MOST_TRIED {
                 // While it is held, the system chooses another one.
                 taken.push(listener);
                 continue;

@@ -20,6 +20,7 @@ pub(crate) async fn stats(State(api): State<ClusterApi>) -> Response {
         "version": env!("CARGO_PKG_VERSION"),
         "dialect": api.cluster.dialect().to_string(),
         "transport": if api.cluster.encryption() == Encryption::Tls { "tls" } else { "tcp" },
+        "carriers": if api.cluster.uses_datagrams() { json!(["udp", "tcp"]) } else { json!(["tcp"]) },
         "encryption": api.cluster.encryption().to_string(),
         "uptime_ms": uptime_ms,
         "gossip_interval_ms": interval_ms,

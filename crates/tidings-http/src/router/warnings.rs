@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
-use tidings_tokio::{Cluster, Liveness, Seed, SeedState, SettingsRange, Snapshot};
+use tidings_tokio::{Cluster, Liveness, Outcome, Seed, SeedState, SettingsRange, Snapshot};
 
 use super::api::ClusterApi;
 use super::json::seconds;
@@ -116,11 +116,23 @@ fn busy(cluster: &Cluster) -> Option<Warning> {
 fn missing_values(api: &ClusterApi) -> Option<Warning> {
     const UNDER_WAY: Duration = Duration::from_secs(15);
     let (owner, missing_for) = api.cluster.missing_key_values().filter(|(_, time)| *time >= UNDER_WAY)?;
+    // A connection that times out may have met a small MTU.
+    let failure = api.cluster.member(owner.name()).and_then(|member| member.failing_connections());
+    let (cause, advice) = match failure.filter(|outcome| *outcome != Outcome::TimedOut) {
+        Some(outcome) => (
+            format!("long values need TCP, which fails with that member: {outcome}"),
+            "open that member's port for TCP as well as UDP",
+        ),
+        None => (
+            "long messages may not get through to this node".to_string(),
+            "compare the MTU of its interfaces with that of the path, and see /v1/exchanges for what fails",
+        ),
+    };
     Some(Warning {
         code: "key-values-missing",
-        text: format!("key-values of {} do not arrive: long messages may not get through to this node", owner.name()),
+        text: format!("key-values of {} do not arrive: {cause}", owner.name()),
         since: Some(seconds(missing_for)),
-        advice: "compare the MTU of its interfaces with that of the path, and see /v1/exchanges for what fails",
+        advice,
     })
 }
 
@@ -131,7 +143,8 @@ pub fn open_to_all(cluster: &Cluster) -> Option<Warning> {
         code: "open-to-all",
         text: format!("whoever reaches {address} can join this cluster, and read and write in it"),
         since: None,
-        advice: "give all members a key_file, which 'tidings keygen' makes, or certificates",
+        advice: "give all members a key_file, which 'tidings keygen' makes, or certificates; a service mesh does not \
+                 protect UDP, so behind one set transport to tcp",
     })
 }
 

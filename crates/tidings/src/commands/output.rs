@@ -13,7 +13,7 @@ pub(crate) fn complain(what: &dyn Display) {
     let _ = writeln!(io::stderr(), "tidings: {what}");
 }
 
-/// What people read is fitted to a terminal if there is one; what programs read is not.
+/// What people read is fitted to `COLUMNS`, or else to a terminal if there is one; what programs read is not.
 pub(crate) struct Output {
     out: io::Stdout,
     columns: Option<usize>,
@@ -24,10 +24,12 @@ impl Output {
         let out = io::stdout();
         // A serial console says that it has no columns: nobody has told it how many.
         let size = out.is_terminal().then(terminal::size).and_then(Result::ok).filter(|(columns, _)| *columns > 0);
-        Output { out, columns: size.map(|(columns, _)| columns.into()) }
+        let asked =
+            std::env::var("COLUMNS").ok().and_then(|text| text.parse().ok()).filter(|columns: &usize| *columns > 0);
+        Output { out, columns: asked.or(size.map(|(columns, _)| columns.into())) }
     }
 
-    /// How many columns the terminal has, if the output is one.
+    /// The width that lines are fitted to, if any.
     pub(crate) fn columns(&self) -> Option<usize> {
         self.columns
     }

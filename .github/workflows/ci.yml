@@ -20,7 +20,6 @@ jobs:
       - uses: actions/setup-python@v6
         with:
           python-version: "3.13"
-      - run: rustup toolchain install nightly --profile minimal
       # As root, for the network namespaces, and with the runner's own Rust and Python.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run
 

@@ -1,9 +1,18 @@
-//! Measures how long it takes until another node confirms this node's writes.
+//! Which members hold this node's writes, and how long it takes until the first confirms one.
 
+use alloc::vec::Vec;
+use core::cmp::Reverse;
 use core::time::Duration;
 
+use crate::id::NodeId;
 use crate::stats::Stats;
 use crate::time::Instant;
+
+/// A write counts as replicated once this many members hold it.
+pub(crate) const REPLICAS: usize = 3;
+
+/// The most holders that are remembered. Some may end.
+const MOST_HOLDERS: usize = 2 * REPLICAS;
 
 /// A change of this node's own key-values.
 #[derive(Clone, Copy, Debug)]
@@ -20,6 +29,8 @@ pub(crate) struct Confirmation {
     /// The write that no other node has confirmed yet.
     waiting: Option<Write>,
     last: Option<Write>,
+    /// The members that have shown the highest versions, highest first.
+    holders: Vec<(u64, NodeId)>,
 }
 
 impl Confirmation {
@@ -37,6 +48,22 @@ impl Confirmation {
         stats.writes_confirmed += 1;
         stats.confirmation_micros += u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
         self.waiting = self.last.filter(|write| write.version > version);
+    }
+
+    /// Records that `holder` has this node's key-values up to `version`.
+    pub(crate) fn held_by(&mut self, holder: &NodeId, version: u64, is_live: impl Fn(&NodeId) -> bool) {
+        if self.holders.iter().any(|(held, other)| other == holder && *held >= version) {
+            return;
+        }
+        self.holders.retain(|(_, other)| other != holder && is_live(other));
+        self.holders.push((version, holder.clone()));
+        self.holders.sort_by_key(|(version, _)| Reverse(*version));
+        self.holders.truncate(MOST_HOLDERS);
+    }
+
+    /// Returns the versions that live members have shown, highest first.
+    pub(crate) fn versions_held(&self, is_live: impl Fn(&NodeId) -> bool) -> impl Iterator<Item = u64> {
+        self.holders.iter().filter(move |(_, holder)| is_live(holder)).map(|(version, _)| *version)
     }
 
     /// Returns how long the measured write has been waiting for confirmation.

@@ -1,5 +1,6 @@
 //! The exchanges that datagrams carry.
 
+mod parts;
 mod proof;
 mod unheard;
 
@@ -17,6 +18,7 @@ use crate::rng::Random;
 use crate::time::{Instant, Timers};
 use crate::wire::datagram::{Addressee, Body, HEADER, TOKEN, encode};
 use crate::wire::tidings::{CLOCK_LEN, NodeHash, Origin, with_clock};
+use parts::Parts;
 use proof::Proofs;
 pub(crate) use unheard::Miss;
 use unheard::Unheard;
@@ -139,6 +141,7 @@ pub(crate) struct Datagrams {
     redialled: BTreeMap<ExchangeId, Open>,
     unheard: Unheard,
     proofs: Proofs,
+    pub(crate) parts: Parts,
     random: Random,
     #[cfg_attr(feature = "record", serde(skip))]
     ended: VecDeque<Carried>,
@@ -156,6 +159,7 @@ impl Datagrams {
             redialled: BTreeMap::new(),
             unheard: Unheard::default(),
             proofs: Proofs::new(&mut random),
+            parts: Parts::default(),
             random,
             ended: VecDeque::new(),
         }
@@ -346,6 +350,7 @@ impl Datagrams {
         let issued_at = self.proofs.issued_at(now, from.ip(), token)?;
         if let Some(clock_ms) = origin.clock_ms {
             self.proofs.note(from, origin.run, clock_ms, issued_at);
+            self.proofs.age(now, from, origin.run, clock_ms);
         }
         Some(now.saturating_duration_since(issued_at))
     }

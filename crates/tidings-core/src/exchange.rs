@@ -78,6 +78,8 @@ struct Exchange {
     step_began_at: Instant,
     /// The deadline of the whole exchange, on the active clock.
     total_due: Instant,
+    /// Whether it carries pieces of a transfer, each of which may take until `total_due`.
+    is_transfer: bool,
     /// The time after which the opening packet is too old to send.
     stale_after: Instant,
     /// The peer's IP address on an accepted exchange. `None` on a dialled one.
@@ -158,6 +160,7 @@ impl Exchange {
             step: Deadline::Packet,
             step_began_at: timing.active,
             total_due: timing.active + timing.timeouts.total,
+            is_transfer: false,
             stale_after: Instant::FAR_FUTURE,
             accepted_from: None,
             to: None,
@@ -181,7 +184,8 @@ impl Exchange {
     /// Under heavy packet loss, or if a peer only holds connections open, most slower exchanges fail anyway and keep
     /// other peers out.
     fn due(&self, Timing { active, timeouts, .. }: Timing<'_>) -> Due {
-        let usual = if self.step == Deadline::Connect { timeouts.connect } else { timeouts.packet };
+        let packet = if self.is_transfer { timeouts.total } else { timeouts.packet };
+        let usual = if self.step == Deadline::Connect { timeouts.connect } else { packet };
         let crowded = if self.accepted_from.is_some() { usual / 3 } else { usual };
         Due { usual: self.total_due.min(active + usual), crowded: self.total_due.min(active + crowded) }
     }
@@ -202,6 +206,7 @@ impl Exchanges {
             step: Deadline::Connect,
             stale_after: timing.now + timing.timeouts.connect,
             purpose: Some(purpose),
+            is_transfer: matches!(purpose, Purpose::Transfer(_)),
             measures_reach,
             ..Exchange::new(timing, Stage::SynAck { asked_at: timing.now })
         };
@@ -241,18 +246,33 @@ impl Exchanges {
         Some(self.insert(timing, Exchange { accepted_from: Some(from), ..exchange }))
     }
 
-    /// Adds an exchange under a new id. Only this and [`Exchanges::remove`] change the counts.
+    /// Accepts a further exchange on a connection that has kept its place.
+    pub(crate) fn accept_again(&mut self, timing: Timing<'_>, connection: ExchangeId, from: IpAddr, stage: Stage) {
+        let exchange = Exchange { accepted_from: Some(from), ..Exchange::new(timing, stage) };
+        self.insert_as(connection, exchange.due(timing), exchange);
+    }
+
+    /// Returns whether an accepted exchange waits for its first packet.
+    pub(crate) fn awaits_opening(&self, id: ExchangeId) -> bool {
+        self.open.get(&id).is_some_and(|exchange| matches!(exchange.stage, Stage::Syn { .. }))
+    }
+
+    /// Adds an exchange under a new id.
     fn insert(&mut self, timing: Timing<'_>, exchange: Exchange) -> ExchangeId {
         self.last_id += 1;
-        let id = ExchangeId(self.last_id);
+        self.insert_as(self.last_id(), exchange.due(timing), exchange);
+        self.last_id()
+    }
+
+    /// Adds an exchange. Only this and [`Exchanges::remove`] change the counts.
+    fn insert_as(&mut self, id: ExchangeId, due: Due, exchange: Exchange) {
         if let Some(ip) = exchange.accepted_from {
             self.accepted += 1;
             *self.accepted_by_ip.entry(caller_network(ip)).or_default() += 1;
         }
         self.gossip += usize::from(exchange.purpose.is_some_and(Purpose::is_gossip));
-        self.deadlines.set(id, exchange.due(timing));
+        self.deadlines.set(id, due);
         self.open.insert(id, exchange);
-        id
     }
 
     /// Records that a dialled exchange is connected, and starts the packet timeout. Returns whether to send the opening
@@ -299,6 +319,23 @@ impl Exchanges {
             (exchange.step, exchange.step_began_at) = (Deadline::Packet, timing.active);
             self.deadlines.set(id, exchange.due(timing));
         }
+    }
+
+    /// Gives a transfer time for its next piece, after one of `bytes`. A transfer that is slower than `LEAST_RATE` uses
+    /// up its total timeout, so that a slow peer holds no place for ever.
+    pub(crate) fn prolong(&mut self, timing: Timing<'_>, id: ExchangeId, bytes: usize) {
+        /// In bytes per second.
+        const LEAST_RATE: u32 = 4 << 10;
+        let Some(exchange) = self.open.get_mut(&id) else { return };
+        let earned = Duration::from_secs(bytes as u64) / LEAST_RATE;
+        exchange.total_due = (exchange.total_due + earned).min(timing.active + timing.timeouts.total);
+        exchange.is_transfer = true;
+        self.begin_step(timing, id);
+    }
+
+    /// Returns whether an open exchange has run to its regular end, and only waits to be closed.
+    pub(crate) fn is_complete(&self, id: ExchangeId) -> bool {
+        self.open.get(&id).is_some_and(|exchange| matches!(exchange.stage, Stage::Close { completed: true, .. }))
     }
 
     /// Returns the next deadline, on the active clock.
@@ -349,7 +386,6 @@ impl Exchanges {
     }
 
     /// Returns the id of the most recently opened exchange.
-    #[cfg(feature = "record")]
     pub(crate) fn last_id(&self) -> ExchangeId {
         ExchangeId(self.last_id)
     }
@@ -392,7 +428,7 @@ impl Exchanges {
         self.accepted
     }
 
-    /// Moves a dialled exchange from datagrams to a connection, and returns its new id. `is_answered`: the connection
+    /// Moves a dialled exchange to a new connection, and returns its new id. `is_answered`: the connection
     /// only fetches an answer that the peer has already written.
     pub(crate) fn redial(&mut self, timing: Timing<'_>, id: ExchangeId, is_answered: bool) -> Option<ExchangeId> {
         self.renumber(timing, id, |exchange| {
@@ -411,6 +447,22 @@ impl Exchanges {
                 *asked_at = exchange.sent;
             }
         })
+    }
+
+    /// Moves a dialled exchange back to the kept `connection`, as [`Exchanges::return_to_datagrams`] does to datagrams.
+    pub(crate) fn return_to(&mut self, timing: Timing<'_>, id: ExchangeId, connection: ExchangeId) {
+        if let Some(id) = self.return_to_datagrams(timing, id) {
+            self.move_to(id, connection);
+        }
+    }
+
+    /// Gives an exchange the id of the kept connection that carries it.
+    pub(crate) fn move_to(&mut self, id: ExchangeId, connection: ExchangeId) {
+        let (due, late_at) = (self.deadlines.both(id), self.late.get(&id));
+        if let Some((due, exchange)) = due.zip(self.remove(id)) {
+            self.insert_as(connection, due, exchange);
+            late_at.into_iter().for_each(|late_at| self.late.set(connection, late_at));
+        }
     }
 
     /// Changes an exchange's carrier. It gets a new id, because the caller knows each id as at most one connection.

@@ -32,10 +32,13 @@ use crate::exchange::MOST_GIVEN_UP;
 use crate::exchange::{Reply, Via};
 use crate::id::{NodeId, Run};
 use crate::identity::PeerIdentity;
+use crate::limits::DecodeLimits;
 use crate::node::Node;
+use crate::protobuf::Fields;
 use crate::snapshot::Member;
 use crate::state::{ENTRY_OVERHEAD, LEFT_KEY, LONGEST_FAREWELL, NodeState, ValueStatus, VersionedValue};
 use crate::time::{Instant, LastSeen};
+use crate::wire::tidings::Versions;
 use crate::work::Work;
 
 /// A violated invariant.
@@ -55,6 +58,24 @@ impl fmt::Display for Violation {
 }
 
 impl core::error::Error for Violation {}
+
+/// Invariants 7 and 10 for the part of a packet that replicates key-values, which has no public type. `body` may be any
+/// bytes. If they decode as a `VersionsPb`, the result is within `limits`, and is written as bytes that decode to the
+/// same.
+///
+/// # Errors
+/// Returns the violation.
+pub fn versions_decoding(body: &[u8], limits: &DecodeLimits) -> Result<(), Violation> {
+    let Ok((versions, _)) = Versions::decode(body, limits) else { return Ok(()) };
+    let key_values = || versions.lists.iter().flat_map(|lists| &lists.updates).flat_map(|update| &update.key_values);
+    let is_within = key_values().count() <= limits.max_key_values
+        && key_values().all(|it| it.key.len() <= limits.max_key_bytes && it.value.len() <= limits.max_value_bytes);
+    ensure(7, is_within, || format!("{versions:?} exceeds a limit"))?;
+    let again = Versions::decode(&versions.to_vec(), limits);
+    ensure(10, again.as_ref().is_ok_and(|(again, skipped)| *again == versions && *skipped == 0), || {
+        format!("{versions:?} is read back as {again:?}")
+    })
+}
 
 fn ensure(invariant: u8, holds: bool, message: impl FnOnce() -> String) -> Result<(), Violation> {
     if holds { Ok(()) } else { Err(Violation { invariant, message: message() }) }
@@ -85,10 +106,12 @@ pub fn check(node: &Node) -> Result<(), Violation> {
     bounded("nodes", knowledge.members.len(), limits.max_nodes)?;
     bounded("names bound to certificates", knowledge.members.bindings_len(), limits.max_nodes)?;
     bounded("forgotten nodes", knowledge.members.forgotten_len(), limits.max_forgotten_nodes)?;
-    bounded("accepted exchanges", node.exchanges().accepted(), limits.max_accepted_exchanges)?;
+    let idle = knowledge.pool.check(|exchange| node.exchanges().is_open(exchange));
+    let idle = idle.map_err(|what| Violation { invariant: 7, message: format!("{}: pool: {what}", node.id()) })?;
+    bounded("accepted exchanges", node.exchanges().accepted() + idle, limits.max_accepted_exchanges)?;
     bounded("dialled exchanges", node.exchanges().dialled(), knowledge.config.max_dialled())?;
     let open = limits.max_accepted_exchanges + knowledge.config.max_dialled() + crate::kept::MOST + MOST_GIVEN_UP;
-    bounded("connections to be cut", node.exchanges().aborts().len(), open)?;
+    bounded("connections to be cut", node.exchanges().aborts().len(), open + crate::pool::MOST_DIALLED)?;
     for (_, peer) in knowledge.members.iter() {
         // The farewell key does not count towards the limits.
         let farewell = peer.state.get_versioned(LEFT_KEY);

@@ -10,7 +10,7 @@ use crate::time::Instant;
 use crate::wire::tidings::NodeHash;
 
 /// A connection is replaced after this time, before common firewalls forget it.
-const RENEWAL: Duration = Duration::from_secs(200);
+pub(crate) const RENEWAL: Duration = Duration::from_secs(200);
 
 /// The age at which a connection that was not replaced is closed, because the peer may have vanished.
 pub(crate) const LIFETIME: Duration = Duration::from_secs(400);
@@ -56,6 +56,11 @@ impl Kept {
         if core::mem::replace(&mut self.watched, member) == member {
             return None;
         }
+        self.release()
+    }
+
+    /// Returns the connection to the watched member, which is not needed while that member keeps one to this node.
+    pub(crate) fn release(&mut self) -> Option<ExchangeId> {
         (self.dial_at, self.backoff) = Default::default();
         self.dialled.take().map(|connection| connection.exchange)
     }

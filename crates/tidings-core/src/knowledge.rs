@@ -1,13 +1,15 @@
 //! Everything that a node knows, independent of the dialect.
 
+mod catch_up;
 pub(crate) mod claims;
+mod pace;
 
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::agreement::Agreement;
 use crate::config::{Config, Dialect};
-use crate::confirmation::Confirmation;
+use crate::confirmation::{Confirmation, REPLICAS};
 use crate::event::{EventKind, EventQueue};
 use crate::exchange::Source;
 use crate::id::hash::{NodeHash, hash_of};
@@ -15,13 +17,18 @@ use crate::id::{NodeId, Run};
 use crate::members::{Env, Members, Word};
 use crate::messages::Messages;
 use crate::pacer::Pacer;
+use crate::pool::Pool;
 use crate::rng::Random;
 use crate::settings::Settings;
+use crate::snapshot::Liveness;
 use crate::state::{Claim, KeyChange, KeyValueUpdate, OwnState};
 use crate::stats::Stats;
 use crate::suspicion::{Detector, DigestCoverage, LocalHealth};
 use crate::time::Moment;
+pub(crate) use catch_up::CatchUp;
 use claims::Claims;
+pub use pace::EventRoom;
+use pace::Pace;
 
 /// All that a node knows.
 #[derive(Clone, Debug)]
@@ -57,6 +64,9 @@ pub(crate) struct Knowledge {
     /// The outcome of peers' claims about this node's own key-values.
     pub(crate) claims: Claims,
     pub(crate) pacer: Pacer,
+    pub(crate) pace: Pace,
+    pub(crate) catch_up: CatchUp,
+    pub(crate) pool: Pool,
 }
 
 impl Knowledge {
@@ -82,6 +92,9 @@ impl Knowledge {
             messages: Messages::default(),
             claims: Claims::default(),
             pacer: Pacer::default(),
+            pace: Pace::default(),
+            catch_up: CatchUp::default(),
+            pool: Pool::default(),
             config,
         }
     }
@@ -140,9 +153,21 @@ impl Knowledge {
         tls_name.filter(|_| is_live || self.random.chance(1, 2))
     }
 
-    /// Records that a peer has this node's key-values up to `version`.
+    /// Records that the sender of the current message has this node's key-values up to `version`.
     pub(crate) fn own_is_confirmed(&mut self, at: Moment, version: u64) {
         self.confirmation.heard(at.now, version, &mut self.stats);
+        if let Some(holder) = &self.speaker {
+            self.confirmation.held_by(holder, version, |holder| self.members.is_live(holder));
+        }
+    }
+
+    /// See [`Node::replicated_version`](crate::Node::replicated_version).
+    pub(crate) fn replicated_version(&self) -> u64 {
+        let mut held = self.confirmation.versions_held(|holder| self.members.is_live(holder));
+        match self.members.with_liveness(Liveness::Live).take(REPLICAS).count().checked_sub(1) {
+            Some(last) => held.nth(last).unwrap_or(0),
+            None => self.own.state().max_version(),
+        }
     }
 
     /// Deletes this node's values and collects its tombstones whose grace period is over. Called once per round. With

@@ -25,6 +25,7 @@
 //!   exchanges then need no connection.
 //! - **Killed processes** are found sooner after [`detect_refusals`](Node::detect_refusals), which keeps a few
 //!   connections open.
+//! - **Without datagrams**, [`reuse_connections`](Node::reuse_connections) saves a handshake for nearly every exchange.
 //! - **Determinism**: the same config, seed and inputs produce the same outputs, byte for byte.
 //!
 //! # A whole run loop
@@ -148,6 +149,7 @@ mod messages;
 mod node;
 mod pacer;
 mod placement;
+mod pool;
 mod presets;
 mod protobuf;
 mod reach;
@@ -180,6 +182,7 @@ pub use evidence::Evidence;
 pub use exchange::{Abort, Deadline, ExchangeId, Next, Outcome, Rejected, Reply, Transmit, Via, caller_network};
 pub use id::{Address, DialRule, HostNameError, NodeId, ParseAddressError, ParseDialRuleError, Run};
 pub use identity::{CertificateNames, PeerIdentity};
+pub use knowledge::EventRoom;
 pub use limits::{DecodeLimits, Limits, MAX_BROADCAST_BYTES, MAX_VERSION};
 pub use members::ForgetError;
 pub use messages::{Message, MessageError, MessageId, MessageKind, Response};

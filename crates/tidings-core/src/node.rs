@@ -49,7 +49,8 @@ pub struct Node {
     exchanges: Exchanges,
     datagrams: Datagrams,
     kept: Kept,
-    transmits: VecDeque<Transmit>,
+    /// The undrained transmits, each after the latest exchange id at the time when it was queued.
+    transmits: VecDeque<(ExchangeId, Transmit)>,
     seeds: Vec<Address>,
     seed_search: SeedSearch,
     self_reach: SelfReach,
@@ -125,12 +126,18 @@ impl Node {
     #[must_use]
     pub fn handle_connected(&mut self, now: Instant, exchange: ExchangeId) -> bool {
         self.input(now, |node, at| {
-            node.exchanges.established(exchange);
-            let timeouts = node.tidings_timeouts();
+            let mut timeouts = node.tidings_timeouts();
+            if !node.knowledge.pool.send(exchange) {
+                node.exchanges.established(exchange);
+            } else if let Some(timeouts) = &mut timeouts {
+                // The pool decides how long a connection that is used again may be silent.
+                timeouts.packet = timeouts.total;
+            }
             let timing = timing(&node.knowledge.config, at);
             let timing = timeouts.as_ref().map_or(timing, |timeouts| timing.with(timeouts));
             let is_to_be_sent = node.exchanges.connected(timing, exchange);
             if !is_to_be_sent {
+                node.forget_pooled(exchange);
                 node.forget_answer(at, exchange);
             }
             is_to_be_sent
@@ -141,6 +148,7 @@ impl Node {
     /// exactly once per exchange. After an [`Abort`] it has no effect.
     pub fn handle_closed(&mut self, now: Instant, exchange: ExchangeId, outcome: Outcome) {
         self.input(now, |node, at| {
+            node.lose_pooled(at, exchange, outcome);
             node.close(exchange, outcome);
             let watched = node.kept.remove(exchange).filter(|_| outcome != Outcome::Cancelled);
             if let Some((tidings, member)) = node.tidings.as_mut().zip(watched) {
@@ -155,9 +163,11 @@ impl Node {
         self.input(now, |node, at| {
             node.clock.timer_came(at.now, deadline, node.knowledge.config.shortest_suspicion() / 4);
             node.fall_back_to_connections(at);
+            node.overtake_slow(at);
             node.end_overdue(at);
             node.knowledge.change_own(at, |own, changes| own.expire_lifetimes(at.now, changes));
             if at.now >= node.next_round {
+                node.tend_pool(at);
                 node.run_round(at);
                 node.renew_kept(at);
                 node.look_at_reach();
@@ -174,7 +184,7 @@ impl Node {
 
     /// Returns the next exchange to open. Drain it after every input and command.
     pub fn poll_transmit(&mut self) -> Option<Transmit> {
-        self.transmits.pop_front()
+        self.transmits.pop_front().map(|(_, transmit)| transmit)
     }
 
     /// Returns the next exchange whose connection must be closed. Drain it after every input and command, after
@@ -205,7 +215,8 @@ impl Node {
             self.exchanges.next_due().map(when),
             self.exchanges.next_late_at(),
             self.datagrams.next_silent_at(),
-            self.tidings.as_ref().and_then(|tidings| tidings.next_due(&self.knowledge, self.datagrams.usual_carrier())),
+            self.knowledge.pool.next_slow_at(),
+            self.tidings.as_ref().and_then(|tidings| tidings.next_due(&self.knowledge, self.usual_carrier())),
             self.knowledge.pacer.due(last_input),
             self.seed_search.due(),
             self.farewell.as_ref().map(Farewell::deadline),
@@ -339,7 +350,7 @@ impl Node {
 
     /// Exposes the undrained transmits to `record`.
     #[cfg(feature = "record")]
-    pub(crate) fn transmits(&self) -> &VecDeque<Transmit> {
+    pub(crate) fn transmits(&self) -> &VecDeque<(ExchangeId, Transmit)> {
         &self.transmits
     }
 
@@ -396,7 +407,9 @@ impl Node {
     /// Accepts an exchange that the peer opened up to `may_have_waited` ago.
     fn accept_after(&mut self, at: Moment, from: IpAddr, may_have_waited: Duration) -> Option<ExchangeId> {
         let limits = &self.knowledge.config.limits;
-        let (max, max_per_ip) = (limits.max_accepted_exchanges, limits.max_accepted_exchanges_per_ip);
+        let (held, held_by_ip) = self.knowledge.pool.held_places(from);
+        let max = limits.max_accepted_exchanges.saturating_sub(held);
+        let max_per_ip = limits.max_accepted_exchanges_per_ip.saturating_sub(held_by_ip);
         self.knowledge.own.heartbeat += 1;
         let accepted =
             self.exchanges.accept(timing(&self.knowledge.config, at), may_have_waited, from, max, max_per_ip);
@@ -407,7 +420,16 @@ impl Node {
         accepted
     }
 
+    /// Ends an exchange together with its connection.
     fn close(&mut self, exchange: ExchangeId, outcome: Outcome) {
+        // The failure of a connection that was used before says nothing about the peer.
+        let outcome = if self.knowledge.pool.is_asking(exchange) { Outcome::Cancelled } else { outcome };
+        self.forget_pooled(exchange);
+        self.end_exchange(exchange, outcome);
+    }
+
+    fn end_exchange(&mut self, exchange: ExchangeId, outcome: Outcome) {
+        self.end_transfer(exchange, outcome);
         let carrier = self.datagrams.carrier(exchange);
         self.datagrams.close(exchange, self.exchanges.peer(exchange), outcome);
         let Some(closed) = self.exchanges.close(exchange) else { return };
@@ -492,8 +514,9 @@ impl Node {
     /// Withdraws an exchange's transmit if the caller has not polled it yet. Returns whether the caller has a connection
     /// for the exchange.
     fn withdraw(&mut self, exchange: ExchangeId) -> bool {
-        let position = self.transmits.binary_search_by_key(&exchange, |transmit| transmit.exchange);
-        position.ok().and_then(|position| self.transmits.remove(position)).is_none() && !self.datagrams.carry(exchange)
+        let position = self.transmits.iter().position(|(_, transmit)| transmit.exchange == exchange);
+        let was_polled = position.and_then(|position| self.transmits.remove(position)).is_none();
+        (was_polled && !self.datagrams.carry(exchange)) || self.is_reusable(exchange)
     }
 }
 
@@ -511,7 +534,9 @@ mod kept;
 mod messages;
 mod pacing;
 mod packet;
+mod pool;
 mod read;
+mod replication;
 mod round;
 mod tidings;
 mod write;

@@ -18,13 +18,14 @@ use crate::id::hash::NodeHash;
 use crate::id::{Address, NodeId};
 use crate::time::Instant;
 use allowance::Allowance;
-use bucket::Bucket;
 use lateness::Lateness;
 use waves::Waves;
 
+pub(crate) use bucket::Bucket;
 pub(crate) use lateness::LATE;
+pub(crate) use waves::SOON;
 
-/// The most dials that wait with one priority, apart from deliveries. The outbox limits those to one for each member.
+/// The most dials that wait with one priority, apart from deliveries and transfers. Those are limited by their callers.
 const MOST_WAITING: usize = 256;
 
 /// A priority that has waited while this many other dials passed goes next.
@@ -51,7 +52,10 @@ pub enum Handshake {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Carrier {
     Datagrams,
+    /// A new connection.
     Connection,
+    /// A connection that has carried an earlier exchange.
+    Reused,
 }
 
 /// The intention to open an exchange.
@@ -84,7 +88,7 @@ impl Dial {
     /// Returns how long the dial is worth opening. Its caller has queued a newer one by then, if it still needs one.
     fn lifetime(&self) -> Option<Duration> {
         match self.purpose {
-            Purpose::Deliver(_) => None,
+            Purpose::Deliver(_) | Purpose::Transfer(_) => None,
             purpose if purpose.is_in_probe_budget() => Some(Duration::from_secs(1)),
             _ => Some(Duration::from_secs(3)),
         }
@@ -192,7 +196,7 @@ impl Pacer {
     /// docs/benchmarks.md has the measurement.
     fn cost(&self, carrier: Carrier) -> u32 {
         match (carrier, self.handshake) {
-            (Carrier::Datagrams, _) => 1,
+            (Carrier::Datagrams | Carrier::Reused, _) => 1,
             (Carrier::Connection, Handshake::None) => 2,
             (Carrier::Connection, Handshake::Key) => 4,
             (Carrier::Connection, Handshake::Tls) => 5,
@@ -218,8 +222,7 @@ impl Pacer {
 
     // ---- news ----
 
-    /// Returns when to pass on news that has waited since `since`, to `count` members over `carrier`. News that is not
-    /// vital takes at most half of the allowance.
+    /// Returns when to pass on news that has waited since `since`, to `count` members over `carrier`.
     pub(crate) fn news_due(
         &self,
         since: Instant,
@@ -227,8 +230,12 @@ impl Pacer {
         (count, carrier): (u32, Carrier),
         config: &Config,
     ) -> Instant {
-        let cost = if priority == Priority::Vital { 0 } else { 2 * count * self.cost(carrier) };
-        self.waves.due(since, self.allowance.time_for(cost, config))
+        self.waves.due(since, self.pause_for(if priority == Priority::Vital { 0 } else { count }, carrier, config))
+    }
+
+    /// Returns the time between waves of `count` dials over `carrier` with which they take half of the allowance.
+    pub(crate) fn pause_for(&self, count: u32, carrier: Carrier, config: &Config) -> Duration {
+        self.allowance.time_for(2 * count * self.cost(carrier), config)
     }
 
     /// Records that news is being passed on now.

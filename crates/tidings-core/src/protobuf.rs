@@ -79,6 +79,15 @@ pub(crate) trait Sink: Sized {
         }
     }
 
+    /// Writes four bytes, little-endian, unless `value` is `None`.
+    #[inline]
+    fn fixed32(&mut self, tag: u32, value: Option<u32>) {
+        if let Some(value) = value {
+            self.varint(u64::from(tag) << 3 | FIXED32);
+            self.raw(&value.to_le_bytes());
+        }
+    }
+
     /// Writes eight bytes, little-endian, unless `value` is `None`.
     #[inline]
     fn fixed64(&mut self, tag: u32, value: impl Into<Option<u64>>) {

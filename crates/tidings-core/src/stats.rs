@@ -92,6 +92,8 @@ pub struct Stats {
     pub dials_shed: u64,
     /// Connections that this node asked its caller to open.
     pub connections_opened: u64,
+    /// Exchanges that this node opened on a connection that it had kept.
+    pub connections_reused: u64,
     /// Events emitted.
     pub events: u64,
     /// Events dropped, oldest first, because they were not drained in time.

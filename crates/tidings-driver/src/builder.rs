@@ -101,7 +101,10 @@ pub struct Builder<R> {
     transport: Transport,
     max_datagram_bytes: usize,
     detects_refusals: bool,
+    reuses_connections: bool,
     event_buffer: usize,
+    replication_interval: Option<Duration>,
+    transfer_rate: Option<u64>,
     predicate: Option<LivenessPredicate>,
     tls_name: Option<String>,
     #[cfg(feature = "tls-no-provider")]
@@ -133,7 +136,10 @@ impl<R: Runtime> Builder<R> {
             transport: Transport::default(),
             max_datagram_bytes: DEFAULT_DATAGRAM_BYTES,
             detects_refusals: true,
+            reuses_connections: true,
             event_buffer: DEFAULT_EVENT_BUFFER,
+            replication_interval: None,
+            transfer_rate: None,
             predicate: None,
             tls_name: None,
             #[cfg(feature = "tls-no-provider")]
@@ -297,6 +303,13 @@ impl<R: Runtime> Builder<R> {
         self
     }
 
+    /// Sets whether a node that cannot use datagrams, as with TLS, keeps connections to about six members and runs its
+    /// exchanges on those. Otherwise each exchange has its own connection and handshake. Default: on.
+    pub fn reuse_connections(mut self, is_on: bool) -> Self {
+        self.reuses_connections = is_on;
+        self
+    }
+
     /// Limits the time to reach a peer: resolving its host, connecting, and the TLS handshake. Tidings nodes may give up
     /// sooner: see [`ExchangeTimeouts`](tidings_core::ExchangeTimeouts). Default: 3 s.
     pub fn connect_timeout(self, timeout: Duration) -> Self {
@@ -326,6 +339,21 @@ impl<R: Runtime> Builder<R> {
     /// All subscribers share one buffer, which also holds at most `limits.max_queued_event_bytes`. Default: 10,000.
     pub fn event_buffer(mut self, events: usize) -> Self {
         self.event_buffer = events;
+        self
+    }
+
+    /// Trades bytes for freshness while members write steadily: the time between this node's offers of changed
+    /// key-values, 10 ms to 10 s. Half the time gets values to the members about twice as fast, for up to twice the
+    /// bytes. A lone write is passed on at once, whatever the interval. Default: 200 ms.
+    pub fn replication_interval(mut self, interval: Duration) -> Self {
+        self.replication_interval = Some(interval);
+        self
+    }
+
+    /// Limits the key-values that this node serves to members that join or are far behind, in bytes per second, 64 KiB to
+    /// 64 GiB. Default: 64 MiB.
+    pub fn transfer_rate(mut self, bytes_per_second: u64) -> Self {
+        self.transfer_rate = Some(bytes_per_second);
         self
     }
 
@@ -412,6 +440,7 @@ impl<R: Runtime> Builder<R> {
 
         let mut node = record::machine(node);
         node.detect_refusals(clock.now(), self.detects_refusals);
+        node.reuse_connections(clock.now(), self.reuses_connections);
         node.detect_lateness(clock.now(), true);
         node.set_handshake(clock.now(), protection.handshake());
         if let Some(overhead) = protection.datagram_overhead().filter(|_| datagrams.is_some()) {
@@ -517,6 +546,8 @@ impl<R: Runtime> Builder<R> {
 
         let seed = R::random_seed().map_err(StartError::Random)?;
         let mut node = Node::new(config, clock.now(), seed)?;
+        self.replication_interval.map_or(Ok(()), |interval| node.set_replication_interval(clock.now(), interval))?;
+        self.transfer_rate.map_or(Ok(()), |rate| node.set_transfer_rate(clock.now(), rate))?;
         for (key, value) in protection.published().into_iter().chain(mem::take(&mut self.key_values)) {
             if let Err(source) = node.set(clock.now(), &key, &value, Lifetime::Forever) {
                 return Err(StartError::KeyValue { key, source });

@@ -324,7 +324,7 @@ impl<R: Runtime> Cluster<R> {
     }
 
     /// Reads the TLS files again, to renew certificates or change authorities without a restart. New connections use
-    /// the new files; open connections are not affected. The call blocks while it reads the files.
+    /// the new files, and open ones end after their current exchange. The call blocks while it reads the files.
     ///
     /// To replace an authority, first make every node trust both, then renew the certificates, then remove the old
     /// authority.
@@ -335,7 +335,8 @@ impl<R: Runtime> Cluster<R> {
     /// current certificates.
     #[cfg(feature = "tls-no-provider")]
     pub fn reload_tls(&self) -> Result<(), crate::TlsError> {
-        self.shared().protection.tls().ok_or(crate::TlsError::NotConfigured)?.reload()
+        let shared = self.shared();
+        shared.protection.tls().ok_or(crate::TlsError::NotConfigured)?.reload().inspect(|()| shared.leases.revoke())
     }
 
     /// When the first certificate in the node's own chain expires. After that, peers reject the node. `None` without

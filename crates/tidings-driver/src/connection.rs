@@ -213,33 +213,31 @@ pub(crate) struct Traffic {
 }
 
 /// A connection that carries packets. The caller handles timeouts.
-pub(crate) struct Connection<'a> {
+pub(crate) struct Connection {
     stream: Stream,
     decoder: FrameDecoder,
-    shared: &'a Shared,
-    traffic: &'a Traffic,
 }
 
-impl<'a> Connection<'a> {
-    pub(crate) fn new(stream: Stream, shared: &'a Shared, traffic: &'a Traffic) -> Connection<'a> {
-        Connection { stream, decoder: FrameDecoder::new(shared.max_frame), shared, traffic }
+impl Connection {
+    pub(crate) fn new(stream: Stream, shared: &Shared) -> Connection {
+        Connection { stream, decoder: FrameDecoder::new(shared.max_frame) }
     }
 
     /// Sends one packet.
-    pub(crate) async fn send(&mut self, packet: &[u8]) -> Result<(), Failure> {
+    pub(crate) async fn send(&mut self, shared: &Shared, traffic: &Traffic, packet: &[u8]) -> Result<(), Failure> {
         let framed = frame::encode(packet)?;
         self.stream.write_all(&framed).await?;
         self.stream.flush().await?;
-        self.shared.counters.bytes_sent.add(framed.len() as u64);
-        self.traffic.sent.add(framed.len() as u64);
+        shared.counters.bytes_sent.add(framed.len() as u64);
+        traffic.sent.add(framed.len() as u64);
         Ok(())
     }
 
     /// Signals the end of the stream, so that the peer does not wait for its deadline. Errors are ignored, because
     /// everything has been sent. A stream is returned on which the peer has something left to say.
-    pub(crate) async fn finish(mut self) -> Option<Stream> {
+    pub(crate) async fn finish(mut self, shared: &Shared) -> Option<Stream> {
         let _ = self.stream.close().await;
-        Some(self.stream).filter(|_| self.shared.protection.has_goodbyes())
+        Some(self.stream).filter(|_| shared.protection.has_goodbyes())
     }
 
     /// Returns the stream, which carries no more packets.
@@ -247,24 +245,29 @@ impl<'a> Connection<'a> {
         self.stream
     }
 
-    /// Receives the peer's next packet. Any data after it is an error, because the peers take turns.
-    pub(crate) async fn receive(&mut self) -> Result<Bytes, Failure> {
-        let packet = loop {
+    /// Receives the peer's next packet. If the future is dropped, the next call continues with the same packet.
+    pub(crate) async fn receive(&mut self, shared: &Shared, traffic: &Traffic) -> Result<Bytes, Failure> {
+        loop {
             let count = self.stream.read(self.decoder.space()).await?;
             if count == 0 {
                 return Err(Failure::Closed);
             }
-            self.shared.counters.bytes_received.add(count as u64);
-            self.traffic.received.add(count as u64);
+            shared.counters.bytes_received.add(count as u64);
+            traffic.received.add(count as u64);
             if let Some(packet) = self.decoder.advance(count)? {
-                break packet;
+                return Ok(packet);
             }
-        };
-        let mut more = [0];
-        match future::poll_once(self.stream.read(&mut more)).await {
-            Some(Ok(1..)) => Err(Failure::Trailing),
-            _ => Ok(packet),
         }
+    }
+
+    /// Returns whether more data has arrived, and loses some of it.
+    pub(crate) async fn has_more(&mut self) -> bool {
+        matches!(future::poll_once(self.stream.read(&mut [0])).await, Some(Ok(1..)))
+    }
+
+    /// Waits until the connection ends or the peer sends data, which is lost.
+    pub(crate) async fn wait_for_anything(&mut self) {
+        let _ = self.stream.read(&mut [0]).await;
     }
 }
 

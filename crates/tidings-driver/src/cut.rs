@@ -1,9 +1,10 @@
-//! Tells an exchange's task to abort, and others how the exchange ended.
+//! Tells a connection's task to abort or to begin another exchange, and others how the exchange ended.
 
 use std::future;
-use std::sync::OnceLock;
+use std::sync::{Mutex, OnceLock, PoisonError};
 
-use tidings_core::{Abort, NodeId};
+use event_listener::Event;
+use tidings_core::{Abort, NodeId, Transmit};
 
 use crate::signal::Signal;
 
@@ -17,6 +18,9 @@ pub(crate) struct Cut {
     raised: Signal,
     end: OnceLock<End>,
     ended: Signal,
+    /// The next exchange on a kept connection.
+    transmit: Mutex<Option<Transmit>>,
+    handed_over: Event,
 }
 
 impl Cut {
@@ -36,6 +40,23 @@ impl Cut {
         match self.abort() {
             Some(abort) => abort,
             None => future::pending().await,
+        }
+    }
+
+    /// Has the task of a kept connection open another exchange on it.
+    pub(crate) fn hand_over(&self, transmit: Transmit) {
+        *self.transmit.lock().unwrap_or_else(PoisonError::into_inner) = Some(transmit);
+        self.handed_over.notify(1);
+    }
+
+    /// Waits for [`Cut::hand_over`].
+    pub(crate) async fn next_transmit(&self) -> Transmit {
+        loop {
+            let listener = self.handed_over.listen();
+            if let Some(transmit) = self.transmit.lock().unwrap_or_else(PoisonError::into_inner).take() {
+                return transmit;
+            }
+            listener.await;
         }
     }
 

@@ -25,8 +25,17 @@ const SLICE: Duration = Duration::from_millis(10);
 /// How long to wait after the system fails to receive.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Windows reports this to a socket whose earlier datagram has outlived its TTL.
+/// Windows reports these for an earlier datagram that has outlived its TTL, and for one that is longer than the buffer.
 const WSAENETRESET: i32 = 10_052;
+const WSAEMSGSIZE: i32 = 10_040;
+
+/// Returns whether an error of receiving is about one datagram, so that the socket can be read again at once. Some systems
+/// report there that an earlier datagram was not delivered.
+fn concerns_one_datagram(error: &io::Error, is_windows: bool) -> bool {
+    use io::ErrorKind::{ConnectionRefused, ConnectionReset, HostUnreachable, NetworkUnreachable};
+    matches!(error.kind(), ConnectionReset | ConnectionRefused | HostUnreachable | NetworkUnreachable)
+        || (is_windows && matches!(error.raw_os_error(), Some(WSAENETRESET | WSAEMSGSIZE)))
+}
 
 /// The gossip loop's end of the UDP socket. The loop sends and receives by itself: on a runtime with several threads, a
 /// wake-up from another loop would cost more than the exchange.
@@ -102,9 +111,7 @@ impl<'a> Carrier<'a> {
             (self.received, self.must_yield) = (self.received + 1, polls == 1);
             match next {
                 Ok(received) => return received,
-                // Some systems report here that nobody listens where a datagram was sent.
-                Err(error) if error.kind() == io::ErrorKind::ConnectionReset => {}
-                Err(error) if cfg!(windows) && error.raw_os_error() == Some(WSAENETRESET) => {}
+                Err(error) if concerns_one_datagram(&error, cfg!(windows)) => {}
                 Err(error) => {
                     warn!(%error, "cannot receive datagrams; trying again after a pause");
                     (self.slice_ends, self.received) = (R::now() + PAUSE, MOST);
@@ -169,4 +176,20 @@ pub(crate) fn note(shared: &Shared, carried: &Carried, is_seed: bool) {
         bytes_sent: carried.sent,
         bytes_received: carried.received,
     });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_about_one_datagram_does_not_pause_the_socket() {
+        for code in [WSAENETRESET, WSAEMSGSIZE] {
+            assert!(concerns_one_datagram(&io::Error::from_raw_os_error(code), true));
+        }
+        for kind in [io::ErrorKind::ConnectionReset, io::ErrorKind::ConnectionRefused, io::ErrorKind::HostUnreachable] {
+            assert!(concerns_one_datagram(&kind.into(), false));
+        }
+        assert!(!concerns_one_datagram(&io::ErrorKind::OutOfMemory.into(), true));
+    }
 }

@@ -9,7 +9,7 @@ use std::task::{Context, Poll, ready};
 use async_broadcast::{InactiveReceiver, Receiver, RecvError, Sender, TryRecvError};
 use futures_core::Stream;
 use futures_lite::stream;
-use tidings_core::{Event, EventKind, Member, NodeId, Snapshot};
+use tidings_core::{Event, EventKind, EventRoom, Member, NodeId, Snapshot};
 
 use crate::changes::Readers;
 use crate::shared::Shared;
@@ -40,6 +40,11 @@ impl Waiting {
     fn add(&mut self, size: usize, len: usize) -> usize {
         self.sizes.push_back(size);
         self.bytes += size;
+        self.keep(len)
+    }
+
+    /// Forgets the events that were read or exceed the limit of bytes; `len` wait now. Returns how many are left.
+    fn keep(&mut self, len: usize) -> usize {
         while self.sizes.len() > len || (self.bytes > self.max_bytes && self.sizes.len() > 1) {
             self.bytes -= self.sizes.pop_front().unwrap_or(0);
         }
@@ -118,6 +123,22 @@ impl EventBus {
             sender.set_capacity(kept);
             sender.set_capacity(capacity);
         }
+    }
+
+    /// Returns how much may be added before half of the buffer is taken, or `None` without subscribers. The other half is
+    /// for events that no transfer causes. The numbers are powers of two, so that they seldom change.
+    pub(crate) fn room(&self) -> Option<EventRoom> {
+        /// More than an event takes beside its key and values.
+        const OVERHEAD: usize = 512;
+        if self.sender.receiver_count() == 0 {
+            return None;
+        }
+        let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
+        let len = waiting.keep(self.sender.len());
+        let free =
+            |most: usize, taken: usize| (most / 2).saturating_sub(taken + 1).checked_ilog2().map_or(0, |log| 1 << log);
+        let bytes = free(waiting.max_bytes, waiting.bytes);
+        Some(EventRoom { events: free(self.sender.capacity(), len).min(bytes / OVERHEAD), bytes })
     }
 
     /// Closes the bus. Subscribers can still read the remaining events.

@@ -1,4 +1,4 @@
-//! The task that runs one exchange: it carries packets between a connection and the node.
+//! The task of one connection: it carries the packets of its exchanges between the connection and the node.
 
 use std::fmt::Display;
 use std::future::Future;
@@ -7,9 +7,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use futures_lite::{AsyncReadExt, AsyncWriteExt, future};
 use tidings_core::{
-    Abort, Address, Deadline, ExchangeId, Handshake, Member, Next, Node, Outcome, PeerIdentity, Rejected, Transmit, Via,
+    Abort, Address, Deadline, ExchangeId, Handshake, Member, Next, Node, Outcome, Rejected, Transmit, Via,
 };
 use tracing::{Instrument, debug, debug_span, warn};
 
@@ -18,6 +19,8 @@ use crate::connection::{Connection, Failure, Stream, Traffic, in_words};
 use crate::cut::Cut;
 use crate::deadline::{by, next, within};
 use crate::history::{Direction, ExchangeOutcome, RecentExchange};
+use crate::kept::{Secured, Turn, next_turn};
+use crate::protection::Greeted;
 use crate::runtime::Runtime;
 use crate::seeds::Dialled;
 use crate::shared::{Dial, Shared};
@@ -28,24 +31,28 @@ const LINGER: Duration = Duration::from_secs(1);
 /// and its dialler closes it as soon as that is answered.
 const DATAGRAMS_FIRST: Duration = Duration::from_millis(5);
 
+/// What an exchange leaves behind.
+#[derive(Default)]
+enum Left {
+    #[default]
+    Nothing,
+    /// A stream on which the peer still has something to read or to say.
+    Closing(Stream),
+    /// A connection that the node keeps.
+    Kept(Box<Secured>),
+}
+
 /// Opens an exchange for the node, in its own task.
 pub(crate) fn dial<R: Runtime>(shared: &Arc<Shared>, Dial { transmit, cut }: Dial) {
-    shared.counters.dialled.increment();
     let open = Open::new(shared, transmit.exchange, cut, Direction::Dialled, transmit.to.clone());
     let span = debug_span!(parent: &shared.span, "exchange", direction = "outbound", peer = %transmit.to);
     let task = async move {
-        let (shared, mut left) = (Arc::clone(&open.shared), None);
+        let mut left = Left::Nothing;
         let end = unless_cut(&open, dialled::<R>(&open, &transmit, &mut left)).await;
         if matches!(&end, Some(Err(failure)) if failure.concerns_peer()) {
-            shared.names.distrust(&transmit.to);
+            open.shared.names.distrust(&transmit.to);
         }
-        // How long the peer takes from here on says nothing of its health.
-        let kept = open.close(end);
-        match (left, kept) {
-            (Some(stream), Some(kept)) => kept.hold::<R>(stream).await,
-            (Some(stream), None) => future::or(shared.cancelled.wait(), linger::<R>(stream)).await,
-            (None, _) => {}
-        }
+        go_on::<R>(open, end, left).await;
     };
     R::spawn(task.instrument(span));
 }
@@ -60,44 +67,82 @@ pub(crate) fn accept<R: Runtime>(shared: &Arc<Shared>, stream: R::Stream, peer: 
         warn!(parent: &span, %peer, "connection refused: the limit on accepted exchanges is reached");
         return;
     };
-    shared.counters.accepted.increment();
     let open = Open::new(shared, exchange, cut, Direction::Accepted, Address::new(from.to_string(), peer.port()));
     let task = async move {
-        let mut left = None;
+        let mut left = Left::Nothing;
         let end = unless_cut(&open, accepted::<R>(&open, stream, &mut left)).await;
-        if let Some(stream) = left.take_if(|_| !open.is_kept.load(Ordering::Relaxed)) {
-            // Once the core has ended the exchange, its place is free, and the connection must not stay.
-            let ended = async {
-                open.cut.wait().await;
-            };
-            future::or(open.shared.cancelled.wait(), future::or(ended, linger::<R>(stream))).await;
-        }
-        if let Some((kept, stream)) = open.close(end).zip(left) {
-            kept.hold::<R>(stream).await;
-        }
+        go_on::<R>(open, end, left).await;
     };
     R::spawn(task.instrument(span));
 }
 
-/// A stream on which the peer still has something to read or to say, or that the node keeps, is put in `left`.
-async fn dialled<R: Runtime>(
-    open: &Open,
-    transmit: &Transmit,
-    left: &mut Option<Stream>,
-) -> Result<Option<Rejected>, Failure> {
+/// Ends an exchange, and runs those that follow on its connection until that is closed.
+async fn go_on<R: Runtime>(mut open: Open, mut end: Option<Result<Option<Rejected>, Failure>>, mut left: Left) {
+    let (shared, cut) = (Arc::clone(&open.shared), Arc::clone(&open.cut));
+    let (exchange, direction, address) = (open.exchange, open.direction, open.address.clone());
+    let last = loop {
+        let mut secured = match std::mem::take(&mut left) {
+            Left::Kept(secured) => secured,
+            Left::Closing(stream) if direction == Direction::Accepted => {
+                // Once the core has ended the exchange, its place is free, and the connection must not stay.
+                let ended = async {
+                    cut.wait().await;
+                };
+                future::or(shared.cancelled.wait(), future::or(ended, linger::<R>(stream))).await;
+                return open.close(end);
+            }
+            Left::Closing(stream) => {
+                // How long the peer takes from here on says nothing of its health.
+                open.close(end);
+                break stream;
+            }
+            Left::Nothing => return open.close(end),
+        };
+        open.close(end);
+        let takes_openings = direction == Direction::Accepted && shared.read(|node, _| node.is_reusable(exchange));
+        let cancelled = async {
+            shared.cancelled.wait().await;
+            Turn::End(Outcome::Cancelled)
+        };
+        let turn = future::or(cancelled, next_turn::<R>(&shared, &mut secured, &cut, takes_openings)).await;
+        let next = || Open::new(&shared, exchange, Arc::clone(&cut), direction, address.clone());
+        match turn {
+            Turn::Ask(transmit) => {
+                open = next();
+                open.is_connected.store(true, Ordering::Relaxed);
+                end = unless_cut(&open, ask(&open, *secured, &transmit, &mut left)).await;
+                // The node repeats an unanswered question on a new connection, and that one tells how the peer is.
+                if matches!(end, Some(Err(_))) && open.traffic.received.get() == 0 {
+                    end = Some(Err(Failure::Superseded));
+                }
+            }
+            Turn::Answer(packet, traffic) => {
+                open = next();
+                open.traffic = traffic;
+                end = unless_cut(&open, converse(&open, *secured, Some(packet), &mut left)).await;
+            }
+            Turn::End(outcome) => {
+                shared.close(exchange, outcome);
+                if !shared.protection.has_goodbyes() {
+                    return;
+                }
+                break secured.connection.into_stream();
+            }
+        }
+    };
+    future::or(shared.cancelled.wait(), linger::<R>(last)).await;
+}
+
+/// Connects, and runs the exchange.
+async fn dialled<R: Runtime>(open: &Open, transmit: &Transmit, left: &mut Left) -> Result<Option<Rejected>, Failure> {
     let shared = &*open.shared;
     let (stream, address) = connect::<R>(shared, transmit).await?;
     open.is_connected.store(true, Ordering::Relaxed);
     if shared.protection.handshake() != Handshake::None {
         shared.with_node(|node, now| node.handle_established(now, transmit.exchange));
     }
-    let (stream, identity) = unless_refused(shared.protection.connect(stream, transmit).await, left)?;
-    if !shared.with_node(|node, now| node.handle_connected(now, transmit.exchange)) {
-        return Err(open.cut.abort().map_or(Failure::Stale, |abort| open.aborted(abort)));
-    }
-    let mut connection = Connection::new(stream, shared, &open.traffic);
-    connection.send(&transmit.packet).await?;
-    let rejected = converse(open, connection, Via::Dialled(transmit.exchange), &identity, left).await?;
+    let secured = secure::<R>(shared, shared.protection.connect(stream, transmit), left).await?;
+    let rejected = ask(open, secured, transmit, left).await?;
     match rejected {
         Some(Rejected::OwnPacket) => shared.names.reached_itself(address),
         Some(_) => shared.names.distrust(&transmit.to),
@@ -109,12 +154,22 @@ async fn dialled<R: Runtime>(
     Ok(rejected)
 }
 
-/// As [`dialled`], for a peer that has dialled this node.
-async fn accepted<R: Runtime>(
+/// Sends the packet that opens an exchange, unless it is out of date, and runs the exchange.
+async fn ask(
     open: &Open,
-    stream: R::Stream,
-    left: &mut Option<Stream>,
+    mut secured: Secured,
+    transmit: &Transmit,
+    left: &mut Left,
 ) -> Result<Option<Rejected>, Failure> {
+    if !open.shared.with_node(|node, now| node.handle_connected(now, transmit.exchange)) {
+        return Err(open.cut.abort().map_or(Failure::Stale, |abort| open.aborted(abort)));
+    }
+    secured.connection.send(&open.shared, &open.traffic, &transmit.packet).await?;
+    converse(open, secured, None, left).await
+}
+
+/// As [`dialled`], for a peer that has dialled this node.
+async fn accepted<R: Runtime>(open: &Open, stream: R::Stream, left: &mut Left) -> Result<Option<Rejected>, Failure> {
     let shared = &*open.shared;
     let mut stream = ReadAhead::new(stream);
     if shared.protection.handshake() != Handshake::None && shared.read(Node::busy_since).is_some() {
@@ -125,17 +180,27 @@ async fn accepted<R: Runtime>(
             return Err(Failure::Abandoned);
         }
     }
-    let (stream, identity) = unless_refused(shared.protection.accept(stream).await, left)?;
-    let connection = Connection::new(stream, shared, &open.traffic);
-    converse(open, connection, Via::Accepted(open.exchange), &identity, left).await
+    let secured = secure::<R>(shared, shared.protection.accept(stream), left).await?;
+    converse(open, secured, None, left).await
 }
 
-/// If TLS or the cluster's key refuses the peer, its stream is put in `left`.
-fn unless_refused<T>(secured: Result<T, (Failure, Option<Stream>)>, left: &mut Option<Stream>) -> Result<T, Failure> {
-    secured.map_err(|(failure, stream)| {
-        *left = stream.filter(|_| matches!(failure, Failure::Tls(_) | Failure::Key(_)));
-        failure
-    })
+/// Runs a handshake. If TLS or the cluster's key refuses the peer, its stream is put in `left`.
+async fn secure<R: Runtime>(
+    shared: &Shared,
+    handshake: impl Future<Output = Result<Greeted, (Failure, Option<Stream>)>>,
+    left: &mut Left,
+) -> Result<Secured, Failure> {
+    let lease = shared.leases.grant();
+    match handshake.await {
+        Ok(Greeted { stream, identity, valid_for }) => {
+            Ok(Secured { connection: Connection::new(stream, shared), identity, lease: lease.within::<R>(valid_for) })
+        }
+        Err((failure, stream)) => {
+            let stream = stream.filter(|_| matches!(failure, Failure::Tls(_) | Failure::Key(_)));
+            *left = stream.map_or(Left::Nothing, Left::Closing);
+            Err(failure)
+        }
+    }
 }
 
 /// Closes a connection once the peer has done so, too. If it were dropped while something from the peer is unread or under
@@ -150,20 +215,31 @@ async fn linger<R: Runtime>(mut stream: Stream) {
     by::<R, _>(R::now() + LINGER, read_on).await;
 }
 
-/// Passes each packet to the node and sends its replies, until the node ends the exchange. Returns the reason if the
-/// last packet was rejected.
+/// Passes each packet to the node and sends its replies, until the node ends the exchange. `opening` is the first packet,
+/// if it has been read. Returns the reason if the last packet was rejected.
 async fn converse(
     open: &Open,
-    mut connection: Connection<'_>,
-    via: Via,
-    identity: &PeerIdentity,
-    left: &mut Option<Stream>,
+    mut secured: Secured,
+    mut opening: Option<Bytes>,
+    left: &mut Left,
 ) -> Result<Option<Rejected>, Failure> {
-    let (shared, peer) = (&*open.shared, &open.address);
+    let (shared, peer, exchange) = (&*open.shared, &open.address, open.exchange);
+    let via = if open.direction == Direction::Dialled { Via::Dialled(exchange) } else { Via::Accepted(exchange) };
+    let mut is_reusable = opening.is_some();
     loop {
-        let packet = connection.receive().await?;
-        let (reply, is_kept) = shared
-            .with_node(|node, now| (node.handle_packet(now, via, &packet, identity), node.is_kept(open.exchange)));
+        let packet = match opening.take() {
+            Some(packet) => packet,
+            None => secured.connection.receive(shared, &open.traffic).await?,
+        };
+        // The peers take turns. Only the next exchange can begin before this node has replied.
+        if !is_reusable && secured.connection.has_more().await {
+            return Err(Failure::Trailing);
+        }
+        let (reply, is_kept) = shared.with_node(|node, now| {
+            let reply = node.handle_packet(now, via, &packet, &secured.identity);
+            is_reusable = node.is_reusable(exchange);
+            (reply, node.is_kept(exchange))
+        });
         if let Some(reason) = &reply.rejected {
             shared.counters.packets_rejected.increment();
             match reason {
@@ -174,16 +250,16 @@ async fn converse(
             }
         }
         if let Some(packet) = &reply.packet {
-            connection.send(packet).await?;
+            secured.connection.send(shared, &open.traffic, packet).await?;
+        }
+        if reply.next == Next::Close {
+            *left = secured.connection.finish(shared).await.map_or(Left::Nothing, Left::Closing);
+            return Ok(reply.rejected);
         }
         if is_kept {
             open.is_kept.store(true, Ordering::Relaxed);
-            *left = Some(connection.into_stream());
+            *left = Left::Kept(Box::new(secured));
             return Ok(None);
-        }
-        if reply.next == Next::Close {
-            *left = connection.finish().await;
-            return Ok(reply.rejected);
         }
     }
 }
@@ -232,32 +308,6 @@ async fn unless_cut<T>(open: &Open, exchange: impl Future<Output = Result<T, Fai
     future::or(cancelled, future::or(aborted, async { Some(exchange.await) })).await
 }
 
-/// A connection that stays open after its exchange.
-struct Kept {
-    shared: Arc<Shared>,
-    exchange: ExchangeId,
-    cut: Arc<Cut>,
-}
-
-impl Kept {
-    /// Holds the stream until the peer closes it, the node has no more use for it, or the node stops.
-    async fn hold<R: Runtime>(self, mut stream: Stream) {
-        let held = async {
-            // A peer that sends anything ends it, too.
-            let ended = async { drop(stream.read(&mut [0]).await) };
-            let released = async {
-                self.cut.wait().await;
-            };
-            future::or(released, ended).await;
-            self.shared.close(self.exchange, Outcome::Done);
-            if self.shared.protection.has_goodbyes() {
-                linger::<R>(stream).await;
-            }
-        };
-        future::or(self.shared.cancelled.wait(), held).await;
-    }
-}
-
 /// An exchange that the node counts as open. It reports its end to the node exactly once, even if its task is
 /// dropped.
 struct Open {
@@ -266,7 +316,7 @@ struct Open {
     cut: Arc<Cut>,
     /// The connection to the dialled peer is established.
     is_connected: AtomicBool,
-    /// The connection outlives the exchange, and [`Kept`] reports its end.
+    /// The connection outlives the exchange, so its end is reported later.
     is_kept: AtomicBool,
     direction: Direction,
     /// The address that was dialled, or from which the peer connected.
@@ -282,6 +332,10 @@ struct Open {
 impl Open {
     fn new(shared: &Arc<Shared>, exchange: ExchangeId, cut: Arc<Cut>, direction: Direction, address: Address) -> Open {
         shared.exchange_opened();
+        match direction {
+            Direction::Dialled => shared.counters.dialled.increment(),
+            Direction::Accepted => shared.counters.accepted.increment(),
+        }
         Open {
             shared: Arc::clone(shared),
             exchange,
@@ -321,7 +375,7 @@ impl Open {
     }
 
     /// Records and logs the result. `None` means that the exchange was cancelled.
-    fn close(mut self, end: Option<Result<Option<Rejected>, Failure>>) -> Option<Kept> {
+    fn close(mut self, end: Option<Result<Option<Rejected>, Failure>>) {
         self.outcome = match &end {
             Some(Ok(None)) => (ExchangeOutcome::Completed, Outcome::Done),
             Some(Ok(Some(_))) => (ExchangeOutcome::Rejected, Outcome::Rejected),
@@ -355,8 +409,6 @@ impl Open {
             Some(Err(reason)) => debug!(%peer, %reason, "exchange failed"),
             None => debug!(%peer, "exchange cancelled"),
         }
-        let kept = || Kept { shared: Arc::clone(&self.shared), exchange: self.exchange, cut: Arc::clone(&self.cut) };
-        self.is_kept.load(Ordering::Relaxed).then(kept)
     }
 
     /// Logs that a live member cannot be reached. One that has crashed is dead before that.

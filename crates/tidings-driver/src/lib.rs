@@ -40,6 +40,7 @@ mod hooks;
 mod host;
 #[cfg(test)]
 mod imaginary;
+mod kept;
 #[cfg(feature = "key")]
 mod key;
 #[cfg(not(feature = "key"))]

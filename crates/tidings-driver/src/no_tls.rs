@@ -4,9 +4,10 @@ use std::fmt;
 use std::io;
 use std::time::SystemTime;
 
-use tidings_core::{Address, PeerIdentity};
+use tidings_core::Address;
 
 use crate::connection::{Failure, Stream};
+use crate::protection::Greeted;
 
 pub(crate) enum Endpoint {}
 
@@ -28,11 +29,11 @@ impl Endpoint {
         _: S,
         _: &Address,
         _: Option<&str>,
-    ) -> Result<(Stream, PeerIdentity), (Failure, Option<Stream>)> {
+    ) -> Result<Greeted, (Failure, Option<Stream>)> {
         match *self {}
     }
 
-    pub(crate) async fn accept<S>(&self, _: S) -> Result<(Stream, PeerIdentity), (Failure, Option<Stream>)> {
+    pub(crate) async fn accept<S>(&self, _: S) -> Result<Greeted, (Failure, Option<Stream>)> {
         match *self {}
     }
 }

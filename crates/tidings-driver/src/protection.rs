@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::io;
+use std::time::Duration;
 
 use futures_io::{AsyncRead, AsyncWrite};
 use tidings_core::{Handshake, PeerIdentity, Transmit};
@@ -32,6 +33,21 @@ impl fmt::Display for Encryption {
     }
 }
 
+/// The result of a handshake.
+pub(crate) struct Greeted {
+    pub(crate) stream: Stream,
+    pub(crate) identity: PeerIdentity,
+    /// The time until the first of the peer's certificates expires, if it has any.
+    pub(crate) valid_for: Option<Duration>,
+}
+
+impl Greeted {
+    /// A handshake that names no peer.
+    fn anybody(stream: Stream) -> Greeted {
+        Greeted { stream, identity: PeerIdentity::Plaintext, valid_for: None }
+    }
+}
+
 /// What encrypts a node's connections and says who its peers are.
 pub(crate) enum Protection {
     /// Nothing: traffic is in the clear.
@@ -43,34 +59,30 @@ pub(crate) enum Protection {
 impl Protection {
     /// Runs the handshake with the peer that was dialled for `transmit`. If one side refuses the other, the connection may be
     /// returned, for the peer to read the reason.
-    pub(crate) async fn connect<S>(
-        &self,
-        stream: S,
-        transmit: &Transmit,
-    ) -> Result<(Stream, PeerIdentity), (Failure, Option<Stream>)>
+    pub(crate) async fn connect<S>(&self, stream: S, transmit: &Transmit) -> Result<Greeted, (Failure, Option<Stream>)>
     where
         S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
     {
         match self {
-            Protection::None => Ok((Box::new(stream), PeerIdentity::Plaintext)),
+            Protection::None => Ok(Greeted::anybody(Box::new(stream))),
             Protection::Tls(tls) => tls.connect(stream, &transmit.to, transmit.tls_name.as_deref()).await,
             // Who has the key may speak as any member.
             Protection::Key(keys) => match keys.connect(stream).await {
-                Ok(stream) => Ok((stream, PeerIdentity::Plaintext)),
+                Ok(stream) => Ok(Greeted::anybody(stream)),
                 Err(failure) => Err((failure, None)),
             },
         }
     }
 
     /// The same with the peer that opened this connection.
-    pub(crate) async fn accept<S>(&self, stream: S) -> Result<(Stream, PeerIdentity), (Failure, Option<Stream>)>
+    pub(crate) async fn accept<S>(&self, stream: S) -> Result<Greeted, (Failure, Option<Stream>)>
     where
         S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
     {
         match self {
-            Protection::None => Ok((Box::new(stream), PeerIdentity::Plaintext)),
+            Protection::None => Ok(Greeted::anybody(Box::new(stream))),
             Protection::Tls(tls) => tls.accept(stream).await,
-            Protection::Key(keys) => Ok((keys.accept(stream).await?, PeerIdentity::Plaintext)),
+            Protection::Key(keys) => Ok(Greeted::anybody(keys.accept(stream).await?)),
         }
     }
 

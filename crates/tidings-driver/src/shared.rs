@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 use event_listener::Event;
 use futures_lite::future::or;
 use tidings_core::{
-    Address, Carried, Datagram, DialError, EventKind, ExchangeId, MessageError, MessageId, Node, NodeId, NodeState,
-    Outcome, Recipient, Response, Transmit,
+    Address, Carried, Datagram, DialError, EventKind, EventRoom, ExchangeId, MessageError, MessageId, Node, NodeId,
+    NodeState, Outcome, Recipient, Response, Transmit,
 };
 use tracing::{Span, debug, info, warn};
 
@@ -22,6 +22,7 @@ use crate::cut::Cut;
 use crate::datagrams;
 use crate::events::EventBus;
 use crate::history::{Direction, History};
+use crate::kept::Leases;
 use crate::names::Names;
 use crate::protection::Protection;
 use crate::record::{Machine, Recording};
@@ -59,6 +60,7 @@ pub(crate) struct Shared {
     pub(crate) max_frame: usize,
     pub(crate) timeouts: Timeouts,
     pub(crate) protection: Protection,
+    pub(crate) leases: Leases,
     pub(crate) predicate: Option<LivenessPredicate>,
     pub(crate) span: Span,
     pub(crate) clock: Clock,
@@ -70,6 +72,8 @@ pub(crate) struct Shared {
     pub(crate) bus: EventBus,
     /// Wakes the gossip loop: there is something to send, or an earlier deadline than it waits for.
     pub(crate) wake: Event,
+    /// Notified after each input, which may have advanced replication.
+    pub(crate) progress: Event,
     /// A message waits in the inbox.
     pub(crate) arrival: Event,
     /// The farewell has begun: nobody hears of what is written from now on.
@@ -108,6 +112,8 @@ struct Core {
     armed: Option<tidings_core::Instant>,
     /// Whether the gossip loop still takes what is in the outbox.
     sending: bool,
+    /// The room for events that the node was last told.
+    event_room: Option<EventRoom>,
 }
 
 impl Core {
@@ -165,6 +171,7 @@ impl Shared {
             seed_port: settings.seed_port,
             timeouts: settings.timeouts,
             protection: settings.protection,
+            leases: Leases::default(),
             predicate: settings.predicate,
             span,
             clock,
@@ -175,6 +182,7 @@ impl Shared {
             names: settings.names,
             bus: EventBus::new(settings.event_buffer, node.config().limits.max_queued_event_bytes),
             wake: Event::new(),
+            progress: Event::new(),
             arrival: Event::new(),
             leaving: Signal::default(),
             stopping: Signal::default(),
@@ -197,6 +205,7 @@ impl Shared {
                 awaited: BTreeMap::new(),
                 armed: None,
                 sending: true,
+                event_room: None,
             }),
         }
     }
@@ -260,6 +269,7 @@ impl Shared {
     fn with_core<T>(&self, act: impl FnOnce(&mut Core, tidings_core::Instant) -> T) -> T {
         let mut core = self.lock();
         let now = self.clock.now();
+        self.tell_event_room(&mut core, now);
         let result = act(&mut core, now);
         let news = self.drain(&mut core, now);
         let due = core.node.poll_timeout();
@@ -294,6 +304,7 @@ impl Shared {
         let due = core.node.poll_timeout().filter(|due| *due <= now);
         let has_held_timers = holds_overdue && due.is_some_and(|due| due + OVERDUE <= now);
         if due.is_some() && !has_held_timers {
+            self.tell_event_room(&mut core, now);
             core.node.handle_timeout(now);
         }
         let news = self.drain(&mut core, now);
@@ -323,14 +334,24 @@ impl Shared {
         self.log(&news);
     }
 
+    /// Lets the node pull key-values only as fast as the subscribers read.
+    fn tell_event_room(&self, core: &mut Core, now: tidings_core::Instant) {
+        let room = self.bus.room();
+        if std::mem::replace(&mut core.event_room, room) != room {
+            core.node.set_event_room(now, room);
+        }
+    }
+
     /// Moves the node's events to the subscribers and its packets to the outbox, and cuts what the node has ended.
     fn drain(&self, core: &mut Core, now: tidings_core::Instant) -> News {
         while let Some(transmit) = core.node.poll_transmit() {
             let cut = core.register(transmit.exchange);
-            if core.sending {
-                core.outbox.push(Dial { transmit, cut });
-            } else {
+            if !core.sending {
                 core.close(now, transmit.exchange, Outcome::Cancelled);
+            } else if core.node.is_kept(transmit.exchange) {
+                cut.hand_over(transmit);
+            } else {
+                core.outbox.push(Dial { transmit, cut });
             }
         }
         while let Some(datagram) = core.node.poll_datagram() {
@@ -357,6 +378,7 @@ impl Shared {
         if !news.events.is_empty() {
             self.bus.changes.notify(usize::MAX);
         }
+        self.progress.notify(usize::MAX);
         while let Some(response) = core.node.poll_response() {
             core.respond(response);
         }

@@ -154,6 +154,9 @@ struct Scrape {
     tombstones: u64,
     /// How long this node's oldest unconfirmed write has been waiting.
     unconfirmed_s: f64,
+    versions_behind: u64,
+    /// How long the key-values that have been missing for longest have made no progress.
+    missing_s: f64,
     /// When the node's certificates end, in seconds since 1970; 0: it has none.
     certificate_expiry: u64,
 }
@@ -189,6 +192,8 @@ impl Scrape {
             key_values: snapshot.members.iter().map(|member| member.state.len() as u64).sum(),
             tombstones: snapshot.members.iter().map(|member| tombstones(&member.state)).sum(),
             unconfirmed_s: cluster.unconfirmed_for().unwrap_or_default().as_secs_f64(),
+            versions_behind: cluster.versions_behind(),
+            missing_s: cluster.missing_key_values().map_or(0.0, |(_, time)| time.as_secs_f64()),
             certificate_expiry: certificate_expiry(cluster),
             stats,
         }
@@ -242,6 +247,11 @@ impl Scrape {
         out.counter("dials_deferred", "Addresses skipped in rounds because they do not answer", core.dials_deferred)?;
         out.counter("dials_refused", "Addresses not dialled because dial_allowed excludes them", core.dials_refused)?;
         out.counter("connections_opened", "Connections that this node dialled", core.connections_opened)?;
+        out.counter(
+            "connections_reused",
+            "Exchanges that this node opened on a connection that it had kept",
+            core.connections_reused,
+        )?;
         out.counter("connections_refused", "Connections refused because of a limit", driver.accept_refused)?;
         out.counter("accept_errors", "Connections that the system failed to accept", driver.accept_errors)?;
         let bytes = [("sent", driver.bytes_sent), ("received", driver.bytes_received)];
@@ -308,7 +318,7 @@ impl Scrape {
         out.counter("pauses", "Pauses of this process", core.pauses)
     }
 
-    /// How quickly other nodes receive this node's writes.
+    /// How quickly other nodes receive this node's writes, and this node theirs.
     fn news(&self, out: &mut Output<'_>) -> fmt::Result {
         let core = &self.stats.core;
         let help = "Writes of this node that another node confirmed, sampled if they are frequent";
@@ -317,6 +327,11 @@ impl Scrape {
         let took = ConstCounter::new(core.confirmation_micros as f64 / 1e6);
         let help = "Total time from these writes to their confirmation";
         took.encode(out.0.encode_descriptor("write_confirmation_seconds", help, None, MetricType::Counter)?)?;
+        let help = "Versions that live members have reportedly written and this node does not hold yet";
+        out.gauge("versions_behind", help, self.versions_behind)?;
+        let help = "Longest time for which none of a live member's newer key-values has arrived, or 0";
+        let missing = ConstGauge::new(self.missing_s);
+        missing.encode(out.0.encode_descriptor("key_values_missing_seconds", help, None, MetricType::Gauge)?)?;
         let help = "Age of the oldest unconfirmed write of this node, or 0";
         let waits = ConstGauge::new(self.unconfirmed_s);
         waits.encode(out.0.encode_descriptor("write_unconfirmed_seconds", help, None, MetricType::Gauge)?)

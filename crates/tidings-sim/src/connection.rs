@@ -1,4 +1,4 @@
-//! Connections between two hosts. Each carries one exchange.
+//! Connections between two hosts. Each carries one exchange, or one after another under the same id.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -85,6 +85,12 @@ pub(crate) struct Connection {
     pub(crate) handshake: Option<&'static Handshake>,
     /// On a realistic host: the node that dialled.
     pub(crate) dialled_by: Option<NodeId>,
+    /// When either end last wrote a packet.
+    pub(crate) used_at: Option<Instant>,
+    /// It has carried more than one exchange.
+    pub(crate) is_reused: bool,
+    /// A NAT drops all its packets.
+    pub(crate) is_forgotten: bool,
 }
 
 /// What a process sends first on a connection of its own.
@@ -151,8 +157,20 @@ impl Connections {
         let id = ConnectionId(self.last);
         let Dial { exchange, syn, expects } = dial;
         let (dialler, acceptor) = (end(from, exchange, true), end(to, None, false));
-        self.open
-            .insert(id, Connection { dialler, acceptor, syn: Some(syn), expects, handshake: None, dialled_by: None });
+        self.open.insert(
+            id,
+            Connection {
+                dialler,
+                acceptor,
+                syn: Some(syn),
+                expects,
+                handshake: None,
+                dialled_by: None,
+                used_at: None,
+                is_reused: false,
+                is_forgotten: false,
+            },
+        );
         if let Some(exchange) = exchange {
             self.carriers.insert((from, exchange), (id, Side::Dialler));
         }

@@ -40,6 +40,23 @@ pub enum Refuser {
     Firewall(Vec<usize>),
 }
 
+/// What stands in front of a host and ends its idle connections; see
+/// [`World::set_middlebox`](crate::World::set_middlebox).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Middlebox {
+    /// Closes both ends of a connection.
+    Proxy {
+        /// The time without a packet after which it does so.
+        idle: Duration,
+    },
+    /// Forgets a connection, and drops its packets without telling either end.
+    Nat {
+        /// The time without a packet after which it does so.
+        idle: Duration,
+    },
+}
+
 /// What runs on a host.
 #[derive(Debug)]
 pub(crate) enum Program {

@@ -209,6 +209,15 @@ impl Measure {
         self.written.range((node.clone(), 0)..=(node.clone(), version)).next_back().map(|(_, at)| *at)
     }
 
+    pub(crate) fn has_writes(&self) -> bool {
+        !self.written.is_empty()
+    }
+
+    /// When the node's user made its first write above this version.
+    pub(crate) fn first_write_above(&self, node: &NodeId, version: u64) -> Option<Instant> {
+        self.written.range((node.clone(), version + 1)..=(node.clone(), u64::MAX)).next().map(|(_, at)| *at)
+    }
+
     /// The index of the node that has this id.
     pub(crate) fn index_of(&self, id: &NodeId) -> Option<usize> {
         self.indexes.get(id).copied()

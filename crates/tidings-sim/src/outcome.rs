@@ -5,6 +5,7 @@ use tidings_core::Dialect;
 
 use crate::check::Rule;
 use crate::measure::{Percentiles, Sample};
+use crate::staleness::Staleness;
 use crate::usage::HostReport;
 
 /// The results of a run. Serialises to one JSON object.
@@ -83,6 +84,9 @@ pub struct Report {
     /// The state of the cluster over time.
     #[serde(skip)]
     pub samples: Vec<Sample>,
+    /// How far the copies of key-values lag over time. Empty if nobody writes.
+    #[serde(skip)]
+    pub staleness: Vec<Staleness>,
 }
 
 /// The statistics of one day.

@@ -34,6 +34,8 @@ pub(crate) enum SimEvent {
     Tcp { connection: ConnectionId, side: Side, event: Tcp },
     /// The other side's part of a handshake reaches `side`.
     Handshake { connection: ConnectionId, side: Side },
+    /// A proxy's timeout for a connection that was used at `since` has passed.
+    Idle { connection: ConnectionId, since: Instant },
     /// This node's user wants to write.
     User(usize),
     /// This processor can go on.

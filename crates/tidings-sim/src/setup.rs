@@ -62,12 +62,37 @@ pub struct Hosts {
     pub misdirected_hosts: f64,
     /// The probability that a datagram takes between a second and two minutes longer, 0 to 1.
     pub late_datagrams: f64,
+    /// Whether nodes run many exchanges on one connection where datagrams do not carry them. By default, each
+    /// has its own.
+    pub reuse_connections: bool,
+    /// The fraction of hosts behind a proxy that closes idle connections, 0 to 1. Healing does not end this.
+    pub proxied_hosts: f64,
+    /// The fraction of the other hosts behind a NAT that forgets idle connections in silence, 0 to 1. Healing does not end
+    /// this.
+    pub nat_hosts: f64,
+    /// The time without a packet after which a connection is idle for those. By default, a minute.
+    #[serde(with = "duration")]
+    pub idle_timeout: Duration,
     /// Whether the nodes write in turn, at even intervals, and always their first key. Otherwise, writer, time and key
     /// are random. [`Workload::writes_per_s`](crate::Workload::writes_per_s) sets the rate.
     pub steady_writes: bool,
+    /// Changes of [`Workload::writes_per_s`](crate::Workload::writes_per_s) during the run, in the order of their times.
+    #[serde(rename = "write_rate", skip_serializing_if = "Vec::is_empty")]
+    pub write_rates: Vec<WriteRate>,
     /// Limits on processor time. A host without one has a core to itself.
     #[serde(rename = "quota", skip_serializing_if = "Vec::is_empty")]
     pub quotas: Vec<Quota>,
+}
+
+/// The rate of writes from some time on.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct WriteRate {
+    /// When the rate changes.
+    #[serde(with = "duration")]
+    pub at: Duration,
+    /// The number of writes per second in the whole cluster.
+    pub writes_per_s: f64,
 }
 
 /// A limit on the processor time of a group of hosts, like that of a cgroup. Once the group has used `time`, all its
@@ -106,7 +131,12 @@ impl Default for Hosts {
             tcp_only_links: 0.0,
             misdirected_hosts: 0.0,
             late_datagrams: 0.0,
+            reuse_connections: false,
+            proxied_hosts: 0.0,
+            nat_hosts: 0.0,
+            idle_timeout: Duration::from_secs(60),
             steady_writes: false,
+            write_rates: Vec::new(),
             quotas: Vec::new(),
         }
     }
@@ -172,10 +202,23 @@ impl Hosts {
             ("tcp_only_links", self.tcp_only_links),
             ("misdirected_hosts", self.misdirected_hosts),
             ("late_datagrams", self.late_datagrams),
+            ("proxied_hosts", self.proxied_hosts),
+            ("nat_hosts", self.nat_hosts),
         ] {
             if !(0.0..=1.0).contains(&share) {
                 return Err(ScenarioError::new(format!("hosts.{name} is {share}, allowed: 0 to 1")));
             }
+        }
+        if let Some(WriteRate { writes_per_s, .. }) =
+            self.write_rates.iter().find(|rate| !(0.0..=1e6).contains(&rate.writes_per_s))
+        {
+            return Err(ScenarioError::new(format!("hosts.write_rate is {writes_per_s}, allowed: 0 to 1000000")));
+        }
+        if !self.write_rates.is_sorted_by_key(|rate| rate.at) {
+            return Err(ScenarioError::new("hosts.write_rate is out of order; sort its entries by at".to_string()));
+        }
+        if self.idle_timeout.is_zero() {
+            return Err(ScenarioError::new("hosts.idle_timeout is 0s, allowed: more than that".to_string()));
         }
         (1..).zip(&self.quotas).try_for_each(|(number, quota)| {
             quota.validate(scenario).map_err(|error| ScenarioError::new(format!("quota {number}: {error}")))
@@ -241,6 +284,9 @@ mod tests {
             ("hosts.tcp_only_links = 2.0".to_string(), "hosts.tcp_only_links is 2"),
             ("hosts.misdirected_hosts = -1.0".to_string(), "hosts.misdirected_hosts is -1"),
             ("hosts.late_datagrams = nan".to_string(), "hosts.late_datagrams is NaN"),
+            ("hosts.write_rate = [{ at = '1s', writes_per_s = -1.0 }]".to_string(), "hosts.write_rate is -1"),
+            ("hosts.nat_hosts = 1.5".to_string(), "hosts.nat_hosts is 1.5"),
+            ("hosts.idle_timeout = '0s'".to_string(), "hosts.idle_timeout is 0s"),
             (QUOTA.replace("2ms", "0ms"), "quota 1: time is 0ns"),
             (QUOTA.replace("2ms", "101ms"), "quota 1: time is 101ms"),
             (format!("{QUOTA}period = '2s'"), "quota 1: period is 2s"),

@@ -17,6 +17,7 @@ use tidings_core::{Dialect, EventKind, ForgetError, Instant, NodeId};
 
 use crate::check::{Checker, Precedence, Rule, Violation, Words};
 use crate::fault::{FaultKind, Generation};
+use crate::host::Middlebox;
 use crate::link::{Detour, Latency, LinkConfig};
 use crate::measure::Measure;
 use crate::outcome::Report;
@@ -24,6 +25,7 @@ use crate::plan::{Action, Guest};
 use crate::random::Random;
 use crate::scenario::{Checks, Scenario, ScenarioError};
 use crate::setup::{Hosts, Setup};
+use crate::staleness::Staleness;
 use crate::usage::Meter;
 use crate::world::World;
 use days::Days;
@@ -93,9 +95,19 @@ fn equip(world: &mut World, scenario: &Scenario, hosts: Option<&Hosts>) {
         world.network().drop_datagrams(hosts.tcp_only_links, scenario.seed);
         world.network().delay_datagrams(hosts.late_datagrams, LATE_BY);
         misdirect(world, scenario, hosts.misdirected_hosts);
+        world.reuse_connections(hosts.reuse_connections);
+        place_middleboxes(world, scenario, hosts);
     } else if scenario.seed % 4 == 3 {
         let share = [0.1, 0.5, 1.0][usize::try_from(scenario.seed / 4 % 3).unwrap_or(0)];
         world.network().drop_datagrams(share, scenario.seed);
+    }
+}
+
+fn place_middleboxes(world: &mut World, scenario: &Scenario, hosts: &Hosts) {
+    let (mut random, idle) = (Random::from_seed(scenario.seed.rotate_left(12) ^ 0x1d1e), hosts.idle_timeout);
+    for host in 0..scenario.nodes {
+        let proxy = random.chance(hosts.proxied_hosts).then_some(Middlebox::Proxy { idle });
+        world.set_middlebox(host, proxy.or(random.chance(hosts.nat_hosts).then_some(Middlebox::Nat { idle })));
     }
 }
 
@@ -139,6 +151,7 @@ struct Simulation<'a> {
     precedence: Option<Precedence>,
     days: Days,
     next_write: Instant,
+    staleness: Vec<Staleness>,
     last_writer: usize,
     next_message: Instant,
     /// The chance of those who send messages.
@@ -220,6 +233,7 @@ impl<'a> Simulation<'a> {
             precedence: Precedence::new(scenario, &touched).filter(|_| is_watched && are_few_starved),
             days: Days::new(scenario),
             next_write: Instant::FAR_FUTURE,
+            staleness: Vec::new(),
             last_writer: 0,
             next_message: Instant::FAR_FUTURE,
             senders: Random::from_seed(scenario.seed.rotate_left(16) ^ 0x9057),
@@ -446,6 +460,7 @@ impl<'a> Simulation<'a> {
     fn sample(&mut self) -> Result<(), Violation> {
         let running: Vec<usize> = self.world.running().collect();
         self.measure.sample(self.world.now(), &running, self.world.traffic().bytes);
+        self.staleness.extend(Staleness::of(&self.world, &self.measure, &running));
         if let Some(meter) = &mut self.meter {
             meter.sample(&self.world, &self.measure, &running);
         }
@@ -587,6 +602,7 @@ impl<'a> Simulation<'a> {
             node_hours: self.node_hours,
             recording: self.recorded.and_then(|index| self.world.recording(index)).map(<[u8]>::to_vec),
             samples: self.measure.samples().to_vec(),
+            staleness: self.staleness.clone(),
         }
     }
 }

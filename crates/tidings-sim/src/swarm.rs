@@ -1,8 +1,10 @@
 //! Random scenarios: every seed describes a different one, and failing ones are shrunk.
 
+mod connections;
 mod datagrams;
 mod hosts;
 mod life;
+mod writes;
 
 use std::time::Duration;
 
@@ -54,10 +56,11 @@ pub fn setup(seed: u64) -> Setup {
     hosts::with_hosts(scenario(seed))
 }
 
-/// Generates the third edition of a seed: its [`setup`], with datagrams that go astray or arrive minutes late.
+/// Generates the third edition of a seed: its [`setup`], with heavy writes, large states, datagrams that go astray or
+/// arrive minutes late, and connections that stay until a proxy or a NAT ends them.
 #[must_use]
 pub fn third_edition(seed: u64) -> Setup {
-    datagrams::with_strays(setup(seed))
+    connections::with_reuse(datagrams::with_strays(writes::with_load(setup(seed))))
 }
 
 /// Adds what chance alone brings about too seldom: late in a longer run a node, well known by then, comes back with the

@@ -147,6 +147,9 @@ impl fmt::Display for Note<'_> {
     }
 }
 
+/// The first byte of a further datagram of a reply, which holds no packet.
+pub(crate) const PART: u8 = 0x47;
+
 /// How many bytes of a datagram stand before its packet: kind and number, and the reader's hash or a token.
 pub(crate) fn header_len(datagram: &[u8]) -> usize {
     match datagram.first() {
@@ -166,6 +169,7 @@ impl fmt::Display for DatagramText<'_> {
             Some(0x07 | 0x17 | 0x1f) => write!(f, "in a datagram {packet}"),
             Some(0x0f) => write!(f, "in a datagram with proof {packet}"),
             Some(0x27) => f.write_str("a demand to prove its address"),
+            Some(&PART) => write!(f, "further key-values in a datagram of {} bytes", self.0.len()),
             Some(0x2f) => f.write_str("a demand for a connection"),
             _ => write!(f, "{} bytes", self.0.len()),
         }

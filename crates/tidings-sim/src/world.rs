@@ -5,6 +5,7 @@ mod exchange;
 mod introduce;
 mod listeners;
 mod machine;
+mod middlebox;
 mod protection;
 mod record;
 mod refusal;
@@ -25,7 +26,7 @@ use tidings_core::{Address, Event, Instant, Node, NodeId, Outcome, Response, Tra
 
 use crate::connection::{Connections, Dial, Side};
 use crate::costs;
-use crate::host::{Host, Process, Program};
+use crate::host::{Host, Middlebox, Process, Program};
 use crate::link::{LinkConfig, Network};
 use crate::processor::Processor;
 use crate::queue::{Queue, SimEvent};
@@ -94,6 +95,8 @@ pub struct World {
     too_dear: Option<invariants::Violation>,
     max_datagram_bytes: usize,
     detects_refusals: bool,
+    reuses_connections: bool,
+    middleboxes: BTreeMap<usize, Middlebox>,
     /// Hosts have processors and TCP; see [`World::use_realistic_hosts`].
     is_realistic: bool,
     has_key: bool,
@@ -135,6 +138,8 @@ impl World {
             too_dear: None,
             max_datagram_bytes: 0,
             detects_refusals: false,
+            reuses_connections: false,
+            middleboxes: BTreeMap::new(),
             is_realistic: false,
             has_key: false,
             last_established: BTreeMap::new(),
@@ -240,6 +245,13 @@ impl World {
         self.hosts.get(index).map_or(0, |host| host.bytes_sent)
     }
 
+    /// The number of bytes that a host has put on the wire so far, with the headers of IP, UDP and TCP, handshakes and
+    /// encryption. Meant for [realistic hosts](World::use_realistic_hosts).
+    #[must_use]
+    pub fn wire_bytes(&self, index: usize) -> u64 {
+        self.hosts.get(index).map_or(0, |host| host.spent.wire_bytes)
+    }
+
     /// A hash of everything that has happened: every step of every node, with all packets, and what the nodes
     /// show in their snapshots and counters.
     #[must_use]
@@ -302,6 +314,10 @@ impl World {
             SimEvent::Connect(id) => return self.reach_host(id),
             SimEvent::Work(processor) => return self.work(processor),
             SimEvent::Tcp { connection, side, event } => return self.tcp(connection, side, event).and(None),
+            SimEvent::Idle { connection, since } => {
+                self.cut_idle(connection, since);
+                return None;
+            }
             SimEvent::Accept(id) => self.connections.get_mut(id)?.end(Side::Acceptor).node,
             SimEvent::Connected(id) | SimEvent::Refused(id) => self.connections.get_mut(id)?.end(Side::Dialler).node,
             SimEvent::Packet(ref arrival) => arrival.node,
@@ -324,7 +340,7 @@ impl World {
     fn handle(&mut self, node: usize, event: SimEvent) -> Option<usize> {
         let has_happened = match event {
             SimEvent::Timer { setting, .. } => self.wake(node, setting),
-            SimEvent::Connect(_) | SimEvent::Work(_) | SimEvent::Tcp { .. } => None,
+            SimEvent::Connect(_) | SimEvent::Work(_) | SimEvent::Tcp { .. } | SimEvent::Idle { .. } => None,
             SimEvent::User(_) => {
                 self.user = Some(node);
                 self.spend(node, costs::CALL);
@@ -373,7 +389,11 @@ impl World {
     fn drain(&mut self, index: usize) {
         while let Some(transmit) = self.hosts[index].node_mut().and_then(|node| node.poll_transmit()) {
             let Transmit { exchange, to, tls_name, packet, .. } = transmit;
-            self.open(index, &to, Dial { exchange: Some(exchange), syn: packet, expects: tls_name });
+            if self.hosts[index].node().is_some_and(|node| node.is_kept(exchange)) {
+                self.reuse(index, exchange, packet);
+            } else {
+                self.open(index, &to, Dial { exchange: Some(exchange), syn: packet, expects: tls_name });
+            }
         }
         while let Some(datagram) = self.hosts[index].node_mut().and_then(|node| node.poll_datagram()) {
             self.post(index, datagram.to, datagram.payload);

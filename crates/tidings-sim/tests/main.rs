@@ -2,6 +2,7 @@
 
 mod ages;
 mod arrival;
+mod carriers;
 mod changeover;
 mod common;
 mod crowds;
@@ -12,6 +13,7 @@ mod hosts;
 mod inventions;
 mod isolation;
 mod joining;
+mod kept;
 mod leader;
 mod leaving;
 mod liars;
@@ -25,6 +27,7 @@ mod refusals;
 mod regressions;
 mod released;
 mod replay;
+mod replication;
 mod rivals;
 mod runs;
 mod runtime;

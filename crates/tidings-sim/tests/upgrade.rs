@@ -9,7 +9,7 @@ use tidings_sim::World;
 /// What a node of the next revision adds to its messages: its revision, and a field that nobody knows yet.
 const NEXT_REVISION: &[u8] = &[
     0xf2, 0x06, 10, // TidingsPacketPb.tidings, 10 bytes: a second piece is merged with the first
-    0x10, 2, // revision
+    0x10, 3, // revision
     0xc2, 0x3e, 5, b'l', b'a', b't', b'e', b'r', // field 1000
 ];
 

@@ -7,5 +7,6 @@ mod conformance;
 mod former_names;
 mod reading;
 mod readme;
+mod replication;
 mod runtime;
 mod services_page;

@@ -1,5 +1,6 @@
 //! The tools of this repository, one module each. See this crate's README.md.
 
+pub mod api;
 #[cfg(feature = "codegen")]
 pub mod codegen;
 #[cfg(unix)]

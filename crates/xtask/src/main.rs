@@ -1,5 +1,6 @@
 //! `cargo xtask`: runs one of the repository's tools.
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Parser;
@@ -7,6 +8,8 @@ use clap::Parser;
 #[derive(Parser)]
 #[command(about, bin_name = "cargo xtask")]
 enum Tool {
+    /// List the public API in a JSON file of rustdoc; `.ci/run api` does that for each library
+    Api { json: PathBuf },
     /// Write the core's protobuf types from proto/tidings.proto
     #[cfg(feature = "codegen")]
     Codegen,
@@ -23,6 +26,7 @@ enum Tool {
 
 fn main() -> ExitCode {
     let outcome = match Tool::parse() {
+        Tool::Api { json } => xtask::api::run(&json),
         #[cfg(feature = "codegen")]
         Tool::Codegen => xtask::codegen::run(),
         #[cfg(unix)]

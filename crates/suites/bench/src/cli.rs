@@ -10,7 +10,7 @@ use tidings_bench::{Kind, Outcome, count};
 use tidings_sim::{Fault, FaultKind, Latency, Scenario, Share, Who};
 
 use crate::processes::WireArgs;
-use crate::timetables::{CostsArgs, QuotaArgs};
+use crate::timetables::{CostsArgs, QuotaArgs, WritesArgs};
 
 /// tidings, chitchat, foca and kinship over the same simulated links.
 #[derive(Debug, Parser)]
@@ -30,6 +30,8 @@ pub(crate) enum Command {
     Wire(WireArgs),
     /// Run real processes under CPU quotas, and fail if tidings misses a criterion. Takes Linux, root and cgroups.
     Quota(QuotaArgs),
+    /// Run real processes that write steadily, write much or hold much, and print one table. Takes Linux, root and cgroups.
+    Writes(WritesArgs),
     /// Measure the processor time of datagrams, connections and handshakes. Takes Linux, root and cgroups.
     Costs(CostsArgs),
     /// Remove the control groups and files of a run once standard input ends.

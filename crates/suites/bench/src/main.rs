@@ -17,6 +17,7 @@ fn main() -> ExitCode {
         cli::Command::Count(args) => cli::count(&args),
         cli::Command::Wire(args) => processes::run(&args),
         cli::Command::Quota(args) => timetables::quota(&args),
+        cli::Command::Writes(args) => timetables::writes(&args),
         cli::Command::Costs(args) => timetables::costs(&args),
         cli::Command::WireJanitor { name } => tidings_bench::wire::clean_up(&name),
         cli::Command::WireCluster { inside } => processes::cluster(&inside),

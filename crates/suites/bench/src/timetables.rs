@@ -1,11 +1,12 @@
-//! `quota` and `costs`: real processes of many clusters side by side.
+//! `quota`, `writes` and `costs`: real processes of many clusters side by side.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use clap::Args;
 use tidings_bench::wire::quota::{Case, HEADER, Plan, QUIET_NODE, WRITERS, judge};
-use tidings_bench::wire::{Setup, costs};
+use tidings_bench::wire::{Setup, costs, writes};
 
 /// If nodes take more than this part of the machine, they often wait for each other.
 const CROWDED: f64 = 0.7;
@@ -39,6 +40,29 @@ pub(crate) struct QuotaArgs {
     /// Multiply the quotas by this, instead of by what a quiet node with a key takes here, divided by 0.06 % of a core.
     #[arg(long, value_name = "FACTOR")]
     scale: Option<f64>,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct WritesArgs {
+    /// Which cases. The light ones run side by side, and the others one after the other.
+    #[arg(
+        long,
+        value_delimiter = ',',
+        default_value = "quiet,ten,forty,seldom,hundred,greedy,patient,join,together,join-large"
+    )]
+    cases: Vec<writes::Case>,
+
+    /// Which systems. They run side by side.
+    #[arg(long, value_delimiter = ',', default_value = "tidings-key,chitchat-v1")]
+    systems: Vec<Setup>,
+
+    /// For how long each case is measured.
+    #[arg(long = "for", value_name = "TIME", default_value = "25s", value_parser = span)]
+    length: Duration,
+
+    /// How long the clusters live before that.
+    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = span)]
+    warm_up: Duration,
 }
 
 #[derive(Args, Debug)]
@@ -84,6 +108,19 @@ pub(crate) fn quota(args: &QuotaArgs) -> Result<()> {
     criteria.iter().for_each(|criterion| println!("{criterion}"));
     let missed = criteria.iter().filter(|criterion| !criterion.is_met).count();
     ensure!(missed == 0, "tidings has missed {missed} of {} criteria", criteria.len());
+    Ok(())
+}
+
+pub(crate) fn writes(args: &WritesArgs) -> Result<()> {
+    if let Some(setup) = args.systems.iter().find(|setup| setup.key_values().is_none()) {
+        bail!("--systems has {setup}, which carries no key-values; choose among tidings and chitchat");
+    }
+    let plan = writes::Plan { setups: args.systems.clone(), warm_up: args.warm_up, length: args.length };
+    let cases: Vec<writes::Case> = args.cases.iter().copied().collect::<BTreeSet<_>>().into_iter().collect();
+    println!("{}", writes::HEADER);
+    for together in cases.chunk_by(|one, other| one.goes_with(*other)) {
+        plan.run(together)?.iter().for_each(|figures| println!("{figures}"));
+    }
     Ok(())
 }
 

@@ -7,7 +7,7 @@
 //! The command starts itself again for each cluster ([`Plan::run`]), and that process does so for each node
 //! ([`Member::run`]). Each of them dies with the one that started it, however that one ends.
 //!
-//! [`quota`] and [`costs`] run many such clusters side by side, on one timetable.
+//! [`quota`], [`costs`] and [`writes`] run many such clusters side by side, on one timetable.
 
 mod cluster;
 pub mod costs;
@@ -19,6 +19,7 @@ mod parent;
 pub mod quota;
 mod report;
 mod trial;
+pub mod writes;
 
 use std::fmt::{self, Write as _};
 use std::time::Duration;

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::SystemTime;
 
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
@@ -69,6 +70,13 @@ impl Authority {
         let mut params = params(names);
         params.not_before = date_time_ymd(2020, 1, 1);
         params.not_after = date_time_ymd(2020, 12, 31);
+        self.sign(params)
+    }
+
+    /// A certificate that is good until `end`.
+    pub(crate) fn certify_until(&self, names: &[&str], end: SystemTime) -> Identity {
+        let mut params = params(names);
+        params.not_after = end.into();
         self.sign(params)
     }
 

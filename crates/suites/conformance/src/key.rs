@@ -182,6 +182,9 @@ pub async fn the_key_changes_in_mid_traffic<R: Runtime>() {
     let [(n1, first), (n2, _), (n3, _)] = &members;
     assert!(!n1.is_encrypted());
     let mut events = n1.subscribe();
+    let knows = |a, b| value_at(a, b, "cluster.key").is_some();
+    until::<R>("all know the others' keys", || members.iter().all(|(a, _)| members.iter().all(|(b, _)| knows(a, b))))
+        .await;
 
     // Two steps at once would cut the others off.
     first.write(STEPS[2]);

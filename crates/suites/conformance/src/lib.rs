@@ -18,6 +18,7 @@ pub mod history;
 pub mod hooks;
 pub mod hostile;
 pub mod joining;
+pub mod kept;
 pub mod key;
 pub mod lifecycle;
 pub mod limits;

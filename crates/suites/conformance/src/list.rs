@@ -164,6 +164,12 @@ macro_rules! scenarios {
                 a_bad_file_changes_nothing
                 bad_tls_settings_are_refused_with_a_reason
                 [];
+            kept:
+                connections_are_reused_until_certificates_are_reloaded
+                connections_that_are_cut_or_forgotten_are_replaced
+                [
+                    a_member_whose_certificate_expires_is_out
+                ];
             tls_refused:
                 a_peer_without_a_certificate_is_refused
                 a_peer_of_another_authority_is_refused

@@ -99,7 +99,7 @@ pub fn packet_decode(data: &[u8]) {
     }
 }
 
-/// The same of the messages between nodes of ours.
+/// The same for the messages of the tidings dialect, and for its lists of versions.
 ///
 /// # Panics
 ///
@@ -110,9 +110,12 @@ pub fn message_decode(data: &[u8]) {
         max_packet_bytes: data.len(),
         max_name_bytes: 8,
         max_digest_entries: 3,
+        max_value_bytes: 6,
+        max_key_values: 3,
         ..DecodeLimits::default()
     };
     for limits in [DecodeLimits { max_packet_bytes: usize::MAX, ..DecodeLimits::default() }, small] {
+        assert_eq!(tidings_core::invariants::versions_decoding(data, &limits), Ok(()));
         let Ok(Decoded { packet, .. }) = decode(data, &limits) else { continue };
         let message = &packet.message;
         let ranges = message.ranges.iter().flat_map(|range| &range.entries);

@@ -197,6 +197,14 @@ fn messages() -> Vec<(&'static str, Vec<u8>)> {
     let report = |outcome| Some(Report { target: NodeHash(9), outcome });
     vec![
         ("quiet", packet(plain())),
+        // A `VersionsPb`: an offer, asks, an update with two key-values and a tail, and a long owner.
+        (
+            "lists",
+            b"\x18\x01\x21sum-of-8\x2a\x03\x05\x90\x01\x3a\x02\x01\x07\
+              \x42\x0f\x02\x09\x05\x01\x04k\x01v\x02\x05d\x00\x01\x02\x03\x4a\x03\x00\x81\x01"
+                .to_vec(),
+        ),
+        ("pull", b"\x0d1234\x10\x09\x50\x80\x01\x58\x05\x62\x08referral".to_vec()),
         ("introduction", introduction),
         ("rumours", packet(Message { kind: Kind::Answer, rumours, sums: vec![8; BUCKETS], ..plain() })),
         (

@@ -38,6 +38,8 @@ enum Command {
         #[arg(long = "cluster", value_name = "NAME", value_parser = PossibleValuesParser::new(upgrade::CLUSTERS.map(|it| it.0)))]
         clusters: Vec<String>,
     },
+    /// Measure the lag of key-values at 100 writes a second while nearly all, half and a few agents are of a release
+    Freshness,
 }
 
 fn main() -> ExitCode {
@@ -60,6 +62,7 @@ fn run(Arguments { program, command }: Arguments) -> Result<ExitCode> {
                 .collect()
         }
         Command::Upgrade { clusters } => upgrade::run(&clusters, &agent)?,
+        Command::Freshness => upgrade::freshness(&agent),
     };
     let mut code = ExitCode::SUCCESS;
     for (name, outcome) in outcomes {

@@ -18,6 +18,9 @@ const ISSUED: u64 = 0xffff;
 /// How far a sender's clock may gain on this node's before the two are compared again. It is added to every age.
 const DRIFT: Duration = Duration::from_millis(250);
 
+/// The most that is taken off an age as an error of the reading.
+const MOST_ERROR: Duration = Duration::from_secs(5);
+
 /// The maximum number of proved addresses remembered. Beyond it, all must be proved again.
 const MOST: usize = 1 << 14;
 
@@ -36,6 +39,9 @@ struct Reading {
     run: Run,
     clock_ms: u32,
     at: Instant,
+    /// The least age that any question has had by this reading. The token may have waited for a starved process, so
+    /// that much is an error of the reading, and not time in transit.
+    least_age: Duration,
 }
 
 impl Proofs {
@@ -66,15 +72,18 @@ impl Proofs {
         if self.proved.len() >= MOST {
             self.proved.clear();
         }
-        self.proved.insert(from, Reading { run, clock_ms, at });
+        self.proved.insert(from, Reading { run, clock_ms, at, least_age: MOST_ERROR });
     }
 
-    /// Returns how long ago, at most, the clock of the process `run` at `from` showed `clock_ms`. Returns `None` if the
-    /// process has not returned a token from there, or its clock has since run ahead or gone back.
-    pub(super) fn age(&self, now: Instant, from: SocketAddr, run: Run, clock_ms: u32) -> Option<Duration> {
-        let reading = self.proved.get(&from).filter(|reading| reading.run == run)?;
+    /// Returns how much longer than its quickest question a question took, which the process `run` at `from` sent when
+    /// its clock showed `clock_ms`. Returns `None` if the process has not returned a token from there, or its clock has
+    /// since run ahead or gone back.
+    pub(super) fn age(&mut self, now: Instant, from: SocketAddr, run: Run, clock_ms: u32) -> Option<Duration> {
+        let reading = self.proved.get_mut(&from).filter(|reading| reading.run == run)?;
         let written = reading.at + Duration::from_millis(clock_ms.wrapping_sub(reading.clock_ms).into());
-        (written <= now + DRIFT).then(|| (now + DRIFT).saturating_duration_since(written))
+        let age = (written <= now + DRIFT).then(|| now.saturating_duration_since(written))?;
+        reading.least_age = reading.least_age.min(age);
+        Some(age - reading.least_age + DRIFT)
     }
 }
 
@@ -93,6 +102,17 @@ mod tests {
         assert_eq!(proofs.issued_at(secs(101), there, token), None, "it was sent elsewhere");
         assert_eq!(proofs.issued_at(secs(101), here, token + 1), None, "its time is altered");
         assert_eq!(proofs.issued_at(secs(101), here, token ^ (1 << 40)), None, "it is another");
+    }
+
+    #[test]
+    fn the_wait_of_a_token_for_a_starved_process_does_not_age_its_later_questions() {
+        let mut proofs = Proofs::new(&mut random(1));
+        let (from, run) = ("10.0.0.1:7000".parse().unwrap(), Run::new(1).unwrap());
+        proofs.note(from, run, 3_000, secs(0));
+        assert_eq!(proofs.age(secs(3), from, run, 3_000), Some(DRIFT));
+        assert_eq!(proofs.age(secs(20), from, run, 10_000), Some(Duration::from_secs(10) + DRIFT));
+        proofs.note(from, run, 30_000, secs(30));
+        assert_eq!(proofs.age(secs(90), from, run, 30_000), Some(Duration::from_secs(55) + DRIFT), "a late datagram");
     }
 
     #[test]

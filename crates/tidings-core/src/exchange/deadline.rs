@@ -17,7 +17,7 @@ pub enum Deadline {
     Packet,
     /// `total`: every step was in time, but the whole exchange was not.
     Total,
-    /// No timeout passed, but the node no longer needs the connection: the answer has arrived in a datagram, or a more
+    /// No timeout passed, but the node no longer needs the connection: the answer has arrived on another way, or a more
     /// important exchange needs the place. This says nothing about the peer.
     Superseded,
 }
@@ -82,6 +82,11 @@ impl Deadlines {
     /// Returns an exchange's deadline.
     pub(super) fn of(&self, exchange: ExchangeId) -> Option<Instant> {
         self.valid().get(&exchange)
+    }
+
+    /// Returns an exchange's deadlines, whichever applies.
+    pub(super) fn both(&self, exchange: ExchangeId) -> Option<Due> {
+        Some(Due { usual: self.usual.get(&exchange)?, crowded: self.crowded.get(&exchange)? })
     }
 
     /// Returns the next deadline.

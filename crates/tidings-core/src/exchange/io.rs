@@ -9,10 +9,16 @@ use bytes::Bytes;
 use crate::exchange::{Deadline, Rejected};
 use crate::id::{Address, NodeId};
 
-/// Identifies an exchange for as long as the node runs.
+/// Identifies an exchange for as long as the node runs. With [`Node::reuse_connections`](crate::Node::reuse_connections),
+/// later exchanges on the same connection have the same id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub struct ExchangeId(pub(super) u64);
+
+#[cfg(test)]
+impl ExchangeId {
+    pub(crate) const FIRST: ExchangeId = ExchangeId(1);
+}
 
 #[cfg(feature = "record")]
 impl ExchangeId {
@@ -61,7 +67,7 @@ impl Via {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub struct Transmit {
-    /// The id of the new exchange.
+    /// The id of the new exchange. If it is that of a [kept](crate::Node::is_kept) connection, use that one.
     pub exchange: ExchangeId,
     /// The address to connect to.
     pub to: Address,

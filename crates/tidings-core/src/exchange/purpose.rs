@@ -1,7 +1,7 @@
 //! Why an exchange was opened.
 
 use crate::time::Instant;
-use crate::wire::tidings::NodeHash;
+use crate::wire::tidings::{NodeHash, Slice};
 
 /// What an exchange was opened for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -9,10 +9,14 @@ use crate::wire::tidings::NodeHash;
 pub(crate) enum Purpose {
     /// A round's regular exchange with a member that is believed live. A failure opens a case on that member.
     Round(NodeHash),
-    /// Passes news on.
+    /// Passes news of members on.
     News(NodeHash),
-    /// Tries an address where a node may be running, such as a seed's or a dead member's, or asks another peer for
-    /// missing key-values. In aiocluster's dialect, every exchange except a farewell.
+    /// Offers the versions of a slice's key-values. With `is_repeated`, a lost datagram is repeated over a connection.
+    Offer { to: NodeHash, slice: Slice, is_repeated: bool },
+    /// Pulls key-values from this member, piece after piece.
+    Transfer(NodeHash),
+    /// Tries an address where a node may be running, such as a seed's or a dead member's.
+    /// In aiocluster's dialect, every exchange except a farewell.
     Try,
     /// Announces that this node leaves. `version` is the version of its farewell.
     Farewell { version: u64 },
@@ -62,6 +66,7 @@ impl Purpose {
             Purpose::Farewell { .. } => Priority::Vital,
             Purpose::Probe(_) | Purpose::Ask { .. } => Priority::Probe,
             Purpose::Round(_) | Purpose::News(_) | Purpose::Deliver(_) => Priority::Data,
+            Purpose::Offer { .. } | Purpose::Transfer(_) => Priority::Data,
             Purpose::Relay { .. } | Purpose::Report { .. } => Priority::Relay,
             Purpose::Try | Purpose::Keep(_) | Purpose::Fetch(_) => Priority::Repair,
         }
@@ -72,9 +77,9 @@ impl Purpose {
         matches!(self, Purpose::Round(_) | Purpose::Try | Purpose::Farewell { .. })
     }
 
-    /// Returns whether the exchange asks for key-values that this node lacks. A leaving node needs none.
-    pub(crate) fn asks_for_lacking(self) -> bool {
-        matches!(self, Purpose::Round(_) | Purpose::Try)
+    /// Returns whether the question is repeated over a connection if its datagram gets no answer.
+    pub(crate) fn is_repeated(self) -> bool {
+        !matches!(self, Purpose::Offer { is_repeated: false, .. })
     }
 
     /// Returns the member to dial, for the purposes that look it up by hash rather than by address.
@@ -83,6 +88,8 @@ impl Purpose {
             Purpose::Round(hash)
             | Purpose::News(hash)
             | Purpose::Probe(hash)
+            | Purpose::Offer { to: hash, .. }
+            | Purpose::Transfer(hash)
             | Purpose::Fetch(hash)
             | Purpose::Keep(hash) => Some(hash),
             Purpose::Relay { target, .. } => Some(target),
@@ -94,12 +101,28 @@ impl Purpose {
     /// Returns whether the packets of both sides nearly always fit in datagrams.
     pub(crate) fn is_brief(self) -> bool {
         self.is_in_probe_budget()
-            || matches!(self, Purpose::Round(_) | Purpose::News(_) | Purpose::Report { .. } | Purpose::Fetch(_))
+            || matches!(
+                self,
+                Purpose::Round(_)
+                    | Purpose::News(_)
+                    | Purpose::Offer { .. }
+                    | Purpose::Report { .. }
+                    | Purpose::Fetch(_)
+            )
+    }
+
+    /// Returns whether the exchange may run on a connection that carries others too. A probe has to show whether the
+    /// member accepts new connections, and a long exchange would hold up the others.
+    pub(crate) fn may_share_connection(self) -> bool {
+        (self.is_brief() && !self.is_probe()) || matches!(self, Purpose::Deliver(_))
     }
 
     /// Returns whether a late answer still matters so much that the exchange keeps its place when places are scarce.
     pub(crate) fn is_worth_waiting(self) -> bool {
-        matches!(self, Purpose::Round(_) | Purpose::Try | Purpose::Farewell { .. } | Purpose::Deliver(_))
+        matches!(
+            self,
+            Purpose::Round(_) | Purpose::Try | Purpose::Farewell { .. } | Purpose::Deliver(_) | Purpose::Transfer(_)
+        )
     }
 
     /// Returns whether the exchange only asks whether the dialled member is alive.
@@ -114,6 +137,9 @@ impl Purpose {
 
     /// Returns whether the exchange counts against `max_concurrent_gossip`.
     pub(crate) fn is_gossip(self) -> bool {
-        matches!(self, Purpose::Round(_) | Purpose::News(_) | Purpose::Try | Purpose::Farewell { .. })
+        matches!(
+            self,
+            Purpose::Round(_) | Purpose::News(_) | Purpose::Offer { .. } | Purpose::Try | Purpose::Farewell { .. }
+        )
     }
 }

@@ -5,6 +5,7 @@ use crate::event::EventKind;
 use crate::knowledge::Knowledge;
 use crate::limits::{FARTHEST_CLAIM, OWN_VERSIONS_STEP};
 use crate::members::NodeReport;
+use crate::reconcile::Known;
 use crate::time::{Instant, Moment};
 
 /// The margin added when moving past a claim. Another peer may know an earlier run of this node up to a higher version
@@ -32,8 +33,14 @@ impl Knowledge {
     /// past the claim, in steps that all peers believe, which supersedes the false data. `is_of_earlier_run` means that
     /// the peer knows an earlier run of this node and cannot tell the two apart.
     pub(crate) fn own_is_held(&mut self, at: Moment, held: &NodeReport<'_>, is_of_earlier_run: bool) {
+        let known = Known { complete_version: held.complete_version, last_gc_version: held.last_gc_version };
+        self.own_version_is_held(at, held.max_version, known, is_of_earlier_run);
+    }
+
+    /// Like `own_is_held`, for a peer that has heard of the version `heard`, and whose copy is at `held`.
+    pub(crate) fn own_version_is_held(&mut self, at: Moment, heard: u64, held: Known, is_of_earlier_run: bool) {
         let state = self.own.state();
-        let version = held.max_version.max(held.complete_version).max(held.last_gc_version);
+        let version = heard.max(held.complete_version).max(held.last_gc_version);
         let (own_version, own_gc) = (state.max_version(), state.last_gc_version());
         if !is_of_earlier_run && version <= own_version {
             self.own_is_confirmed(at, held.complete_version);

@@ -112,6 +112,15 @@ impl Members {
         true
     }
 
+    /// Records that another node holds `version` of a member. Returns whether that is believed, and newer than the replica.
+    pub(crate) fn hear_relayed_version(&mut self, env: &Env<'_>, id: &NodeId, version: u64) -> bool {
+        let is_new = self
+            .peers
+            .get(id)
+            .is_some_and(|peer| peer.complete_version < version && peer.believes_version(version, env));
+        is_new && self.hear_own_version(id, version)
+    }
+
     /// Drops the tombstones of the peer at `position` up to `last_gc_version`, as their owner has done. Returns whether
     /// the replica advanced.
     #[inline]

@@ -383,6 +383,11 @@ impl Peer {
         self.proof.in_force(active, config.max_interval()) > Some(Proof::Presence)
     }
 
+    /// Returns the versions of the replica.
+    pub(crate) fn replica(&self) -> Known {
+        Known { complete_version: self.complete_version, last_gc_version: self.last_gc_version }
+    }
+
     /// Returns whether the peer has ever answered at its advertised address, or shown its certificate.
     pub(crate) fn has_proved_itself(&self) -> bool {
         self.run_is_proved

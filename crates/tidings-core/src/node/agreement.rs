@@ -19,7 +19,7 @@ use crate::identity::Proof;
 use crate::pacer::Dial;
 use crate::snapshot::Liveness;
 use crate::time::{Instant, Moment};
-use crate::wire::tidings::{Kind, Message};
+use crate::wire::tidings::{Kind, Message, Versions};
 
 /// The sender of a claim about the dialect. The claim was written at `written`, or up to `transit` earlier.
 #[derive(Clone, Copy, Debug)]
@@ -148,7 +148,7 @@ impl Node {
         let mut tidings = Tidings::new(&self.knowledge);
         let mut answer = tidings.who_are_you(&mut self.knowledge, Kind::Answer);
         answer.who = asks;
-        let answer = tidings.packet(&mut self.knowledge, at, answer);
+        let answer = tidings.packet(&mut self.knowledge, at, answer, &Versions::NONE);
         Ok(match asks {
             true => self.exchanges.wait_for(via, Stage::unintroduced(at.now), Some(answer)),
             false => self.exchanges.complete(via, None, Some(answer)),

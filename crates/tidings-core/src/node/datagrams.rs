@@ -69,6 +69,10 @@ impl Node {
                     node.datagrams.prove(at.now, number, token, |exchange| node.exchanges.is_fresh(exchange, at.now));
                     return None;
                 }
+                Body::Part(body) => {
+                    node.take_part(at, number, body);
+                    return None;
+                }
                 Body::Resume(_) | Body::End => {
                     node.knowledge.stats.rejected.malformed += 1;
                     return None;

@@ -39,7 +39,7 @@ impl Node {
     /// Returns an error if no exchange was opened.
     pub fn dial(&mut self, now: Instant, address: &Address) -> Result<ExchangeId, DialError> {
         self.input(now, |node, at| {
-            if let Some(exchange) = node.exchanges.dialling(address) {
+            if let Some(exchange) = node.exchanges.dialling(address).filter(|it| !node.is_reusable(*it)) {
                 return Ok(exchange);
             }
             let error =

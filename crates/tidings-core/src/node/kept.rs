@@ -19,11 +19,11 @@ impl Node {
         self.input(now, |node, _| node.knowledge.detects_refusals = is_on);
     }
 
-    /// Returns whether this exchange is complete and its connection stays open; see [`Node::detect_refusals`]. A
-    /// shutdown need not wait for it.
+    /// Returns whether this exchange is complete and its connection stays open; see [`Node::detect_refusals`] and
+    /// [`Node::reuse_connections`]. A shutdown need not wait for it.
     #[must_use]
     pub fn is_kept(&self, exchange: ExchangeId) -> bool {
-        self.kept.peer(exchange).is_some()
+        self.kept.peer(exchange).or_else(|| self.knowledge.pool.idle_peer(exchange)).is_some()
     }
 
     /// Closes kept connections that are obsolete or expired, and dials the watched member if that is due. Called once
@@ -31,10 +31,12 @@ impl Node {
     pub(super) fn renew_kept(&mut self, at: Moment) {
         let watched = self.tidings.as_ref().and_then(|tidings| tidings.membership.watched(&self.knowledge));
         let former = self.kept.watch(watched.as_ref().map(|(hash, _)| *hash));
+        let is_calling = watched.as_ref().is_some_and(|(_, id)| self.knowledge.pool.newest_from(id).is_some());
+        let former = former.or_else(|| is_calling.then(|| self.kept.release())?);
         for exchange in former.into_iter().chain(core::iter::from_fn(|| self.kept.next_expired(at.now))) {
             self.exchanges.abort_idle(exchange, LIFETIME);
         }
-        if let Some((hash, id)) = watched
+        if let Some((hash, id)) = watched.filter(|_| !is_calling)
             && self.tidings.as_ref().is_some_and(|tidings| tidings.membership.is_settled(&self.knowledge))
             && self.kept.schedule_dial(at.now, self.knowledge.config.gossip_interval)
         {

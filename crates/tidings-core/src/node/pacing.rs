@@ -2,8 +2,10 @@
 
 use core::time::Duration;
 
+use super::pool::Pooled;
 use super::{Node, timing};
 use crate::config::ExchangeTimeouts;
+use crate::dialect::tidings::MOST_DATAGRAMS;
 use crate::exchange::{
     ExchangeId, Exchanges, MOST_GIVEN_UP, Outcome, Pending, Priority, Purpose, Transmit, Unanswered,
 };
@@ -58,6 +60,7 @@ impl Node {
             }
             self.exchanges.postpone(late);
             self.datagrams.postpone(late);
+            self.knowledge.pool.postpone(late);
         }
     }
 
@@ -77,14 +80,22 @@ impl Node {
             let Node { knowledge, exchanges, datagrams, .. } = self;
             let is_datagram = |dial: &Dial| dial.purpose.is_brief() && datagrams.may_reach(at.now, &dial.to);
             let may_hang = |dial: &Dial| !may_repeat && !is_datagram(dial);
-            let is_blocked = |dial: &Dial| may_hang(dial) && must_wait(exchanges, dial);
+            let awaits_turn = |dial: &Dial| {
+                let may_wait = dial.purpose.may_share_connection() && dial.priority != Priority::Probe;
+                may_wait && knowledge.pool.is_worth_waiting(&dial.to) && !is_datagram(dial)
+            };
+            let is_blocked = |dial: &Dial| awaits_turn(dial) || (may_hang(dial) && must_wait(exchanges, dial));
             let Some(dial) = knowledge.pacer.release(at.now, is_blocked) else { return };
             if may_hang(&dial) && self.count_waiting_as_probe(at, &dial) {
                 continue;
             }
             let purpose = dial.purpose;
-            if let (None, Purpose::Deliver(to)) = (self.open_exchange(at, dial), purpose) {
-                self.knowledge.messages.outbox.exchange_over(at.now, to);
+            match (self.open_exchange(at, dial), purpose, &mut self.tidings) {
+                (None, Purpose::Deliver(to), _) => self.knowledge.messages.outbox.exchange_over(at.now, to),
+                (None, Purpose::Transfer(server), Some(tidings)) => {
+                    tidings.replicator(&mut self.knowledge, at).end_transfer(server, false);
+                }
+                _ => {}
             }
         }
     }
@@ -130,7 +141,7 @@ impl Node {
         let (purpose, priority) = (dial.purpose, dial.priority);
         let opening = match self.tidings.is_some() {
             true => self.make_room(&dial).then(|| self.dial_tidings(at, dial)).flatten(),
-            false => self.dial_aiocluster(at, dial).map(|transmit| Opening { transmit, datagram: None }),
+            false => self.dial_aiocluster(at, dial).map(|transmit| Opening { transmit, datagram: None, pooled: None }),
         };
         let Some(opening) = opening else {
             self.knowledge.stats.exchanges_not_opened += 1;
@@ -174,13 +185,19 @@ impl Node {
     }
 
     /// Sends an opening packet: in a datagram if it may and fits, and otherwise over a connection.
-    fn send_opening(&mut self, at: Moment, Opening { transmit, datagram }: Opening, priority: Priority) {
+    fn send_opening(&mut self, at: Moment, Opening { transmit, datagram, pooled }: Opening, priority: Priority) {
+        if let Some(pooled) = pooled {
+            return self.send_pooled(at, transmit, pooled, priority);
+        }
         let Some(Question { reader, until_fallback, timeouts }) = datagram else {
             return self.request_connection(at, transmit, priority);
         };
         let exchange = transmit.exchange;
         if let Err(too_long) = self.datagrams.ask(at.now, transmit, reader, until_fallback.map(|wait| at.now + wait)) {
             return self.request_connection(at, too_long, priority);
+        }
+        if matches!(self.exchanges.purpose(exchange), Some((Purpose::Offer { .. } | Purpose::Round(_), _))) {
+            self.datagrams.await_parts(at.now, exchange, reader, MOST_DATAGRAMS - 1);
         }
         self.knowledge.pacer.charge(at.now, priority, Carrier::Datagrams, &self.knowledge.config);
         self.exchanges.connected(timing(&self.knowledge.config, at).with(&timeouts), exchange);
@@ -190,7 +207,11 @@ impl Node {
     pub(super) fn request_connection(&mut self, at: Moment, transmit: Transmit, priority: Priority) {
         self.knowledge.pacer.charge(at.now, priority, Carrier::Connection, &self.knowledge.config);
         self.knowledge.stats.connections_opened += 1;
-        self.transmits.push_back(transmit);
+        self.queue_transmit(transmit);
+    }
+
+    pub(super) fn queue_transmit(&mut self, transmit: Transmit) {
+        self.transmits.push_back((self.exchanges.last_id(), transmit));
     }
 
     /// Returns whether a question whose datagram has no answer yet may be repeated over a connection. One connection
@@ -210,6 +231,8 @@ pub(super) struct Opening {
     pub(super) transmit: Transmit,
     /// Set if the packet may go in a datagram.
     pub(super) datagram: Option<Question>,
+    /// Set if the packet goes on a connection that is kept, or may be.
+    pub(super) pooled: Option<Pooled>,
 }
 
 /// How an opening packet is sent in a datagram.

@@ -2,7 +2,7 @@
 
 use super::{Node, timing};
 use crate::config::Dialect;
-use crate::exchange::{Next, Outcome, Rejected, Reply, Via};
+use crate::exchange::{Next, Outcome, Purpose, Rejected, Reply, Via};
 use crate::id::Address;
 use crate::identity::PeerIdentity;
 use crate::members::Peer;
@@ -27,13 +27,14 @@ impl Node {
             if let Some(reply) = node.take_resumed(at, via, packet, peer) {
                 return reply;
             }
+            let is_offer = node.before_packet(at, via, packet);
             let reply = node.take_packet(at, via, packet, peer).unwrap_or_else(|why| Reply::rejecting(why, None));
             match &reply.rejected {
                 Some(rejected) => node.count_rejected(rejected),
                 None => node.hear_answer(at, via),
             }
-            if !node.is_kept(via.exchange()) {
-                return reply;
+            if node.kept.peer(via.exchange()).is_none() {
+                return node.after_packet(at, via, packet, is_offer, reply);
             }
             node.close(via.exchange(), Outcome::Done);
             Reply { next: if reply.rejected.is_none() { Next::Read } else { Next::Close }, ..reply }
@@ -60,10 +61,13 @@ impl Node {
     fn hear_answer(&mut self, at: Moment, via: Via) {
         let Via::Dialled(exchange) = via else { return };
         self.note_unanswered_datagram(at, exchange);
+        let purpose = self.exchanges.purpose(exchange).map(|(purpose, _)| purpose);
         let Some((id, mut round_trip)) = self.exchanges.answered(exchange, at.now) else { return };
         self.attention.answer_read(at.now - round_trip);
-        // The round trip decides how long a datagram may take, and one over a connection may include retransmissions.
-        if !self.datagrams.carry(exchange) && self.datagrams.may_reach(at.now, id.gossip_advertise_addr()) {
+        // The round trip decides how long a datagram may take, and one over a connection may include retransmissions
+        // or a piece of a transfer.
+        let has_datagrams = self.datagrams.may_reach(at.now, id.gossip_advertise_addr());
+        if !self.datagrams.carry(exchange) && (has_datagrams || matches!(purpose, Some(Purpose::Transfer(_)))) {
             round_trip = self
                 .knowledge
                 .members

@@ -5,23 +5,25 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
-use super::Node;
 use super::agreement::Claimant;
 use super::pacing::{Opening, Question};
 use super::packet::Incoming;
+use super::pool::Pooled;
+use super::{Node, timing};
 use crate::agreement::DialectClaim;
 use crate::config::ExchangeTimeouts;
 use crate::dialect::aiocluster;
-use crate::dialect::tidings::{Opened, Sender, Step};
+use crate::dialect::tidings::{MOST_DATAGRAMS, Opened, Sender, Step};
 use crate::exchange::{Outcome, Priority, Purpose, Rejected, Reply, Stage, Timing, Transmit, Unanswered, Via};
 use crate::id::{Address, NodeId};
 use crate::identity::Proof;
 use crate::members::{NodeReport, Word};
 use crate::pacer::{Carrier, Dial};
+use crate::pool::Route;
 use crate::snapshot::Liveness;
 use crate::time::Moment;
 use crate::wire::DecodeError;
-use crate::wire::tidings::{Extras, Kind, Message, Named, Packet, decode_known};
+use crate::wire::tidings::{Extras, Kind, Lists, Message, Named, Packet, Versions, decode_known};
 
 impl Node {
     /// Returns the timeouts for the steps of an exchange, or `None` if this node does not speak the tidings dialect.
@@ -44,20 +46,25 @@ impl Node {
 
     pub(super) fn wake_tidings(&mut self, at: Moment) {
         while let Some((exchange, to, pending)) = self.exchanges.next_late(at.now) {
-            if !pending.purpose.is_worth_waiting() {
+            if !pending.purpose.is_worth_waiting() && pending.purpose.is_repeated() {
                 self.miss_answer(&to, Outcome::TimedOut, self.datagrams.carrier(exchange));
             }
             let Some(tidings) = &mut self.tidings else { continue };
             tidings.prober(&mut self.knowledge, at).failed(pending, None);
-            // Ask another peer only after a timeout, and one at a time. After a refused or unopened exchange, the next one
-            // would fail just as fast, in an endless loop.
-            let is_asking = |other: Unanswered<'_>| other.purpose == Purpose::Try && !other.is_late;
-            if pending.purpose.asks_for_lacking() && !self.exchanges.unanswered().any(is_asking) {
-                tidings.replicator(&mut self.knowledge, at).ask_another();
+            let is_dialling = |other: Unanswered<'_>| other.id == exchange && !other.is_established;
+            match pending.purpose {
+                Purpose::Offer { .. } if self.datagrams.carry(exchange) => tidings.replication.hear_of_offer(false),
+                // Nothing is under way yet, so another member may be asked.
+                Purpose::Transfer(_) if self.exchanges.unanswered().any(is_dialling) => {
+                    self.give_up_connection(exchange);
+                    self.close(exchange, Outcome::Cancelled);
+                }
+                _ => {}
             }
         }
+        let carrier = self.usual_carrier();
         if let Some(tidings) = &mut self.tidings {
-            tidings.wake(&mut self.knowledge, at, self.datagrams.usual_carrier());
+            tidings.wake(&mut self.knowledge, at, carrier);
         }
         self.follow_and_dial();
         if self.tidings.as_ref().is_some_and(|tidings| tidings.detection.is_isolated() && !self.reach.is_isolated()) {
@@ -71,6 +78,7 @@ impl Node {
         if let Some(tidings) = &mut self.tidings {
             tidings.follow(&mut self.knowledge, at, true);
         }
+        self.follow_catch_up(at);
         self.release_dials(at);
     }
 
@@ -86,8 +94,16 @@ impl Node {
         let is_live = peer.is_some_and(|(_, peer)| peer.liveness() == Liveness::Live);
         let hashed = peer.map(|(id, peer)| (self.knowledge.hash_of(id), peer));
         let reader = hashed.filter(|_| dial.purpose.is_brief() && self.datagrams.may_reach(at.now, &dial.to));
-        let carrier = if reader.is_some() { Carrier::Datagrams } else { Carrier::Connection };
+        let member = peer.filter(|_| is_live && reader.is_none()).map(|(id, _)| id);
+        let route = member.and_then(|member| self.route(at.now, &dial, member));
+        let carrier = match route {
+            Some(Route::Reuse(_)) => Carrier::Reused,
+            _ if reader.is_some() => Carrier::Datagrams,
+            _ => Carrier::Connection,
+        };
         let waits = tidings.detection.waits(&self.knowledge, at.now, &dial, hashed, carrier);
+        let patience = tidings.detection.patience(&self.knowledge, waits.is_for_busy);
+        let pooled = route.zip(member).map(|(route, peer)| Pooled { route, peer: peer.clone(), patience });
         // Waiting for a datagram costs nothing, and a starved process can take many seconds to answer.
         let packet = if waits.is_for_busy { timeouts.total } else { timeouts.packet };
         let timeouts_in_datagrams = ExchangeTimeouts { packet, ..timeouts.clone() };
@@ -101,7 +117,9 @@ impl Node {
         let opened = Opened {
             purpose,
             // A peer that does not know this node after all asks for its full id.
-            is_known: is_live && tidings.membership.is_known() && !matches!(purpose, Purpose::Deliver(_)),
+            is_known: is_live
+                && tidings.membership.is_known()
+                && !matches!(purpose, Purpose::Deliver(_) | Purpose::Transfer(_)),
             void_after: fresh_for + timeouts.packet,
             // Comparing tables often needs a connection, which a busy node cannot afford in every round.
             is_brief: waits.is_for_busy && carrier == Carrier::Datagrams && priority == Priority::Vital,
@@ -121,6 +139,7 @@ impl Node {
         Some(Opening {
             transmit: Transmit { exchange, to, tls_name, packet, connect_timeout: timeouts.connect },
             datagram,
+            pooled,
         })
     }
 
@@ -139,17 +158,20 @@ impl Node {
         if self.tidings.is_none() {
             return self.take_stray_tidings(at, incoming, &message);
         }
-        self.knowledge.stats.entries_skipped += decoded.skipped_entries as u64;
+        let (versions, skipped) =
+            Versions::of(incoming.packet, &self.config().limits.decode).map_err(Rejected::Malformed)?;
+        self.knowledge.stats.entries_skipped += (decoded.skipped_entries + skipped) as u64;
         let is_expected = match incoming.via {
             Via::Accepted(_) if opens => matches!(message.kind, Kind::Open | Kind::Probe),
             Via::Accepted(_) => message.kind == Kind::More,
+            Via::Dialled(exchange) if self.knowledge.pool.is_asking(exchange) => message.kind == Kind::Answer,
             Via::Dialled(_) => matches!(message.kind, Kind::Answer | Kind::More),
         };
         if !is_expected {
             return Err(unexpected(message.kind));
         }
         if let Some(id) = self.sender_of_message(&stage, &message).map_err(Rejected::Malformed)? {
-            return self.take_tidings_from(at, incoming, stage, &id, &message);
+            return self.take_tidings_from(at, incoming, stage, &id, (&message, &versions));
         }
         // Ask the unknown sender for its id. A dialler may need to ask too: a different node than the known one may
         // have answered at the address. Drop this message; the sender repeats its content when it identifies itself.
@@ -169,7 +191,7 @@ impl Node {
         Incoming { via, dialled, packet, peer }: Incoming<'_>,
         stage: Stage,
         id: &NodeId,
-        message: &Message,
+        (message, versions): (&Message, &Versions),
     ) -> Result<Reply, Rejected> {
         let is_certified = self.identify(at, id, peer)?;
         let is_first = matches!(stage, Stage::Syn { .. });
@@ -193,7 +215,20 @@ impl Node {
         self.introduce(via, id);
         // An answer was written after this node's question. An opening message may be older than its exchange.
         let (hash, extras) = (message.sender, Extras::of(packet));
-        let mut from = Sender { id, hash, proof, lived, slack: Duration::ZERO, transit: Duration::ZERO, extras };
+        let mut from = Sender {
+            id,
+            hash,
+            proof,
+            lived,
+            slack: Duration::ZERO,
+            transit: Duration::ZERO,
+            extras,
+            versions,
+            reads_lists: message.revision >= 2,
+            exchange: via.exchange(),
+            is_dialler: dialled.is_none(),
+            datagram_room: self.datagrams.room(via.exchange()),
+        };
         if let Stage::Syn { may_have_waited, .. } = stage {
             from.slack = may_have_waited + self.datagrams.transit(via.exchange());
             from.transit = may_have_waited + Duration::from_millis(message.void_after_ms.into());
@@ -206,17 +241,35 @@ impl Node {
         let knowledge = &mut self.knowledge;
         let pending = if message.kind == Kind::Answer { self.exchanges.take_pending(via.exchange()) } else { None };
         if message.kind == Kind::Answer {
-            tidings.prober(knowledge, at).answered(pending, from, self.datagrams.carrier(via.exchange()));
+            let is_reused = knowledge.pool.has(via.exchange());
+            let carrier = if is_reused { Carrier::Reused } else { self.datagrams.carrier(via.exchange()) };
+            tidings.prober(knowledge, at).answered(pending, from, carrier);
         }
         let answered = pending.map(|pending| pending.purpose);
-        let Step { message: answer, reads_on } = match via {
+        if matches!(answered, Some(Purpose::Offer { .. })) && from.datagram_room.is_some() {
+            tidings.replication.hear_of_offer(true);
+        }
+        let purpose = self.exchanges.purpose(from.exchange).map(|(purpose, _)| purpose);
+        let step = match via {
             Via::Accepted(_) if is_opening => tidings.answer(knowledge, at, from, message),
             Via::Accepted(_) => tidings.continue_accepted(knowledge, at, from, message),
-            Via::Dialled(_) => tidings.continue_dialled(knowledge, at, from, message, (answered, is_announced)),
+            Via::Dialled(_) => {
+                tidings.continue_dialled(knowledge, at, from, message, (purpose, answered.is_some(), is_announced))
+            }
         };
+        let Step { message: answer, versions, parts, reads_on, is_transfer } =
+            tidings.replicate(knowledge, at, from, message, step);
+        self.send_parts(from.exchange, &parts);
+        if versions.lists.as_ref().is_some_and(Lists::wants_reply) {
+            self.datagrams.await_parts(at.now, from.exchange, from.hash, MOST_DATAGRAMS - 1);
+        }
         let is_kept = !reads_on && self.keep(via, id, message, answered);
         let answer = answer.map(|answer| Message { more: answer.more || is_kept, ..answer }).zip(self.tidings.as_mut());
-        let answer = answer.map(|(answer, tidings)| tidings.packet(&mut self.knowledge, at, answer));
+        let answer = answer.map(|(answer, tidings)| tidings.packet(&mut self.knowledge, at, answer, &versions));
+        if is_transfer {
+            let piece = if from.is_dialler { answer.as_ref().map_or(0, Bytes::len) } else { packet.len() };
+            self.exchanges.prolong(timing(&self.knowledge.config, at), from.exchange, piece);
+        }
         if !message.messages.is_empty() || !message.broadcasts.is_empty() {
             self.let_prove_itself(at, via, id);
         }
@@ -239,7 +292,7 @@ impl Node {
         let at = self.last_moment();
         let tidings = self.tidings.as_mut()?;
         let message = tidings.who_are_you(&mut self.knowledge, kind);
-        Some(tidings.packet(&mut self.knowledge, at, message))
+        Some(tidings.packet(&mut self.knowledge, at, message, &Versions::NONE))
     }
 
     /// Returns the sender's id, or `None` if its hash is unknown and the message does not contain the full id.

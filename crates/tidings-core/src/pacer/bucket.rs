@@ -7,18 +7,18 @@ use crate::time::Instant;
 /// A leaky bucket whose content is measured in the time that it takes to drain.
 #[derive(Clone, Copy, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub(super) struct Bucket {
+pub(crate) struct Bucket {
     empty_at: Instant,
 }
 
 impl Bucket {
     /// Adds `time`. The bucket never holds more than `most`.
-    pub(super) fn add(&mut self, now: Instant, time: Duration, most: Duration) {
+    pub(crate) fn add(&mut self, now: Instant, time: Duration, most: Duration) {
         self.empty_at = (self.empty_at.max(now) + time).min(now + most);
     }
 
     /// Returns when the bucket will hold no more than `burst`.
-    pub(super) fn opens_at(&self, burst: Duration) -> Instant {
+    pub(crate) fn opens_at(&self, burst: Duration) -> Instant {
         self.empty_at - burst
     }
 }

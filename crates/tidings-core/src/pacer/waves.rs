@@ -6,7 +6,7 @@ use super::bucket::Bucket;
 use crate::time::Instant;
 
 /// The delay before news is passed on, so that news that follows shortly can go with it.
-const SOON: Duration = Duration::from_millis(50);
+pub(crate) const SOON: Duration = Duration::from_millis(50);
 
 /// The minimum time between two waves of news.
 const PAUSE: Duration = Duration::from_millis(150);

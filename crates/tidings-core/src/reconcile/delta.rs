@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use crate::id::{NodeId, Run};
-use crate::state::{Claim, KeyValueUpdate};
+use crate::state::{Claim, KeyValueUpdate, LEFT_KEY};
 
 /// Updates of several nodes for one peer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -36,6 +36,10 @@ impl NodeDelta {
     /// Returns the version of the last key-value, or the version that the delta starts above.
     pub(crate) fn last_sent(&self) -> u64 {
         self.key_values.last().map_or(self.from_version_excluded, |last| last.version)
+    }
+
+    pub(crate) fn has_farewell(&self) -> bool {
+        self.key_values.last().is_some_and(|last| &*last.key == LEFT_KEY)
     }
 
     /// Returns what the delta claims if a tidings node sent it. Such a node says where it cut a delta, and relays only

@@ -11,6 +11,7 @@ use super::output::Answer;
 use crate::exchange::{ExchangeId, Outcome, Via};
 use crate::id::{Address, NodeId};
 use crate::identity::PeerIdentity;
+use crate::knowledge::EventRoom;
 use crate::messages::{Message, MessageId};
 use crate::node::Node;
 use crate::pacer::Handshake;
@@ -168,6 +169,26 @@ pub enum Input<'a> {
         /// The exchange.
         exchange: ExchangeId,
     },
+    /// [`Node::set_replication_interval`].
+    SetReplicationInterval {
+        /// The time between offers.
+        interval: Duration,
+    },
+    /// [`Node::set_transfer_rate`].
+    SetTransferRate {
+        /// The bytes per second.
+        rate: u64,
+    },
+    /// [`Node::set_event_room`].
+    SetEventRoom {
+        /// How much more the readers of events can take.
+        room: Option<EventRoom>,
+    },
+    /// [`Node::reuse_connections`].
+    ReuseConnections {
+        /// Whether a connection may carry many exchanges.
+        is_on: bool,
+    },
 }
 
 fn as_bytes<S: Serializer>(bytes: &&[u8], serializer: S) -> Result<S::Ok, S::Error> {
@@ -211,6 +232,10 @@ impl Input<'_> {
             Input::DetectLateness { is_on } => Answer::from(&node.detect_lateness(now, *is_on)),
             Input::SetHandshake { handshake } => Answer::from(&node.set_handshake(now, *handshake)),
             Input::Established { exchange } => Answer::from(&node.handle_established(now, *exchange)),
+            Input::SetReplicationInterval { interval } => Answer::from(&node.set_replication_interval(now, *interval)),
+            Input::SetTransferRate { rate } => Answer::from(&node.set_transfer_rate(now, *rate)),
+            Input::SetEventRoom { room } => Answer::from(&node.set_event_room(now, *room)),
+            Input::ReuseConnections { is_on } => Answer::from(&node.reuse_connections(now, *is_on)),
         };
         (answer, None)
     }
@@ -251,7 +276,11 @@ impl fmt::Display for Input<'_> {
             Input::SetMaxDatagramBytes { bytes } => write!(f, "use datagrams of up to {bytes} bytes"),
             Input::Datagram { from, datagram } => write!(f, "a datagram of {} bytes comes from {from}", datagram.len()),
             Input::DetectRefusals { is_on } => write!(f, "detect refusals: {is_on}"),
+            Input::ReuseConnections { is_on } => write!(f, "reuse connections: {is_on}"),
             Input::DetectLateness { is_on } => write!(f, "detect lateness: {is_on}"),
+            Input::SetReplicationInterval { interval } => write!(f, "set the replication interval to {interval:?}"),
+            Input::SetTransferRate { rate } => write!(f, "set the transfer rate to {rate} bytes a second"),
+            Input::SetEventRoom { room } => write!(f, "the room for events is {room:?}"),
             Input::SetHandshake { handshake } => write!(f, "the handshake of connections is {handshake:?}"),
             Input::Established { exchange } => write!(f, "{exchange} is accepted by the peer's host"),
             Input::EndQuery { .. } => f.write_str("wait for no more answers to a query"),

@@ -58,6 +58,7 @@ use crate::event::Event;
 use crate::exchange::{Abort, ExchangeId, Outcome, Rejected, Reply, Transmit, Via};
 use crate::id::{Address, NodeId};
 use crate::identity::PeerIdentity;
+use crate::knowledge::EventRoom;
 use crate::members::ForgetError;
 use crate::messages::{Message, MessageError, MessageId, Response};
 use crate::node::{DialError, Node};
@@ -305,6 +306,11 @@ impl Recorder {
         self.step(now, || Input::DetectRefusals { is_on }, |node| node.detect_refusals(now, is_on));
     }
 
+    /// See [`Node::reuse_connections`].
+    pub fn reuse_connections(&mut self, now: Instant, is_on: bool) {
+        self.step(now, || Input::ReuseConnections { is_on }, |node| node.reuse_connections(now, is_on));
+    }
+
     /// See [`Node::detect_lateness`].
     pub fn detect_lateness(&mut self, now: Instant, is_on: bool) {
         self.step(now, || Input::DetectLateness { is_on }, |node| node.detect_lateness(now, is_on));
@@ -313,6 +319,31 @@ impl Recorder {
     /// See [`Node::set_handshake`].
     pub fn set_handshake(&mut self, now: Instant, handshake: Handshake) {
         self.step(now, || Input::SetHandshake { handshake }, |node| node.set_handshake(now, handshake));
+    }
+
+    /// See [`Node::set_replication_interval`].
+    ///
+    /// # Errors
+    /// As there.
+    pub fn set_replication_interval(&mut self, now: Instant, interval: Duration) -> Result<(), ConfigError> {
+        self.step(
+            now,
+            || Input::SetReplicationInterval { interval },
+            |node| node.set_replication_interval(now, interval),
+        )
+    }
+
+    /// See [`Node::set_transfer_rate`].
+    ///
+    /// # Errors
+    /// As there.
+    pub fn set_transfer_rate(&mut self, now: Instant, rate: u64) -> Result<(), ConfigError> {
+        self.step(now, || Input::SetTransferRate { rate }, |node| node.set_transfer_rate(now, rate))
+    }
+
+    /// See [`Node::set_event_room`].
+    pub fn set_event_room(&mut self, now: Instant, room: Option<EventRoom>) {
+        self.step(now, || Input::SetEventRoom { room }, |node| node.set_event_room(now, room));
     }
 
     /// See [`Node::handle_established`].

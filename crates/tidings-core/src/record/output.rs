@@ -160,7 +160,10 @@ impl Mark {
 
     pub(super) fn transmits_since<'a>(&self, node: &'a Node) -> impl Iterator<Item = &'a Transmit> {
         let transmits = node.transmits();
-        transmits.iter().skip(transmits.partition_point(|transmit| transmit.exchange <= self.exchange))
+        transmits
+            .iter()
+            .skip(transmits.partition_point(|(latest, _)| *latest <= self.exchange))
+            .map(|(_, transmit)| transmit)
     }
 }
 

@@ -205,11 +205,15 @@ fn each_input_and_output_is_read_as_it_was() {
         net.nodes[0].handle_established(now, accepted);
         net.nodes[0].detect_lateness(now, true);
         net.nodes[0].set_handshake(now, Handshake::Tls);
+        net.nodes[0].set_replication_interval(now, Duration::from_secs(1)).unwrap();
+        net.nodes[0].set_transfer_rate(now, 0).unwrap_err();
+        net.nodes[0].set_event_room(now, Some(EventRoom { events: 1, bytes: 2 }));
+        net.nodes[0].reuse_connections(now, true);
         net.nodes[0].leave(now);
         net.take(&mut bytes);
 
         let mut recording = Recording::new(&bytes).unwrap();
-        let mut kinds = [false; 27];
+        let mut kinds = [false; 31];
         while let Some(step) = recording.next_step().unwrap() {
             kinds[match &step.input {
                 Input::Accept { from } => {
@@ -225,6 +229,10 @@ fn each_input_and_output_is_read_as_it_was() {
                 Input::DetectLateness { .. } => 24,
                 Input::SetHandshake { .. } => 25,
                 Input::Established { .. } => 26,
+                Input::SetReplicationInterval { .. } => 27,
+                Input::SetTransferRate { .. } => 28,
+                Input::SetEventRoom { .. } => 29,
+                Input::ReuseConnections { .. } => 30,
                 Input::Set { key, value, .. } => {
                     assert!(["kept", "fading", "short", "tidings.no", "gone"].contains(key) && value.len() == 1);
                     4
@@ -300,7 +308,7 @@ fn each_input_and_output_is_read_as_it_was() {
             }] = true;
             assert!(step.output.is_some());
         }
-        assert_eq!(kinds, [true; 27]);
+        assert_eq!(kinds, [true; 31]);
     }
 }
 

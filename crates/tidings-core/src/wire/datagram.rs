@@ -47,6 +47,8 @@ pub(crate) enum Body<'a> {
     Resume(&'a [u8]),
     /// On a connection: the acceptor has nothing more to send.
     End,
+    /// A further datagram of either side's reply: a `VersionsPb` with updates.
+    Part(&'a [u8]),
 }
 
 const QUESTION: u8 = 0x07;
@@ -57,6 +59,7 @@ const PROVE: u8 = 0x27;
 const CONNECT: u8 = 0x2f;
 const RESUME: u8 = 0x37;
 const END: u8 = 0x3f;
+const PART: u8 = 0x47;
 
 /// Encodes a datagram. `exchange` is the number that the dialler gave the exchange.
 pub(crate) fn encode(exchange: u32, body: &Body<'_>) -> Bytes {
@@ -71,6 +74,7 @@ pub(crate) fn encode(exchange: u32, body: &Body<'_>) -> Bytes {
         Body::Connect => join(CONNECT, &[], &[]),
         Body::Resume(packet) => join(RESUME, &[], packet),
         Body::End => join(END, &[], &[]),
+        Body::Part(body) => join(PART, &[], body),
     }
 }
 
@@ -90,6 +94,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Option<(u32, Body<'_>)> {
         CONNECT => Body::Connect,
         RESUME => Body::Resume(rest),
         END => Body::End,
+        PART => Body::Part(rest),
         _ => return None,
     };
     Some((u32::from_le_bytes([a, b, c, d]), body))
@@ -112,6 +117,7 @@ mod tests {
             Body::Connect,
             Body::Resume(b""),
             Body::End,
+            Body::Part(packet),
         ];
         for body in bodies {
             let bytes = encode(0xfeed_beef, &body);

@@ -12,6 +12,7 @@ use tidings_core::{Liveness, Member, NodeId, Snapshot};
 use super::Cluster;
 use crate::deadline::LONGEST_TIMEOUT;
 use crate::runtime::Runtime;
+use crate::seeds::SeedState;
 
 /// Why a wait ended without its result.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -126,7 +127,64 @@ impl<R: Runtime> Cluster<R> {
         self.until(timeout, with_key, explain).await
     }
 
-    /// Checks again after each change, until there is a result.
+    /// Waits until this node holds, of each member that is still live, the version that its first partner held when it
+    /// joined. Call it before serving requests that depend on other members' keys. A node without seeds, or whose seeds
+    /// all lead to itself, is synced at once.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the timeout passes or the node stops. The error says what is missing.
+    pub async fn wait_until_synced(&self, timeout: Duration) -> Result<(), WaitError> {
+        let explain = |snapshot: &Snapshot| {
+            let awaited = match self.versions_behind() {
+                0 => "the list of members from a seed".to_owned(),
+                behind => format!("{behind} versions of other members' key-values"),
+            };
+            (awaited, describe(&snapshot.members))
+        };
+        self.after_each(&self.shared().progress, timeout, || self.is_synced().then_some(()), explain).await
+    }
+
+    /// Waits until three other live members, or all if there are fewer, have shown that they hold `version` of this
+    /// node's keys. [`set`](Cluster::set) and [`write`](Cluster::write) return that version. A writer that waits for it
+    /// writes no faster than the cluster carries.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the timeout passes or the node stops. The error says which version is replicated.
+    pub async fn wait_until_replicated(&self, version: u64, timeout: Duration) -> Result<(), WaitError> {
+        let explain = |snapshot: &Snapshot| {
+            let (written, replicated) = (self.version(), self.replicated_version());
+            let found = format!("this node has written version {written}, and {replicated} is replicated");
+            (format!("the replication of version {version}"), format!("{found}; {}", describe(&snapshot.members)))
+        };
+        let look = || (self.replicated_version() >= version).then_some(());
+        self.after_each(&self.shared().progress, timeout, look, explain).await
+    }
+
+    /// Whether [`wait_until_synced`](Cluster::wait_until_synced) would return at once.
+    pub fn is_synced(&self) -> bool {
+        // All nodes may share one list of seeds, and the first of them has nobody else to join.
+        let is_first = || self.seeds().iter().all(|seed| seed.state == SeedState::ThisNode);
+        self.shared().read(|node, _| node.is_synced()) || is_first()
+    }
+
+    /// The version of the latest change of this node's own keys.
+    pub fn version(&self) -> u64 {
+        self.shared().read(|node, _| node.version())
+    }
+
+    /// The highest version for which [`wait_until_replicated`](Cluster::wait_until_replicated) would return at once.
+    pub fn replicated_version(&self) -> u64 {
+        self.shared().read(|node, _| node.replicated_version())
+    }
+
+    /// The number of versions that live members have reportedly written and this node does not hold yet.
+    pub fn versions_behind(&self) -> u64 {
+        self.shared().read(|node, _| node.versions_behind())
+    }
+
+    /// Checks a snapshot again after each change, until there is a result.
     async fn until<T>(
         &self,
         timeout: Duration,
@@ -134,12 +192,25 @@ impl<R: Runtime> Cluster<R> {
         explain: impl FnOnce(&Snapshot) -> (String, String),
     ) -> Result<T, WaitError> {
         let shared = self.shared();
+        let look = || look(shared.read(|node, now| node.snapshot(now)));
+        self.after_each(&shared.bus.changes, timeout, look, explain).await
+    }
+
+    /// Calls `look` again after each notification of `changes`, until there is a result.
+    async fn after_each<T>(
+        &self,
+        changes: &event_listener::Event,
+        timeout: Duration,
+        mut look: impl FnMut() -> Option<T>,
+        explain: impl FnOnce(&Snapshot) -> (String, String),
+    ) -> Result<T, WaitError> {
+        let shared = self.shared();
         let snapshot = || shared.read(|node, now| node.snapshot(now));
         let looking = async {
             loop {
                 // Listening begins before looking, so that no change falls between.
-                let change = shared.bus.changes.listen();
-                if let Some(found) = look(snapshot()) {
+                let change = changes.listen();
+                if let Some(found) = look() {
                     return found;
                 }
                 change.await;

@@ -141,6 +141,7 @@ impl Keyring {
             .with_node(|node, now| node.set(now, PUBLISHED, &published, Lifetime::Forever))
             .map_err(KeyError::Publish)?;
         *self.current.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(keys);
+        shared.leases.revoke();
         Ok(members)
     }
 

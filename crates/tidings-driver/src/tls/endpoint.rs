@@ -18,10 +18,14 @@ use super::sessions::Span;
 use super::turns::Turns;
 use super::{Configs, Refusal, Source, Tls, TlsError};
 use crate::connection::{Failure, Stream};
+use crate::protection::Greeted;
 use crate::stats::Counter;
 
 /// A certificate that was issued just now may begin a moment ahead of this machine's clock.
 const CLOCK_SKEW: Duration = Duration::from_secs(5);
+
+/// A certificate that has expired within this time may have been valid when a handshake checked it.
+const RECENT: Duration = Duration::from_secs(60);
 
 /// The TLS state of a running node, created from its [`Tls`].
 pub(crate) struct Endpoint {
@@ -140,7 +144,7 @@ impl Endpoint {
         stream: S,
         to: &Address,
         tls_name: Option<&str>,
-    ) -> Result<(Stream, PeerIdentity), (Failure, Option<Stream>)>
+    ) -> Result<Greeted, (Failure, Option<Stream>)>
     where
         S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
     {
@@ -157,7 +161,7 @@ impl Endpoint {
     }
 
     /// Performs the TLS handshake with the peer that opened this connection. If it fails, the connection may be returned.
-    pub(crate) async fn accept<S>(&self, stream: S) -> Result<(Stream, PeerIdentity), (Failure, Option<Stream>)>
+    pub(crate) async fn accept<S>(&self, stream: S) -> Result<Greeted, (Failure, Option<Stream>)>
     where
         S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
     {
@@ -201,36 +205,41 @@ impl Endpoint {
         ServerName::try_from(name.to_owned()).map_err(|_| Refusal::BadName(name.to_owned()))
     }
 
-    fn proved<S>(&self, stream: TlsStream<S>) -> Result<(Stream, PeerIdentity), (Failure, Option<Stream>)>
+    fn proved<S>(&self, stream: TlsStream<S>) -> Result<Greeted, (Failure, Option<Stream>)>
     where
         S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
     {
         match self.identity(stream.get_ref().1) {
-            Ok(identity) => Ok((Box::new(stream), identity)),
+            Ok((identity, valid_for)) => Ok(Greeted { stream: Box::new(stream), identity, valid_for }),
             Err(refusal) => Err((Failure::Tls(refusal), Some(Box::new(stream)))),
         }
     }
 
-    /// Who the peer is. A resumed session knows the certificates that it began with.
-    fn identity(&self, session: &CommonState) -> Result<PeerIdentity, Refusal> {
+    /// Who the peer is, and for how long its certificates are valid. A resumed session knows the certificates that it began with.
+    fn identity(&self, session: &CommonState) -> Result<(PeerIdentity, Option<Duration>), Refusal> {
         let certificates = session.peer_certificates().unwrap_or_default();
         let unreadable = |error: Error| Refusal::UnreadableCertificate(error.to_string());
+        let validities = certificates.iter().map(validity_of).collect::<Result<Vec<_>, _>>().map_err(unreadable)?;
         if session.handshake_kind() == Some(HandshakeKind::Resumed) {
             self.resumed_handshakes.increment();
         } else {
             self.full_handshakes.increment();
-            let validities = certificates.iter().map(validity_of).collect::<Result<Vec<_>, _>>();
-            self.limit_sessions(&validities.map_err(unreadable)?);
+            self.limit_sessions(&validities);
         }
         let Some(certificate) = certificates.first() else {
-            return if self.tls.server_auth_only { Ok(PeerIdentity::Anonymous) } else { Err(Refusal::NoCertificate) };
+            return if self.tls.server_auth_only {
+                Ok((PeerIdentity::Anonymous, None))
+            } else {
+                Err(Refusal::NoCertificate)
+            };
         };
         let names = Arc::new(names_of(certificate).map_err(unreadable)?);
-        Ok(if self.tls.server_auth_only {
+        let identity = if self.tls.server_auth_only {
             PeerIdentity::OptionalCertificate(names)
         } else {
             PeerIdentity::RequiredCertificate(names)
-        })
+        };
+        Ok((identity, time_left(&validities, now())))
     }
 
     /// Takes into account that a session depends on certificates with these validities.
@@ -265,6 +274,13 @@ fn now() -> SystemTime {
     SystemTime::now()
 }
 
+/// The time until the first of the certificates with these validities expires. One that expired well before the handshake
+/// was not needed for it. One that has only just expired may have passed, because the check counts whole seconds.
+fn time_left(validities: &[[SystemTime; 2]], now: SystemTime) -> Option<Duration> {
+    let ends = validities.iter().map(|[_, end]| *end).filter(|end| *end + RECENT > now);
+    ends.min().map(|end| end.duration_since(now).unwrap_or_default())
+}
+
 /// The warning for a certificate that is valid from `begin` to `end`.
 fn warning(begin: SystemTime, end: SystemTime, now: SystemTime) -> Option<String> {
     const MOST: Duration = Duration::from_secs(30 * 86_400);
@@ -287,6 +303,15 @@ fn server_name(field: &'static str, name: &str) -> Result<ServerName<'static>, T
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_handshake_holds_until_the_first_certificate_that_it_may_have_needed_expires() {
+        let at = |seconds| SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
+        let left = |ends: &[u64]| time_left(&ends.iter().map(|end| [at(0), at(*end)]).collect::<Vec<_>>(), at(1_000));
+        assert_eq!(left(&[]), None);
+        assert_eq!(left(&[3_000, 1_200, 500]), Some(Duration::from_secs(200)));
+        assert_eq!(left(&[999, 3_000]), Some(Duration::ZERO));
+    }
 
     #[test]
     fn a_certificate_that_ends_soon_is_warned_of() {

@@ -19,6 +19,7 @@ use tidings_core::{Address, PeerIdentity};
 
 use super::certificate::issuer_of;
 use super::{Endpoint, Tls, TlsError};
+use crate::protection::Greeted;
 
 type Authority = Issuer<'static, KeyPair>;
 
@@ -271,7 +272,7 @@ impl Node {
             let dial = async {
                 let stream = TcpStream::connect(address).await.unwrap();
                 let connected = self.endpoint.connect(stream, &dialled.address, Some("n1.example")).await;
-                let (mut stream, identity) = connected.ok()?;
+                let Greeted { mut stream, identity, .. } = connected.ok()?;
                 stream.write_all(b"question").await.ok()?;
                 let mut answer = Vec::new();
                 stream.read_to_end(&mut answer).await.ok()?;
@@ -280,7 +281,7 @@ impl Node {
             };
             let accept = async {
                 let (stream, _) = listener.accept().await.unwrap();
-                let (mut stream, identity) = dialled.endpoint.accept(stream).await.ok()?;
+                let Greeted { mut stream, identity, .. } = dialled.endpoint.accept(stream).await.ok()?;
                 stream.read_exact(&mut [0; 8]).await.ok()?;
                 stream.write_all(b"answer").await.ok()?;
                 stream.close().await.ok()?;

@@ -191,8 +191,9 @@ async fn health(State(api): State<ClusterApi>) -> Response {
 }
 
 /// Whether it is a member of a cluster: it is not leaving, and has reached a seed or another member. How many members it
-/// reaches now does not matter. If many are down, nothing may take the rest out of service.
-async fn ready(State(api): State<ClusterApi>) -> Response {
+/// reaches now does not matter. If many are down, nothing may take the rest out of service. With `?synced`, it also has to
+/// hold the key-values that the cluster had when it joined.
+async fn ready(State(api): State<ClusterApi>, RawQuery(query): RawQuery) -> Response {
     if api.is_leaving() {
         return Problem::leaving().into_response();
     }
@@ -201,6 +202,13 @@ async fn ready(State(api): State<ClusterApi>) -> Response {
     seeds.retain(|seed| seed.state != SeedState::ThisNode);
     if !seeds.is_empty() && api.cluster.stats().core.exchanges_completed == 0 {
         return Problem::not_ready().into_response();
+    }
+    let wants_synced = query.iter().flat_map(|query| query.split('&')).any(|pair| {
+        let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
+        name == "synced" && !matches!(value, "false" | "0")
+    });
+    if wants_synced && !api.cluster.is_synced() {
+        return Problem::not_synced().into_response();
     }
     if lacks_values_since_its_start(&api) {
         return Problem::incomplete().into_response();

@@ -59,6 +59,11 @@ impl Problem {
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not-ready", detail)
     }
 
+    pub(crate) fn not_synced() -> Problem {
+        let detail = "this node is still fetching the key-values that its cluster held when it joined; try again";
+        Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not-ready", detail)
+    }
+
     pub(crate) fn leaving() -> Problem {
         let detail = "this node is leaving the cluster, so changes would not spread; use another node";
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, "leaving", detail)

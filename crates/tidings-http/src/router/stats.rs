@@ -91,6 +91,7 @@ fn core(stats: &Stats) -> Value {
         "timers_late": stats.timers_late,
         "dials_shed": stats.dials_shed,
         "connections_opened": stats.connections_opened,
+        "connections_reused": stats.connections_reused,
         "events": stats.events,
         "events_dropped": stats.events_dropped,
         "work": { "visited": stats.work.visited, "bytes": stats.work.bytes },

@@ -43,7 +43,7 @@ impl View {
             Liveness::Suspect | Liveness::Dead => Some(match (failure, teller) {
                 // Scripts look for the outcome of this agent's own dial, so that stays at the beginning.
                 (Some(failure), _) if port_refuses && failure.outcome == Outcome::Refused => {
-                    format!("{}: its port refuses connections", failure.outcome)
+                    format!("{}: no process", failure.outcome)
                 }
                 (None, Some(teller)) if port_refuses => {
                     format!("its port refuses connections, reported by {}", teller.name())

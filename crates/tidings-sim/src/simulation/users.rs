@@ -18,7 +18,9 @@ pub(super) fn most_missed(nodes: usize) -> usize {
 
 impl Simulation<'_> {
     pub(super) fn schedule_write(&mut self) {
-        let rate = self.scenario.workload.writes_per_s;
+        let rates = self.hosts.map_or(&[][..], |hosts| &hosts.write_rates);
+        let (past, coming) = rates.split_at(rates.partition_point(|rate| Instant::ZERO + rate.at <= self.world.now()));
+        let rate = past.last().map_or(self.scenario.workload.writes_per_s, |rate| rate.writes_per_s);
         self.next_write = if rate > 0.0 {
             let mean = Duration::from_secs_f64(1.0 / rate);
             let wait =
@@ -27,6 +29,9 @@ impl Simulation<'_> {
         } else {
             Instant::FAR_FUTURE
         };
+        if let Some(next) = coming.iter().find(|rate| rate.writes_per_s > 0.0) {
+            self.next_write = self.next_write.min(Instant::ZERO + next.at);
+        }
     }
 
     fn writes_steadily(&self) -> bool {

@@ -11,7 +11,7 @@ use crate::costs;
 use crate::host::Program;
 use crate::link::{Delivery, Detour};
 use crate::queue::SimEvent;
-use crate::trace::{Note, header_len};
+use crate::trace::{Note, PART, header_len};
 
 /// A datagram that would take longer is lost, unless the network [holds it back](crate::Network::delay_datagrams).
 const LONGEST_WAY: Duration = Duration::from_secs(1);
@@ -78,7 +78,7 @@ impl World {
     fn dress(&mut self, from: usize, payload: Bytes) -> Bytes {
         let header = header_len(&payload);
         let host = &mut self.hosts[from];
-        if payload.len() <= header || (host.adds.is_empty() && host.forged.is_none()) {
+        if payload.len() <= header || payload[0] == PART || (host.adds.is_empty() && host.forged.is_none()) {
             return payload;
         }
         let packet = host.forge(payload.slice(header..));

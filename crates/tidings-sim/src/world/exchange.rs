@@ -107,7 +107,8 @@ impl World {
         Some(())
     }
 
-    fn send_packet(&mut self, id: ConnectionId, side: Side, packet: Bytes) {
+    pub(super) fn send_packet(&mut self, id: ConnectionId, side: Side, packet: Bytes) {
+        self.pass_middleboxes(id);
         let Some(connection) = self.connections.get_mut(id) else { return };
         let (from, to) = (connection.end(side).node, connection.end(side.other()).node);
         let packet = self.hosts[from].forge(packet);
@@ -119,8 +120,8 @@ impl World {
             return;
         }
         let Some(connection) = self.connections.get_mut(id) else { return };
+        let stalls = connection.end(side).stalls || connection.is_forgotten;
         let end = connection.end_mut(side);
-        let stalls = end.stalls;
         let is_syn = side == Side::Dialler && !std::mem::replace(&mut end.has_spoken, true);
         let fate = match stalls {
             true => Delivery::Lost,
@@ -131,7 +132,11 @@ impl World {
             connection.end_mut(side).stalls = true;
             return;
         };
-        let at = self.hosts[to].passes(at);
+        let mut at = self.hosts[to].passes(at);
+        // The next exchange relies on a stream that keeps the order of packets and repeats none.
+        if self.reuses_connections {
+            at = at.max(connection.end(side).sent_until);
+        }
         connection.end_mut(side).sent_until = at;
         // The peer has its exchange by now, unless its process is paused: then it gets it first of all when it goes on.
         let side = side.other();
@@ -149,7 +154,9 @@ impl World {
             // TLS rules out a replay: only the sender itself can show its certificate on a new connection.
             let is_replayable = is_recent && self.hosts[from].identity == PeerIdentity::Plaintext;
             let copy = if is_syn && self.random.chance(0.5) && is_replayable { Copy::Anew } else { Copy::Again };
-            self.queue.push(again, arrival(copy));
+            if copy == Copy::Anew || !self.reuses_connections {
+                self.queue.push(again, arrival(copy));
+            }
         }
     }
 
@@ -263,13 +270,14 @@ impl World {
 
     /// The end at `side` is closed: the other one learns of it after all that was sent, unless something of that is lost.
     pub(super) fn tell_peer_of_close(&mut self, id: ConnectionId, side: Side) {
+        self.pass_middleboxes(id);
         if self.is_realistic {
             self.finish(id, side);
             return;
         }
         let Some(connection) = self.connections.get_mut(id) else { return };
         let (end, peer) = (connection.end(side), connection.end(side.other()));
-        if !peer.is_open || end.stalls || self.network.is_cut(end.node, peer.node) {
+        if !peer.is_open || end.stalls || connection.is_forgotten || self.network.is_cut(end.node, peer.node) {
             return;
         }
         let (from, to, after) = (end.node, peer.node, end.sent_until);

@@ -57,6 +57,9 @@ impl World {
         if self.detects_refusals {
             node.detect_refusals(now, true);
         }
+        if self.reuses_connections {
+            node.reuse_connections(now, true);
+        }
         if self.is_realistic {
             node.detect_lateness(now, true);
         }

@@ -189,18 +189,20 @@ impl World {
         loop {
             let connection = self.connections.get_mut(id)?;
             let (from, to) = (connection.end(side).node, connection.end(side.other()).node);
-            let end = connection.end_mut(side);
+            // Once a connection has carried some exchanges, Linux sends the acknowledgement of a question with its answer.
+            let is_ack_delayed = side == Side::Dialler && connection.is_reused;
+            let (is_forgotten, end) = (connection.is_forgotten, connection.end_mut(side));
             let (Flight { content, bytes }, mut arrives) = (end.unsent.pop_front()?, end.sent_until);
             let segments = bytes.div_ceil(SEGMENT_BYTES).max(1);
             let (mut lost, mut is_last_lost) = (0, false);
             for number in 0..segments {
                 let data = (bytes - number * SEGMENT_BYTES).min(SEGMENT_BYTES);
-                let fate = self.emit(from, to, HEADERS + data);
+                let fate = self.emit(from, to, HEADERS + data).filter(|_| !is_forgotten);
                 is_last_lost = fate.is_none();
                 lost += if is_last_lost { data } else { 0 };
                 arrives = arrives.max(fate.unwrap_or(arrives));
                 // A FIN and a handshake are acknowledged with what the peer sends next.
-                if !is_last_lost && number % 2 == 0 && matches!(content, Content::Packet(_)) {
+                if !is_last_lost && number % 2 == 0 && matches!(content, Content::Packet(_)) && !is_ack_delayed {
                     self.count_on_wire(to, HEADERS);
                 }
             }

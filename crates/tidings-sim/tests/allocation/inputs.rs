@@ -12,7 +12,8 @@ struct Bound {
 }
 
 const QUIET: Bound = Bound { factor: 4, constant: 2 << 10 };
-const NEWS: Bound = Bound { factor: 4, constant: 8 << 10 };
+/// One input may open three offers, and each lists the members of a slice, however large the cluster is.
+const NEWS: Bound = Bound { factor: 4, constant: 32 << 10 };
 /// A member or a key-value takes a dozen bytes in a packet, and hundreds once it is stored and has its event. The constant
 /// is for an answer with all 500 values that is packed, and then replaced by a short one in case long packets get lost.
 const DENSE: Bound = Bound { factor: 64, constant: 64 << 10 };

@@ -53,9 +53,10 @@ impl Busy {
         }
     }
 
-    /// The fewest bytes in a minute without writes: no exchange is open then, and no tombstone is left.
+    /// The fewest bytes in five minutes without writes: no exchange is open then, no tombstone is left, and kept
+    /// connections have been renewed or closed.
     fn level(&mut self) -> i64 {
-        (0..60).map(|_| self.second(|_| {})).min().expect("sixty readings")
+        (0..300).map(|_| self.second(|_| {})).min().expect("some readings")
     }
 
     /// Each node acts, and a second passes.

@@ -32,10 +32,13 @@ fn builder(settings: &Settings) -> Builder {
         .transport(settings.transport)
         .max_datagram_bytes(settings.max_datagram_bytes)
         .detect_refusals(settings.detects_refusals)
+        .reuse_connections(settings.reuses_connections)
         .resolve_interval(settings.resolve_interval)
         .leave_timeout(settings.leave_timeout)
         .shutdown_timeout(settings.shutdown_timeout)
         .event_buffer(settings.event_buffer)
+        .replication_interval(settings.replication_interval)
+        .transfer_rate(settings.transfer_rate as u64)
         .config(move |config| {
             let seeds = std::mem::take(&mut config.seeds);
             *config = protocol;

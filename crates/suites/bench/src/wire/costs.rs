@@ -34,13 +34,14 @@ const PAYLOADS: [(&str, Setup); 3] = [
     ("the same with TLS", Setup::TidingsTls),
 ];
 /// Whole clusters, and whether their nodes write.
-const CLUSTERS: [(Setup, bool); 6] = [
+const CLUSTERS: [(Setup, bool); 7] = [
     (Setup::Tidings, false),
     (Setup::TidingsKey, false),
     (Setup::TidingsTcp, false),
     (Setup::TidingsTcpKey, false),
     (Setup::TidingsTls, false),
     (Setup::TidingsKey, true),
+    (Setup::TidingsTls, true),
 ];
 
 /// Runs all measurements side by side, and returns two tables in Markdown. Whole clusters have so many nodes.
@@ -97,9 +98,10 @@ fn dialler(seed: usize, message_bytes: Option<usize>) -> Role {
     Role { seed: Some(seed), interval: Duration::from_secs(1) / ROUNDS, message_bytes, ..Role::default() }
 }
 
-/// Clusters of two nodes each.
+/// Clusters of two nodes each, which open a connection for each exchange.
 fn pairs(message_bytes: Option<usize>) -> Vec<Role> {
-    (0..PAIRS).flat_map(|pair| [dialler(2 * pair + 1, message_bytes), Role { seed: None, ..Role::default() }]).collect()
+    let pair = |pair| [dialler(2 * pair + 1, message_bytes), Role { seed: None, ..Role::default() }];
+    (0..PAIRS).flat_map(pair).map(|role| Role { reuses_connections: false, ..role }).collect()
 }
 
 /// Returns the part of a core that the first nodes of the pairs took on average, and the second ones.

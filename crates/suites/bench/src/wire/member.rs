@@ -1,5 +1,6 @@
 //! One node as a process of its own.
 
+mod bulk;
 mod chitchat;
 mod counting;
 mod foca;
@@ -22,10 +23,12 @@ use serde::{Deserialize, Serialize};
 use tidings_harness::Running;
 use tokio::runtime::Runtime;
 
+use self::bulk::Bulk;
+pub(super) use self::bulk::Greed;
 use self::secrets::Secrets;
 use super::Setup;
 use super::parent::Parent;
-use super::report::READY;
+use super::report::{Note, READY};
 use super::trial::{Window, time_until};
 use crate::system::{Values, socket_address};
 
@@ -57,14 +60,22 @@ pub struct Member {
 pub(super) struct Role {
     /// Its process is ready at once, but the node starts only then.
     pub(super) starts_at: Option<SystemTime>,
-    /// Whether it overwrites a key once a second, if its system has key-values.
+    /// Whether it overwrites a key once in each `period`, if its system has key-values.
     pub(super) writes: bool,
+    pub(super) period: Duration,
+    /// The bytes of the large state that it starts with.
+    pub(super) bulk_bytes: usize,
+    /// It tells when it has the large states of so many other members.
+    pub(super) awaited_states: usize,
+    pub(super) greed: Option<Greed>,
     /// Only for tidings: the index of its seed.
     pub(super) seed: Option<usize>,
     /// Only for tidings: the time between two rounds.
     pub(super) interval: Duration,
     /// Only for tidings: it sends each other member a message of this length in each round.
     pub(super) message_bytes: Option<usize>,
+    /// Only for tidings: whether a connection carries many exchanges.
+    pub(super) reuses_connections: bool,
 }
 
 /// Starts the nodes of one cluster.
@@ -77,7 +88,19 @@ pub(super) struct Start {
 
 impl Default for Role {
     fn default() -> Role {
-        Role { starts_at: None, writes: false, seed: Some(0), interval: Duration::from_secs(1), message_bytes: None }
+        let second = Duration::from_secs(1);
+        Role {
+            starts_at: None,
+            writes: false,
+            period: second,
+            bulk_bytes: 0,
+            awaited_states: 0,
+            greed: None,
+            seed: Some(0),
+            interval: second,
+            message_bytes: None,
+            reuses_connections: true,
+        }
     }
 }
 
@@ -133,7 +156,13 @@ impl Member {
     }
 
     fn key_values(&self) -> Vec<(String, String)> {
-        Values::default().key_values(KEYS, VALUE_BYTES)
+        [Values::default().key_values(KEYS, VALUE_BYTES), Bulk::new(self.index).state(self.role.bulk_bytes)].concat()
+    }
+
+    /// Reports a greedy writer's chunk, if it falls in the window.
+    fn count_chunk(&self) -> Result<()> {
+        let is_counted = self.window.is_some_and(|window| (window.begin..window.end).contains(&SystemTime::now()));
+        if is_counted { Note::Chunk.tell() } else { Ok(()) }
     }
 }
 

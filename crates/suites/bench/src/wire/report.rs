@@ -35,7 +35,7 @@ pub(super) struct Verdict {
     pub(super) at: SystemTime,
 }
 
-/// Anything else that a node tells, once.
+/// Anything else that a node tells.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Note {
     /// Its place in the ring in which each member is watched by the next.
@@ -44,6 +44,14 @@ pub(super) enum Note {
     Connections(u64),
     /// How old the others' values were each time that it looked in its window, in milliseconds.
     Ages(Vec<u64>),
+    /// The same for the last chunk of a greedy writer.
+    Lags(Vec<u64>),
+    /// It has written a chunk in its window.
+    Chunk,
+    /// It has suspected a member.
+    Suspicion,
+    /// When it had all the large states that it awaited.
+    Complete(SystemTime),
 }
 
 /// All that a node has told.
@@ -54,6 +62,17 @@ pub(super) struct Told {
     pub(super) place: Option<u64>,
     pub(super) connections: Option<u64>,
     pub(super) ages: Vec<u64>,
+    pub(super) lags: Vec<u64>,
+    pub(super) chunks: u64,
+    pub(super) suspicions: u64,
+    pub(super) complete: Option<SystemTime>,
+}
+
+/// Returns the median and the 99th percentile of the ages that the nodes have told, if they have told any.
+pub(super) fn percentiles(told: &[Told]) -> Option<[Duration; 2]> {
+    let mut ages: Vec<u64> = told.iter().flat_map(|told| &told.ages).copied().collect();
+    ages.sort_unstable();
+    Some([super::median(&ages)?, ages[ages.len() * 99 / 100]].map(Duration::from_millis))
 }
 
 impl Report {
@@ -120,6 +139,10 @@ impl Told {
             Some(Note::Place(place)) => self.place = Some(place),
             Some(Note::Connections(count)) => self.connections = Some(count),
             Some(Note::Ages(ages)) => self.ages = ages,
+            Some(Note::Lags(lags)) => self.lags = lags,
+            Some(Note::Chunk) => self.chunks += 1,
+            Some(Note::Suspicion) => self.suspicions += 1,
+            Some(Note::Complete(at)) => self.complete = Some(at),
             None if line == READY => {}
             None => self.verdicts.push(Verdict::parse(line)?),
         }

@@ -79,6 +79,8 @@ pub(super) struct Usage {
     pub(super) datagrams: f64,
     /// The part of a core that each node took; 0 for one that was killed.
     pub(super) cores: Vec<f64>,
+    /// The resident memory of each running node at the end, in bytes.
+    pub(super) memory: Vec<f64>,
 }
 
 /// The kernel's counters at one time.
@@ -88,6 +90,7 @@ struct Reading {
     connections: u64,
     datagrams: u64,
     cpu: Vec<Duration>,
+    memory: Vec<f64>,
 }
 
 /// The nodes' processes, `None` for a killed one, and what they have told.
@@ -191,7 +194,8 @@ impl Nodes {
         let (connections, datagrams) = (counters::connections()?, counters::datagrams()?);
         self.listen()?;
         let cpu = self.processes.iter().map(|process| process.as_ref().map_or(Ok(Duration::ZERO), Running::cpu_time));
-        Ok(Reading { at, traffic, connections, datagrams, cpu: cpu.collect::<Result<_>>()? })
+        let memory = self.processes.iter().flatten().map(Running::memory).collect::<Result<_>>()?;
+        Ok(Reading { at, traffic, connections, datagrams, cpu: cpu.collect::<Result<_>>()?, memory })
     }
 }
 
@@ -212,6 +216,7 @@ impl Reading {
             connections: rate(self.connections, before.connections),
             datagrams: rate(self.datagrams, before.datagrams),
             cores: cpu.map(|(after, before)| after.saturating_sub(*before).as_secs_f64() / seconds).collect(),
+            memory: self.memory.clone(),
         }
     }
 }

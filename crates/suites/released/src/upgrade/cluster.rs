@@ -15,8 +15,8 @@ use crate::agent::{Agent, Datagrams, Keys};
 
 /// How long news may take to be everywhere. Generous: what passes never waits for it.
 const NEWS: Duration = Duration::from_secs(90);
-/// After a write to each agent, so long for each of them: every write goes to all the others.
-const WRITE_INTERVAL: Duration = Duration::from_millis(20);
+/// The time between two writes, to whichever agent.
+const WRITE_INTERVAL: Duration = Duration::from_millis(10);
 /// From one host to the next, where a key is changed by hand; the writer writes to both kinds of agents meanwhile.
 const NEXT_HOST: Duration = Duration::from_millis(200);
 
@@ -65,6 +65,8 @@ struct Member {
     /// What it has been told to publish.
     keys: Keys,
     writes: u64,
+    /// When each value of its key `count` was written.
+    counted_at: BTreeMap<u64, Instant>,
 }
 
 impl Cluster {
@@ -139,10 +141,11 @@ impl Cluster {
             if self.has_ended.load(Ordering::Relaxed) {
                 break;
             }
+            let next_turn = Instant::now() + WRITE_INTERVAL * u32::try_from(self.places.len())?;
             for place in &self.places {
                 place.member().write_next(count).with_context(|| format!("a write to {}", place.name))?;
             }
-            thread::sleep(WRITE_INTERVAL * u32::try_from(self.places.len())?);
+            thread::sleep(next_turn.saturating_duration_since(Instant::now()));
         }
         Ok(self.places.iter().map(|place| place.member().writes).sum())
     }
@@ -164,6 +167,24 @@ impl Cluster {
             thread::sleep(NEXT_HOST);
         }
         Ok(())
+    }
+
+    /// Reads the agents in turn for `time`, and returns the lag of each copy that they held, shortest first. The lag is the
+    /// age of the oldest write that a copy lacks.
+    pub(crate) fn lags(&self, time: Duration) -> Result<Vec<Duration>> {
+        let (end, mut lags) = (Instant::now() + time, Vec::new());
+        for reader in self.places.iter().cycle().take_while(|_| Instant::now() < end) {
+            let view = reader.member().agent.as_ref().context("an agent does not run")?.live_members()?;
+            let now = Instant::now();
+            for owner in self.places.iter().filter(|owner| owner.name != reader.name) {
+                let held = view.get(&owner.name).and_then(|keys| keys.get("count")?.parse::<u64>().ok());
+                let lacked = owner.member().counted_at.range(held.map_or(0, |held| held + 1)..).next().map(|it| *it.1);
+                lags.push(lacked.map_or(Duration::ZERO, |written| now.saturating_duration_since(written)));
+            }
+            thread::sleep(Duration::from_millis(100));
+        }
+        lags.sort_unstable();
+        Ok(lags)
     }
 
     /// Says what has come about.
@@ -261,6 +282,7 @@ impl Member {
         let value = count.to_string();
         agent.write("count", Some(&value))?;
         self.keys.insert("count".to_owned(), value.clone());
+        self.counted_at.insert(count, Instant::now());
         if count.is_multiple_of(5) {
             let passing = self.keys.remove("passing").is_none().then_some(value);
             agent.write("passing", passing.as_deref())?;

@@ -23,6 +23,16 @@ pub(crate) const CLUSTERS: [(&str, Variant); 6] = [
     (KEY_CHANGE, Variant { dialect: "tidings", encryption: Encryption::Key }),
 ];
 
+/// Measures how fresh values stay while a cluster is upgraded, from one release after the other.
+pub(crate) fn freshness(new: &Program) -> Vec<(String, Result<String>)> {
+    let from = |release: Release| {
+        let (name, (_, variant)) = (format!("freshness from {release}"), CLUSTERS[0]);
+        let writes = release.program("tidings").and_then(|old| story::freshness(&name, variant, &old, new));
+        (name, writes.map(|writes| format!("of {writes} writes none was lost")))
+    };
+    Release::all().map(from).collect()
+}
+
 /// Plays the chosen clusters, or all if none is chosen, side by side. Returns each one's name and outcome.
 pub(crate) fn run(chosen: &[String], new: &Program) -> Result<Vec<(String, Result<String>)>> {
     let mut planned = Vec::new();

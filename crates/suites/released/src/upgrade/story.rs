@@ -3,7 +3,7 @@
 use std::thread;
 use std::time::Duration;
 
-use anyhow::{Result, anyhow, bail};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use tidings_harness::{Program, new_key};
 
 use super::cluster::{Cluster, Encryption, Variant};
@@ -36,6 +36,27 @@ pub(super) fn key_change(name: &str, variant: Variant, program: &Program) -> Res
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     let cluster = Cluster::new(name, variant, &names)?;
     under_a_writer(&cluster, || change_keys(&cluster, &names, program))
+}
+
+/// Upgrades a larger cluster. Fails unless 99 % of the copies lag by at most 5 s while nearly all, half and a few of the
+/// agents are of the `old` version. Gives the number of writes.
+pub(super) fn freshness(name: &str, variant: Variant, old: &Program, new: &Program) -> Result<u64> {
+    const AGENTS: usize = 16;
+    let names: Vec<String> = (1..=AGENTS).map(|number| format!("agent-{number}")).collect();
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    let cluster = Cluster::new(name, variant, &names)?;
+    names.iter().try_for_each(|name| cluster.run(name, old))?;
+    under_a_writer(&cluster, || {
+        for upgraded in [0..2, 2..AGENTS / 2, AGENTS / 2..AGENTS - 2] {
+            names[upgraded.clone()].iter().try_for_each(|name| cluster.run(name, new))?;
+            cluster.agrees()?;
+            let lags = cluster.lags(Duration::from_secs(10))?;
+            let lag = lags.get(lags.len() * 99 / 100).context("no agent was read")?.as_secs_f64();
+            cluster.tell(&format!("{} of {AGENTS} are upgraded, and 99 % lag by at most {lag:.1} s", upgraded.end))?;
+            ensure!(lag <= 5.0, "99 % of the copies lag by up to {lag:.1} s, allowed: 5 s");
+        }
+        cluster.agrees()
+    })
 }
 
 fn under_a_writer(cluster: &Cluster, story: impl FnOnce() -> Result<()>) -> Result<u64> {

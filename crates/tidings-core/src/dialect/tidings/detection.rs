@@ -51,6 +51,7 @@ pub(crate) struct Detection {
     /// time that a datagram needs.
     pub(super) in_datagrams: RoundTrips,
     pub(super) over_connections: RoundTrips,
+    pub(super) over_reused: RoundTrips,
     pub(super) is_isolated: bool,
     pub(super) one_way: OneWay,
     /// The count of unanswered round and news exchanges. Each answer halves it.
@@ -151,9 +152,13 @@ impl Prober<'_> {
         self.detection.is_isolated = false;
         let Some(Pending { purpose, sent, carried_since, is_late }) = pending else { return };
         // The delay of a busy member says nothing about the links, or about other members.
-        if from.extras.busy_for.is_none() {
-            let Detection { in_datagrams, over_connections, .. } = self.detection;
-            let round_trips = if carrier == Carrier::Datagrams { in_datagrams } else { over_connections };
+        // Nor does the time that a piece of a transfer takes.
+        if from.extras.busy_for.is_none() && !matches!(purpose, Purpose::Transfer(_)) {
+            let round_trips = match carrier {
+                Carrier::Datagrams => &mut self.detection.in_datagrams,
+                Carrier::Connection => &mut self.detection.over_connections,
+                Carrier::Reused => &mut self.detection.over_reused,
+            };
             round_trips.took(self.at.now.saturating_duration_since(carried_since));
             self.knowledge.pacer.answered(by, is_late);
         }
@@ -253,6 +258,7 @@ impl Prober<'_> {
                 }
                 self.accuse_if_complete(hash);
             }
+            Purpose::Keep(hash) => self.confirm_hangup(hash),
             Purpose::Relay { target, asked_by } => self.report(target, asked_by, false, sent),
             Purpose::Report { to, target, is_alive, at: then } => {
                 self.detection.undelivered.truncate(MOST_UNDELIVERED - 1);
@@ -394,9 +400,7 @@ impl Prober<'_> {
             return None;
         }
         let Some(id) = self.membership.table.id_of(target).filter(|id| self.knowledge.members.get(id).is_some()) else {
-            // A node that can dial nobody never fetches the table, but its callers have supplied it.
-            let has_table = self.membership.has_joined()
-                || self.detection.one_way.cannot_dial_out(self.at.now, self.knowledge.config.gossip_interval);
+            let has_table = self.view().has_table(self.knowledge, self.at.now);
             // Then an unknown target is not a member, or has only just joined. It may have moved, or another run may
             // have its name. Report a failure, or a requester that missed the change would wait for one for ever.
             return has_table.then(|| Report::of(target, false, self.at.now, self.at.now));

@@ -2,6 +2,7 @@
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 use core::time::Duration;
 
 use bytes::Bytes;
@@ -9,15 +10,19 @@ use bytes::Bytes;
 use crate::exchange::Purpose;
 use crate::knowledge::Knowledge;
 use crate::messages::WIRE_OVERHEAD;
+use crate::protobuf::Fields;
 use crate::reconcile::Delta;
 use crate::settings::Settings;
 use crate::state::LEFT_KEY;
 use crate::time::Moment;
-use crate::wire::tidings::{Entry, FollowUp, Kind, Message, Named, NodeHash, Packet, Report, Request, encode_with};
+use crate::wire::tidings::{
+    Entry, FollowUp, Kind, Lists, Message, Named, NodeHash, Packet, REVISION, Report, Request, Versions, encode_with,
+};
 
-use super::hear::{Asked, Heard};
+use super::hear::Heard;
 use super::messages::longest_message;
 use super::news::{Missed, Reader};
+use super::table::Scope;
 use super::view::View;
 use super::{Sender, Tidings, rumours};
 
@@ -49,26 +54,48 @@ pub(crate) struct Opened {
     pub(crate) is_brief: bool,
 }
 
+/// The part of a message that this node had asked for. Entries in it are not passed on as news: other nodes ask for
+/// themselves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Asked {
+    Nothing,
+    /// The whole message: it is a piece of the sender's table, or follows the answer.
+    All,
+    /// The sender's own short key-values. The sender may have skipped longer ones before them.
+    ShortKeys,
+}
+
 /// The next step of an exchange: the message to send, if any, and whether to wait for another.
 pub(crate) struct Step {
     pub(crate) message: Option<Message>,
+    pub(crate) versions: Versions,
+    /// The further datagrams of the message.
+    pub(crate) parts: Vec<Lists>,
     pub(crate) reads_on: bool,
+    /// Whether a piece of a transfer has just arrived, or is sent.
+    pub(crate) is_transfer: bool,
 }
 
 impl Step {
     /// Sends nothing, and ends the exchange.
-    const END: Step = Step { message: None, reads_on: false };
+    pub(super) const END: Step =
+        Step { message: None, versions: Versions::NONE, parts: Vec::new(), reads_on: false, is_transfer: false };
+
+    pub(super) fn new(message: Message, reads_on: bool) -> Step {
+        Step { message: Some(message), reads_on, ..Step::END }
+    }
 
     /// Sends `message`, and ends the exchange.
-    fn last(message: Message) -> Step {
-        Step { message: Some(message), reads_on: false }
+    pub(super) fn last(message: Message) -> Step {
+        Step::new(message, false)
     }
 }
 
 impl Tidings {
-    fn blank(&self, knowledge: &mut Knowledge, kind: Kind) -> Message {
+    pub(super) fn blank(&self, knowledge: &mut Knowledge, kind: Kind) -> Message {
         knowledge.own.heartbeat += 1;
         Message {
+            revision: REVISION,
             fingerprint: self.membership.table.fingerprint(),
             dialect_changes: knowledge.agreement.changes(),
             ..Message::new(kind, self.membership.own, knowledge.run, knowledge.own.heartbeat)
@@ -76,17 +103,20 @@ impl Tidings {
     }
 
     /// Encodes a message. A message that introduces this node also carries the cluster id.
-    pub(crate) fn packet(&self, knowledge: &mut Knowledge, at: Moment, message: Message) -> Bytes {
+    pub(crate) fn packet(&self, knowledge: &mut Knowledge, at: Moment, message: Message, versions: &Versions) -> Bytes {
         let is_introduced = message.own.is_some();
         let cluster_id = if is_introduced { knowledge.config.cluster_id.as_str().into() } else { Arc::default() };
-        let tells_settings = is_introduced || message.counter.is_multiple_of(TELLS_SETTINGS);
+        // The member's watcher needs its gossip interval, and is the reader of the answer that keeps a connection.
+        let tells_settings = is_introduced
+            || (message.kind == Kind::Answer && message.more)
+            || message.counter.is_multiple_of(TELLS_SETTINGS);
         let settings = if tells_settings { knowledge.settings() } else { Settings::default() };
         let mut packet = Packet { cluster_id, message: Message { settings, ..message } };
         let told = self.view().extras(knowledge, at, &packet.message);
-        let mut bytes = encode_with(&packet, &told, USUAL - ENVELOPE);
+        let mut bytes = encode_with(&packet, versions, &told, USUAL - ENVELOPE);
         // Each list is sized on its own, so a large value may leave no room for the others.
         while bytes.len() > knowledge.config.max_payload_size && shorten(&mut packet.message) {
-            bytes = encode_with(&packet, &told, USUAL - ENVELOPE);
+            bytes = encode_with(&packet, versions, &told, USUAL - ENVELOPE);
         }
         let stats = &mut knowledge.stats;
         stats.bytes_sent += bytes.len() as u64;
@@ -119,25 +149,26 @@ impl Tidings {
             Purpose::Keep(_) => message.more = true,
             Purpose::Fetch(owner) => self.replicator(knowledge, at).ask_for_short(owner, &mut message),
             // The farewell is this node's last key-value. Earlier ones would leave no room for it.
-            Purpose::Farewell { version } => self.news.rumours.add_keys(self.membership.own, version.saturating_sub(1)),
+            Purpose::Farewell { version } => {
+                self.news.rumours.add_farewell(self.membership.own, version.saturating_sub(1))
+            }
             _ => {}
         }
         if purpose.reconciles() && !is_brief {
             message.known = u32::try_from(self.membership.table.live()).unwrap_or(u32::MAX);
             message.cursor = self.membership.cursor;
         }
-        if purpose.asks_for_lacking() && self.membership.has_joined() && !is_brief {
-            self.replicator(knowledge, at).ask_for_lacking(&mut message);
-        }
+        let versions = self.open_versions(knowledge, at, purpose, &mut message);
         if let Purpose::Deliver(to) = purpose {
             let room = longest_message(knowledge) + WIRE_OVERHEAD;
             message.messages = knowledge.messages.outbox.batch(to, at.now, room);
-        } else if kind == Kind::Open && !matches!(purpose, Purpose::Fetch(_)) {
+        } else if kind == Kind::Open && !matches!(purpose, Purpose::Fetch(_) | Purpose::Transfer(_)) {
             message.more = self.has_more(purpose);
-            let reader = Reader { has_sent: None, may_have_missed: Missed::None, most_bytes: room_for_news(&message) };
+            let most_bytes = room_for_news(&message).saturating_sub(versions.lists.as_ref().map_or(0, Lists::body_len));
+            let reader = Reader { has_sent: None, may_have_missed: Missed::None, most_bytes };
             self.tell_news(knowledge, at, reader, &mut message);
         }
-        self.packet(knowledge, at, message)
+        self.packet(knowledge, at, message, &versions)
     }
 
     fn tell_news(&mut self, knowledge: &mut Knowledge, at: Moment, reader: Reader<'_>, message: &mut Message) {
@@ -153,8 +184,8 @@ impl Tidings {
         from: Sender<'_>,
         message: &Message,
     ) -> Step {
-        let heard = self.take(knowledge, at, from, message, &Asked::Nothing);
-        self.membership.note_agreement(message);
+        let heard = self.take(knowledge, at, from, message, Asked::Nothing);
+        self.membership.note_agreement(from, message);
         if knowledge.members.is_live(from.id) {
             self.detection.one_way.called(at.now, from.hash, knowledge.config.gossip_interval);
             self.detection.refusals.called(at.now, from.hash);
@@ -164,6 +195,9 @@ impl Tidings {
         answer.receipt = heard.receipt;
         if message.own.is_some() {
             answer.own = Some(self.membership.own_entry(knowledge, true));
+        }
+        if let Some(size) = from.versions.pull {
+            return self.serve_piece(knowledge, at, from, (message, size), answer);
         }
         let request = message.request(self.membership.own);
         if !matches!(request, Request::Probe { .. }) {
@@ -183,7 +217,9 @@ impl Tidings {
         answer.report = heard.report.or_else(|| self.detection.undelivered(from.hash, at.now));
         match request {
             Request::Table { from } => self.serve(knowledge, at, from, &mut answer),
-            Request::Sums if message.fingerprint != answer.fingerprint => self.show_sums(knowledge, at, &mut answer),
+            Request::Sums if !self.membership.agrees(from, message) => {
+                self.show_sums(knowledge, at, from.scope(), &mut answer)
+            }
             _ => {}
         }
         self.finish_answer(knowledge, at, from, message, answer)
@@ -198,8 +234,8 @@ impl Tidings {
     }
 
     /// Adds the sums of the fingerprint's buckets to `answer`.
-    fn show_sums(&self, knowledge: &Knowledge, at: Moment, answer: &mut Message) {
-        answer.sums = self.membership.table.sums();
+    fn show_sums(&self, knowledge: &Knowledge, at: Moment, scope: Scope, answer: &mut Message) {
+        answer.sums = self.membership.table.sums(scope);
         // Messages with this node's writes may be too long to arrive. This one shows that they exist.
         if knowledge.confirmation.waits_for(at.now) > Some(knowledge.config.gossip_interval + UNCONFIRMED) {
             answer.rumours.push(self.membership.own_entry(knowledge, false));
@@ -216,14 +252,14 @@ impl Tidings {
         mut answer: Message,
     ) -> Step {
         if self.replication.service.for_keys(knowledge.source) > 0 {
-            answer.delta = self.replicator(knowledge, at).wanted(message);
+            answer.delta = self.replicator(knowledge, at).wanted(from, message);
         } else if !message.wants.is_empty() {
             self.replication.service.serve(knowledge.source, 0);
         }
         if answer.next.is_none() {
             // While many nodes join through this one, it leaves spreading news to the other members.
             let most_bytes = if self.replication.service.is_crowded() { 0 } else { room_for_news(message) };
-            let may_have_missed = if message.fingerprint == answer.fingerprint { Missed::None } else { Missed::All };
+            let may_have_missed = if self.membership.agrees(from, message) { Missed::None } else { Missed::All };
             self.tell_news(knowledge, at, Reader { may_have_missed, ..Reader::of(message, most_bytes) }, &mut answer);
         }
         // An opening message may be a second old. If the sender is unreachable, only a reply shows that it is alive
@@ -231,7 +267,7 @@ impl Tidings {
         let is_unreached = knowledge.members.get(from.id).is_some_and(|peer| peer.has_failed());
         answer.more = is_unreached || self.detection.cases.is_about(from.hash);
         let reads_on = message.more || answer.more || !answer.sums.is_empty() || answer.next.is_some();
-        Step { message: Some(answer), reads_on }
+        Step::new(answer, reads_on)
     }
 
     /// Builds the message that asks an unknown sender to introduce itself.
@@ -240,29 +276,29 @@ impl Tidings {
         Message { who: true, own: Some(own), ..self.blank(knowledge, kind) }
     }
 
-    /// Handles a message in an exchange that this node opened. `answered` is the exchange's purpose if this is the
-    /// first answer.
+    /// Handles a message in an exchange that this node opened. `is_first` means that it is the first answer.
     pub(crate) fn continue_dialled(
         &mut self,
         knowledge: &mut Knowledge,
         at: Moment,
         from: Sender<'_>,
         message: &Message,
-        (answered, was_announced): (Option<Purpose>, bool),
+        (purpose, is_first, was_announced): (Option<Purpose>, bool, bool),
     ) -> Step {
+        let answered = purpose.filter(|_| is_first);
         if let Some(Purpose::Deliver(to)) = answered {
             knowledge.messages.outbox.exchange_over(at.now, to);
         }
         let asked = match answered {
             _ if message.kind != Kind::Answer => Asked::All,
             Some(Purpose::Fetch(_)) => Asked::ShortKeys,
-            Some(purpose) if purpose.asks_for_lacking() => {
-                Asked::KeysOf(self.replication.lacking.keys().copied().collect())
-            }
             _ => Asked::Nothing,
         };
-        self.take(knowledge, at, from, message, &asked);
-        self.membership.note_agreement(message);
+        self.take(knowledge, at, from, message, asked);
+        self.membership.note_agreement(from, message);
+        if let Some(Purpose::Transfer(server)) = purpose {
+            return self.pull_on(knowledge, at, from, server, message);
+        }
         if let Some(Purpose::Probe(hash)) = answered {
             self.hear_no_farewell(knowledge, at, hash, from, message);
         }
@@ -275,10 +311,10 @@ impl Tidings {
         }
         let may_bring_piece = message.kind == Kind::More || answered.is_some_and(Purpose::reconciles);
         if may_bring_piece && self.membership.advance_cursor(message.next) {
-            return Step { message: Some(Message { cursor: self.membership.cursor, ..more }), reads_on: true };
+            return Step::new(Message { cursor: self.membership.cursor, ..more }, true);
         }
         if follow_up == FollowUp::Entries {
-            self.give(knowledge, at, message, &mut more);
+            self.give(knowledge, at, from, message, &mut more);
             return Step::last(more);
         }
         // In the answer to a `Keep`, the same field says that the connection stays open.
@@ -303,7 +339,7 @@ impl Tidings {
         more.known = u32::try_from(self.membership.table.live()).unwrap_or(u32::MAX);
         more.cursor = self.membership.cursor;
         self.tell_news(knowledge, at, Reader::of(message, USUAL), &mut more);
-        Step { message: Some(more), reads_on: true }
+        Step::new(more, true)
     }
 
     /// Replies to an acceptor's sums with this node's entries in the buckets that differ.
@@ -315,15 +351,16 @@ impl Tidings {
         message: &Message,
         mut more: Message,
     ) -> Step {
-        self.show_differing(knowledge, at, from.hash, &message.sums, &mut more);
-        let differing = self.membership.table.differing(&message.sums);
-        if !differing.contains(&self.membership.own.bucket()) {
+        let differing = self.membership.table.differing(from.scope(), &message.sums);
+        self.show_differing(knowledge, at, from.hash, differing.clone(), &mut more);
+        if from.scope() == Scope::All && !differing.contains(&self.membership.own.bucket()) {
             knowledge.own_is_confirmed(at, knowledge.own.state().max_version());
         }
         let reader = Reader { may_have_missed: Missed::Buckets(&differing), ..Reader::of(message, USUAL) };
         self.tell_news(knowledge, at, reader, &mut more);
         // If the tables have converged since the opening message, the peer has nothing to reply.
-        Step { reads_on: !more.ranges.is_empty(), message: Some(more) }
+        let reads_on = !more.ranges.is_empty();
+        Step::new(more, reads_on)
     }
 
     /// Handles a follow-up message in an exchange that the peer opened.
@@ -334,15 +371,20 @@ impl Tidings {
         from: Sender<'_>,
         message: &Message,
     ) -> Step {
-        self.take(knowledge, at, from, message, &Asked::All);
+        self.take(knowledge, at, from, message, Asked::All);
         let mut more = self.blank(knowledge, Kind::More);
+        if let Some(size) = from.versions.pull {
+            return self.serve_piece(knowledge, at, from, (message, size), more);
+        }
+        self.replicator(knowledge, at).finish_serving(from);
         match message.follow_up_of_dialler() {
             FollowUp::Introduction => more.own = Some(self.membership.own_entry(knowledge, true)),
             FollowUp::Table { from } => self.serve(knowledge, at, from, &mut more),
             FollowUp::Comparison => self.compare(knowledge, at, from, message, &mut more),
             _ => return Step::END,
         }
-        Step { reads_on: more.next.is_some() || !more.wants.is_empty(), message: Some(more) }
+        let reads_on = more.next.is_some() || !more.wants.is_empty();
+        Step::new(more, reads_on)
     }
 
     /// Processes the parts that any message may hold.
@@ -352,7 +394,7 @@ impl Tidings {
         at: Moment,
         from: Sender<'_>,
         message: &Message,
-        asked: &Asked,
+        asked: Asked,
     ) -> Heard {
         let mut heard = Heard::default();
         self.hear_sender(knowledge, at, from, message);
@@ -360,17 +402,22 @@ impl Tidings {
         if message.fingerprint == self.membership.table.fingerprint() {
             // Hearsay about newer versions may have been a lie. If it is true, some peer's table will differ.
             self.replication.lacking.retain(|_, lacking| lacking.is_sure);
+            knowledge.own_is_confirmed(at, knowledge.own.state().max_version());
+        }
+        if self.membership.agrees(from, message) {
             // An early verdict has to reach the nodes that wait for it, however many know it already.
             let is_dead = |hash: NodeHash| self.detection.cases.is_dead(hash) && !self.detection.refusals.is_urgent();
             self.news.rumours.known_elsewhere(at.now, rumours::times(self.membership.table.live()), is_dead);
-            knowledge.own_is_confirmed(at, knowledge.own.state().max_version());
         }
-        let asked = if message.next.is_some() { &Asked::All } else { asked };
+        let asked = if message.next.is_some() { Asked::All } else { asked };
         for entry in &message.rumours {
-            self.hear_entry(knowledge, at, from, entry, *asked != Asked::All, &mut heard);
+            self.hear_entry(knowledge, at, from, entry, asked != Asked::All, &mut heard);
         }
         self.doubt(knowledge, at, heard.other_runs.drain(..));
-        self.hear_delta(knowledge, at, from, &message.delta, asked);
+        for delta in &message.delta.node_deltas {
+            let owner = knowledge.hash_of(&delta.node_id);
+            self.hear_delta(knowledge, at, (from.hash, from.proof), (owner, delta), asked == Asked::ShortKeys);
+        }
         if let Some(target) = message.ask {
             heard.report = self.prober(knowledge, at).relay(target, from);
         }

@@ -9,36 +9,18 @@ use crate::id::{NodeId, Run};
 use crate::identity::Proof;
 use crate::knowledge::Knowledge;
 use crate::members::{self, Former, NodeReport, Peer, Word};
-use crate::reconcile::Delta;
 use crate::suspicion::{Account, Accusation, Accuser};
 use crate::time::Moment;
 use crate::wire::tidings::{Entry, Kind, Message, Named, NodeHash, Receipt, Report, Status};
 
 use super::membership::Obituary;
+use super::replication::{Lacking, Shown};
 use super::rumours::Topic;
-use super::short::Lacking;
 use super::table::FADE;
 use super::{Sender, Tidings};
 
 /// The most runs that this node reports as replaced at one time.
 const MOST_OBITUARIES: usize = 256;
-
-/// The rounds to wait before asking again for key-values that exceeded this node's limits.
-const ROUNDS_WITHOUT_ROOM: u32 = 60;
-
-/// The part of a message that this node had asked for. That part is not passed on as news: other nodes ask for
-/// themselves.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum Asked {
-    Nothing,
-    /// The key-values of these members.
-    KeysOf(BTreeSet<NodeHash>),
-    /// The whole message: it is a piece of the sender's table, or follows the answer.
-    All,
-    /// The sender's own short key-values. The sender may have skipped longer ones before them. These are passed on
-    /// although they were asked for.
-    ShortKeys,
-}
 
 /// The results of processing a message.
 #[derive(Debug, Default)]
@@ -97,7 +79,8 @@ impl Tidings {
         self.hear_busy(at, from, message);
         if let Some(own) = &message.own {
             knowledge.members.hear_incarnation(from.id, own.incarnation, from.is_proved());
-            self.replication.note_lacking(&self.membership, knowledge, at, (from.hash, from.id), from.is_proved());
+            let source = (from.hash, from.is_proved());
+            self.replication.note_lacking(&self.membership, knowledge, at, from.hash, source, Shown::InPassing);
         }
         self.prober(knowledge, at).hear_alive((from.hash, from.id), from.seen());
         if is_new && knowledge.members.is_live(from.id) {
@@ -231,7 +214,7 @@ impl Tidings {
             self.news.spread(at, hash, Topic::Numbers);
         }
         if from.is_proved() && knowledge.members.hear_own_version(id, entry.max_version) {
-            self.replication.note_lacking(&self.membership, knowledge, at, (hash, id), true);
+            self.replication.note_lacking(&self.membership, knowledge, at, hash, (hash, true), shown(is_news));
         }
     }
 
@@ -292,7 +275,10 @@ impl Tidings {
         if by.port_refuses && incarnation >= known.incarnation {
             self.prober(knowledge, at).hear_of_refusal((hash, id), entry.status);
         }
-        self.replication.note_lacking(&self.membership, knowledge, at, (hash, id), false);
+        if knowledge.members.get(id).is_some_and(|peer| peer.complete_version < entry.max_version) {
+            let shown = shown(is_news && !matches!(entry.status, Status::Left { .. }));
+            self.replication.note_lacking(&self.membership, knowledge, at, hash, (from.hash, false), shown);
+        }
         // The farewell is stuck behind key-values that do not arrive, and meanwhile this node tells newcomers that the
         // member is live.
         let is_overdue = |lacking: &Lacking| lacking.is_overdue(at.now, &knowledge.config);
@@ -330,56 +316,11 @@ impl Tidings {
         self.news.spread(at, self.membership.own, Topic::Numbers);
         self.news.hurry(at.now, Priority::Vital);
     }
+}
 
-    /// Applies a delta, and passes on the key-values that are news.
-    pub(super) fn hear_delta(
-        &mut self,
-        knowledge: &mut Knowledge,
-        at: Moment,
-        from: Sender<'_>,
-        delta: &Delta,
-        asked: &Asked,
-    ) {
-        for node_delta in &delta.node_deltas {
-            let id = &node_delta.node_id;
-            let before = knowledge.members.get(id).map(|peer| peer.complete_version);
-            let word = if id == from.id { Word::Own(from.proof) } else { Word::Relay };
-            let mut claim = node_delta.claim();
-            let follows = before.is_some_and(|before| claim.from <= before);
-            if *asked == Asked::ShortKeys && word.is_proved() && !follows {
-                claim.complete_to = None;
-            }
-            let is_over_limit = knowledge.apply_claim(at, id, node_delta.run, claim, &node_delta.key_values, word);
-            let Some((before, peer)) = before.zip(knowledge.members.get(id)) else { continue };
-            let has_advanced = peer.complete_version > before;
-            let hash = knowledge.hash_of(id);
-            let is_news = match asked {
-                Asked::Nothing | Asked::ShortKeys => true,
-                Asked::KeysOf(owners) => !owners.contains(&hash),
-                Asked::All => false,
-            };
-            // A farewell is always news, however it arrived: a node that misses it declares the member dead.
-            if has_advanced && (peer.is_leaving() || is_news) {
-                self.news.rumours.add_keys(hash, before);
-                self.news.hurry(at.now, if peer.is_leaving() { Priority::Members } else { Priority::Data });
-            }
-            // Any peer that dials in can claim that a member is leaving. If the member was just seen alive, ask it
-            // directly.
-            if has_advanced && peer.has_doubtful_farewell() {
-                self.prober(knowledge, at).probe_once(hash, id);
-            }
-            match self.replication.lacking.get_mut(&hash) {
-                Some(lacking) if has_advanced => lacking.since = at.now,
-                // The delta connects but brought no progress. Stop asking, or peers would resend it for ever.
-                Some(_) if follows => drop(self.replication.lacking.remove(&hash)),
-                _ => {}
-            }
-            if !has_advanced && is_over_limit {
-                let until = at.now + knowledge.config.gossip_interval * ROUNDS_WITHOUT_ROOM;
-                self.replication.without_room.insert(hash, (until, claim.as_of));
-            }
-        }
-    }
+/// Returns how an entry shows its version.
+fn shown(is_news: bool) -> Shown {
+    if is_news { Shown::InPassing } else { Shown::InTable }
 }
 
 /// Converts the entry of `from` about the node `id` to a report. `seen_ms` is the age of that node's last sign of life.

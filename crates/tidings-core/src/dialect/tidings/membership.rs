@@ -15,6 +15,7 @@ use crate::time::{Instant, LastSeen, Moment};
 use crate::wire::aiocluster::size::Sizes;
 use crate::wire::tidings::{Entry, Message, Named, NodeHash, Status};
 
+use super::Sender;
 use super::table::{Counted, FADE, Life, Table};
 
 /// A node is quiet after this many rounds in which no peer showed a different fingerprint.
@@ -184,9 +185,17 @@ impl Membership {
         self.agreed >= QUIET_ROUNDS && knowledge.rounds >= FIRST_FULL_ROUNDS
     }
 
+    /// Returns whether the sender of `message` shows the same fingerprint, in the scope that the exchange compares.
+    pub(super) fn agrees(&self, from: Sender<'_>, message: &Message) -> bool {
+        match from.versions.members {
+            Some(members) => members == self.table.members_fingerprint(),
+            None => message.fingerprint == self.table.fingerprint(),
+        }
+    }
+
     /// Resets the count of quiet rounds if the sender's fingerprint differs.
-    pub(super) fn note_agreement(&mut self, message: &Message) {
-        if message.fingerprint != self.table.fingerprint() {
+    pub(super) fn note_agreement(&mut self, from: Sender<'_>, message: &Message) {
+        if !self.agrees(from, message) {
             self.agreed = 0;
         }
     }

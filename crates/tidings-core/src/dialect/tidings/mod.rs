@@ -19,18 +19,18 @@ mod busy;
 mod detection;
 mod exchange;
 mod hear;
+mod key_values;
 mod membership;
 mod messages;
 mod news;
 mod one_way;
+mod partners;
 mod reconcile;
 mod refusals;
 mod replication;
 mod round;
 mod round_trips;
 mod rumours;
-mod service;
-mod short;
 mod table;
 mod view;
 mod waits;
@@ -38,24 +38,25 @@ mod watch;
 
 use core::time::Duration;
 
-use crate::exchange::{Priority, Purpose};
+use crate::exchange::{ExchangeId, Priority, Purpose};
 use crate::id::NodeId;
 use crate::identity::Proof;
 use crate::knowledge::Knowledge;
 use crate::members::Word;
 use crate::pacer::Carrier;
-use crate::snapshot::Liveness;
 use crate::time::{Instant, LastSeen, Moment};
-use crate::wire::tidings::{Extras, NodeHash};
+use crate::wire::tidings::{Extras, NodeHash, Versions};
 
 use detection::{Detection, Prober};
 pub(crate) use exchange::{Opened, Step};
+pub(crate) use key_values::MOST_DATAGRAMS;
 use membership::{Membership, Moved};
 pub(crate) use messages::Messenger;
 use news::News;
 use refusals::Refusals;
 use replication::{Replication, Replicator};
 use rumours::Topic;
+use table::Scope;
 use view::View;
 
 /// The minimum `max_payload_size`: a normal message, the Syn that precedes it when the peer is unknown, and room for
@@ -85,12 +86,25 @@ pub(crate) struct Sender<'a> {
     /// How long before `lived` the message may have been written. It is added to every age in the message.
     pub(crate) transit: Duration,
     pub(crate) extras: Extras<'a>,
+    pub(crate) versions: &'a Versions,
+    /// Whether the sender speaks revision 2 or later.
+    pub(crate) reads_lists: bool,
+    pub(crate) exchange: ExchangeId,
+    /// Whether the sender has opened the exchange.
+    pub(crate) is_dialler: bool,
+    /// The most bytes of a reply in one datagram. `None` on a connection.
+    pub(crate) datagram_room: Option<usize>,
 }
 
 impl Sender<'_> {
     /// Returns whether the sender has proved its identity.
     fn is_proved(&self) -> bool {
         Word::Own(self.proof).is_proved()
+    }
+
+    /// Returns what the exchange compares. Its dialler has chosen that.
+    fn scope(&self) -> Scope {
+        if self.versions.members.is_some() { Scope::Members } else { Scope::All }
     }
 
     fn seen(&self) -> LastSeen {
@@ -109,7 +123,7 @@ impl Tidings {
         let own = knowledge.hash_of(&knowledge.config.node_id);
         let mut membership = Membership { own, cursor: Some(NodeHash(0)), ..Membership::default() };
         membership.count_own(knowledge);
-        Tidings { membership, ..Tidings::default() }
+        Tidings { membership, replication: Replication::new(knowledge), ..Tidings::default() }
     }
 
     /// Checks the cached numbers against their sources, for `invariants`.
@@ -160,7 +174,12 @@ impl Tidings {
     pub(crate) fn next_due(&self, knowledge: &Knowledge, carrier: Carrier) -> Option<Instant> {
         let Detection { cases, refusals, .. } = &self.detection;
         let news_due = self.news.due(knowledge, carrier);
-        [news_due, cases.next_due(), refusals.next_due(), self.membership.table.next_due()].into_iter().flatten().min()
+        let (offers_due, transfers_due) =
+            (self.replication.changes.due(knowledge, carrier), self.replication.next_transfer());
+        [news_due, offers_due, transfers_due, cases.next_due(), refusals.next_due(), self.membership.table.next_due()]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// Updates the table from this node's own state and from all members that may have changed. With `is_news`, members
@@ -180,6 +199,7 @@ impl Tidings {
         self.membership.moved = Some(Moved { watcher: self.view().watcher(knowledge), until });
         self.membership.table.remove(self.membership.own);
         self.news.rumours.remove(self.membership.own);
+        self.replication.forget(self.membership.own);
         self.membership.own = knowledge.hash_of(&knowledge.config.node_id);
         self.membership.count_own(knowledge);
         self.news.spread(at, self.membership.own, Topic::Member);
@@ -196,15 +216,14 @@ impl Tidings {
                 self.detection.follow_account(&mut self.news, &knowledge.config, at, (hash, peer), None);
                 let counted = self.membership.counted(at, peer);
                 self.membership.table.put(hash, id, counted);
-                if peer.liveness() != Liveness::Live || peer.heard_version <= peer.complete_version {
+                if counted.is_none() || peer.heard_version <= peer.complete_version {
                     self.replication.lacking.remove(&hash);
                 }
                 !was_known
             }
             None => {
                 let is_told = was_known && !self.detection.cases.is_lone(hash);
-                self.replication.lacking.remove(&hash);
-                self.replication.without_room.remove(&hash);
+                self.replication.forget(hash);
                 self.membership.table.remove(hash);
                 self.detection.cases.forget(hash);
                 self.detection.one_way.forget(hash);
@@ -222,27 +241,32 @@ impl Tidings {
         }
     }
 
-    /// Queues news for any change of this node's own key-values.
+    /// Passes on any change of this node's own key-values.
     fn follow_own(&mut self, knowledge: &Knowledge, at: Moment) {
         let state = knowledge.own.state();
         let now = (state.max_version(), state.last_gc_version());
         let (told_to, told_gc) = core::mem::replace(&mut self.news.told_own, now);
-        if now.0 != told_to {
-            self.news.rumours.add_keys(self.membership.own, told_to);
+        if now == (told_to, told_gc) {
+            return;
+        }
+        let own = self.membership.own;
+        self.membership.count_own(knowledge);
+        if now.0 != told_to && knowledge.own.has_left() {
+            self.news.rumours.add_farewell(own, self.replication.changes.earlier(own).unwrap_or(told_to));
+            self.news.hurry(at.now, Priority::Data);
+        } else if now.0 != told_to {
+            self.replication.changes.note(knowledge, at.now, own, told_to);
         }
         if now.1 != told_gc {
-            self.news.rumours.add(self.membership.own, Topic::Numbers);
-        }
-        if now != (told_to, told_gc) {
-            self.membership.count_own(knowledge);
+            self.news.rumours.add(own, Topic::Numbers);
             self.news.hurry(at.now, Priority::Data);
         }
     }
 
     /// Returns whether this node has news that an opening message cannot carry, and will send it after the answer.
     pub(crate) fn has_more(&self, purpose: Purpose) -> bool {
-        use Purpose::{Deliver, Fetch, Keep, Probe, Relay};
-        let is_followed = !matches!(purpose, Probe(_) | Relay { .. } | Deliver(_) | Fetch(_) | Keep(_));
+        use Purpose::{Deliver, Fetch, Keep, Probe, Relay, Transfer};
+        let is_followed = !matches!(purpose, Probe(_) | Relay { .. } | Deliver(_) | Fetch(_) | Keep(_) | Transfer(_));
         is_followed && (self.news.rumours.aged() > 0 || self.detection.cases.suspects_len() > 0)
     }
 

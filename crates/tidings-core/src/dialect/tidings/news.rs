@@ -30,7 +30,7 @@ const SMALLEST_ENTRY: usize = 40;
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct News {
     pub(super) rumours: Rumours,
-    /// This node's `max_version` and `last_gc_version` when they were last queued as news.
+    /// This node's `max_version` and `last_gc_version` when they were last passed on.
     pub(super) told_own: (u64, u64),
     /// Since when news has waited for a wave, and the priority of its most important piece.
     waiting: Option<(Instant, Priority)>,
@@ -170,7 +170,7 @@ impl Packer<'_> {
             is_told = self.add_entries(hash, [entry, successor]);
         }
         let room = NEWS_KEYS.saturating_sub(self.keys_len).min(self.room);
-        let keys = rumour.keys_from.and_then(|from| self.view.membership.keys_above(knowledge, hash, from, room));
+        let keys = rumour.farewell_from.and_then(|from| self.view.membership.keys_above(knowledge, hash, from, room));
         if let Some((delta, len)) = keys {
             is_told |= !delta.node_deltas.is_empty() || !rumour.is_entry;
             self.message.delta.node_deltas.extend(delta.node_deltas);

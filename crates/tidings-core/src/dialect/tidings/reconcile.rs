@@ -15,7 +15,7 @@ use crate::wire::tidings::{Entry, Message, NodeHash, Range, entry_len};
 use super::exchange::{ENVELOPE, USUAL, by_hash, says_the_same};
 use super::hear::Heard;
 use super::membership::is_wanted;
-use super::short::{SHORT_PART, SHORT_PIECE};
+use super::replication::{SHORT_PART, SHORT_PIECE};
 use super::table::FADE;
 use super::view::NEVER;
 use super::{Sender, Tidings};
@@ -43,10 +43,9 @@ impl Tidings {
         knowledge: &mut Knowledge,
         at: Moment,
         reader: NodeHash,
-        sums: &[u32],
+        mut buckets: Vec<usize>,
         more: &mut Message,
     ) {
-        let mut buckets = self.membership.table.differing(sums);
         // When many members vanish at once, tables differ until every node has heard of them all. That news is already
         // spreading, so this node is not far behind.
         let is_far = buckets.len() > FAR_BEHIND && self.news.rumours.aged() < FAR_BEHIND;
@@ -127,7 +126,7 @@ impl Tidings {
         let is_far = message.ranges.len() > FAR_BEHIND;
         let mut room = if is_far { PIECE.min(knowledge.config.max_payload_size / 3) } else { USUAL - ENVELOPE };
         let mut heard = Heard::default();
-        let mut lacking: Vec<(NodeHash, Option<Known>)> = Vec::new();
+        let mut lacking: Vec<(NodeHash, Known)> = Vec::new();
         let shown = message.ranges.iter().map(|range| range.entries.len()).sum::<usize>();
         let mut left = shown + MOST_COMPARED;
         for range in &message.ranges {
@@ -155,7 +154,7 @@ impl Tidings {
                 };
                 let known = entry_of_theirs.copied().map(known_of);
                 if ours.max_version > 0 && hash != from.hash && known.as_ref().is_none_or(is_ahead) {
-                    lacking.push((hash, known));
+                    lacking.push((hash, known.unwrap_or_default()));
                 }
                 if differs || wanted.contains(&hash) {
                     let len = entry_len(&ours);
@@ -169,11 +168,18 @@ impl Tidings {
         }
         heard.wants.truncate(room / 8);
         more.wants = heard.wants;
-        more.delta = self.replicator(knowledge, at).keys_of(lacking);
+        more.delta = self.replicator(knowledge, at).keys_of(from, &lacking);
     }
 
     /// Fills `more` with the entries and key-values that the sender asked for.
-    pub(super) fn give(&mut self, knowledge: &mut Knowledge, at: Moment, message: &Message, more: &mut Message) {
+    pub(super) fn give(
+        &mut self,
+        knowledge: &mut Knowledge,
+        at: Moment,
+        from: Sender<'_>,
+        message: &Message,
+        more: &mut Message,
+    ) {
         let mut room = if message.wants.len() > 64 { PIECE } else { USUAL - ENVELOPE };
         let shown = by_hash(&message.rumours);
         for hash in &message.wants {
@@ -185,7 +191,7 @@ impl Tidings {
                 more.rumours.push(ours);
             }
         }
-        more.delta = self.replicator(knowledge, at).wanted(message);
+        more.delta = self.replicator(knowledge, at).wanted(from, message);
         let unknown = message.wants.iter().copied().filter(|hash| !shown.contains_key(hash));
         self.doubt(knowledge, at, unknown);
     }

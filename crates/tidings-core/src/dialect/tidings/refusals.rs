@@ -119,8 +119,21 @@ impl Refusals {
 impl Prober<'_> {
     /// Handles the end of the connection that was kept to a member.
     pub(crate) fn hung_up(&mut self, member: NodeHash) {
-        self.detection.refusals.hangup = Some(Hangup { member, at: self.at.now, confirmed_by: BTreeSet::new() });
+        self.note_hangup(member);
         self.open_case(member, self.at.now, false);
+    }
+
+    /// Handles the end of the connection that a member has kept to this node. Members close those for many reasons, so the
+    /// case waits until a dial has failed.
+    pub(crate) fn note_hangup(&mut self, member: NodeHash) {
+        self.detection.refusals.hangup = Some(Hangup { member, at: self.at.now, confirmed_by: BTreeSet::new() });
+    }
+
+    /// Handles the failure of that dial.
+    pub(super) fn confirm_hangup(&mut self, member: NodeHash) {
+        if self.hangup(member).is_some() && !self.detection.cases.is_about(member) {
+            self.open_case(member, self.at.now, false);
+        }
     }
 
     /// Returns the hangup of a member if it is recent and the member has not been seen since.

@@ -52,7 +52,7 @@ impl Tidings {
         seeds: &[Address],
         avoided: &[Address],
     ) -> bool {
-        self.replication.service.begin_round();
+        self.replication.begin_round(knowledge, at.now);
         self.detection.one_way.begin_round();
         self.detection.busy.expire(at.now);
         self.detection.refusals.expire(at.now, knowledge.config.detection.suspicion_time);
@@ -164,7 +164,7 @@ impl Tidings {
         let view = self.view();
         let trusts_order = self.membership.is_settled(knowledge) && !view.is_misled(knowledge);
         let next = trusts_order.then(|| view.answering_successor(knowledge, self.membership.own, 0));
-        let Some((first, id)) = next.flatten().or_else(|| view.draw_live(knowledge, at.now, &[], one_in)) else {
+        let Some((first, id)) = next.flatten().or_else(|| view.draw_any_partner(knowledge, at.now, &[], one_in)) else {
             return false;
         };
         knowledge.pacer.want(at.now, Dial::to(&id, Purpose::Round(first)).with(Priority::Vital));
@@ -178,7 +178,7 @@ impl Tidings {
             }
             // The call may compare no tables, and peers that spare this node compare none with it.
             if knowledge.rounds.is_multiple_of(if differs { BUSY_ROUNDS } else { UNSPARING_ROUNDS }) {
-                let (hash, id) = view.draw_live(knowledge, at.now, &[], one_in).unwrap_or((first, id));
+                let (hash, id) = view.draw_any_partner(knowledge, at.now, &[], one_in).unwrap_or((first, id));
                 knowledge.pacer.want(at.now, Dial::to(&id, Purpose::Round(hash)));
             }
             return true;
@@ -194,7 +194,7 @@ impl Tidings {
         let is_brief = self.detection.busy.is_awaited(at.now, first);
         let mut drawn = vec![first];
         for _ in 1..count.max(1 + usize::from(is_brief && differs)) {
-            let Some((hash, id)) = view.draw_idle(knowledge, at.now, &drawn, one_in) else { break };
+            let Some((hash, id)) = view.draw_partner(knowledge, at.now, &drawn, one_in) else { break };
             drawn.push(hash);
             knowledge.pacer.want(at.now, Dial::to(&id, Purpose::Round(hash)));
         }
@@ -217,6 +217,8 @@ impl Tidings {
         if let Some(priority) = self.news.begin_wave(knowledge, at.now, carrier) {
             self.pass_news_on(knowledge, at, priority);
         }
+        self.replicator(knowledge, at).offer_changes(carrier);
+        self.replicator(knowledge, at).begin_transfers();
     }
 
     /// Queues a wave of news: to the next member, so that none is missed, and to random ones. Busy members are left out,
@@ -231,7 +233,7 @@ impl Tidings {
         let mut next = trusts_order.then(|| view.idle_successor(knowledge, at.now)).flatten();
         let mut drawn: Vec<NodeHash> = Vec::new();
         for _ in 0..NEWS_TO + u32::from(self.detection.refusals.is_urgent()) {
-            let draw = if takes_busy { View::draw_live } else { View::draw_idle };
+            let draw = if takes_busy { View::draw_any_partner } else { View::draw_partner };
             let Some((hash, id)) = next.take().or_else(|| draw(&view, knowledge, at.now, &drawn, NEVER)) else { break };
             drawn.push(hash);
             knowledge.pacer.want(at.now, Dial::to(&id, Purpose::News(hash)).with(priority));

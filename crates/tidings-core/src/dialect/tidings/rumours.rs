@@ -35,14 +35,14 @@ pub(super) struct Rumour {
     transmits: u32,
     /// Whether this node has passed its news on since the rumour began. Answers do not count.
     is_passed_on: bool,
-    /// Whether the node's entry is news, and not only its key-values.
+    /// Whether the node's entry is news, and not only its farewell.
     pub(super) is_entry: bool,
     /// Whether the entry carries the full id, because readers may not know the node.
     pub(super) is_in_full: bool,
     /// Whether the news depends on an exact age. Such news is sent only in messages whose transit time is known.
     pub(super) is_aged: bool,
-    /// The key-values above this version are news.
-    pub(super) keys_from: Option<u64>,
+    /// The node has left. Its key-values above this version are news, and end with its farewell.
+    pub(super) farewell_from: Option<u64>,
 }
 
 /// The queue of rumours, least told first.
@@ -90,9 +90,11 @@ impl Rumours {
         });
     }
 
-    /// Queues a node's key-values above version `from` as news.
-    pub(super) fn add_keys(&mut self, hash: NodeHash, from: u64) {
-        self.begin(hash, |rumour| rumour.keys_from = Some(rumour.keys_from.map_or(from, |before| before.min(from))));
+    /// Queues a node's farewell as news, with its key-values above version `from`.
+    pub(super) fn add_farewell(&mut self, hash: NodeHash, from: u64) {
+        self.begin(hash, |rumour| {
+            rumour.farewell_from = Some(rumour.farewell_from.map_or(from, |before| before.min(from)))
+        });
     }
 
     /// Returns the queued rumours, least told first.
@@ -188,12 +190,12 @@ mod tests {
     #[test]
     fn more_news_of_one_node_begins_anew_and_keeps_what_was_not_told() {
         let mut rumours = Rumours::default();
-        rumours.add_keys(NodeHash(1), 5);
+        rumours.add_farewell(NodeHash(1), 5);
         rumours.count(secs(1), NodeHash(1), 1, 9);
         rumours.add(NodeHash(1), Topic::Member);
-        rumours.add_keys(NodeHash(1), 8);
+        rumours.add_farewell(NodeHash(1), 8);
         let (_, rumour) = rumours.iter().next().unwrap();
-        assert_eq!(rumour, Rumour { is_entry: true, is_in_full: true, keys_from: Some(5), ..Rumour::default() });
+        assert_eq!(rumour, Rumour { is_entry: true, is_in_full: true, farewell_from: Some(5), ..Rumour::default() });
     }
 
     #[test]
@@ -215,9 +217,9 @@ mod tests {
     #[test]
     fn a_rumour_that_retires_before_it_is_passed_on_returns_for_one_message() {
         let mut rumours = Rumours::default();
-        rumours.add_keys(NodeHash(1), 5);
+        rumours.add_farewell(NodeHash(1), 5);
         rumours.pass_on();
-        rumours.add_keys(NodeHash(2), 5);
+        rumours.add_farewell(NodeHash(2), 5);
         rumours.known_elsewhere(secs(1), 3, |_| false);
         assert_eq!(rumours.iter().count(), 0);
         rumours.pass_on();
@@ -230,13 +232,13 @@ mod tests {
     #[test]
     fn what_was_passed_on_often_enough_is_kept_for_those_who_missed_it_and_not_for_long() {
         let mut rumours = Rumours::default();
-        rumours.add_keys(NodeHash(1), 5);
+        rumours.add_farewell(NodeHash(1), 5);
         rumours.add(NodeHash(2), Topic::Silence);
         (1..=2).for_each(|number| rumours.count(secs(9), NodeHash(number), 1, 1));
-        rumours.add_keys(NodeHash(1), 6);
+        rumours.add_farewell(NodeHash(1), 6);
         rumours.count(secs(10), NodeHash(1), 1, 1);
         let recent =
-            |now| rumours.recent(secs(now)).map(|(hash, rumour)| (hash.0, rumour.keys_from)).collect::<Vec<_>>();
+            |now| rumours.recent(secs(now)).map(|(hash, rumour)| (hash.0, rumour.farewell_from)).collect::<Vec<_>>();
         assert_eq!(
             (recent(69), recent(70)),
             (vec![(1, Some(6))], vec![]),

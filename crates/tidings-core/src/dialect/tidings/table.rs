@@ -3,6 +3,8 @@
 //! The [members](crate::members) module stores the nodes themselves. This module only stores what comparing needs:
 //! the nodes in the order of their hashes, and sums of keyed hashes in buckets, which each change updates in constant
 //! time. If the fingerprints of two nodes are equal, they have nothing to exchange. Ages are not part of it.
+//!
+//! A second fingerprint leaves out the versions. Nodes compare that one while members write.
 
 use alloc::collections::BTreeMap;
 use alloc::vec;
@@ -12,7 +14,7 @@ use core::time::Duration;
 use crate::id::hash::Mixer;
 use crate::id::{NodeId, Run};
 use crate::time::{Instant, Timers};
-use crate::wire::tidings::{BUCKETS, NodeHash};
+use crate::wire::tidings::{BUCKETS, NodeHash, Slice};
 
 /// How long a dead member stays in the fingerprint after its silence began. By then every node has heard of the death.
 /// Reports carry ages, so all nodes drop the member at about the same time.
@@ -46,6 +48,34 @@ struct Row {
     id: NodeId,
     /// The node's part of the fingerprint, or 0 if it has none. The second lowest bit says whether the node is live.
     digest: u64,
+    /// Its part of the fingerprint of members.
+    member: u32,
+    /// The run and the `complete_version` that the digest was made of.
+    run: Run,
+    version: u64,
+}
+
+/// What two nodes compare.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Scope {
+    All,
+    /// All but the versions of key-values.
+    Members,
+}
+
+/// The sums of one bucket.
+#[derive(Clone, Copy, Debug, Default)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+struct Sums {
+    all: u64,
+    members: u32,
+}
+
+impl Sums {
+    /// Returns a sum in its wire form.
+    fn of(self, scope: Scope) -> u32 {
+        if scope == Scope::All { short(self.all) } else { self.members }
+    }
 }
 
 impl Row {
@@ -54,10 +84,14 @@ impl Row {
     }
 }
 
-/// Returns the live nodes among the first `MOST_ROWS` rows. If each start uses a new name, most rows belong to nodes
-/// that have ended.
+/// The most rows that one search examines. If each start uses a new name, most rows belong to nodes that have ended.
+const MOST_ROWS: usize = 2_048;
+
+/// A slice has about this many live members at most.
+const SLICE: usize = 256;
+
+/// Returns the live nodes among the first `MOST_ROWS` rows.
 fn live<'a>(rows: impl Iterator<Item = (&'a NodeHash, &'a Row)>) -> impl Iterator<Item = (NodeHash, &'a NodeId)> {
-    const MOST_ROWS: usize = 2_048;
     rows.take(MOST_ROWS).filter(|(_, row)| row.is_live()).map(|(hash, row)| (*hash, &row.id))
 }
 
@@ -72,7 +106,9 @@ const LIVE: u64 = 2;
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Table {
     rows: BTreeMap<NodeHash, Row>,
-    sums: Vec<u64>,
+    sums: Vec<Sums>,
+    /// The sums of all buckets.
+    total: Sums,
     /// When each dead member drops out of the fingerprint.
     fading: Timers<NodeHash>,
     live: usize,
@@ -80,7 +116,13 @@ pub(super) struct Table {
 
 impl Default for Table {
     fn default() -> Table {
-        Table { rows: BTreeMap::new(), sums: vec![0; BUCKETS], fading: Timers::default(), live: 0 }
+        Table {
+            rows: BTreeMap::new(),
+            sums: vec![Sums::default(); BUCKETS],
+            total: Sums::default(),
+            fading: Timers::default(),
+            live: 0,
+        }
     }
 }
 
@@ -88,15 +130,24 @@ impl Table {
     /// Sets a node's part of the fingerprint. With `None`, the node does not count but can still be looked up by hash.
     pub(super) fn put(&mut self, hash: NodeHash, id: &NodeId, counted: Option<Counted>) {
         let digest = counted.map_or(0, |counted| digest_of(hash, counted));
-        let row = self.rows.entry(hash).or_insert_with(|| Row { id: id.clone(), digest: 0 });
+        let row = self.rows.entry(hash).or_insert_with(|| Row {
+            id: id.clone(),
+            digest: 0,
+            member: 0,
+            run: Run::FIRST,
+            version: 0,
+        });
         // On a hash collision, the first id keeps the row.
         if row.id != *id {
             return;
         }
-        let before = core::mem::replace(&mut row.digest, digest);
+        let before = Sums { all: row.digest, members: row.member };
+        let member = counted.map_or(0, |counted| short(digest_of(hash, Counted { complete_version: 0, ..counted })));
+        (row.digest, row.member) = (digest, member);
+        (row.run, row.version) = counted.map_or((Run::FIRST, 0), |counted| (counted.run, counted.complete_version));
         let is_live = row.is_live();
-        self.live = (self.live + usize::from(is_live)).saturating_sub(usize::from(before & LIVE != 0));
-        self.count(hash, before, digest);
+        self.live = (self.live + usize::from(is_live)).saturating_sub(usize::from(before.all & LIVE != 0));
+        self.count(hash, before, Sums { all: digest, members: member });
         match counted {
             Some(Counted { life: Life::Dead { fades_at }, .. }) => self.fading.set(hash, fades_at),
             _ => self.fading.cancel(&hash),
@@ -107,13 +158,14 @@ impl Table {
     pub(super) fn remove(&mut self, hash: NodeHash) {
         let Some(row) = self.rows.remove(&hash) else { return };
         self.live = self.live.saturating_sub(usize::from(row.is_live()));
-        self.count(hash, row.digest, 0);
+        self.count(hash, Sums { all: row.digest, members: row.member }, Sums::default());
         self.fading.cancel(&hash);
     }
 
-    fn count(&mut self, hash: NodeHash, before: u64, now: u64) {
-        if let Some(sum) = self.sums.get_mut(hash.bucket()) {
-            *sum = sum.wrapping_add(now.wrapping_sub(before));
+    fn count(&mut self, hash: NodeHash, before: Sums, now: Sums) {
+        for sums in self.sums.get_mut(hash.bucket()).into_iter().chain([&mut self.total]) {
+            sums.all = sums.all.wrapping_add(now.all.wrapping_sub(before.all));
+            sums.members = sums.members.wrapping_add(now.members.wrapping_sub(before.members));
         }
     }
 
@@ -139,6 +191,24 @@ impl Table {
     /// Returns whether the node with this hash counts as live.
     pub(super) fn is_live(&self, hash: NodeHash) -> bool {
         self.rows.get(&hash).is_some_and(Row::is_live)
+    }
+
+    /// Returns whether the node with this hash is part of the fingerprint.
+    pub(super) fn is_counted(&self, hash: NodeHash) -> bool {
+        self.rows.get(&hash).is_some_and(|row| row.digest != 0)
+    }
+
+    /// Returns the number of bits that select a slice in the offers of this node.
+    pub(super) fn slice_bits(&self) -> u32 {
+        let slices = self.live.div_ceil(SLICE).max(self.rows.len().div_ceil(MOST_ROWS / 2));
+        slices.next_power_of_two().ilog2().min(Slice::MOST_BITS)
+    }
+
+    /// Returns the counted nodes of a slice, each with its run and the version that this node holds.
+    pub(super) fn slice(&self, slice: Slice) -> impl Iterator<Item = (NodeHash, Run, u64)> {
+        let (first, last) = slice.range();
+        let rows = self.rows.range(first..=last).take(MOST_ROWS).filter(|(_, row)| row.digest != 0);
+        rows.map(|(hash, row)| (*hash, row.run, row.version))
     }
 
     /// Returns the counted nodes with hashes in `from..=to`.
@@ -167,18 +237,23 @@ impl Table {
     /// Returns the hash over the sums of all buckets.
     pub(super) fn fingerprint(&self) -> u64 {
         let mut mixer = Mixer::default();
-        mixer.number(self.sums.iter().copied().fold(0, u64::wrapping_add));
+        mixer.number(self.total.all);
         mixer.finish()
     }
 
+    /// Returns the fingerprint without versions.
+    pub(super) fn members_fingerprint(&self) -> u32 {
+        self.total.members
+    }
+
     /// Returns the bucket sums in their wire form.
-    pub(super) fn sums(&self) -> Vec<u32> {
-        self.sums.iter().map(|sum| short(*sum)).collect()
+    pub(super) fn sums(&self, scope: Scope) -> Vec<u32> {
+        self.sums.iter().map(|sums| sums.of(scope)).collect()
     }
 
     /// Returns the buckets whose sums differ from `sums`.
-    pub(super) fn differing(&self, sums: &[u32]) -> Vec<usize> {
-        let differ = |bucket: &usize| self.sums.get(*bucket).map(|sum| short(*sum)) != sums.get(*bucket).copied();
+    pub(super) fn differing(&self, scope: Scope, sums: &[u32]) -> Vec<usize> {
+        let differ = |bucket: &usize| self.sums.get(*bucket).map(|own| own.of(scope)) != sums.get(*bucket).copied();
         (0..BUCKETS).filter(differ).collect()
     }
 
@@ -239,7 +314,7 @@ mod tests {
         let backwards = table((0..100).rev().flat_map(|number| [(number, 7), (number, 1)]));
         assert_eq!(forwards.fingerprint(), backwards.fingerprint());
         assert_eq!((forwards.live(), backwards.live()), (100, 100));
-        assert!(forwards.differing(&backwards.sums()).is_empty());
+        assert!(forwards.differing(Scope::All, &backwards.sums(Scope::All)).is_empty());
     }
 
     #[test]
@@ -257,7 +332,10 @@ mod tests {
             let mut after = before.clone();
             after.put(hash, &node, Some(change));
             assert_ne!(after.fingerprint(), before.fingerprint(), "{change:?}");
-            assert_eq!(after.differing(&before.sums()), [hash.bucket()], "{change:?}");
+            assert_eq!(after.differing(Scope::All, &before.sums(Scope::All)), [hash.bucket()], "{change:?}");
+            let is_write = change.complete_version == 2;
+            assert_eq!(after.members_fingerprint() == before.members_fingerprint(), is_write, "{change:?}");
+            assert_eq!(after.differing(Scope::Members, &before.sums(Scope::Members)).is_empty(), is_write);
             after.put(hash, &node, Some(counted(1)));
             assert_eq!(after.fingerprint(), before.fingerprint());
         }

@@ -11,8 +11,8 @@ use crate::limits::DecodeLimits;
 use crate::members::{NodeReport, Word};
 use crate::pacer::Dial;
 use crate::rng::Random;
-use crate::suspicion::Accuser;
-use crate::suspicion::{Account, Accusation};
+use crate::snapshot::Liveness;
+use crate::suspicion::{Account, Accusation, Accuser};
 use crate::testing::{id, random, secs};
 use crate::wire::tidings::decode;
 
@@ -169,6 +169,7 @@ impl World {
 
     fn read(&mut self, at: Moment, letter: Letter) {
         let message = decode(&letter.packet, &DecodeLimits::default()).expect("a message").packet.message;
+        let (versions, _) = Versions::of(&letter.packet, &DecodeLimits::default()).expect("versions");
         let Letter { from, to, answers, opens, is_to_dialler, mut asked_at, .. } = letter;
         let sender = self.parties[from].id.clone();
         if opens {
@@ -185,18 +186,31 @@ impl World {
             slack: Duration::ZERO,
             transit,
             extras: Extras::default(),
+            versions: &versions,
+            reads_lists: true,
+            exchange: ExchangeId::FIRST,
+            is_dialler: !is_to_dialler,
+            datagram_room: None,
         };
         let Party { knowledge, tidings, .. } = &mut self.parties[to];
-        let Step { message: reply, reads_on } = match (opens, is_to_dialler) {
+        let step = match (opens, is_to_dialler) {
             (true, _) => tidings.answer(knowledge, at, from_sender, &message),
             (false, false) => tidings.continue_accepted(knowledge, at, from_sender, &message),
             (false, true) => {
                 let (purpose, is_announced) = answers.unzip();
-                tidings.continue_dialled(knowledge, at, from_sender, &message, (purpose, is_announced.unwrap_or(false)))
+                tidings.continue_dialled(
+                    knowledge,
+                    at,
+                    from_sender,
+                    &message,
+                    (purpose, purpose.is_some(), is_announced.unwrap_or(false)),
+                )
             }
         };
+        let Step { message: reply, versions, reads_on, .. } =
+            tidings.replicate(knowledge, at, from_sender, &message, step);
         let Some(reply) = reply.filter(|_| letter.is_reply_read) else { return };
-        let packet = tidings.packet(knowledge, at, reply);
+        let packet = tidings.packet(knowledge, at, reply, &versions);
         let arrives_at = at.now + self.transit();
         self.letters.push(Letter {
             arrives_at,

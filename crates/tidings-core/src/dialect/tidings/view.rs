@@ -159,9 +159,18 @@ impl View<'_> {
 
     /// Returns this node's watcher: the member that it calls in each round, and that keeps a connection to it.
     pub(crate) fn watcher(&self, knowledge: &Knowledge) -> Option<NodeId> {
-        self.answering_successor(knowledge, self.membership.own, 0)
-            .filter(|_| knowledge.detects_refusals)
-            .map(|(_, id)| id)
+        self.next_member(knowledge).filter(|_| knowledge.detects_refusals).map(|(_, id)| id)
+    }
+
+    /// Returns whether this node has the list of members. One that can dial nobody never fetches it, but its callers have
+    /// supplied it.
+    pub(crate) fn has_table(&self, knowledge: &Knowledge, now: Instant) -> bool {
+        self.membership.has_joined() || self.detection.one_way.cannot_dial_out(now, knowledge.config.gossip_interval)
+    }
+
+    /// Returns whether the next member relies on this node for changes. It does however new this node is.
+    pub(super) fn knows_order(&self, knowledge: &Knowledge) -> bool {
+        self.membership.has_joined() && !self.is_misled(knowledge)
     }
 
     /// Returns whether so few exchanges are answered that most members may be invented.

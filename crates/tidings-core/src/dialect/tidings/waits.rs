@@ -20,7 +20,7 @@ const BUSY_TIMEOUTS: u32 = 6;
 /// The waits of one dial, from the moment when it is opened.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Waits {
-    /// The wait until an unanswered datagram is repeated over a connection. `None` if it is not.
+    /// The wait until an unanswered question is repeated over a new connection. `None` if it is not.
     pub(crate) until_fallback: Option<Duration>,
     /// The wait until the exchange counts as failed.
     pub(crate) until_late: Duration,
@@ -36,6 +36,12 @@ impl Detection {
         round_trips.timeout(knowledge.config.detection.probe_timeout)
     }
 
+    /// Returns how long an exchange on a kept connection may take before this node turns to a new one.
+    pub(crate) fn patience(&self, knowledge: &Knowledge, is_for_busy: bool) -> Duration {
+        let timeout = knowledge.config.detection.probe_timeout;
+        self.over_reused.timeout(if is_for_busy { timeout * BUSY_TIMEOUTS } else { timeout / 2 })
+    }
+
     /// Returns the waits of a dial to `peer` that begins on `carrier`.
     pub(crate) fn waits(
         &self,
@@ -48,6 +54,13 @@ impl Detection {
         let is_peer_busy = peer.is_some_and(|(hash, _)| self.busy.is_awaited(now, hash));
         let is_for_busy = (is_peer_busy || knowledge.pacer.is_busy(now)) && !dial.expects_refusal;
         let timeout = self.timeout(knowledge, carrier);
+        if carrier == Carrier::Reused {
+            // The exchange fails only when the new connection has had its time too.
+            let patience = self.patience(knowledge, is_for_busy);
+            let least = if is_for_busy { patience } else { knowledge.config.detection.probe_timeout / 2 };
+            let until_late = patience + self.over_connections.timeout(least);
+            return Waits { until_fallback: Some(patience), until_late, is_for_busy };
+        }
         if is_for_busy {
             // The answer is most likely late, not lost. A connection costs several times as much as a datagram, so only
             // this node's own probes try one, and its proof of life if the peer should have answered by now.
@@ -57,7 +70,7 @@ impl Detection {
             let falls_back = carrier == Carrier::Datagrams && is_worth_it;
             return Waits { until_fallback: falls_back.then_some(until_late * 3 / 4), until_late, is_for_busy };
         }
-        let until_fallback = (carrier == Carrier::Datagrams).then(|| {
+        let until_fallback = (carrier == Carrier::Datagrams && dial.purpose.is_repeated()).then(|| {
             let round_trip = peer.filter(|_| !is_peer_busy).and_then(|(_, peer)| peer.round_trip());
             round_trip.map_or(self.in_datagrams.timeout(SHORTEST), |usual| SHORTEST.max(usual * 5 / 4))
         });

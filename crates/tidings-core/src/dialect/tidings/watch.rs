@@ -1,11 +1,13 @@
 //! Watches the members that regular exchanges do not cover: those that cannot be dialled, and the dead.
 
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use crate::exchange::{Priority, Purpose};
 use crate::id::NodeId;
 use crate::members::Peer;
 use crate::pacer::Dial;
+use crate::pool::Partners;
 use crate::snapshot::Liveness;
 use crate::suspicion::{Account, Accusation, Accuser};
 use crate::time::LastSeen;
@@ -36,7 +38,11 @@ impl Prober<'_> {
         let (config, members, seen) = (&self.knowledge.config, self.knowledge.members.len(), peer.pulse.last_seen());
         let rounds = |count| config.gossip_interval.saturating_mul(u32::try_from(count).unwrap_or(u32::MAX));
         let until_asked = rounds(members * ASK_ROUNDS_PER_MEMBER).max(config.max_interval());
-        let between_calls = rounds((members * RANDOM_ROUNDS).div_ceil(config.gossip_count));
+        let between_calls = match self.knowledge.pool.has_regular_callers() {
+            true => rounds(Partners::rounds_between_calls(members)),
+            false => Duration::ZERO,
+        };
+        let between_calls = between_calls.max(rounds((members * RANDOM_ROUNDS).div_ceil(config.gossip_count)));
         let until_dead = between_calls.saturating_mul(MOST_MISSED_CALLS).max(config.max_interval() * 4);
         // Time does not count if this node was paused, or did not know the member yet.
         let known_for = self.at.active.saturating_duration_since(peer.pulse.first_heard());

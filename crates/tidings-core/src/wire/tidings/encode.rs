@@ -7,23 +7,29 @@ use bytes::Bytes;
 use crate::protobuf::{Fields, Sink};
 use crate::wire::tidings::{
     Broadcast, Entry, Extras, Kind, Message, Named, Packet, ProbeOutcome, Range, Receipt, Refusal, Report, Status,
-    Told, UserMessage, tag,
+    Told, UserMessage, Versions, tag,
 };
 
 /// Encodes a packet, without the length prefix used on streams.
 #[must_use]
 pub fn encode(packet: &Packet) -> Bytes {
-    encode_with(packet, &Told::default(), 0)
+    encode_with(packet, &Versions::NONE, &Told::default(), 0)
 }
 
-/// Encodes a packet like [`encode`], and appends its [`Extras`]; see there for `room`.
-pub(crate) fn encode_with(Packet { cluster_id, message }: &Packet, told: &Told, room: usize) -> Bytes {
+/// Encodes a packet like [`encode`], and appends its [`Versions`] and [`Extras`]; see there for `room`.
+pub(crate) fn encode_with(
+    Packet { cluster_id, message }: &Packet,
+    versions: &Versions,
+    told: &Told,
+    room: usize,
+) -> Bytes {
     let len = message.body_len();
     let mut out =
         Vec::with_capacity(len + cluster_id.len() + 16 + 8 * told.refusing.len() + 16 * told.busy_members.len());
     out.bytes(tag::CLUSTER_ID, cluster_id.as_bytes());
     out.head(tag::TIDINGS, len);
     message.write(&mut out);
+    versions.put(&mut out);
     Extras::put(&mut out, told, room);
     Bytes::from(out)
 }

@@ -19,9 +19,11 @@ use crate::time::{Instant, millis};
 mod decode;
 mod encode;
 mod extras;
+mod keep;
 mod origin;
 mod request;
 mod tag;
+mod versions;
 
 pub use crate::id::hash::{NodeHash, hash_of};
 pub use decode::{Decoded, decode};
@@ -29,11 +31,15 @@ pub(crate) use decode::{decode_known, holds_message};
 pub use encode::encode;
 pub(crate) use encode::{encode_with, entry_len};
 pub(crate) use extras::{BusyMember, Extras, MOST_BUSY, Told};
+pub(crate) use keep::{keep_field, with_keep_field};
 pub(crate) use origin::{CLOCK_LEN, Origin, with_clock};
 pub(crate) use request::{FollowUp, Request};
+pub(crate) use versions::{
+    Hint, Listed, Lists, MOST_LISTED, MOST_REFERRALS, Offer, PieceSize, Slice, Update, Versions,
+};
 
-/// The revision of the dialect that this node speaks.
-pub(crate) const REVISION: u32 = 1;
+/// The revision of the dialect that this node speaks. Revision 2 has added [`Versions`].
+pub(crate) const REVISION: u32 = 2;
 
 /// The lowest revision that this node supports.
 pub(crate) const LOWEST_REVISION: u32 = 1;
@@ -168,11 +174,13 @@ pub struct Broadcast {
 
 impl Message {
     /// Creates a message that contains only its sender. `counter` must exceed that of every earlier message of this run.
+    ///
+    /// Its revision is 1, so the reader replies with key-values in `delta`. Later revisions put them outside the message.
     #[must_use]
     pub fn new(kind: Kind, sender: NodeHash, run: Run, counter: u64) -> Message {
         Message {
             kind,
-            revision: REVISION,
+            revision: LOWEST_REVISION,
             lowest_revision: LOWEST_REVISION,
             sender,
             run,

@@ -6,7 +6,24 @@ pub(super) const TIDINGS: u32 = 110;
 pub(super) const REFUSING: u32 = 111;
 pub(super) const BUSY_MS: u32 = 112;
 pub(super) const BUSY_MEMBERS: u32 = 113;
+pub(super) const VERSIONS: u32 = 114;
 pub(super) const CLOCK_MS: u32 = 115;
+pub(super) const KEEP: u32 = 120;
+
+pub(super) mod versions {
+    pub(crate) const MEMBERS: u32 = 1;
+    pub(crate) const YOUR_VERSION: u32 = 2;
+    pub(crate) const SLICE: u32 = 3;
+    pub(crate) const SLICE_SUM: u32 = 4;
+    pub(crate) const ALL: u32 = 5;
+    pub(crate) const CHANGED: u32 = 6;
+    pub(crate) const ASKS: u32 = 7;
+    pub(crate) const UPDATES: u32 = 8;
+    pub(crate) const LONG: u32 = 9;
+    pub(crate) const PULL_BYTES: u32 = 10;
+    pub(crate) const PULL_KEY_VALUES: u32 = 11;
+    pub(crate) const REFERRALS: u32 = 12;
+}
 
 pub(super) mod message {
     pub(crate) const KIND: u32 = 1;

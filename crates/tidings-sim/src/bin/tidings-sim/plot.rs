@@ -1,19 +1,19 @@
-//! Plots convergence, detection and traffic of a run over time.
+//! Plots convergence, detection, traffic and staleness of a run over time.
 
 use std::error::Error;
 use std::path::Path;
 
 use plotters::coord::Shift;
 use plotters::prelude::*;
-use tidings_sim::{Report, Sample};
+use tidings_sim::{Report, Sample, Staleness};
 
 pub(crate) type Area<'a> = DrawingArea<SVGBackend<'a>, Shift>;
 
 /// A line of a plot.
-struct Line {
+struct Line<T = Sample> {
     name: &'static str,
     color: RGBColor,
-    value: fn(&Sample) -> f64,
+    value: fn(&T) -> f64,
 }
 
 const MEMBERSHIP: [Line; 3] = [
@@ -40,9 +40,21 @@ const TRAFFIC: [Line; 1] = [Line {
     value: |sample| sample.bytes_per_node_per_s,
 }];
 
+const STALENESS: [Line<Staleness>; 1] = [Line {
+    name: "seconds for which the stalest copy has lacked a write",
+    color: RGBColor(200, 120, 20),
+    value: |staleness| staleness.longest_s,
+}];
+const MISSING: [Line<Staleness>; 1] = [Line {
+    name: "writes that each node lacks, on average",
+    color: RGBColor(120, 60, 160),
+    value: |staleness| staleness.missing,
+}];
+
 /// Draws the run into an SVG file.
 pub(crate) fn draw(file: &Path, report: &Report) -> Result<(), Box<dyn Error>> {
-    let root = SVGBackend::new(file, (960, 720)).into_drawing_area();
+    let height = if report.staleness.is_empty() { 720 } else { 1_080 };
+    let root = SVGBackend::new(file, (960, height)).into_drawing_area();
     root.fill(&WHITE)?;
     let title = if report.name.is_empty() {
         format!("{} nodes, seed {}", report.nodes, report.seed)
@@ -51,16 +63,30 @@ pub(crate) fn draw(file: &Path, report: &Report) -> Result<(), Box<dyn Error>> {
     };
     let root = root.titled(&title, ("sans-serif", 20))?;
     let (membership, rest) = root.split_vertically(340);
-    let (alarms, traffic) = rest.split_vertically(160);
-    lines(&membership, report, &MEMBERSHIP)?;
-    lines(&alarms, report, &ALARMS)?;
-    lines(&traffic, report, &TRAFFIC)?;
+    let (alarms, rest) = rest.split_vertically(160);
+    let (traffic, rest) = rest.split_vertically(190);
+    let samples = || report.samples.iter().map(|sample| (sample.at_s, sample));
+    lines(&membership, report, samples(), &MEMBERSHIP)?;
+    lines(&alarms, report, samples(), &ALARMS)?;
+    lines(&traffic, report, samples(), &TRAFFIC)?;
+    if !report.staleness.is_empty() {
+        let (longest, missing) = rest.split_vertically(180);
+        let samples = || report.staleness.iter().map(|staleness| (staleness.at_s, staleness));
+        lines(&longest, report, samples(), &STALENESS)?;
+        lines(&missing, report, samples(), &MISSING)?;
+    }
     root.present().map_err(|error| format!("{}: {error}", file.display()))?;
     Ok(())
 }
 
-fn lines(area: &Area<'_>, report: &Report, lines: &[Line]) -> Result<(), Box<dyn Error>> {
-    let all = report.samples.iter().flat_map(|sample| lines.iter().map(move |line| (line.value)(sample)));
+/// Draws `lines` through `samples`, each of which comes with its time.
+fn lines<'a, T: 'a>(
+    area: &Area<'_>,
+    report: &Report,
+    samples: impl Iterator<Item = (f64, &'a T)> + Clone,
+    lines: &[Line<T>],
+) -> Result<(), Box<dyn Error>> {
+    let all = samples.clone().flat_map(|(_, sample)| lines.iter().map(move |line| (line.value)(sample)));
     let highest = all.fold(1.0, f64::max) * 1.1;
     let mut chart = ChartBuilder::on(area)
         .margin(8)
@@ -70,7 +96,7 @@ fn lines(area: &Area<'_>, report: &Report, lines: &[Line]) -> Result<(), Box<dyn
         .build_cartesian_2d(0.0..report.virtual_s.max(1.0), 0.0..highest)?;
     chart.configure_mesh().light_line_style(WHITE).x_desc("seconds").draw()?;
     for line in lines {
-        let points = report.samples.iter().map(|sample| (sample.at_s, (line.value)(sample)));
+        let points = samples.clone().map(|(at_s, sample)| (at_s, (line.value)(sample)));
         let color = line.color;
         chart
             .draw_series(LineSeries::new(points, color.stroke_width(2)))?

@@ -258,6 +258,18 @@ fn who_is_leaving_is_not_healthy_and_takes_no_writes() {
 }
 
 #[test]
+fn a_joiner_is_ready_as_synced_only_once_it_holds_the_clusters_key_values() {
+    let one = Agent::start("one", &["--cluster-id", "synced", "--transfer-rate", "65536"]);
+    assert_eq!(one.get("/readyz?synced"), "ok", "it has no seeds");
+    for key in 0..40 {
+        assert!(one.call("PUT", &format!("/v1/keys/large{key}"), &[b'x'; 10_000]).status < 300);
+    }
+    let two = Agent::joining("two", &one, &["--cluster-id", "synced"]);
+    eventually("two is synced", || (two.call("GET", "/readyz?synced", b"").status == 200).then_some(()));
+    assert_eq!(two.call("GET", "/v1/nodes/one/keys/large39", b"").status, 200);
+}
+
+#[test]
 fn who_has_reached_nobody_is_not_ready_and_who_has_lost_all_others_still_is() {
     let one = Agent::start("one", &["--cluster-id", "ready"]);
     assert_eq!(one.get("/readyz"), "ok", "it has no seeds: it is the first");

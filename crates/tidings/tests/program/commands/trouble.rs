@@ -44,7 +44,35 @@ fn that_a_port_refuses_is_told_unless_that_is_turned_off() {
         one.waits_for("killed", "live");
         drop(killed);
         let row = shows(&one, &["killed"], &["dead", "connection refused"]);
-        assert_eq!(row.contains("its port refuses connections"), is_on, "{row}");
+        assert_eq!(row.contains("no process"), is_on, "{row}");
+    }
+}
+
+#[test]
+fn tables_fit_columns_without_a_terminal() {
+    let one = Agent::start("one", &["--set", &format!("long={}", "v".repeat(200))]);
+    let killed = Agent::joining("a-member-with-a-name-as-long-as-that-of-a-pod", &one);
+    one.waits_for("a-member-with-a-name-as-long-as-that-of-a-pod", "live");
+    drop(killed);
+    shows(&one, &["a-member"], &["dead", "connection refused"]);
+    for (command, columns) in [("members", 80), ("members", 100), ("keys", 60)] {
+        let widest = |columns: &str| {
+            let mut program = crate::support::command(&[command, "--api", &one.api], &[("COLUMNS", columns)]);
+            let output = program.output().expect("the program");
+            assert!(output.status.success(), "{output:?}");
+            let text = String::from_utf8_lossy(&output.stdout);
+            text.lines().map(|line| line.chars().count()).max()
+        };
+        assert!(widest(&columns.to_string()) <= Some(columns) && widest("wide") > Some(columns), "{command}");
+    }
+}
+
+#[test]
+fn the_stats_name_what_carries_gossip() {
+    let cases: [(&[&str], &[&str]); 3] =
+        [(&[], &["udp", "tcp"]), (&["--transport", "tcp"], &["tcp"]), (&["--dialect", "aiocluster"], &["tcp"])];
+    for (flags, carriers) in cases {
+        assert_eq!(Agent::start("one", flags).json(&["stats"])["carriers"], serde_json::json!(carriers), "{flags:?}");
     }
 }
 

@@ -10,7 +10,7 @@ use crate::support::{Running, eventually, field};
 
 pub(crate) struct Agent {
     pub(crate) process: Running,
-    api: String,
+    pub(crate) api: String,
     pub(crate) ready: String,
 }
 

@@ -7,6 +7,7 @@ use anyhow::{Result, bail};
 use chitchat::transport::UdpTransport;
 use chitchat::{ProtocolVersion, spawn_chitchat};
 
+use super::bulk::{Bulk, CHUNK_PERIOD, LAST_KEY, await_states};
 use super::writer::{KEY, Writer};
 use super::{Member, beside};
 use crate::system::chitchat::{config, index_of_id};
@@ -24,7 +25,28 @@ pub(super) async fn run(member: &Member, version: ProtocolVersion) -> Result<Inf
                 let mut node = node.lock().await;
                 node.self_node_state().set(KEY, value);
                 let others = node.node_states().iter().filter(|(id, _)| *id != node.self_chitchat_id());
-                others.for_each(|(_, state)| writer.look_at(state.get(KEY)));
+                others.for_each(|(_, state)| writer.look_at(|key| state.get(key)));
+            }
+        });
+    }
+    let states = node.chitchat();
+    beside(await_states(member.role.awaited_states, move || {
+        let states = states.clone();
+        async move {
+            let node = states.lock().await;
+            let others = node.node_states().iter().filter(|(id, _)| *id != node.self_chitchat_id());
+            others.filter(|(_, state)| state.get(LAST_KEY).is_some()).count()
+        }
+    }));
+    if member.role.greed.is_some() {
+        let (node, member) = (node.chitchat(), member.clone());
+        beside(async move {
+            let (mut bulk, mut ticks) = (Bulk::new(member.index), tokio::time::interval(CHUNK_PERIOD));
+            loop {
+                ticks.tick().await;
+                let mut node = node.lock().await;
+                bulk.chunk()?.into_iter().for_each(|(key, value)| node.self_node_state().set(key, value));
+                member.count_chunk()?;
             }
         });
     }

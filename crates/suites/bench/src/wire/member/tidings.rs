@@ -1,11 +1,14 @@
 //! tidings, as a program on tokio runs it.
 
 use std::convert::Infallible;
+use std::future::ready;
+use std::time::Duration;
 
 use anyhow::{Result, bail};
 use tidings_core::wire::tidings::hash_of;
-use tidings_tokio::{EventKind, Transport};
+use tidings_tokio::{Batch, EventKind, Transport};
 
+use super::bulk::{Bulk, CHUNK_PERIOD, Greed, LAST_KEY, await_states};
 use super::counting::{Counting, tell_connections};
 use super::writer::{KEY, Writer};
 use super::{Member, Role, beside, secrets};
@@ -23,6 +26,14 @@ pub(super) async fn run(member: &Member) -> Result<Infallible> {
     if let Some(writer) = Writer::of(member) {
         beside(write(cluster.clone(), writer));
     }
+    let reader = cluster.clone();
+    beside(await_states(member.role.awaited_states, move || {
+        let others = reader.live_nodes().into_iter().skip(1).filter_map(|id| reader.node_state(&id));
+        ready(others.filter(|state| state.get(LAST_KEY).is_some()).count())
+    }));
+    if let Some(greed) = member.role.greed {
+        beside(write_chunks(cluster.clone(), member.clone(), greed));
+    }
     beside(read_messages(cluster.clone()));
     beside(send_messages(cluster.clone(), member.role));
 
@@ -34,6 +45,10 @@ pub(super) async fn run(member: &Member) -> Result<Infallible> {
         let (node, change) = match event?.kind {
             EventKind::NodeJoined { node } => (node, Change::Joined),
             EventKind::NodeDied { node, .. } => (node, Change::Died),
+            EventKind::NodeSuspected { .. } => {
+                Note::Suspicion.tell()?;
+                continue;
+            }
             _ => continue,
         };
         if let Some(subject) = index_of_id(&node) {
@@ -46,6 +61,7 @@ pub(super) async fn run(member: &Member) -> Result<Infallible> {
 async fn start(member: &Member) -> Result<Cluster> {
     let (name, setup) = (member.name(), member.setup);
     let mut builder = Cluster::builder(&*name).listen(member.address()).gossip_interval(member.role.interval);
+    builder = builder.reuse_connections(member.role.reuses_connections);
     if let Some(seed) = member.role.seed {
         builder = builder.seed(socket_address(seed));
     }
@@ -73,7 +89,22 @@ async fn write(cluster: Cluster, mut writer: Writer) -> Result<()> {
         if others.len() < writer.others() {
             others = cluster.live_nodes().into_iter().filter(|id| *id != own).collect();
         }
-        others.iter().filter_map(|id| cluster.node_state(id)).for_each(|state| writer.look_at(state.get(KEY)));
+        others.iter().filter_map(|id| cluster.node_state(id)).for_each(|state| writer.look_at(|key| state.get(key)));
+    }
+}
+
+async fn write_chunks(cluster: Cluster, member: Member, greed: Greed) -> Result<()> {
+    const PATIENCE: Duration = Duration::from_secs(60);
+    cluster.wait_for_members(member.nodes, PATIENCE).await?;
+    let (mut bulk, mut ticks) = (Bulk::new(member.index), tokio::time::interval(CHUNK_PERIOD));
+    loop {
+        let batch = bulk.chunk()?.into_iter().fold(Batch::new(), |batch, (key, value)| batch.set(key, value));
+        let version = cluster.write(batch)?;
+        member.count_chunk()?;
+        match greed {
+            Greed::Steady => drop(ticks.tick().await),
+            Greed::Patient => cluster.wait_until_replicated(version, PATIENCE).await?,
+        }
     }
 }
 

@@ -1,4 +1,4 @@
-//! A node that writes the time to a key once a second, and notes how old the others' values are.
+//! A node that writes the time to a key at regular intervals, and notes how old the others' values are.
 
 use std::mem;
 use std::time::{Duration, SystemTime};
@@ -7,12 +7,12 @@ use anyhow::Result;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
 use super::Member;
+use super::bulk::CHUNK_KEY;
 use crate::wire::report::Note;
 use crate::wire::trial::{Window, time_until};
 
 /// With its value, it has 17 bytes.
 pub(super) const KEY: &str = "t";
-const PERIOD: Duration = Duration::from_secs(1);
 
 /// It looks right after writing and tells only after the window, so that measuring adds no wake-up under a quota.
 pub(super) struct Writer {
@@ -22,6 +22,7 @@ pub(super) struct Writer {
     /// The time of the last write.
     now: SystemTime,
     ages: Vec<u64>,
+    lags: Vec<u64>,
 }
 
 impl Writer {
@@ -29,11 +30,19 @@ impl Writer {
     pub(super) fn of(member: &Member) -> Option<Writer> {
         let window = member.window.filter(|_| member.role.writes)?;
         // The members' writes are spread evenly over the period, and so are their looks at each other's values.
+        let period = member.role.period;
         let phase = member.index as f64 / member.nodes as f64;
-        let first = (time_until(window.begin).div_duration_f64(PERIOD) + phase).fract();
-        let mut ticks = interval_at(Instant::now() + PERIOD.mul_f64(first), PERIOD);
+        let first = (time_until(window.begin).div_duration_f64(period) + phase).fract();
+        let mut ticks = interval_at(Instant::now() + period.mul_f64(first), period);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
-        Some(Writer { ticks, window, others: member.nodes - 1, now: SystemTime::now(), ages: Vec::new() })
+        Some(Writer {
+            ticks,
+            window,
+            others: member.nodes - 1,
+            now: SystemTime::now(),
+            ages: Vec::new(),
+            lags: Vec::new(),
+        })
     }
 
     /// Returns how many other members the cluster has.
@@ -47,17 +56,21 @@ impl Writer {
         self.now = SystemTime::now();
         if self.now >= self.window.end && !self.ages.is_empty() {
             Note::Ages(mem::take(&mut self.ages)).tell()?;
+            Note::Lags(mem::take(&mut self.lags)).tell()?;
         }
         Ok(self.now.duration_since(SystemTime::UNIX_EPOCH)?.as_micros().to_string())
     }
 
-    /// Notes the age of another member's value.
-    pub(super) fn look_at(&mut self, value: Option<&str>) {
-        if let Some(micros) = value.and_then(|value| value.parse().ok())
-            && (self.window.begin..self.window.end).contains(&self.now)
-        {
-            let age = self.now.duration_since(SystemTime::UNIX_EPOCH + Duration::from_micros(micros));
-            self.ages.push(age.unwrap_or_default().as_millis().try_into().unwrap_or(u64::MAX));
+    /// Notes the age of another member's values, which `get` looks up.
+    pub(super) fn look_at<'a>(&mut self, get: impl Fn(&str) -> Option<&'a str>) {
+        if !(self.window.begin..self.window.end).contains(&self.now) {
+            return;
         }
+        let age = |key| {
+            let written = SystemTime::UNIX_EPOCH + Duration::from_micros(get(key)?.parse().ok()?);
+            u64::try_from(self.now.duration_since(written).unwrap_or_default().as_millis()).ok()
+        };
+        self.ages.extend(age(KEY));
+        self.lags.extend(age(CHUNK_KEY));
     }
 }

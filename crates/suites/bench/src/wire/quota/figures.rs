@@ -6,9 +6,9 @@ use std::time::{Duration, SystemTime};
 use anyhow::{Context as _, Result, ensure};
 
 use super::Case;
-use crate::wire::report::Told;
+use crate::wire::Setup;
+use crate::wire::report::{Told, percentiles};
 use crate::wire::trial::{Kill, Record, Watcher};
-use crate::wire::{Setup, median};
 
 /// The first two lines of a table in Markdown, whose rows are [`Figures::row`].
 pub const HEADER: &str = "\
@@ -73,7 +73,7 @@ impl Figures {
             deaths_among_healthy: of_healthy().filter(|(observer, _)| !trial.is_starved(*observer)).count(),
             connections: during.connections,
             connections_of_each,
-            age: age(told),
+            age: percentiles(told),
             bytes: during.bytes,
             bytes_afterwards: record.afterwards.as_ref().context("it was not measured after the quota")?.bytes,
             formed,
@@ -151,12 +151,6 @@ fn known(record: &Record, kill: &Kill) -> Option<Duration> {
     })
 }
 
-fn age(told: &[Told]) -> Option<[Duration; 2]> {
-    let mut ages: Vec<u64> = told.iter().flat_map(|told| &told.ages).copied().collect();
-    ages.sort_unstable();
-    Some([median(&ages)?, ages[ages.len() * 99 / 100]].map(Duration::from_millis))
-}
-
 fn after(earlier: SystemTime, later: SystemTime) -> Duration {
     later.duration_since(earlier).unwrap_or_default()
 }
@@ -181,7 +175,7 @@ pub(super) mod tests {
             let verdicts = others.map(|subject| Verdict { subject, is_dead: false, at: at(1) }).collect();
             Told { verdicts, place: None, connections: Some(own as u64), ages: vec![500, 600, 2_000] }
         };
-        let during = Usage { bytes: 900.0, connections: 0.15, datagrams: 0.0, cores: vec![0.1, 0.1, 0.1, 0.009] };
+        let during = Usage { bytes: 900.0, connections: 0.15, cores: vec![0.1, 0.1, 0.1, 0.009], ..Usage::default() };
         let afterwards = Some(Usage { bytes: 1_000.0, ..Usage::default() });
         Record { trial, during, afterwards, told: (0..4).map(told).collect(), kills: Vec::new() }
     }

@@ -22,21 +22,37 @@ struct Done {
 }
 
 pub(super) fn in_order(cluster: &mut Cluster<'_>) -> Result<()> {
-    cluster.everyone_is_live()?;
-    cluster.live_together_for(SETTLING)?;
-    let names = cluster.others(&[]);
-    let before = names.iter().map(|name| done(cluster, name)).collect::<Result<Vec<_>>>()?;
-    interrupt::sleep(WATCHED_FOR)?;
-    for (name, before) in names.iter().zip(before) {
-        let after = done(cluster, name)?;
-        let [full, resumed, resets] =
-            [after.full - before.full, after.resumed - before.resumed, after.resets - before.resets];
-        cluster.tell(format_args!("{name}: {full} full handshakes, {resumed} resumed, {resets} resets"));
+    for (name, Done { full, resumed, .. }) in watch(cluster)? {
+        // Both sides count a handshake.
+        ensure!(full + resumed <= 2.0 * WATCHED_FOR.as_secs_f64() / 5.0, "{name} does not keep its connections");
+    }
+    for name in cluster.all_hosts() {
+        cluster.leave(&name)?;
+        cluster.start_agent_with(&name, &["--reuse-connections", "false"])?;
+    }
+    for (name, Done { full, resumed, resets }) in watch(cluster)? {
         // A peer that is kept waiting by a busy machine is dialled twice, or gives up.
         ensure!(resumed >= 20.0 && full <= resumed / 10.0, "{name} seldom resumes a session");
         ensure!(resets <= resumed / 10.0, "{name} ends connections with a reset");
     }
     cluster.nobody_was_declared_dead()
+}
+
+/// Returns what each agent does in `WATCHED_FOR`, once the cluster has settled.
+fn watch(cluster: &mut Cluster<'_>) -> Result<Vec<(String, Done)>> {
+    cluster.everyone_is_live()?;
+    cluster.live_together_for(SETTLING)?;
+    let names = cluster.all_hosts();
+    let before = names.iter().map(|name| done(cluster, name)).collect::<Result<Vec<_>>>()?;
+    interrupt::sleep(WATCHED_FOR)?;
+    let since = |(name, before): (String, Done)| {
+        let after = done(cluster, &name)?;
+        let [full, resumed, resets] =
+            [after.full - before.full, after.resumed - before.resumed, after.resets - before.resets];
+        cluster.tell(format_args!("{name}: {full} full handshakes, {resumed} resumed, {resets} resets"));
+        Ok((name, Done { full, resumed, resets }))
+    };
+    names.into_iter().zip(before).map(since).collect()
 }
 
 fn done(cluster: &Cluster<'_>, name: &str) -> Result<Done> {

@@ -5,6 +5,7 @@ mod certificates;
 mod cuts;
 mod forming;
 mod leaving;
+mod narrow_links;
 mod poor_links;
 mod simulated;
 mod slow;
@@ -116,6 +117,18 @@ pub(crate) const ALL: &[Scenario] = &[
         play: poor_links::long_packets,
     },
     Scenario {
+        name: "256-kbit",
+        about: "with a key, values of 60 kB cross a link of 256 kbit/s nearly as fast as a plain connection, and only once",
+        setup: || Setup { hosts: 2, encryption: Encryption::Key, ..slow::usual_interval() },
+        play: narrow_links::long_values::<256>,
+    },
+    Scenario {
+        name: "512-kbit",
+        about: "the same among five hosts with 512 kbit/s each, which pass the values on",
+        setup: || Setup { encryption: Encryption::Key, ..slow::usual_interval() },
+        play: narrow_links::long_values::<512>,
+    },
+    Scenario {
         name: "only-tcp",
         about: "with a key, UDP is dropped between 2 and 3 hosts: nobody is suspected for it, news arrive, and a crash is seen in time",
         setup: with_key,
@@ -123,7 +136,7 @@ pub(crate) const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "certificates",
-        about: "with certificates, sessions are resumed, and connections end without a reset",
+        about: "with certificates, connections are kept; where they are not, sessions are resumed, and connections end without a reset",
         setup: || Setup { hosts: 3, encryption: Encryption::Tls, ..Setup::default() },
         play: certificates::in_order,
     },

@@ -14,15 +14,15 @@ use crate::reconcile::Delta;
 use crate::time::{Instant, Moment};
 use crate::wire::tidings::{Entry, Message, NodeHash, Status};
 
-use super::replication::{Replication, Replicator};
+use super::{Lacking, Replication, Replicator};
 
-/// One in this many long answers is kept short.
-pub(super) const SHORT_PART: usize = 6;
+/// One in this many long answers is kept short: pieces of the table, and key-values for nodes of revision 1.
+pub(in super::super) const SHORT_PART: usize = 6;
 
 /// The byte budgets for the key-values of a short answer, and for the entries of a short table piece. With all its
 /// other fields, such a message stays below 1,200 bytes.
-pub(super) const SHORT: usize = 500;
-pub(super) const SHORT_PIECE: usize = 900;
+pub(in super::super) const SHORT: usize = 500;
+pub(in super::super) const SHORT_PIECE: usize = 900;
 
 /// The byte budget for the key-values of a short answer that holds nothing else.
 const SHORT_ALONE: usize = 900;
@@ -39,27 +39,16 @@ const GIVEN_UP_AFTER: u128 = 20;
 const PERIOD: u128 = 60;
 const TRIED_FOR: u128 = 10;
 
-/// The record of a live member that has written more than this node holds.
-#[derive(Clone, Copy, Debug)]
-#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub(super) struct Lacking {
-    /// When the wait began, or when key-values of the member last arrived.
-    pub(super) since: Instant,
-    /// Whether the owner itself reported the newer version. A record based on hearsay is dropped as soon as a peer
-    /// shows the same fingerprint.
-    pub(super) is_sure: bool,
-}
-
 impl Lacking {
     /// Returns whether the key-values should have arrived by now.
-    pub(super) fn is_overdue(&self, now: Instant, config: &Config) -> bool {
+    pub(in super::super) fn is_overdue(&self, now: Instant, config: &Config) -> bool {
         self.since + config.gossip_interval * PATIENCE <= now
     }
 }
 
 impl Replication {
     /// Returns whether a member's key-values have been overdue for so long that this node currently declines them.
-    pub(super) fn is_given_up(&self, knowledge: &Knowledge, at: Moment, hash: NodeHash) -> bool {
+    pub(in super::super) fn is_given_up(&self, knowledge: &Knowledge, at: Moment, hash: NodeHash) -> bool {
         let round = knowledge.config.gossip_interval.max(Duration::from_secs(1));
         self.lacking.get(&hash).is_some_and(|lacking| {
             let rounds = at.now.saturating_duration_since(lacking.since).as_nanos() / round.as_nanos();
@@ -70,12 +59,15 @@ impl Replication {
 
 impl Replicator<'_> {
     /// Dials one owner whose key-values are overdue, if it has newer ones than any that this node holds.
-    pub(super) fn fetch_short(&mut self) {
+    pub(in super::super) fn fetch_short(&mut self) {
         let waiting = || {
             self.replication
                 .lacking
                 .iter()
-                .filter(|(_, lacking)| lacking.is_overdue(self.at.now, &self.knowledge.config))
+                .filter(|(hash, lacking)| {
+                    self.view.membership.table.is_live(**hash)
+                        && lacking.is_overdue(self.at.now, &self.knowledge.config)
+                })
                 .map(|(hash, _)| *hash)
         };
         let count = waiting().count();
@@ -96,7 +88,7 @@ impl Replicator<'_> {
     }
 
     /// Fills `message` with a request to `owner` for its key-values above the highest version held here.
-    pub(super) fn ask_for_short(&self, owner: NodeHash, message: &mut Message) {
+    pub(in super::super) fn ask_for_short(&self, owner: NodeHash, message: &mut Message) {
         message.wants = vec![owner];
         let held = self.view.membership.peer(self.knowledge, owner).map(|peer| peer.state.last_held());
         // An opening message must not carry an accusation.
@@ -106,7 +98,7 @@ impl Replicator<'_> {
     }
 
     /// Returns this node's own key-values above the version that the sender holds, starting at the first short one.
-    pub(super) fn short_own(&mut self, held: u64) -> Delta {
+    pub(in super::super) fn short_own(&mut self, held: u64) -> Delta {
         let state = self.knowledge.own.state();
         let long = state
             .news(held, state.max_version())

@@ -5,11 +5,11 @@ use alloc::collections::BTreeMap;
 use crate::exchange::Source;
 
 /// The byte budget of one round. Half of it is reserved for key-values.
-const A_ROUND: usize = 448 << 10;
+pub(super) const A_ROUND: usize = 448 << 10;
 
 /// When several hosts ask, each gets at most `1 / PART_OF_A_HOST` of what the others leave. So a host that asks without
 /// end cannot starve them.
-const PART_OF_A_HOST: usize = 4;
+pub(super) const PART_OF_A_HOST: usize = 4;
 
 /// The most hosts that can ask in one round without this node counting as crowded.
 const FEW: usize = 4;
@@ -17,7 +17,7 @@ const FEW: usize = 4;
 /// The budget that remains until the next round.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub(super) struct Service {
+pub(in super::super) struct Service {
     left: usize,
     /// The bytes sent to each host. A host that asked and got nothing is listed with 0.
     taken: BTreeMap<Source, usize>,
@@ -32,13 +32,18 @@ impl Default for Service {
 }
 
 impl Service {
-    pub(super) fn begin_round(&mut self) {
-        *self = Service { is_shared: self.taken.len() > 1, ..Service::default() };
+    pub(in super::super) fn begin_round(&mut self, budget: usize) {
+        *self = Service { left: budget, taken: BTreeMap::new(), is_shared: self.taken.len() > 1 };
+    }
+
+    /// Returns whether other hosts than `host` have asked lately.
+    pub(super) fn is_shared_with(&self, host: Source) -> bool {
+        self.is_shared || self.taken.keys().any(|other| *other != host)
     }
 
     /// Returns how many bytes of key-values a host may still be sent.
-    pub(super) fn for_keys(&self, host: Source) -> usize {
-        if !self.is_shared && self.taken.keys().all(|other| *other == host) {
+    pub(in super::super) fn for_keys(&self, host: Source) -> usize {
+        if !self.is_shared_with(host) {
             return self.left;
         }
         let taken = self.taken.get(&host).copied().unwrap_or(0);
@@ -46,24 +51,24 @@ impl Service {
     }
 
     /// Returns how many bytes of table pieces a host may still be sent.
-    pub(super) fn for_table(&self, host: Source) -> usize {
+    pub(in super::super) fn for_table(&self, host: Source) -> usize {
         self.for_keys(host).min(self.left.saturating_sub(A_ROUND / 2))
     }
 
     /// Returns whether so many nodes are joining that this node leaves news out of its answers until the next round.
-    pub(super) fn is_crowded(&self) -> bool {
+    pub(in super::super) fn is_crowded(&self) -> bool {
         self.taken.len() > FEW && self.left <= A_ROUND / 2
     }
 
     /// Records that a host made a request and was sent `bytes`.
-    pub(super) fn serve(&mut self, host: Source, bytes: usize) {
+    pub(in super::super) fn serve(&mut self, host: Source, bytes: usize) {
         let taken = self.taken.entry(host).or_default();
         *taken = taken.saturating_add(bytes);
         self.tell(bytes);
     }
 
     /// Charges `bytes` to the budget but to no host, as for unrequested news.
-    pub(super) fn tell(&mut self, bytes: usize) {
+    pub(in super::super) fn tell(&mut self, bytes: usize) {
         self.left = self.left.saturating_sub(bytes);
     }
 }
@@ -90,7 +95,7 @@ mod tests {
         assert_eq!(take_all(&mut service, greedy), A_ROUND, "nobody else asks");
         service.serve(other, 0);
         assert!(!service.is_crowded());
-        service.begin_round();
+        service.begin_round(A_ROUND);
         assert_eq!(take_all(&mut service, greedy), A_ROUND / PART_OF_A_HOST);
         assert!(service.for_table(other) >= 64 << 10 && service.for_keys(other) >= 64 << 10, "{service:?}");
     }

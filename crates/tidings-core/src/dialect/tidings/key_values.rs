@@ -1,0 +1,297 @@
+//! The part of an exchange that carries key-values: applies those that arrive, and adds lists and pieces to the replies.
+
+use alloc::vec::Vec;
+
+use crate::exchange::{Priority, Purpose};
+use crate::identity::Proof;
+use crate::knowledge::Knowledge;
+use crate::members::Word;
+use crate::protobuf::Fields;
+use crate::reconcile::{Known, NodeDelta};
+use crate::time::Moment;
+use crate::wire::tidings::{Hint, Kind, Lists, Message, NodeHash, Offer, PieceSize, Versions};
+
+use super::exchange::USUAL;
+use super::replication::{Reply, Room, Roster, Shown};
+use super::{Sender, Step, Tidings};
+
+/// The most datagrams of one reply.
+pub(crate) const MOST_DATAGRAMS: usize = 8;
+
+/// The most bytes that a packet has beside its message and its lists, without busy members.
+const AROUND: usize = 64;
+
+/// The rounds to wait before asking again for key-values that exceeded this node's limits.
+const ROUNDS_WITHOUT_ROOM: u32 = 60;
+
+/// The peer that key-values came from, and the proof of its identity.
+pub(super) type Giver = (NodeHash, Proof);
+
+impl Tidings {
+    /// Returns what an opening message says about key-values. While they change, the two nodes compare only their
+    /// members, and leave versions to lists. A leaving node compares everything, to pass on what it knows.
+    pub(super) fn open_versions(
+        &mut self,
+        knowledge: &mut Knowledge,
+        at: Moment,
+        purpose: Purpose,
+        message: &mut Message,
+    ) -> Versions {
+        let mut versions =
+            Versions { members: Some(self.membership.table.members_fingerprint()), ..Versions::default() };
+        let is_changing = self.replication.changes.has_any() && self.membership.has_joined();
+        match purpose {
+            Purpose::Transfer(server) => versions.pull = self.replicator(knowledge, at).ask_for_piece(server, message),
+            Purpose::Farewell { .. } => versions.members = None,
+            _ if is_changing => versions.lists = self.replicator(knowledge, at).offer(purpose, message),
+            _ => versions.members = None,
+        }
+        versions
+    }
+
+    /// Handles the lists of `message`, and completes the `step` that replies to it.
+    pub(crate) fn replicate(
+        &mut self,
+        knowledge: &mut Knowledge,
+        at: Moment,
+        from: Sender<'_>,
+        message: &Message,
+        mut step: Step,
+    ) -> Step {
+        let is_member = knowledge.members.get(from.id).is_some_and(|peer| !peer.is_other_run(Some(message.run)));
+        if is_member {
+            self.replication.hear_revision(from.hash, from.reads_lists);
+            if from.versions.your_version > 0 {
+                let held = Known { complete_version: from.versions.your_version, last_gc_version: 0 };
+                knowledge.own_version_is_held(at, held.complete_version, held, false);
+            }
+        }
+        if let Some(lists) = &from.versions.lists {
+            self.reply_to_lists(knowledge, at, from, (message, lists), &mut step);
+        }
+        let Some(reply) = &mut step.message else { return step };
+        if from.is_dialler && message.kind != Kind::Probe && from.versions.pull.is_none() && reply.sums.is_empty() {
+            step.versions.pull = self.replicator(knowledge, at).invite(from.hash, reply);
+            step.reads_on |= step.versions.pull.is_some();
+        }
+        if !from.reads_lists && message.kind == Kind::Open && message.wants.is_empty() && reply.next.is_none() {
+            self.replicator(knowledge, at).add_changes(from.hash, reply);
+        }
+        if from.versions.members.is_some() {
+            step.versions.members = Some(self.membership.table.members_fingerprint());
+            let peer = knowledge.members.get(from.id).filter(|_| is_member);
+            step.versions.your_version = peer.map_or(0, |peer| peer.complete_version);
+        }
+        step
+    }
+
+    fn reply_to_lists(
+        &mut self,
+        knowledge: &mut Knowledge,
+        at: Moment,
+        from: Sender<'_>,
+        (message, lists): (&Message, &Lists),
+        step: &mut Step,
+    ) {
+        let roster = self.hear_lists(knowledge, at, (from.hash, from.proof), lists);
+        let may_reply = if from.is_dialler { message.kind == Kind::Open } else { message.kind == Kind::Answer };
+        if !may_reply || !lists.wants_reply() {
+            return;
+        }
+        if let (Some(Offer::Changed(listed)), false) = (&lists.offer, from.is_dialler) {
+            // The dialler cannot ask any more, so it only notes what it lacks.
+            for listed in listed.iter().filter(|_| roster.can_read(lists)) {
+                if let Some(((_, seat), Hint::Exact(version))) = roster.find(listed.name).zip(Some(listed.hint)) {
+                    self.hear_version(knowledge, at, (seat.hash, version), from.hash, Shown::InPassing);
+                }
+            }
+        }
+        let reply = step.message.get_or_insert_with(|| self.blank(knowledge, Kind::More));
+        let taken = reply.body_len() + if reply.own.is_some() { knowledge.config.cluster_id.len() } else { 0 } + AROUND;
+        let is_trusted = self.replicator(knowledge, at).trusts(from);
+        let is_spent = !is_trusted && self.replication.service.for_keys(knowledge.source) == 0;
+        // A round's exchange stays short on a connection. If the path dropped it, this node would be suspected.
+        let packets = if is_spent || (from.datagram_room.is_none() && message.known > 0) { 1 } else { MOST_DATAGRAMS };
+        let room = match from.datagram_room.map(|room| room.min(USUAL)) {
+            Some(room) => Room { in_packet: room.saturating_sub(taken), in_part: room, parts: packets - 1 },
+            None => {
+                let room = (packets * USUAL).min(knowledge.config.max_payload_size / 2);
+                Room { in_packet: room.saturating_sub(taken), in_part: USUAL, parts: 0 }
+            }
+        };
+        let Reply { lists, parts } =
+            self.replicator(knowledge, at).reply(&roster, (from.hash, lists), from.is_dialler, room);
+        if !is_trusted {
+            let bytes = parts.iter().chain([&lists]).map(Lists::body_len).sum();
+            self.replication.service.serve(knowledge.source, bytes);
+        }
+        step.reads_on |= lists.wants_reply();
+        step.versions.lists = Some(lists).filter(|lists| !lists.is_empty());
+        step.parts = parts;
+    }
+
+    /// Applies the updates in `lists`, and notes the owners that were too long. Returns the members of their slice.
+    fn hear_lists(&mut self, knowledge: &mut Knowledge, at: Moment, giver: Giver, lists: &Lists) -> Roster {
+        let roster = Roster::for_reading(&self.membership.table, lists);
+        knowledge.stats.work.visit(roster.len());
+        if !roster.can_read(lists) {
+            return roster;
+        }
+        for update in &lists.updates {
+            let Some((_, seat)) = roster.find(update.name) else { continue };
+            let Some(id) = self.membership.id_of(knowledge, seat.hash) else { continue };
+            let delta = NodeDelta {
+                node_id: id.clone(),
+                from_version_excluded: update.from,
+                last_gc_version: update.last_gc,
+                key_values: update.key_values.clone(),
+                max_version: Some(update.to),
+                sender_complete_version: Some(update.as_of),
+                run: Some(seat.run),
+            };
+            self.hear_delta(knowledge, at, giver, (seat.hash, &delta), false);
+        }
+        for long in &lists.long {
+            if let Some((_, seat)) = roster.find(long.name) {
+                self.hear_version(knowledge, at, (seat.hash, long.hint.resolve(0)), giver.0, Shown::AsLong);
+            }
+        }
+        self.follow(knowledge, at, true);
+        roster
+    }
+
+    /// Applies a further datagram of a reply from `giver`.
+    pub(crate) fn hear_part(&mut self, knowledge: &mut Knowledge, at: Moment, giver: NodeHash, lists: &Lists) {
+        self.hear_lists(knowledge, at, (giver, Proof::Presence), lists);
+    }
+
+    /// Records that `source` holds `version` of `owner`.
+    fn hear_version(
+        &mut self,
+        knowledge: &mut Knowledge,
+        at: Moment,
+        (owner, version): (NodeHash, u64),
+        source: NodeHash,
+        shown: Shown,
+    ) {
+        let Some(id) = self.membership.table.id_of(owner) else { return };
+        let (members, env) = knowledge.members(at);
+        if members.hear_relayed_version(&env, id, version) {
+            self.replication.note_lacking(&self.membership, knowledge, at, owner, (source, false), shown);
+        }
+    }
+
+    /// Applies the delta of one owner. With `are_short_keys`, it is the owner's answer to a request for short key-values,
+    /// and may have skipped longer ones before them.
+    pub(super) fn hear_delta(
+        &mut self,
+        knowledge: &mut Knowledge,
+        at: Moment,
+        (giver, proof): Giver,
+        (owner, delta): (NodeHash, &NodeDelta),
+        are_short_keys: bool,
+    ) {
+        let id = &delta.node_id;
+        let before = knowledge.members.get(id).filter(|peer| !peer.is_other_run(delta.run)).map(|peer| peer.replica());
+        let word = if owner == giver { Word::Own(proof) } else { Word::Relay };
+        let mut claim = delta.claim();
+        let follows = before.is_some_and(|before| claim.from <= before.complete_version);
+        if are_short_keys && word.is_proved() && !follows {
+            claim.complete_to = None;
+        }
+        let is_over_limit = knowledge.apply_claim(at, id, delta.run, claim, &delta.key_values, word);
+        let Some((before, peer)) = before.zip(knowledge.members.get(id)) else { return };
+        let (from, version) = (before.complete_version, peer.complete_version);
+        let is_doubtful = peer.has_doubtful_farewell();
+        if version == from {
+            if follows && claim.complete_to > Some(version) {
+                // The delta connects but was not accepted. Stop asking, or peers would resend it for ever.
+                self.replication.lacking.remove(&owner);
+            }
+            if is_over_limit {
+                let until = at.now + knowledge.config.gossip_interval * ROUNDS_WITHOUT_ROOM;
+                self.replication.without_room.insert(owner, (until, claim.as_of));
+            }
+            if follows {
+                return;
+            }
+        } else if peer.is_leaving() {
+            // A farewell is news of a member: a node that misses it declares the member dead.
+            self.news.rumours.add_farewell(owner, self.replication.changes.earlier(owner).unwrap_or(from).min(from));
+            self.news.hurry(at.now, Priority::Members);
+        } else if from > 0 || knowledge.catch_up.is_done() {
+            // What a joining node fetches is news to nobody else.
+            self.replication.changes.note(knowledge, at.now, owner, from.min(version));
+        }
+        if version != from {
+            self.replication.lacking.entry(owner).and_modify(|lacking| lacking.advance(at.now));
+            // Any peer that dials in can claim that a member is leaving. If the member was just seen alive, ask it.
+            if is_doubtful {
+                self.prober(knowledge, at).probe_once(owner, id);
+            }
+        }
+        if claim.as_of > version {
+            // Nothing else would bring the farewell soon: nodes that hold it no longer list its owner.
+            let shown = if delta.has_farewell() { Shown::AsLong } else { Shown::InPassing };
+            self.hear_version(knowledge, at, (owner, claim.as_of), giver, shown);
+        }
+    }
+
+    /// Replies to a request for a piece with `reply`, whose lists are still empty.
+    pub(super) fn serve_piece(
+        &mut self,
+        knowledge: &mut Knowledge,
+        at: Moment,
+        from: Sender<'_>,
+        (message, size): (&Message, PieceSize),
+        mut reply: Message,
+    ) -> Step {
+        let mut replicator = self.replicator(knowledge, at);
+        let (is_trusted, served) = (replicator.trusts(from), replicator.serve(from, size, message));
+        // A reader that answers at its address gets the full rate.
+        if !is_trusted && message.kind == Kind::Open && knowledge.members.is_live(from.id) {
+            self.prober(knowledge, at).probe_once(from.hash, from.id);
+        }
+        match served {
+            Ok(delta) if !delta.node_deltas.is_empty() => {
+                // The reader knows this node, and a large value needs all the room.
+                (reply.delta, reply.own) = (delta, None);
+                Step { is_transfer: true, ..Step::new(reply, true) }
+            }
+            Ok(_) => {
+                // This node's own entry corrects a false report of its version.
+                reply.own = Some(self.membership.own_entry(knowledge, true));
+                self.replication.stop_serving(from.exchange);
+                Step::last(reply)
+            }
+            Err(referrals) => {
+                Step { versions: Versions { referrals: Some(referrals), ..Versions::default() }, ..Step::last(reply) }
+            }
+        }
+    }
+
+    /// Continues the transfer from `server` after `message`, whose key-values were applied.
+    pub(super) fn pull_on(
+        &mut self,
+        knowledge: &mut Knowledge,
+        at: Moment,
+        from: Sender<'_>,
+        server: NodeHash,
+        message: &Message,
+    ) -> Step {
+        let goes_on = from.reads_lists && !message.delta.node_deltas.is_empty();
+        let referrals: Option<&Vec<NodeHash>> = from.versions.referrals.as_ref();
+        let wants_more = self.replicator(knowledge, at).hear_piece(server, referrals.map(Vec::as_slice), goes_on);
+        if !goes_on {
+            return Step::END;
+        }
+        // The last message frees this node's place, and shows the server how much of its own key-values has arrived.
+        let mut more = self.blank(knowledge, Kind::More);
+        let pull = wants_more.then(|| self.replicator(knowledge, at).ask_for_piece(server, &mut more)).flatten();
+        Step {
+            versions: Versions { pull, ..Versions::default() },
+            is_transfer: true,
+            ..Step::new(more, pull.is_some())
+        }
+    }
+}

@@ -1,0 +1,204 @@
+//! The owners whose key-values have changed here lately, and when this node offers their versions to whom.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use crate::exchange::Purpose;
+use crate::knowledge::Knowledge;
+use crate::pacer::{Bucket, Carrier, Dial, SOON};
+use crate::time::Instant;
+use crate::wire::tidings::{NodeHash, Slice};
+
+use super::super::view::NEVER;
+use super::Replicator;
+
+/// The number of offers that a change causes. So many may also be opened at once.
+const OFFERS: u8 = 3;
+
+/// A change is recent for this long, or for `RECENT_INTERVALS` replication intervals if that is longer.
+const RECENT: Duration = Duration::from_secs(2);
+const RECENT_INTERVALS: u32 = 10;
+
+/// While no more owners than this have changed recently, offers carry the key-values themselves.
+const MOST_LONE: usize = 3;
+
+/// The most slices that one wave offers.
+const MOST_SLICES: usize = 8;
+
+/// After this many unanswered offers in a row, datagrams may be blocked, so offers are repeated over connections.
+const MOST_UNANSWERED: u8 = 3;
+
+/// The recent change of one owner.
+#[derive(Clone, Copy, Debug)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(super) struct Change {
+    pub(super) at: Instant,
+    /// The version that this node held at `earlier_at`, before its recent changes. A peer that has seen none of them
+    /// probably holds the same.
+    pub(super) earlier: u64,
+    earlier_at: Instant,
+    /// The version above which the key-values have not been offered often enough.
+    pub(super) untold: u64,
+    /// The number of offers still to be made.
+    pub(super) offers: u8,
+}
+
+/// The recent changes, and the timing of offers. A *wave* is one offer for each slice that has changes to tell.
+#[derive(Clone, Debug, Default)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(in super::super) struct Changes {
+    of: BTreeMap<NodeHash, Change>,
+    /// Since when changes have waited for a wave.
+    waiting: Option<Instant>,
+    waves: Bucket,
+    /// Where the next wave begins, if not all slices fit in one.
+    next: NodeHash,
+    unanswered: u8,
+}
+
+/// Returns for how long a change is recent.
+pub(super) fn recent(knowledge: &Knowledge) -> Duration {
+    RECENT.max(knowledge.pace.interval * RECENT_INTERVALS)
+}
+
+/// Returns the time between two waves over `carrier`. Offers take at most half of a limited allowance.
+fn pause(knowledge: &Knowledge, carrier: Carrier) -> Duration {
+    knowledge.pace.interval.max(knowledge.pacer.pause_for(1, carrier, &knowledge.config))
+}
+
+impl Changes {
+    /// Records that the copy of `owner` has advanced from the version `before`.
+    pub(in super::super) fn note(&mut self, knowledge: &Knowledge, now: Instant, owner: NodeHash, before: u64) {
+        let first = Change { at: now, earlier: before, earlier_at: now, untold: before, offers: 0 };
+        let change = self.of.entry(owner).or_insert(first);
+        if change.earlier_at + recent(knowledge) <= now {
+            (change.earlier, change.earlier_at) = (before, now);
+        }
+        if change.offers == 0 {
+            change.untold = before;
+        }
+        (change.at, change.offers) = (now, OFFERS);
+        self.waiting.get_or_insert(now);
+    }
+
+    pub(super) fn expire(&mut self, knowledge: &Knowledge, now: Instant) {
+        let recent = recent(knowledge);
+        self.of.retain(|_, change| now < change.at + recent);
+    }
+
+    pub(super) fn forget(&mut self, owner: NodeHash) {
+        self.of.remove(&owner);
+    }
+
+    /// Returns whether key-values are changing, so that fingerprints with versions are expected to differ.
+    pub(in super::super) fn has_any(&self) -> bool {
+        !self.of.is_empty()
+    }
+
+    pub(super) fn are_lone(&self) -> bool {
+        self.of.len() <= MOST_LONE
+    }
+
+    pub(super) fn get(&self, owner: NodeHash) -> Option<&Change> {
+        self.of.get(&owner)
+    }
+
+    /// Returns the version of `owner` that this node held before its recent changes, if there were any.
+    pub(in super::super) fn earlier(&self, owner: NodeHash) -> Option<u64> {
+        self.get(owner).map(|change| change.earlier)
+    }
+
+    /// Returns the changes from `first` on, wrapping around at the end.
+    pub(super) fn from(&self, first: NodeHash) -> impl Iterator<Item = (NodeHash, &Change)> {
+        self.of.range(first..).chain(self.of.range(..first)).map(|(owner, change)| (*owner, change))
+    }
+
+    /// Counts an offer of `slice` for each change in it.
+    pub(super) fn offered(&mut self, slice: Slice) {
+        let (first, last) = slice.range();
+        self.of.range_mut(first..=last).for_each(|(_, change)| change.offers = change.offers.saturating_sub(1));
+    }
+
+    /// Records whether an offer in a datagram was answered in one.
+    pub(super) fn hear_outcome(&mut self, is_answered: bool) {
+        self.unanswered = if is_answered { 0 } else { self.unanswered.saturating_add(1) };
+    }
+
+    /// Returns when the next wave is due, if changes wait. `carrier` is the usual one.
+    pub(in super::super) fn due(&self, knowledge: &Knowledge, carrier: Carrier) -> Option<Instant> {
+        let since = self.waiting?;
+        Some((since + SOON).max(self.waves.opens_at(pause(knowledge, carrier) * u32::from(OFFERS - 1))))
+    }
+
+    /// Returns up to `MOST_SLICES` slices that have changes to offer, and the most offers that one of these needs.
+    fn untold(&mut self, bits: u32) -> (Vec<Slice>, u8) {
+        let (mut slices, mut most, mut next) = (Vec::new(), 0, self.next);
+        for (owner, change) in self.from(self.next).filter(|(_, change)| change.offers > 0) {
+            let slice = Slice::of(owner, bits);
+            if !slices.contains(&slice) {
+                if slices.len() == MOST_SLICES {
+                    next = slice.range().0;
+                    break;
+                }
+                slices.push(slice);
+            }
+            most = most.max(change.offers);
+        }
+        self.next = next;
+        (slices, most)
+    }
+}
+
+impl Replicator<'_> {
+    /// Queues the waves that are due. `carrier` is the usual one.
+    pub(in super::super) fn offer_changes(&mut self, carrier: Carrier) {
+        let (now, membership) = (self.at.now, self.view.membership);
+        let changes = &mut self.replication.changes;
+        if changes.due(self.knowledge, carrier).is_none_or(|due| due > now) {
+            return;
+        }
+        changes.expire(self.knowledge, now);
+        // The answers to further offers show who holds this node's own writes.
+        let is_unconfirmed = || self.knowledge.replicated_version() < self.knowledge.own.state().max_version();
+        if let Some(own) = changes.of.get_mut(&membership.own).filter(|own| own.offers == 0 && is_unconfirmed()) {
+            own.offers = 1;
+        }
+        let (slices, waves) = changes.untold(membership.table.slice_bits());
+        if slices.is_empty() || self.knowledge.own.has_left() {
+            changes.waiting = None;
+            return;
+        }
+        let pause = pause(self.knowledge, carrier);
+        // The first wave after a rest goes to the next member, so that a lone change misses nobody.
+        let is_rested = changes.waves.opens_at(Duration::ZERO) <= now || (changes.are_lone() && waves == OFFERS);
+        let mut next = (is_rested && self.view.knows_order(self.knowledge))
+            .then(|| self.view.idle_successor(self.knowledge, now))
+            .flatten();
+        let mut drawn = Vec::new();
+        for _ in 0..waves {
+            if changes.due(self.knowledge, carrier).is_some_and(|due| due > now) {
+                break;
+            }
+            changes.waves.add(now, pause, pause * u32::from(OFFERS));
+            let next = next.take();
+            for slice in slices.iter().copied().filter(|_| membership.has_joined()) {
+                let but = if slices.len() == 1 { &drawn[..] } else { &[] };
+                let draw = || match self.knowledge.pacer.is_busy(now) {
+                    true => self.view.draw_any_partner(self.knowledge, now, but, NEVER),
+                    false => self.view.draw_partner(self.knowledge, now, but, NEVER),
+                };
+                let Some((to, id)) = next.clone().or_else(draw) else {
+                    changes.offered(slice);
+                    continue;
+                };
+                drawn.push(to);
+                // Under steady writes, the next offer makes up for a lost one.
+                let is_repeated = changes.are_lone()
+                    || changes.unanswered >= MOST_UNANSWERED
+                    || self.replication.without_lists.contains(&to);
+                self.knowledge.pacer.want(now, Dial::to(&id, Purpose::Offer { to, slice, is_repeated }));
+            }
+        }
+    }
+}

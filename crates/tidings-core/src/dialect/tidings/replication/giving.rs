@@ -1,0 +1,123 @@
+//! Packs the key-values that a peer has asked for by their owners' hashes.
+
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+
+use crate::knowledge::Knowledge;
+use crate::reconcile::{Budget, Delta, Known, News, draw, news_of, pack, pack_whole};
+use crate::wire::aiocluster::size::Sizes;
+use crate::wire::tidings::{Message, NodeHash, PieceSize};
+
+use super::super::Sender;
+use super::super::exchange::{ENVELOPE, USUAL, by_hash};
+use super::super::membership::{Membership, NEWS_KEYS};
+use super::super::reconcile::{PIECE, known_of};
+use super::Replicator;
+use super::short::{SHORT, SHORT_PART};
+
+/// No delta of `NEWS_KEYS` bytes has more key-values than this.
+const MOST_IN_A_BATCH: usize = NEWS_KEYS / 6;
+
+/// Returns what a peer whose copy is at `known` lacks of an owner's key-values.
+pub(super) fn news_for<'a>(
+    membership: &Membership,
+    knowledge: &'a Knowledge,
+    owner: NodeHash,
+    known: Known,
+) -> Option<News<'a>> {
+    if owner == membership.own {
+        return news_of(&knowledge.config.node_id, Some(knowledge.run), knowledge.own.state(), Some(known));
+    }
+    let (id, peer) = knowledge.members.get_full(membership.table.id_of(owner)?)?;
+    news_of(id, peer.run(), &peer.state, Some(known))
+}
+
+/// Returns the owners in a message's `wants`, each once, with the versions that its sender holds.
+pub(super) fn wants_of(message: &Message) -> Vec<(NodeHash, Known)> {
+    let shown = by_hash(&message.rumours);
+    let wants: BTreeSet<NodeHash> = message.wants.iter().copied().collect();
+    wants.into_iter().map(|hash| (hash, shown.get(&hash).copied().map(known_of).unwrap_or_default())).collect()
+}
+
+impl Replicator<'_> {
+    /// Returns the key-values that `message` wants. See [`Replicator::keys_of`].
+    pub(in super::super) fn wanted(&mut self, reader: Sender<'_>, message: &Message) -> Delta {
+        self.keys_of(reader, &wants_of(message))
+    }
+
+    /// Returns key-values above the versions that `reader` holds, within this round's budget. A reader that can pull
+    /// gets only short ones, unless it asks for a piece.
+    pub(in super::super) fn keys_of(&mut self, reader: Sender<'_>, lacking: &[(NodeHash, Known)]) -> Delta {
+        if lacking.is_empty() {
+            return Delta::default();
+        }
+        let most = self.knowledge.config.max_payload_size;
+        let room = most.saturating_sub(PIECE.min(most / 2) + USUAL);
+        let room = room.min(self.replication.service.for_keys(self.knowledge.source)).max(SHORT);
+        let size = match reader.versions.pull {
+            Some(size) => Some(PieceSize { bytes: size.bytes.min(room), ..size }),
+            None if reader.reads_lists || self.knowledge.random.chance(1, SHORT_PART) => None,
+            None => Some(PieceSize { bytes: room, key_values: None }),
+        };
+        let (delta, len) = self.pack(lacking, size);
+        if len > 0 {
+            self.replication.service.serve(self.knowledge.source, len);
+        }
+        delta
+    }
+
+    /// Packs a piece of `size`, or only short key-values if that is `None`, and returns it with its length. Small owners
+    /// come first, and whole: key-values that were written in one step must arrive in one step.
+    pub(super) fn pack(&mut self, lacking: &[(NodeHash, Known)], size: Option<PieceSize>) -> (Delta, usize) {
+        // A single value may be as large as a packet that holds nothing else.
+        let single = self.knowledge.config.max_payload_size.saturating_sub(ENVELOPE);
+        let room = size.map_or(SHORT, |size| size.bytes.clamp(SHORT, single.max(SHORT)));
+        let mut random = self.knowledge.random.clone();
+        let (before, behind) = lacking.split_at(random.index(lacking.len()));
+        let news = behind.iter().chain(before);
+        let news = news.filter_map(|(owner, known)| news_for(self.view.membership, self.knowledge, *owner, *known));
+        let (mut delta, mut len, mut large, mut left_out) = (Delta::default(), 0, Vec::new(), 0);
+        for news in news {
+            if room - len < NEWS_KEYS / 8 {
+                left_out += 1;
+                break;
+            }
+            match pack_whole(&news, NEWS_KEYS, &Sizes) {
+                Some((whole, whole_len)) if whole_len <= room - len => {
+                    delta.node_deltas.push(whole);
+                    len += whole_len;
+                }
+                None if size.is_some() => large.push(news),
+                _ => left_out += 1,
+            }
+        }
+        if left_out == 0 && !large.is_empty() {
+            let (usual, of_all) = (room - len, large.len());
+            draw(&mut large, usual, &Sizes, &mut random);
+            let packed = pack(&large, Budget { usual, single: single.saturating_sub(len) }, &Sizes, &mut random);
+            left_out += packed.truncated + (of_all - large.len()) as u64;
+            delta.node_deltas.extend(packed.delta.node_deltas);
+            len += packed.len;
+        }
+        if let Some(most) = size.and_then(|size| size.key_values) {
+            keep_first(&mut delta, most);
+        }
+        self.knowledge.random = random;
+        self.knowledge.stats.deltas_truncated += left_out;
+        (delta, len)
+    }
+}
+
+/// Cuts a delta after about `most` key-values, and never within a batch that could arrive whole.
+fn keep_first(delta: &mut Delta, most: usize) {
+    let mut left = most.max(1);
+    delta.node_deltas.retain_mut(|node_delta| {
+        let (is_kept, kept) = (left > 0, left.max(MOST_IN_A_BATCH));
+        if node_delta.key_values.len() > kept {
+            node_delta.key_values.truncate(kept);
+            node_delta.max_version = Some(node_delta.last_sent());
+        }
+        left = left.saturating_sub(node_delta.key_values.len());
+        is_kept
+    });
+}

@@ -1,0 +1,117 @@
+//! The owners of which this node lacks key-values.
+
+use core::time::Duration;
+
+use crate::id::NodeId;
+use crate::knowledge::Knowledge;
+use crate::time::{Instant, Moment};
+use crate::wire::tidings::NodeHash;
+
+use super::super::membership::Membership;
+use super::Replication;
+
+/// The wait for short key-values that the exchange which showed the lack may still bring.
+const REST_OF_EXCHANGE: Duration = Duration::from_millis(50);
+
+/// The record of a member that has written more than this node holds.
+#[derive(Clone, Copy, Debug)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(in super::super) struct Lacking {
+    /// When the wait began, or when key-values of the member last arrived.
+    pub(super) since: Instant,
+    /// Whether the owner itself reported the newer version. A record based on hearsay is dropped as soon as a peer
+    /// shows the same fingerprint.
+    pub(in super::super) is_sure: bool,
+    /// The peer that last showed a newer version, or that was recommended.
+    pub(super) source: NodeHash,
+    /// When a transfer may ask for the key-values.
+    pub(super) due: Instant,
+    /// The number of transfers in a row that brought none of them.
+    pub(super) failures: u8,
+    /// Whether the last of these got no answer.
+    pub(super) is_unreached: bool,
+    /// When a caller may be asked for a piece again.
+    pub(super) invited_until: Instant,
+}
+
+impl Lacking {
+    /// Records that some of the key-values have arrived.
+    pub(in super::super) fn advance(&mut self, now: Instant) {
+        (self.since, self.invited_until, self.failures) = (now, now, 0);
+    }
+}
+
+/// How this node learned of a newer version, which decides how soon it asks for a transfer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in super::super) enum Shown {
+    /// In news. The key-values are probably short, and on their way.
+    InPassing,
+    /// In a table, or in a comparison of tables.
+    InTable,
+    /// The peer has said that the key-values are too long for its reply.
+    AsLong,
+}
+
+impl Replication {
+    /// Records that this node lacks key-values of `owner`, if it does. `source` has shown a newer version, and `is_sure`
+    /// means that this is the owner's proved word.
+    pub(in super::super) fn note_lacking(
+        &mut self,
+        membership: &Membership,
+        knowledge: &Knowledge,
+        at: Moment,
+        owner: NodeHash,
+        (source, is_sure): (NodeHash, bool),
+        shown: Shown,
+    ) {
+        let peer = membership.peer(knowledge, owner).filter(|peer| peer.heard_version > peer.complete_version);
+        if peer.is_none()
+            || !membership.table.is_counted(owner)
+            || self.declined_version(membership, knowledge, at, owner).is_some()
+        {
+            return;
+        }
+        let due = match shown {
+            Shown::InPassing => at.now + knowledge.config.gossip_interval,
+            Shown::InTable => at.now + REST_OF_EXCHANGE,
+            Shown::AsLong => at.now,
+        };
+        let (since, invited_until) = (at.now, at.now);
+        let new = Lacking { since, is_sure, source, due, failures: 0, is_unreached: false, invited_until };
+        let lacking = self.lacking.entry(owner).or_insert(new);
+        lacking.is_sure |= is_sure;
+        if shown != Shown::InPassing {
+            // A peer that has just failed to serve is not asked sooner because it repeats its offer.
+            if lacking.failures == 0 || lacking.source != source {
+                lacking.due = lacking.due.min(due);
+            }
+            lacking.source = source;
+        }
+        self.transfers.look_at(lacking.due);
+    }
+
+    /// Returns the version up to which this node declines a member's key-values, because they exceed its limits or do
+    /// not arrive. Returns `None` if it declines none, or if later versions exist, which may be small or be the
+    /// member's farewell.
+    pub(in super::super) fn declined_version(
+        &self,
+        membership: &Membership,
+        knowledge: &Knowledge,
+        at: Moment,
+        hash: NodeHash,
+    ) -> Option<u64> {
+        if self.is_given_up(knowledge, at, hash) {
+            return membership.peer(knowledge, hash).map(|peer| peer.heard_version);
+        }
+        let (_, refused) = *self.without_room.get(&hash).filter(|(until, _)| *until > at.now)?;
+        let peer = membership.peer(knowledge, hash)?;
+        (peer.heard_version.max(peer.complete_version) <= refused).then_some(refused)
+    }
+
+    /// Returns the live member whose newer key-values this node has awaited longest, and for how long.
+    pub(crate) fn missing<'a>(&self, membership: &'a Membership, at: Moment) -> Option<(&'a NodeId, Duration)> {
+        let live = self.lacking.iter().filter(|(hash, _)| membership.table.is_live(**hash));
+        let (hash, lacking) = live.min_by_key(|(_, lacking)| lacking.since)?;
+        Some((membership.table.id_of(*hash)?, at.now.saturating_duration_since(lacking.since)))
+    }
+}

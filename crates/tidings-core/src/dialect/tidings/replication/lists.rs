@@ -1,0 +1,248 @@
+//! The exchange of lists: the dialler offers versions, the acceptor gives and asks, and the dialler gives.
+//!
+//! If the two have other members in the slice, the acceptor cannot read the offer. It then makes one of its own, which
+//! names owners by their tags.
+
+use alloc::vec;
+use alloc::vec::Vec;
+
+use crate::exchange::Purpose;
+use crate::protobuf::Fields;
+use crate::reconcile::{Known, NodeDelta, pack_whole};
+use crate::wire::aiocluster::size::Sizes;
+use crate::wire::tidings::{Hint, Listed, Lists, Message, NodeHash, Offer, Slice, Update};
+
+use super::super::membership::NEWS_KEYS;
+use super::Replicator;
+use super::changes::{Change, recent};
+use super::giving::news_for;
+use super::roster::{Roster, Seat};
+
+/// The most owners that one reply names as too long.
+const MOST_LONG: usize = 32;
+
+/// The bytes of lists without any items, rounded up.
+const EMPTY_LISTS: usize = 24;
+
+/// The most bytes of a version under a tag, but for versions in the millions.
+const TAGGED: usize = 11;
+
+/// The most changes to examine for a message to a node of revision 1.
+const MOST_CONSIDERED: usize = 32;
+
+/// The bytes that the lists of a reply may take.
+#[derive(Clone, Copy, Debug)]
+pub(in super::super) struct Room {
+    /// In the packet of the reply itself.
+    pub(in super::super) in_packet: usize,
+    /// In each further datagram.
+    pub(in super::super) in_part: usize,
+    /// The number of further datagrams.
+    pub(in super::super) parts: usize,
+}
+
+/// The lists of a reply, and those of its further datagrams.
+#[derive(Debug)]
+pub(in super::super) struct Reply {
+    pub(in super::super) lists: Lists,
+    pub(in super::super) parts: Vec<Lists>,
+}
+
+impl Replicator<'_> {
+    /// Returns the offer of an exchange that this node opens, if it makes one.
+    pub(in super::super) fn offer(&mut self, purpose: Purpose, message: &mut Message) -> Option<Lists> {
+        let (to, slice, is_exact) = match purpose {
+            Purpose::Offer { to, slice, .. } => (to, slice, false),
+            Purpose::Round(to) => (to, self.slice_of_round(), true),
+            _ => return None,
+        };
+        let reads_lists = !self.replication.without_lists.contains(&to);
+        if !reads_lists || (!is_exact && self.replication.changes.are_lone()) {
+            self.add_changes(to, message);
+        }
+        if !is_exact {
+            self.replication.changes.offered(slice);
+        }
+        if !reads_lists {
+            return None;
+        }
+        let roster = Roster::of(&self.view.membership.table, slice);
+        self.knowledge.stats.work.visit(roster.len());
+        let changed = self.changed(&roster).count();
+        // A place takes as many bytes as an abbreviated version.
+        let offer = match is_exact || 2 * changed >= roster.len() {
+            true => Offer::All(roster.seats.iter().map(|seat| self.hint(seat, is_exact)).collect()),
+            false => {
+                Offer::Changed(self.changed(&roster).map(|(place, _)| self.listed(&roster, place, false)).collect())
+            }
+        };
+        Some(Lists { offer: Some(offer), ..roster.lists() })
+    }
+
+    /// Returns the slice that a round compares in full: in turn one with a recent change, and each of all.
+    fn slice_of_round(&mut self) -> Slice {
+        let (bits, rounds) = (self.view.membership.table.slice_bits(), self.knowledge.rounds);
+        let in_turn = NodeHash((rounds / 2).reverse_bits());
+        let changed = self.replication.changes.from(in_turn).next().filter(|_| rounds.is_multiple_of(2));
+        Slice::of(changed.map_or(in_turn, |(owner, _)| owner), bits)
+    }
+
+    /// Adds the short key-values that this node has yet to pass on to `message`, its own first, in the form of revision 1.
+    pub(in super::super) fn add_changes(&mut self, reader: NodeHash, message: &mut Message) {
+        let (changes, membership) = (&self.replication.changes, self.view.membership);
+        let first = NodeHash(message.counter.wrapping_mul(0x9e37_79b9_7f4a_7c15));
+        let others = changes.from(first).filter(|(owner, _)| *owner != membership.own);
+        let all = changes.get(membership.own).map(|own| (membership.own, own)).into_iter().chain(others);
+        let mut room = NEWS_KEYS.saturating_sub(message.delta.body_len());
+        for (owner, change) in all.take(MOST_CONSIDERED).filter(|(owner, change)| change.offers > 0 && *owner != reader)
+        {
+            let known = Known { complete_version: change.untold, last_gc_version: 0 };
+            let news = news_for(membership, self.knowledge, owner, known);
+            if let Some((delta, len)) = news.and_then(|news| pack_whole(&news, room, &Sizes)) {
+                message.delta.node_deltas.push(delta);
+                room -= len;
+            }
+        }
+    }
+
+    /// Returns the places of the owners that have changed recently.
+    fn changed<'a>(&'a self, roster: &'a Roster) -> impl Iterator<Item = (usize, &'a Change)> {
+        let seats = roster.seats.iter().enumerate();
+        seats.filter_map(|(place, seat)| Some((place, self.replication.changes.get(seat.hash)?)))
+    }
+
+    /// Returns the version that this node shows of an owner. It claims to hold declined versions, so that peers do not
+    /// send them.
+    fn shown_version(&self, seat: &Seat) -> u64 {
+        let declined = self.replication.declined_version(self.view.membership, self.knowledge, self.at, seat.hash);
+        declined.unwrap_or(seat.version)
+    }
+
+    /// Abbreviates an owner's version, unless peers may be far from it.
+    fn hint(&self, seat: &Seat, is_exact: bool) -> Hint {
+        let version = self.shown_version(seat);
+        let is_fast = |change: &Change| version.abs_diff(change.earlier) >= Hint::NEAR;
+        let is_far = || {
+            self.replication.changes.get(seat.hash).is_some_and(is_fast)
+                || self.replication.lacking.contains_key(&seat.hash)
+        };
+        if is_exact || is_far() { Hint::Exact(version) } else { Hint::low(version) }
+    }
+
+    fn listed(&self, roster: &Roster, place: usize, is_exact: bool) -> Listed {
+        Listed { name: roster.name(place), hint: self.hint(&roster.seats[place], is_exact) }
+    }
+
+    /// Builds the reply to the lists of `reader`. Only an acceptor may ask, or make an offer of its own.
+    pub(in super::super) fn reply(
+        &mut self,
+        roster: &Roster,
+        (reader, theirs): (NodeHash, &Lists),
+        is_acceptor: bool,
+        room: Room,
+    ) -> Reply {
+        let mut reply = Reply { lists: roster.lists(), parts: Vec::new() };
+        if !roster.can_read(theirs) {
+            let offer = theirs.offer.as_ref().filter(|_| is_acceptor);
+            reply.lists.offer = offer.map(|offer| self.counter_offer(roster, offer, room));
+            return reply;
+        }
+        let held = self.held_by_peer(roster, theirs);
+        let mut behind = Vec::new();
+        for (place, (seat, held)) in roster.seats.iter().zip(held).enumerate() {
+            let Some(held) = held.filter(|held| *held != seat.version) else { continue };
+            if held < seat.version && seat.hash != reader {
+                behind.push((place, held));
+            } else if is_acceptor && seat.hash != self.view.membership.own && held > self.shown_version(seat) {
+                reply.lists.asks.push(self.listed(roster, place, held - seat.version >= Hint::NEAR));
+            }
+        }
+        self.give(roster, &behind, room, &mut reply);
+        reply
+    }
+
+    /// Returns, for each place, the version that the sender of `lists` probably holds, if they tell.
+    fn held_by_peer(&self, roster: &Roster, lists: &Lists) -> Vec<Option<u64>> {
+        let mut held = vec![None; roster.len()];
+        let mut listed = &[][..];
+        match &lists.offer {
+            Some(Offer::All(hints)) if roster.is_by_place() => {
+                for ((held, seat), hint) in held.iter_mut().zip(&roster.seats).zip(hints) {
+                    *held = Some(hint.resolve(seat.version));
+                }
+            }
+            Some(Offer::Changed(changed)) => {
+                // The peer would list an owner if it had the change that has just arrived here.
+                let is_new = |change: &Change| self.at.now < change.at + recent(self.knowledge) / 2;
+                for (place, change) in self.changed(roster).filter(|(_, change)| is_new(change)) {
+                    held[place] = Some(change.earlier);
+                }
+                listed = changed;
+            }
+            _ => {}
+        }
+        for Listed { name, hint } in listed.iter().chain(&lists.asks) {
+            if let Some((place, seat)) = roster.find(*name) {
+                held[place] = Some(hint.resolve(seat.version));
+            }
+        }
+        held
+    }
+
+    /// Returns an offer in place of the peer's, which this node cannot read. If that one was to compare the slice in
+    /// full, this one has a random part of all members.
+    fn counter_offer(&mut self, roster: &Roster, theirs: &Offer, room: Room) -> Offer {
+        let is_exact = matches!(theirs, Offer::All(hints) if hints.iter().all(|hint| matches!(hint, Hint::Exact(_))));
+        let first = self.knowledge.random.index(roster.len());
+        let is_listed = |place: &usize| is_exact || self.replication.changes.get(roster.seats[*place].hash).is_some();
+        let places = (first..roster.len()).chain(0..first).filter(is_listed);
+        let most = room.in_packet.min(room.in_part).saturating_sub(EMPTY_LISTS) / TAGGED;
+        Offer::Changed(places.take(most).map(|place| self.listed(roster, place, is_exact)).collect())
+    }
+
+    /// Adds to `reply` the key-values of each place above the version beside it. Each owner's go whole or not at all, so
+    /// that a batch arrives in one step.
+    fn give(&mut self, roster: &Roster, behind: &[(usize, u64)], room: Room, reply: &mut Reply) {
+        let taken = reply.lists.body_len() + EMPTY_LISTS;
+        // Some room stays free for the list of owners that are too long.
+        let for_long = behind.len().min(MOST_LONG / 4) * TAGGED;
+        let mut left = vec![room.in_packet.saturating_sub(taken + for_long)];
+        let in_part = room.in_part.saturating_sub(EMPTY_LISTS);
+        let mut misfits = 0;
+        for &(place, held) in behind {
+            let (name, seat) = (roster.name(place), roster.seats[place]);
+            let known = Known { complete_version: held, last_gc_version: 0 };
+            let Some(news) = news_for(self.view.membership, self.knowledge, seat.hash, known) else { continue };
+            // The peer may be in the middle of a reset, which only a transfer can continue.
+            let whole = (news.from == held).then(|| pack_whole(&news, 2 * in_part, &Sizes)).flatten();
+            let update = whole.map(|(delta, _)| update_of(name, delta));
+            let len = update.as_ref().map_or(usize::MAX, |update| update.len(roster.is_by_place()));
+            self.knowledge.stats.work.visit(1 + update.as_ref().map_or(0, |update| update.key_values.len()));
+            let mut bin = left.iter().position(|left| len <= *left);
+            if bin.is_none() && len <= in_part && reply.parts.len() < room.parts {
+                bin = Some(left.len());
+                left.push(in_part);
+                reply.parts.push(roster.lists());
+            }
+            if let Some((bin, update)) = bin.zip(update) {
+                left[bin] -= len;
+                bin.checked_sub(1).map_or(&mut reply.lists, |part| &mut reply.parts[part]).updates.push(update);
+                continue;
+            }
+            if misfits < MOST_LONG / 4 || left[0] >= TAGGED {
+                left[0] -= if misfits < MOST_LONG / 4 { 0 } else { TAGGED };
+                reply.lists.long.push(Listed { name, hint: Hint::Exact(seat.version) });
+            }
+            misfits += 1;
+            if misfits == MOST_LONG {
+                break;
+            }
+        }
+    }
+}
+
+fn update_of(name: u64, delta: NodeDelta) -> Update {
+    let claim = delta.claim();
+    let to = claim.complete_to.unwrap_or(claim.from);
+    Update { name, from: claim.from, to, as_of: claim.as_of, last_gc: claim.last_gc, key_values: delta.key_values }
+}

@@ -1,0 +1,88 @@
+//! The members of a slice in the order of their hashes, and the short names that two nodes derive from it.
+
+use alloc::vec::Vec;
+
+use crate::id::Run;
+use crate::wire::tidings::{Lists, MOST_LISTED, NodeHash, Slice};
+
+use super::super::table::Table;
+
+/// A member of a slice, and the version up to which this node holds its key-values.
+#[derive(Clone, Copy, Debug)]
+pub(in super::super) struct Seat {
+    pub(in super::super) hash: NodeHash,
+    pub(in super::super) run: Run,
+    pub(super) version: u64,
+}
+
+impl Seat {
+    /// Returns the name of this run among nodes that may list other members. A run number takes only the lower half.
+    fn tag(&self) -> u64 {
+        self.hash.0 ^ u64::from(self.run.number())
+    }
+}
+
+/// The members of a slice. A member's *place* is its index.
+#[derive(Clone, Debug)]
+pub(in super::super) struct Roster {
+    slice: Slice,
+    pub(super) seats: Vec<Seat>,
+    /// The sum over the members, if owners are named by place.
+    sum: Option<u64>,
+}
+
+impl Roster {
+    /// Lists the members of `slice`, to be named by place.
+    pub(super) fn of(table: &Table, slice: Slice) -> Roster {
+        let members = || table.slice(slice).take(MOST_LISTED);
+        let mut seats = Vec::with_capacity(members().count());
+        seats.extend(members().map(|(hash, run, version)| Seat { hash, run, version }));
+        let mixed = |seat: &Seat| {
+            let product = u128::from(seat.tag()) * 0x9e37_79b9_7f4a_7c15;
+            u64::try_from((product >> 64 ^ product) & u128::from(u64::MAX)).unwrap_or_default()
+        };
+        Roster { slice, sum: Some(seats.iter().map(mixed).fold(0, u64::wrapping_add)), seats }
+    }
+
+    /// Lists the members that a peer's `lists` are about. They are named by place if both nodes have the same, and
+    /// otherwise by tag.
+    pub(in super::super) fn for_reading(table: &Table, lists: &Lists) -> Roster {
+        let roster = Roster::of(table, lists.slice);
+        Roster { sum: roster.sum.filter(|sum| lists.sum == Some(*sum)), ..roster }
+    }
+
+    pub(in super::super) fn len(&self) -> usize {
+        self.seats.len()
+    }
+
+    /// Returns whether this roster tells what the names in `lists` stand for.
+    pub(in super::super) fn can_read(&self, lists: &Lists) -> bool {
+        self.sum == lists.sum
+    }
+
+    pub(super) fn is_by_place(&self) -> bool {
+        self.sum.is_some()
+    }
+
+    /// Returns empty lists that use this roster's names.
+    pub(super) fn lists(&self) -> Lists {
+        Lists::new(self.slice, self.sum)
+    }
+
+    pub(super) fn name(&self, place: usize) -> u64 {
+        if self.is_by_place() { place as u64 } else { self.seats.get(place).map_or(0, Seat::tag) }
+    }
+
+    /// Returns the member with this name, and its place.
+    pub(in super::super) fn find(&self, name: u64) -> Option<(usize, Seat)> {
+        let place = match self.is_by_place() {
+            true => usize::try_from(name).ok()?,
+            false => {
+                let first = self.seats.partition_point(|seat| seat.hash.0 >> 32 < name >> 32);
+                let mut alike = self.seats.iter().skip(first).take_while(|seat| seat.hash.0 >> 32 == name >> 32);
+                first + alike.position(|seat| seat.tag() == name)?
+            }
+        };
+        Some((place, *self.seats.get(place)?))
+    }
+}

@@ -1,0 +1,145 @@
+//! Serves the transfers that peers pull.
+
+use alloc::collections::{BTreeMap, VecDeque};
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use crate::exchange::{ExchangeId, Source};
+use crate::knowledge::Knowledge;
+use crate::pacer::Handshake;
+use crate::reconcile::Delta;
+use crate::time::Instant;
+use crate::wire::tidings::{MOST_REFERRALS, Message, NodeHash, PieceSize};
+
+use super::super::Sender;
+use super::giving::wants_of;
+use super::service::{PART_OF_A_HOST, Service};
+use super::{Replication, Replicator};
+
+/// The most transfers that this node serves at a time.
+const PLACES: usize = 8;
+
+/// A reader that asks for the next piece within this time is on a fast path.
+const FAST: Duration = Duration::from_millis(100);
+
+/// While this many bytes are under way on paths that may be slow, no further transfer begins. On a slow link, one copy
+/// after the other arrives sooner than all at once, because each reader then serves others.
+const MOST_UNDER_WAY: usize = 48 << 10;
+
+/// A piece holds up other readers for at most this long.
+const LONGEST_HOLD: Duration = Duration::from_secs(3);
+
+/// A reader that has finished is recommended to others for this long.
+const RECOMMENDED: Duration = Duration::from_secs(5);
+
+/// A transfer that this node serves.
+#[derive(Clone, Copy, Debug)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+struct Place {
+    reader: NodeHash,
+    host: Source,
+    /// When the last piece was sent.
+    sent_at: Instant,
+    /// The bytes of that piece that count towards `MOST_UNDER_WAY`.
+    slow_bytes: usize,
+}
+
+/// The transfers that this node serves, and their budget.
+#[derive(Clone, Debug, Default)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(super) struct Serving {
+    places: BTreeMap<ExchangeId, Place>,
+    /// The last readers that got all that they lacked, latest first.
+    finished: VecDeque<(Instant, NodeHash)>,
+    /// The number of refusals so far, by which readers are spread over the members.
+    refusals: usize,
+    /// This round's budget for trusted readers.
+    budget: Service,
+}
+
+impl Serving {
+    pub(super) fn begin_round(&mut self, knowledge: &Knowledge) {
+        let bytes = u128::from(knowledge.pace.transfer_rate) * knowledge.config.gossip_interval.as_micros() / 1_000_000;
+        self.budget.begin_round(usize::try_from(bytes).unwrap_or(usize::MAX).max(1));
+    }
+
+    /// Returns whether a new transfer for `host` may begin.
+    fn admits(&self, now: Instant, host: Source) -> bool {
+        let its_own = self.places.values().filter(|place| place.host == host).count();
+        let is_shared = its_own < self.places.len() || self.budget.is_shared_with(host);
+        let under_way = self.places.values().filter(|place| now < place.sent_at + LONGEST_HOLD);
+        self.places.len() < PLACES
+            && (its_own < PLACES / PART_OF_A_HOST || !is_shared)
+            && under_way.map(|place| place.slow_bytes).sum::<usize>() < MOST_UNDER_WAY
+    }
+
+    /// Returns the members that a refused reader should ask instead, or none if it should ask this node again.
+    ///
+    /// On a slow link, a refusal arrives behind the long piece that caused it. The reader of that piece and this node are
+    /// both free by then, so refused readers are sent to each in turn.
+    fn refer(&mut self, now: Instant, reader: NodeHash) -> Vec<NodeHash> {
+        let finished = self.finished.iter().filter(|(at, member)| now < *at + RECOMMENDED && *member != reader);
+        let finished = finished.map(|(_, member)| *member);
+        let Some(long) = self.places.values().find(|place| place.slow_bytes >= MOST_UNDER_WAY) else {
+            return finished.collect();
+        };
+        self.refusals = self.refusals.wrapping_add(1);
+        let members: Vec<NodeHash> = finished.chain([long.reader]).collect();
+        members.get(self.refusals % (members.len() + 1)).copied().into_iter().collect()
+    }
+}
+
+impl Replication {
+    /// Frees the place of an exchange that has ended, if it had one.
+    pub(crate) fn stop_serving(&mut self, exchange: ExchangeId) {
+        self.serving.places.remove(&exchange);
+    }
+}
+
+impl Replicator<'_> {
+    /// Returns whether a reader has the cluster's key or a certificate, or has answered at its address.
+    pub(in super::super) fn trusts(&self, reader: Sender<'_>) -> bool {
+        self.knowledge.pacer.handshake == Handshake::Key
+            || reader.is_proved()
+            || self.knowledge.members.get(reader.id).is_some_and(|peer| peer.has_proved_itself())
+    }
+
+    /// Returns the next piece of a transfer. If this node cannot serve it now, returns the members to ask instead.
+    pub(in super::super) fn serve(
+        &mut self,
+        reader: Sender<'_>,
+        size: PieceSize,
+        message: &Message,
+    ) -> Result<Delta, Vec<NodeHash>> {
+        let (now, host, is_trusted) = (self.at.now, self.knowledge.source, self.trusts(reader));
+        let last = self.replication.serving.places.remove(&reader.exchange);
+        let is_admitted = last.is_some() || self.replication.serving.admits(now, host);
+        let left = self.budget(is_trusted).for_keys(host);
+        if !is_admitted || left == 0 {
+            self.replication.serving.budget.serve(host, 0);
+            self.budget(is_trusted).serve(host, 0);
+            return Err(self.replication.serving.refer(now, reader.hash));
+        }
+        let (delta, len) = self.pack(&wants_of(message), Some(PieceSize { bytes: size.bytes.min(left), ..size }));
+        self.budget(is_trusted).serve(host, len);
+        let is_fast = last.is_some_and(|last| now < last.sent_at + FAST);
+        let place =
+            Place { reader: reader.hash, host, sent_at: now, slow_bytes: if is_fast || !is_trusted { 0 } else { len } };
+        self.replication.serving.places.insert(reader.exchange, place);
+        Ok(delta)
+    }
+
+    /// Handles a reader's message that asks for no further piece.
+    pub(in super::super) fn finish_serving(&mut self, reader: Sender<'_>) {
+        let serving = &mut self.replication.serving;
+        if serving.places.remove(&reader.exchange).is_some() {
+            serving.finished.retain(|(_, member)| *member != reader.hash);
+            serving.finished.truncate(MOST_REFERRALS - 1);
+            serving.finished.push_front((self.at.now, reader.hash));
+        }
+    }
+
+    fn budget(&mut self, is_trusted: bool) -> &mut Service {
+        if is_trusted { &mut self.replication.serving.budget } else { &mut self.replication.service }
+    }
+}

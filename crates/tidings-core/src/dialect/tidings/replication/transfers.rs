@@ -1,0 +1,316 @@
+//! Pulls what does not fit in datagrams: piece after piece over one connection, and each owner from one peer at a time.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use crate::config::Config;
+use crate::exchange::Purpose;
+use crate::pacer::{Bucket, Dial};
+use crate::reconcile::Known;
+use crate::time::{Instant, millis};
+use crate::wire::tidings::{Entry, Message, Named, NodeHash, PieceSize, Status};
+
+use super::super::membership::{Drawn, is_wanted};
+use super::super::view::NEVER;
+use super::Replicator;
+use super::short::SHORT_PIECE;
+
+/// The most transfers that this node pulls at a time. So many a round may bring nothing.
+const MOST_PULLS: u32 = 3;
+
+/// The most owners that one piece is asked for.
+const MOST_OWNERS: usize = 64;
+
+/// The most lacking owners to examine at once.
+const MOST_CONSIDERED: usize = 1_024;
+
+/// The largest first piece of a transfer, whose path may be slower than the last.
+const FIRST_PIECE: usize = 16 << 10;
+
+/// Pieces double while they take less time than this, and halve if they take four times as long.
+const QUICK: Duration = Duration::from_millis(250);
+
+/// The wait after a transfer that brought nothing. It doubles each time, up to a round.
+const FIRST_WAIT: Duration = Duration::from_millis(100);
+
+/// How often to look whether the readers of events have made room.
+const ROOM_POLL: Duration = Duration::from_millis(25);
+
+/// While readers of events make no room, `MOST_PULLS` pieces of this size are still pulled in each round. A reader that
+/// has stopped must not stop replication.
+const LEAST_PIECE: usize = 40 << 10;
+
+/// The wait for a piece that a caller was asked for.
+const INVITATION: Duration = Duration::from_secs(3);
+
+/// A transfer that this node pulls, or is about to.
+#[derive(Clone, Debug)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+struct Pull {
+    /// The owners of the piece under way, each with its `complete_version` and `last_gc_version` at the request.
+    owners: Vec<(NodeHash, (u64, u64))>,
+    size: usize,
+    key_values: Option<usize>,
+    asked_at: Instant,
+}
+
+/// The transfers that this node pulls.
+#[derive(Clone, Debug)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(super) struct Transfers {
+    /// By the peer that serves them.
+    pulls: BTreeMap<NodeHash, Pull>,
+    due: Option<Instant>,
+    /// The size of a piece that the last paths carried well.
+    piece: usize,
+    /// Limits the transfers that bring nothing.
+    fruitless: Bucket,
+    /// When the last piece was asked for.
+    asked_at: Instant,
+}
+
+impl Default for Transfers {
+    fn default() -> Transfers {
+        let (pulls, fruitless) = Default::default();
+        Transfers { pulls, due: None, piece: FIRST_PIECE, fruitless, asked_at: Instant::ZERO }
+    }
+}
+
+impl Transfers {
+    /// Has this node look for transfers to begin, at `when` or earlier.
+    pub(super) fn look_at(&mut self, when: Instant) {
+        self.due = Some(self.due.map_or(when, |due| due.min(when)));
+    }
+
+    pub(super) fn due(&self) -> Option<Instant> {
+        self.due
+    }
+
+    /// Drops the pulls whose exchanges ended without a reply being handled, as when the server spoke another dialect.
+    pub(super) fn expire(&mut self, config: &Config, now: Instant) {
+        self.pulls.retain(|_, pull| now < pull.asked_at + 2 * config.exchange_timeouts.total);
+    }
+
+    fn is_under_way(&self, owner: NodeHash) -> bool {
+        self.pulls.values().any(|pull| pull.owners.iter().any(|(other, _)| *other == owner))
+    }
+}
+
+impl Replicator<'_> {
+    /// Queues the transfers that are due.
+    pub(in super::super) fn begin_transfers(&mut self) {
+        let now = self.at.now;
+        if self.replication.transfers.due.take_if(|due| *due <= now).is_none()
+            || self.knowledge.own.has_left()
+            || !self.view.membership.has_joined()
+        {
+            return;
+        }
+        while self.replication.transfers.pulls.len() < MOST_PULLS as usize {
+            let mut owners = self.due_owners();
+            if owners.is_empty() {
+                return;
+            }
+            let allowed_at = self.replication.transfers.fruitless.opens_at(self.knowledge.config.gossip_interval);
+            let Some(size) = self.next_size(FIRST_PIECE).filter(|_| allowed_at <= now) else {
+                return self.replication.transfers.look_at(allowed_at.max(now + ROOM_POLL));
+            };
+            let mut servers = owners.iter().take(MOST_OWNERS).map(|owner| self.server_for(*owner)).enumerate();
+            let Some((first, (server, id))) = servers.find_map(|(index, server)| Some((index, server?))) else {
+                return;
+            };
+            owners.rotate_left(first);
+            self.claim(server, &owners, size);
+            self.knowledge.pacer.want(now, Dial::to(&id, Purpose::Transfer(server)));
+        }
+    }
+
+    /// Returns the owners that a transfer may ask for now, those that lack the fewest versions first.
+    fn due_owners(&mut self) -> Vec<NodeHash> {
+        let (membership, now) = (self.view.membership, self.at.now);
+        let first = NodeHash(self.knowledge.rounds.reverse_bits());
+        let lacking = self.replication.lacking.range(first..).chain(self.replication.lacking.range(..first));
+        let (mut owners, mut next) = (Vec::new(), None::<Instant>);
+        for (owner, lacking) in lacking.take(MOST_CONSIDERED) {
+            if lacking.due > now {
+                next = Some(next.map_or(lacking.due, |next| next.min(lacking.due)));
+            } else if !self.replication.transfers.is_under_way(*owner)
+                && self.replication.declined_version(membership, self.knowledge, self.at, *owner).is_none()
+                && let Some(peer) = membership.peer(self.knowledge, *owner)
+            {
+                owners.push((peer.heard_version.saturating_sub(peer.complete_version), *owner));
+            }
+        }
+        if let Some(next) = next {
+            self.replication.transfers.look_at(next);
+        }
+        owners.sort_unstable();
+        owners.into_iter().map(|(_, owner)| owner).collect()
+    }
+
+    /// Returns a member that this node can dial.
+    fn dialable(&self, member: NodeHash) -> Option<Drawn> {
+        let (id, peer) = self.knowledge.members.get_full(self.view.membership.table.id_of(member)?)?;
+        let answers =
+            !self.view.detection.one_way.is_unreachable(member) && !self.view.detection.cases.is_about(member);
+        (answers && is_wanted(&self.knowledge.config, id, peer)).then(|| (member, id.clone()))
+    }
+
+    /// Returns the peer to ask for an owner's key-values: the one that showed them, or the owner, and after failures
+    /// also any member. Returns `None` if these serve this node already.
+    fn server_for(&mut self, owner: NodeHash) -> Option<Drawn> {
+        let lacking = self.replication.lacking.get(&owner)?;
+        let known = match lacking.failures % 3 {
+            0 => [Some(lacking.source), Some(owner)],
+            1 => [Some(owner), Some(lacking.source)],
+            _ => [None, None],
+        };
+        let known: Vec<Drawn> = known.into_iter().flatten().filter_map(|member| self.dialable(member)).collect();
+        let serving: Vec<NodeHash> = self.replication.transfers.pulls.keys().copied().collect();
+        match known.is_empty() {
+            true => self.view.draw_live(self.knowledge, self.at.now, &serving, NEVER),
+            false => known.into_iter().find(|(member, _)| !serving.contains(member)),
+        }
+    }
+
+    /// Returns the size of the next piece, at most `most` bytes. Returns `None` while events wait to be read.
+    fn next_size(&self, most: usize) -> Option<PieceSize> {
+        let (transfers, pulls) = (&self.replication.transfers, MOST_PULLS as usize);
+        let bytes = transfers.piece.min(most);
+        match self.knowledge.pace.event_room {
+            None => Some(PieceSize { bytes, key_values: None }),
+            Some(room) if room.events >= pulls && room.bytes >= pulls * SHORT_PIECE => {
+                Some(PieceSize { bytes: bytes.min(room.bytes / pulls), key_values: Some(room.events / pulls) })
+            }
+            Some(_) => (self.at.now >= transfers.asked_at + self.knowledge.config.gossip_interval / MOST_PULLS)
+                .then_some(PieceSize { bytes: transfers.piece.min(LEAST_PIECE), key_values: None }),
+        }
+    }
+
+    /// Reserves a share of `owners` for the next piece from `server`, and leaves the rest to transfers yet to begin.
+    fn claim(&mut self, server: NodeHash, owners: &[NodeHash], PieceSize { bytes, key_values }: PieceSize) {
+        let free = (MOST_PULLS as usize).saturating_sub(self.replication.transfers.pulls.len()).max(1);
+        let share = if owners.len() > MOST_OWNERS { MOST_OWNERS } else { owners.len().div_ceil(free) };
+        let owners = owners.iter().take(share).map(|owner| (*owner, self.versions_of(*owner))).collect();
+        let transfers = &mut self.replication.transfers;
+        transfers.asked_at = self.at.now;
+        transfers.pulls.insert(server, Pull { owners, size: bytes, key_values, asked_at: self.at.now });
+    }
+
+    fn versions_of(&self, owner: NodeHash) -> (u64, u64) {
+        let peer = self.view.membership.peer(self.knowledge, owner);
+        peer.map_or((0, 0), |peer| (peer.complete_version, peer.last_gc_version))
+    }
+
+    /// Fills `message` with the request for the next piece from `server`, and returns its size.
+    pub(in super::super) fn ask_for_piece(&mut self, server: NodeHash, message: &mut Message) -> Option<PieceSize> {
+        let pull = self.replication.transfers.pulls.get_mut(&server)?;
+        pull.asked_at = self.at.now;
+        let Pull { owners, size, key_values, .. } = pull.clone();
+        owners.iter().for_each(|(owner, _)| self.want(*owner, message));
+        // A node of revision 1 would take a single want for a request for short key-values.
+        if message.wants == [server] {
+            message.wants.push(server);
+        }
+        Some(PieceSize { bytes: size, key_values })
+    }
+
+    /// Adds `owner` to the wants of `message`, with the versions that this node holds. The entry has no accusation, which
+    /// an opening message must not carry.
+    fn want(&self, owner: NodeHash, message: &mut Message) {
+        let Some((peer, run)) =
+            self.view.membership.peer(self.knowledge, owner).and_then(|peer| Some((peer, peer.run()?)))
+        else {
+            return;
+        };
+        let Known { complete_version: max_version, last_gc_version } = peer.replica();
+        let status = Status::Live { seen_ms: millis(peer.silence(self.at.now)) };
+        let (node, incarnation) = (Named::Hash(owner), peer.incarnation);
+        message.wants.push(owner);
+        if !message.rumours.iter().any(|entry| entry.node == node) {
+            message.rumours.push(Entry { node, run, incarnation, status, max_version, last_gc_version });
+        }
+    }
+
+    /// Handles a reply of `server`, after its key-values were applied. `referrals` are those of a refusal. Returns whether
+    /// to ask for another piece, which requires that the server `goes_on`.
+    pub(in super::super) fn hear_piece(
+        &mut self,
+        server: NodeHash,
+        referrals: Option<&[NodeHash]>,
+        goes_on: bool,
+    ) -> bool {
+        let now = self.at.now;
+        let Some(pull) = self.replication.transfers.pulls.remove(&server) else { return false };
+        self.replication.transfers.look_at(now);
+        if pull.owners.iter().all(|(owner, versions)| self.versions_of(*owner) == *versions) {
+            self.fail(&pull, referrals, false);
+            return false;
+        }
+        let (took, piece) = (now.saturating_duration_since(pull.asked_at), &mut self.replication.transfers.piece);
+        if took < QUICK {
+            *piece = (*piece).max(pull.size.saturating_mul(2)).min(self.knowledge.config.max_payload_size);
+        } else if took > QUICK * 4 {
+            *piece = (pull.size / 2).max(SHORT_PIECE);
+        }
+        let owners = if goes_on { self.due_owners() } else { Vec::new() };
+        match self.next_size(usize::MAX).filter(|_| !owners.is_empty()) {
+            Some(size) => self.claim(server, &owners, size),
+            None => return false,
+        }
+        true
+    }
+
+    /// Handles the end of an exchange with `server`, or a dial that was not opened. What has arrived is kept.
+    pub(crate) fn end_transfer(&mut self, server: NodeHash, has_timed_out: bool) {
+        let transfers = &mut self.replication.transfers;
+        transfers.look_at(self.at.now);
+        let Some(pull) = transfers.pulls.remove(&server) else { return };
+        if has_timed_out {
+            transfers.piece = (pull.size / 4).max(SHORT_PIECE);
+        }
+        self.fail(&pull, None, true);
+    }
+
+    /// Postpones the owners of a piece that did not come.
+    fn fail(&mut self, pull: &Pull, referrals: Option<&[NodeHash]>, is_unreached: bool) {
+        let (now, round) = (self.at.now, self.knowledge.config.gossip_interval);
+        self.replication.transfers.fruitless.add(now, round / MOST_PULLS, 2 * round);
+        let referral = referrals.and_then(|members| members.get(self.knowledge.random.index(members.len())));
+        for (owner, _) in &pull.owners {
+            let Some(lacking) = self.replication.lacking.get_mut(owner) else { continue };
+            lacking.is_unreached = is_unreached;
+            lacking.due = now + (FIRST_WAIT * (1 << lacking.failures.min(8))).min(round);
+            // The count keeps turning, because it also selects the next server.
+            lacking.failures = lacking.failures.checked_add(1).unwrap_or(u8::MAX - 2);
+            if let Some(referral) = referral {
+                (lacking.source, lacking.failures, lacking.due) = (*referral, 0, now);
+            }
+        }
+    }
+
+    /// Asks a caller for a piece in its next message, if it has shown key-values that this node cannot pull. Returns the
+    /// size of that piece.
+    pub(in super::super) fn invite(&mut self, caller: NodeHash, message: &mut Message) -> Option<PieceSize> {
+        if self.replication.lacking.is_empty() {
+            return None;
+        }
+        let answers = self.view.membership.peer(self.knowledge, caller).is_some_and(|peer| !peer.has_failed());
+        let (now, is_dialable) = (self.at.now, answers && self.dialable(caller).is_some());
+        let invited = self.replication.lacking.iter().take(MOST_CONSIDERED).filter(|(owner, lacking)| {
+            (lacking.source == caller || **owner == caller)
+                && (lacking.is_unreached || !is_dialable)
+                && lacking.invited_until <= now
+                && !self.replication.transfers.is_under_way(**owner)
+                && !self.replication.is_given_up(self.knowledge, self.at, **owner)
+        });
+        let invited: Vec<NodeHash> = invited.map(|(owner, _)| *owner).take(MOST_OWNERS / 4).collect();
+        let size = self.next_size(LEAST_PIECE).filter(|_| !invited.is_empty())?;
+        for owner in invited {
+            self.want(owner, message);
+            self.replication.lacking.entry(owner).and_modify(|lacking| lacking.invited_until = now + INVITATION);
+        }
+        Some(size)
+    }
+}

@@ -1,0 +1,259 @@
+//! Runs one exchange after another on the same connection.
+//!
+//! A firewall or a proxy may forget a connection, so its failure says nothing about the peer. The exchange then moves to a
+//! new connection, and only that one's failure counts.
+
+use core::time::Duration;
+
+use super::{Node, timing};
+use crate::exchange::{ExchangeId, Next, Outcome, Priority, Purpose, Reply, Stage, Transmit, Via};
+use crate::id::NodeId;
+use crate::kept::LIFETIME;
+use crate::pacer::{Carrier, Dial};
+use crate::pool::Route;
+use crate::time::{Instant, Moment};
+use crate::wire::tidings::{keep_field, with_keep_field};
+
+/// How an opening packet uses the pool.
+pub(super) struct Pooled {
+    pub(super) route: Route,
+    pub(super) peer: NodeId,
+    /// The wait until the exchange is slow.
+    pub(super) patience: Duration,
+}
+
+impl Node {
+    /// Lets the node run many exchanges on one connection where datagrams do not carry them, in
+    /// [`Dialect::Tidings`](crate::Dialect). Off until this is called. That saves nearly all handshakes with peers that
+    /// have it on too.
+    ///
+    /// A connection keeps the [`ExchangeId`] of its first exchange. While [`Node::is_kept`] holds for it, it is idle:
+    ///
+    /// - Keep reading, without a timeout of your own. Pass a packet to [`Node::handle_packet`] as usual, and call
+    ///   [`Node::handle_closed`] as soon as the connection ends.
+    /// - If a [`Transmit`] has its id, do not connect. Call [`Node::handle_connected`], and send the packet on it.
+    /// - You may close it, with [`Outcome::Cancelled`]. Do so when the keys or certificates of its handshake are replaced
+    ///   or expire.
+    ///
+    /// The node dials up to 16 such connections. Those that it accepts take up to a quarter of the places for accepted
+    /// exchanges.
+    pub fn reuse_connections(&mut self, now: Instant, is_on: bool) {
+        self.input(now, |node, _| node.knowledge.pool.is_on = is_on);
+    }
+
+    /// Returns whether further exchanges may follow this one on its connection; see [`Node::reuse_connections`]. The
+    /// packet that opens the next one can then arrive right behind the last packet of this one.
+    #[must_use]
+    pub fn is_reusable(&self, exchange: ExchangeId) -> bool {
+        self.knowledge.pool.has(exchange)
+    }
+
+    /// Returns what carries most exchanges.
+    pub(super) fn usual_carrier(&self) -> Carrier {
+        if self.knowledge.pool.partners.are_used() { Carrier::Reused } else { self.datagrams.usual_carrier() }
+    }
+
+    /// Decides whether this round's random exchanges go to partners, and closes the connections that are no longer needed.
+    pub(super) fn tend_pool(&mut self, at: Moment) {
+        let Node { knowledge, tidings, datagrams, .. } = self;
+        let view = tidings.as_ref().filter(|_| knowledge.pool.is_on).map(|tidings| tidings.view());
+        let needs_connection = |member: &NodeId| !datagrams.may_reach(at.now, member.gossip_advertise_addr());
+        let needs_partners = view.is_some_and(|view| {
+            !datagrams.is_used() || view.next_member(knowledge).is_some_and(|(_, next)| needs_connection(&next))
+        });
+        knowledge.pool.partners.begin_round(needs_partners, knowledge.members.live_len() + 1);
+        let may_call = |member: &NodeId| view.is_some() && knowledge.members.is_live(member);
+        let is_wanted = |member: &NodeId| {
+            needs_connection(member)
+                && view.is_some_and(|view| view.is_regular(knowledge, at.now, knowledge.hash_of(member)))
+        };
+        for connection in knowledge.pool.spare(at.now, knowledge.config.gossip_interval, may_call, is_wanted) {
+            self.close_idle(connection);
+        }
+    }
+
+    fn close_idle(&mut self, connection: ExchangeId) {
+        self.knowledge.pool.remove(connection);
+        self.exchanges.abort_idle(connection, LIFETIME);
+    }
+
+    // ---- exchanges that this node opens ----
+
+    /// Returns how a dial to a live member that no datagram carries uses the pool, if it does.
+    pub(super) fn route(&self, now: Instant, dial: &Dial, member: &NodeId) -> Option<Route> {
+        let view = self.tidings.as_ref().filter(|_| dial.purpose.may_share_connection())?.view();
+        let is_wanted = || {
+            !self.datagrams.may_reach(now, &dial.to)
+                && view.is_regular(&self.knowledge, now, self.knowledge.hash_of(member))
+        };
+        self.knowledge.pool.route(now, member, is_wanted)
+    }
+
+    /// Sends an opening packet on an idle connection, or on a new one that it offers to keep.
+    pub(super) fn send_pooled(&mut self, at: Moment, transmit: Transmit, pooled: Pooled, priority: Priority) {
+        let Pooled { route, peer, patience } = pooled;
+        let (slow_at, most_bytes) = (at.now + patience, self.knowledge.config.max_payload_size);
+        // The time since the last packet is not known yet, so allow for the longest.
+        if with_keep_field(&transmit.packet, LIFETIME).len() > most_bytes {
+            return self.request_connection(at, transmit, priority);
+        }
+        let Route::Reuse(connection) = route else { return self.offer(at, transmit, (peer, slow_at), priority) };
+        self.exchanges.move_to(transmit.exchange, connection);
+        let idle = self.knowledge.pool.ask(at.now, connection, transmit.clone(), slow_at);
+        self.knowledge.pacer.charge(at.now, priority, Carrier::Reused, &self.knowledge.config);
+        self.knowledge.stats.connections_reused += 1;
+        let packet = self.with_keep_field(&transmit.packet, idle);
+        self.queue_transmit(Transmit { exchange: connection, packet, ..transmit });
+    }
+
+    fn offer(&mut self, at: Moment, transmit: Transmit, (peer, slow_at): (NodeId, Instant), priority: Priority) {
+        self.knowledge.pool.offer(at.now, transmit.exchange, peer, slow_at);
+        let packet = self.with_keep_field(&transmit.packet, Duration::ZERO);
+        self.request_connection(at, Transmit { packet, ..transmit }, priority);
+    }
+
+    fn with_keep_field(&mut self, packet: &[u8], idle: Duration) -> bytes::Bytes {
+        let longer = with_keep_field(packet, idle);
+        self.knowledge.stats.bytes_sent += (longer.len() - packet.len()) as u64;
+        longer
+    }
+
+    /// Dials again for the exchanges that a connection has left unanswered for too long. Whichever answer comes first is
+    /// used.
+    pub(super) fn overtake_slow(&mut self, at: Moment) {
+        while let Some(connection) = self.knowledge.pool.next_slow(at.now) {
+            let was_sent = !self.is_kept(connection);
+            if self.redial(at, connection) && !was_sent {
+                self.withdraw(connection);
+                self.close_idle(connection);
+            }
+        }
+    }
+
+    /// Moves an exchange that waits for its first answer on a reused connection to a new one. Returns whether there was
+    /// such an exchange. The pacer is charged but not asked: without the dial, the exchange could prove nothing.
+    fn redial(&mut self, at: Moment, connection: ExchangeId) -> bool {
+        let Some((peer, transmit)) = self.knowledge.pool.fallback(connection) else { return false };
+        let (peer, transmit) = (peer.clone(), transmit.clone());
+        let timeouts = self.tidings_timeouts().unwrap_or_else(|| self.knowledge.config.exchange_timeouts.clone());
+        let timing = timing(&self.knowledge.config, at).with(&timeouts);
+        let priority = self.exchanges.purpose(connection).map_or(Priority::Repair, |(_, priority)| priority);
+        let Some(exchange) = self.exchanges.redial(timing, connection, false) else { return false };
+        self.knowledge.pool.overtake(connection, exchange);
+        let transmit = Transmit { exchange, connect_timeout: timeouts.connect, ..transmit };
+        match self.knowledge.pool.has_room() {
+            true => self.offer(at, transmit, (peer, at.now), priority),
+            false => self.request_connection(at, transmit, priority),
+        }
+        true
+    }
+
+    /// Handles the end of a connection, before its exchange is closed.
+    pub(super) fn lose_pooled(&mut self, at: Moment, connection: ExchangeId, outcome: Outcome) {
+        if self.redial(at, connection) {
+            self.withdraw(connection);
+        }
+        let pool = &self.knowledge.pool;
+        // A member that has a newer connection has closed this one on purpose.
+        let caller = pool.caller(connection).filter(|caller| pool.newest_from(caller) == Some(connection));
+        let caller = caller.filter(|caller| outcome != Outcome::Cancelled && self.knowledge.members.is_live(caller));
+        let watched =
+            caller.map(|id| (self.knowledge.hash_of(id), id.clone())).filter(|(hash, _)| self.kept.watches(*hash));
+        if let Some((tidings, (hash, id))) = self.tidings.as_mut().zip(watched) {
+            tidings.prober(&mut self.knowledge, at).note_hangup(hash);
+            self.want(Dial { expects_refusal: true, ..Dial::to(&id, Purpose::Keep(hash)).with(Priority::Vital) });
+        }
+    }
+
+    /// Removes a connection whose exchange has ended for good, and cuts the connection that it has overtaken.
+    pub(super) fn forget_pooled(&mut self, connection: ExchangeId) {
+        self.knowledge.pool.remove(connection);
+        self.cut_overtaken(connection);
+    }
+
+    fn cut_overtaken(&mut self, by: ExchangeId) {
+        if let Some(old) = self.knowledge.pool.overtaken_by(by) {
+            self.knowledge.pool.remove(old);
+            self.exchanges.supersede(old);
+        }
+    }
+
+    // ---- packets ----
+
+    /// Prepares for a packet that may be on a connection of the pool: it may begin an exchange, or win a race. Returns
+    /// whether it is the first on its connection and offers to keep it.
+    pub(super) fn before_packet(&mut self, at: Moment, via: Via, packet: &[u8]) -> bool {
+        let connection = via.exchange();
+        if !self.knowledge.pool.is_on && !self.knowledge.pool.has(connection) {
+            return false;
+        }
+        match via {
+            Via::Dialled(_) => {
+                self.cut_overtaken(connection);
+                if let Some(new) = self.knowledge.pool.overtaker(connection) {
+                    self.give_up_connection(new);
+                    self.knowledge.pool.remove(new);
+                    self.exchanges.return_to(timing(&self.knowledge.config, at), new, connection);
+                }
+                false
+            }
+            Via::Accepted(_) if self.datagrams.carry(connection) => false,
+            Via::Accepted(_) => {
+                let Some(idle) = keep_field(packet) else { return false };
+                if self.knowledge.pool.caller(connection).is_none() {
+                    return self.exchanges.awaits_opening(connection);
+                }
+                // The peer may have ended the previous exchange without the packet that this node expected.
+                self.end_exchange(connection, Outcome::Failed);
+                if let Some((from, wrote_at)) = self.knowledge.pool.resume(connection) {
+                    // The peer wrote the packet `idle` after it had read this node's last one. TCP may have taken minutes.
+                    let may_have_waited = at.now.saturating_duration_since(wrote_at + idle);
+                    let stage = Stage::Syn { accepted_at: at.now, may_have_waited };
+                    self.exchanges.accept_again(timing(&self.knowledge.config, at), connection, from, stage);
+                    self.knowledge.stats.exchanges_accepted += 1;
+                }
+                false
+            }
+        }
+    }
+
+    /// Follows up on `packet` and its `reply`: agrees to an offer, and keeps the connection when its exchange is complete.
+    pub(super) fn after_packet(
+        &mut self,
+        at: Moment,
+        via: Via,
+        packet: &[u8],
+        is_offer: bool,
+        mut reply: Reply,
+    ) -> Reply {
+        let connection = via.exchange();
+        self.knowledge.pool.read(at.now, connection, || keep_field(packet).is_some());
+        let peer = self.exchanges.peer(connection).filter(|_| is_offer || self.knowledge.pool.has(connection));
+        let Some(peer) = peer.filter(|_| reply.rejected.is_none() && self.tidings.is_some()).cloned() else {
+            return reply;
+        };
+        if let Some(answer) = reply.packet.take() {
+            let agrees = is_offer && self.agree(at, via, &peer, &answer);
+            reply.packet = Some(if agrees { self.with_keep_field(&answer, Duration::ZERO) } else { answer });
+            self.knowledge.pool.wrote(at.now, connection);
+        }
+        if reply.next == Next::Close && self.knowledge.pool.rest(connection, &peer) {
+            self.end_exchange(connection, Outcome::Done);
+            reply.next = Next::Read;
+        }
+        reply
+    }
+
+    /// Returns whether this node keeps the connection that `peer` offers, and can say so in `answer`.
+    fn agree(&mut self, at: Moment, via: Via, peer: &NodeId, answer: &[u8]) -> bool {
+        let (config, connection) = (&self.knowledge.config, via.exchange());
+        let fits = with_keep_field(answer, Duration::ZERO).len() <= config.max_payload_size;
+        let places = (config.limits.max_accepted_exchanges, config.limits.max_accepted_exchanges_per_ip);
+        let from = self.exchanges.accepted_from(via).filter(|_| fits && self.knowledge.members.is_live(peer));
+        let agrees = from.is_some_and(|from| self.knowledge.pool.agree(at.now, connection, (peer, from), places));
+        for lost in self.knowledge.pool.surplus(peer) {
+            self.close_idle(lost);
+        }
+        agrees
+    }
+}

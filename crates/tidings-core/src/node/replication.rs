@@ -1,0 +1,131 @@
+//! The settings of replication, and how far it has come.
+
+use core::time::Duration;
+
+use super::Node;
+use crate::error::{ConfigError, within};
+use crate::exchange::{ExchangeId, Outcome, Purpose};
+use crate::knowledge::{CatchUp, EventRoom};
+use crate::protobuf::Fields;
+use crate::snapshot::Liveness;
+use crate::time::{Instant, Moment};
+use crate::wire::tidings::{Lists, Versions};
+
+impl Node {
+    /// Sets the time between this node's offers of changed key-values while members write steadily, 10 ms to 10 s.
+    /// Default: 200 ms. Half the time gets values to the members about twice as fast, for up to twice the bytes. A
+    /// lone write is passed on at once, whatever the interval. Only in [`Dialect::Tidings`](crate::Dialect).
+    ///
+    /// # Errors
+    /// Returns an error if the interval is out of range. Nothing changes in that case.
+    pub fn set_replication_interval(&mut self, now: Instant, interval: Duration) -> Result<(), ConfigError> {
+        within("replication_interval", interval, Duration::from_millis(10)..=Duration::from_secs(10))?;
+        self.input(now, |node, _| node.knowledge.pace.interval = interval);
+        Ok(())
+    }
+
+    /// Sets the bytes per second that this node serves to members that join or are far behind, 64 KiB to 64 GiB, from the
+    /// next round on. Default: 64 MiB. Only in [`Dialect::Tidings`](crate::Dialect).
+    ///
+    /// # Errors
+    /// Returns an error if the rate is out of range. Nothing changes in that case.
+    pub fn set_transfer_rate(&mut self, now: Instant, bytes_per_second: u64) -> Result<(), ConfigError> {
+        within("transfer_rate", bytes_per_second, 64 << 10..=64 << 30)?;
+        self.input(now, |node, _| node.knowledge.pace.transfer_rate = bytes_per_second);
+        Ok(())
+    }
+
+    /// Reports how many more events the caller can queue for their readers, or `None`, the default, for any number. Call
+    /// it before an input if that has changed.
+    ///
+    /// The node then pulls large states no faster than these readers read, but still 120 KiB a round if they stop.
+    pub fn set_event_room(&mut self, now: Instant, room: Option<EventRoom>) {
+        self.input(now, |node, _| node.knowledge.pace.event_room = room);
+    }
+
+    /// Whether this node holds, of each member that is still live, the version that its first partner held when it
+    /// joined. A node without seeds, or whose only seed is its own address, is synced at once. Once a node has joined and
+    /// is synced, it stays so.
+    #[must_use]
+    pub fn is_synced(&self) -> bool {
+        self.knowledge.catch_up.is_done() || (self.knowledge.catch_up.is_joining() && self.is_first())
+    }
+
+    /// Returns whether this node has no other node to join.
+    fn is_first(&self) -> bool {
+        self.seeds.iter().all(|seed| seed == self.id().gossip_advertise_addr())
+    }
+
+    /// The version of this node's latest change of its own key-values.
+    #[must_use]
+    pub fn version(&self) -> u64 {
+        self.knowledge.own.state().max_version()
+    }
+
+    /// The highest version of this node's own key-values that three live members have shown to hold, or all of them if
+    /// there are fewer. Without live members, it is [`Node::version`].
+    #[must_use]
+    pub fn replicated_version(&self) -> u64 {
+        self.knowledge.replicated_version()
+    }
+
+    /// The number of versions that live members have reportedly written and this node does not hold yet. Takes time in
+    /// proportion to the number of members.
+    #[must_use]
+    pub fn versions_behind(&self) -> u64 {
+        let live = self.knowledge.members.with_liveness(Liveness::Live);
+        live.map(|(_, peer)| peer.heard_version.saturating_sub(peer.complete_version)).fold(0, u64::saturating_add)
+    }
+
+    pub(super) fn follow_catch_up(&mut self, at: Moment) {
+        if self.knowledge.catch_up.is_done() {
+            return;
+        }
+        let has_joined = match &self.tidings {
+            Some(tidings) => tidings.view().has_table(&self.knowledge, at.now),
+            None => self.knowledge.members.live_len() > 0,
+        };
+        if has_joined && self.is_synced() {
+            self.knowledge.catch_up = CatchUp::Done;
+        }
+        self.knowledge.catch_up.follow(at.now, &self.knowledge.members, &self.knowledge.config, has_joined);
+    }
+
+    /// Releases what a transfer holds on either side, because its exchange is about to be closed.
+    pub(super) fn end_transfer(&mut self, exchange: ExchangeId, outcome: Outcome) {
+        let at = self.last_moment();
+        let Some(tidings) = &mut self.tidings else { return };
+        match self.exchanges.purpose(exchange) {
+            Some((Purpose::Transfer(server), _)) if !self.exchanges.is_complete(exchange) => {
+                tidings.replicator(&mut self.knowledge, at).end_transfer(server, outcome == Outcome::TimedOut);
+            }
+            _ => tidings.replication.stop_serving(exchange),
+        }
+    }
+
+    /// Sends the further datagrams of a reply.
+    pub(super) fn send_parts(&mut self, exchange: ExchangeId, parts: &[Lists]) {
+        for part in parts {
+            let body = part.to_vec();
+            self.knowledge.stats.bytes_sent += body.len() as u64;
+            self.datagrams.send_part(exchange, &body);
+        }
+    }
+
+    /// Handles a further datagram of a reply, if this node awaits any under this number.
+    pub(super) fn take_part(&mut self, at: Moment, number: u32, body: &[u8]) {
+        let Some((giver, tidings)) = self.datagrams.parts.take(at.now, number).zip(self.tidings.as_mut()) else {
+            return;
+        };
+        let stats = &mut self.knowledge.stats;
+        stats.bytes_received += body.len() as u64;
+        stats.work.touch(body.len());
+        match Versions::decode(body, &self.knowledge.config.limits.decode) {
+            Ok((Versions { lists: Some(lists), .. }, skipped)) => {
+                stats.entries_skipped += skipped as u64;
+                tidings.hear_part(&mut self.knowledge, at, giver, &lists);
+            }
+            _ => stats.rejected.malformed += 1,
+        }
+    }
+}

@@ -1,0 +1,25 @@
+//! Draws connections that stay, and what ends them, for the third edition of the swarm.
+
+use std::time::Duration;
+
+use crate::random::Random;
+use crate::setup::Setup;
+
+/// Seven of eight seeds reuse connections. A third of those have no datagrams, and half have proxies, NATs or both, whose
+/// patience is between a third of a round and 30 rounds.
+pub(super) fn with_reuse(mut setup: Setup) -> Setup {
+    let random = &mut Random::from_seed(setup.scenario.seed.rotate_left(48) ^ 0x4e97);
+    let round = setup.scenario.protocol.interval;
+    let hosts = setup.hosts.get_or_insert_default();
+    if random.chance(0.125) {
+        return setup;
+    }
+    hosts.reuse_connections = true;
+    hosts.datagrams &= !random.chance(1.0 / 3.0);
+    if random.chance(0.5) {
+        (hosts.proxied_hosts, hosts.nat_hosts) =
+            [(1.0, 0.0), (0.0, 1.0), (0.3, 0.0), (0.0, 0.3), (0.4, 0.4)][random.index(5)];
+        hosts.idle_timeout = [round / 3, round * 3, round * 30][random.index(3)].max(Duration::from_secs(1) / 2);
+    }
+    setup
+}

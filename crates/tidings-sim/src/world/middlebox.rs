@@ -1,0 +1,69 @@
+//! Connections that carry many exchanges, and the proxies and NATs that end idle ones.
+
+use bytes::Bytes;
+use tidings_core::{ExchangeId, Instant, Outcome};
+
+use super::World;
+use crate::connection::{ConnectionId, Side};
+use crate::host::Middlebox;
+use crate::queue::SimEvent;
+
+impl World {
+    /// Calls [`Node::reuse_connections`](tidings_core::Node::reuse_connections) on nodes that start from now on. By default,
+    /// it is off.
+    pub fn reuse_connections(&mut self, is_on: bool) {
+        self.reuses_connections = is_on;
+    }
+
+    /// Puts a proxy or a NAT in front of a host, or removes it. It handles connections of both directions, and no datagrams.
+    pub fn set_middlebox(&mut self, index: usize, middlebox: Option<Middlebox>) {
+        self.middleboxes.remove(&index);
+        self.middleboxes.extend(middlebox.map(|middlebox| (index, middlebox)));
+    }
+
+    /// Drops all further packets of a host's open connections without telling either end, as a NAT does that restarts. New
+    /// connections work.
+    pub fn forget_connections(&mut self, index: usize) {
+        for (id, _) in self.connections.at(index) {
+            if let Some(connection) = self.connections.get_mut(id) {
+                connection.is_forgotten = true;
+            }
+        }
+    }
+
+    /// Sends the packet that opens an exchange on a connection that the node has kept.
+    pub(super) fn reuse(&mut self, node: usize, exchange: ExchangeId, packet: Bytes) -> Option<()> {
+        let ((id, side), now) = (self.connections.of(node, exchange)?, self.local_now(node));
+        if !self.hosts[node].node_mut()?.handle_connected(now, exchange) {
+            return self.close(id, side, Outcome::Failed);
+        }
+        self.connections.get_mut(id)?.is_reused = true;
+        self.send_packet(id, side, packet);
+        Some(())
+    }
+
+    /// Shows the middleboxes at both ends that a connection is used now.
+    pub(super) fn pass_middleboxes(&mut self, id: ConnectionId) -> Option<()> {
+        let connection = self.connections.get_mut(id)?;
+        let before = connection.used_at.replace(self.now).unwrap_or(self.now);
+        for side in [Side::Dialler, Side::Acceptor] {
+            match self.middleboxes.get(&connection.end(side).node) {
+                Some(Middlebox::Nat { idle }) => connection.is_forgotten |= self.now > before + *idle,
+                Some(Middlebox::Proxy { idle }) => {
+                    self.queue.push(self.now + *idle, SimEvent::Idle { connection: id, since: self.now });
+                }
+                None => {}
+            }
+        }
+        Some(())
+    }
+
+    /// A proxy closes both ends of a connection, unless it has been used after `since`.
+    pub(super) fn cut_idle(&mut self, id: ConnectionId, since: Instant) {
+        if self.connections.get_mut(id).is_some_and(|connection| connection.used_at == Some(since)) {
+            for side in [Side::Dialler, Side::Acceptor] {
+                self.queue.push(self.now, SimEvent::PeerClosed { connection: id, side });
+            }
+        }
+    }
+}

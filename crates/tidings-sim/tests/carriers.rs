@@ -1,0 +1,93 @@
+//! When only TCP or only UDP fails, a node shows which, and the other goes on working.
+
+use std::time::Duration;
+
+use crate::common::*;
+use tidings_core::{Config, Dialect, Member, Outcome};
+use tidings_sim::{LinkConfig, Refuser, World, address};
+
+fn settled(nodes: usize, datagram_bytes: usize, detects_refusals: bool) -> World {
+    let mut world = World::new(1, LinkConfig::default());
+    world.set_max_datagram_bytes(datagram_bytes);
+    world.use_realistic_hosts(true);
+    world.detect_refusals(detects_refusals);
+    for index in 0..nodes {
+        let config = Config { dialect: Some(Dialect::Tidings), seeds: vec![address(0)], ..config(index, 1) };
+        world.add(config).expect("a valid config");
+    }
+    world.run_until(secs(60));
+    world.take_events();
+    world
+}
+
+fn run(world: &mut World, millis: u64) {
+    world.run_until(world.now() + Duration::from_millis(millis));
+}
+
+/// The second node, as the first one sees it.
+fn second(world: &World) -> Member {
+    let name = world.node(1).expect("it runs").id().name();
+    world.node(0).expect("it runs").member(world.local_now(0), name).expect("a member")
+}
+
+fn refuse_everywhere(world: &mut World, refuser: Option<Refuser>) {
+    (0..world.len()).for_each(|index| world.set_refuser(index, refuser.clone()));
+}
+
+fn deaths(world: &mut World) -> usize {
+    world.take_events().iter().filter(|(_, event)| event.kind.code() == "member-dead").count()
+}
+
+#[test]
+fn where_only_tcp_fails_short_values_arrive_and_every_look_shows_the_reason() {
+    for (refuser, outcome) in [(Refuser::Proxy, Outcome::Refused), (Refuser::FullBacklog, Outcome::TimedOut)] {
+        let mut world = settled(2, 1_160, true);
+        refuse_everywhere(&mut world, Some(refuser.clone()));
+        set(&mut world, 1, "long", &"x".repeat(3_000));
+        run(&mut world, 5_000);
+        set(&mut world, 1, "short", "value");
+        run(&mut world, 40_000);
+        for look in 0..30 {
+            let member = second(&world);
+            assert_eq!((member.get("short"), member.get("long")), (Some("value"), None), "{refuser:?}");
+            assert_eq!((member.failing_connections(), member.contact.datagrams_fail), (Some(outcome), false), "{look}");
+            run(&mut world, 700);
+        }
+        refuse_everywhere(&mut world, None);
+        run(&mut world, 20_000);
+        assert_eq!(
+            (second(&world).get("long").map(str::len), second(&world).failing_connections()),
+            (Some(3_000), None)
+        );
+        assert_eq!(deaths(&mut world), 0);
+    }
+}
+
+#[test]
+fn where_only_udp_fails_a_node_shows_that_and_does_not_blame_tcp() {
+    let mut world = settled(2, 1_160, true);
+    world.network().drop_datagrams(1.0, 1);
+    run(&mut world, 30_000);
+    let member = second(&world);
+    assert_eq!(
+        (member.contact.datagrams_fail, member.failing_connections(), member.contact.failure),
+        (true, None, None)
+    );
+    world.network().drop_datagrams(0.0, 1);
+    run(&mut world, 300_000);
+    assert!(!second(&world).contact.datagrams_fail);
+}
+
+#[test]
+fn a_mesh_that_refuses_for_three_seconds_looks_like_a_kill_only_without_udp_and_with_refusals_on() {
+    for (datagram_bytes, detects_refusals, is_mistaken) in [(0, true, true), (0, false, false), (1_160, true, false)] {
+        let mut world = settled(2, datagram_bytes, detects_refusals);
+        refuse_everywhere(&mut world, Some(Refuser::Proxy));
+        (0..2).for_each(|index| world.break_connections(index));
+        run(&mut world, 2_800);
+        refuse_everywhere(&mut world, None);
+        run(&mut world, 20_000);
+        assert_eq!(deaths(&mut world) > 0, is_mistaken, "{datagram_bytes} bytes, refusals: {detects_refusals}");
+        assert!(second(&world).is_live());
+    }
+}

@@ -1,0 +1,211 @@
+//! Without datagrams, nodes keep a few connections and use them again, whatever proxies and NATs do to those.
+
+use std::time::Duration;
+
+use crate::common::*;
+use tidings_core::{Config, Dialect, Lifetime, invariants};
+use tidings_sim::{Checks, HostReport, Hosts, LinkConfig, Middlebox, Quota, Scenario, Setup, Who, World, address};
+
+const VICTIM: usize = 1;
+
+/// A quiet cluster over TCP alone. `change` may alter the world before each node starts.
+fn settled(seed: u64, nodes: usize, change: impl Fn(usize, &mut World, &mut Config)) -> World {
+    let mut world = World::new(seed, LinkConfig::default());
+    world.use_realistic_hosts(false);
+    world.detect_refusals(true);
+    for index in 0..nodes {
+        let mut config = Config { dialect: Some(Dialect::Tidings), seeds: vec![address(0)], ..config(index, 1) };
+        world.reuse_connections(true);
+        change(index, &mut world, &mut config);
+        world.add(config).expect("a valid config");
+    }
+    world.run_until(secs(60) + Duration::from_millis(seed * 137 % 1_000));
+    world.take_events();
+    world
+}
+
+fn plain(_: usize, _: &mut World, _: &mut Config) {}
+
+fn without_reuse(_: usize, world: &mut World, _: &mut Config) {
+    world.reuse_connections(false);
+}
+
+/// Runs for so many seconds, and returns after how long each event with this code came.
+fn times(world: &mut World, seconds: u64, code: &str) -> Vec<f64> {
+    let (from, mut times) = (world.now(), Vec::new());
+    while world.step(from + Duration::from_secs(seconds)).is_some() {
+        let after = world.now().saturating_duration_since(from).as_secs_f64();
+        times.extend(world.take_events().iter().filter(|(_, event)| event.kind.code() == code).map(|_| after));
+    }
+    times
+}
+
+fn total(world: &World, count: impl Fn(&tidings_core::Stats) -> u64) -> u64 {
+    world.running().filter_map(|index| world.node(index)).map(|node| count(node.stats())).sum()
+}
+
+fn forty(tls: bool, hosts: impl FnOnce(&mut Hosts)) -> Setup {
+    let mut setup = Setup::from(Scenario { nodes: 40, tls, checks: Checks::Off, ..Scenario::default() });
+    setup.scenario.duration = Duration::from_secs(100);
+    setup.scenario.workload.writes_per_s = 0.0;
+    let all = setup.hosts.insert(Hosts::default());
+    (all.datagrams, all.reuse_connections) = (false, true);
+    hosts(all);
+    setup.speaking(Dialect::Tidings)
+}
+
+fn measure(setup: &Setup) -> HostReport {
+    setup.run().expect("a valid scenario").hosts.expect("realistic hosts")
+}
+
+#[test]
+fn quiet_nodes_send_little_and_seldom_dial() {
+    for (tls, most_bytes) in [(true, 650.0), (false, 450.0)] {
+        let quiet = measure(&forty(tls, |_| {})).before.expect("a run");
+        assert!(quiet.wire_bytes_per_s <= most_bytes && quiet.connections_per_s <= 0.2, "TLS {tls}: {quiet:?}");
+    }
+}
+
+#[test]
+fn forty_nodes_with_tls_form_on_a_tenth_of_a_core() {
+    let tenth = Quota::new(Who::Nodes((0..40).collect()), Duration::from_millis(10));
+    let report = forty(true, |hosts| hosts.quotas.push(tenth)).run().expect("a valid scenario");
+    assert!(report.rounds_to_converge.is_some_and(|after| after <= 30.0), "{:?}", report.rounds_to_converge);
+    assert_eq!(report.hosts.expect("realistic hosts").false_deaths, tidings_sim::FalseDeaths::default());
+}
+
+#[test]
+fn a_node_keeps_six_connections_and_none_only_to_watch() {
+    let mut world = settled(1, 20, plain);
+    for _ in 0..50 {
+        times(&mut world, 10, "");
+        // A few are being replaced.
+        assert!((20 * 5..20 * 7).contains(&world.connections()), "{} at {:?}", world.connections(), world.now());
+    }
+}
+
+#[test]
+fn partners_change_so_that_every_member_is_dialled_in_the_end() {
+    let mut world = settled(2, 12, plain);
+    let undialled = |world: &World| {
+        let snapshot = world.node(3).expect("it runs").snapshot(world.local_now(3));
+        snapshot.members.iter().filter(|member| member.contact.round_trip.is_none()).count()
+    };
+    assert!(undialled(&world) > 1);
+    times(&mut world, 900, "");
+    assert_eq!(undialled(&world), 1, "only the node itself");
+}
+
+#[test]
+fn an_ended_member_is_dead_as_soon_as_with_a_connection_for_each_exchange() {
+    for end in [World::crash as fn(&mut World, usize), World::power_off, World::pause] {
+        let mean_last = |change: fn(usize, &mut World, &mut Config)| {
+            let last = |seed| {
+                let mut world = settled(seed, 12, change);
+                end(&mut world, VICTIM);
+                let died = times(&mut world, 8, "member-dead");
+                assert_eq!(died.len(), 11, "seed {seed}");
+                died[10]
+            };
+            (0..12).map(last).sum::<f64>() / 12.0
+        };
+        let (with, without) = (mean_last(plain), mean_last(without_reuse));
+        assert!(with <= without * 1.05, "{with:.2} s with reuse, {without:.2} s without");
+    }
+}
+
+#[test]
+fn a_lone_write_spreads_as_soon_as_with_a_connection_for_each_exchange() {
+    let mean_last = |change: fn(usize, &mut World, &mut Config)| {
+        let mut world = settled(3, 40, change);
+        let last = |writer| {
+            world.set(writer, "key", "value", Lifetime::Forever).expect("it runs").expect("a short key");
+            let arrived = times(&mut world, 8, "key-changed");
+            assert!(arrived.len() >= 39, "{} readers of {writer}", arrived.len());
+            arrived[arrived.len() - 1]
+        };
+        (0..20).map(last).sum::<f64>() / 20.0
+    };
+    let (with, without) = (mean_last(plain), mean_last(without_reuse));
+    assert!(with <= without, "{with:.2} s with reuse, {without:.2} s without");
+}
+
+#[test]
+fn connections_that_proxies_cut_or_nats_forget_are_no_evidence() {
+    let (short, long) = (Duration::from_millis(500), Duration::from_secs(4));
+    let all = [short, long].into_iter().flat_map(|idle| [Middlebox::Proxy { idle }, Middlebox::Nat { idle }]);
+    for middlebox in all {
+        let mut world = settled(4, 12, |index, world, _| world.set_middlebox(index, Some(middlebox)));
+        let counts =
+            |world: &World| (total(world, |stats| stats.connections_opened), total(world, |stats| stats.probes));
+        let (opened, probes) = counts(&world);
+        assert_eq!(times(&mut world, 120, "member-suspected"), [0.0; 0], "{middlebox:?}");
+        assert!(counts(&world).0 > opened + 200, "{middlebox:?} ends no connections");
+        // A watcher's own idle connection, which fills the gaps, begins a case when a proxy cuts it.
+        if middlebox != (Middlebox::Proxy { idle: short }) {
+            assert_eq!(counts(&world).1, probes, "{middlebox:?}");
+        }
+    }
+}
+
+#[test]
+fn all_connections_may_break_or_be_forgotten_at_once_and_a_kill_is_still_found_early() {
+    for end in [World::break_connections as fn(&mut World, usize), World::forget_connections] {
+        let mut world = settled(5, 12, plain);
+        let probes = total(&world, |stats| stats.probes);
+        (0..12).for_each(|index| end(&mut world, index));
+        assert_eq!(times(&mut world, 30, "member-suspected"), [0.0; 0]);
+        assert_eq!(total(&world, |stats| stats.probes), probes);
+        world.crash(VICTIM);
+        assert_eq!(times(&mut world, 3, "member-dead").len(), 11);
+    }
+}
+
+#[test]
+fn a_packet_that_tcp_delivers_after_its_sender_has_ended_revives_nobody() {
+    let mut world = settled(6, 5, plain);
+    world.network().separate(&[VICTIM], 1);
+    times(&mut world, 2, "");
+    world.crash(VICTIM);
+    assert_eq!(times(&mut world, 12, "member-dead").len(), 4);
+    world.network().separate(&[VICTIM], 0);
+    assert_eq!(times(&mut world, 60, "member-joined"), [0.0; 0]);
+}
+
+#[test]
+fn nodes_with_and_without_reuse_work_together() {
+    let mut world = settled(7, 12, |index, world, _| world.reuse_connections(index % 2 == 0));
+    assert_eq!(times(&mut world, 60, "member-suspected"), [0.0; 0]);
+    let reused = |index| world.node(index).expect("it runs").stats().connections_reused;
+    assert!((0..12).all(|index| (reused(index) > 0) == (index % 2 == 0)));
+    for victim in 0..12 {
+        world.crash(victim);
+        assert_eq!(times(&mut world, 3, "member-dead").len(), 11, "node {victim}");
+        world.restart(victim, 2).expect("a valid config");
+        times(&mut world, 30, "");
+    }
+}
+
+#[test]
+fn kept_connections_take_at_most_a_quarter_of_the_places() {
+    let mut world = settled(8, 12, |_, _, config| config.limits.max_accepted_exchanges = 8);
+    let until = world.now() + Duration::from_secs(30);
+    while let Some(index) = world.step(until) {
+        invariants::check(world.node(index).expect("it runs")).expect("the limits hold");
+    }
+    // Besides, a watcher may need an idle connection.
+    assert!((12..=12 * 3 + 3).contains(&world.connections()), "{}", world.connections());
+}
+
+#[test]
+fn where_datagrams_pass_no_connection_is_reused_and_where_they_are_dropped_most_are() {
+    for (dropped, is_reused) in [(0.0, false), (1.0, true)] {
+        let mut world = settled(9, 12, |_, world, _| {
+            world.set_max_datagram_bytes(1_160);
+            world.network().drop_datagrams(dropped, 9);
+        });
+        times(&mut world, 300, "");
+        let (reused, opened) = (total(&world, |it| it.connections_reused), total(&world, |it| it.connections_opened));
+        assert!(if is_reused { reused > 2 * opened } else { reused == 0 }, "{dropped}: {reused} and {opened}");
+    }
+}

@@ -50,12 +50,18 @@ impl Advertise {
         chosen.set_port(listening.port());
         info!("advertise: {self} chose {chosen}, {why}");
         if *self == Advertise::Auto && chosen.ip().is_loopback() {
-            warn!(
-                "advertise: other hosts cannot dial {chosen}; if they should, set listen to 0.0.0.0:{}",
-                chosen.port()
-            );
+            warn!("advertise: other hosts cannot dial {chosen}; if they should, {}", way_off_loopback(listening));
         }
         Ok(chosen.into())
+    }
+}
+
+/// What to change if `auto` chose a loopback address. A node that listens on all addresses got it from its seeds.
+fn way_off_loopback(listening: SocketAddr) -> String {
+    if listening.ip().to_canonical().is_unspecified() {
+        format!("name a seed by an address other than loopback, or {WAY_OUT}")
+    } else {
+        format!("set listen to 0.0.0.0:{}", listening.port())
     }
 }
 

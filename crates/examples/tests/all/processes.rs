@@ -46,16 +46,21 @@ async fn the_store_survives_a_rolling_restart_without_a_failed_call_and_kills_wi
     let mut servers = SERVERS.map(|name| start(name, &cluster));
     serving(4).await;
 
-    let load = Load::start(&client).await;
-    for (server, name) in servers.iter_mut().zip(SERVERS) {
-        terminate(server).await;
-        *server = start(name, &cluster);
-        serving(4).await;
-        sleep(SETTLE).await;
+    // A busy machine needs several rounds for this many calls.
+    let mut calls = 0;
+    while calls <= 1_000 {
+        let load = Load::start(&client).await;
+        for (server, name) in servers.iter_mut().zip(SERVERS) {
+            terminate(server).await;
+            *server = start(name, &cluster);
+            serving(4).await;
+            sleep(SETTLE).await;
+        }
+        let record = load.finish().await;
+        println!("rolling restart: {} of {} calls failed", record.failures.len(), record.calls);
+        assert!(record.calls > 0 && record.failures.is_empty(), "{} calls: {:?}", record.calls, record.failures);
+        calls += record.calls;
     }
-    let record = load.finish().await;
-    println!("rolling restart: {} of {} calls failed", record.failures.len(), record.calls);
-    assert!(record.calls > 1_000 && record.failures.is_empty(), "{:?}", record.failures);
 
     for (server, left) in servers.iter_mut().zip([3, 2]) {
         let load = Load::start(&client).await;

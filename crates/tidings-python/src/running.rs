@@ -316,6 +316,32 @@ impl Running {
         })
     }
 
+    fn wait_until_synced<'py>(&self, py: Python<'py>, timeout: f64) -> PyResult<Bound<'py, PyAny>> {
+        let timeout = duration("timeout", timeout)?;
+        self.later(py, |cluster| async move { Ok(cluster.wait_until_synced(timeout).await?) }, none)
+    }
+
+    fn wait_until_replicated<'py>(&self, py: Python<'py>, version: u64, timeout: f64) -> PyResult<Bound<'py, PyAny>> {
+        let timeout = duration("timeout", timeout)?;
+        self.later(py, |cluster| async move { Ok(cluster.wait_until_replicated(version, timeout).await?) }, none)
+    }
+
+    fn is_synced(&self, py: Python<'_>) -> PyResult<bool> {
+        self.with(py, Cluster::is_synced)
+    }
+
+    fn version(&self, py: Python<'_>) -> PyResult<u64> {
+        self.with(py, Cluster::version)
+    }
+
+    fn replicated_version(&self, py: Python<'_>) -> PyResult<u64> {
+        self.with(py, Cluster::replicated_version)
+    }
+
+    fn versions_behind(&self, py: Python<'_>) -> PyResult<u64> {
+        self.with(py, Cluster::versions_behind)
+    }
+
     /// One step of a wait for a condition that only Python can check: the first snapshot after the event `sequence`. Of the
     /// wait's `timeout`, `waited` seconds have passed.
     fn snapshot_after<'py>(

@@ -36,6 +36,9 @@ struct Settings {
     transport: Option<String>,
     max_datagram_bytes: Option<usize>,
     detect_refusals: Option<bool>,
+    reuse_connections: Option<bool>,
+    replication_interval: Option<f64>,
+    transfer_rate: Option<u64>,
     remember_members: Option<PathBuf>,
     resolve_interval: Option<f64>,
     leave_timeout: Option<f64>,
@@ -130,6 +133,10 @@ impl Settings {
         let builder = set(builder, self.transport.as_deref().map(transport).transpose()?, Builder::transport);
         let builder = set(builder, self.max_datagram_bytes, Builder::max_datagram_bytes);
         let builder = set(builder, self.detect_refusals, Builder::detect_refusals);
+        let builder = set(builder, self.reuse_connections, Builder::reuse_connections);
+        let interval = time("replication_interval", self.replication_interval)?;
+        let builder = set(builder, interval, Builder::replication_interval);
+        let builder = set(builder, self.transfer_rate, Builder::transfer_rate);
         let builder = set(builder, self.remember_members, Builder::remember_members);
         let builder = set(builder, time("resolve_interval", self.resolve_interval)?, Builder::resolve_interval);
         let builder = set(builder, time("leave_timeout", self.leave_timeout)?, Builder::leave_timeout);

@@ -150,6 +150,14 @@ class Cluster(Handle):
             )
         return snapshot
 
+    async def wait_until_synced(self, timeout: Seconds = float("inf")) -> None:
+        """Waits until this node holds the keys that the live members had when it joined. Without seeds, it does."""
+        await awaited(self._running.wait_until_synced(seconds(timeout)))
+
+    async def wait_until_replicated(self, version: int, timeout: Seconds = float("inf")) -> None:
+        """Waits until three other members, or all if there are fewer, hold this version of this node's keys."""
+        await awaited(self._wait_until_replicated(version, timeout))
+
     async def send(self, to: AnyNode, body: str | bytes) -> None:
         """Sends a message to one live member, and waits until it is there. `to` is a name, a member or its id."""
         await awaited(self._send(to, body))

@@ -93,6 +93,9 @@ class Handle(ABC):
         max_datagram_bytes: int | None = None,
         dial_from_listen: bool | None = None,
         detect_refusals: bool = True,
+        reuse_connections: bool | None = None,
+        replication_interval: Seconds | None = None,
+        transfer_rate: int | None = None,
         remember_members: AnyPath | None = None,
         generation: int | None = None,
         dialect: Literal["tidings", "aiocluster"] | None = None,
@@ -129,6 +132,9 @@ class Handle(ABC):
                 "max_datagram_bytes": max_datagram_bytes,
                 "dial_from_listen": dial_from_listen,
                 "detect_refusals": detect_refusals,
+                "reuse_connections": reuse_connections,
+                "replication_interval": replication_interval,
+                "transfer_rate": transfer_rate,
                 "remember_members": remember_members,
                 "generation": generation,
                 "leave_timeout": leave_timeout,
@@ -243,6 +249,30 @@ class Handle(ABC):
     def republish(self) -> int:
         """Sends all keys again, for aiocluster nodes that joined late. Nobody sees a change."""
         return self._running.republish()
+
+    # Replication.
+
+    @property
+    def is_synced(self) -> bool:
+        """Whether `wait_until_synced` would return at once."""
+        return self._running.is_synced()
+
+    def version(self) -> int:
+        """The version of the latest change of this node's keys."""
+        return self._running.version()
+
+    def replicated_version(self) -> int:
+        """The highest version for which `wait_until_replicated` would return at once."""
+        return self._running.replicated_version()
+
+    def versions_behind(self) -> int:
+        """How many versions live members have reportedly written that this node does not hold yet."""
+        return self._running.versions_behind()
+
+    def _wait_until_replicated(self, version: int, timeout: Seconds) -> Future[None]:
+        if not isinstance(version, int) or not 0 <= version < 2**64:
+            raise SettingError(f"version is {version!r}; allowed: a number that set, write or version has returned")
+        return self._running.wait_until_replicated(version, seconds(timeout))
 
     # The members.
 

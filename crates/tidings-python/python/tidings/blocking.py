@@ -203,6 +203,14 @@ class Cluster(Handle):
             snapshot = _result(running.snapshot_after(snapshot.sequence, seconds(timeout), time.monotonic() - began))
         return snapshot
 
+    def wait_until_synced(self, timeout: Seconds = float("inf")) -> None:
+        """Waits until this node holds the keys that the live members had when it joined. Without seeds, it does."""
+        _result(self._running.wait_until_synced(seconds(timeout)))
+
+    def wait_until_replicated(self, version: int, timeout: Seconds = float("inf")) -> None:
+        """Waits until three other members, or all if there are fewer, hold this version of this node's keys."""
+        _result(self._wait_until_replicated(version, timeout))
+
     def send(self, to: AnyNode, body: str | bytes) -> None:
         """Sends a message to one live member, and waits until it is there. `to` is a name, a member or its id."""
         _result(self._send(to, body))

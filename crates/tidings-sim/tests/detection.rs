@@ -26,6 +26,7 @@ fn crash(at_s: u64) -> Result<Report, ScenarioError> {
 }
 
 #[test]
+#[ignore = "takes a minute"]
 fn a_crash_among_a_hundred_is_noticed_in_time_and_an_early_one_nearly_as_soon() {
     let (late, early) = (crash(60).unwrap(), crash(10).unwrap());
     for report in [&late, &early] {

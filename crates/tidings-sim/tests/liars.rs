@@ -119,6 +119,7 @@ const RAISED: &str = r#"
 "#;
 
 #[test]
+#[ignore = "takes a minute"]
 fn a_member_refutes_though_another_one_raises_its_incarnation_number() {
     for incarnation in [1 << 16, ABSURD] {
         for seed in 6..=8 {

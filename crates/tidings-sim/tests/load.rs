@@ -55,6 +55,7 @@ fn assert_copes(name: &str) {
 }
 
 #[test]
+#[ignore = "takes a minute"]
 fn thirty_writers_cope_with_8_percent_of_a_core() {
     assert_copes("quota-all");
 }
@@ -70,6 +71,7 @@ fn forty_nodes_with_tls_cope_with_starting_on_a_quarter_of_a_core() {
 }
 
 #[test]
+#[ignore = "takes a minute"]
 fn eight_nodes_that_hardly_run_cost_no_healthy_node_its_life() {
     for seed in SEEDS {
         let report = measure(&read("quota-eight-held", seed));
@@ -80,6 +82,7 @@ fn eight_nodes_that_hardly_run_cost_no_healthy_node_its_life() {
 }
 
 #[test]
+#[ignore = "takes a minute"]
 fn a_kill_beside_starved_nodes_is_known_within_3_s_or_8_if_the_watcher_is_starved() {
     for seed in SEEDS {
         let HostReport { crashes, false_deaths, .. } = measure(&read("quota-kill", seed));

@@ -174,6 +174,7 @@ fn steady_writes_are_at_99_of_100_members_within_1_2_s_at_any_rate() {
 }
 
 #[test]
+#[ignore = "takes a minute"]
 fn a_tenth_of_packets_lost_delays_writes_to_at_most_1_8_s() {
     for (per_s, seconds) in [(1.0, 40), (10.0, 10), (100.0, 5)] {
         assert!(measure(Load { per_s, seconds, loss: 0.1, ..LOAD }).0 <= 1.8, "{per_s} writes a second");

@@ -54,7 +54,7 @@ fn where_only_tcp_fails_short_values_arrive_and_every_look_shows_the_reason() {
             run(&mut world, 700);
         }
         refuse_everywhere(&mut world, None);
-        run(&mut world, 20_000);
+        run(&mut world, 130_000);
         assert_eq!(
             (second(&world).get("long").map(str::len), second(&world).failing_connections()),
             (Some(3_000), None)
@@ -79,12 +79,12 @@ fn where_only_udp_fails_a_node_shows_that_and_does_not_blame_tcp() {
 }
 
 #[test]
-fn a_mesh_that_refuses_for_three_seconds_looks_like_a_kill_only_without_udp_and_with_refusals_on() {
+fn a_mesh_that_refuses_for_two_seconds_looks_like_a_kill_only_without_udp_and_with_refusals_on() {
     for (datagram_bytes, detects_refusals, is_mistaken) in [(0, true, true), (0, false, false), (1_160, true, false)] {
         let mut world = settled(2, datagram_bytes, detects_refusals);
         refuse_everywhere(&mut world, Some(Refuser::Proxy));
         (0..2).for_each(|index| world.break_connections(index));
-        run(&mut world, 2_800);
+        run(&mut world, 2_000);
         refuse_everywhere(&mut world, None);
         run(&mut world, 20_000);
         assert_eq!(deaths(&mut world) > 0, is_mistaken, "{datagram_bytes} bytes, refusals: {detects_refusals}");

@@ -293,11 +293,12 @@ impl Replicator<'_> {
     /// Asks a caller for a piece in its next message, if it has shown key-values that this node cannot pull. Returns the
     /// size of that piece.
     pub(in super::super) fn invite(&mut self, caller: NodeHash, message: &mut Message) -> Option<PieceSize> {
-        if self.replication.lacking.is_empty() {
+        // A caller that has not proved itself is not believed about its own version, so only its key-values can show it.
+        let is_unproved = message.wants.contains(&caller) && !self.replication.lacking.contains_key(&caller);
+        if self.replication.lacking.is_empty() && !is_unproved {
             return None;
         }
-        let answers = self.view.membership.peer(self.knowledge, caller).is_some_and(|peer| !peer.has_failed());
-        let (now, is_dialable) = (self.at.now, answers && self.dialable(caller).is_some());
+        let (now, is_dialable) = (self.at.now, self.dialable(caller).is_some());
         let invited = self.replication.lacking.iter().take(MOST_CONSIDERED).filter(|(owner, lacking)| {
             (lacking.source == caller || **owner == caller)
                 && (lacking.is_unreached || !is_dialable)
@@ -306,7 +307,7 @@ impl Replicator<'_> {
                 && !self.replication.is_given_up(self.knowledge, self.at, **owner)
         });
         let invited: Vec<NodeHash> = invited.map(|(owner, _)| *owner).take(MOST_OWNERS / 4).collect();
-        let size = self.next_size(LEAST_PIECE).filter(|_| !invited.is_empty())?;
+        let size = self.next_size(LEAST_PIECE).filter(|_| is_unproved || !invited.is_empty())?;
         for owner in invited {
             self.want(owner, message);
             self.replication.lacking.entry(owner).and_modify(|lacking| lacking.invited_until = now + INVITATION);

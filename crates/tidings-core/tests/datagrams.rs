@@ -290,6 +290,8 @@ fn an_answer_that_is_too_long_for_a_datagram_waits_for_a_slow_connection() {
     let mut net = Net::new(2, |_| true);
     // Only the datagrams of exchanges that node 0 opens arrive, and no connection is opened.
     net.nodes[1].set(net.now, "long", &"x".repeat(50_000), Lifetime::Forever).expect("a valid key");
+    // The sums of its table are longer than this.
+    net.nodes[1].set_max_datagram_bytes(net.now, 256);
     let (resume, began) = loop {
         net.now += Duration::from_millis(10);
         net.nodes[0].handle_timeout(net.now);
@@ -312,7 +314,7 @@ fn an_answer_that_is_too_long_for_a_datagram_waits_for_a_slow_connection() {
     }
     let exchange = net.nodes[1].accept(net.now, socket(0).ip()).expect("a free place");
     let reply = net.nodes[1].handle_packet(net.now, Via::Accepted(exchange), &resume, &PeerIdentity::Plaintext);
-    assert!(reply.packet.is_some_and(|packet| packet.len() > 50_000), "{:?}", reply.rejected);
+    assert!(reply.packet.is_some_and(|packet| packet.len() > 256), "{:?}", reply.rejected);
 }
 
 /// Older nodes send no clock, so only a token can date their questions.
@@ -348,7 +350,7 @@ fn a_machine_that_goes_back_to_a_snapshot_is_still_heard() {
 #[test]
 fn nonsense_is_counted_gets_no_answer_and_leaves_nothing_behind() {
     // Whatever answers no open exchange may merely be late.
-    const ANSWERS: [u8; 4] = [0x17, 0x1f, 0x27, 0x2f];
+    const ANSWERS: [u8; 5] = [0x17, 0x1f, 0x27, 0x2f, 0x47];
     let mut net = Net::new(3, |_| true);
     let node = &mut net.nodes[0];
     let size = |node: &Node| format!("{node:?}").matches(',').count();

@@ -29,7 +29,7 @@ fn a_snapshot_reads_as_a_person_would_write_it() {
         "sequence": 1, "at": 3.5, "cluster_id": "default-cluster", "self_id": id,
         "members": [{
             "id": id, "liveness": "live", "unchanged_for": 2.5, "evidence": null, "busy_for": null, "silent_for": null,
-            "contact": {"heard_from": null, "round_trip": null, "failure": null},
+            "contact": {"heard_from": null, "round_trip": null, "failure": null, "connection_failure": null, "datagrams_fail": false},
             "phi": null, "run": run, "heartbeat": 1,
             "settings": {"gossip_interval_ms": 1_000, "suspicion_ms": 4_000, "grace_ms": 3_600_000},
             "keys": {"role": "web"},

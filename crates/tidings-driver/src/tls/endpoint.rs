@@ -14,7 +14,7 @@ use x509_cert::der::Error;
 use super::certificate::{names_of, validity_of};
 use super::configs::{Loaded, Own, PemFiles};
 use super::heard::Heard;
-use super::sessions::Span;
+use super::sessions::{RECENT, Span};
 use super::turns::Turns;
 use super::{Configs, Refusal, Source, Tls, TlsError};
 use crate::connection::{Failure, Stream};
@@ -23,9 +23,6 @@ use crate::stats::Counter;
 
 /// A certificate that was issued just now may begin a moment ahead of this machine's clock.
 const CLOCK_SKEW: Duration = Duration::from_secs(5);
-
-/// A certificate that has expired within this time may have been valid when a handshake checked it.
-const RECENT: Duration = Duration::from_secs(60);
 
 /// The TLS state of a running node, created from its [`Tls`].
 pub(crate) struct Endpoint {

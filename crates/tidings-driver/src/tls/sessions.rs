@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use rustls::client::Resumption;
 use rustls::server::ServerSessionMemoryCache;
@@ -20,6 +20,10 @@ const PEERS: usize = 1_024;
 /// The size of one peer's cache. rustls counts eight tickets for each server, and older versions keep one server fewer
 /// than there is room for: with eight, it would evict each session as soon as it is stored.
 const TICKETS: usize = 16;
+
+/// A certificate that has expired within this time may have been valid when a handshake checked it. That check counts
+/// whole seconds, and the process may have stalled since.
+pub(super) const RECENT: Duration = Duration::from_secs(60);
 
 /// The sessions of connections that this node has opened, by the address that it dialled. rustls finds them by the name in
 /// the certificate, which several peers may share.
@@ -69,19 +73,19 @@ impl Span {
 
     /// The part of it in which nothing changes about a certificate with this validity.
     pub(super) fn within(self, [begin, end]: [SystemTime; 2], now: SystemTime) -> Span {
-        let (past, future): (Vec<_>, Vec<_>) = [begin, end].into_iter().partition(|at| *at <= now);
-        Span { begin: self.begin.into_iter().chain(past).max(), end: self.end.into_iter().chain(future).min() }
+        let limits = [(begin, begin <= now), (end, end + RECENT <= now)];
+        let those = |are_past| limits.into_iter().filter(move |(_, is_past)| *is_past == are_past).map(|(at, _)| at);
+        Span { begin: those(true).chain(self.begin).max(), end: those(false).chain(self.end).min() }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::time::Duration;
 
     #[test]
     fn sessions_last_until_a_certificate_begins_or_ends() {
-        let at = |seconds| SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
+        let at = |tens: u64| SystemTime::UNIX_EPOCH + Duration::from_secs(10 * tens);
         let within = |validities: &[[u64; 2]]| {
             let validities = validities.iter().map(|[begin, end]| [at(*begin), at(*end)]);
             let span = validities.fold(Span::default(), |span, validity| span.within(validity, at(50)));
@@ -96,5 +100,7 @@ mod tests {
         // One that has ended, or is still to begin, was not needed.
         assert_eq!(within(&[[10, 40]]), Some((40, 99)));
         assert_eq!(within(&[[60, 90]]), Some((0, 59)));
+        // One that has only just ended may have passed, and its session must not be resumed.
+        assert_eq!(within(&[[10, 50]]), Some((10, 49)));
     }
 }

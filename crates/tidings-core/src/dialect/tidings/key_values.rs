@@ -46,6 +46,9 @@ impl Tidings {
             _ if is_changing => versions.lists = self.replicator(knowledge, at).offer(purpose, message),
             _ => versions.members = None,
         }
+        if !self.membership.has_joined() && message.own.is_some() && purpose.reconciles() {
+            self.replicator(knowledge, at).add_own_keys(message);
+        }
         versions
     }
 

@@ -72,7 +72,10 @@ fn the_stats_name_what_carries_gossip() {
     let cases: [(&[&str], &[&str]); 3] =
         [(&[], &["udp", "tcp"]), (&["--transport", "tcp"], &["tcp"]), (&["--dialect", "aiocluster"], &["tcp"])];
     for (flags, carriers) in cases {
-        assert_eq!(Agent::start("one", flags).json(&["stats"])["carriers"], serde_json::json!(carriers), "{flags:?}");
+        let one = Agent::start("one", flags);
+        let mut answer = crate::support::http_client().get(format!("{}/v1/stats", one.api)).call().expect("an answer");
+        let stats: serde_json::Value = serde_json::from_str(&answer.body_mut().read_to_string().unwrap()).unwrap();
+        assert_eq!(stats["carriers"], serde_json::json!(carriers), "{flags:?}");
     }
 }
 

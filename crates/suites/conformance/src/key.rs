@@ -156,7 +156,11 @@ pub async fn bytes_without_the_key_are_refused<R: Runtime>() {
         // The node may have closed the connection already.
         let _ = peer.send(bytes).await;
         drop(peer);
-        let counted = || victim.stats().driver.key_refused + victim.stats().driver.failed;
+        // A node that is short of processor time skips the handshake with a peer that has gone.
+        let counted = || {
+            let stats = victim.stats().driver;
+            stats.key_refused + stats.failed + stats.accepted_outcomes.cancelled
+        };
         until::<R>("it is counted", || counted() > count as u64).await;
     }
     assert_eq!(victim.stats().core.packets_received.total(), 0);

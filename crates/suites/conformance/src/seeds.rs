@@ -154,7 +154,8 @@ pub async fn a_name_outlives_its_resolver<R: Runtime>() {
     name.leads_to([first.local_addr()]);
     let builder = node::<Named<R>>("second").seed(first.local_addr().to_string());
     let builder = builder.resolve_interval(Duration::from_millis(20)).connect_timeout(Duration::from_secs(20));
-    let second = start(builder).await;
+    // A kept connection needs no resolver.
+    let second = start(builder.reuse_connections(false)).await;
     until::<R>("they see each other", || sees(&first, &second) && sees(&second, &first)).await;
     until::<R>("the name is in use", || name.asked() >= 2).await;
 

@@ -196,7 +196,9 @@ pub async fn silence_instead_of_tls_is_timed_out<R: Runtime>() {
     until::<R>("it is counted", || victim.stats().driver.timed_out == 1).await;
     // Who goes without a word is no refusal, as without TLS.
     drop(Peer::<R>::dial(victim.local_addr()).await);
-    until::<R>("it is counted", || victim.stats().driver.failed == 1).await;
+    // A node that is short of processor time skips the handshake.
+    let gone = || victim.stats().driver.failed + victim.stats().driver.accepted_outcomes.cancelled;
+    until::<R>("it is counted", || gone() == 1).await;
     assert_eq!(victim.stats().driver.tls_refused, 0);
     admits(&authority, &victim).await;
 

@@ -61,7 +61,7 @@ impl Node {
         let needs_partners = view.is_some_and(|view| {
             !datagrams.is_used() || view.next_member(knowledge).is_some_and(|(_, next)| needs_connection(&next))
         });
-        knowledge.pool.partners.begin_round(needs_partners, knowledge.members.live_len() + 1);
+        knowledge.pool.partners.begin_round(needs_partners, knowledge.members.live_len().saturating_add(1));
         let may_call = |member: &NodeId| view.is_some() && knowledge.members.is_live(member);
         let is_wanted = |member: &NodeId| {
             needs_connection(member)

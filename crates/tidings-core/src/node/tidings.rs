@@ -56,6 +56,7 @@ impl Node {
                 Purpose::Offer { .. } if self.datagrams.carry(exchange) => tidings.replication.hear_of_offer(false),
                 // Nothing is under way yet, so another member may be asked.
                 Purpose::Transfer(_) if self.exchanges.unanswered().any(is_dialling) => {
+                    self.miss_answer(&to, Outcome::TimedOut, Carrier::Connection);
                     self.give_up_connection(exchange);
                     self.close(exchange, Outcome::Cancelled);
                 }

@@ -114,10 +114,13 @@ fn of_a_bucket_that_is_longer_than_a_message_all_is_shown_in_time() {
 
 /// Where many packets are lost, an exchange of two messages succeeds more often than one of five.
 #[test]
-fn key_values_that_a_node_lacks_are_asked_for_at_once_and_come_with_the_answer() {
+fn key_values_that_a_node_lacks_are_asked_for_after_a_round_and_come_with_the_answer() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 1)]);
     world.hear_of_more();
-    world.pass(Duration::from_secs(2));
+    // It would say itself what it has written.
+    world.peers[1].is_silent = true;
+    world.pass(Duration::from_millis(1_200));
+    world.peers[1].is_silent = false;
     let owner = world.peers[1].hash();
     let asks = |message: &Message| message.kind == Kind::Open && message.wants.contains(&owner);
     assert!(world.peers.iter().flat_map(|peer| &peer.heard).any(asks));

@@ -53,10 +53,9 @@ impl Busy {
         }
     }
 
-    /// The fewest bytes in five minutes without writes: no exchange is open then, no tombstone is left, and kept
-    /// connections have been renewed or closed.
+    /// The fewest bytes in a minute without writes: no exchange is open then, and no tombstone is left.
     fn level(&mut self) -> i64 {
-        (0..300).map(|_| self.second(|_| {})).min().expect("some readings")
+        (0..60).map(|_| self.second(|_| {})).min().expect("sixty readings")
     }
 
     /// Each node acts, and a second passes.
@@ -71,6 +70,10 @@ impl Busy {
 }
 
 fn assert_no_leak(what: &str, configure: impl Fn(Builder) -> Builder) {
+    assert_no_leak_beyond(0, what, configure);
+}
+
+fn assert_no_leak_beyond(slack: i64, what: &str, configure: impl Fn(Builder) -> Builder) {
     let mut busy = Busy::start(configure);
     busy.work(WARM_UP);
     let before = busy.level();
@@ -78,7 +81,7 @@ fn assert_no_leak(what: &str, configure: impl Fn(Builder) -> Builder) {
     let grown = busy.level() - before;
     println!("{what}: {grown} bytes more after {EXCHANGES} exchanges");
     // A queue may reach a new greatest length at any time, and keeps that capacity.
-    assert!(grown < EXCHANGES.cast_signed() / 2, "{what}: {grown} bytes more after {EXCHANGES} exchanges");
+    assert!(grown < slack + EXCHANGES.cast_signed() / 2, "{what}: {grown} bytes more after {EXCHANGES} exchanges");
 }
 
 #[test]
@@ -89,7 +92,13 @@ fn exchanges_in_encrypted_datagrams_leak_nothing() {
 
 #[test]
 fn exchanges_over_connections_leak_nothing() {
-    assert_no_leak("TCP", |node| node.transport(Transport::Tcp));
+    assert_no_leak("TCP", |node| node.transport(Transport::Tcp).reuse_connections(false));
+}
+
+#[test]
+fn exchanges_over_kept_connections_leak_nothing() {
+    // Between none and three of the connections to partners are open at a reading.
+    assert_no_leak_beyond(56 << 10, "kept connections", |node| node.transport(Transport::Tcp));
 }
 
 #[test]

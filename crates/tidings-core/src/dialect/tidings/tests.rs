@@ -249,7 +249,8 @@ fn whatever_nodes_find_out_about_another_one_all_of_them_end_with_the_same_and_h
             let pause = world.transit() * 3;
             world.pass(pause);
         }
-        world.pass(Duration::from_secs(20));
+        // A lone accusation gets up to 16 s, from when a node hears of it.
+        world.pass(Duration::from_secs(30));
         let views = world.views();
         assert!(views.iter().all(|view| *view == views[0]), "seed {seed}: {views:?}");
         ends.push(views[0].0);

@@ -141,14 +141,14 @@ fn measure(text: &str) -> HostReport {
 
 #[test]
 fn quiet_nodes_spend_within_a_third_of_what_real_ones_do() {
-    // The real figures of docs/simulation.md.
+    // The real figures of docs/simulation.md, which are also from the 20 s after the first 30.
     for (hosts, percent, bytes) in [
         ("[hosts]", 0.050, 199.0),
         ("hosts.key = true", 0.056, 319.0),
         ("hosts.datagrams = false", 0.107, 861.0),
         ("tls = true\n[hosts]", 0.246, 2_243.0),
     ] {
-        let quiet = measure(&format!("nodes = 10\nfor = '35s'\nworkload.keys = 1\n{hosts}")).before.unwrap();
+        let quiet = measure(&format!("nodes = 10\nfor = '50s'\nworkload.keys = 1\n{hosts}")).before.unwrap();
         for ratio in [quiet.processor_percent / percent, quiet.wire_bytes_per_s / bytes] {
             assert!((0.67..1.33).contains(&ratio), "{hosts}: {quiet:?}");
         }

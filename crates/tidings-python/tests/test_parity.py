@@ -31,6 +31,7 @@ HANDLE_LACKS = {
     "set_with": "set(lifetime=..)",
     "subscribe": "events()",
     "subscribe_prefix": "events(prefix)",
+    "uses_datagrams": "it is for the agent's /v1/stats; stats() counts the datagrams",
 }
 
 BUILDER_LACKS = {
@@ -60,6 +61,8 @@ SNAPSHOT_LACKS = {
     "settings_range": "the node logs it if members' settings do not fit each other",
 }
 
+MEMBER_LACKS = {"failing_connections": "the node logs it when key-values do not arrive for that reason"}
+
 
 def in_rust(crate: str, kind: str) -> set[str]:
     listing = (REPOSITORY / "crates" / crate / "api.txt").read_text()
@@ -83,7 +86,7 @@ def test_the_settings() -> None:
 
 def test_snapshots_and_members() -> None:
     assert in_rust("tidings-core", "Snapshot") - public(Snapshot) == set(SNAPSHOT_LACKS)
-    assert in_rust("tidings-core", "Member") <= public(Member)
+    assert in_rust("tidings-core", "Member") - public(Member) == set(MEMBER_LACKS)
 
 
 def test_settings_that_are_a_part_of_protocol() -> None:

@@ -13,14 +13,14 @@ from tidings import Cluster, NodeId, SettingError, WaitError, blocking
 KEYS = [f"key-{number}" for number in range(2_000)]
 EVERY_KEY = sorted((name, key) for name in ("one", "two") for key in KEYS)
 
-# Far less than one member has keys.
-EVENT_BUFFER = 256
+# Half of the keys. With rounds of a second, a node whose readers stall still pulls about 500 of them a second.
+EVENT_BUFFER = 2_048
 
 
 @pytest.fixture(scope="module")
 def seed() -> Iterator[tuple[str, int]]:
     """The address of one of two members that hold many keys."""
-    settings: dict[str, Any] = {"preset": "local", "key_values": dict.fromkeys(KEYS, "x" * 50)}
+    settings: dict[str, Any] = {"preset": "local", "key_values": dict.fromkeys(KEYS, "x" * 200)}
     with blocking.Cluster("one", **settings) as one, blocking.Cluster("two", seeds=[one.address], **settings) as two:
         one.wait_for_key(KEYS[-1], "two", PATIENCE)
         two.wait_for_key(KEYS[-1], "one", PATIENCE)
@@ -41,7 +41,7 @@ def test_a_synced_node_holds_every_key(seed: tuple[str, int]) -> None:
 
 def test_a_slow_callback_on_a_thread_loses_no_event(seed: tuple[str, int]) -> None:
     heard: list[tuple[str, str]] = []
-    node = blocking.Cluster("thread", preset="local", seeds=[seed], event_buffer=EVENT_BUFFER)
+    node = blocking.Cluster("thread", seeds=[seed], event_buffer=EVENT_BUFFER)
 
     @node.on_key_change
     def slowly(owner: NodeId, key: str, _old: str | None, _new: str | None) -> None:
@@ -58,7 +58,7 @@ def test_a_slow_callback_on_a_thread_loses_no_event(seed: tuple[str, int]) -> No
 async def test_slow_callbacks_and_subscribers_in_a_loop_lose_no_event(seed: tuple[str, int]) -> None:
     called: list[tuple[str, str]] = []
     read: list[tuple[str, str]] = []
-    node = Cluster("loop", preset="local", event_buffer=EVENT_BUFFER)
+    node = Cluster("loop", event_buffer=EVENT_BUFFER)
     node.on_key_change(lambda owner, key, *_: called.append((owner.name, key)), prefix="key-")
     async with node, asyncio.timeout(PATIENCE):
         events = node.events("key-")

@@ -56,7 +56,10 @@ impl Node {
                 Purpose::Offer { .. } if self.datagrams.carry(exchange) => tidings.replication.hear_of_offer(false),
                 // Nothing is under way yet, so another member may be asked.
                 Purpose::Transfer(_) if self.exchanges.unanswered().any(is_dialling) => {
-                    self.miss_answer(&to, Outcome::TimedOut, Carrier::Connection);
+                    // One late connection is too little to stop asking the member, so it is only shown.
+                    if let Some(id) = self.peer_at(&to).map(|(id, _)| id.clone()) {
+                        self.knowledge.members.connected(&id, at.now, Some(Outcome::TimedOut));
+                    }
                     self.give_up_connection(exchange);
                     self.close(exchange, Outcome::Cancelled);
                 }

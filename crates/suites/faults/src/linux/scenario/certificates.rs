@@ -28,7 +28,7 @@ pub(super) fn in_order(cluster: &mut Cluster<'_>) -> Result<()> {
     }
     for name in cluster.all_hosts() {
         cluster.leave(&name)?;
-        cluster.start_agent_with(&name, &["--reuse-connections", "false"])?;
+        cluster.start_agent_with(&name, &["--reuse-connections=false"])?;
     }
     for (name, Done { full, resumed, resets }) in watch(cluster)? {
         // A peer that is kept waiting by a busy machine is dialled twice, or gives up.

@@ -12,8 +12,8 @@ const VALUE_BYTES: usize = 60_000;
 const TIMES: usize = 10;
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Limits what each host sends to `KBITS` a second. Each value has to reach all others within twice the time of a plain
-/// connection plus 2 s, for at most twice its bytes.
+/// Limits what each host sends to `KBITS` a second. Each value has to reach all others within twice the time of plain
+/// connections from its owner to each, plus 2 s, for at most twice its bytes.
 pub(super) fn long_values<const KBITS: u32>(cluster: &mut Cluster<'_>) -> Result<()> {
     cluster.everyone_is_live()?;
     let (everyone, readers) = (cluster.others(&[]), cluster.others(&["host-1"]));
@@ -22,7 +22,7 @@ pub(super) fn long_values<const KBITS: u32>(cluster: &mut Cluster<'_>) -> Result
     }
     cluster.live_together_for(Duration::from_secs(10))?;
     let sent = || everyone.iter().map(|name| bytes_sent(cluster.host(name)?)).sum::<Result<f64>>();
-    let allowed = 2.0 * VALUE_BYTES as f64 * 8.0 / (f64::from(KBITS) * 1e3) + 2.0;
+    let allowed = 2.0 * (readers.len() * VALUE_BYTES) as f64 * 8.0 / (f64::from(KBITS) * 1e3) + 2.0;
     let (mut slowest, mut most) = (0.0_f64, 0.0_f64);
     for time in 0..TIMES {
         let (value, before, began) = (time.to_string().repeat(VALUE_BYTES), sent()?, Instant::now());

@@ -13,7 +13,7 @@ use crate::peer::silent_listener;
 use crate::wait::{soon, until};
 use crate::{node, sees, start, started, value_at};
 
-/// Port 0 is replaced by the real port, wherever the node shows it.
+/// A node that listens on port 0 reports the real port, both in its local address and in its id.
 pub async fn port_zero_is_reported<R: Runtime>() {
     let node = started::<R>("a").await;
     let port = node.local_addr().port();
@@ -22,7 +22,7 @@ pub async fn port_zero_is_reported<R: Runtime>() {
     assert!(std::net::TcpStream::connect(node.local_addr()).is_ok());
 }
 
-/// A node can listen at one address and tell others another.
+/// A node can listen on one address and advertise another.
 pub async fn listening_and_advertised_address_may_differ<R: Runtime>() {
     let seed = start(node::<R>("seed").listen("0.0.0.0:0").advertise("localhost:0")).await;
     let port = seed.local_addr().port();
@@ -34,7 +34,7 @@ pub async fn listening_and_advertised_address_may_differ<R: Runtime>() {
     assert_ne!(translated.local_addr().port(), 7001);
 }
 
-/// `auto` and a network find the address on the runtime's own host. Here that is loopback, like the seed.
+/// `auto` and `network:` choose an address of the runtime's host to advertise: here loopback, where the seed is.
 pub async fn the_advertised_address_is_chosen<R: Runtime>() {
     let first = start(node::<R>("first").listen("0.0.0.0:0").advertise("network:127.0.0.1/32")).await;
     let second =
@@ -47,7 +47,7 @@ pub async fn the_advertised_address_is_chosen<R: Runtime>() {
     assert!(error.contains("interface:none") && error.contains("127.0.0.1 (lo"), "{error}");
 }
 
-/// The peer sees the source that was asked for, and a failure is reported as one.
+/// The peer sees the requested source address, and a failed dial returns its error.
 pub async fn a_connection_has_the_chosen_source<R: Runtime>() {
     let listener = R::bind(crate::peer::ANY_PORT).await.expect("a free port");
     let address = R::local_addr(&listener).expect("its address");
@@ -55,12 +55,12 @@ pub async fn a_connection_has_the_chosen_source<R: Runtime>() {
     let _stream = soon::<R, _>("the dial", R::connect_from(source, address)).await.expect("a connection");
     let (_, peer) = soon::<R, _>("the connection", R::accept(&listener)).await.expect("a connection");
     assert_eq!(peer.ip(), source.ip());
-    // The listener holds this port, on another address.
+    // The listener has this port number, but on another IP address.
     let refused = R::connect_from(source, SocketAddr::from(([127, 0, 0, 5], address.port()))).await;
     assert_eq!(refused.err().map(|error| error.kind()), Some(io::ErrorKind::ConnectionRefused));
 }
 
-/// A host name will do as a seed, and as the address to listen on.
+/// A host name works as a seed and as a listen address.
 pub async fn host_names_are_resolved<R: Runtime>() {
     let first = start(node::<R>("first").listen("localhost:0")).await;
     let seed = first.id().gossip_advertise_addr().to_string();
@@ -69,26 +69,26 @@ pub async fn host_names_are_resolved<R: Runtime>() {
     until::<R>("both are alive", || sees(&first, &second) && sees(&second, &first)).await;
 }
 
-/// Where a host has several addresses, one that refuses and one that swallows everything do not hide the last; nor do
-/// addresses that are not this machine's, when it is to be listened on.
+/// A node tries every address of a host. Dialling gets past one that refuses and one that never answers; listening
+/// skips those that are not local.
 pub async fn all_addresses_of_a_host_are_tried<R: Runtime>() {
     joins_by_any_of_three::<ThreeAddresses<R, 100>>().await;
 }
 
-/// The same with any runtime that has such a host.
+/// Checks that a node listens on and joins `three.example`, on a runtime that gives that host three addresses.
 pub async fn joins_by_any_of_three<T: Runtime>() {
     let seed = start(node::<T>("seed").listen("three.example:0")).await;
     assert_eq!(seed.local_addr().ip(), Ipv4Addr::LOCALHOST);
-    // The core gives a dial less time than this, and the addresses share what it gives.
+    // The core's dial deadline is shorter than this timeout, and the addresses share that deadline.
     let other = start(node::<T>("other").connect_timeout(Duration::from_secs(3_600))).await;
     for _ in 0..3 {
         let joined = other.join([seed.id().gossip_advertise_addr().clone()]);
-        let joined = soon::<T, _>("each begins with another", joined).await;
+        let joined = soon::<T, _>("each dial starts with a different address", joined).await;
         assert_eq!(joined.as_ref(), Ok(&seed.id()));
     }
 }
 
-/// A running node is given another address: its peers go on with it, with its key-values, and take it for dead at no time.
+/// When a running node changes its advertised address, its peers keep its key-values and never declare it dead.
 pub async fn the_advertised_address_changes_while_the_node_runs<R: Runtime>() {
     let stays = started::<R>("stays").await;
     let moves = node::<R>("moves").listen("0.0.0.0:0").advertise("127.0.0.1:0").key_value("kept", "1");
@@ -117,7 +117,7 @@ pub async fn the_advertised_address_changes_while_the_node_runs<R: Runtime>() {
     assert_eq!(moves.id(), id, "nothing has changed");
 }
 
-/// The node's identity is what the setters for it say, whatever else is changed.
+/// The builder's setters decide the node's identity, even if `config` overwrites it.
 pub async fn the_identity_is_the_builders<R: Runtime>() {
     let other = NodeId::new("other", 1, Address::new("elsewhere.example", 1));
     let builder = node::<R>("a").generation(7).config(move |config| config.node_id = other);
@@ -127,7 +127,7 @@ pub async fn the_identity_is_the_builders<R: Runtime>() {
     assert_eq!(node.snapshot().members.first().map(|member| &member.id), Some(&node.id()));
 }
 
-/// What is wrong with an address is said with the setting's name and a way out, and nothing is left running.
+/// A bad address fails the start with an error that names the setting and a remedy.
 pub async fn bad_addresses_are_refused_with_a_reason<R: Runtime>() {
     let (_taken, taken) = silent_listener();
     let cases: [(tidings_driver::Builder<R>, &[&str]); 6] = [
@@ -146,7 +146,7 @@ pub async fn bad_addresses_are_refused_with_a_reason<R: Runtime>() {
     }
 }
 
-/// What is wrong with another setting is said likewise.
+/// A bad value of any other setting also fails the start with an error that names the setting.
 pub async fn bad_settings_are_refused_with_a_reason<R: Runtime>() {
     let cases: [(tidings_driver::Builder<R>, &[&str]); 6] = [
         (node(""), &["name", "\"\""]),
@@ -170,8 +170,8 @@ async fn expect_refusal<R: Runtime>(builder: tidings_driver::Builder<R>) -> Stri
     result.expect_err(&described).to_string()
 }
 
-/// `R`, in whose world `three.example` has an address that refuses, one that swallows everything, and a good one that takes so
-/// long to connect to.
+/// Wraps `R` so that `three.example` resolves to three addresses: one refuses, one never answers, and one connects
+/// after `MILLIS` milliseconds.
 pub struct ThreeAddresses<R, const MILLIS: u64>(PhantomData<fn() -> R>);
 
 const REFUSES: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
@@ -203,7 +203,7 @@ impl<R: Runtime, const MILLIS: u64> Runtime for ThreeAddresses<R, MILLIS> {
         if address.ip() == SWALLOWS {
             future::pending::<()>().await;
         }
-        // Some way off: there must be time left for it.
+        // Simulate a distant host: the dial must have time left for this address.
         R::sleep_until(R::now() + Duration::from_millis(MILLIS)).await;
         R::connect(address).await
     }

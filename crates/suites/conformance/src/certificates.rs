@@ -1,4 +1,4 @@
-//! Certificates made on the spot, and the PEM files in which nodes look for them.
+//! Generates test certificates and the PEM files that nodes load them from.
 
 use std::fs;
 use std::path::PathBuf;
@@ -12,7 +12,7 @@ use rcgen::{
 };
 use tidings_driver::Tls;
 
-/// One that signs certificates.
+/// A certificate authority.
 #[derive(Debug)]
 pub struct Authority {
     issuer: Issuer<'static, KeyPair>,
@@ -28,11 +28,11 @@ pub struct Identity {
 }
 
 impl Authority {
-    /// A new authority with a key of its own.
+    /// Creates an authority with a fresh key.
     ///
     /// # Panics
     ///
-    /// There is no randomness for a key.
+    /// Panics if the key cannot be generated.
     #[must_use]
     pub fn new(name: &str) -> Authority {
         let mut params = CertificateParams::default();
@@ -44,27 +44,27 @@ impl Authority {
         Authority { issuer: Issuer::new(params, key), pem }
     }
 
-    /// Its own certificate, as PEM.
+    /// Returns the authority's own certificate as PEM.
     #[must_use]
     pub fn pem(&self) -> &str {
         &self.pem
     }
 
-    /// A certificate for these DNS names and IP addresses.
+    /// Issues a certificate for these DNS names and IP addresses.
     ///
     /// # Panics
     ///
-    /// A name can stand in no certificate.
+    /// Panics if a name is not valid in a certificate.
     #[must_use]
     pub fn certify(&self, names: &[&str]) -> Identity {
         self.sign(params(names))
     }
 
-    /// A certificate that was good until the end of 2020.
+    /// Issues a certificate that expired at the end of 2020.
     ///
     /// # Panics
     ///
-    /// A name can stand in no certificate.
+    /// Panics if a name is not valid in a certificate.
     #[must_use]
     pub fn certify_until_2020(&self, names: &[&str]) -> Identity {
         let mut params = params(names);
@@ -73,7 +73,7 @@ impl Authority {
         self.sign(params)
     }
 
-    /// A certificate that is good until `end`.
+    /// Issues a certificate that expires at `end`.
     pub(crate) fn certify_until(&self, names: &[&str], end: SystemTime) -> Identity {
         let mut params = params(names);
         params.not_after = end.into();
@@ -89,26 +89,26 @@ impl Authority {
 
 fn params(names: &[&str]) -> CertificateParams {
     let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
-    let mut params = CertificateParams::new(names).expect("names that can stand in a certificate");
+    let mut params = CertificateParams::new(names).expect("names that are valid in a certificate");
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-    // A node dials and listens.
+    // A node is both TLS client and TLS server.
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
     params.use_authority_key_identifier_extension = true;
     params
 }
 
-/// A folder with what a node needs for TLS; removed when it is dropped.
+/// A temporary folder with a node's certificate, key and trusted authorities. Deleted on drop.
 #[derive(Debug)]
 pub struct Files {
     folder: PathBuf,
 }
 
 impl Files {
-    /// Writes the files of a node that trusts these authorities.
+    /// Writes the files of a node that trusts `authorities`.
     ///
     /// # Panics
     ///
-    /// There is no room for them.
+    /// Panics if the files cannot be written.
     #[must_use]
     pub fn new(identity: &Identity, authorities: &[&Authority]) -> Files {
         static COUNT: AtomicUsize = AtomicUsize::new(0);
@@ -137,13 +137,13 @@ impl Files {
         fs::write(self.path(name), text).expect("a file for certificates");
     }
 
-    /// Where one of the files is: `certificates.pem`, `key.pem` or `authorities.pem`.
+    /// Returns the path of `certificates.pem`, `key.pem` or `authorities.pem`.
     #[must_use]
     pub fn path(&self, name: &str) -> PathBuf {
         self.folder.join(name)
     }
 
-    /// What a builder takes.
+    /// Returns TLS settings that load these files, for a node's builder.
     pub fn tls(&self) -> Tls {
         Tls::from_pem_files(self.path("certificates.pem"), self.path("key.pem"), self.path("authorities.pem"))
     }

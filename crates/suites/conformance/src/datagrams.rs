@@ -1,4 +1,4 @@
-//! Datagrams: they take the place of connections where they get through, and nothing is lost where they do not.
+//! Gossip over UDP: datagrams replace connections where they get through, and connections take over where they do not.
 
 use std::collections::VecDeque;
 use std::future::Future;
@@ -17,7 +17,7 @@ use crate::peer::ANY_PORT;
 use crate::wait::until;
 use crate::{node, sees, start, value_at};
 
-/// Three members, each with one of these transports, that see each other.
+/// Starts three members with the given transports and waits until they see each other.
 async fn members<R: Runtime>(file: &KeyFile, transports: [Transport; 3]) -> [Cluster<R>; 3] {
     let member = |name, transport| node::<R>(name).key_file(file.path()).transport(transport);
     let n1 = start(member("n1", transports[0])).await;
@@ -25,11 +25,11 @@ async fn members<R: Runtime>(file: &KeyFile, transports: [Transport; 3]) -> [Clu
     let n2 = start(member("n2", transports[1]).seed(&seed)).await;
     let n3 = start(member("n3", transports[2]).seed(&seed)).await;
     let members = [n1, n2, n3];
-    until::<R>("all see all", || members.iter().all(|a| members.iter().all(|b| sees(a, b)))).await;
+    until::<R>("all nodes see each other", || members.iter().all(|a| members.iter().all(|b| sees(a, b)))).await;
     members
 }
 
-/// A new value arrives everywhere.
+/// Sets a key on each member and waits until every member has the value.
 async fn news_travels<R: Runtime>(members: &[Cluster<R>]) {
     for author in members {
         author.set("news", author.name()).expect("a short value");
@@ -38,7 +38,7 @@ async fn news_travels<R: Runtime>(members: &[Cluster<R>]) {
     }
 }
 
-/// What is short needs no connection.
+/// Short exchanges travel in datagrams, and none is refused.
 pub async fn datagrams_carry_gossip<R: Runtime>() {
     let members = members::<R>(&KeyFile::new(&[OLD]), [Transport::Udp; 3]).await;
     news_travels(&members).await;
@@ -49,12 +49,13 @@ pub async fn datagrams_carry_gossip<R: Runtime>() {
     }
 }
 
-/// Where the machine is too busy to answer in time, connections take their place soon.
+/// Waits until every member has received eight datagrams. No more are required, because a busy machine soon falls back
+/// to connections.
 async fn some_come<R: Runtime>(members: &[Cluster<R>]) {
-    until::<R>("datagrams come", || members.iter().all(|node| node.stats().core.datagrams_received >= 8)).await;
+    until::<R>("datagrams arrive", || members.iter().all(|node| node.stats().core.datagrams_received >= 8)).await;
 }
 
-/// Nodes may differ in what they use.
+/// A TCP-only node is a full member of a cluster whose other nodes use datagrams.
 pub async fn a_node_without_datagrams_is_a_full_member<R: Runtime>() {
     let transports = [Transport::Auto, Transport::Tcp, Transport::Auto];
     let members = members::<R>(&KeyFile::new(&[OLD]), transports).await;
@@ -65,18 +66,18 @@ pub async fn a_node_without_datagrams_is_a_full_member<R: Runtime>() {
     assert_eq!(n1.events.died + n2.events.died, 0);
 }
 
-/// A port that the system chooses is free for both, and is free again at the end.
+/// A node on port 0 gets the same port number for TCP and UDP, and releases the UDP port on shutdown.
 pub async fn one_port_serves_both<R: Runtime>() {
     let node = start(node::<R>("one").transport(Transport::Udp)).await;
-    let taken = UdpSocket::bind(node.local_addr()).expect_err("the node has it");
+    let taken = UdpSocket::bind(node.local_addr()).expect_err("the node holds the UDP port");
     assert_eq!(taken.kind(), io::ErrorKind::AddrInUse);
     node.shutdown().await;
     UdpSocket::bind(node.local_addr()).expect("a free port");
 }
 
-/// Somebody else has the UDP port. The node goes without, unless it must not.
+/// If the UDP port is taken, the node runs without datagrams, or fails to start if its transport is `Udp`.
 pub async fn a_taken_udp_port_is_done_without<R: Runtime>() {
-    // The node needs the TCP port of the same number, so the system has to choose among those.
+    // The node needs the TCP port of the same number, so let the system pick a free TCP port.
     let hold = |_| UdpSocket::bind(TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).ok()?.local_addr().ok()?).ok();
     let held = (0..100).find_map(hold).expect("a port that is free for TCP and UDP");
     let address = held.local_addr().expect("its address");
@@ -87,12 +88,12 @@ pub async fn a_taken_udp_port_is_done_without<R: Runtime>() {
 
     let lenient = start(node::<R>("lenient").listen(address)).await;
     let other = start(node::<R>("other").seed(address)).await;
-    until::<R>("they meet", || sees(&lenient, &other) && sees(&other, &lenient)).await;
+    until::<R>("the nodes see each other", || sees(&lenient, &other) && sees(&other, &lenient)).await;
     news_travels(&[lenient.clone(), other]).await;
     assert_eq!(lenient.stats().driver.datagrams_sent, 0);
 }
 
-/// Bytes from anybody, as fast as they come, take a bounded share of the node's time, and its gossip goes on.
+/// A node rate-limits a flood of junk datagrams and keeps gossiping.
 pub async fn a_flood_of_datagrams_is_held_back<R: Runtime>() {
     const PER_SECOND: u128 = 10_000;
     let file = KeyFile::new(&[OLD]);
@@ -107,16 +108,16 @@ pub async fn a_flood_of_datagrams_is_held_back<R: Runtime>() {
     };
     let gossip = async {
         let friend = start(node::<R>("friend").key_file(file.path()).seed(address)).await;
-        until::<R>("they meet", || sees(&victim, &friend) && sees(&friend, &victim)).await;
+        until::<R>("the nodes see each other", || sees(&victim, &friend) && sees(&friend, &victim)).await;
         news_travels(&[victim.clone(), friend]).await;
     };
     zip(flood, gossip).await;
     let refused = u128::from(victim.stats().driver.datagrams_refused);
     let most = PER_SECOND * R::now().duration_since(begin).as_millis() / 1_000 + 200;
-    assert!((1..=most).contains(&refused), "{refused}, and at most {most}");
+    assert!((1..=most).contains(&refused), "{refused} datagrams refused, expected 1 to {most}");
 }
 
-/// Whoever sends recorded datagrams again achieves nothing.
+/// Replayed datagrams have no effect.
 pub async fn datagrams_that_come_again_change_nothing<R: Runtime>() {
     let file = KeyFile::new(&[OLD]);
     let members = members::<Replayed<R>>(&file, [Transport::Udp; 3]).await;
@@ -125,17 +126,17 @@ pub async fn datagrams_that_come_again_change_nothing<R: Runtime>() {
     let accepted: u64 = members.iter().map(|node| node.stats().core.exchanges_accepted).sum();
     let stats = members.each_ref().map(Cluster::stats);
     let opened: u64 = stats.iter().map(|stats| stats.core.exchanges_opened).sum();
-    // Who does not answer a datagram in time is asked again, over a connection.
-    assert!(accepted <= 2 * opened, "{accepted} of {opened}");
+    // A peer that does not answer a datagram in time is retried over a connection, hence the factor of two.
+    assert!(accepted <= 2 * opened, "{accepted} exchanges accepted, {opened} opened");
     for stats in stats {
         assert_eq!((stats.core.rejected.total(), stats.events.died, stats.events.conflicts), (0, 0, 0), "{stats:?}");
     }
 }
 
-/// So often each datagram arrives again.
+/// How many times each datagram is replayed.
 const AGAIN: usize = 9;
 
-/// `R`, on which each datagram arrives again after the next one.
+/// Wraps `R` so that each received datagram is replayed after the next one.
 struct Replayed<R>(PhantomData<fn() -> R>);
 
 struct ReplayedSocket {

@@ -11,7 +11,7 @@ use tidings_driver::{Cluster, Lagged, Runtime, Subscription};
 use crate::wait::{soon, until};
 use crate::{node, pair, sees, start, started};
 
-/// However often one subscribes while keys change, the first event is the one after the snapshot.
+/// A subscription's first event directly follows its snapshot, even while another thread writes keys.
 pub async fn between_snapshot_and_events_there_is_no_gap<R: Runtime>() {
     const SUBSCRIPTIONS: usize = 500;
     let cluster = started::<R>("a").await;
@@ -38,18 +38,18 @@ pub async fn between_snapshot_and_events_there_is_no_gap<R: Runtime>() {
     let last = writer.join().expect("the writer writes").expect("it wrote something");
     assert_eq!(n_in(&cluster.snapshot(), &cluster), last);
 
-    // From then on there is no gap either.
+    // Later events have no gaps either.
     let mut subscription = cluster.subscribe();
     for number in last + 1..=last + 100 {
         cluster.set("n", number).expect("a short key");
     }
     for (number, ahead) in (last + 1..=last + 100).zip(1..) {
-        let event = subscription.try_next().expect("it is there already").expect("no lag");
+        let event = subscription.try_next().expect("the event is already queued").expect("no lag");
         assert_eq!((event.sequence, n_of(&event)), (subscription.snapshot().sequence + ahead, number));
     }
 }
 
-/// The value of `n` in a snapshot, as a number; 0 where it is not set.
+/// Returns the node's own key `n` in `snapshot` as a number, or 0 if it is not set.
 fn n_in<R: Runtime>(snapshot: &Snapshot, cluster: &Cluster<R>) -> u64 {
     let member = snapshot.members.iter().find(|member| member.id == cluster.id()).expect("self is a member");
     member.state.get("n").map_or(0, |value| value.parse().expect("a number"))
@@ -58,11 +58,11 @@ fn n_in<R: Runtime>(snapshot: &Snapshot, cluster: &Cluster<R>) -> u64 {
 fn n_of(event: &Event) -> u64 {
     match &event.kind {
         EventKind::KeyChanged { new, .. } => new.value.parse().expect("a number"),
-        other => panic!("nothing but key changes happens here: {other}"),
+        other => panic!("expected a key change, got {other}"),
     }
 }
 
-/// A peer's key changes come with the old and the new value; a prefix lets through those that begin with it.
+/// A peer's key changes carry the old and the new value, and a prefix subscription gets only keys with that prefix.
 pub async fn a_prefix_selects_key_changes<R: Runtime>() {
     let (first, second) = pair::<R>().await;
     let mut all = first.subscribe();
@@ -76,7 +76,7 @@ pub async fn a_prefix_selects_key_changes<R: Runtime>() {
     assert_eq!(changes(&mut selected, &second), expected);
     assert_eq!(changes(&mut all, &second).len(), 5);
 
-    // Events of other kinds pass every prefix.
+    // A prefix does not filter other kinds of event.
     let third = start(node::<R>("third").seed(first.local_addr().to_string())).await;
     let joined = EventKind::NodeJoined { node: third.id().clone() };
     loop {
@@ -87,7 +87,7 @@ pub async fn a_prefix_selects_key_changes<R: Runtime>() {
     }
 }
 
-/// The changes of a peer's keys that are there to be read: key, old and new value.
+/// Drains `events` and returns the key changes of the node `of`, as key, old value and new value.
 fn changes<R: Runtime>(events: &mut Subscription, of: &Cluster<R>) -> Vec<(String, Option<String>, String)> {
     let mut changes = Vec::new();
     while let Some(item) = events.try_next() {
@@ -100,7 +100,7 @@ fn changes<R: Runtime>(events: &mut Subscription, of: &Cluster<R>) -> Vec<(Strin
     changes
 }
 
-/// A subscriber that does not read loses the oldest events, is told how many, and holds up nobody.
+/// A subscriber that does not read loses the oldest events, learns how many, and blocks nobody.
 pub async fn a_slow_subscriber_is_told_what_it_lost<R: Runtime>() {
     let cluster = start(node::<R>("a").event_buffer(8)).await;
     let mut slow = cluster.subscribe();
@@ -122,7 +122,7 @@ pub async fn a_slow_subscriber_is_told_what_it_lost<R: Runtime>() {
     }
     slow.resubscribe();
     assert_eq!(n_in(slow.snapshot(), &cluster), 40);
-    assert_eq!(slow.try_next(), None, "all is in the new snapshot");
+    assert_eq!(slow.try_next(), None, "the new snapshot covers all events");
     cluster.set("n", "41").expect("a short key");
     assert_eq!(n_of(&slow.next().await.expect("running").expect("a fresh start has no lag")), 41);
 
@@ -138,7 +138,7 @@ pub async fn a_slow_subscriber_is_told_what_it_lost<R: Runtime>() {
     assert_eq!((events.try_next(), cluster.stats().events.lost), (None, 6));
 }
 
-/// The watch gives the current set at once, each later one when it comes, and none that was over before it looked.
+/// The watch yields the current live set at once, then each change, and skips sets that are already outdated.
 pub async fn the_watch_follows_the_live_nodes<R: Runtime>() {
     let first = started::<R>("first").await;
     let mut watch = first.watch_live_nodes();
@@ -148,12 +148,12 @@ pub async fn the_watch_follows_the_live_nodes<R: Runtime>() {
     let both = soon::<R, _>("the second node appears", watch.changed()).await;
     assert_eq!(both, Some(vec![first.id().clone(), second.id().clone()]));
 
-    until::<R>("the second sees whom to tell", || sees(&second, &first)).await;
+    until::<R>("the second node sees the first", || sees(&second, &first)).await;
     assert_eq!(second.leave().await.notified, 1);
     let alone = soon::<R, _>("the second node is gone", watch.changed()).await;
     assert_eq!(alone, Some(vec![first.id().clone()]));
 
-    // Whoever looks late sees only what is so now.
+    // A watch that is polled late yields only the current set.
     let mut late = first.watch_live_nodes();
     let third = start(node::<R>("third").seed(first.local_addr().to_string())).await;
     until::<R>("the third node appears", || sees(&first, &third)).await;
@@ -165,7 +165,7 @@ pub async fn the_watch_follows_the_live_nodes<R: Runtime>() {
     }
 }
 
-/// A predicate on what nodes say of themselves decides whom the watch reports, and nothing else.
+/// A liveness predicate on a node's state filters the watch, but not `live_nodes`.
 pub async fn a_predicate_narrows_the_watch<R: Runtime>() {
     let first = start(node::<R>("first").liveness_predicate(|_, state| state.get("ready") == Some("yes"))).await;
     let mut watch = first.watch_live_nodes();
@@ -181,12 +181,11 @@ pub async fn a_predicate_narrows_the_watch<R: Runtime>() {
     let both = vec![first.id().clone(), second.id().clone()];
     assert_eq!(soon::<R, _>("the first is ready", watch.changed()).await, Some(both));
     second.delete("ready").expect("a plain key");
-    assert_eq!(soon::<R, _>("the second is not", watch.changed()).await, Some(vec![first.id().clone()]));
+    assert_eq!(soon::<R, _>("the second is no longer ready", watch.changed()).await, Some(vec![first.id().clone()]));
     assert!(sees(&first, &second));
 }
 
-/// Whoever holds a subscription and does not read it holds up no end, neither a leave nor a shutdown, and can still read all
-/// that happened.
+/// An unread subscription does not delay a node's leave, and its events can still be read afterwards.
 pub async fn the_end_waits_for_no_subscriber_and_takes_nothing_from_it<R: Runtime>() {
     let (first, second) = pair_with_patience::<R>().await;
     for ending in [&second, &first] {
@@ -194,21 +193,21 @@ pub async fn the_end_waits_for_no_subscriber_and_takes_nothing_from_it<R: Runtim
         for number in 1..=3_u64 {
             ending.set("n", number).expect("a short key");
         }
-        soon::<R, _>("it leaves", ending.leave()).await;
+        soon::<R, _>("the node leaves", ending.leave()).await;
         for number in 1..=3 {
             let event = read_later.next().await.expect("kept").expect("no lag");
             assert_eq!((event.sequence, n_of(&event)), (sequence + number, number));
         }
-        // The farewell, and what came meanwhile.
+        // Drain the remaining events, including those of the leave.
         while soon::<R, _>("the events end", read_later.next()).await.is_some() {}
     }
 }
 
-/// Two nodes that would wait for an hour at their end.
+/// Starts two nodes that see each other and have a shutdown timeout of one hour.
 async fn pair_with_patience<R: Runtime>() -> (Cluster<R>, Cluster<R>) {
     let hour = Duration::from_secs(3_600);
     let first = start(node::<R>("first").shutdown_timeout(hour)).await;
     let second = start(node::<R>("second").shutdown_timeout(hour).seed(first.local_addr())).await;
-    until::<R>("both nodes are alive at both", || sees(&first, &second) && sees(&second, &first)).await;
+    until::<R>("both nodes see each other", || sees(&first, &second) && sees(&second, &first)).await;
     (first, second)
 }

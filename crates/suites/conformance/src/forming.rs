@@ -1,4 +1,4 @@
-//! Nodes find each other and see what each says of itself.
+//! Nodes find each other and see each other's key-values.
 
 use std::time::Duration;
 
@@ -18,11 +18,11 @@ pub async fn three_nodes_form_from_one_seed<R: Runtime>() {
 
     let nodes = [&first, &second, &third];
     let all_see_all = || nodes.iter().all(|a| nodes.iter().all(|b| sees(a, b)));
-    until::<R>("all are alive at all", all_see_all).await;
+    until::<R>("all nodes see each other", all_see_all).await;
     let hold = |observer: &Cluster<R>| {
         (1..).zip(nodes).all(|(number, owner)| value_at(observer, owner, "cluster") == Some(number.to_string()))
     };
-    until::<R>("all hold all keys", || nodes.iter().all(|observer| hold(observer))).await;
+    until::<R>("all nodes have all keys", || nodes.iter().all(|observer| hold(observer))).await;
 
     assert_eq!(third.live_nodes().first(), Some(&third.id()), "a node is first in its own list");
     assert_eq!(third.live_nodes().len(), 3);
@@ -35,36 +35,37 @@ pub async fn three_nodes_form_from_one_seed<R: Runtime>() {
     assert_eq!(stats.core.rejected.total(), 0, "{stats:?}");
 }
 
-/// A key that is set, changed and deleted is seen so at the other node, in both directions.
+/// Setting, changing and deleting a key reaches the other node, in both directions.
 pub async fn keys_set_changed_and_deleted_are_seen<R: Runtime>() {
     let (first, second) = pair::<R>().await;
     for (owner, observer) in [(&first, &second), (&second, &first)] {
         let set = owner.set("colour", "red").expect("a short key");
-        until::<R>("the key is set there", || value_at(observer, owner, "colour").as_deref() == Some("red")).await;
+        until::<R>("the observer sees the key", || value_at(observer, owner, "colour").as_deref() == Some("red")).await;
         assert_eq!(owner.set("colour", "red"), Ok(set), "the same value is no change");
 
         let changed = owner.set("colour", "blue").expect("a short key");
         assert!(changed > set);
-        until::<R>("the key is changed there", || value_at(observer, owner, "colour").as_deref() == Some("blue")).await;
+        until::<R>("the observer sees the change", || value_at(observer, owner, "colour").as_deref() == Some("blue"))
+            .await;
         assert_eq!(owner.get("colour").as_deref(), Some("blue"));
 
-        let deleted = owner.delete("colour").expect("a plain key").expect("it was set");
+        let deleted = owner.delete("colour").expect("a plain key").expect("the key was set");
         assert!(deleted > changed);
-        until::<R>("the key is deleted there", || value_at(observer, owner, "colour").is_none()).await;
+        until::<R>("the observer sees the deletion", || value_at(observer, owner, "colour").is_none()).await;
         assert_eq!(owner.get("colour"), None);
         assert_eq!(owner.get_versioned("colour").map(|value| value.status), Some(ValueStatus::Deleted));
         assert_eq!(owner.delete("colour"), Ok(None), "there is nothing left to delete");
     }
 }
 
-/// Keys published again come to the other node with new versions and the values they had; nobody sees a change, what was
-/// deleted stays deleted, and a lifetime still ends.
+/// Republished keys reach the peer with new versions and the same values. No change event fires, deleted keys stay
+/// deleted, and lifetimes still expire.
 pub async fn keys_are_published_again<R: Runtime>() {
     let (first, second) = pair::<R>().await;
     for key in ["a", "b", "gone"] {
         second.set(key, "1").expect("a short key");
     }
-    let deleted = second.delete("gone").expect("a plain key").expect("it was set");
+    let deleted = second.delete("gone").expect("a plain key").expect("the key was set");
     second.set_with("short", "lived", Lifetime::For(Duration::from_secs(4))).expect("a short key");
     until::<R>("the keys are there", || value_at(&first, &second, "short").is_some()).await;
     let mut events = [first.subscribe(), second.subscribe()];
@@ -76,24 +77,26 @@ pub async fn keys_are_published_again<R: Runtime>() {
     let all_are_new = |observer: &Cluster<R>| {
         ["a", "b"].iter().all(|key| version_at(observer, key).is_some_and(|version| version > deleted + 1))
     };
-    assert!(all_are_new(&second), "at once at their owner");
-    until::<R>("they are there again", || all_are_new(&first)).await;
+    assert!(all_are_new(&second), "the owner has the new versions at once");
+    until::<R>("the peer has the new versions", || all_are_new(&first)).await;
     assert_eq!((value_at(&first, &second, "a").as_deref(), value_at(&first, &second, "gone")), (Some("1"), None));
 
-    // The first change that anybody sees is the end of the lifetime.
+    // The first event on each node is the expiry of `short`.
     for events in &mut events {
         let event = soon::<R, _>("the lifetime ends", events.next()).await.expect("the node runs").expect("no lag");
-        let EventKind::KeyChanged { key, new, .. } = event.kind else { panic!("no change of a key: {}", event.kind) };
+        let EventKind::KeyChanged { key, new, .. } = event.kind else {
+            panic!("expected a key change, got {}", event.kind)
+        };
         assert_eq!((&*key, new.status), ("short", ValueStatus::Deleted));
     }
 }
 
-/// A key with a lifetime of its own is deleted by its owner when that is over, long before the next round.
+/// The owner deletes a key as soon as its lifetime expires, without waiting for the next round.
 pub async fn a_lifetime_ends_on_time<R: Runtime>() {
     let lonely = start(node::<R>("lonely").gossip_interval(Duration::from_secs(3_600))).await;
     assert!(
         exchange::<R>(&cluster_id(), lonely.local_addr()).await,
-        "its task runs, and waits for the next round by now"
+        "the node's task is running and waits for the next round"
     );
     let mut events = lonely.subscribe_prefix("short");
     let (before, lifetime) = (R::now(), Duration::from_millis(300));
@@ -110,16 +113,15 @@ pub async fn a_lifetime_ends_on_time<R: Runtime>() {
     assert_eq!(lonely.get("short"), None);
 }
 
-/// A node that starts again at its address is a new run of its name as soon as it answers there: nobody waits until the
-/// former one is silent for too long. Its generation may even be a lower one, as after a reboot with a clock that was set
-/// back, or the same.
+/// A node that restarts at the same address supersedes its former run as soon as it answers, without waiting for the
+/// failure detector. Its generation may be higher, the same, or lower, as after a reboot with the clock set back.
 pub async fn a_restarted_node_supersedes_its_former_run<R: Runtime>() {
-    // Within the time of a test nobody is silent for too long.
+    // The failure detector never fires during the test.
     let patient = FailureDetectorConfig { phi_threshold: 1_000.0, ..Default::default() };
     let first = start(node::<R>("first").failure_detector(patient)).await;
     let seed = first.local_addr().to_string();
     let mut second = start(node::<R>("second").seed(&seed)).await;
-    until::<R>("both nodes are alive at both", || sees(&first, &second) && sees(&second, &first)).await;
+    until::<R>("both nodes see each other", || sees(&first, &second) && sees(&second, &first)).await;
     let mut events = first.subscribe();
     for (run, generation) in [("higher", None), ("lower", Some(7)), ("the same", Some(7))] {
         let (former, former_run, address) = (second.id().clone(), second.run(), second.local_addr());

@@ -1,4 +1,4 @@
-//! What a node remembers of its exchanges.
+//! A node's history of recent exchanges.
 
 use tidings_driver::core::NodeId;
 use tidings_driver::{Cluster, Direction, ExchangeOutcome, RecentExchange, Runtime};
@@ -7,7 +7,7 @@ use crate::peer::Peer;
 use crate::wait::until;
 use crate::{node, pair, start, started};
 
-/// Both sides of an exchange know with whom it was, and what passed.
+/// Both sides record an exchange, with the peer and the byte counts.
 pub async fn both_sides_remember_an_exchange<R: Runtime>() {
     let (first, second) = pair::<R>().await;
     let completed_with = |node: &Cluster<R>, peer: &NodeId, direction| -> Option<RecentExchange> {
@@ -17,13 +17,13 @@ pub async fn both_sides_remember_an_exchange<R: Runtime>() {
         node.recent_exchanges().iter().find(of_it).cloned()
     };
     for direction in [Direction::Dialled, Direction::Accepted] {
-        until::<R>("both remember one", || {
+        until::<R>("both nodes have recorded an exchange", || {
             completed_with(&first, &second.id(), direction).is_some()
                 && completed_with(&second, &first.id(), direction).is_some()
         })
         .await;
     }
-    let dialled = completed_with(&second, &first.id(), Direction::Dialled).expect("it was there");
+    let dialled = completed_with(&second, &first.id(), Direction::Dialled).expect("the exchange was recorded");
     assert_eq!(dialled.address, *first.id().gossip_advertise_addr());
     assert!(dialled.bytes_sent > 0 && dialled.bytes_received > 0, "{dialled:?}");
 
@@ -40,7 +40,7 @@ pub async fn both_sides_remember_an_exchange<R: Runtime>() {
     }
 }
 
-/// An exchange that comes to nothing is remembered with what it was.
+/// Refused, rejected and failed exchanges are recorded with that outcome.
 pub async fn exchanges_that_fail_are_remembered_as_such<R: Runtime>() {
     let nobody = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = nobody.local_addr().expect("it is bound");
@@ -50,18 +50,23 @@ pub async fn exchanges_that_fail_are_remembered_as_such<R: Runtime>() {
         let of_it = |it: &RecentExchange| it.direction == direction && it.outcome == outcome && it.peer.is_none();
         node.recent_exchanges().iter().any(of_it)
     };
-    until::<R>("nobody is reached", || remembers(&dialler, Direction::Dialled, ExchangeOutcome::Refused)).await;
+    until::<R>("the refused dial is recorded", || remembers(&dialler, Direction::Dialled, ExchangeOutcome::Refused))
+        .await;
     assert!(dialler.stats().driver.dialled_outcomes.refused >= 1);
 
     let victim = started::<R>("victim").await;
     let mut liar = Peer::<R>::dial(victim.local_addr()).await;
-    // A frame that is longer than any.
+    // A frame length above every limit.
     liar.send(&[0xff; 8]).await.expect("the connection is open");
-    until::<R>("it is rejected", || remembers(&victim, Direction::Accepted, ExchangeOutcome::Rejected)).await;
+    until::<R>("the rejected exchange is recorded", || {
+        remembers(&victim, Direction::Accepted, ExchangeOutcome::Rejected)
+    })
+    .await;
     let mut gone = Peer::<R>::dial(victim.local_addr()).await;
     gone.send(&[0]).await.expect("the connection is open");
     drop(gone);
-    until::<R>("it failed", || remembers(&victim, Direction::Accepted, ExchangeOutcome::Failed)).await;
+    until::<R>("the failed exchange is recorded", || remembers(&victim, Direction::Accepted, ExchangeOutcome::Failed))
+        .await;
     let received: u64 = victim.recent_exchanges().iter().map(|exchange| exchange.bytes_received).sum();
     assert_eq!(received, victim.stats().driver.bytes_received);
 }

@@ -1,4 +1,4 @@
-//! Callbacks for what happens in the cluster.
+//! Hooks: callbacks for cluster events.
 
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
@@ -8,7 +8,7 @@ use tidings_driver::Runtime;
 use crate::wait::{soon, until};
 use crate::{node, sees, start, started};
 
-/// Hooks hear of all that happens, in order, and are done when the node has stopped; a panic of one stops nothing.
+/// Hooks get every event in order and finish before shutdown returns. A hook that panics does not stop the others.
 pub async fn hooks_are_called_in_order_to_the_end<R: Runtime>() {
     let told = Arc::new(Mutex::new(Vec::new()));
     let tell = |what: &'static str| {
@@ -25,12 +25,12 @@ pub async fn hooks_are_called_in_order_to_the_end<R: Runtime>() {
     let first = start(first).await;
 
     let second = start(node::<R>("second").seed(first.local_addr())).await;
-    until::<R>("both nodes are alive at both", || sees(&first, &second) && sees(&second, &first)).await;
+    until::<R>("both nodes see each other", || sees(&first, &second) && sees(&second, &first)).await;
     second.set("other", 1).expect("a short key");
     second.set("app/a", 1).expect("a short key");
-    first.wait_for_key("second", "app/a", crate::wait::PATIENCE).await.expect("it comes");
-    soon::<R, _>("it leaves", second.leave()).await;
-    until::<R>("it has left", || first.left_nodes().contains(&second.id())).await;
+    first.wait_for_key("second", "app/a", crate::wait::PATIENCE).await.expect("the key arrives");
+    soon::<R, _>("the node leaves", second.leave()).await;
+    until::<R>("the node has left", || first.left_nodes().contains(&second.id())).await;
     let mut third = start(node::<R>("third").seed(first.local_addr())).await;
     until::<R>("the third is alive", || sees(&first, &third)).await;
     let address = third.local_addr();
@@ -39,7 +39,7 @@ pub async fn hooks_are_called_in_order_to_the_end<R: Runtime>() {
     until::<R>("its next run is alive", || sees(&first, &third)).await;
     first.set("app/b", 1).expect("a short key");
     first.delete("app/b").expect("a plain key");
-    let report = soon::<R, _>("it stops", first.shutdown()).await;
+    let report = soon::<R, _>("the node stops", first.shutdown()).await;
     assert_eq!(report.tasks_unfinished, 0);
 
     let expected = [
@@ -57,8 +57,8 @@ pub async fn hooks_are_called_in_order_to_the_end<R: Runtime>() {
     assert_eq!((stats.calls, stats.panics, stats.events_lost), (11, 3, 0));
 }
 
-/// A hook that blocks its thread holds up neither writes nor gossip. It misses the oldest events, which are counted, and hears the newest
-/// value and who came meanwhile.
+/// A hook that blocks delays neither writes nor gossip. It misses the oldest events, which are counted, but still gets
+/// the newest value and the nodes that joined meanwhile.
 pub async fn a_slow_hook_holds_up_nobody<R: Runtime>() {
     let (go_on, wait): (Sender<()>, Receiver<()>) = channel();
     let (joined, last) = (Arc::new(Mutex::new(Vec::new())), Arc::new(Mutex::new(None)));
@@ -77,11 +77,14 @@ pub async fn a_slow_hook_holds_up_nobody<R: Runtime>() {
         slow.set("n", number).expect("a short key");
     }
     let other = started::<R>("other").await;
-    soon::<R, _>("it joins", slow.join([other.local_addr()])).await.expect("it is there");
+    soon::<R, _>("the node joins", slow.join([other.local_addr()])).await.expect("the peer answers");
     let rounds = slow.stats().core.rounds;
     until::<R>("gossip goes on meanwhile", || slow.stats().core.rounds > rounds + 3 && sees(&other, &slow)).await;
     drop(go_on);
-    until::<R>("it goes on, without most of them", || slow.stats().hooks.events_lost >= 95).await;
-    until::<R>("it hears the newest", || last.lock().expect("no hook panics here").as_deref() == Some("100")).await;
-    until::<R>("the hook is told", || joined.lock().expect("no hook panics here").contains(&other.id())).await;
+    until::<R>("the hook resumes, having lost most events", || slow.stats().hooks.events_lost >= 95).await;
+    until::<R>("the hook gets the newest value", || {
+        last.lock().expect("no hook panics here").as_deref() == Some("100")
+    })
+    .await;
+    until::<R>("the join hook is called", || joined.lock().expect("no hook panics here").contains(&other.id())).await;
 }

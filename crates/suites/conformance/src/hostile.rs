@@ -1,4 +1,4 @@
-//! Peers that are broken, slow, silent or malicious: each is counted and closed, and the node goes on.
+//! Broken, slow, silent and malicious peers: the node counts each, closes its connection, and keeps running.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -13,13 +13,13 @@ use crate::{cluster_id, node, start, started};
 /// Long enough for an honest peer on this machine, short enough to wait for.
 const TIMEOUT: Duration = Duration::from_millis(400);
 
-/// Its deadline for a packet is the only one that a test will see.
+/// Returns a builder with a short packet timeout, the only deadline that a test can hit.
 fn impatient<R: Runtime>() -> Builder<R> {
     let hour = Duration::from_secs(3_600);
     node("victim").packet_timeout(TIMEOUT).exchange_timeout(hour)
 }
 
-/// A connection on which nothing comes.
+/// A connection that sends nothing times out.
 pub async fn a_silent_peer_is_timed_out<R: Runtime>() {
     let victim = start(impatient::<R>()).await;
     let begin = R::now();
@@ -29,7 +29,7 @@ pub async fn a_silent_peer_is_timed_out<R: Runtime>() {
     goes_on(&victim, |stats| stats.driver.timed_out == 1).await;
 }
 
-/// Half a packet, and then nothing.
+/// A peer that sends half a packet and then stalls times out.
 pub async fn a_peer_that_stalls_is_timed_out<R: Runtime>() {
     let victim = start(impatient::<R>()).await;
     let mut peer = Peer::<R>::dial(victim.local_addr()).await;
@@ -39,7 +39,7 @@ pub async fn a_peer_that_stalls_is_timed_out<R: Runtime>() {
     goes_on(&victim, |stats| stats.driver.timed_out == 1).await;
 }
 
-/// A frame of the largest allowed size of which a byte comes now and then: each byte is in time, the frame never is.
+/// A large frame that trickles in byte by byte times out: the deadline applies to the frame, not to each byte.
 pub async fn a_frame_that_never_ends_is_timed_out<R: Runtime>() {
     let victim = start(impatient::<R>()).await;
     let begin = R::now();
@@ -54,13 +54,13 @@ pub async fn a_frame_that_never_ends_is_timed_out<R: Runtime>() {
     goes_on(&victim, |stats| stats.driver.timed_out == 1).await;
 }
 
-/// A peer that asks for a lot and then does not read it.
+/// A peer that requests a large answer and never reads it times out.
 pub async fn a_peer_that_does_not_read_is_timed_out<R: Runtime>() {
-    // More than the system's buffers hold for a connection.
+    // Enough values to overflow the socket buffers.
     const VALUES: usize = 240;
     let value = "v".repeat(65_000);
     let hour = Duration::from_secs(3_600);
-    // An honest peer reads all of it in time, on a busy machine too.
+    // Long enough for an honest peer to read the whole answer, even on a busy machine.
     let builder = node::<R>("victim").packet_timeout(Duration::from_secs(5)).exchange_timeout(hour);
     let builder = builder.config(|config| {
         config.max_payload_size = 16 << 20;
@@ -69,12 +69,12 @@ pub async fn a_peer_that_does_not_read_is_timed_out<R: Runtime>() {
     let victim = start(builder.key_values((0..VALUES).map(|n| (n.to_string(), value.clone())))).await;
     let mut peer = Peer::<R>::dial(victim.local_addr()).await;
     peer.send(&framed(&syn(&cluster_id()))).await.expect("the connection is open");
-    until::<R>("the misdeed is counted", || victim.stats().driver.timed_out == 1).await;
+    until::<R>("the fault is counted", || victim.stats().driver.timed_out == 1).await;
     drop(peer);
     goes_on(&victim, |stats| stats.driver.timed_out == 1).await;
 }
 
-/// A peer that keeps every single deadline meets the one for the whole exchange.
+/// An inbound exchange times out as a whole, even if no packet timeout expires.
 pub async fn an_inbound_exchange_has_a_deadline_as_a_whole<R: Runtime>() {
     let hour = Duration::from_secs(3_600);
     let victim = start(node::<R>("victim").packet_timeout(hour).exchange_timeout(TIMEOUT)).await;
@@ -85,44 +85,44 @@ pub async fn an_inbound_exchange_has_a_deadline_as_a_whole<R: Runtime>() {
     goes_on(&victim, |stats| stats.driver.timed_out == 1).await;
 }
 
-/// A peer that connects and goes.
+/// A connection that the peer closes at once counts as failed.
 pub async fn a_connection_closed_at_once_is_counted<R: Runtime>() {
     let victim = started::<R>("victim").await;
     drop(Peer::<R>::dial(victim.local_addr()).await);
     goes_on(&victim, |stats| stats.driver.failed == 1).await;
 }
 
-/// A seed where nobody listens.
+/// Dials to a seed where nobody listens count as failed.
 pub async fn a_refused_dial_is_counted<R: Runtime>() {
     let victim = start(impatient::<R>().seed(nobody().to_string())).await;
     goes_on(&victim, |stats| stats.driver.dial_failed >= 3).await;
 }
 
-/// A seed that takes the connection and never answers.
+/// An exchange with a seed that accepts the connection but never answers times out.
 pub async fn a_dialled_peer_that_is_silent_is_timed_out<R: Runtime>() {
     let (_silent, address) = silent_listener();
     let victim = start(impatient::<R>().seed(address.to_string())).await;
     goes_on(&victim, |stats| stats.driver.timed_out >= 2).await;
 }
 
-/// A length of 4 GiB before a packet that will not come.
+/// A frame that announces a length of 4 GiB is rejected.
 pub async fn a_length_of_4_gib_is_rejected<R: Runtime>() {
     rejects_frame::<R>(&u32::MAX.to_be_bytes()).await;
 }
 
-/// One byte more than is accepted.
+/// A frame one byte longer than the limit is rejected.
 pub async fn a_length_past_the_limit_is_rejected<R: Runtime>() {
     let limit = tidings_driver::core::DecodeLimits::default().max_packet_bytes;
     let length = u32::try_from(limit + 1).expect("a length fits");
     rejects_frame::<R>(&length.to_be_bytes()).await;
 }
 
-/// A packet of no bytes.
+/// An empty frame is rejected.
 pub async fn an_empty_frame_is_rejected<R: Runtime>() {
     rejects_frame::<R>(&[0; 4]).await;
 }
 
-/// An honest packet with more behind it, where it is the node's turn: not even the packet is taken.
+/// A valid packet with trailing bytes, sent when it is the node's turn to answer, is rejected whole.
 pub async fn bytes_after_a_packet_are_rejected<R: Runtime>() {
     let mut bytes = framed(&syn(&cluster_id())).to_vec();
     bytes.extend_from_slice(b"and then some");
@@ -130,7 +130,7 @@ pub async fn bytes_after_a_packet_are_rejected<R: Runtime>() {
     assert_eq!(stats.core.packets_received.syn, 0, "{stats:?}");
 }
 
-/// The same behind the last packet of an exchange, where the node would read no further.
+/// Trailing bytes are also rejected after the last packet of an exchange, where the node would read no further.
 pub async fn bytes_after_the_last_packet_are_rejected<R: Runtime>() {
     let victim = started::<R>("victim").await;
     let mut peer = Peer::<R>::dial(victim.local_addr()).await;
@@ -150,26 +150,26 @@ async fn rejects_frame<R: Runtime>(bytes: &[u8]) -> ClusterStats {
     peer.send(bytes).await.expect("the connection is open");
     peer.closed().await;
     let stats = goes_on(&victim, |stats| stats.driver.frames_rejected == 1).await;
-    assert_eq!(stats.driver.accepted_outcomes.timed_out, 0, "it is rejected at once, not after a deadline");
+    assert_eq!(stats.driver.accepted_outcomes.timed_out, 0, "the frame is rejected at once, not after a timeout");
     stats
 }
 
-/// Bytes that are no packet at all.
+/// A frame of random bytes is rejected as malformed.
 pub async fn random_bytes_are_rejected<R: Runtime>() {
-    // Not so random that one run differs from the next; no field of a packet begins with a byte of 0xff.
+    // The noise is the same in every run. The mask gives each byte wire type 7, which protobuf does not have.
     let noise: Vec<u8> = (0..1_000_u32).map(|n| (n.wrapping_mul(2_654_435_761) >> 24) as u8 | 0x87).collect();
     let stats = rejects_packet::<R>(&noise).await;
     assert_eq!(stats.core.rejected.malformed, 1, "{stats:?}");
 }
 
-/// An honest packet whose end is missing, in a frame that says so.
+/// A truncated packet in a well-formed frame is rejected as malformed.
 pub async fn a_truncated_packet_is_rejected<R: Runtime>() {
     let syn = syn(&cluster_id());
     let stats = rejects_packet::<R>(&syn[..syn.len() - 3]).await;
     assert_eq!(stats.core.rejected.malformed, 1, "{stats:?}");
 }
 
-/// An answer on an exchange that nobody opened.
+/// An Ack without a preceding Syn is rejected.
 pub async fn an_ack_that_comes_first_is_rejected<R: Runtime>() {
     let stats = rejects_packet::<R>(&packet(&cluster_id(), ack())).await;
     assert_eq!(stats.core.rejected.unexpected_message, 1, "{stats:?}");
@@ -185,7 +185,7 @@ async fn rejects_packet<R: Runtime>(bytes: &[u8]) -> ClusterStats {
     stats
 }
 
-/// A Syn of another cluster is answered with BadCluster, and its user is told.
+/// A Syn from another cluster is answered with `BadCluster` and raises an `OtherCluster` event.
 pub async fn a_packet_of_another_cluster_is_rejected<R: Runtime>() {
     let victim = started::<R>("victim").await;
     let mut events = victim.subscribe();
@@ -193,14 +193,14 @@ pub async fn a_packet_of_another_cluster_is_rejected<R: Runtime>() {
     peer.send(&framed(&syn("another"))).await.expect("the connection is open");
     assert_eq!(peer.packet().await.map(|packet| packet.message), Some(Message::BadCluster));
     peer.closed().await;
-    let event = soon::<R, _>("the other cluster is told of", events.next()).await.expect("running").expect("no lag");
+    let event = soon::<R, _>("the other cluster is reported", events.next()).await.expect("running").expect("no lag");
     assert!(matches!(event.kind, EventKind::OtherCluster { ref cluster_id, .. } if &**cluster_id == "another"));
     let stats = goes_on(&victim, |stats| stats.driver.packets_rejected == 1).await;
     assert_eq!((stats.core.rejected.other_cluster, stats.events.other_cluster), (1, 1), "{stats:?}");
     assert!(victim.live_nodes() == [victim.id().clone()] && victim.snapshot().members.len() <= 2);
 }
 
-/// Two nodes of different clusters that know each other as seeds stay apart.
+/// A node whose seed belongs to another cluster does not join it.
 pub async fn clusters_with_different_ids_stay_apart<R: Runtime>() {
     let ours = started::<R>("ours").await;
     let theirs = start(node::<R>("theirs").cluster_id("another").seed(ours.local_addr().to_string())).await;
@@ -210,11 +210,11 @@ pub async fn clusters_with_different_ids_stay_apart<R: Runtime>() {
     .await;
     for node in [&ours, &theirs] {
         assert_eq!(node.snapshot().members.len(), 1);
-        assert_eq!(node.stats().events.other_cluster, 1, "the user is told once");
+        assert_eq!(node.stats().events.other_cluster, 1, "the other cluster is reported once");
     }
 }
 
-/// A dialled peer that answers the Syn with an Ack, with noise, with a frame of 4 GiB.
+/// A node rejects a dialled peer that answers the Syn with an Ack, with noise, or with a 4 GiB frame.
 pub async fn bad_answers_are_rejected<R: Runtime>() {
     let out_of_turn = answered::<R>(&framed(&packet(&cluster_id(), ack()))).await;
     assert!(out_of_turn.core.rejected.unexpected_message >= 1, "{out_of_turn:?}");
@@ -224,7 +224,7 @@ pub async fn bad_answers_are_rejected<R: Runtime>() {
     assert!(huge.driver.frames_rejected >= 1, "{huge:?}");
 }
 
-/// What a node counts whose seed answers with these bytes.
+/// Starts a node whose seed replies with `answer`, and returns the node's stats once it has rejected the reply.
 async fn answered<R: Runtime>(answer: &[u8]) -> ClusterStats {
     let listener = soon::<R, _>("a port", R::bind(ANY_PORT)).await.expect("a free port");
     let address: SocketAddr = R::local_addr(&listener).expect("a bound address");
@@ -238,9 +238,10 @@ async fn answered<R: Runtime>(answer: &[u8]) -> ClusterStats {
     goes_on(&victim, |stats| stats.driver.packets_rejected + stats.driver.frames_rejected >= 1).await
 }
 
-/// Waits until the misdeed is counted, and sees that the node closed it and still answers honest peers.
+/// Waits until `counted` holds, checks that the node still answers honest peers, and shuts it down. Returns the stats
+/// from when the fault was counted.
 async fn goes_on<R: Runtime>(victim: &Cluster<R>, counted: impl Fn(&ClusterStats) -> bool) -> ClusterStats {
-    until::<R>("the misdeed is counted", || counted(&victim.stats())).await;
+    until::<R>("the fault is counted", || counted(&victim.stats())).await;
     let stats = victim.stats();
     // An honest peer on a busy machine may miss the short deadline too, but not every time.
     let deadline = R::now() + crate::wait::PATIENCE;

@@ -1,4 +1,4 @@
-//! Finding a cluster without seeds: by addresses that turn up later, and by members that are remembered.
+//! Joining a cluster without working seeds: through addresses given at run time, and through remembered members.
 
 use std::path::PathBuf;
 use std::{env, fs, process};
@@ -9,20 +9,19 @@ use crate::peer::{nobody, silent_listener};
 use crate::wait::{PATIENCE, soon, until};
 use crate::{node, sees, start, started};
 
-/// A running node dials the addresses that it is given, also if there are more than it may dial at once, and says who
-/// answered first.
+/// `join` dials all the given addresses, even more than the concurrency limit, and returns the first node to answer.
 pub async fn a_running_node_joins_others<R: Runtime>() {
     let first = start(node::<R>("first").config(|config| config.max_concurrent_gossip = 2)).await;
     let second = started::<R>("second").await;
     let (_silent, silent) = silent_listener();
-    let joined = soon::<R, _>("it joins", first.join([silent, nobody(), second.local_addr()])).await;
+    let joined = soon::<R, _>("the node joins", first.join([silent, nobody(), second.local_addr()])).await;
     assert_eq!(joined.as_ref(), Ok(&second.id()));
     for node in [&first, &second] {
         node.wait_for_members(2, PATIENCE).await.expect("they see each other");
     }
 }
 
-/// Where nobody is joined the node says what went wrong at each address.
+/// If no address leads to the cluster, the error of `join` gives the reason for each.
 pub async fn joining_in_vain_says_why<R: Runtime>() {
     let cluster = started::<R>("a").await;
     let stranger = start(node::<R>("a").cluster_id("another")).await;
@@ -34,7 +33,7 @@ pub async fn joining_in_vain_says_why<R: Runtime>() {
     }
     assert!(text.contains("connection refused") && text.contains("another cluster"), "{text}");
 
-    let error = cluster.join(["127.0.0.1:1", "nowhere"]).await.expect_err("the second is none").to_string();
+    let error = cluster.join(["127.0.0.1:1", "nowhere"]).await.expect_err("the second address is invalid").to_string();
     assert!(error.contains("\"nowhere\"") && error.contains("host:port"), "{error}");
     let error = cluster.join([""; 0]).await.expect_err("nobody to join").to_string();
     assert!(error.contains("no address"), "{error}");
@@ -42,44 +41,44 @@ pub async fn joining_in_vain_says_why<R: Runtime>() {
     assert_eq!(cluster.join([stranger.local_addr()]).await, Err(JoinError::Stopped));
 }
 
-/// A node whose seeds are all gone finds its cluster by those that it remembers.
+/// A node whose seeds are all gone finds its cluster through its members file.
 pub async fn a_node_finds_its_cluster_by_whom_it_remembers<R: Runtime>() {
     let file = MembersFile::new::<R>("found");
     let first = started::<R>("first").await;
     let port = first.local_addr().port();
     let second = start(node::<R>("second").seed(first.local_addr()).remember_members(&file.0)).await;
-    until::<R>("both nodes are alive at both", || sees(&first, &second) && sees(&second, &first)).await;
+    until::<R>("both nodes see each other", || sees(&first, &second) && sees(&second, &first)).await;
     second.shutdown().await;
     let is_remembered = |text: &str| text.contains(&format!("\n127.0.0.1:{port}\n"));
-    let text = fs::read_to_string(&file.0).expect("it is written at the end, if not before");
+    let text = fs::read_to_string(&file.0).expect("the members file is written at shutdown at the latest");
     assert!(is_remembered(&text), "{text}");
 
     let second = start(node::<R>("second").seed(nobody()).remember_members(&file.0)).await;
-    until::<R>("it is back", || sees(&first, &second) && sees(&second, &first)).await;
+    until::<R>("the node has rejoined", || sees(&first, &second) && sees(&second, &first)).await;
     drop((first, second));
 
-    // While it is alone it forgets nobody.
+    // A node that is alone keeps the members in its file.
     let alone = start(node::<R>("second").seed(nobody()).remember_members(&file.0)).await;
-    until::<R>("it has looked for others", || alone.stats().driver.dial_failed > 20).await;
+    until::<R>("the node has tried to dial others", || alone.stats().driver.dial_failed > 20).await;
     alone.shutdown().await;
-    assert!(is_remembered(&fs::read_to_string(&file.0).expect("it is there")));
+    assert!(is_remembered(&fs::read_to_string(&file.0).expect("the members file exists")));
 }
 
-/// A file that is damaged, and one that cannot be written, keep no node from starting, nor are they lost.
+/// A node starts even if its members file is damaged or cannot be written. A damaged file is kept under another name.
 pub async fn a_damaged_file_of_members_stops_nobody<R: Runtime>() {
     let file = MembersFile::new::<R>("damaged");
-    fs::write(&file.0, "not ours").expect("a file in a folder for such");
+    fs::write(&file.0, "not ours").expect("the temporary folder is writable");
     let first = start(node::<R>("first").remember_members(&file.0)).await;
     let nowhere = file.0.join("no-such-folder").join("members");
     let second = start(node::<R>("second").seed(first.local_addr()).remember_members(nowhere)).await;
-    until::<R>("both nodes are alive at both", || sees(&first, &second) && sees(&second, &first)).await;
+    until::<R>("both nodes see each other", || sees(&first, &second) && sees(&second, &first)).await;
     let kept = || fs::read_to_string(file.0.with_extension("damaged")).ok();
-    until::<R>("it is kept aside", || kept().as_deref() == Some("not ours")).await;
-    let stop = |node: Cluster<R>| async move { soon::<R, _>("it stops", node.shutdown()).await };
+    until::<R>("the damaged file is moved aside", || kept().as_deref() == Some("not ours")).await;
+    let stop = |node: Cluster<R>| async move { soon::<R, _>("the node stops", node.shutdown()).await };
     assert_eq!((stop(second).await.tasks_unfinished, stop(first).await.tasks_unfinished), (0, 0));
 }
 
-/// A path in a folder of its own.
+/// The path of a members file in a temporary folder, which is deleted on drop.
 struct MembersFile(PathBuf);
 
 impl MembersFile {

@@ -39,7 +39,7 @@ async fn news_travels<R: Runtime>(from: &Cluster<R>, to: &Cluster<R>, value: &st
     until::<R>("news travels", || value_at(to, from, "news").as_deref() == Some(value)).await;
 }
 
-/// Short and long packets follow each other on a connection with TLS, and a reload ends that connection.
+/// A kept TLS connection carries long and short packets, and reloading the certificates closes it.
 pub async fn connections_are_reused_until_certificates_are_reloaded<R: Runtime>() {
     let authority = Authority::new("authority");
     let ((n1, _files1), (n2, _files2)) = (member::<R>("n1", &authority), member::<R>("n2", &authority));
@@ -56,7 +56,7 @@ pub async fn connections_are_reused_until_certificates_are_reloaded<R: Runtime>(
     assert_eq!(n1.stats().driver.frames_rejected + n2.stats().driver.frames_rejected, 0);
 }
 
-/// No connection outlives the certificate that it began with.
+/// A kept connection ends when its certificate expires, so the member drops out.
 pub async fn a_member_whose_certificate_expires_is_out<R: Runtime>() {
     let authority = Authority::new("authority");
     let (n1, _files1) = member::<R>("n1", &authority);
@@ -70,7 +70,8 @@ pub async fn a_member_whose_certificate_expires_is_out<R: Runtime>() {
     until::<R>("the member is out", || SystemTime::now() > end && !sees(&n1, &n2)).await;
 }
 
-/// Relays connections to `to`. Whenever `epoch` rises, it closes the open ones, or with `forgets` stops relaying them.
+/// Relays connections to `to`. Whenever `epoch` changes, closes the open connections, or silently stops relaying them
+/// if `forgets` is set.
 async fn relay<R: Runtime>(listener: R::Listener, to: SocketAddr, epoch: Arc<AtomicUsize>, forgets: bool) {
     while let Ok((near, _)) = R::accept(&listener).await {
         let (epoch, began) = (Arc::clone(&epoch), epoch.load(Ordering::SeqCst));
@@ -97,7 +98,7 @@ async fn relay<R: Runtime>(listener: R::Listener, to: SocketAddr, epoch: Arc<Ato
     }
 }
 
-/// A node reaches its peer through a proxy that closes connections, or a NAT that forgets them.
+/// A node replaces kept connections that a proxy closes or a NAT forgets.
 pub async fn connections_that_are_cut_or_forgotten_are_replaced<R: Runtime>() {
     for forgets in [false, true] {
         let listener = R::bind(ANY_PORT).await.expect("a free port");

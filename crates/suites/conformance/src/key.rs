@@ -1,4 +1,4 @@
-//! A cluster with a key: it forms, keeps strangers out, and changes its key while it runs.
+//! A cluster with a shared key: it forms, keeps strangers out, and rotates its key while running.
 
 use std::cell::RefCell;
 use std::path::{Path, PathBuf};
@@ -11,15 +11,15 @@ use crate::peer::{ANY_PORT, Peer, framed, syn};
 use crate::wait::{soon, until};
 use crate::{node, sees, start, value_at};
 
-/// A key.
+/// The cluster key that scenarios start with.
 pub const OLD: &str = "1f0e1d0c1b0a190817061504130211000f0e0d0c0b0a09080706050403020100";
 const NEW: &str = "a3d5f7092b4d6f8193b5d7f91b3d5f7193b5d7f91b3d5f7193b5d7f91b3d5f71";
 
-/// The key files by which a cluster gets its first key, and then another one.
+/// The contents of the key file at each step from plaintext to a first key, and on to a second key.
 pub const STEPS: [&[&str]; 6] = [&["plaintext", OLD], &[OLD, "plaintext"], &[OLD], &[OLD, NEW], &[NEW, OLD], &[NEW]];
 
 thread_local! {
-    /// The key of all nodes of the scenario that runs on this thread.
+    /// The key file shared by all nodes of the scenario on this thread, if any.
     pub(crate) static COMMON: RefCell<Option<KeyFile>> = const { RefCell::new(None) };
 }
 
@@ -30,12 +30,12 @@ pub fn with_key(scenario: impl FnOnce()) {
     COMMON.set(None);
 }
 
-/// A key file, which is removed at the end.
+/// A temporary key file, deleted on drop.
 #[derive(Debug)]
 pub struct KeyFile(PathBuf);
 
 impl KeyFile {
-    /// A new one with these lines.
+    /// Creates a key file with these lines.
     #[must_use]
     pub fn new(lines: &[&str]) -> KeyFile {
         static COUNT: AtomicUsize = AtomicUsize::new(0);
@@ -45,7 +45,7 @@ impl KeyFile {
         file
     }
 
-    /// Replaces its lines.
+    /// Replaces the file's lines.
     pub fn write(&self, lines: &[&str]) {
         fs::write(&self.0, lines.join("\n")).expect("a file for keys");
         self.allow(0o600);
@@ -60,7 +60,7 @@ impl KeyFile {
     #[cfg(not(unix))]
     fn allow(&self, _: u32) {}
 
-    /// Where it is.
+    /// Returns the file's path.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.0
@@ -73,7 +73,7 @@ impl Drop for KeyFile {
     }
 }
 
-/// A cluster of three, each with these lines in a key file of its own.
+/// Starts a cluster of three nodes, each with its own key file that holds `lines`.
 async fn cluster<R: Runtime>(lines: &[&str]) -> [(Cluster<R>, KeyFile); 3] {
     let mut seed = None;
     let mut members = Vec::new();
@@ -90,7 +90,8 @@ async fn cluster<R: Runtime>(lines: &[&str]) -> [(Cluster<R>, KeyFile); 3] {
 }
 
 async fn all_see_all<R: Runtime>(members: &[(Cluster<R>, KeyFile); 3]) {
-    until::<R>("all see all", || members.iter().all(|(a, _)| members.iter().all(|(b, _)| sees(a, b)))).await;
+    until::<R>("all nodes see each other", || members.iter().all(|(a, _)| members.iter().all(|(b, _)| sees(a, b))))
+        .await;
 }
 
 fn refused<R: Runtime>(node: &Cluster<R>) -> u64 {
@@ -116,8 +117,8 @@ pub async fn a_cluster_with_a_key_forms<R: Runtime>() {
     }
 }
 
-/// Without the key, with another one, or with another cluster's id: nobody gets in or learns anything, and both sides are
-/// told why.
+/// A node with no key, another key or another cluster id neither joins nor learns of a member, and both sides count the
+/// failures.
 pub async fn strangers_stay_out<R: Runtime>() {
     let file = KeyFile::new(&[OLD]);
     let other = KeyFile::new(&[NEW]);
@@ -131,18 +132,18 @@ pub async fn strangers_stay_out<R: Runtime>() {
         let dialler = start(stranger().seed(dialled.local_addr().to_string())).await;
         until::<R>("the dialler is refused", || refused(&dialled) >= 2).await;
         let failed = || dialler.stats().driver.failed + dialler.stats().driver.key_refused;
-        until::<R>("it notices", || failed() >= 2).await;
+        until::<R>("the dialler counts the failures", || failed() >= 2).await;
         let seeking = start(member().seed(dialler.local_addr().to_string())).await;
-        until::<R>("nobody is let in", || refused(&seeking) >= 2).await;
+        until::<R>("the member's dials to the stranger fail", || refused(&seeking) >= 2).await;
         for (one, two) in [(&dialled, &dialler), (&dialler, &dialled), (&seeking, &dialler), (&dialler, &seeking)] {
             assert!(one.node_state(&two.id()).is_none(), "{} knows {}", one.id(), two.id());
         }
         let friend = start(node::<R>("friend").key_file(file.path()).seed(dialled.local_addr().to_string())).await;
-        until::<R>("who has the key gets in", || sees(&dialled, &friend) && sees(&friend, &dialled)).await;
+        until::<R>("a node with the key joins", || sees(&dialled, &friend) && sees(&friend, &dialled)).await;
     }
 }
 
-/// Bytes that an honest node would never send.
+/// A node with a key refuses plaintext, HTTP, and forged or truncated handshakes.
 pub async fn bytes_without_the_key_are_refused<R: Runtime>() {
     let file = KeyFile::new(&[OLD]);
     let victim = start(node::<R>("victim").key_file(file.path())).await;
@@ -161,13 +162,13 @@ pub async fn bytes_without_the_key_are_refused<R: Runtime>() {
             let stats = victim.stats().driver;
             stats.key_refused + stats.failed + stats.accepted_outcomes.cancelled
         };
-        until::<R>("it is counted", || counted() > count as u64).await;
+        until::<R>("the refusal is counted", || counted() > count as u64).await;
     }
     assert_eq!(victim.stats().core.packets_received.total(), 0);
     until::<R>("no exchange stays open", || victim.stats().driver.exchanges_open == 0).await;
 }
 
-/// A listener that keeps what comes reads no word of it.
+/// A listener that captures a node's handshake does not find the node's name in it.
 pub async fn traffic_is_encrypted<R: Runtime>() {
     let file = KeyFile::new(&[OLD]);
     let listener = R::bind(ANY_PORT).await.expect("a free port");
@@ -179,8 +180,8 @@ pub async fn traffic_is_encrypted<R: Runtime>() {
     assert!(!hello.windows(9).any(|part| part == b"secretive"));
 }
 
-/// A cluster gets its first key, and then another one. Each step is made on one node after the other, while keys are written;
-/// nobody is lost, and a step that comes too early is refused.
+/// A cluster moves from plaintext to a key and then to a second key, one node at a time, while values are written. No
+/// node is declared dead, and skipping a step is refused.
 pub async fn the_key_changes_in_mid_traffic<R: Runtime>() {
     let members = cluster::<R>(STEPS[0]).await;
     let [(n1, first), (n2, _), (n3, _)] = &members;
@@ -208,8 +209,10 @@ pub async fn the_key_changes_in_mid_traffic<R: Runtime>() {
             let arrived = || [n1, n3].iter().all(|node| value_at(node, n2, "step") == Some(number.to_string()));
             until::<R>("news arrives", arrived).await;
             let ids = || value_at(member, member, "cluster.key");
-            until::<R>("all know", || members.iter().all(|(node, _)| value_at(node, member, "cluster.key") == ids()))
-                .await;
+            until::<R>("all nodes know the member's key ids", || {
+                members.iter().all(|(node, _)| value_at(node, member, "cluster.key") == ids())
+            })
+            .await;
         }
     }
     while let Some(Ok(event)) = events.try_next() {
@@ -217,7 +220,7 @@ pub async fn the_key_changes_in_mid_traffic<R: Runtime>() {
     }
 }
 
-/// Keys in memory are the same as those in a file, and change in the same steps. By force, a member is shut out.
+/// In-memory keys work with those from a file and rotate in the same steps. A forced rotation shuts a member out.
 pub async fn keys_in_memory_change_and_shut_a_member_out<R: Runtime>() {
     let keys = |lines: &[&str]| lines.join("\n").parse::<ClusterKeys>().expect("keys");
     let file = KeyFile::new(&[OLD]);
@@ -229,8 +232,8 @@ pub async fn keys_in_memory_change_and_shut_a_member_out<R: Runtime>() {
         sees(one, other) && value_at(one, other, "cluster.key") == other.get("cluster.key").map(|ids| ids.to_string())
     };
     let all_know = || knows(n1, n2) && knows(n2, n1) && knows(n1, &out) && knows(n2, &out);
-    until::<R>("all know all", all_know).await;
-    assert!(matches!(n1.reload_key(), Err(KeyError::NotConfigured)), "it has no file");
+    until::<R>("all nodes know each other's key ids", all_know).await;
+    assert!(matches!(n1.reload_key(), Err(KeyError::NotConfigured)), "the node has no key file");
 
     stay.iter().for_each(|node| node.set_keys(keys(&[OLD, NEW])).expect("a step that cuts nobody off"));
     until::<R>("all know of the new key", all_know).await;
@@ -238,14 +241,17 @@ pub async fn keys_in_memory_change_and_shut_a_member_out<R: Runtime>() {
     assert_eq!(n1.force_set_keys(keys(&[NEW, OLD])).expect("a forced step"), ["out"]);
     n2.force_set_keys(keys(&[NEW, OLD])).expect("a forced step");
     stay.iter().for_each(|node| drop(node.force_set_keys(keys(&[NEW])).expect("a forced step")));
-    until::<R>("it is shut out", || stay.iter().all(|node| !sees(node, &out) && !sees(&out, node))).await;
+    until::<R>("the member with the old key is shut out", || {
+        stay.iter().all(|node| !sees(node, &out) && !sees(&out, node))
+    })
+    .await;
     n1.set("later", "1").expect("a short value");
     until::<R>("the others go on", || sees(n2, n1) && value_at(n2, n1, "later").is_some()).await;
     assert_eq!(value_at(&out, n1, "later"), None);
     assert!(!format!("{:?}", keys(&[NEW])).contains(&NEW[..12]));
 }
 
-/// Each error names the file and what to do, and no error shows a key.
+/// A bad key file is refused with a reason, and no error reveals a key.
 pub async fn a_bad_key_file_is_refused_with_a_reason<R: Runtime>() {
     let refusal = async |file: &KeyFile| match node::<R>("refused").key_file(file.path()).start().await {
         Err(StartError::Key(error)) => error.to_string(),
@@ -278,7 +284,7 @@ pub async fn a_bad_key_file_is_refused_with_a_reason<R: Runtime>() {
         start(node::<R>("started").key_file(public.path())).await;
     }
 
-    // A file that has become bad leaves the keys as they are.
+    // A failed reload keeps the current keys.
     let file = KeyFile::new(&[OLD]);
     let running = start(node::<R>("running").key_file(file.path())).await;
     file.write(&["oops"]);

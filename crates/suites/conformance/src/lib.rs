@@ -1,8 +1,9 @@
-//! What every runtime's driver must do, as scenarios that are written once.
+//! Conformance scenarios that the driver must pass on every runtime.
 //!
-//! A runtime crate calls [`tests!`], which makes a test of each scenario. A scenario panics where the driver fails it. All wait for what they expect, with a generous deadline; none takes a fixed sleep as proof.
+//! A runtime crate calls [`tests!`], which generates a test for each scenario. A scenario panics if the driver fails
+//! it. Scenarios wait for a condition with a generous deadline; none relies on a fixed sleep.
 //!
-//! The hostile peers are written on the same [`Runtime`], so that they exercise it too.
+//! The hostile peers run on the same [`Runtime`], so they exercise it too.
 
 mod list;
 mod peer;
@@ -35,13 +36,13 @@ use std::time::Duration;
 
 use tidings_driver::{Builder, Cluster, Runtime, Transport};
 
-/// The id of a test's own cluster: its name, which is that of the thread that it runs on. Tests run side by side, and the port
-/// of a node that has ended may be given to a node of another test next.
+/// Returns a cluster id unique to the current test: the name of its thread. Tests run in parallel, and a stopped node's
+/// port may be reused by a node of another test.
 fn cluster_id() -> String {
     std::thread::current().name().unwrap_or("conformance").to_owned()
 }
 
-/// A node on a port of its own, with rounds fast enough for a test.
+/// Returns a builder for a node in the test's cluster, with 50 ms gossip rounds.
 fn node<R: Runtime>(name: &str) -> Builder<R> {
     let builder = Cluster::builder(name).cluster_id(cluster_id()).gossip_interval(Duration::from_millis(50));
     key::COMMON.with_borrow(|key| match key {
@@ -50,7 +51,7 @@ fn node<R: Runtime>(name: &str) -> Builder<R> {
     })
 }
 
-/// As [`node`], started.
+/// Starts a node with the defaults of [`node`].
 async fn started<R: Runtime>(name: &str) -> Cluster<R> {
     start(node(name)).await
 }
@@ -59,11 +60,11 @@ async fn start<R: Runtime>(builder: Builder<R>) -> Cluster<R> {
     builder.start().await.unwrap_or_else(|error| panic!("the node does not start: {error}"))
 }
 
-/// Two nodes that see each other alive.
+/// Starts two nodes and waits until they see each other as live.
 async fn pair<R: Runtime>() -> (Cluster<R>, Cluster<R>) {
     let first = started::<R>("first").await;
     let second = start(node::<R>("second").seed(first.local_addr().to_string())).await;
-    wait::until::<R>("both nodes are alive at both", || sees(&first, &second) && sees(&second, &first)).await;
+    wait::until::<R>("both nodes see each other", || sees(&first, &second) && sees(&second, &first)).await;
     (first, second)
 }
 
@@ -71,7 +72,7 @@ fn sees<R: Runtime>(observer: &Cluster<R>, other: &Cluster<R>) -> bool {
     observer.live_nodes().contains(&other.id())
 }
 
-/// What `observer` holds of a key of `owner`'s.
+/// Returns the value of `owner`'s key as `observer` sees it.
 fn value_at<R: Runtime>(observer: &Cluster<R>, owner: &Cluster<R>, key: &str) -> Option<String> {
     observer.node_state(&owner.id())?.get(key).map(str::to_owned)
 }

@@ -1,4 +1,4 @@
-//! The end of a node: leaving, shutting down, dropping the handle.
+//! Stopping a node: leaving, shutting down, dropping the handle.
 
 use std::time::Duration;
 
@@ -10,12 +10,12 @@ use crate::peer::Peer;
 use crate::wait::{soon, until};
 use crate::{node, pair, sees, start, started, tls};
 
-/// A node that leaves is seen as left, not as dead, by all.
+/// Every peer sees a node that leaves as left, not as dead.
 pub async fn a_node_that_leaves_is_seen_as_left<R: Runtime>() {
     let (first, second) = pair::<R>().await;
     let third = start(node::<R>("third").seed(first.local_addr().to_string())).await;
     let nodes = [&first, &second, &third];
-    until::<R>("all see all", || nodes.iter().all(|a| nodes.iter().all(|b| sees(a, b)))).await;
+    until::<R>("all nodes see each other", || nodes.iter().all(|a| nodes.iter().all(|b| sees(a, b)))).await;
     let mut events = [first.subscribe(), second.subscribe()];
 
     let report = soon::<R, _>("the third leaves", third.leave()).await;
@@ -33,8 +33,8 @@ pub async fn a_node_that_leaves_is_seen_as_left<R: Runtime>() {
         }
     }
     for node in [&first, &second] {
-        // In plaintext anybody could say that it leaves: as long as its messages arrive, it is live again.
-        until::<R>("it has left for good", || node.left_nodes().contains(&gone)).await;
+        // A plaintext farewell could be forged, so the node counts as live while its messages still arrive.
+        until::<R>("the node has left for good", || node.left_nodes().contains(&gone)).await;
         assert!(!node.live_nodes().contains(&gone));
         assert_eq!(node.stats().events.died, 0);
     }
@@ -45,17 +45,17 @@ pub async fn leaving_does_not_wait_for_a_round<R: Runtime>() {
     let quiet = start(node::<R>("quiet").gossip_interval(Duration::from_secs(3_600))).await;
     let other = start(node::<R>("other").seed(quiet.local_addr().to_string())).await;
     until::<R>("they see each other", || sees(&quiet, &other) && sees(&other, &quiet)).await;
-    let report = soon::<R, _>("it leaves", quiet.leave()).await;
+    let report = soon::<R, _>("the node leaves", quiet.leave()).await;
     assert_eq!((report.notified, report.timed_out), (1, false));
-    until::<R>("it is seen as left", || other.left_nodes().contains(&quiet.id())).await;
+    until::<R>("the node is seen as left", || other.left_nodes().contains(&quiet.id())).await;
     assert_eq!(other.stats().events.died, 0);
 }
 
-/// Over TLS a farewell is the node's own word: it counts when it comes. In plaintext anybody could say it, so that it counts
-/// when the node falls silent, which here would take an hour.
+/// Over TLS a farewell is authenticated and takes effect on arrival. A plaintext farewell could be forged, so it takes
+/// effect only when the node falls silent, which here would take an hour.
 pub async fn leaving_over_tls_counts_at_once<R: Runtime>() {
     let authority = Authority::new("authority");
-    // A farewell lasts for four of its rounds, on a busy machine too.
+    // A farewell lasts four rounds, so long rounds leave enough time on a busy machine.
     let (leaver, _leaver_files) = tls::member::<R>("leaver", &authority);
     let leaver = start(leaver.gossip_interval(Duration::from_secs(10)).leave_timeout(Duration::from_secs(60))).await;
     let hour = Some(Duration::from_secs(3_600));
@@ -64,18 +64,18 @@ pub async fn leaving_over_tls_counts_at_once<R: Runtime>() {
     let (observer, _observer_files) = tls::member::<R>("observer", &authority);
     let observer = start(observer.failure_detector(patient).seed(leaver.local_addr().to_string())).await;
     tls::all_see_all(&[&leaver, &observer]).await;
-    assert_eq!(soon::<R, _>("it leaves", leaver.leave()).await.notified, 1);
-    until::<R>("it is seen as left", || observer.left_nodes().contains(&leaver.id())).await;
+    assert_eq!(soon::<R, _>("the node leaves", leaver.leave()).await.notified, 1);
+    until::<R>("the node is seen as left", || observer.left_nodes().contains(&leaver.id())).await;
     assert_eq!((observer.stats().events.left, observer.stats().events.died), (1, 0));
 }
 
-/// A node with nobody to tell leaves all the same, and says that it told nobody.
+/// A node with no peers still leaves, and reports that it notified none.
 pub async fn leaving_alone_tells_nobody<R: Runtime>() {
     let lonely = start(node::<R>("lonely").leave_timeout(Duration::from_millis(300))).await;
-    let report = soon::<R, _>("it leaves", lonely.leave()).await;
+    let report = soon::<R, _>("the node leaves", lonely.leave()).await;
     assert_eq!(report.notified, 0);
     assert!(!lonely.is_running());
-    assert_eq!(soon::<R, _>("it has left", lonely.leave()).await.notified, 0, "a second call changes nothing");
+    assert_eq!(soon::<R, _>("the node has left", lonely.leave()).await.notified, 0, "a second call changes nothing");
 }
 
 /// A shutdown frees the port before it returns, can be called again, and leaves a handle that still answers.
@@ -92,7 +92,7 @@ pub async fn a_shutdown_frees_the_port<R: Runtime>() {
     assert_eq!(second.get("key").as_deref(), Some("value"));
     assert_eq!(second.set("key", "later"), Err(WriteError::Stopped));
     assert_eq!(second.get("key").as_deref(), Some("value"));
-    assert!(sees(&second, &first), "it remembers");
+    assert!(sees(&second, &first), "the stopped node still lists its peer");
     assert_eq!(second.stats().driver.exchanges_open, 0);
 
     // The first node goes on alone; the second does nothing more.
@@ -101,7 +101,7 @@ pub async fn a_shutdown_frees_the_port<R: Runtime>() {
     assert_eq!(second.stats().core.rounds, rounds);
 }
 
-/// An exchange that is under way when the shutdown begins may still end well.
+/// An exchange that is open when the shutdown begins can still complete.
 pub async fn a_shutdown_finishes_open_exchanges<R: Runtime>() {
     let node = started::<R>("a").await;
     let mut peer = Peer::<R>::dial(node.local_addr()).await;
@@ -119,17 +119,17 @@ pub async fn a_shutdown_finishes_open_exchanges<R: Runtime>() {
     assert_eq!(node.stats().core.exchanges_completed, 1);
 }
 
-/// A shutdown that could wait for long waits for a silent peer no longer than that has time.
+/// A shutdown waits for a silent peer only until the packet timeout, however long the shutdown timeout is.
 pub async fn a_shutdown_ends_with_the_deadlines_of_exchanges<R: Runtime>() {
     let timeout = Duration::from_millis(400);
     let node = start(node::<R>("a").packet_timeout(timeout).shutdown_timeout(Duration::from_secs(3_600))).await;
     let _silent = Peer::<R>::dial(node.local_addr()).await;
     until::<R>("the connection is accepted", || node.stats().driver.exchanges_open == 1).await;
-    let report = soon::<R, _>("it shuts down", node.shutdown()).await;
+    let report = soon::<R, _>("the node shuts down", node.shutdown()).await;
     assert_eq!((report.exchanges_cancelled, node.stats().driver.timed_out), (0, 1));
 }
 
-/// The last handle stops the node when it is dropped: no deadline is waited for, and what hangs is cut off.
+/// Dropping the last handle stops the node at once and closes hanging connections.
 pub async fn dropping_the_last_handle_stops_the_node<R: Runtime>() {
     let hour = Duration::from_secs(3_600);
     let builder = node::<R>("a").packet_timeout(hour).exchange_timeout(hour).shutdown_timeout(hour);
@@ -144,7 +144,7 @@ pub async fn dropping_the_last_handle_stops_the_node<R: Runtime>() {
     assert!(clone.is_running(), "a handle is left");
     drop(clone);
 
-    // For whoever binds next, in this program or another.
+    // The port can be bound again immediately.
     drop(R::bind(address).await.expect("the port is free at once"));
     hanging.closed().await;
     while soon::<R, _>("the watch ends", watch.changed()).await.is_some() {}
@@ -152,7 +152,7 @@ pub async fn dropping_the_last_handle_stops_the_node<R: Runtime>() {
     assert_eq!(soon::<R, _>("the events end", events.next()).await, None);
 }
 
-/// A service that is replaced within its process comes back at its address without waiting.
+/// A new node can bind the address of a dropped one immediately.
 pub async fn a_dropped_node_is_followed_by_the_next_at_its_port<R: Runtime>() {
     let mut former = started::<R>("a").await;
     let address = former.local_addr();
@@ -165,17 +165,17 @@ pub async fn a_dropped_node_is_followed_by_the_next_at_its_port<R: Runtime>() {
     assert_eq!(former.local_addr(), address);
 }
 
-/// Leaving is over in its time, also when the only peer is gone without a word and the next round is far.
+/// `leave` returns after its timeout, even if the only peer has vanished and the next round is far off.
 pub async fn leaving_has_a_deadline<R: Runtime>() {
     let patience = Duration::from_millis(300);
     let quiet = node::<R>("quiet").gossip_interval(Duration::from_secs(3_600)).leave_timeout(patience);
     let quiet = start(quiet).await;
     let other = start(node::<R>("other").seed(quiet.local_addr().to_string())).await;
-    until::<R>("it sees the other", || sees(&quiet, &other)).await;
+    until::<R>("the node sees its peer", || sees(&quiet, &other)).await;
     drop(other);
 
     let begin = R::now();
-    let report = soon::<R, _>("it leaves", quiet.leave()).await;
+    let report = soon::<R, _>("the node leaves", quiet.leave()).await;
     assert_eq!((report.notified, report.timed_out), (0, true));
     assert!(R::now() - begin >= patience, "{:?}", R::now() - begin);
     assert!(!quiet.is_running());

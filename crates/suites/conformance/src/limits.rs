@@ -1,4 +1,4 @@
-//! How many exchanges there are at once, and what goes on meanwhile.
+//! Limits on concurrent exchanges, and gossip while exchanges hang.
 
 use std::future::Future;
 use std::io;
@@ -15,7 +15,7 @@ use crate::peer::{Peer, exchange, silent_listener};
 use crate::wait::until;
 use crate::{cluster_id, node, sees, start, started, value_at};
 
-/// Longer than any scenario: what hangs, hangs.
+/// A timeout that never expires during a scenario.
 const FOR_EVER: Duration = Duration::from_secs(3_600);
 
 fn patient<R: Runtime>(name: &str) -> Builder<R> {
@@ -25,7 +25,7 @@ fn patient<R: Runtime>(name: &str) -> Builder<R> {
 /// Silent connections fill the limit on inbound exchanges. An honest peer is refused then, and served once there is
 /// room again.
 pub async fn inbound_exchanges_are_capped<R: Runtime>() {
-    // No round of its own, and nobody is asked which dialect it speaks: every exchange counted here is inbound.
+    // The node runs no rounds and probes no dialects, so every exchange counted here is inbound.
     let builder = patient::<R>("victim").gossip_interval(FOR_EVER).dialect(Dialect::Aiocluster);
     let victim = start(builder.config(|config| config.limits.max_accepted_exchanges = 3)).await;
     let mut silent = Vec::new();
@@ -54,7 +54,7 @@ pub async fn outbound_exchanges_are_capped<R: Runtime>() {
     let seeds = silent.iter().map(|(_, address)| address.to_string());
     let builder = patient::<R>("victim").seeds(seeds).config(|config| config.max_concurrent_gossip = 2);
     let victim = start(builder.shutdown_timeout(Duration::from_millis(50))).await;
-    until::<R>("more are wanted than allowed", || {
+    until::<R>("the limit has prevented exchanges", || {
         let stats = victim.stats();
         assert!(stats.driver.exchanges_open <= 2, "{stats:?}");
         stats.core.exchanges_not_opened >= 5
@@ -63,13 +63,17 @@ pub async fn outbound_exchanges_are_capped<R: Runtime>() {
     assert_eq!(victim.stats().driver.dialled, 2);
 
     let report = victim.shutdown().await;
-    assert_eq!(report.exchanges_cancelled, 2, "a shutdown cuts off what hangs");
+    assert_eq!(report.exchanges_cancelled, 2, "a shutdown cancels hanging exchanges");
     let stats = victim.stats();
     assert_eq!((stats.driver.exchanges_open, stats.driver.cancelled), (0, 2), "{stats:?}");
-    assert_eq!((stats.core.exchanges_opened, stats.core.exchanges_failed), (2, 2), "the core knows: {stats:?}");
+    assert_eq!(
+        (stats.core.exchanges_opened, stats.core.exchanges_failed),
+        (2, 2),
+        "the core counts them as failed: {stats:?}"
+    );
 }
 
-/// While exchanges with silent peers hang, the others hear all the news.
+/// Updates still reach healthy peers while exchanges with silent peers hang.
 pub async fn rounds_go_on_while_peers_hang<R: Runtime>() {
     let silent: Vec<_> = (0..3).map(|_| silent_listener()).collect();
     let seeds = silent.iter().map(|(_, address)| address.to_string());
@@ -88,11 +92,11 @@ pub async fn rounds_go_on_while_peers_hang<R: Runtime>() {
     assert!(stats.driver.exchanges_open > 0, "the silent peers still hang: {stats:?}");
 }
 
-/// Two hundred exchanges a second beside fifty connections on which nothing comes: each exchange succeeds, no more are
-/// open than there are peers, and the node has as many rounds as one that is left in peace.
+/// A node serves 200 exchanges a second beside 50 silent connections. Every exchange succeeds, the number of open ones
+/// stays bounded, and the node runs as many rounds as an unloaded one.
 pub async fn honest_exchanges_succeed_beside_silent_connections<R: Runtime>() {
     const SILENT: usize = 50;
-    // One that is late does not make the next ones pile up: each client has one exchange at a time.
+    // Each client runs one exchange at a time, so late exchanges do not pile up.
     const CLIENTS: usize = 20;
     const EACH: usize = 40;
     const PACE: Duration = Duration::from_millis(100);
@@ -122,11 +126,11 @@ pub async fn honest_exchanges_succeed_beside_silent_connections<R: Runtime>() {
             }
         });
     }
-    // Those of the clients, one of each that the victim is about to forget, those of the other node and the victim's own.
+    // The silent connections, two exchanges per client (one open, one closing), and those between the two nodes.
     let most = (SILENT + 2 * CLIENTS + 10) as u64;
     until::<R>("all exchanges are over", || {
         let open = victim.stats().driver.exchanges_open;
-        assert!(open <= most, "{open} are open");
+        assert!(open <= most, "{open} exchanges are open");
         tally.succeeded.load(Ordering::SeqCst) + tally.failed.load(Ordering::SeqCst) == CLIENTS * EACH
     })
     .await;
@@ -135,17 +139,17 @@ pub async fn honest_exchanges_succeed_beside_silent_connections<R: Runtime>() {
 
     assert_eq!(tally.failed.load(Ordering::SeqCst), 0, "{after:?}");
     assert!(after.driver.exchanges_open >= SILENT as u64, "the silent ones still hang: {after:?}");
-    // How many there are in these seconds depends on the machine, but it treats both nodes alike.
+    // The number of rounds depends on the machine, which slows both nodes alike.
     assert!(busy.abs_diff(quiet) <= 2 + quiet / 4, "{busy} rounds, and {quiet} of the other node");
-    // The two nodes give up earlier what they dial themselves, and a busy machine may be too slow for that.
+    // Only accepted exchanges are checked: dialled ones have a shorter deadline, which a busy machine may miss.
     assert_eq!((after.driver.accept_refused, after.driver.accepted_outcomes.timed_out), (0, 0), "{after:?}");
     assert_eq!((after.core.rejected.total(), after.events.died), (0, 0), "{after:?}");
     assert!(sees(&victim, &other) && sees(&other, &victim));
-    // Itself, the other, and whom all clients speak for, who is soon forgotten.
+    // The two nodes, and the stranger that all clients pose as.
     assert!(victim.snapshot().members.len() <= 3, "{:?}", victim.snapshot().members);
 
     drop(silent);
-    until::<R>("what was silent is closed", || victim.stats().driver.exchanges_open < 10).await;
+    until::<R>("the silent connections are closed", || victim.stats().driver.exchanges_open < 10).await;
 }
 
 #[derive(Default)]
@@ -164,7 +168,7 @@ pub async fn accepting_survives_a_lack_of_file_descriptors<R: Runtime>() {
     assert!(R::now() - begin >= Duration::from_millis(310), "{:?}", R::now() - begin);
 }
 
-/// `R`, whose listeners fail to accept a few times, as when the process has no file descriptor left.
+/// Wraps `R` so that its listeners' first accepts fail, as when the process is out of file descriptors.
 struct Flaky<R>(PhantomData<fn() -> R>);
 
 struct FlakyListener<L> {

@@ -1,7 +1,7 @@
-//! The list of all scenarios, and the tests that a runtime makes of it.
+//! The list of all scenarios, and the macros that turn it into tests.
 
-/// Makes a test of each scenario, `MODULE::SCENARIO`. Takes the names of the runtime, and of a function that runs a future
-/// on it. Both must be in scope.
+/// Generates a test `MODULE::SCENARIO` for each scenario. Takes the name of the runtime and of a function that blocks
+/// on a future. Both must be in scope.
 ///
 /// Some scenarios run once more with a key and UDP, as `with_key::SCENARIO`.
 #[macro_export]
@@ -20,7 +20,7 @@ macro_rules! tests {
     };
 }
 
-/// As [`tests`](crate::tests), without the scenarios that need sockets or threads of the system's own.
+/// Like [`tests`](crate::tests), but omits the scenarios that need real sockets or threads.
 #[macro_export]
 macro_rules! simulated_tests {
     ($runtime:ident, $block_on:ident) => {
@@ -28,7 +28,7 @@ macro_rules! simulated_tests {
     };
 }
 
-/// Every scenario, by module. Those in brackets need sockets or threads of the system's own.
+/// Lists every scenario, by module. Those in brackets need real sockets or threads.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! scenarios {

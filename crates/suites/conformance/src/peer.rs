@@ -1,4 +1,4 @@
-//! Peers that speak bytes, not the protocol: for all that an honest node would never send.
+//! Raw test peers, which can send bytes that an honest node never would.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
@@ -17,10 +17,10 @@ use crate::wait::soon;
 /// A loopback address with a port that the system chooses.
 pub(crate) const ANY_PORT: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
-/// The longest packet that a peer here takes, in bytes: more than any node of a scenario sends.
+/// The longest packet that a test peer accepts, in bytes: more than any node of a scenario sends.
 const MAX_PACKET_BYTES: usize = 32 << 20;
 
-/// One end of a connection, to do with as one likes.
+/// A raw connection to a node, driven by the test.
 pub(crate) struct Peer<R: Runtime> {
     stream: R::Stream,
     decoder: FrameDecoder,
@@ -36,7 +36,7 @@ impl<R: Runtime> Peer<R> {
         Peer { stream, decoder: FrameDecoder::new(MAX_PACKET_BYTES) }
     }
 
-    /// Sends bytes as they are. The node may have closed the connection already, and rightly so.
+    /// Sends raw bytes. An error may only mean that the node has rightly closed the connection.
     pub(crate) async fn send(&mut self, bytes: &[u8]) -> io::Result<()> {
         soon::<R, _>("the bytes are sent", async {
             self.stream.write_all(bytes).await?;
@@ -45,14 +45,14 @@ impl<R: Runtime> Peer<R> {
         .await
     }
 
-    /// The node's next packet; `None` when it closes the connection instead.
+    /// Reads the node's next packet, or returns `None` if the node closes the connection.
     pub(crate) async fn packet(&mut self) -> Option<Packet> {
         let bytes = soon::<R, _>("the node's packet or the end", self.frame()).await?;
         let limits = DecodeLimits { max_packet_bytes: MAX_PACKET_BYTES, ..DecodeLimits::default() };
         Some(aiocluster::decode(&bytes, &limits).expect("the node sends packets").packet)
     }
 
-    /// The node's next bytes, as many as these.
+    /// Reads exactly `count` bytes from the node.
     pub(crate) async fn bytes(&mut self, count: usize) -> io::Result<Vec<u8>> {
         let mut bytes = vec![0; count];
         soon::<R, _>("the node's bytes", self.stream.read_exact(&mut bytes)).await?;
@@ -76,7 +76,7 @@ impl<R: Runtime> Peer<R> {
     }
 }
 
-/// Opens an exchange as an honest node would, and says whether it was carried through.
+/// Runs an exchange as an honest node would, and returns whether it completed.
 pub(crate) async fn exchange<R: Runtime>(cluster_id: &str, address: SocketAddr) -> bool {
     let mut peer = Peer::<R>::dial(address).await;
     if peer.send(&framed(&syn(cluster_id))).await.is_err() {
@@ -88,7 +88,7 @@ pub(crate) async fn exchange<R: Runtime>(cluster_id: &str, address: SocketAddr) 
     sent
 }
 
-/// A Syn of a node that nobody has heard of.
+/// Encodes a Syn from an unknown node named `stranger`.
 pub(crate) fn syn(cluster_id: &str) -> Bytes {
     let entry = NodeDigest {
         node_id: NodeId::new("stranger", 1, Address::new("127.0.0.1", 9)),
@@ -121,7 +121,7 @@ pub(crate) fn framed(packet: &[u8]) -> Bytes {
     frame::encode(packet).expect("a packet of a test is neither empty nor huge")
 }
 
-/// A peer that is connected to, by the system alone, and never answers: it lives as long as the listener.
+/// Returns a listener and its address. The kernel completes connections to it, but nothing ever answers.
 pub(crate) fn silent_listener() -> (TcpListener, SocketAddr) {
     let listener = TcpListener::bind(ANY_PORT).expect("a free port");
     listener.set_nonblocking(true).expect("a socket can be non-blocking");
@@ -129,7 +129,7 @@ pub(crate) fn silent_listener() -> (TcpListener, SocketAddr) {
     (listener, address)
 }
 
-/// An address where nobody listens. A port that was free a moment ago may be another test's by now; this one is nobody's.
+/// Returns an address where nobody listens. It uses port 1, since another test could take a recently freed port.
 pub(crate) fn nobody() -> SocketAddr {
     SocketAddr::from((Ipv4Addr::LOCALHOST, 1))
 }

@@ -1,4 +1,4 @@
-//! What a node is given is recorded, and played again it comes out the same.
+//! Recording a node's inputs, and replaying them to the same state.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -53,7 +53,7 @@ fn played(bytes: &[u8]) -> Replayed {
     replay(bytes).unwrap_or_else(|error| panic!("{error}"))
 }
 
-/// The node that was played knows all that the real one knew when it stopped.
+/// Asserts that the replayed node has the state that the real node had when it stopped.
 fn assert_same<R: Runtime>(replayed: &Replayed, real: &Cluster<R>) {
     let real = real.snapshot();
     for member in &real.members {
@@ -68,7 +68,7 @@ fn assert_same<R: Runtime>(replayed: &Replayed, real: &Cluster<R>) {
     assert_eq!(facts(&played), facts(&real));
 }
 
-/// A node that sees others join, change, leave and die, and does all of that itself.
+/// Replaying a run with joins, writes and leaves gives the same state. Corruption and truncation are detected.
 pub async fn a_recorded_run_comes_out_the_same<R: Runtime>() {
     let folder = Folder::new();
     let first = start(node::<R>("first").key_value("early", "1").record(folder.path(), NO_LIMIT)).await;
@@ -76,7 +76,7 @@ pub async fn a_recorded_run_comes_out_the_same<R: Runtime>() {
     let second = start(node::<R>("second").seed(&seed).key_value("colour", "red")).await;
     let third = start(node::<R>("third").seed(&seed)).await;
     let nodes = [&first, &second, &third];
-    until::<R>("all see all", || nodes.iter().all(|a| nodes.iter().all(|b| sees(a, b)))).await;
+    until::<R>("all nodes see each other", || nodes.iter().all(|a| nodes.iter().all(|b| sees(a, b)))).await;
 
     second.set("colour", "blue").expect("a short key");
     second.delete("colour").expect("a plain key");
@@ -84,12 +84,12 @@ pub async fn a_recorded_run_comes_out_the_same<R: Runtime>() {
     first.set("tidings.reserved", "no").expect_err("a reserved key");
     first.set("long", "x".repeat(30_000)).expect("a value that fits a packet");
     first.delete_after_ttl("early").expect("a plain key");
-    assert!(first.republish().expect("it runs") > 0);
+    assert!(first.republish().expect("the node runs") > 0);
     first.set_seeds(Vec::<SocketAddr>::new()).expect("no address is wrong");
     until::<R>("the news is there", || value_at(&third, &first, "long").is_some() && first.get("short").is_none())
         .await;
     soon::<R, _>("the second leaves", second.leave()).await;
-    until::<R>("it has left", || first.left_nodes().contains(&second.id())).await;
+    until::<R>("the node has left", || first.left_nodes().contains(&second.id())).await;
     first.forget(&third.id()).expect_err("a live node");
     first.forget(&second.id()).expect("a node that has left");
     soon::<R, _>("the first leaves", first.leave()).await;
@@ -108,24 +108,27 @@ pub async fn a_recorded_run_comes_out_the_same<R: Runtime>() {
         panic!("a flipped bit is noticed");
     };
     assert!((1..replayed.steps).contains(&step), "{step} of {}", replayed.steps);
-    // A record may end in the middle, but not also one byte before.
+    // One cut may fall on a record boundary, but two adjacent cuts cannot both.
     let cuts = [bytes.len() / 2, bytes.len() / 2 - 1].map(|len| played(&bytes[..len]));
     assert!(cuts.iter().any(|cut| matches!(cut.end, End::Truncated { .. })), "{cuts:?}");
     assert!(cuts.iter().all(|cut| (1..replayed.steps).contains(&cut.steps)), "{cuts:?}");
 }
 
-/// A recording of which the process does not live to see the end can be played as far as it goes.
+/// A recording can be replayed while the node still runs, and is complete after the node is dropped.
 pub async fn a_recording_is_on_disk_while_the_node_runs<R: Runtime>() {
     let folder = Folder::new();
     let first = start(node::<R>("first").record(folder.path(), NO_LIMIT)).await;
     let second = start(node::<R>("second").seed(first.local_addr().to_string())).await;
     until::<R>("both are alive", || sees(&first, &second) && sees(&second, &first)).await;
-    until::<R>("so says the recording", || played(&folder.read()).node.live_nodes().contains(&second.id())).await;
+    until::<R>("the recording shows the peer as live", || {
+        played(&folder.read()).node.live_nodes().contains(&second.id())
+    })
+    .await;
     drop(first);
-    until::<R>("what the dropped node did last is there, too", || played(&folder.read()).end == End::Complete).await;
+    until::<R>("the dropped node's recording is complete", || played(&folder.read()).end == End::Complete).await;
 }
 
-/// When the file is full it makes room for another, and each can be played by itself.
+/// A full recording is rotated, and each file replays on its own.
 pub async fn a_full_recording_is_begun_anew<R: Runtime>() {
     const MAX_BYTES: u64 = 256 << 10;
     let folder = Folder::new();
@@ -135,7 +138,8 @@ pub async fn a_full_recording_is_begun_anew<R: Runtime>() {
     let mut recorded = 0;
     until::<R>("enough is recorded", || {
         let before = std::mem::replace(&mut recorded, first.stats().driver.recorded_bytes);
-        // However slow the machine is, few values come between two writes to the file: each raises the count twice at most.
+        // Write a value only after the recorded size has grown, so that few pile up between two flushes on a slow
+        // machine.
         if recorded > before {
             first.set("large", format!("{recorded}{}", "x".repeat(10_000))).expect("a value that fits a packet");
         }
@@ -145,26 +149,30 @@ pub async fn a_full_recording_is_begun_anew<R: Runtime>() {
     soon::<R, _>("the first leaves", first.leave()).await;
 
     let (last, former) = (folder.read(), fs::read(folder.former()).expect("the former recording is there"));
-    // The file may be past its half by what comes between two writes, a tenth of a second's.
+    // A file may exceed its half of the limit by one flush, which is a tenth of a second of input.
     for (name, bytes) in [("last", &last), ("former", &former)] {
         assert!((bytes.len() as u64) < MAX_BYTES * 2, "{name} has {} bytes", bytes.len());
     }
     let former = played(&former);
     assert_eq!((former.end, former.unchecked), (End::Complete, 0));
     let begins = Recording::new(&last).expect("a checkpoint").start();
-    assert_eq!(begins.node_state(&first.id()), former.node.node_state(&first.id()), "nothing is left out between");
+    assert_eq!(
+        begins.node_state(&first.id()),
+        former.node.node_state(&first.id()),
+        "nothing is lost between the two files"
+    );
     assert_same(&played(&last), &first);
     assert_eq!(fs::read_dir(&folder.0).expect("a folder").count(), 2, "no third file");
 }
 
-/// What an earlier run recorded is kept, and the file is its owner's alone.
+/// A restart keeps the earlier run's recording, and only their owner can read the files.
 pub async fn the_recording_of_an_earlier_run_is_kept<R: Runtime>() {
     let folder = Folder::new();
     for generation in [1, 2] {
         let builder = node::<R>("again").generation(generation).record(folder.path(), NO_LIMIT);
         let again = start(builder).await;
         until::<R>("a round", || again.stats().core.rounds > 0).await;
-        soon::<R, _>("it stops", again.shutdown()).await;
+        soon::<R, _>("the node stops", again.shutdown()).await;
     }
     let earlier = fs::read(folder.former()).expect("the earlier recording is there");
     let generations = [earlier, folder.read()].map(|bytes| played(&bytes).node.id().generation_id());
@@ -177,7 +185,7 @@ pub async fn the_recording_of_an_earlier_run_is_kept<R: Runtime>() {
     }
 }
 
-/// Names in certificates are recorded, since they decide what a peer may say; keys of certificates are not.
+/// The names in peers' certificates are recorded, since they decide what a peer may claim. Private keys are not.
 pub async fn names_of_peers_are_recorded_and_keys_are_not<R: Runtime>() {
     let folder = Folder::new();
     let authority = Authority::new("authority");
@@ -204,15 +212,15 @@ pub async fn names_of_peers_are_recorded_and_keys_are_not<R: Runtime>() {
     assert!(!bytes.windows(secret.len()).any(|window| window == secret.as_bytes()));
 }
 
-/// When the disk takes no more, the recording ends, and the node goes on.
+/// When the recording cannot be written, it stops and the node keeps running.
 pub async fn a_recording_that_fails_leaves_the_node_running<R: Runtime>() {
     let folder = Folder::new();
     let first = start(node::<R>("first").record(folder.path(), 64 << 10)).await;
     let second = start(node::<R>("second").seed(first.local_addr().to_string())).await;
     until::<R>("both are alive", || sees(&first, &second) && sees(&second, &first)).await;
     fs::remove_dir_all(&folder.0).expect("the folder can be taken away");
-    until::<R>("there is nowhere to go on", || {
-        first.set("large", format!("{:?}{}", first.get("large").is_some(), "x".repeat(9_000))).expect("it fits");
+    until::<R>("the recording fails", || {
+        first.set("large", format!("{:?}{}", first.get("large").is_some(), "x".repeat(9_000))).expect("the value fits");
         first.delete("large").expect("a plain key");
         first.stats().driver.record_errors == 1
     })
@@ -222,10 +230,10 @@ pub async fn a_recording_that_fails_leaves_the_node_running<R: Runtime>() {
     first.set("news", "1").expect("a short key");
     until::<R>("the news arrives", || value_at(&second, &first, "news").is_some()).await;
     assert_eq!(first.stats().driver.recorded_bytes, recorded);
-    soon::<R, _>("it stops", first.shutdown()).await;
+    soon::<R, _>("the node stops", first.shutdown()).await;
 }
 
-/// A recording that cannot be begun is an error at the start, and nothing runs.
+/// A node fails to start if its recording cannot be created.
 pub async fn a_recording_that_can_not_be_begun_is_refused<R: Runtime>() {
     let folder = Folder::new();
     let nowhere = folder.0.join("no such folder").join("node.tidings");
@@ -241,7 +249,7 @@ pub async fn a_recording_that_can_not_be_begun_is_refused<R: Runtime>() {
     );
     assert!(!folder.path().exists());
 
-    // The system's own word where a folder is in the way; the node that fails to start leaves what is there.
+    // A folder blocks the rotation. The failed start leaves the existing recording untouched.
     fs::create_dir(folder.former()).expect("a folder");
     fs::write(folder.former().join("kept"), "").expect("a file");
     fs::write(folder.path(), "kept").expect("a file");

@@ -1,4 +1,4 @@
-//! A runtime whose resolver says what a scenario wants.
+//! A runtime with a resolver that scenarios control.
 
 use std::collections::BTreeMap;
 use std::future::{self, Future};
@@ -10,10 +10,10 @@ use std::time::{Instant, SystemTime};
 
 use tidings_driver::{DatagramSocket, Runtime};
 
-/// `R`, in whose world the names of a [`Zone`] are resolved as that says, port and all; other names as ever.
+/// Wraps `R` so that the name of a [`Zone`] resolves to that zone's addresses and ports. Other names resolve as usual.
 pub(crate) struct Named<R>(PhantomData<fn() -> R>);
 
-/// A name of one scenario: names are shared by all that runs in a process.
+/// A DNS name whose answer a scenario sets. Names are global to the process, so each scenario needs its own.
 pub(crate) struct Zone(pub(crate) &'static str);
 
 #[derive(Clone)]
@@ -35,7 +35,7 @@ fn records() -> MutexGuard<'static, BTreeMap<&'static str, Record>> {
 }
 
 impl Zone {
-    /// The name with a port, which its addresses bring along anyway.
+    /// Returns the name as a seed. The port is a placeholder, since the zone's addresses have their own.
     pub(crate) fn seed(&self) -> String {
         format!("{}:7000", self.0)
     }
@@ -50,7 +50,7 @@ impl Zone {
         records.insert(self.0, Record { answer, asked });
     }
 
-    /// How often it was resolved.
+    /// Returns how many times the name was looked up.
     pub(crate) fn asked(&self) -> usize {
         records().get(self.0).map_or(0, |record| record.asked)
     }
@@ -58,7 +58,7 @@ impl Zone {
 
 impl Drop for Zone {
     fn drop(&mut self) {
-        // The name stays, so that a node that is still ending does not ask the system for it.
+        // Keep the entry, so that a node that is still stopping does not query the system resolver.
         records().insert(self.0, Record { answer: Answer::Fails, asked: 0 });
     }
 }

@@ -1,4 +1,4 @@
-//! Seeds and the names they are given by: of one node or of many, whose addresses change while the nodes run.
+//! Seeds given as DNS names, which resolve to one node or many and change while the nodes run.
 
 use std::net::{SocketAddr, TcpListener};
 use std::time::Duration;
@@ -13,41 +13,41 @@ use crate::{node, sees, start, started};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
-/// All nodes have one seed, a name that stands for all of them. None gossips with itself more than it takes to find
-/// out.
+/// Nodes form a cluster from one seed name that resolves to all of them. A node stops dialling an address once it finds
+/// that the address is its own.
 pub async fn a_name_of_all_nodes_makes_a_cluster<R: Runtime>() {
     let all = Zone("all-nodes.example");
     all.answers(Answer::Fails);
     let first = start(node::<Named<R>>("first").seed(all.seed())).await;
     let second = start(node::<Named<R>>("second").seed(all.seed())).await;
-    // It listens everywhere, so that it cannot know its addresses beforehand.
+    // The third node listens on all interfaces, so it cannot know its addresses in advance.
     let third = node::<Named<R>>("third").listen("0.0.0.0:0").advertise("localhost:0").seed(all.seed());
     let third = start(third).await;
     let address_of_third = SocketAddr::from(([127, 0, 0, 1], third.local_addr().port()));
     all.leads_to([first.local_addr(), second.local_addr(), address_of_third]);
 
     let nodes = [&first, &second, &third];
-    until::<R>("all see all", || nodes.iter().all(|a| nodes.iter().all(|b| sees(a, b)))).await;
+    until::<R>("all nodes see each other", || nodes.iter().all(|a| nodes.iter().all(|b| sees(a, b)))).await;
     // Both sides of an exchange with oneself are rejected.
     let own_packets = |node: &Cluster<Named<R>>| node.stats().core.rejected.own_packet;
     until::<R>("the third has found itself", || own_packets(&third) >= 2).await;
-    // What it dialled before it knew may still be under way.
+    // Dials that began before the node recognised its address may still be in flight.
     let mut found = 0;
     while own_packets(&third) > found {
         found = own_packets(&third);
-        assert!(found < 20, "it does not learn");
+        assert!(found < 20, "the node keeps dialling itself");
         rounds(&third, 40).await;
     }
     assert_eq!((own_packets(&first), own_packets(&second)), (0, 0), "they know where they listen");
 }
 
-/// A name that stands for nobody but the node itself is not given up: others may come.
+/// A seed name that resolves only to the node itself is kept, since other nodes may be added to it.
 pub async fn a_name_that_is_only_this_node_is_kept<R: Runtime>() {
     let all = Zone("first-of-all.example");
     all.answers(Answer::Fails);
     let first = start(node::<Named<R>>("first").seed(all.seed()).resolve_interval(HOUR)).await;
     all.leads_to([first.local_addr()]);
-    until::<R>("it has nobody to dial", || first.stats().driver.dial_skipped >= 3).await;
+    until::<R>("the node has nobody to dial", || first.stats().driver.dial_skipped >= 3).await;
     let stats = first.stats();
     assert_eq!((stats.core.rejected.total(), stats.driver.accepted), (0, 0), "{stats:?}");
 
@@ -56,27 +56,27 @@ pub async fn a_name_that_is_only_this_node_is_kept<R: Runtime>() {
     until::<R>("they see each other", || sees(&first, &second) && sees(&second, &first)).await;
 }
 
-/// A name is resolved, and leads nowhere but where the node may dial; an address elsewhere is no seed at all.
+/// A node dials only those addresses of a name that `dial_allowed` permits, and refuses a literal seed outside it.
 pub async fn what_may_not_be_dialled_is_not_dialled_whatever_its_name<R: Runtime>() {
     let both = Zone("inside-and-outside.example");
     let ((inside, inside_at), (outside, outside_at)) = (silent_listener(), silent_listener());
     both.leads_to([outside_at]);
     let rule = |address: SocketAddr| -> DialRule { address.to_string().parse().expect("an address is a rule") };
     let refused = node::<Named<R>>("refused").seed(outside_at.to_string()).dial_allowed([rule(inside_at)]);
-    let error = refused.start().await.expect_err("it could dial nobody").to_string();
+    let error = refused.start().await.expect_err("the only seed is not allowed").to_string();
     assert!(error.contains("seeds") && error.contains("dial_allowed"), "{error}");
 
-    // The name has a port of its own, which its addresses need not have here.
+    // The second rule allows the seed's port, 7000, which the resolved addresses do not use.
     let rules = [rule(inside_at), "10.0.0.0/8:7000".parse().expect("a rule")];
     let builder = node::<Named<R>>("a").seed(both.seed()).dial_allowed(rules);
     let first = start(builder.resolve_interval(Duration::from_millis(50))).await;
-    until::<R>("it has tried", || first.stats().driver.dial_skipped >= 3).await;
+    until::<R>("the node has skipped dials", || first.stats().driver.dial_skipped >= 3).await;
     assert_eq!(accept_all(&outside), 0);
     both.leads_to([outside_at, inside_at]);
-    until::<R>("what is allowed is dialled", || accept_all(&inside) > 0).await;
+    until::<R>("the allowed address is dialled", || accept_all(&inside) > 0).await;
     assert_eq!(accept_all(&outside), 0);
 
-    // What members say leads nowhere else either.
+    // The rules also apply to addresses learned from members.
     let second = started::<Named<R>>("second").await;
     let third = start(
         node::<Named<R>>("third").seed(second.local_addr().to_string()).dial_allowed([rule(second.local_addr())]),
@@ -85,7 +85,7 @@ pub async fn what_may_not_be_dialled_is_not_dialled_whatever_its_name<R: Runtime
     let fourth = start(node::<Named<R>>("fourth").seed(second.local_addr().to_string())).await;
     until::<R>("they see each other", || sees(&third, &fourth) && sees(&fourth, &third)).await;
     let refused = third.stats().core.dials_refused;
-    until::<R>("it is left out, again and again", || third.stats().core.dials_refused > refused).await;
+    until::<R>("dials to the fourth node keep being refused", || third.stats().core.dials_refused > refused).await;
 }
 
 /// Exchanges with a name go to all its addresses, not to the first alone.
@@ -104,7 +104,7 @@ pub async fn each_address_of_a_name_has_its_turn<R: Runtime>() {
     .await;
 }
 
-/// What a name stands for is looked up again after a while, though all is well.
+/// A name is resolved again after `resolve_interval`, even if its addresses still work.
 pub async fn a_name_is_resolved_again_after_its_interval<R: Runtime>() {
     let name = Zone("moves.example");
     let first = started::<Named<R>>("first").await;
@@ -118,7 +118,7 @@ pub async fn a_name_is_resolved_again_after_its_interval<R: Runtime>() {
     until::<R>("the new address is dialled", || accept_all(&listener) > 0).await;
 }
 
-/// Within the interval it is not.
+/// A name is not resolved again within `resolve_interval`.
 pub async fn a_name_is_not_resolved_at_each_dial<R: Runtime>() {
     let name = Zone("stays.example");
     let first = started::<Named<R>>("first").await;
@@ -128,11 +128,11 @@ pub async fn a_name_is_not_resolved_at_each_dial<R: Runtime>() {
     // While there is one live node and one seed, each round dials both.
     let dialled = second.stats().driver.dialled;
     until::<R>("more exchanges", || second.stats().driver.dialled > dialled + 40).await;
-    // More than once only where this machine was so slow that an exchange failed.
-    assert!(name.asked() <= 3, "{} times", name.asked());
+    // The name is resolved again only if an exchange failed on a slow machine.
+    assert!(name.asked() <= 3, "resolved {} times", name.asked());
 }
 
-/// A name that leads nowhere is looked up again before the next dial, however long the interval.
+/// After a failed dial, a name is resolved again before the next one, however long the interval.
 pub async fn a_name_that_fails_is_resolved_again_at_once<R: Runtime>() {
     let name = Zone("replaced.example");
     name.leads_to([nobody()]);
@@ -140,13 +140,13 @@ pub async fn a_name_that_fails_is_resolved_again_at_once<R: Runtime>() {
     until::<R>("nobody is found", || second.stats().driver.dial_failed >= 2).await;
 
     let first = started::<Named<R>>("first").await;
-    // One of its addresses is of the other IP version, and nobody is there.
+    // The first address is IPv6, and nobody listens there.
     let other_version = SocketAddr::from((std::net::Ipv6Addr::LOCALHOST, nobody().port()));
     name.leads_to([other_version, first.local_addr()]);
     until::<R>("they see each other", || sees(&first, &second) && sees(&second, &first)).await;
 }
 
-/// A cluster whose nodes know each other by name lives on when names no longer resolve.
+/// A node keeps using the last addresses of a peer's name when the resolver fails or hangs.
 pub async fn a_name_outlives_its_resolver<R: Runtime>() {
     let name = Zone("member.example");
     name.answers(Answer::Fails);
@@ -159,13 +159,13 @@ pub async fn a_name_outlives_its_resolver<R: Runtime>() {
     until::<R>("they see each other", || sees(&first, &second) && sees(&second, &first)).await;
     until::<R>("the name is in use", || name.asked() >= 2).await;
 
-    // From now on, the name is the only way to the first. No dial may wait for the resolver as long as it might connect: the
-    // core ends it earlier.
+    // From now on the first node is reachable only by name. A dial must not wait for the resolver for the whole connect
+    // timeout, because the core's deadline is shorter.
     second.set_seeds([""; 0]).expect("no seeds");
     for answer in [Answer::Fails, Answer::NeverComes] {
         name.answers(answer);
         let asked = name.asked();
-        until::<R>("it is asked for in vain", || name.asked() >= asked + 3).await;
+        until::<R>("lookups of the name fail", || name.asked() >= asked + 3).await;
         let completed = || second.stats().driver.dialled_outcomes.completed;
         let before = completed();
         until::<R>("the second still dials the first", || completed() > before + 3).await;
@@ -177,9 +177,9 @@ pub async fn a_name_outlives_its_resolver<R: Runtime>() {
 pub async fn seeds_can_be_replaced_at_run_time<R: Runtime>() {
     let first = started::<R>("first").await;
     let second = start(node::<R>("second").seed(nobody().to_string())).await;
-    until::<R>("the seed is dialled in vain", || second.stats().driver.dial_failed >= 2).await;
+    until::<R>("dials to the seed fail", || second.stats().driver.dial_failed >= 2).await;
     for (seed, field) in [("nowhere", "address"), ("0.0.0.0:0", "port")] {
-        let error = second.set_seeds([seed]).expect_err("it cannot be dialled").to_string();
+        let error = second.set_seeds([seed]).expect_err("the seed cannot be dialled").to_string();
         assert!(error.contains(field), "{error}");
     }
     second.set_seeds([first.local_addr()]).expect("an address");
@@ -200,22 +200,22 @@ pub async fn three_nodes_form_over_ipv6<R: Runtime>() {
     let second = start(node::<R>("second").listen("[::1]:0").seed(&seed)).await;
     let third = start(node::<R>("third").listen("[::1]:0").seed(&seed)).await;
     let nodes = [&first, &second, &third];
-    until::<R>("all see all", || nodes.iter().all(|a| nodes.iter().all(|b| sees(a, b)))).await;
+    until::<R>("all nodes see each other", || nodes.iter().all(|a| nodes.iter().all(|b| sees(a, b)))).await;
     assert_eq!(first.id().gossip_advertise_addr().to_string(), seed);
 }
 
-/// How many connections wait at `listener`; each is closed.
+/// Accepts and closes all pending connections, and returns their number.
 fn accept_all(listener: &TcpListener) -> usize {
     std::iter::from_fn(|| listener.accept().ok()).count()
 }
 
-/// Waits for so many rounds more.
+/// Waits until the node has run `count` more rounds.
 async fn rounds<R: Runtime>(node: &Cluster<R>, count: u64) {
     let rounds = node.stats().core.rounds;
     until::<R>("more rounds", || node.stats().core.rounds >= rounds + count).await;
 }
 
-/// A host alone has the node's own port, as a seed, as a new seed, and to join; unless the system chose that port.
+/// A host without a port gets the node's own port in `seed`, `set_seeds` and `join`, unless the system chose that port.
 pub async fn a_seed_without_a_port_has_the_nodes_own<R: Runtime>() {
     let first = started::<R>("first").await;
     let beside = |name, ip| node::<R>(name).listen((ip, first.local_addr().port()));
@@ -244,7 +244,7 @@ pub async fn srv_records_lead_to_the_cluster<R: Runtime>() {
     zone.leads_to([first.local_addr()]);
     until::<R>("both are alive", || sees(&first, &second) && sees(&second, &first)).await;
 
-    // This runtime can look up no other name.
+    // The test runtime has no SRV records for other names.
     for (seed, way_out) in [("dnssrv+other.example", "feature dnssrv"), (&format!("{SEED}:7000"), "without a port")] {
         let error = node::<Named<R>>("refused").seed(seed).check().expect_err(seed).to_string();
         assert!(error.contains(seed) && error.contains(way_out), "{error}");

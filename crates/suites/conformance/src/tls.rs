@@ -15,20 +15,22 @@ use crate::certificates::{Authority, Files, Identity};
 use crate::wait::until;
 use crate::{node, pair, sees, start, value_at};
 
-/// A node with a certificate of `authority`'s for `name.example` and for loopback, where its seeds are dialled.
+/// Returns a builder and files for a node whose certificate covers `name.example` and loopback, where seeds are
+/// dialled.
 pub(crate) fn member<R: Runtime>(name: &str, authority: &Authority) -> (Builder<R>, Files) {
     let tls_name = format!("{name}.example");
     let files = Files::new(&authority.certify(&[&tls_name, "127.0.0.1"]), &[authority]);
     (node(name).tls_name(tls_name).tls(files.tls()), files)
 }
 
-/// As [`member`], started.
+/// Starts a node with the settings of [`member`].
 pub(crate) async fn started<R: Runtime>(name: &str, authority: &Authority) -> (Cluster<R>, Files) {
     let (builder, files) = member(name, authority);
     (start(builder).await, files)
 }
 
-/// rustls' configurations for both sides. They show a certificate, and leave it to the node to demand one.
+/// Builds TLS settings from rustls client and server configurations. Both present a certificate, and the server leaves
+/// it to the node to require the client's.
 pub(crate) fn configs(identity: &Identity, trusted: &Authority) -> Tls {
     let chain = || vec![CertificateDer::from_pem_slice(identity.certificate.as_bytes()).expect("a certificate")];
     let key = || PrivateKeyDer::from_pem_slice(identity.key.as_bytes()).expect("a key");
@@ -52,20 +54,20 @@ pub(crate) fn configs(identity: &Identity, trusted: &Authority) -> Tls {
 }
 
 pub(crate) async fn all_see_all<R: Runtime>(nodes: &[&Cluster<R>]) {
-    until::<R>("all see all", || nodes.iter().all(|a| nodes.iter().all(|b| sees(a, b)))).await;
+    until::<R>("all nodes see each other", || nodes.iter().all(|a| nodes.iter().all(|b| sees(a, b)))).await;
 }
 
 fn refused<R: Runtime>(node: &Cluster<R>) -> u64 {
     let stats = node.stats();
-    // What comes after its exchange has timed out is refused, too, and says nothing of certificates.
+    // Skip packets that arrived after their exchange timed out: they are no sign of a certificate problem.
     let packets = stats.core.rejected.total() - stats.core.rejected.unknown_exchange;
     stats.driver.tls_refused + stats.driver.frames_rejected + packets
 }
 
-/// Names of every kind: a DNS name, one that a wildcard stands for, an IP address; certificates from files and in
-/// rustls' configurations; a seed that is known by the host dialled, and one by the default server name.
+/// A mutual-TLS cluster forms with DNS, wildcard and IP names, with certificates from files and from rustls
+/// configurations, and with seeds verified by the dialled host or by the default server name.
 pub async fn a_cluster_with_certificates_on_both_sides_forms<R: Runtime>() {
-    // Handshakes take their time on a busy machine, and who does not answer for some rounds is dead.
+    // Handshakes are slow on a busy machine, and a node that misses a few rounds is declared dead.
     const ROUND: Duration = Duration::from_millis(500);
 
     let authority = Authority::new("authority");
@@ -78,7 +80,7 @@ pub async fn a_cluster_with_certificates_on_both_sides_forms<R: Runtime>() {
     let n2 = node::<R>("n2").tls_name("n2.nodes.example").tls(default(configs(&identity, &authority)));
     let n2 = start(n2.gossip_interval(ROUND).seed(seed)).await;
 
-    // This one dials its seed by the host.
+    // The third node verifies its seed by the dialled host.
     let files = Files::new(&authority.certify(&["127.0.0.1"]), &[&authority]);
     let seed = n2.local_addr().to_string();
     let n3 = node::<R>("n3").tls_name("127.0.0.1").tls(files.tls());
@@ -88,15 +90,17 @@ pub async fn a_cluster_with_certificates_on_both_sides_forms<R: Runtime>() {
     for node in [&n1, &n2, &n3] {
         node.set("who", node.id().name()).expect("a short key");
     }
-    // More than one record of TLS holds.
+    // Larger than one TLS record.
     let large = "x".repeat(60_000);
     n3.set("large", &large).expect("a value that fits a packet");
     let nodes = [&n1, &n2, &n3];
     let knows = |a, b: &Cluster<R>| value_at(a, b, "who").as_deref() == Some(b.id().name());
-    until::<R>("all news is everywhere", || nodes.iter().all(|a| nodes.iter().all(|b| knows(a, b)))).await;
-    until::<R>("so is what is large", || nodes.iter().all(|a| value_at(a, &n3, "large").as_ref() == Some(&large)))
-        .await;
-    // Everybody dials everybody, so that each was met by the name it has.
+    until::<R>("every node has every value", || nodes.iter().all(|a| nodes.iter().all(|b| knows(a, b)))).await;
+    until::<R>("every node has the large value", || {
+        nodes.iter().all(|a| value_at(a, &n3, "large").as_ref() == Some(&large))
+    })
+    .await;
+    // Let every node dial every other, so that each name is verified.
     let rounds = n1.stats().core.rounds;
     until::<R>("more rounds", || n1.stats().core.rounds > rounds + 6).await;
     for node in nodes {
@@ -104,7 +108,7 @@ pub async fn a_cluster_with_certificates_on_both_sides_forms<R: Runtime>() {
     }
 }
 
-/// Only the dialled side shows a certificate. A node with a `tls_name` and one without are both taken.
+/// A cluster forms when only the dialled side presents a certificate, with or without a `tls_name`.
 pub async fn a_cluster_with_certificates_on_one_side_forms<R: Runtime>() {
     let authority = Authority::new("authority");
     let shared = Files::new(&authority.certify(&["cluster.example"]), &[&authority]);
@@ -122,9 +126,9 @@ pub async fn a_cluster_with_certificates_on_one_side_forms<R: Runtime>() {
     }
 }
 
-/// Every node goes over to another authority, in the three steps that it takes, while news travels.
+/// All nodes move to a new authority in three steps, while values keep propagating.
 pub async fn certificates_change_in_mid_traffic<R: Runtime>() {
-    // Rare enough that there are moments without an exchange.
+    // Rounds are slow enough to leave moments with no open exchange.
     const ROUND: Duration = Duration::from_secs(1);
 
     let (old, new) = (Authority::new("old"), Authority::new("new"));
@@ -143,7 +147,7 @@ pub async fn certificates_change_in_mid_traffic<R: Runtime>() {
         n2.set("news", &value).expect("a short key");
         let is_new = |a, b| value_at(a, b, "news").as_deref() == Some(&value);
         until::<R>("news travels both ways", || is_new(&n1, &n2) && is_new(&n2, &n1)).await;
-        // An exchange that began before a change may show the certificate of that time.
+        // An exchange that began before a change may still use the old certificate.
         until::<R>("no exchange is open", || [&n1, &n2].iter().all(|n| n.stats().driver.exchanges_open == 0)).await;
     };
     travels().await;
@@ -169,7 +173,7 @@ pub async fn certificates_change_in_mid_traffic<R: Runtime>() {
         assert_eq!((refused(node), stats.events.died), (0, 0), "{stats:?}");
     }
 
-    // The change is one: whoever has the old certificate is out, and whoever has a new one may come.
+    // The change took effect: a node with an old certificate is refused, and one with a new certificate joins.
     let (late, _late_files) = member::<R>("late", &old);
     let late = start(late.seed(n1.local_addr().to_string())).await;
     until::<R>("the old certificate is refused", || late.stats().driver.tls_refused >= 1).await;
@@ -179,7 +183,7 @@ pub async fn certificates_change_in_mid_traffic<R: Runtime>() {
     assert!(!sees(&n1, &late));
 }
 
-/// A reload that cannot be done says why, and the node goes on as it was.
+/// A failed reload returns the reason, and the node keeps its current certificates.
 pub async fn a_bad_file_changes_nothing<R: Runtime>() {
     let authority = Authority::new("authority");
     let (n1, files) = started::<R>("n1", &authority).await;
@@ -216,7 +220,7 @@ pub async fn a_bad_file_changes_nothing<R: Runtime>() {
     assert_eq!(refused(&n1) + refused(&n2), 0);
 }
 
-/// What cannot work is refused at the start; and a node without files has none to read again.
+/// Invalid TLS settings fail the start, and `reload_tls` fails on a node that has no PEM files.
 pub async fn bad_tls_settings_are_refused_with_a_reason<R: Runtime>() {
     let authority = Authority::new("authority");
     let identity = authority.certify(&["n1.example"]);

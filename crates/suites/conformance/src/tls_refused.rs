@@ -129,7 +129,7 @@ pub async fn a_member_in_the_place_of_another_is_refused<R: Runtime>() {
     let impostor = node::<R>("friend").tls_name("friend.example").tls(configs(&identity, &authority)).listen(place);
     let impostor = start(impostor.gossip_interval(NEVER)).await;
     let received = victim.stats().core.packets_received.syn_ack;
-    until::<R>("it is refused", || victim.stats().driver.tls_refused >= 2).await;
+    until::<R>("the node is refused", || victim.stats().driver.tls_refused >= 2).await;
     assert_eq!(victim.stats().core.packets_received.syn_ack, received);
     assert!(victim.node_state(&impostor.id()).is_none());
     admits(&authority, &victim).await;
@@ -147,7 +147,7 @@ pub async fn a_server_that_speaks_as_another_is_refused<R: Runtime>() {
     let files = Files::new(&authority.certify(&["127.0.0.1"]), &[&authority]);
     let victim = node::<R>("victim").tls(files.tls().server_auth_only()).seed(impostor.local_addr().to_string());
     let victim = start(victim).await;
-    until::<R>("it is refused", || victim.stats().core.rejected.wrong_name >= 2).await;
+    until::<R>("the node is refused", || victim.stats().core.rejected.wrong_name >= 2).await;
     assert!(victim.node_state(&impostor.id()).is_none());
 }
 

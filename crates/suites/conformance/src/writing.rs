@@ -77,7 +77,7 @@ pub async fn what_is_written_after_the_end_is_refused<R: Runtime>() {
     let (first, second) = pair::<R>().await;
     second.set("key", "last word").expect("a short key");
     assert!(matches!(second.set("tidings.key", 1), Err(WriteError::Refused(SetError::ReservedKey { .. }))));
-    soon::<R, _>("it leaves", second.leave()).await;
+    soon::<R, _>("the node leaves", second.leave()).await;
     assert_eq!(second.set("key", "too late"), Err(WriteError::Stopped));
     assert_eq!(second.delete("key"), Err(WriteError::Stopped));
     assert_eq!(second.republish(), Err(WriteError::Stopped));

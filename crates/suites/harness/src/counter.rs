@@ -1,4 +1,4 @@
-//! What Linux counts for a network namespace.
+//! Reads the Linux counters of a network namespace.
 
 use std::fs;
 
@@ -10,7 +10,7 @@ pub fn network_counter(path: &str, protocol: &str, name: &str) -> Result<u64> {
     parse(&text, protocol, name).with_context(|| format!("no {protocol} {name} in {path}:\n{text}"))
 }
 
-/// Each protocol has a line of names, and a line of numbers.
+/// Finds a counter in `text`, where each protocol has a line of names followed by a line of values.
 fn parse(text: &str, protocol: &str, name: &str) -> Option<u64> {
     let mut lines = text.lines().filter_map(|line| line.strip_prefix(protocol)).map(str::split_whitespace);
     let (names, numbers) = (lines.next()?, lines.next()?);

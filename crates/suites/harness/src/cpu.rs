@@ -15,7 +15,7 @@ const USUAL_PERIOD: Duration = Duration::from_millis(100);
 /// The kernel accepts no shorter quota, and no longer period.
 const SHORTEST_QUOTA: Duration = Duration::from_millis(1);
 const LONGEST_PERIOD: Duration = Duration::from_secs(1);
-/// How long a group may be busy with processes that are ending.
+/// How long to retry removing a group whose processes are still exiting.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(5);
 const REMOVAL_NAP: Duration = Duration::from_millis(20);
 
@@ -28,7 +28,7 @@ pub struct CpuGroup {
 }
 
 impl CpuGroup {
-    /// Returns the topmost group, or an error if the machine has none.
+    /// Returns the root control group, or an error if the machine has no CPU controller.
     pub fn root() -> Result<CpuGroup> {
         CpuGroup::root_in(Path::new(MOUNT))
     }
@@ -45,43 +45,44 @@ impl CpuGroup {
         Ok(CpuGroup { path: root.clone(), root, is_version_2 })
     }
 
-    /// Returns its folder.
+    /// Returns the group's directory.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Returns the group at this path below it, without creating it.
+    /// Returns the subgroup at the relative `path`, without creating it.
     #[must_use]
     pub fn child(&self, path: impl AsRef<Path>) -> CpuGroup {
         CpuGroup { path: self.path.join(path), ..self.clone() }
     }
 
-    /// Returns the groups directly below it.
+    /// Returns the direct subgroups.
     pub fn children(&self) -> Vec<CpuGroup> {
         let entries = fs::read_dir(&self.path).into_iter().flatten().filter_map(|entry| Some(entry.ok()?.path()));
         entries.filter(|path| path.is_dir()).map(|path| self.child(path)).collect()
     }
 
-    /// Creates a group below it. In version 2, a group holds either processes or groups.
+    /// Creates a subgroup. In cgroup v2, a group holds either processes or subgroups, never both.
     pub fn create(&self, name: &str) -> Result<CpuGroup> {
         if self.is_version_2 && !self.read("cgroup.subtree_control")?.split_whitespace().any(|word| word == "cpu") {
             self.write("cgroup.subtree_control", "+cpu").context(
-                "cannot enable the controller cpu; this takes root, and a kernel or container that offers it there",
+                "cannot enable the cpu controller; that needs root, and a kernel or container that offers it",
             )?;
         }
         let group = self.child(name);
         fs::create_dir(&group.path).with_context(|| {
-            format!("cannot create the control group {}; this takes root, and a writable mount", group.path.display())
+            format!("cannot create the control group {}; that needs root and a writable mount", group.path.display())
         })?;
         Ok(group)
     }
 
-    /// Moves a process into it, with all threads. Its later children start there.
+    /// Moves a process and all its threads into the group. Children that it spawns later start there too.
     pub fn add(&self, process: u32) -> Result<()> {
         self.write("cgroup.procs", &process.to_string())
     }
 
-    /// Limits its processes together to this part of a core, at least 0.001. A part below 0.01 is 1 ms in a longer period.
+    /// Limits the group's processes to a total of `cores` cores, at least 0.001. Below 0.01, the quota stays at 1 ms
+    /// and the period grows.
     pub fn limit(&self, cores: f64) -> Result<()> {
         let least = SHORTEST_QUOTA.div_duration_f64(LONGEST_PERIOD);
         ensure!((least..=1e3).contains(&cores), "a quota is {cores:.5} cores; the kernel allows no less than {least}");
@@ -89,7 +90,7 @@ impl CpuGroup {
         self.set_quota(Some(period.mul_f64(cores).max(SHORTEST_QUOTA)), period)
     }
 
-    /// Lifts the limit.
+    /// Removes the CPU limit.
     pub fn lift(&self) -> Result<()> {
         self.set_quota(None, USUAL_PERIOD)
     }
@@ -106,19 +107,19 @@ impl CpuGroup {
         written.context("cannot set a quota; the kernel needs CONFIG_CFS_BANDWIDTH")
     }
 
-    /// Gives it the highest weight, so that its processes hardly wait for others.
+    /// Gives the group the highest CPU weight, so that its processes rarely wait for others.
     pub fn favour(&self) -> Result<()> {
         if self.is_version_2 { self.write("cpu.weight", "10000") } else { self.write("cpu.shares", "262144") }
     }
 
-    /// Returns in how many periods its processes have had to wait.
+    /// Returns the number of periods in which the group was throttled.
     pub fn throttled(&self) -> Result<u64> {
         let stat = self.read("cpu.stat")?;
         let count = stat.lines().find_map(|line| line.strip_prefix("nr_throttled "));
         count.and_then(|count| count.parse().ok()).with_context(|| format!("the group's cpu.stat is {stat:?}"))
     }
 
-    /// Removes it and all groups below it. Their processes move to the topmost group.
+    /// Removes the group and its subgroups. Their processes move to the root group.
     pub fn remove(&self) -> Result<()> {
         let end = Instant::now() + REMOVAL_TIMEOUT;
         // A killed process needs processor time to end, and cannot be moved meanwhile.
@@ -126,7 +127,7 @@ impl CpuGroup {
         self.children().iter().try_for_each(CpuGroup::remove)?;
         loop {
             for process in self.read("cgroup.procs").unwrap_or_default().lines() {
-                // It may have ended meanwhile.
+                // The process may have exited in the meantime.
                 let _ = fs::write(self.root.join("cgroup.procs"), process);
             }
             match fs::remove_dir(&self.path) {
@@ -156,7 +157,7 @@ impl CpuGroup {
 mod tests {
     use super::*;
 
-    /// A machine has one version at most, so plain files stand in for the kernel's here.
+    /// Runs `check` on a fake cgroup mount made of plain files, since a machine has at most one cgroup version.
     fn with_files(name: &str, files: &[&str], check: impl FnOnce(Result<CpuGroup>)) {
         let mount = std::env::temp_dir().join(format!("tidings-cgroup-{}-{name}", std::process::id()));
         for file in files.iter().map(|file| mount.join(file)) {

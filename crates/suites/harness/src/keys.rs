@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, ensure};
 
 use crate::program::Program;
 
-/// A file with keys, removed when this is dropped.
+/// A temporary key file, deleted on drop.
 #[derive(Debug)]
 pub struct KeyFile(PathBuf);
 
@@ -19,12 +19,12 @@ impl KeyFile {
         KeyFile(std::env::temp_dir().join(format!("tidings-suite-{}-{name}.key", id())))
     }
 
-    /// Where it is.
+    /// Returns the file's path.
     pub fn path(&self) -> &Path {
         &self.0
     }
 
-    /// Replaces its content, and lets only its owner read it.
+    /// Replaces the file's content and makes it readable by its owner only.
     pub fn write(&self, lines: &[&str]) -> Result<()> {
         fs::write(&self.0, lines.join("\n")).context("cannot write a key file")?;
         fs::set_permissions(&self.0, fs::Permissions::from_mode(0o600)).context("cannot protect a key file")
@@ -37,7 +37,7 @@ impl Drop for KeyFile {
     }
 }
 
-/// A new key, as the program makes it. An error if it makes none.
+/// Returns a new key from `tidings keygen`, or an error if the command fails.
 pub fn new_key(program: &Program) -> Result<String> {
     let output = Command::new(program.path()).arg("keygen").output().context("tidings keygen")?;
     ensure!(output.status.success(), "tidings keygen: {}", String::from_utf8_lossy(&output.stderr));

@@ -1,5 +1,5 @@
-//! The `tidings` binary, for the suites that test it from outside: where it is, its
-//! processes, and the released ones to compare with.
+//! Support for the suites that test the `tidings` binary from outside: locates or builds the binary, runs it, and
+//! builds released versions to compare with.
 
 mod counter;
 mod cpu;

@@ -1,4 +1,4 @@
-//! Ports for processes that come back to the same address.
+//! Picks ports for processes that restart at the same address.
 
 use std::net::TcpListener;
 use std::ops::Range;
@@ -7,14 +7,14 @@ use std::sync::atomic::{AtomicU16, Ordering};
 
 use anyhow::{Result, bail};
 
-/// Below the ports that systems give to outgoing connections, so that none of these takes one between choice and use.
+/// The ports to pick from. They lie below the ephemeral range, so no outgoing connection takes one before it is bound.
 const PORTS: Range<u16> = 20_000..30_000;
 
-/// A port of loopback that nobody listens on; each call gives another one.
+/// Returns a loopback port that nobody listens on, a different one on each call.
 pub fn free_port() -> Result<u16> {
     static NEXT: AtomicU16 = AtomicU16::new(0);
     let count = PORTS.end - PORTS.start;
-    // Two runs at the same time begin at different ports.
+    // Concurrent test runs start at different ports.
     let first = u16::try_from(process::id() * 97 % u32::from(count))?;
     for _ in PORTS {
         let port = PORTS.start + (first + NEXT.fetch_add(1, Ordering::Relaxed) % count) % count;

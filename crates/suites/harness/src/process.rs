@@ -1,4 +1,4 @@
-//! A process of the binary, and what it writes.
+//! Runs a child process and captures its output.
 
 use std::io::{BufRead as _, BufReader, Read};
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 
-/// How long it may take to be ready, even on a busy machine.
+/// How long a process may take to become ready, even on a busy machine.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// A process that has said that it is ready. Dropping it kills it.
+/// A child process that has printed its ready line. It is killed on drop.
 #[derive(Debug)]
 pub struct Running {
     child: Child,
@@ -22,8 +22,8 @@ pub struct Running {
 }
 
 impl Running {
-    /// Starts it and waits for the line of its output with `sign`, as in `event=ready`. An error, with the end of its
-    /// log, if that does not come within two minutes.
+    /// Starts `command` and waits for an output line with the word `sign`, such as `event=ready`. Fails with the
+    /// process's log if no such line comes within two minutes.
     pub fn start(command: &mut Command, sign: &str) -> Result<Running> {
         let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
         let mut child = child.with_context(|| format!("{} did not start", command.get_program().display()))?;
@@ -33,16 +33,16 @@ impl Running {
         let mut running = Running { child, lines, log, ready: String::new() };
         running.ready = running
             .line_with(sign, START_TIMEOUT)
-            .with_context(|| format!("it is not ready; its log:\n{}", running.log().join("\n")))?;
+            .with_context(|| format!("the process is not ready; its log:\n{}", running.log().join("\n")))?;
         Ok(running)
     }
 
-    /// The value of a field of the line that said ready, as in `name=one`; for values without spaces.
+    /// Returns the value of the field `name=value` in the ready line. The value must not contain spaces.
     pub fn field(&self, name: &str) -> Result<&str> {
         field_of(&self.ready, name).with_context(|| format!("no {name} in {:?}", self.ready))
     }
 
-    /// Waits for the next line of its output that contains `sign`; those before it are gone. An error after `within`.
+    /// Waits for the next output line with the word `sign`, discarding earlier lines. Fails after `within`.
     pub fn line_with(&self, sign: &str, within: Duration) -> Result<String> {
         let end = Instant::now() + within;
         loop {
@@ -50,37 +50,37 @@ impl Running {
                 Ok(line) if line.split(' ').any(|word| word == sign) => return Ok(line),
                 Ok(_) => {}
                 Err(RecvTimeoutError::Timeout) => bail!("no line with {sign} within {within:?}"),
-                Err(RecvTimeoutError::Disconnected) => bail!("it ended without a line with {sign}"),
+                Err(RecvTimeoutError::Disconnected) => bail!("the process exited without printing a line with {sign}"),
             }
         }
     }
 
-    /// Takes the lines of its output that have arrived since the last look.
+    /// Returns the output lines that have arrived since the last read.
     pub fn lines(&self) -> impl Iterator<Item = String> {
         self.lines.try_iter()
     }
 
-    /// The line that said ready.
+    /// Returns the line with which the process reported that it was ready.
     pub fn ready(&self) -> &str {
         &self.ready
     }
 
-    /// The lines that it wrote to standard error so far.
+    /// Returns the lines that the process has written to standard error so far.
     pub fn log(&self) -> Vec<String> {
         self.log.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// The process itself, to signal it by its id.
+    /// Returns the child process, so that the caller can signal it by id.
     pub fn child(&self) -> &Child {
         &self.child
     }
 
-    /// Sends it SIGKILL, and does not wait for its end.
+    /// Sends SIGKILL to the process without waiting for it to exit.
     pub fn kill(&mut self) {
         let _ = self.child.kill();
     }
 
-    /// How it ended, if it has.
+    /// Returns the exit status, or `None` if the process is still running.
     pub fn ended(&mut self) -> Result<Option<ExitStatus>> {
         self.child.try_wait().context("cannot wait for the process")
     }
@@ -93,14 +93,14 @@ impl Drop for Running {
     }
 }
 
-/// The value of a field of such a line, as in `name=one`; for values without spaces.
+/// Returns the value of the field `name=value` in an output line. The value must not contain spaces.
 pub fn field_of<'a>(line: &'a str, name: &str) -> Option<&'a str> {
     line.split(' ').find_map(|field| field.strip_prefix(name)?.strip_prefix('='))
 }
 
 fn lines_of(output: impl Read + Send + 'static) -> Receiver<String> {
     let (sender, lines) = channel();
-    // Reads on when nobody listens any more: a full pipe would stop the process.
+    // Keep reading after the receiver is dropped: a full pipe would block the process.
     thread::spawn(move || {
         for line in BufReader::new(output).lines().map_while(Result::ok) {
             let _ = sender.send(line);
@@ -132,13 +132,13 @@ mod tests {
     fn a_field_is_read_from_the_line_that_says_ready() {
         let running = shell("echo starting; echo event=ready name=a generation_id=17; sleep 60").unwrap();
         assert_eq!((running.field("name").unwrap(), running.field("generation_id").unwrap()), ("a", "17"));
-        assert!(running.field("id").is_err(), "a part of a name is another name");
+        assert!(running.field("id").is_err(), "part of a field name must not match");
     }
 
     #[test]
     fn one_that_ends_before_it_is_ready_is_an_error_with_its_log() {
         let error = format!("{:#}", shell("echo event=readying; echo broken >&2").unwrap_err());
-        assert!(error.contains("it ended"), "{error}");
+        assert!(error.contains("the process exited"), "{error}");
     }
 
     #[test]

@@ -9,26 +9,27 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-/// Where the `tidings` binary is.
+/// The location of a `tidings` binary.
 #[derive(Clone, Debug)]
 pub struct Program {
     path: PathBuf,
 }
 
 impl Program {
-    /// The one at `path`, as `--program` names it. An error if there is no file.
+    /// Uses the binary at `path`, the value of `--program`. Fails if `path` is not a file.
     pub fn at(path: PathBuf) -> Result<Program> {
         let path = path.canonicalize().with_context(|| format!("--program {}: no such file", path.display()))?;
         ensure!(path.is_file(), "--program {}: not a file; name the tidings binary itself", path.display());
         Ok(Program { path })
     }
 
-    /// Builds the workspace's `tidings`, with this program's own profile. An error if cargo cannot, or is not there.
+    /// Builds the workspace's `tidings` with the same profile as the caller. Fails if cargo is missing or the build
+    /// fails.
     pub fn build() -> Result<Program> {
         Program::build_named("tidings")
     }
 
-    /// The same for another program of the workspace.
+    /// Builds the workspace's program `name`, as [`Program::build`] does.
     pub fn build_named(name: &str) -> Result<Program> {
         writeln!(std::io::stdout(), "building {name}")?;
         let profile = if cfg!(debug_assertions) { "dev" } else { "release" };
@@ -37,7 +38,8 @@ impl Program {
         Program::named_in(&messages, name)
     }
 
-    /// Builds programs of the workspace in `folder`. An error if cargo has kept one of its crates from an earlier build.
+    /// Builds the programs `names` of the workspace in `folder`. Fails if cargo reused a workspace crate from an
+    /// earlier build.
     pub(crate) fn rebuild_in(folder: &Path, names: &[&str], target: &Path) -> Result<Vec<Program>> {
         let messages = run_cargo(folder, names, &["--locked".as_ref(), "--target-dir".as_ref(), target.as_os_str()])?;
         let is_own = |message: &Value| message["package_id"].as_str().is_some_and(|id| id.starts_with("path+"));
@@ -51,16 +53,18 @@ impl Program {
 
     fn named_in(messages: &str, name: &str) -> Result<Program> {
         let path = executable(messages, name);
-        Ok(Program { path: path.with_context(|| format!("cargo built {name} and did not say where; use --program"))? })
+        Ok(Program {
+            path: path.with_context(|| format!("cargo built {name} but did not report its path; use --program"))?,
+        })
     }
 
-    /// Where it is.
+    /// Returns the file's path.
     pub fn path(&self) -> &Path {
         &self.path
     }
 }
 
-/// Builds these programs, each from the package of its name, and returns cargo's messages.
+/// Builds the programs `names`, each from the package of the same name, and returns cargo's JSON messages.
 fn run_cargo(folder: &Path, names: &[&str], more: &[&OsStr]) -> Result<String> {
     let cargo = env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let output = Command::new(cargo)
@@ -76,12 +80,12 @@ fn run_cargo(folder: &Path, names: &[&str], more: &[&OsStr]) -> Result<String> {
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// Cargo's messages are a JSON object a line.
+/// Parses cargo's messages, one JSON object per line.
 fn parse(messages: &str) -> impl DoubleEndedIterator<Item = Value> {
     messages.lines().filter_map(|line| serde_json::from_str(line).ok())
 }
 
-/// The executable of this name in cargo's messages.
+/// Finds the path of the executable `name` in cargo's messages.
 fn executable(messages: &str, name: &str) -> Option<PathBuf> {
     parse(messages)
         .filter(|message| message["target"]["name"] == name)

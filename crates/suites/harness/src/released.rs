@@ -1,4 +1,4 @@
-//! What counts as released, from the repository's own history: its files, and its programs.
+//! Extracts and builds released commits from the repository's history.
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -13,23 +13,23 @@ use crate::program::Program;
 /// The programs of a release.
 const PROGRAMS: [&str; 2] = ["tidings", "tidings-sim"];
 
-/// A commit that counts as released: what works with it works with every later one. It is displayed as its short id.
+/// A commit that counts as released, so every later commit must stay compatible with it. Displays as its short id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Release(&'static str);
 
 impl Release {
-    /// Those of `crates/suites/released/commits.txt`, the oldest first.
+    /// Returns the releases listed in `crates/suites/released/commits.txt`, oldest first.
     pub fn all() -> impl Iterator<Item = Release> {
         let lines = include_str!("../../released/commits.txt").lines().map(str::trim);
         lines.filter(|line| !line.is_empty() && !line.starts_with('#')).map(Release)
     }
 
-    /// Its files, in the build folder. An error if the clone lacks the commit.
+    /// Unpacks the release's source into the build folder and returns its path. Fails if the clone lacks the commit.
     pub fn source(self) -> Result<PathBuf> {
         let source = self.folder().join("source");
         if !source.exists() {
             let new = self.unpack()?;
-            // Whole or not at all. Where another thread or process was quicker, its files are the same.
+            // The rename is atomic. If another thread or process won the race, it unpacked the same files.
             if fs::rename(&new, &source).is_err() {
                 fs::remove_dir_all(&new)?;
             }
@@ -37,8 +37,8 @@ impl Release {
         source.canonicalize().with_context(|| format!("cannot find {}", source.display()))
     }
 
-    /// Its `tidings` or `tidings-sim`, not optimised. The first call builds both, which takes minutes; they stay in the build
-    /// folder.
+    /// Returns the release's unoptimised `tidings` or `tidings-sim`. The first call builds both, which takes minutes,
+    /// and caches them in the build folder.
     pub fn program(self, name: &str) -> Result<Program> {
         ensure!(PROGRAMS.contains(&name), "a release has no program {name}, only {}", PROGRAMS.join(" and "));
         let kept = self.folder().join(name);
@@ -48,28 +48,28 @@ impl Release {
         Program::at(kept)
     }
 
-    /// All releases share one target folder, so that their dependencies are compiled once. Cargo tells their crates apart
-    /// only by the age of the files, so these are unpacked anew.
+    /// Builds the release's programs. All releases share one target folder, so dependencies compile once. Cargo
+    /// distinguishes their crates only by modification time, so the source is unpacked afresh.
     fn build(self) -> Result<()> {
         writeln!(std::io::stderr(), "building the programs of {self}")?;
         let source = self.unpack()?;
         let built = Program::rebuild_in(&source, &PROGRAMS, &build_folder().join("released/target"));
         fs::remove_dir_all(source)?;
         for (name, program) in PROGRAMS.iter().zip(built?) {
-            // Whole or not at all.
+            // Copy, then rename, so that the program appears atomically.
             let new = self.folder().join(format!("{name}-{}", process::id()));
             let kept = fs::copy(program.path(), &new).and_then(|_| fs::rename(&new, self.folder().join(name)));
-            kept.context("cannot keep what was built")?;
+            kept.context("cannot cache the built program")?;
         }
         Ok(())
     }
 
-    /// Writes its files to a new folder.
+    /// Unpacks the release's source into a new folder.
     fn unpack(self) -> Result<PathBuf> {
         static COUNT: AtomicUsize = AtomicUsize::new(0);
         let new = self.folder().join(format!("source-{}-{}", process::id(), COUNT.fetch_add(1, Ordering::Relaxed)));
         fs::create_dir_all(&new).with_context(|| format!("cannot make {}", new.display()))?;
-        // Git would take a relative path to begin in the repository.
+        // Git would resolve a relative path against the repository.
         let new = std::path::absolute(new)?;
         unpack(self.0, &repository(), &new)?;
         Ok(new)
@@ -86,20 +86,20 @@ impl fmt::Display for Release {
     }
 }
 
-/// Where cargo puts what it builds.
+/// Returns cargo's target directory.
 #[must_use]
 pub fn build_folder() -> PathBuf {
     env::var_os("CARGO_TARGET_DIR").map_or_else(|| repository().join("target"), PathBuf::from)
 }
 
-/// The repository that this crate is in.
+/// Returns the root of the repository that contains this crate.
 #[must_use]
 pub fn repository() -> PathBuf {
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
     here.ancestors().nth(3).unwrap_or(here).to_path_buf()
 }
 
-/// Writes the files of `commit` to the folder `to`, with the present as their time.
+/// Unpacks `commit` into the folder `to`, with the current time as each file's modification time.
 fn unpack(commit: &str, repository: &Path, to: &Path) -> Result<()> {
     let has_commit = git(repository, &["cat-file", "-e", &format!("{commit}^{{commit}}")])?;
     if !has_commit.status.success() {
@@ -115,22 +115,22 @@ fn unpack(commit: &str, repository: &Path, to: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Why the commit is not there, and how to get it.
+/// Returns an error message that explains why `commit` is missing and how to fetch it.
 fn missing(commit: &str, repository: &Path) -> Result<String> {
     let is_shallow = git(repository, &["rev-parse", "--is-shallow-repository"])?;
     let place = repository.canonicalize().unwrap_or_else(|_| repository.to_owned());
     let place = place.display();
     Ok(match String::from_utf8_lossy(&is_shallow.stdout).trim() {
         "true" => format!(
-            "{place} is a shallow clone without commit {commit}, which this builds; \
-             'git fetch --unshallow' gets it (in CI, clone with the whole history)"
+            "{place} is a shallow clone without commit {commit}, which this suite builds; run 'git fetch \
+             --unshallow' (in CI, clone the whole history)"
         ),
         "false" => format!(
-            "{place} lacks commit {commit}, which this builds; 'git fetch origin {commit}' gets it from the project's \
-             repository"
+            "{place} lacks commit {commit}, which this suite builds; run 'git fetch origin {commit}' to get it \
+             from the project's repository"
         ),
         _ => format!(
-            "this builds commit {commit}, so it needs a git clone of the project, which {place} is not: {}",
+            "this suite builds commit {commit}, so it needs a git clone of the project, and {place} is not one: {}",
             complaint(&is_shallow)
         ),
     })
@@ -138,7 +138,7 @@ fn missing(commit: &str, repository: &Path) -> Result<String> {
 
 fn git(repository: &Path, arguments: &[&str]) -> Result<Output> {
     let output = Command::new("git").arg("-C").arg(repository).args(arguments).stdin(Stdio::null()).output();
-    output.context("cannot run git, which has the released version; install it")
+    output.context("cannot run git, which is needed to extract released versions; install it")
 }
 
 fn complaint(output: &Output) -> String {
@@ -149,7 +149,7 @@ fn complaint(output: &Output) -> String {
 mod tests {
     use super::*;
 
-    /// A repository with two commits, and the first one's id.
+    /// Creates a repository with two commits and returns the id of the first.
     fn two_commits(folder: &Path) -> String {
         let commit = |text: &str| {
             fs::write(folder.join("file"), text).unwrap();

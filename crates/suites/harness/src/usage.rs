@@ -1,4 +1,4 @@
-//! What a process takes, as Linux counts it.
+//! Reads a process's resource usage from `/proc`.
 
 use std::fs;
 use std::time::Duration;
@@ -8,13 +8,14 @@ use anyhow::{Context, Result, ensure};
 use crate::process::Running;
 
 impl Running {
-    /// The time that all of its threads have run, to the nanosecond: ticks of 10 ms are too coarse for what idles.
+    /// Returns the CPU time of all the process's threads, to the nanosecond: 10 ms ticks are too coarse for an idle
+    /// process.
     pub fn cpu_time(&self) -> Result<Duration> {
         let threads = fs::read_dir(format!("/proc/{}/task", self.child().id())).context("the process has ended")?;
         let mut ran = 0;
         for thread in threads {
             let path = thread?.path().join("schedstat");
-            // That thread has ended meanwhile.
+            // The thread has exited in the meantime.
             let Ok(text) = fs::read_to_string(&path) else { continue };
             let time = text.split(' ').next().and_then(|time| time.parse::<u64>().ok());
             ran += time.with_context(|| format!("no time in {}: {text:?}", path.display()))?;
@@ -23,20 +24,20 @@ impl Running {
         Ok(Duration::from_nanos(ran))
     }
 
-    /// Its resident memory in bytes.
+    /// Returns the process's resident memory in bytes.
     pub fn memory(&self) -> Result<f64> {
         Ok(f64::from(self.status("VmRSS:")?) * 1024.0)
     }
 
-    /// How many threads it has.
+    /// Returns the process's thread count.
     pub fn threads(&self) -> Result<u32> {
         self.status("Threads:")
     }
 
-    /// What each of its file descriptors refers to: a path, or a word such as `socket:[4711]`.
+    /// Returns the target of each open file descriptor: a path, or a name such as `socket:[4711]`.
     pub fn descriptors(&self) -> Result<Vec<String>> {
         let open = fs::read_dir(format!("/proc/{}/fd", self.child().id())).context("the process has ended")?;
-        // One that cannot be read was closed meanwhile.
+        // An unreadable link is a descriptor that was closed in the meantime.
         let targets = open.filter_map(|descriptor| fs::read_link(descriptor.ok()?.path()).ok());
         Ok(targets.map(|target| target.display().to_string()).collect())
     }

@@ -17,7 +17,7 @@ use tidings_core::{Member, NodeId, NodeState};
 
 pub(crate) use self::stale::Readers;
 use self::stale::{Reader, Selection, Stale};
-use crate::shared::Shared;
+use crate::node::Shared;
 
 /// An item of [`Changes`]. For each name, the order is `Added`, any number of `Updated`, and `Removed`.
 #[derive(Clone, Debug, PartialEq)]

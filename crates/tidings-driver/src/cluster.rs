@@ -4,6 +4,9 @@ mod join;
 #[cfg(feature = "key")]
 mod key;
 mod messages;
+mod read;
+pub(crate) mod report;
+pub(crate) mod responses;
 mod wait;
 mod write;
 
@@ -18,27 +21,25 @@ use futures_lite::future::or;
 use tidings_core::{Config, ConfigError, Conflict, Dialect, ForgetError, Member, NodeId, NodeState, Run, Snapshot};
 
 use crate::builder::Builder;
+use crate::builder::convert::{self, IntoAddress, IntoAddresses};
 use crate::changes::Changes;
+use crate::cluster::report::{LeaveReport, ShutdownReport};
+use crate::encryption::Encryption;
 use crate::events::Subscription;
-use crate::given::{self, IntoAddress, IntoAddresses};
-use crate::history::RecentExchange;
-use crate::lookups::check_seeds;
-use crate::port::Port;
-use crate::protection::Encryption;
-use crate::report::{LeaveReport, ShutdownReport};
+use crate::events::watch::Watch;
+use crate::names::lookups::check_seeds;
+use crate::node::Shared;
 use crate::runtime::Runtime;
 use crate::seeds::{Seed, SeedState};
-use crate::shared::Shared;
 use crate::stats::ClusterStats;
-use crate::watch::Watch;
+use crate::stats::history::RecentExchange;
+use crate::transport::port::Port;
 
 pub use join::JoinError;
 pub use messages::{Answer, Answers};
 pub use wait::WaitError;
 pub(crate) use wait::{live, value_of};
 pub use write::WriteError;
-
-mod read;
 
 /// A handle to a running member of a cluster.
 ///
@@ -316,7 +317,7 @@ impl<R: Runtime> Cluster<R> {
     /// Returns an error if the builder would refuse an address. The seeds then stay as they were.
     pub fn set_seeds<A>(&self, seeds: impl IntoAddresses<A>) -> Result<(), ConfigError> {
         let shared = self.shared();
-        let seeds = given::seeds(seeds.into_addresses(), shared.seed_port)?;
+        let seeds = convert::seeds(seeds.into_addresses(), shared.seed_port)?;
         check_seeds::<R>(&seeds)?;
         shared.with_node(|node, _| node.set_seeds(seeds.clone()))?;
         shared.seeds.keep(&seeds);

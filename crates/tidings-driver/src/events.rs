@@ -1,5 +1,9 @@
 //! Delivers events from the node to its subscribers.
 
+pub(crate) mod death;
+pub(crate) mod hooks;
+pub(crate) mod watch;
+
 use std::collections::VecDeque;
 use std::fmt;
 use std::pin::Pin;
@@ -12,7 +16,7 @@ use futures_lite::stream;
 use tidings_core::{Event, EventKind, EventRoom, Member, NodeId, Snapshot};
 
 use crate::changes::Readers;
-use crate::shared::Shared;
+use crate::node::Shared;
 use crate::stats::{Counter, EventStats, HookCounters};
 
 /// Delivers each event to every subscriber and counts it. It never waits for a subscriber.

@@ -1,5 +1,9 @@
 //! The task of one connection: it carries the packets of its exchanges between the connection and the node.
 
+pub(crate) mod control;
+pub(crate) mod kept;
+pub(crate) mod log_limiter;
+
 use std::fmt::Display;
 use std::future::Future;
 use std::net::SocketAddr;
@@ -14,16 +18,16 @@ use tidings_core::{
 };
 use tracing::{Instrument, debug, debug_span, warn};
 
-use crate::busy::ReadAhead;
-use crate::connection::{Connection, Failure, Stream, Traffic, in_words};
-use crate::cut::Cut;
-use crate::deadline::{by, next, within};
-use crate::history::{Direction, ExchangeOutcome, RecentExchange};
-use crate::kept::{Secured, Turn, next_turn};
-use crate::protection::Greeted;
+use crate::encryption::Greeted;
+use crate::exchange::control::Control;
+use crate::exchange::kept::{Secured, Turn, next_turn};
+use crate::node::{Dial, Shared};
 use crate::runtime::Runtime;
+use crate::runtime::deadline::{by, next, within};
 use crate::seeds::Dialled;
-use crate::shared::{Dial, Shared};
+use crate::stats::history::{Direction, ExchangeOutcome, RecentExchange};
+use crate::transport::connection::{Connection, Failure, Stream, Traffic, in_words};
+use crate::transport::read_ahead::ReadAhead;
 
 /// How long a peer has to read why it is refused, and to say goodbye.
 const LINGER: Duration = Duration::from_secs(1);
@@ -43,12 +47,12 @@ enum Left {
 }
 
 /// Opens an exchange for the node, in its own task.
-pub(crate) fn dial<R: Runtime>(shared: &Arc<Shared>, Dial { transmit, cut }: Dial) {
-    let open = Open::new(shared, transmit.exchange, cut, Direction::Dialled, transmit.to.clone());
+pub(crate) fn dial<R: Runtime>(shared: &Arc<Shared>, Dial { transmit, control }: Dial) {
+    let open = Open::new(shared, transmit.exchange, control, Direction::Dialled, transmit.to.clone());
     let span = debug_span!(parent: &shared.span, "exchange", direction = "outbound", peer = %transmit.to);
     let task = async move {
         let mut left = Left::Nothing;
-        let end = unless_cut(&open, dialled::<R>(&open, &transmit, &mut left)).await;
+        let end = unless_aborted(&open, dialled::<R>(&open, &transmit, &mut left)).await;
         if matches!(&end, Some(Err(failure)) if failure.concerns_peer()) {
             open.shared.names.distrust(&transmit.to);
         }
@@ -62,15 +66,15 @@ pub(crate) fn accept<R: Runtime>(shared: &Arc<Shared>, stream: R::Stream, peer: 
     let span = debug_span!(parent: &shared.span, "exchange", direction = "inbound", %peer);
     // On a socket of both IP versions an IPv4 peer has a mapped address; the limit for each peer means the real one.
     let from = peer.ip().to_canonical();
-    let Some((exchange, cut)) = shared.accept(from) else {
+    let Some((exchange, control)) = shared.accept(from) else {
         shared.counters.accept_refused.increment();
         warn!(parent: &span, %peer, "connection refused: the limit on accepted exchanges is reached");
         return;
     };
-    let open = Open::new(shared, exchange, cut, Direction::Accepted, Address::new(from.to_string(), peer.port()));
+    let open = Open::new(shared, exchange, control, Direction::Accepted, Address::new(from.to_string(), peer.port()));
     let task = async move {
         let mut left = Left::Nothing;
-        let end = unless_cut(&open, accepted::<R>(&open, stream, &mut left)).await;
+        let end = unless_aborted(&open, accepted::<R>(&open, stream, &mut left)).await;
         go_on::<R>(open, end, left).await;
     };
     R::spawn(task.instrument(span));
@@ -78,7 +82,7 @@ pub(crate) fn accept<R: Runtime>(shared: &Arc<Shared>, stream: R::Stream, peer: 
 
 /// Ends an exchange, and runs those that follow on its connection until that is closed.
 async fn go_on<R: Runtime>(mut open: Open, mut end: Option<Result<Option<Rejected>, Failure>>, mut left: Left) {
-    let (shared, cut) = (Arc::clone(&open.shared), Arc::clone(&open.cut));
+    let (shared, control) = (Arc::clone(&open.shared), Arc::clone(&open.control));
     let (exchange, direction, address) = (open.exchange, open.direction, open.address.clone());
     let last = loop {
         let mut secured = match std::mem::take(&mut left) {
@@ -86,7 +90,7 @@ async fn go_on<R: Runtime>(mut open: Open, mut end: Option<Result<Option<Rejecte
             Left::Closing(stream) if direction == Direction::Accepted => {
                 // Once the core has ended the exchange, its place is free, and the connection must not stay.
                 let ended = async {
-                    cut.wait().await;
+                    control.wait().await;
                 };
                 future::or(shared.cancelled.wait(), future::or(ended, linger::<R>(stream))).await;
                 return open.close(end);
@@ -104,13 +108,13 @@ async fn go_on<R: Runtime>(mut open: Open, mut end: Option<Result<Option<Rejecte
             shared.cancelled.wait().await;
             Turn::End(Outcome::Cancelled)
         };
-        let turn = future::or(cancelled, next_turn::<R>(&shared, &mut secured, &cut, takes_openings)).await;
-        let next = || Open::new(&shared, exchange, Arc::clone(&cut), direction, address.clone());
+        let turn = future::or(cancelled, next_turn::<R>(&shared, &mut secured, &control, takes_openings)).await;
+        let next = || Open::new(&shared, exchange, Arc::clone(&control), direction, address.clone());
         match turn {
             Turn::Ask(transmit) => {
                 open = next();
                 open.is_connected.store(true, Ordering::Relaxed);
-                end = unless_cut(&open, ask(&open, *secured, &transmit, &mut left)).await;
+                end = unless_aborted(&open, ask(&open, *secured, &transmit, &mut left)).await;
                 // The node repeats an unanswered question on a new connection, and that one tells how the peer is.
                 if matches!(end, Some(Err(_))) && open.traffic.received.get() == 0 {
                     end = Some(Err(Failure::Superseded));
@@ -119,7 +123,7 @@ async fn go_on<R: Runtime>(mut open: Open, mut end: Option<Result<Option<Rejecte
             Turn::Answer(packet, traffic) => {
                 open = next();
                 open.traffic = traffic;
-                end = unless_cut(&open, converse(&open, *secured, Some(packet), &mut left)).await;
+                end = unless_aborted(&open, converse(&open, *secured, Some(packet), &mut left)).await;
             }
             Turn::End(outcome) => {
                 shared.close(exchange, outcome);
@@ -148,7 +152,7 @@ async fn dialled<R: Runtime>(open: &Open, transmit: &Transmit, left: &mut Left) 
         Some(_) => shared.names.distrust(&transmit.to),
         None => {
             shared.names.reached_another(address);
-            shared.refusals.forget(&open.peer());
+            shared.log_limiter.forget(&open.peer());
         }
     }
     Ok(rejected)
@@ -162,7 +166,7 @@ async fn ask(
     left: &mut Left,
 ) -> Result<Option<Rejected>, Failure> {
     if !open.shared.with_node(|node, now| node.handle_connected(now, transmit.exchange)) {
-        return Err(open.cut.abort().map_or(Failure::Stale, |abort| open.aborted(abort)));
+        return Err(open.control.abort().map_or(Failure::Stale, |abort| open.aborted(abort)));
     }
     secured.connection.send(&open.shared, &open.traffic, &transmit.packet).await?;
     converse(open, secured, None, left).await
@@ -296,13 +300,16 @@ async fn connect<R: Runtime>(shared: &Shared, transmit: &Transmit) -> Result<(R:
 }
 
 /// Runs `exchange` until it ends or the core aborts it. Returns `None` if all exchanges are cancelled.
-async fn unless_cut<T>(open: &Open, exchange: impl Future<Output = Result<T, Failure>>) -> Option<Result<T, Failure>> {
+async fn unless_aborted<T>(
+    open: &Open,
+    exchange: impl Future<Output = Result<T, Failure>>,
+) -> Option<Result<T, Failure>> {
     let cancelled = async {
         open.shared.cancelled.wait().await;
         None
     };
     let aborted = async {
-        let abort = open.cut.wait().await;
+        let abort = open.control.wait().await;
         Some(Err(open.aborted(abort)))
     };
     future::or(cancelled, future::or(aborted, async { Some(exchange.await) })).await
@@ -313,7 +320,7 @@ async fn unless_cut<T>(open: &Open, exchange: impl Future<Output = Result<T, Fai
 struct Open {
     shared: Arc<Shared>,
     exchange: ExchangeId,
-    cut: Arc<Cut>,
+    control: Arc<Control>,
     /// The connection to the dialled peer is established.
     is_connected: AtomicBool,
     /// The connection outlives the exchange, so its end is reported later.
@@ -330,7 +337,13 @@ struct Open {
 }
 
 impl Open {
-    fn new(shared: &Arc<Shared>, exchange: ExchangeId, cut: Arc<Cut>, direction: Direction, address: Address) -> Open {
+    fn new(
+        shared: &Arc<Shared>,
+        exchange: ExchangeId,
+        control: Arc<Control>,
+        direction: Direction,
+        address: Address,
+    ) -> Open {
         shared.exchange_opened();
         match direction {
             Direction::Dialled => shared.counters.dialled.increment(),
@@ -339,7 +352,7 @@ impl Open {
         Open {
             shared: Arc::clone(shared),
             exchange,
-            cut,
+            control,
             is_connected: AtomicBool::new(direction == Direction::Accepted),
             is_kept: AtomicBool::new(false),
             direction,
@@ -363,7 +376,7 @@ impl Open {
 
     /// Whether the log is to warn that this peer was refused.
     fn is_news(&self, reason: &impl Display) -> bool {
-        self.shared.refusals.is_news(self.shared.clock.system_now(), self.peer(), reason.to_string())
+        self.shared.log_limiter.is_news(self.shared.clock.system_now(), self.peer(), reason.to_string())
     }
 
     /// The peer as it will be met again: whoever dials comes from another port each time.
@@ -417,7 +430,7 @@ impl Open {
             self.shared.read(|node, now| (node.member_at(now, &self.address), node.config().detection.suspicion_time));
         let now = self.shared.clock.system_now();
         if let Some(member) = member.filter(Member::is_out_of_reach)
-            && self.shared.refusals.is_lasting(now, self.peer(), suspicion * 3)
+            && self.shared.log_limiter.is_lasting(now, self.peer(), suspicion * 3)
             && let Some(failure) = member.contact.failure
             && self.is_news(&failure.outcome)
         {
@@ -432,7 +445,7 @@ impl Open {
     fn note_failing_datagrams(&self) {
         let member = self.shared.read(|node, now| node.uses_datagrams().then(|| node.member_at(now, &self.address))?);
         if let Some(member) = member.filter(|member| member.contact.datagrams_fail)
-            && self.shared.refusals.is_news(
+            && self.shared.log_limiter.is_news(
                 self.shared.clock.system_now(),
                 member.name().to_owned(),
                 "no UDP".to_owned(),
@@ -452,7 +465,7 @@ impl Open {
             self.shared.read(|node, now| (node.missing_key_values(now), node.config().detection.suspicion_time));
         if let Some((owner, missing_for)) = missing
             && missing_for >= suspicion * 3
-            && self.shared.refusals.is_news(
+            && self.shared.log_limiter.is_news(
                 self.shared.clock.system_now(),
                 owner.name().to_owned(),
                 "its key-values are missing".to_owned(),
@@ -501,9 +514,9 @@ impl Drop for Open {
         if matches!(reason, Outcome::TimedOut | Outcome::Refused | Outcome::Unreachable) {
             self.note_missing_values();
         }
-        let peer = peer.or_else(|| self.cut.abort()?.peer.clone());
+        let peer = peer.or_else(|| self.control.abort()?.peer.clone());
         let answered = peer.clone().filter(|_| outcome == ExchangeOutcome::Completed);
-        self.cut.end(answered.ok_or_else(|| std::mem::take(&mut self.reason)));
+        self.control.end(answered.ok_or_else(|| std::mem::take(&mut self.reason)));
         let ended = self.shared.clock.system_now();
         self.shared.history.push(RecentExchange {
             sequence: 0,

@@ -17,97 +17,54 @@
 
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests of single parts run in real time"))]
 
-mod advertise;
-mod awaited;
-mod blocking;
 mod builder;
-mod busy;
 mod changes;
-mod clock;
 mod cluster;
-mod companions;
-mod connection;
-mod cut;
-mod datagrams;
-mod deadline;
-mod death;
-mod error;
+mod encryption;
 mod events;
 mod exchange;
-mod given;
-mod history;
-mod hooks;
-mod host;
-#[cfg(test)]
-mod imaginary;
-mod kept;
-#[cfg(feature = "key")]
-mod key;
-#[cfg(not(feature = "key"))]
-#[path = "no_key.rs"]
-mod key;
-mod lookups;
 mod names;
-mod port;
+mod node;
 pub mod prelude;
-mod protection;
-#[cfg(feature = "record")]
+#[cfg_attr(not(feature = "record"), path = "record/disabled.rs")]
 mod record;
-#[cfg(not(feature = "record"))]
-#[path = "no_record.rs"]
-mod record;
-mod refusals;
-mod remembered;
-mod report;
-mod run;
 mod runtime;
 mod seeds;
-mod shared;
-mod signal;
-mod source;
-#[cfg(feature = "dnssrv")]
-mod srv;
 mod stats;
 #[doc(hidden)]
 pub mod text;
-#[cfg(feature = "tls-no-provider")]
-mod tls;
-#[cfg(not(feature = "tls-no-provider"))]
-#[path = "no_tls.rs"]
-mod tls;
 mod transport;
-mod watch;
 
 #[doc(hidden)]
-pub use advertise::Advertise;
-pub use advertise::AdvertiseError;
+pub use builder::advertise::Advertise;
+pub use builder::advertise::AdvertiseError;
+pub use builder::convert::{IntoAddress, IntoAddresses, IntoKeyValues};
+pub use builder::error::StartError;
 pub use builder::{Builder, IntoValue};
 #[doc(hidden)]
 pub use builder::{Life, life};
 pub use changes::{Change, Changes};
+pub use cluster::report::{LeaveReport, ShutdownReport};
 pub use cluster::{Answer, Answers, Cluster, JoinError, WaitError, WriteError};
-pub use death::Death;
-pub use error::StartError;
-pub use events::{Lagged, Subscription};
-pub use given::{IntoAddress, IntoAddresses, IntoKeyValues};
-pub use history::{Direction, ExchangeOutcome, RecentExchange};
-#[doc(hidden)]
-pub use host::begin_connect;
+pub use encryption::Encryption;
 #[cfg(feature = "key")]
-pub use key::{ClusterKeys, KeyError};
-pub use protection::Encryption;
-pub use report::{LeaveReport, ShutdownReport};
+pub use encryption::key::{ClusterKeys, KeyError};
+#[cfg(feature = "tls-no-provider")]
+pub use encryption::tls::{Tls, TlsError};
+pub use events::death::Death;
+#[expect(deprecated, reason = "a former name")]
+pub use events::watch::LiveNodes;
+pub use events::watch::Watch;
+pub use events::{Lagged, Subscription};
+#[doc(hidden)]
+pub use runtime::host::begin_connect;
 pub use runtime::{DatagramSocket, Runtime, Sleep};
 pub use seeds::{Seed, SeedState};
+pub use stats::history::{Direction, ExchangeOutcome, RecentExchange};
 pub use stats::{ClusterStats, DriverStats, EventStats, HookStats, OutcomeCounts};
 #[doc(hidden)]
 pub use text::read_text;
-#[cfg(feature = "tls-no-provider")]
-pub use tls::{Tls, TlsError};
 pub use transport::Transport;
-#[expect(deprecated, reason = "a former name")]
-pub use watch::LiveNodes;
-pub use watch::Watch;
 
 /// The protocol core, which does no I/O and reads no clock.
 pub use tidings_core as core;

@@ -1,5 +1,9 @@
 //! Caches the addresses of host names, rotates through them, and leaves out this node's own.
 
+pub(crate) mod lookups;
+#[cfg(feature = "dnssrv")]
+pub(crate) mod srv;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{SocketAddr, SocketAddrV6};
@@ -9,11 +13,11 @@ use std::time::{Duration, Instant};
 use tidings_core::Address;
 use tracing::debug;
 
-use crate::clock::Clock;
-use crate::connection::Failure;
-use crate::deadline::by;
-use crate::lookups::Lookups;
+use crate::names::lookups::Lookups;
 use crate::runtime::Runtime;
+use crate::runtime::clock::Clock;
+use crate::runtime::deadline::by;
+use crate::transport::connection::Failure;
 
 /// How long a dial waits for a new answer if it has an earlier one. Many dials have to connect within 500 ms.
 const REFRESH_PATIENCE: Duration = Duration::from_millis(100);

@@ -18,10 +18,10 @@ use tidings_core::Node;
 use tidings_core::record::{Checkpoint, Chunk, Recorder};
 use tracing::{Instrument, error, info, warn};
 
-use crate::error::StartError;
+use crate::builder::error::StartError;
+use crate::node::Shared;
 use crate::runtime::Runtime;
-use crate::shared::Shared;
-use crate::signal::Signal;
+use crate::runtime::signal::Signal;
 
 /// The smallest `max_bytes` of [`Builder::record`](crate::Builder::record).
 const MIN_MAX_BYTES: u64 = 64 << 10;
@@ -235,17 +235,17 @@ mod tests {
     use tidings_core::{Address, Config, Instant, Lifetime, NodeId};
 
     use super::*;
-    use crate::clock::Clock;
+    use crate::encryption::Protection;
     use crate::names::Names;
-    use crate::protection::Protection;
-    use crate::shared::{SharedSettings, Timeouts};
+    use crate::node::{SharedSettings, Timeouts};
+    use crate::runtime::clock::Clock;
 
     fn shared(node: Machine, recording: Recording) -> Shared {
-        let clock = Clock::start(std::time::Instant::now, crate::clock::suspended);
+        let clock = Clock::start(std::time::Instant::now, crate::runtime::clock::suspended);
         let second = Duration::from_secs(1);
         let timeouts = Timeouts { leave: second, shutdown: second };
         let settings = SharedSettings {
-            source: crate::source::Source::default(),
+            source: crate::transport::source::Source::default(),
             seed_port: None,
             local_addr: SocketAddr::from((Ipv4Addr::LOCALHOST, 1)),
             timer: Box::new(|_| Box::pin(future::pending())),

@@ -1,5 +1,13 @@
 //! The interface between the driver and an async runtime.
 
+pub(crate) mod blocking;
+pub(crate) mod clock;
+pub(crate) mod deadline;
+pub(crate) mod host;
+#[cfg(test)]
+pub(crate) mod mock;
+pub(crate) mod signal;
+
 use std::future::{self, Future};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -11,8 +19,7 @@ use std::time::{Duration, Instant, SystemTime};
 use futures_io::{AsyncRead, AsyncWrite};
 use futures_lite::future::block_on;
 
-use crate::deadline::{after, within};
-use crate::{clock, host};
+use crate::runtime::deadline::{after, within};
 
 /// What the function that [`Runtime::timer`] returns gives: a future that completes at the chosen time.
 pub type Sleep = Pin<Box<dyn Future<Output = ()> + Send>>;
@@ -145,7 +152,7 @@ pub trait Runtime: Send + Sync + 'static {
         #[cfg(feature = "dnssrv")]
         {
             let name = name.to_owned();
-            Some(crate::blocking::blocking::<Self, _>(move || crate::srv::resolve(&name)))
+            Some(blocking::blocking::<Self, _>(move || crate::names::srv::resolve(&name)))
         }
         #[cfg(not(feature = "dnssrv"))]
         {

@@ -1,5 +1,7 @@
 //! Tracks whether each seed answers.
 
+pub(crate) mod remembered;
+
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;

@@ -1,5 +1,7 @@
 //! The driver's counters.
 
+pub(crate) mod history;
+
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// All counters of one node since its start.

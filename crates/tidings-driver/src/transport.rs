@@ -1,5 +1,12 @@
 //! What carries a node's gossip.
 
+pub(crate) mod bind;
+pub(crate) mod connection;
+pub(crate) mod datagrams;
+pub(crate) mod port;
+pub(crate) mod read_ahead;
+pub(crate) mod source;
+
 use std::fmt;
 
 /// What carries a node's gossip; see [`Builder::transport`](crate::Builder::transport).

@@ -3,7 +3,7 @@
 use tidings_core::NodeId;
 
 use super::Builder;
-use crate::death::Death;
+use crate::events::death::Death;
 use crate::runtime::Runtime;
 
 impl<R: Runtime> Builder<R> {

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use super::Builder;
-use crate::key::{ClusterKeys, KeySource};
+use crate::encryption::key::{ClusterKeys, KeySource};
 use crate::runtime::Runtime;
 
 impl<R: Runtime> Builder<R> {

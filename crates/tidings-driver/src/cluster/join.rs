@@ -8,11 +8,11 @@ use std::time::Instant;
 use tidings_core::{Address, DialError, NodeId, Outcome, ParseAddressError};
 
 use super::Cluster;
-use crate::cut::Cut;
-use crate::deadline::next;
-use crate::given::{self, IntoAddresses};
+use crate::builder::convert::{self, IntoAddresses};
+use crate::exchange::control::Control;
+use crate::node::Shared;
 use crate::runtime::Runtime;
-use crate::shared::Shared;
+use crate::runtime::deadline::next;
 
 /// Why [`Cluster::join`] failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -79,7 +79,7 @@ impl<R: Runtime> Cluster<R> {
     /// Returns an error if no address answers, or only nodes of other clusters do. Each has the builder's
     /// `exchange_timeout` from its dial on. The error gives the reason for each address.
     pub fn join<A>(&self, addresses: impl IntoAddresses<A>) -> impl Future<Output = Result<NodeId, JoinError>> + Send {
-        self.join_one_of(given::seeds(addresses.into_addresses(), self.shared().seed_port))
+        self.join_one_of(convert::seeds(addresses.into_addresses(), self.shared().seed_port))
     }
 
     async fn join_one_of(&self, addresses: Result<Vec<Address>, ParseAddressError>) -> Result<NodeId, JoinError> {
@@ -119,7 +119,7 @@ impl<R: Runtime> Cluster<R> {
 async fn answer(
     shared: &Shared,
     address: Address,
-    exchange: Arc<Cut>,
+    exchange: Arc<Control>,
     deadline: Instant,
 ) -> Result<NodeId, (Address, String)> {
     let reason = match shared.by(deadline, exchange.over()).await {

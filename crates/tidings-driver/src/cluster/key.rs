@@ -1,7 +1,7 @@
 //! Changing the cluster's key while the node runs.
 
 use super::Cluster;
-use crate::key::{Check, ClusterKeys, KeyError};
+use crate::encryption::key::{Check, ClusterKeys, KeyError};
 use crate::runtime::Runtime;
 
 impl<R: Runtime> Cluster<R> {

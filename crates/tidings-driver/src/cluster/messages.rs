@@ -9,9 +9,9 @@ use futures_lite::future::or;
 use tidings_core::{Message, MessageError, MessageId, NodeId, Response};
 
 use super::Cluster;
-use crate::awaited::Awaited;
+use crate::cluster::responses::Responses;
+use crate::node::Shared;
 use crate::runtime::Runtime;
-use crate::shared::Shared;
 
 /// # Messages
 ///
@@ -156,7 +156,7 @@ impl<R: Runtime> Cluster<R> {
 /// What comes back on something that was sent.
 struct Waiting {
     message: MessageId,
-    awaited: Arc<Awaited>,
+    awaited: Arc<Responses>,
     shared: Arc<Shared>,
 }
 

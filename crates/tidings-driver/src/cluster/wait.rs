@@ -10,8 +10,8 @@ use std::time::Duration;
 use tidings_core::{Liveness, Member, NodeId, Snapshot};
 
 use super::Cluster;
-use crate::deadline::LONGEST_TIMEOUT;
 use crate::runtime::Runtime;
+use crate::runtime::deadline::LONGEST_TIMEOUT;
 use crate::seeds::SeedState;
 
 /// Why a wait ended without its result.

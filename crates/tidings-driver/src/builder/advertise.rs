@@ -1,0 +1,142 @@
+//! The address that a node advertises: given, or chosen among those of its host.
+
+mod choose;
+mod host_name;
+pub(super) mod loopback;
+
+use std::fmt;
+use std::str::FromStr;
+
+use tidings_core::{Address, DialRule, ParseAddressError};
+
+use crate::builder::error::StartError;
+
+pub(crate) use host_name::{look_up, warn_of_keyword};
+
+/// What [`Builder::advertise`](crate::Builder::advertise) takes as text.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Advertise {
+    /// `host:port`.
+    Address(Address),
+    /// `auto`.
+    Auto,
+    /// `interface:NAME`.
+    Interface(String),
+    /// `network:NETWORK`.
+    Network(DialRule),
+}
+
+impl Advertise {
+    /// Reads what was given to the builder, where all but `host:port` fails as an address.
+    pub(crate) fn given(given: Result<Address, ParseAddressError>) -> Result<Advertise, StartError> {
+        let source = match given {
+            Ok(address) => return Ok(Advertise::Address(address)),
+            Err(source) => source,
+        };
+        match Advertise::choice(source.text()) {
+            Some(choice) => {
+                choice.map_err(|reason| StartError::Advertise(AdvertiseError { reason, candidates: Vec::new() }))
+            }
+            None => Err(StartError::Address { field: "advertise", source }),
+        }
+    }
+
+    /// `None`: the text is none of the forms that leave the choice to the node.
+    fn choice(text: &str) -> Option<Result<Advertise, String>> {
+        let lower = text.to_ascii_lowercase();
+        let after = |prefix: &str| lower.starts_with(prefix).then(|| text[prefix.len()..].trim());
+        if let Some(name) = after("interface:") {
+            return Some(match name {
+                "" => Err(format!("{text:?} names no interface; write interface:NAME, such as interface:eth0")),
+                name => Ok(Advertise::Interface(name.to_owned())),
+            });
+        }
+        if let Some(network) = after("network:") {
+            let has_ports = network.split_once(['/', ']', '.']).is_some_and(|(_, rest)| rest.contains(':'));
+            return Some(match network.parse::<DialRule>() {
+                Ok(rule) if !has_ports => Ok(Advertise::Network(rule)),
+                _ => Err(format!(
+                    "{text:?} names no network; write its first address and the length of its prefix, without a port, \
+                     such as network:10.0.0.0/8 or network:fd00::/8"
+                )),
+            });
+        }
+        (lower == "auto").then_some(Ok(Advertise::Auto))
+    }
+}
+
+impl FromStr for Advertise {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Advertise, String> {
+        text.parse().map(Advertise::Address).or_else(|error: ParseAddressError| {
+            Advertise::choice(text).unwrap_or_else(|| Err(format!("{error}; {OTHER_FORMS}")))
+        })
+    }
+}
+
+/// Ends an error about text that is no address.
+pub(crate) const OTHER_FORMS: &str = "or write auto, interface:eth0 or network:10.0.0.0/8";
+
+impl fmt::Display for Advertise {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Advertise::Address(address) => address.fmt(f),
+            Advertise::Auto => f.write_str("auto"),
+            Advertise::Interface(name) => write!(f, "interface:{name}"),
+            Advertise::Network(network) => write!(f, "network:{network}"),
+        }
+    }
+}
+
+/// `auto`, `interface:NAME` or `network:NETWORK` does not lead to exactly one address at which the node listens; see
+/// [`Builder::advertise`](crate::Builder::advertise).
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct AdvertiseError {
+    reason: String,
+    /// The addresses that fit, or all addresses of the host if none does. Each has the name of its interface.
+    pub candidates: Vec<(String, std::net::IpAddr)>,
+}
+
+impl fmt::Display for AdvertiseError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "advertise: {}", self.reason)?;
+        for (index, (interface, ip)) in self.candidates.iter().enumerate() {
+            write!(f, "{}{ip} ({interface})", if index == 0 { "; candidates: " } else { ", " })?;
+        }
+        Ok(())
+    }
+}
+
+impl std::error::Error for AdvertiseError {}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_form_reads_back_as_it_prints() {
+        for text in ["auto", "interface:eth0", "interface:eth0:1", "network:10.0.0.0/8", "network:fd00::/8", "a:1"] {
+            assert_eq!(text.parse::<Advertise>().unwrap().to_string(), text);
+        }
+        assert_eq!("AUTO".parse(), Ok(Advertise::Auto));
+        assert_eq!("Interface: Ethernet 2".parse(), Ok(Advertise::Interface("Ethernet 2".into())));
+        assert_eq!("network:7000".parse(), Ok(Advertise::Address(Address::new("network", 7000))), "a host's name");
+    }
+
+    #[test]
+    fn other_text_is_refused_with_the_forms() {
+        for (text, way_out) in [
+            ("eth0", "interface:eth0"),
+            ("10.0.0.0/8", "network:10.0.0.0/8"),
+            ("interface:", "names no interface"),
+            ("network:10.0.0.7/8", "its first address"),
+            ("network:10.0.0.0/8:7000", "without a port"),
+            ("network:[fd00::/8]:7000", "without a port"),
+        ] {
+            let error = text.parse::<Advertise>().unwrap_err();
+            assert!(error.contains(text) && error.contains(way_out), "{error}");
+        }
+    }
+}

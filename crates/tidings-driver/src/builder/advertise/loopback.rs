@@ -1,0 +1,50 @@
+//! Warns of an advertised address that leads every other host to itself.
+
+use std::net::IpAddr;
+
+use tidings_core::Address;
+use tracing::warn;
+
+/// Logs that other hosts cannot dial this node, if it has a seed on another host.
+pub(crate) fn warn(advertised: &Address, seeds: &[Address]) {
+    if let Some(seed) = elsewhere(advertised, seeds) {
+        warn!(
+            "other hosts cannot dial this node: it advertises the loopback address {advertised}, but its seed {seed} is on \
+             another host; set advertise to an address that they can reach"
+        );
+    }
+}
+
+/// A seed on another host, if `advertised` is a loopback address.
+fn elsewhere<'a>(advertised: &Address, seeds: &'a [Address]) -> Option<&'a Address> {
+    seeds.iter().find(|seed| is_loopback(advertised) && !is_loopback(seed))
+}
+
+fn is_loopback(address: &Address) -> bool {
+    let host = address.host().trim_end_matches('.').to_ascii_lowercase();
+    let is_name = host == "localhost" || host.ends_with(".localhost");
+    is_name || host.parse::<IpAddr>().is_ok_and(|ip| ip.to_canonical().is_loopback())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_loopback_address_beside_a_seed_elsewhere_is_warned_of() {
+        let is_warned_of = |advertised: &str, seeds: &[&str]| {
+            let seeds: Vec<Address> = seeds.iter().map(|seed| seed.parse().unwrap()).collect();
+            elsewhere(&advertised.parse().unwrap(), &seeds).is_some()
+        };
+        for advertised in
+            ["127.0.0.1:7000", "127.3.0.1:7000", "[::1]:7000", "[::ffff:127.0.0.1]:7000", "localhost:7000"]
+        {
+            assert!(is_warned_of(advertised, &["127.0.0.1:7001", "10.0.0.7:7000"]), "{advertised}");
+            assert!(is_warned_of(advertised, &["node1.example:7000"]), "{advertised}");
+            assert!(!is_warned_of(advertised, &["127.0.0.1:7001", "[::1]:7002", "LOCALHOST.:7003"]), "{advertised}");
+            assert!(!is_warned_of(advertised, &[]), "{advertised}");
+        }
+        assert!(!is_warned_of("10.0.0.1:7000", &["10.0.0.7:7000"]));
+        assert!(!is_warned_of("node1.example:7000", &["127.0.0.1:7000"]));
+    }
+}

@@ -1,0 +1,266 @@
+//! Validates a builder's settings and starts the node.
+
+use std::io;
+use std::mem;
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
+
+use tidings_core::{Address, Config, Lifetime, Node, NodeId};
+use tracing::Instrument;
+
+use super::advertise::{self, Advertise, loopback};
+use super::error::StartError;
+use super::{Builder, DEFAULT_LISTEN, convert};
+use crate::cluster::Cluster;
+use crate::encryption::Protection;
+use crate::encryption::key::Keyring;
+use crate::encryption::tls::Endpoint;
+use crate::events::Subscription;
+use crate::names::Names;
+use crate::names::lookups::check_seeds;
+use crate::node::background::BackgroundTasks;
+use crate::node::task::{accept, run};
+use crate::node::{Shared, SharedSettings};
+use crate::record::{self, RecordFile};
+use crate::runtime::Runtime;
+use crate::runtime::clock::Clock;
+use crate::seeds::remembered::remember;
+use crate::transport::Transport;
+use crate::transport::bind::Bound;
+use crate::transport::port::Port;
+use crate::transport::source::Source;
+
+/// What the headers of IP and UDP leave of the longest packet.
+const LONGEST_DATAGRAM: usize = 65_507;
+const SHORTEST_DATAGRAM: usize = 256;
+const LONGEST_TIMEOUT: Duration = Duration::from_secs(86_400);
+const LARGEST_EVENT_BUFFER: usize = 1 << 24;
+
+/// The settings that `start` uses before there is a node.
+struct Prepared {
+    listen: Address,
+    advertise: Option<Advertise>,
+    seeds: Vec<Address>,
+    tls: Option<Endpoint>,
+}
+
+impl<R: Runtime> Builder<R> {
+    /// Implements [`Builder::check`].
+    pub(super) fn dry_run(mut self) -> Result<(), StartError> {
+        let Prepared { listen, advertise, seeds, tls } = self.prepare()?;
+        let clock = Clock::start(R::now, R::suspended);
+        // Port 0 stands for one that only a socket can have.
+        let port = listen.port().max(1);
+        let advertised = match advertise {
+            None => listen,
+            Some(Advertise::Address(address)) => {
+                advertise::warn_of_keyword::<R>(&address);
+                address
+            }
+            Some(_) => DEFAULT_LISTEN.into(),
+        };
+        self.node(advertised_address(&advertised, port)?, seeds, tls, clock).map(drop)
+    }
+
+    /// Implements [`Builder::start`].
+    pub(super) async fn launch(mut self) -> Result<Cluster<R>, StartError> {
+        let Prepared { listen, advertise, seeds, tls } = self.prepare()?;
+        R::available().map_err(StartError::Runtime)?;
+        let transport = if tls.is_some() { Transport::Tcp } else { self.transport };
+        let Bound { listener, local_addr, datagrams } = Bound::<R>::new(&listen, transport).await?;
+        let advertised = match &advertise {
+            Some(advertise) => advertise.choose::<R>(local_addr, &seeds).await.map_err(StartError::Advertise)?,
+            None => listen.clone(),
+        };
+        let advertised = advertised_address(&advertised, local_addr.port())?;
+        let clock = Clock::start(R::now, R::suspended);
+        let (node, protection, seed) = self.node(advertised, seeds, tls, clock)?;
+
+        let mut node = record::machine(node);
+        node.detect_refusals(clock.now(), self.detects_refusals);
+        node.reuse_connections(clock.now(), self.reuses_connections);
+        node.detect_lateness(clock.now(), true);
+        node.set_handshake(clock.now(), protection.handshake());
+        if let Some(overhead) = protection.datagram_overhead().filter(|_| datagrams.is_some()) {
+            node.set_max_datagram_bytes(clock.now(), self.max_datagram_bytes - overhead);
+        }
+        let record = self.record.map(|target| RecordFile::create(target, &mut node)).transpose()?;
+
+        let config = node.config().clone();
+        let is_allowed = move |address| config.allows_dial_to(address);
+        let own = own_addresses(local_addr, node.id().gossip_advertise_addr());
+        let settings = SharedSettings {
+            local_addr,
+            source: if self.dials_from_listen { Source::listening_at(local_addr) } else { Source::default() },
+            seed_port: seed_port(&listen),
+            timer: Box::new(R::timer()),
+            names: Names::new(clock, self.resolve_interval, own, usize::from(seed[0])).allowing(is_allowed),
+            timeouts: self.timeouts,
+            protection,
+            predicate: self.predicate,
+            event_buffer: self.event_buffer,
+            recording: record.as_ref().map(RecordFile::recording),
+        };
+        let shared = Arc::new(Shared::new(node, clock, settings));
+        // Where one of the next steps fails, this is dropped, and ends what the former ones have begun.
+        let port = Arc::new(Port::new(accept::<R>(Arc::clone(&shared), listener), datagrams));
+        let run = run::<R>(Arc::clone(&shared), Arc::clone(&port));
+        if let Some(record) = record {
+            record.write_in_background::<R>(&shared)?;
+        }
+        if !self.hooks.is_empty() {
+            let hooks = self.hooks.run(Subscription::new(&shared, None));
+            BackgroundTasks::spawn_blocking::<R>(&shared, hooks).map_err(StartError::Hooks)?;
+        }
+        if let Some(path) = self.remembered {
+            BackgroundTasks::spawn::<R>(&shared, remember::<R>(Arc::clone(&shared), path));
+        }
+        R::spawn(run.instrument(shared.span.clone()));
+        shared.read(|node, _| loopback::warn(node.id().gossip_advertise_addr(), node.seeds()));
+        if let Some(Advertise::Address(address)) = advertise
+            && address.to_socket_addr().is_none()
+            && !advertise::warn_of_keyword::<R>(&address)
+        {
+            R::spawn(advertise::look_up::<R>(address).instrument(shared.span.clone()));
+        }
+        Ok(Cluster::new(shared, port))
+    }
+
+    /// What can be said of the settings, one by one.
+    fn prepare(&mut self) -> Result<Prepared, StartError> {
+        self.check_driver()?;
+        let named = |field| move |source| StartError::Address { field, source };
+        let listen = self.listen.clone().map_err(named("listen"))?;
+        let prepared = Prepared {
+            advertise: self.advertise.take().map(Advertise::given).transpose()?,
+            seeds: convert::seeds(mem::take(&mut self.seeds), seed_port(&listen)).map_err(named("seed"))?,
+            listen,
+            #[cfg(feature = "tls-no-provider")]
+            tls: self.tls.take().map(|tls| Endpoint::new(tls, self.tls_name.clone())).transpose()?,
+            #[cfg(not(feature = "tls-no-provider"))]
+            tls: None,
+        };
+        if prepared.tls.is_some() && self.transport == Transport::Udp {
+            let source = io::Error::new(io::ErrorKind::Unsupported, "TLS encrypts connections only");
+            return Err(StartError::Datagrams { address: prepared.listen, source });
+        }
+        Ok(prepared)
+    }
+
+    /// The node that others reach at `advertised`, with its key-values, what protects its connections, and the seed of its
+    /// randomness.
+    fn node(
+        &mut self,
+        advertised: Address,
+        seeds: Vec<Address>,
+        tls: Option<Endpoint>,
+        clock: Clock,
+    ) -> Result<(Node, Protection, [u8; 32]), StartError> {
+        let generation = self.generation.map_or_else(generation_from_wall_clock::<R>, Ok)?;
+        let node_id = NodeId::with_tls_name(mem::take(&mut self.name), generation, advertised, self.tls_name.take());
+        let mut config = Config::new(node_id.clone());
+        config.seeds = seeds;
+        for change in mem::take(&mut self.changes) {
+            change(&mut config);
+        }
+        config.node_id = node_id;
+        check_seeds::<R>(&config.seeds)?;
+
+        #[cfg(feature = "key")]
+        let keys = match self.keys.take() {
+            Some(_) if tls.is_some() => return Err(crate::KeyError::Tls.into()),
+            Some(source) => {
+                Some(Keyring::new(source, self.allows_world_readable_key, config.cluster_id.clone(), R::random_seed)?)
+            }
+            None => None,
+        };
+        #[cfg(not(feature = "key"))]
+        let keys: Option<Keyring> = None;
+        let protection = match (tls, keys) {
+            (Some(tls), _) => Protection::Tls(Box::new(tls)),
+            (None, Some(keys)) => Protection::Key(keys),
+            (None, None) => Protection::None,
+        };
+
+        let seed = R::random_seed().map_err(StartError::Random)?;
+        let mut node = Node::new(config, clock.now(), seed)?;
+        self.replication_interval.map_or(Ok(()), |interval| node.set_replication_interval(clock.now(), interval))?;
+        self.transfer_rate.map_or(Ok(()), |rate| node.set_transfer_rate(clock.now(), rate))?;
+        for (key, value) in protection.published().into_iter().chain(mem::take(&mut self.key_values)) {
+            if let Err(source) = node.set(clock.now(), &key, &value, Lifetime::Forever) {
+                return Err(StartError::KeyValue { key, source });
+            }
+        }
+        Ok((node, protection, seed))
+    }
+
+    fn check_driver(&self) -> Result<(), StartError> {
+        let timeouts = [
+            ("leave_timeout", self.timeouts.leave),
+            ("shutdown_timeout", self.timeouts.shutdown),
+            ("resolve_interval", self.resolve_interval),
+        ];
+        for (field, timeout) in timeouts {
+            if timeout.is_zero() || timeout > LONGEST_TIMEOUT {
+                let value = format!("{timeout:?}");
+                return Err(StartError::Setting { field, value, allowed: "more than 0 s and at most one day" });
+            }
+        }
+        if !(1..=LARGEST_EVENT_BUFFER).contains(&self.event_buffer) {
+            let value = self.event_buffer.to_string();
+            return Err(StartError::Setting { field: "event_buffer", value, allowed: "from 1 to 16777216 events" });
+        }
+        if !(SHORTEST_DATAGRAM..=LONGEST_DATAGRAM).contains(&self.max_datagram_bytes) {
+            let value = self.max_datagram_bytes.to_string();
+            return Err(StartError::Setting { field: "max_datagram_bytes", value, allowed: "from 256 to 65507 bytes" });
+        }
+        self.record.as_ref().map_or(Ok(()), record::Target::check)
+    }
+}
+
+fn generation_from_wall_clock<R: Runtime>() -> Result<u64, StartError> {
+    let since_1970 = R::wall_clock().duration_since(UNIX_EPOCH).map_err(|_| StartError::Clock)?;
+    // A u64 of nanoseconds lasts until the year 2554.
+    Ok(u64::try_from(since_1970.as_nanos()).unwrap_or(u64::MAX))
+}
+
+/// The port of seeds that have none. A port that the system chooses for this node is no seed's.
+fn seed_port(listen: &Address) -> Option<u16> {
+    Some(listen.port()).filter(|port| *port != 0)
+}
+
+/// The address that others dial: `address`, with the actual port in place of port 0.
+fn advertised_address(address: &Address, listening_port: u16) -> Result<Address, StartError> {
+    if address.to_socket_addr().is_some_and(|address| address.ip().is_unspecified()) {
+        return Err(StartError::AdvertiseUnspecified { address: address.clone() });
+    }
+    Ok(match address.port() {
+        0 => Address::new(address.host(), listening_port),
+        _ => address.clone(),
+    })
+}
+
+/// The addresses that are known to lead to this node. There may be more, for example if it listens on all interfaces;
+/// it discovers those later.
+fn own_addresses(local_addr: SocketAddr, advertised: &Address) -> impl Iterator<Item = SocketAddr> {
+    let listening = Some(local_addr).filter(|address| !address.ip().is_unspecified());
+    listening.into_iter().chain(advertised.to_socket_addr())
+}
+
+/// What [`life`] returns.
+#[doc(hidden)]
+pub type Life = Pin<Box<dyn Future<Output = ()> + Send>>;
+
+/// A member from its start to its end. Whoever names this function for one runtime has the driver compiled for it; nobody
+/// calls it.
+#[doc(hidden)]
+pub fn life<R: Runtime>(builder: Builder<R>) -> Life {
+    Box::pin(async {
+        if let Ok(cluster) = builder.start().await {
+            cluster.leave().await;
+            cluster.shutdown().await;
+        }
+    })
+}

@@ -1,0 +1,134 @@
+//! TLS settings.
+
+mod certificate;
+mod check;
+mod coalescing;
+mod configs;
+mod endpoint;
+mod error;
+mod peer_authorities;
+mod pem;
+mod refusal;
+mod sessions;
+#[cfg(test)]
+mod tests;
+
+use std::fmt;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use rustls::{ClientConfig, ServerConfig};
+
+pub use error::TlsError;
+
+pub(crate) use endpoint::Endpoint;
+pub(crate) use refusal::Refusal;
+
+use configs::PemFiles;
+use sessions::Dialled;
+
+/// A node's certificate, and how it verifies its peers; see [`Builder::tls`](crate::Builder::tls).
+///
+/// By default TLS is mutual: both sides of a connection present a certificate and verify the other's. Each node needs
+/// a [`tls_name`](crate::Builder::tls_name), a DNS name or an IP address among the subject alternative names of its
+/// certificate. A peer can only send packets as a node whose `tls_name` its certificate contains. Nodes both dial and
+/// accept connections, so an extended key usage must permit server and client authentication. The certificate must not
+/// be that of an authority (`CA:TRUE`).
+///
+/// When it dials a node, this node expects a certificate for the other's `tls_name`. If that is unknown, it expects
+/// the [`default_server_name`](Tls::default_server_name), or else the host that it dials.
+///
+/// TLS authenticates connections, not the data that members relay. Members of a cluster must trust each other.
+#[derive(Clone)]
+#[must_use = "it does nothing until it is given to a builder"]
+pub struct Tls {
+    source: Source,
+    default_server_name: Option<String>,
+    server_auth_only: bool,
+}
+
+#[derive(Clone)]
+enum Source {
+    Files(PemFiles),
+    Configs(Configs),
+}
+
+/// The rustls configurations for both sides of a connection.
+#[derive(Clone)]
+struct Configs {
+    server: Arc<ServerConfig>,
+    client: Arc<ClientConfig>,
+    /// `None`: whoever has made the configurations decides which sessions are resumed.
+    dialled: Option<Arc<Dialled>>,
+}
+
+impl Tls {
+    /// Reads PEM files: this node's certificate followed by any intermediate certificates, its private key, and the
+    /// certificates of the trusted authorities. The files are read when the node starts, and again by
+    /// [`Cluster::reload_tls`](crate::Cluster::reload_tls). A certificate that peers would refuse is an error, and a node that
+    /// runs keeps what it has.
+    ///
+    /// Connections use TLS 1.2 or 1.3, with the cryptography provider that the process has installed, or else ring.
+    /// Two nodes that meet again resume their session and exchange no certificates. All sessions end with
+    /// [`Cluster::reload_tls`](crate::Cluster::reload_tls), and when any peer's certificate expires.
+    pub fn from_pem_files(
+        certificates: impl Into<PathBuf>,
+        key: impl Into<PathBuf>,
+        authorities: impl Into<PathBuf>,
+    ) -> Tls {
+        let (certificates, key, authorities) = (certificates.into(), key.into(), authorities.into());
+        Tls::new(Source::Files(PemFiles { certificates, key, authorities }))
+    }
+
+    /// Uses your own rustls configurations, for example to check revocation lists, keep keys in hardware, or supply a
+    /// custom verifier. The node accepts what these configurations accept. It still requires each peer to present a
+    /// certificate and to use only the names in it, unless [`server_auth_only`](Tls::server_auth_only) is set.
+    ///
+    /// The client configuration needs a client certificate. If you enable session resumption, resumed sessions do not
+    /// verify certificates again. To renew certificates, use a rustls certificate resolver.
+    pub fn from_configs(server: Arc<ServerConfig>, client: Arc<ClientConfig>) -> Tls {
+        Tls::new(Source::Configs(Configs { server, client, dialled: None }))
+    }
+
+    fn new(source: Source) -> Tls {
+        Tls { source, default_server_name: None, server_auth_only: false }
+    }
+
+    /// Sets the name that this node expects in the certificate of a node whose `tls_name` it does not know yet, such
+    /// as a seed: a DNS name or an IP address. Default: the host that it dials.
+    pub fn default_server_name(mut self, name: impl Into<String>) -> Tls {
+        self.default_server_name = Some(name.into());
+        self
+    }
+
+    /// Requires a certificate only from the side that is dialled, as some aiocluster clusters do.
+    ///
+    /// Traffic is then encrypted, and the dialling node knows that it has reached a member. But anyone can dial a
+    /// node and claim to be any member. One check remains: if a peer does present a certificate, the certificate must
+    /// contain the peer's `tls_name`, if it has one.
+    pub fn server_auth_only(mut self) -> Tls {
+        self.server_auth_only = true;
+        self
+    }
+
+    /// Requires a certificate only from the side that is dialled.
+    #[deprecated(note = "renamed to `server_auth_only`")]
+    pub fn server_only(self) -> Tls {
+        self.server_auth_only()
+    }
+}
+
+/// Omits the private key.
+impl fmt::Debug for Tls {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let source: &dyn fmt::Debug = match &self.source {
+            Source::Files(files) => files,
+            Source::Configs(_) => &"rustls configurations",
+        };
+        f.debug_struct("Tls")
+            .field("source", source)
+            .field("default_server_name", &self.default_server_name)
+            .field("server_auth_only", &self.server_auth_only)
+            .finish()
+    }
+}

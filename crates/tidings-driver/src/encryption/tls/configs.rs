@@ -1,0 +1,177 @@
+//! Builds the TLS configurations of both sides from PEM files.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::server::WebPkiClientVerifier;
+use rustls::sign::CertifiedKey;
+use rustls::{ClientConfig, RootCertStore, ServerConfig};
+use tidings_core::CertificateNames;
+use x509_cert::der::Error;
+
+use super::Configs;
+use super::certificate::{issuer_of, names_of, unfit, validity_of};
+use super::check::{Fault, fault_of};
+use super::error::TlsError;
+use super::peer_authorities::{PeerAuthorities, Shown};
+use super::pem::{certificates_in, private_key_in};
+
+/// The paths of a node's certificates and key.
+#[derive(Clone, Debug)]
+pub(super) struct PemFiles {
+    /// The node's certificate, followed by any intermediate certificates.
+    pub(super) certificates: PathBuf,
+    pub(super) key: PathBuf,
+    pub(super) authorities: PathBuf,
+}
+
+/// The loaded contents.
+pub(super) struct Loaded {
+    pub(super) configs: Configs,
+    /// The names in the node's own certificate.
+    pub(super) names: CertificateNames,
+    /// The validity of the certificate that expires first: its start and end.
+    pub(super) validity: Option<[SystemTime; 2]>,
+    pub(super) own: Own,
+}
+
+/// What decides whether peers take the node's certificate.
+#[derive(Clone)]
+pub(super) struct Own {
+    pub(super) certificate: CertificateDer<'static>,
+    pub(super) begin: SystemTime,
+    /// The encoded names of those that have issued it and the intermediate certificates.
+    pub(super) issuers: Vec<Vec<u8>>,
+    /// Why a peer refuses it that trusts the same authorities as this node.
+    pub(super) doubt: Option<String>,
+}
+
+impl PemFiles {
+    /// Reads all files. Refuses a certificate that no peer would take at this time.
+    pub(super) fn load(
+        &self,
+        server_auth_only: bool,
+        now: SystemTime,
+        peer_authorities: &Arc<PeerAuthorities>,
+    ) -> Result<Loaded, TlsError> {
+        let chain = certificates_in(&self.certificates)?;
+        let key = private_key_in(&self.key)?;
+        let provider = provider()?;
+        self.check_order(&chain, key.clone_key(), &provider)?;
+        let own = &chain[0];
+        let unreadable = |error: Error| self.unusable(rustls::Error::General(error.to_string()));
+        if let Some(fault) = unfit(own).map_err(unreadable)? {
+            return Err(TlsError::UnusableCertificate { path: self.certificates.clone(), fault });
+        }
+        let names = names_of(own).map_err(unreadable)?;
+        let validities = chain.iter().map(validity_of).collect::<Result<Vec<_>, _>>().map_err(unreadable)?;
+        let roots = Arc::new(self.roots()?);
+        let begin = validities[0][0];
+        let own = Own {
+            certificate: own.clone(),
+            begin,
+            issuers: chain.iter().map(issuer_of).collect::<Result<_, _>>().map_err(unreadable)?,
+            // One that is not valid yet will be, or is where the clocks are right.
+            doubt: self.doubt(fault_of(&chain, &roots, !server_auth_only, &provider, now.max(begin)))?,
+        };
+        let configs = configs(chain, key, roots, server_auth_only, provider, peer_authorities);
+        Ok(Loaded {
+            configs: configs.map_err(|error| self.unusable(error))?,
+            names,
+            validity: validities.into_iter().min_by_key(|[_, end]| *end),
+            own,
+        })
+    }
+
+    /// An error if the certificate that belongs to the key is there, but not the first.
+    fn check_order(
+        &self,
+        chain: &[CertificateDer<'static>],
+        key: PrivateKeyDer<'static>,
+        provider: &CryptoProvider,
+    ) -> Result<(), TlsError> {
+        let key = provider.key_provider.load_private_key(key).map_err(|error| self.unusable(error))?;
+        let belongs =
+            |it: &CertificateDer<'static>| CertifiedKey::new(vec![it.clone()], key.clone()).keys_match().is_ok();
+        match chain.iter().position(belongs) {
+            Some(index @ 1..) => {
+                Err(TlsError::CertificateNotFirst { path: self.certificates.clone(), number: index + 1 })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Sorts what is wrong into what any peer refuses, and what depends on the authorities that it trusts.
+    fn doubt(&self, fault: Option<Fault>) -> Result<Option<String>, TlsError> {
+        let path = self.certificates.clone();
+        match fault {
+            None => Ok(None),
+            Some(Fault::Unfit(fault)) => Err(TlsError::UnusableCertificate { path, fault }),
+            Some(Fault::Expired(end)) => Err(TlsError::CertificateExpired { path, end }),
+            Some(Fault::UnknownIssuer) => {
+                Ok(Some("none of them has issued it, or an intermediate certificate is missing".into()))
+            }
+            Some(Fault::Other(error)) => Ok(Some(error.to_string())),
+        }
+    }
+
+    fn roots(&self) -> Result<RootCertStore, TlsError> {
+        let mut roots = RootCertStore::empty();
+        for certificate in certificates_in(&self.authorities)? {
+            let unusable = |source| TlsError::Authority { path: self.authorities.clone(), source };
+            roots.add(certificate).map_err(unusable)?;
+        }
+        Ok(roots)
+    }
+
+    fn unusable(&self, source: rustls::Error) -> TlsError {
+        TlsError::Certificate { certificates: self.certificates.clone(), key: self.key.clone(), source }
+    }
+}
+
+fn configs(
+    chain: Vec<CertificateDer<'static>>,
+    key: PrivateKeyDer<'static>,
+    roots: Arc<RootCertStore>,
+    server_auth_only: bool,
+    provider: Arc<CryptoProvider>,
+    peer_authorities: &Arc<PeerAuthorities>,
+) -> Result<Configs, rustls::Error> {
+    let server = ServerConfig::builder_with_provider(provider.clone()).with_safe_default_protocol_versions()?;
+    let server = if server_auth_only {
+        server.with_no_client_auth()
+    } else {
+        let verifier = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone()).build();
+        server.with_client_cert_verifier(verifier.map_err(|error| rustls::Error::General(error.to_string()))?)
+    };
+    let certificate = Arc::new(CertifiedKey::from_der(chain.clone(), key.clone_key(), &provider)?);
+    let server = server.with_single_cert(chain, key)?;
+
+    let client = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
+    let client = client.with_root_certificates(roots);
+    let shown = Shown { certificate, peer_authorities: Arc::clone(peer_authorities) };
+    let client =
+        if server_auth_only { client.with_no_client_auth() } else { client.with_client_cert_resolver(Arc::new(shown)) };
+
+    Ok(Configs::with_sessions(server, client))
+}
+
+/// The cryptography that this process has chosen, or else ring.
+fn provider() -> Result<Arc<CryptoProvider>, TlsError> {
+    let installed = CryptoProvider::get_default().cloned();
+    #[cfg(feature = "tls")]
+    let installed = installed.or_else(|| Some(Arc::new(ring())));
+    installed.ok_or(TlsError::NoProvider)
+}
+
+/// ring, with X25519 first. rustls 0.23.49 prefers P-384, which triples the processor time of a handshake.
+#[cfg(feature = "tls")]
+#[allow(deprecated, reason = "rustls 0.23.48 prefers a provider that needs a C compiler")]
+fn ring() -> CryptoProvider {
+    let mut provider = rustls::crypto::ring::default_provider();
+    provider.kx_groups.sort_by_key(|group| group.name() != rustls::NamedGroup::X25519);
+    provider
+}

@@ -1,0 +1,329 @@
+//! A node's TLS endpoint: it runs both sides of the handshake and derives the peer's identity.
+
+use std::sync::{Arc, PoisonError, RwLock};
+use std::time::{Duration, SystemTime};
+
+use futures_io::{AsyncRead, AsyncWrite};
+use futures_rustls::{TlsAcceptor, TlsConnector, TlsStream};
+use rustls::pki_types::ServerName;
+use rustls::{CommonState, HandshakeKind, ProtocolVersion};
+use tidings_core::{Address, PeerIdentity};
+use tracing::warn;
+use x509_cert::der::Error;
+
+use super::certificate::{names_of, validity_of};
+use super::coalescing::Coalescing;
+use super::configs::{Loaded, Own, PemFiles};
+use super::peer_authorities::PeerAuthorities;
+use super::sessions::{RECENT, Span};
+use super::{Configs, Refusal, Source, Tls, TlsError};
+use crate::encryption::Greeted;
+use crate::stats::Counter;
+use crate::transport::connection::{Failure, Stream};
+
+/// A certificate that was issued just now may begin a moment ahead of this machine's clock.
+const CLOCK_SKEW: Duration = Duration::from_secs(5);
+
+/// The TLS state of a running node, created from its [`Tls`].
+pub(crate) struct Endpoint {
+    tls: Tls,
+    tls_name: Option<String>,
+    default_server_name: Option<ServerName<'static>>,
+    peer_authorities: Arc<PeerAuthorities>,
+    current: RwLock<Current>,
+    full_handshakes: Counter,
+    resumed_handshakes: Counter,
+}
+
+/// The settings for new connections.
+#[derive(Clone)]
+struct Current {
+    configs: Configs,
+    /// When the first of the node's certificates expires, if known.
+    end: Option<SystemTime>,
+    /// The node's own certificate, if known.
+    own: Option<Own>,
+    /// How long the sessions of `configs` may be resumed. `None`: that is up to whoever has made them.
+    sessions: Option<Span>,
+}
+
+/// The name of SRV records without the labels for service and protocol. A certificate must contain this name, and not
+/// that of a target, which whoever answers the lookup could choose.
+fn domain_of(mut name: &str) -> &str {
+    while let Some((_, rest)) = name.split_once('.').filter(|_| name.starts_with('_')) {
+        name = rest;
+    }
+    name
+}
+
+impl Endpoint {
+    /// Loads the certificates and keys, for a node with this `tls_name`.
+    pub(crate) fn new(tls: Tls, tls_name: Option<String>) -> Result<Endpoint, TlsError> {
+        let tls_name = tls_name.filter(|name| !name.is_empty());
+        if tls_name.is_none() && !tls.server_auth_only {
+            return Err(TlsError::NoTlsName);
+        }
+        tls_name.as_ref().map(|name| server_name("tls_name", name)).transpose()?;
+        let default = tls.default_server_name.as_ref();
+        let default_server_name = default.map(|name| server_name("default_server_name", name)).transpose()?;
+        let peer_authorities = Arc::default();
+        let current = match &tls.source {
+            Source::Files(files) => {
+                let loaded = files.load(tls.server_auth_only, now(), &peer_authorities)?;
+                let current = checked(loaded, tls_name.as_deref())?;
+                // Peers may trust others than this node does.
+                if let Some(error) = current.own.as_ref().and_then(|own| doubtful(own, files)) {
+                    warn!("{error}");
+                }
+                current
+            }
+            Source::Configs(configs) => Current { configs: configs.clone(), end: None, own: None, sessions: None },
+        };
+        Ok(Endpoint {
+            tls,
+            tls_name,
+            default_server_name,
+            peer_authorities,
+            current: RwLock::new(current),
+            full_handshakes: Counter::default(),
+            resumed_handshakes: Counter::default(),
+        })
+    }
+
+    /// Reads the files again, for new connections. After an error, the old settings stay in use: a new certificate must not
+    /// take a node out of its cluster.
+    pub(crate) fn reload(&self) -> Result<(), TlsError> {
+        let Source::Files(files) = &self.tls.source else { return Err(TlsError::NotReloadable) };
+        let new =
+            checked(files.load(self.tls.server_auth_only, now(), &self.peer_authorities)?, self.tls_name.as_deref())?;
+        let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
+        if let (Some(old), Some(own)) = (&current.own, &new.own) {
+            self.compare(old, own, files)?;
+        }
+        *current = new;
+        Ok(())
+    }
+
+    /// Refuses a certificate that is worse than the old one.
+    fn compare(&self, old: &Own, new: &Own, files: &PemFiles) -> Result<(), TlsError> {
+        let soon = now() + CLOCK_SKEW;
+        if new.begin > soon && old.begin <= soon {
+            return Err(TlsError::CertificateNotYetValid { path: files.certificates.clone(), begin: new.begin });
+        }
+        let Some(error) = doubtful(new, files) else { return Ok(()) };
+        // Where peers have not said whose certificates they take, it counts what they took so far.
+        let is_taken = || self.peer_authorities.accepts(&new.issuers).unwrap_or(old.doubt.is_some());
+        if old.certificate == new.certificate || is_taken() {
+            warn!("{error}");
+            return Ok(());
+        }
+        Err(error)
+    }
+
+    /// When the first of the node's certificates expires.
+    pub(crate) fn certificate_expiry(&self) -> Option<SystemTime> {
+        self.current.read().unwrap_or_else(PoisonError::into_inner).end
+    }
+
+    /// Whether peers that dial this node need no certificate.
+    pub(crate) fn accepts_anybody(&self) -> bool {
+        self.tls.server_auth_only
+    }
+
+    /// How many handshakes were full, and how many resumed a session.
+    pub(crate) fn handshakes(&self) -> [u64; 2] {
+        [self.full_handshakes.get(), self.resumed_handshakes.get()]
+    }
+
+    /// Performs the TLS handshake with the peer that was dialled at `to`, whose certificate is to contain `tls_name` if that is
+    /// known. If it fails, the connection may be returned.
+    pub(crate) async fn connect<S>(
+        &self,
+        stream: S,
+        to: &Address,
+        tls_name: Option<&str>,
+    ) -> Result<Greeted, (Failure, Option<Stream>)>
+    where
+        S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
+    {
+        let name = self.expected_name(to, tls_name).map_err(|refusal| (Failure::Tls(refusal), None))?;
+        let connector = TlsConnector::from(self.configs(now()).to_dial(to));
+        match connector.connect(name, Coalescing::new(stream)).into_fallible().await {
+            Ok(stream) => self.proved(TlsStream::Client(stream)),
+            Err((error, stream)) => {
+                // Whoever was dialled should speak TLS, so that even an end without a word is a refusal.
+                let refusal = Refusal::within(&error).unwrap_or(Refusal::Ended(error));
+                Err((Failure::Tls(refusal), Some(Box::new(stream))))
+            }
+        }
+    }
+
+    /// Performs the TLS handshake with the peer that opened this connection. If it fails, the connection may be returned.
+    pub(crate) async fn accept<S>(&self, stream: S) -> Result<Greeted, (Failure, Option<Stream>)>
+    where
+        S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
+    {
+        let acceptor = TlsAcceptor::from(self.configs(now()).server);
+        match acceptor.accept(Coalescing::new(stream)).into_fallible().await {
+            Ok(mut stream) => {
+                let (connection, session) = stream.get_mut();
+                // In TLS 1.3, only the ticket for the peer's next connection waits.
+                if session.protocol_version() == Some(ProtocolVersion::TLSv1_3) {
+                    connection.wait_for_more();
+                }
+                self.proved(TlsStream::Server(stream))
+            }
+            Err((error, stream)) => Err((error.into(), Some(Box::new(stream)))),
+        }
+    }
+
+    /// The configurations for a connection that begins now.
+    pub(super) fn configs(&self, now: SystemTime) -> Configs {
+        let current = self.current.read().unwrap_or_else(PoisonError::into_inner);
+        if current.sessions.is_none_or(|span| span.contains(now)) {
+            return current.configs.clone();
+        }
+        drop(current);
+        let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
+        current.configs = current.configs.without_sessions();
+        current.sessions = Some(Span::default());
+        current.configs.clone()
+    }
+
+    /// The name that the dialled node's certificate must contain.
+    fn expected_name(&self, to: &Address, tls_name: Option<&str>) -> Result<ServerName<'static>, Refusal> {
+        let name = match (tls_name, &self.default_server_name) {
+            (Some(tls_name), _) => tls_name,
+            (None, Some(default)) => return Ok(default.clone()),
+            (None, None) => match to.to_socket_addr() {
+                Some(address) => return Ok(address.ip().into()),
+                None => to.srv_name().map_or(to.host(), domain_of),
+            },
+        };
+        ServerName::try_from(name.to_owned()).map_err(|_| Refusal::BadName(name.to_owned()))
+    }
+
+    fn proved<S>(&self, stream: TlsStream<S>) -> Result<Greeted, (Failure, Option<Stream>)>
+    where
+        S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
+    {
+        match self.identity(stream.get_ref().1) {
+            Ok((identity, valid_for)) => Ok(Greeted { stream: Box::new(stream), identity, valid_for }),
+            Err(refusal) => Err((Failure::Tls(refusal), Some(Box::new(stream)))),
+        }
+    }
+
+    /// Who the peer is, and for how long its certificates are valid. A resumed session knows the certificates that it began with.
+    fn identity(&self, session: &CommonState) -> Result<(PeerIdentity, Option<Duration>), Refusal> {
+        let certificates = session.peer_certificates().unwrap_or_default();
+        let unreadable = |error: Error| Refusal::UnreadableCertificate(error.to_string());
+        let validities = certificates.iter().map(validity_of).collect::<Result<Vec<_>, _>>().map_err(unreadable)?;
+        if session.handshake_kind() == Some(HandshakeKind::Resumed) {
+            self.resumed_handshakes.increment();
+        } else {
+            self.full_handshakes.increment();
+            self.limit_sessions(&validities);
+        }
+        let Some(certificate) = certificates.first() else {
+            return if self.tls.server_auth_only {
+                Ok((PeerIdentity::Anonymous, None))
+            } else {
+                Err(Refusal::NoCertificate)
+            };
+        };
+        let names = Arc::new(names_of(certificate).map_err(unreadable)?);
+        let identity = if self.tls.server_auth_only {
+            PeerIdentity::OptionalCertificate(names)
+        } else {
+            PeerIdentity::RequiredCertificate(names)
+        };
+        Ok((identity, time_left(&validities, now())))
+    }
+
+    /// Takes into account that a session depends on certificates with these validities.
+    fn limit_sessions(&self, validities: &[[SystemTime; 2]]) {
+        let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
+        let now = now();
+        current.sessions = current.sessions.map(|span| validities.iter().fold(span, |span, it| span.within(*it, now)));
+    }
+}
+
+/// Rejects this node's own certificate if it is unusable, and logs a warning if it soon will be.
+fn checked(loaded: Loaded, tls_name: Option<&str>) -> Result<Current, TlsError> {
+    let Loaded { configs, names, validity, own } = loaded;
+    if let Some(tls_name) = tls_name.filter(|tls_name| !names.is_valid_for(tls_name)) {
+        return Err(TlsError::TlsNameMismatch { tls_name: tls_name.into(), held: names });
+    }
+    if let Some(warning) = validity.and_then(|[begin, end]| warning(begin, end, now())) {
+        warn!("{warning}");
+    }
+    Ok(Current { configs, end: validity.map(|[_, end]| end), own: Some(own), sessions: Some(Span::default()) })
+}
+
+/// What peers have against a certificate if they trust the same authorities as this node.
+fn doubtful(own: &Own, files: &PemFiles) -> Option<TlsError> {
+    let (certificates, authorities) = (files.certificates.clone(), files.authorities.clone());
+    let reason = own.doubt.clone()?;
+    Some(TlsError::UntrustedCertificate { certificates, authorities, reason })
+}
+
+#[allow(clippy::disallowed_methods, reason = "rustls checks certificates by the system's clock, too")]
+fn now() -> SystemTime {
+    SystemTime::now()
+}
+
+/// The time until the first of the certificates with these validities expires. One that expired well before the handshake
+/// was not needed for it. One that has only just expired may have passed, because the check counts whole seconds.
+fn time_left(validities: &[[SystemTime; 2]], now: SystemTime) -> Option<Duration> {
+    let ends = validities.iter().map(|[_, end]| *end).filter(|end| *end + RECENT > now);
+    ends.min().map(|end| end.duration_since(now).unwrap_or_default())
+}
+
+/// The warning for a certificate that is valid from `begin` to `end`.
+fn warning(begin: SystemTime, end: SystemTime, now: SystemTime) -> Option<String> {
+    const MOST: Duration = Duration::from_secs(30 * 86_400);
+    if now < begin {
+        return Some("this node's certificate is not valid yet, so peers reject it; check the clock".to_string());
+    }
+    let Ok(left) = end.duration_since(now) else {
+        return Some("this node's certificate has expired, so peers reject it; renew it".to_string());
+    };
+    let is_near = left < MOST.min(end.duration_since(begin).unwrap_or_default() / 10);
+    let hours = left.as_secs() / 3_600;
+    is_near
+        .then(|| format!("this node's certificate expires in {} days and {} hours; renew it", hours / 24, hours % 24))
+}
+
+fn server_name(field: &'static str, name: &str) -> Result<ServerName<'static>, TlsError> {
+    ServerName::try_from(name.to_owned()).map_err(|_| TlsError::InvalidName { field, name: name.to_owned() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_handshake_holds_until_the_first_certificate_that_it_may_have_needed_expires() {
+        let at = |seconds| SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
+        let left = |ends: &[u64]| time_left(&ends.iter().map(|end| [at(0), at(*end)]).collect::<Vec<_>>(), at(1_000));
+        assert_eq!(left(&[]), None);
+        assert_eq!(left(&[3_000, 1_200, 500]), Some(Duration::from_secs(200)));
+        assert_eq!(left(&[999, 3_000]), Some(Duration::ZERO));
+    }
+
+    #[test]
+    fn a_certificate_that_ends_soon_is_warned_of() {
+        const DAY: Duration = Duration::from_secs(86_400);
+        let begin = SystemTime::UNIX_EPOCH + 10_000 * DAY;
+        let at = |lifetime: Duration, age: Duration| warning(begin, begin + lifetime, begin + age).unwrap_or_default();
+        assert!(warning(begin, begin + DAY, begin - DAY).is_some_and(|text| text.contains("not valid yet")));
+        assert!(at(90 * DAY, 91 * DAY).contains("has expired"));
+        assert!(at(90 * DAY, 82 * DAY).contains("in 8 days and 0 hours"));
+        assert_eq!(at(90 * DAY, 80 * DAY), "");
+        // One that lives for a day is renewed every day, and one that lives for long is not to nag for a year.
+        assert_eq!(at(DAY, DAY / 2), "");
+        assert!(at(DAY, DAY - DAY / 24).contains("in 0 days and 1 hours"));
+        assert_eq!(at(3_650 * DAY, 3_600 * DAY), "");
+        assert!(at(3_650 * DAY, 3_621 * DAY).contains("in 29 days"));
+    }
+}

@@ -1,0 +1,68 @@
+//! What peers say whose certificates they take: each asks for one when it is dialled, and names its authorities.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use rustls::SignatureScheme;
+use rustls::client::ResolvesClientCert;
+use rustls::sign::CertifiedKey;
+
+/// Of so many dials it is kept: other peers may trust others, and authorities change.
+const DIALS: usize = 16;
+
+/// The authorities that peers named lately, by their encoded names.
+#[derive(Debug, Default)]
+pub(super) struct PeerAuthorities(Mutex<VecDeque<Vec<Vec<u8>>>>);
+
+impl PeerAuthorities {
+    /// Whether a peer takes certificates of one of these issuers. `None`: no peer has said whose it takes.
+    pub(super) fn accepts(&self, issuers: &[Vec<u8>]) -> Option<bool> {
+        let dials = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut authorities = dials.iter().flatten().peekable();
+        authorities.peek()?;
+        Some(authorities.any(|authority| issuers.contains(authority)))
+    }
+
+    fn note(&self, authorities: &[&[u8]]) {
+        let mut dials = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        dials.truncate(DIALS - 1);
+        dials.push_front(authorities.iter().map(|name| name.to_vec()).collect());
+    }
+}
+
+/// Shows the node's certificate to whom it dials, and takes note of what that peer says.
+#[derive(Debug)]
+pub(super) struct Shown {
+    pub(super) certificate: Arc<CertifiedKey>,
+    pub(super) peer_authorities: Arc<PeerAuthorities>,
+}
+
+impl ResolvesClientCert for Shown {
+    fn resolve(&self, authorities: &[&[u8]], _: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
+        self.peer_authorities.note(authorities);
+        Some(Arc::clone(&self.certificate))
+    }
+
+    fn has_certs(&self) -> bool {
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_latest_dials_count_together() {
+        let peer_authorities = PeerAuthorities::default();
+        let accepts = |issuer: &[u8]| peer_authorities.accepts(&[b"other".to_vec(), issuer.to_vec()]);
+        assert_eq!(accepts(b"old"), None);
+        peer_authorities.note(&[]);
+        assert_eq!(accepts(b"old"), None, "a peer that names none may take any");
+        peer_authorities.note(&[b"old"]);
+        peer_authorities.note(&[b"new", b"newer"]);
+        assert_eq!([b"old", b"new", b"odd"].map(|name| accepts(name)), [Some(true), Some(true), Some(false)]);
+        (0..DIALS - 1).for_each(|_| peer_authorities.note(&[b"new"]));
+        assert_eq!([b"old", b"new"].map(|name| accepts(name)), [Some(false), Some(true)]);
+    }
+}

@@ -1,0 +1,377 @@
+//! What a node says of its own certificate, at the start and when it reads its files again.
+
+use std::fs;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, SystemTime};
+
+use futures_lite::{AsyncReadExt, AsyncWriteExt, future};
+
+use rcgen::ExtendedKeyUsagePurpose::{Any, ClientAuth, ServerAuth};
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, SanType, date_time_ymd};
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::version::TLS12;
+use rustls::{ClientConfig, RootCertStore};
+use smol::net::{TcpListener, TcpStream};
+use tidings_core::{Address, PeerIdentity};
+
+use super::certificate::issuer_of;
+use super::{Endpoint, Tls, TlsError};
+use crate::encryption::Greeted;
+
+type Authority = Issuer<'static, KeyPair>;
+
+/// The files of a node, in a folder that ends with it.
+struct Files(PathBuf);
+
+/// A certificate and its key, as PEM.
+#[derive(Clone)]
+struct Identity {
+    certificate: String,
+    key: String,
+}
+
+fn node_params() -> CertificateParams {
+    let mut params = CertificateParams::new(vec!["n1.example".to_owned()]).unwrap();
+    params.extended_key_usages = vec![ServerAuth, ClientAuth];
+    params
+}
+
+fn authority_params(name: &str) -> CertificateParams {
+    let mut params = CertificateParams::default();
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    params.distinguished_name.push(DnType::CommonName, name);
+    params
+}
+
+/// An authority, and its own certificate.
+fn root(name: &str) -> (Authority, String) {
+    let (params, key) = (authority_params(name), KeyPair::generate().unwrap());
+    let pem = params.self_signed(&key).unwrap().pem();
+    (Issuer::new(params, key), pem)
+}
+
+/// An intermediate authority.
+fn intermediate(by: &Authority, params: CertificateParams) -> (Authority, String) {
+    let key = KeyPair::generate().unwrap();
+    let pem = params.signed_by(&key, by).unwrap().pem();
+    (Issuer::new(params, key), pem)
+}
+
+fn issue(by: &Authority, params: CertificateParams) -> Identity {
+    let key = KeyPair::generate().unwrap();
+    Identity { certificate: params.signed_by(&key, by).unwrap().pem(), key: key.serialize_pem() }
+}
+
+impl Identity {
+    fn followed_by(mut self, certificate: &str) -> Identity {
+        self.certificate += certificate;
+        self
+    }
+}
+
+impl Files {
+    fn new(identity: &Identity, authorities: &str) -> Files {
+        static COUNT: AtomicUsize = AtomicUsize::new(0);
+        let count = COUNT.fetch_add(1, Ordering::Relaxed);
+        let folder = std::env::temp_dir().join(format!("tidings-tls-{}-{count}", std::process::id()));
+        fs::create_dir_all(&folder).unwrap();
+        let files = Files(folder);
+        files.identify(identity);
+        files.trust(authorities);
+        files
+    }
+
+    fn identify(&self, Identity { certificate, key }: &Identity) {
+        fs::write(self.0.join("certificates"), certificate).unwrap();
+        fs::write(self.0.join("key"), key).unwrap();
+    }
+
+    fn trust(&self, authorities: &str) {
+        fs::write(self.0.join("authorities"), authorities).unwrap();
+    }
+
+    fn tls(&self) -> Tls {
+        let [certificates, key, authorities] = ["certificates", "key", "authorities"].map(|name| self.0.join(name));
+        Tls::from_pem_files(certificates, key, authorities)
+    }
+
+    fn start(&self) -> Result<Endpoint, TlsError> {
+        Endpoint::new(self.tls(), Some("n1.example".into()))
+    }
+}
+
+impl Drop for Files {
+    fn drop(&mut self) {
+        let _ = fs::remove_dir_all(&self.0);
+    }
+}
+
+fn changed(change: impl FnOnce(&mut CertificateParams)) -> CertificateParams {
+    let mut params = node_params();
+    change(&mut params);
+    params
+}
+
+/// No peer takes these, whomever it trusts: with them a node does not start, and one that runs keeps what it has.
+#[test]
+fn what_every_peer_would_refuse_is_refused() {
+    let (authority, pem) = root("authority");
+    let good = issue(&authority, node_params());
+    let own_key = KeyPair::generate().unwrap();
+    let by_openssl = changed(|it| it.is_ca = IsCa::Ca(BasicConstraints::Unconstrained)).self_signed(&own_key).unwrap();
+    let by_openssl = Identity { certificate: by_openssl.pem(), key: own_key.serialize_pem() };
+    let (second, second_pem) = intermediate(&authority, authority_params("second"));
+    let mut params = authority_params("old");
+    params.not_after = date_time_ymd(2021, 1, 1);
+    let (old, old_pem) = intermediate(&authority, params);
+    let mut params = authority_params("for clients");
+    params.extended_key_usages = vec![ClientAuth];
+    let (for_clients, for_clients_pem) = intermediate(&authority, params);
+    let behind_its_issuer = issue(&second, node_params());
+    let behind_its_issuer =
+        Identity { certificate: second_pem + &behind_its_issuer.certificate, key: behind_its_issuer.key };
+    let with_key = |label: &str, data: &str| Identity {
+        key: format!("-----BEGIN {label}-----\n{data}\n-----END {label}-----\n"),
+        ..good.clone()
+    };
+    let cases = [
+        ("an authority's, as openssl makes it", by_openssl.clone(), "CA:TRUE"),
+        ("any use", issue(&authority, changed(|it| it.extended_key_usages = vec![Any])), "not good for a server"),
+        ("for servers", issue(&authority, changed(|it| it.extended_key_usages = vec![ServerAuth])), "for a client"),
+        ("for clients", issue(&authority, changed(|it| it.extended_key_usages = vec![ClientAuth])), "for a server"),
+        ("expired", issue(&authority, changed(|it| it.not_after = date_time_ymd(2021, 1, 1))), "2021-01-01T00:00:00Z"),
+        ("an expired intermediate", issue(&old, node_params()).followed_by(&old_pem), "expired at 2021-01-01"),
+        ("an intermediate for clients", issue(&for_clients, node_params()).followed_by(&for_clients_pem), "a server"),
+        ("behind its issuer", behind_its_issuer, "is number 2 in it"),
+        ("a key with a password", with_key("ENCRYPTED PRIVATE KEY", "AAAA"), "openssl pkey -in"),
+        ("an old one", with_key("EC PRIVATE KEY", "Proc-Type: 4,ENCRYPTED\nDEK-Info: x,0\n\nAAAA"), "a password"),
+    ];
+    let trusted = pem + &by_openssl.certificate;
+    for (case, identity, reason) in cases {
+        let refused = |error: TlsError| assert!(error.to_string().contains(reason), "{case}: {error}");
+        refused(Files::new(&identity, &trusted).start().map(drop).expect_err(case));
+
+        let files = Files::new(&good, &trusted);
+        let endpoint = files.start().unwrap();
+        let end = endpoint.certificate_expiry();
+        files.identify(&identity);
+        refused(endpoint.reload().expect_err(case));
+        assert_eq!(endpoint.certificate_expiry(), end);
+        files.identify(&good);
+        endpoint.reload().expect("what works is still taken");
+    }
+}
+
+/// Only these are refused by some peers, and taken by others: by those that trust another authority, or have another clock.
+#[test]
+fn what_some_peers_would_take_starts_but_replaces_nothing_that_all_take() {
+    let (authority, pem) = root("authority");
+    let (second, _) = intermediate(&authority, authority_params("second"));
+    let (remade, _) = root("authority");
+    let (other, _) = root("other");
+    let later = changed(|it| it.not_before = date_time_ymd(2200, 1, 1));
+    let cases = [
+        ("no intermediate", issue(&second, node_params()), "append the intermediate certificates"),
+        ("another authority", issue(&other, node_params()), "none of them has issued it"),
+        ("another authority of the same name", issue(&remade, node_params()), "none of them has issued it"),
+        ("not valid yet", issue(&authority, later), "is not valid before"),
+    ];
+    for (case, identity, reason) in cases {
+        let files = Files::new(&identity, &pem);
+        let endpoint = files.start().expect(case);
+        files.trust(&(pem.clone() + &pem));
+        endpoint.reload().expect("it is no worse than before");
+
+        let good = issue(&authority, node_params());
+        files.identify(&good);
+        endpoint.reload().expect("it is better");
+        files.identify(&identity);
+        let error = endpoint.reload().expect_err(case).to_string();
+        assert!(error.contains(reason), "{case}: {error}");
+    }
+}
+
+/// Who changes authorities may do it in any order that peers bear with.
+#[test]
+fn what_peers_say_they_take_is_taken() {
+    let (old, old_pem) = root("old");
+    let (new, new_pem) = root("new");
+    let files = Files::new(&issue(&old, node_params()), &old_pem);
+    let endpoint = files.start().unwrap();
+
+    // Peers go over to the new authority first, and this node still trusts the old one.
+    let renewed = issue(&new, node_params());
+    files.identify(&renewed);
+    assert!(matches!(endpoint.reload(), Err(TlsError::UntrustedCertificate { .. })));
+    let configs = endpoint.configs(SystemTime::now());
+    let asked = |authority: &str| {
+        // It has issued itself.
+        let name = issuer_of(&CertificateDer::from_pem_slice(authority.as_bytes()).unwrap()).unwrap();
+        configs.client.client_auth_cert_resolver.resolve(&[&name], &[]);
+    };
+    asked(&old_pem);
+    assert!(endpoint.reload().is_err(), "the peer takes only the old one");
+    asked(&new_pem);
+    endpoint.reload().expect("a peer takes the new one");
+
+    // The node trusts only others than its own, as where each trusts a list of its peers.
+    files.trust(&old_pem);
+    endpoint.reload().expect("its own certificate is the same");
+}
+
+/// A certificate that its peers know by itself needs no authority.
+#[test]
+fn a_certificate_of_its_own_making_is_taken() {
+    let identity = || {
+        let key = KeyPair::generate().unwrap();
+        Identity { certificate: node_params().self_signed(&key).unwrap().pem(), key: key.serialize_pem() }
+    };
+    let (own, peer, renewed) = (identity(), identity(), identity());
+    for trusted in [own.certificate.clone() + &peer.certificate, peer.certificate.clone()] {
+        let files = Files::new(&own, &trusted);
+        let endpoint = files.start().unwrap();
+        files.identify(&renewed);
+        files.trust(&(trusted + &renewed.certificate));
+        endpoint.reload().unwrap();
+    }
+}
+
+/// Where only the dialled side shows a certificate, it need not be good for a client.
+#[test]
+fn a_certificate_for_servers_is_enough_where_only_they_show_one() {
+    let (authority, pem) = root("authority");
+    let files = Files::new(&issue(&authority, changed(|it| it.extended_key_usages = vec![ServerAuth])), &pem);
+    assert!(Endpoint::new(files.tls().server_auth_only(), Some("n1.example".into())).is_ok());
+    assert!(files.start().is_err());
+}
+
+/// A node, and where others dial it. All of them have the same name in their certificates.
+struct Node {
+    endpoint: Endpoint,
+    address: Address,
+}
+
+impl Node {
+    fn new(files: &Files) -> Node {
+        static PORT: AtomicUsize = AtomicUsize::new(1);
+        let port = u16::try_from(PORT.fetch_add(1, Ordering::Relaxed)).unwrap();
+        Node { endpoint: files.start().unwrap(), address: Address::new("n1.example", port) }
+    }
+
+    /// What this node and another one prove to each other on a connection that this one opens, and whether it resumed a
+    /// session. The other answers as in an exchange, and the ticket for the next connection comes with that.
+    fn meet(&self, dialled: &Node) -> Option<([PeerIdentity; 2], bool)> {
+        let resumed = |node: &Node| node.endpoint.handshakes()[1];
+        let before = [self, dialled].map(resumed);
+        let identities = smol::block_on(async {
+            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let address = listener.local_addr().unwrap();
+            let dial = async {
+                let stream = TcpStream::connect(address).await.unwrap();
+                let connected = self.endpoint.connect(stream, &dialled.address, Some("n1.example")).await;
+                let Greeted { mut stream, identity, .. } = connected.ok()?;
+                stream.write_all(b"question").await.ok()?;
+                let mut answer = Vec::new();
+                stream.read_to_end(&mut answer).await.ok()?;
+                assert_eq!(answer, b"answer");
+                Some(identity)
+            };
+            let accept = async {
+                let (stream, _) = listener.accept().await.unwrap();
+                let Greeted { mut stream, identity, .. } = dialled.endpoint.accept(stream).await.ok()?;
+                stream.read_exact(&mut [0; 8]).await.ok()?;
+                stream.write_all(b"answer").await.ok()?;
+                stream.close().await.ok()?;
+                Some(identity)
+            };
+            let (dialled, accepted) = future::zip(dial, accept).await;
+            Some([dialled?, accepted?])
+        })?;
+        let after = [self, dialled].map(resumed);
+        let [one, other] = [0, 1].map(|side| after[side] > before[side]);
+        assert_eq!(one, other, "both sides know what kind of handshake it was");
+        Some((identities, one))
+    }
+
+    fn resumes(&self, dialled: &Node) -> bool {
+        self.meet(dialled).expect("they take each other's certificates").1
+    }
+}
+
+#[test]
+fn a_resumed_session_still_knows_who_the_peer_is() {
+    let (authority, pem) = root("authority");
+    let other = changed(|it| it.subject_alt_names.push(SanType::DnsName("n2.example".try_into().unwrap())));
+    let [one, two, three] =
+        [node_params(), other, node_params()].map(|params| Node::new(&Files::new(&issue(&authority, params), &pem)));
+    let (proved, is_resumed) = one.meet(&two).unwrap();
+    assert!(!is_resumed && proved[0] != proved[1]);
+    for _ in 0..3 {
+        assert_eq!(one.meet(&two).unwrap(), (proved.clone(), true));
+    }
+    // Each direction and each peer has sessions of its own.
+    assert!(!two.resumes(&one) && two.resumes(&one));
+    assert!(!one.resumes(&three) && one.resumes(&two) && one.resumes(&three));
+}
+
+#[test]
+fn who_reads_its_files_again_resumes_nothing() {
+    let (old, old_pem) = root("old");
+    let (new, new_pem) = root("new");
+    let files = [(); 2].map(|()| Files::new(&issue(&old, node_params()), &(old_pem.clone() + &new_pem)));
+    let [one, two] = files.each_ref().map(Node::new);
+    assert!(!one.resumes(&two) && one.resumes(&two));
+    for node in [&one, &two] {
+        node.endpoint.reload().unwrap();
+        assert!(!one.resumes(&two) && one.resumes(&two));
+    }
+
+    // The first node goes over to the new authority, and takes nobody any more who has only the old one.
+    assert!(!two.resumes(&one) && two.resumes(&one));
+    files[0].identify(&issue(&new, node_params()));
+    files[0].trust(&new_pem);
+    one.endpoint.reload().unwrap();
+    assert!(one.meet(&two).is_none() && two.meet(&one).is_none());
+}
+
+#[test]
+fn no_session_outlives_a_certificate() {
+    let (authority, pem) = root("authority");
+    let mut params = authority_params("second");
+    params.not_after = date_time_ymd(2200, 1, 1);
+    let (second, second_pem) = intermediate(&authority, params);
+    let end = SystemTime::UNIX_EPOCH + Duration::from_secs(7_258_118_400);
+    let short = Node::new(&Files::new(&issue(&second, node_params()).followed_by(&second_pem), &pem));
+    let long = Node::new(&Files::new(&issue(&authority, node_params()), &pem));
+    // Whichever side it is that has to check the other's certificate again.
+    for [dialling, dialled] in [[&short, &long], [&long, &short]] {
+        assert!(!dialling.resumes(dialled) && dialling.resumes(dialled));
+        long.endpoint.configs(end - Duration::from_secs(1));
+        assert!(dialling.resumes(dialled));
+        long.endpoint.configs(end);
+        assert!(!dialling.resumes(dialled) && dialling.resumes(dialled));
+    }
+}
+
+/// There, the handshake's last message is the dialled node's.
+#[test]
+fn a_peer_with_the_older_version_is_answered() {
+    let (authority, pem) = root("authority");
+    let identity = issue(&authority, node_params());
+    let files = Files::new(&identity, &pem);
+    let (dialled, other) = (Node::new(&files), Node::new(&files));
+    let parse = |pem: &str| CertificateDer::from_pem_slice(pem.as_bytes()).unwrap();
+    let mut roots = RootCertStore::empty();
+    roots.add(parse(&pem)).unwrap();
+    let configs = other.endpoint.configs(SystemTime::now());
+    let client = ClientConfig::builder_with_provider(Arc::clone(configs.client.crypto_provider()));
+    let client = client.with_protocol_versions(&[&TLS12]).unwrap().with_root_certificates(roots);
+    let key = PrivateKeyDer::from_pem_slice(identity.key.as_bytes()).unwrap();
+    let client = client.with_client_auth_cert(vec![parse(&identity.certificate)], key).unwrap();
+    let tls = Tls::from_configs(configs.server, client.into());
+    let endpoint = Endpoint::new(tls, Some("n1.example".into())).unwrap();
+    assert!(Node { endpoint, address: other.address }.meet(&dialled).is_some());
+}

@@ -1,0 +1,184 @@
+//! Runs the builder's hooks one at a time, outside the gossip loop.
+
+use std::any::Any;
+use std::collections::BTreeSet;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use futures_lite::future::yield_now;
+use tidings_core::{EventKind, Liveness, Member, NodeId, VersionedValue};
+use tracing::{error, warn};
+
+use crate::cluster::live;
+use crate::events::death::Death;
+use crate::events::{Lagged, Subscription};
+use crate::stats::HookCounters;
+
+type OnNode = Box<dyn FnMut(&NodeId) + Send>;
+type OnDeath = Box<dyn FnMut(&Death) + Send>;
+type OnKeyChange = Box<dyn FnMut(&NodeId, &str, Option<&str>, Option<&str>) + Send>;
+
+/// The hooks from the builder, and the nodes that they have been told about.
+#[derive(Default)]
+pub(crate) struct Hooks {
+    pub(crate) join: Vec<OnNode>,
+    pub(crate) leave: Vec<OnNode>,
+    pub(crate) death: Vec<OnDeath>,
+    /// Each hook with its key prefix.
+    pub(crate) key_change: Vec<(String, OnKeyChange)>,
+    /// The nodes that joined and are still there. Each join is matched by one departure.
+    live: BTreeSet<NodeId>,
+    /// The hooks know all joins and departures up to this event.
+    members_until: u64,
+}
+
+impl Hooks {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.join.is_empty() && self.leave.is_empty() && self.death.is_empty() && self.key_change.is_empty()
+    }
+
+    /// Calls the hooks for every event, until the node has stopped and all events are handled.
+    pub(crate) async fn run(mut self, mut events: Subscription) {
+        while let Some(item) = events.next().await {
+            match item {
+                Ok(event) => {
+                    if event.sequence > self.members_until || matches!(event.kind, EventKind::KeyChanged { .. }) {
+                        self.tell(&event.kind, |node| events.member(node), events.hook_counters());
+                    }
+                }
+                Err(lagged) => self.catch_up(&events, lagged),
+            }
+            // There may be many, and each may take long.
+            yield_now().await;
+        }
+    }
+
+    /// `look` gives what the node knows of a member now.
+    fn tell(&mut self, event: &EventKind, look: impl Fn(&NodeId) -> Option<Member>, counters: &HookCounters) {
+        match event {
+            EventKind::NodeJoined { node } => self.joined(node, counters),
+            EventKind::NodeLeft { node } => self.left(node, counters),
+            EventKind::NodeDied { node, evidence } => {
+                self.died(&Death::of(node.clone(), Some(evidence.clone()), look(node).as_ref()), counters);
+            }
+            EventKind::NodeRestarted { old, new } => {
+                self.died(&Death::by_restart(old.clone(), new.clone()), counters);
+            }
+            EventKind::NodeMoved { old, new } if self.live.contains(old) => {
+                self.left(old, counters);
+                self.joined(new, counters);
+            }
+            EventKind::KeyChanged { node, key, old, new } => {
+                let text = |value: &VersionedValue| value.is_readable().then(|| value.value.clone());
+                let (old, new) = (old.as_ref().and_then(text), text(new));
+                for (_, hook) in self.key_change.iter_mut().filter(|(prefix, _)| key.starts_with(prefix.as_str())) {
+                    guarded(counters, || hook(node, key, old.as_deref(), new.as_deref()));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn joined(&mut self, node: &NodeId, counters: &HookCounters) {
+        if self.live.insert(node.clone()) {
+            self.join.iter_mut().for_each(|hook| guarded(counters, || hook(node)));
+        }
+    }
+
+    fn left(&mut self, node: &NodeId, counters: &HookCounters) {
+        if self.live.remove(node) {
+            self.leave.iter_mut().for_each(|hook| guarded(counters, || hook(node)));
+        }
+    }
+
+    fn died(&mut self, death: &Death, counters: &HookCounters) {
+        if self.live.remove(&death.node) {
+            self.death.iter_mut().for_each(|hook| guarded(counters, || hook(death)));
+        }
+    }
+
+    /// After lost events: compares the current members with the known ones, and reports the differences. The events that
+    /// wait are the newest, so they are still read.
+    fn catch_up(&mut self, events: &Subscription, Lagged(lost): Lagged) {
+        let counters = events.hook_counters();
+        counters.lost.add(lost);
+        if events.position() <= self.members_until {
+            return;
+        }
+        warn!(
+            lost,
+            "hooks are too slow, and events were lost; make them return faster, or raise event_buffer and \
+             limits.max_queued_event_bytes"
+        );
+        let snapshot = &events.current();
+        self.members_until = snapshot.sequence;
+        let others = live(snapshot).filter(|member| member.id != snapshot.self_id);
+        let now: BTreeSet<NodeId> = others.map(|member| member.id.clone()).collect();
+        for node in self.live.difference(&now).cloned().collect::<Vec<_>>() {
+            let member = snapshot.get(&node);
+            match now.iter().find(|new| new.name() == node.name()) {
+                _ if member.is_some_and(|member| member.liveness == Liveness::Left) => self.left(&node, counters),
+                Some(new) => self.died(&Death::by_restart(node, new.clone()), counters),
+                None => self.died(&Death::of(node, None, member), counters),
+            }
+        }
+        now.iter().for_each(|node| self.joined(node, counters));
+    }
+}
+
+/// Calls a hook. If it panics, it is still called for the next event.
+fn guarded(counters: &HookCounters, hook: impl FnOnce()) {
+    counters.calls.increment();
+    if let Err(panic) = catch_unwind(AssertUnwindSafe(hook)) {
+        counters.panics.increment();
+        error!(message = text_of(&*panic), "a hook panicked; the node and its hooks continue");
+    }
+}
+
+fn text_of(panic: &(dyn Any + Send)) -> &str {
+    let owned = || panic.downcast_ref::<String>().map(String::as_str);
+    panic.downcast_ref::<&str>().copied().or_else(owned).unwrap_or("no text")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::{Arc, Mutex};
+    use std::time::Duration;
+
+    use tidings_core::{Address, Evidence};
+
+    use super::*;
+
+    fn id(name: &str, generation: u64) -> NodeId {
+        NodeId::new(name, generation, Address::new(name, 1))
+    }
+
+    #[test]
+    fn each_node_goes_as_often_as_it_comes_and_a_panic_stops_no_hook() {
+        let told = Arc::new(Mutex::new(Vec::new()));
+        let hook = |what: &'static str| -> OnNode {
+            let told = Arc::clone(&told);
+            Box::new(move |node| {
+                told.lock().unwrap().push(format!("{what} {}", node.generation_id()));
+            })
+        };
+        let mut hooks = Hooks { join: vec![hook("join")], leave: vec![hook("leave")], ..Hooks::default() };
+        let mut death = hook("death");
+        hooks.death = vec![Box::new(|_| panic!("on purpose")), Box::new(move |dead| death(&dead.node))];
+        let counters = HookCounters::default();
+        for event in [
+            EventKind::NodeLeft { node: id("a", 1) },
+            EventKind::NodeJoined { node: id("a", 1) },
+            EventKind::NodeMoved { old: id("a", 1), new: id("a", 2) },
+            EventKind::NodeMoved { old: id("self", 1), new: id("self", 2) },
+            EventKind::NodeRestarted { old: id("a", 2), new: id("a", 3) },
+            EventKind::NodeDied { node: id("a", 2), evidence: Evidence::new(Duration::ZERO, id("self", 1), None) },
+            EventKind::NodeJoined { node: id("a", 3) },
+            EventKind::NodeLeft { node: id("a", 3) },
+        ] {
+            hooks.tell(&event, |_| None, &counters);
+        }
+        let expected = ["join 1", "leave 1", "join 2", "death 2", "join 3", "leave 3"];
+        assert_eq!(*told.lock().unwrap(), expected);
+        assert_eq!((counters.calls.get(), counters.panics.get()), (7, 1));
+    }
+}

@@ -1,0 +1,138 @@
+//! Streams that yield the current state of the members whenever it changes.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use event_listener::EventListener;
+use futures_core::Stream;
+use futures_lite::stream;
+use tidings_core::{Member, NodeId};
+
+use crate::cluster::{live, value_of};
+use crate::node::Shared;
+
+/// A value derived from the cluster's state, with a stream of its changes. It starts with the current value.
+///
+/// A slow reader skips intermediate values and gets the latest, so it never lags. The stream ends when the node
+/// stops. A watch does not keep the node running.
+#[must_use = "a watch that is dropped sees nothing"]
+pub struct Watch<T> {
+    shared: Arc<Shared>,
+    look: Box<dyn Fn(&Shared) -> T + Send + Sync>,
+    is_same: fn(&T, &T) -> bool,
+    last: Option<T>,
+    listener: Option<EventListener>,
+}
+
+/// What [`Cluster::watch_live_nodes`](crate::Cluster::watch_live_nodes) returns.
+#[deprecated(note = "write `Watch<Vec<NodeId>>`")]
+pub type LiveNodes = Watch<Vec<NodeId>>;
+
+impl<T> Watch<T> {
+    /// `look` is called while the node is unlocked, because it may call user code that uses a handle.
+    fn new(
+        shared: &Arc<Shared>,
+        look: impl Fn(&Shared) -> T + Send + Sync + 'static,
+        is_same: fn(&T, &T) -> bool,
+    ) -> Watch<T> {
+        Watch { shared: Arc::clone(shared), look: Box::new(look), is_same, last: None, listener: None }
+    }
+
+    /// The current value.
+    #[must_use]
+    pub fn current(&self) -> T {
+        (self.look)(&self.shared)
+    }
+}
+
+impl<T: Clone + Unpin> Watch<T> {
+    /// Waits until the value differs from the last one returned, and returns it. The first call returns at once.
+    /// Returns `None` once the node has stopped.
+    pub async fn changed(&mut self) -> Option<T> {
+        stream::StreamExt::next(self).await
+    }
+}
+
+impl Watch<Vec<NodeId>> {
+    /// The live nodes accepted by the builder's predicate, starting with this one.
+    pub(crate) fn live_nodes(shared: &Arc<Shared>) -> Watch<Vec<NodeId>> {
+        let look = |shared: &Shared| {
+            let Some(predicate) = &shared.predicate else { return shared.read(|node, _| node.live_nodes()) };
+            let candidates = shared.read(|node, _| {
+                let with_state = |id: NodeId| node.node_state(&id).cloned().map(|state| (id, state));
+                node.live_nodes().into_iter().filter_map(with_state).collect::<Vec<_>>()
+            });
+            candidates.into_iter().filter(|(id, state)| predicate(id, state)).map(|(id, _)| id).collect()
+        };
+        Watch::new(shared, look, PartialEq::eq)
+    }
+}
+
+impl Watch<Vec<Member>> {
+    /// The live members for which `is_wanted` returns `true`.
+    pub(crate) fn members(
+        shared: &Arc<Shared>,
+        is_wanted: impl Fn(&Member) -> bool + Send + Sync + 'static,
+    ) -> Watch<Vec<Member>> {
+        let look = move |shared: &Shared| {
+            let snapshot = shared.read(|node, now| node.snapshot(now));
+            live(&snapshot).filter(|member| is_wanted(member)).cloned().collect()
+        };
+        Watch::new(shared, look, |a, b| a.len() == b.len() && a.iter().zip(b).all(|(a, b)| is_same(a, b)))
+    }
+}
+
+impl Watch<BTreeMap<NodeId, Arc<str>>> {
+    /// The values of `key` at the live members.
+    pub(crate) fn key(shared: &Arc<Shared>, key: String) -> Watch<BTreeMap<NodeId, Arc<str>>> {
+        let look = move |shared: &Shared| {
+            let snapshot = shared.read(|node, now| node.snapshot(now));
+            live(&snapshot).filter_map(|member| Some((member.id.clone(), value_of(member, &key)?))).collect()
+        };
+        Watch::new(shared, look, PartialEq::eq)
+    }
+}
+
+/// Whether two members look the same to a user. Heartbeats and suspicion levels, which change all the time, are
+/// ignored.
+fn is_same(a: &Member, b: &Member) -> bool {
+    let texts = |member: &Member| -> Vec<_> {
+        member.state.iter().map(|(key, value)| (key.to_owned(), Arc::clone(&value.value))).collect()
+    };
+    (&a.id, a.liveness) == (&b.id, b.liveness) && (Arc::ptr_eq(&a.state, &b.state) || texts(a) == texts(b))
+}
+
+impl<T: Clone + Unpin> Stream for Watch<T> {
+    type Item = T;
+
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<T>> {
+        let this = &mut *self;
+        loop {
+            // Listening begins before looking, so that no change falls between.
+            let mut listener = this.listener.take().unwrap_or_else(|| this.shared.bus.changes.listen());
+            if this.shared.stopped.is_raised() {
+                return Poll::Ready(None);
+            }
+            let current = this.current();
+            if !this.last.as_ref().is_some_and(|last| (this.is_same)(last, &current)) {
+                this.listener = Some(listener);
+                this.last = Some(current.clone());
+                return Poll::Ready(Some(current));
+            }
+            if Pin::new(&mut listener).poll(context).is_pending() {
+                this.listener = Some(listener);
+                return Poll::Pending;
+            }
+        }
+    }
+}
+
+impl<T: fmt::Debug> fmt::Debug for Watch<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Watch").field("node", &self.shared.id).field("last", &self.last).finish_non_exhaustive()
+    }
+}

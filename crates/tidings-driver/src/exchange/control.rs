@@ -1,0 +1,77 @@
+//! Tells a connection's task to abort or to begin another exchange, and others how the exchange ended.
+
+use std::future;
+use std::sync::{Mutex, OnceLock, PoisonError};
+
+use event_listener::Event;
+use tidings_core::{Abort, NodeId, Transmit};
+
+use crate::runtime::signal::Signal;
+
+/// Who answered, or why nobody did.
+pub(crate) type End = Result<NodeId, String>;
+
+/// Signals when a deadline of the exchange passes, and again when the exchange has ended.
+#[derive(Debug, Default)]
+pub(crate) struct Control {
+    abort: OnceLock<Abort>,
+    raised: Signal,
+    end: OnceLock<End>,
+    ended: Signal,
+    /// The next exchange on a kept connection.
+    transmit: Mutex<Option<Transmit>>,
+    handed_over: Event,
+}
+
+impl Control {
+    pub(crate) fn raise(&self, abort: Abort) {
+        self.abort.get_or_init(|| abort);
+        self.raised.raise();
+    }
+
+    /// The core's message, if it has ended the exchange.
+    pub(crate) fn abort(&self) -> Option<&Abort> {
+        self.abort.get()
+    }
+
+    /// Waits until the core ends the exchange.
+    pub(crate) async fn wait(&self) -> &Abort {
+        self.raised.wait().await;
+        match self.abort() {
+            Some(abort) => abort,
+            None => future::pending().await,
+        }
+    }
+
+    /// Has the task of a kept connection open another exchange on it.
+    pub(crate) fn hand_over(&self, transmit: Transmit) {
+        *self.transmit.lock().unwrap_or_else(PoisonError::into_inner) = Some(transmit);
+        self.handed_over.notify(1);
+    }
+
+    /// Waits for [`Control::hand_over`].
+    pub(crate) async fn next_transmit(&self) -> Transmit {
+        loop {
+            let listener = self.handed_over.listen();
+            if let Some(transmit) = self.transmit.lock().unwrap_or_else(PoisonError::into_inner).take() {
+                return transmit;
+            }
+            listener.await;
+        }
+    }
+
+    /// Marks the exchange as ended.
+    pub(crate) fn end(&self, end: End) {
+        self.end.get_or_init(|| end);
+        self.ended.raise();
+    }
+
+    /// Waits until the exchange has ended. If the node stopped before the exchange started, this never completes.
+    pub(crate) async fn over(&self) -> &End {
+        self.ended.wait().await;
+        match self.end.get() {
+            Some(end) => end,
+            None => future::pending().await,
+        }
+    }
+}

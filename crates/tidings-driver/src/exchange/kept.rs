@@ -1,0 +1,105 @@
+//! Connections that stay open after their exchange: for how long they may, and what they wait for.
+
+use std::future;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use futures_lite::future::or;
+use tidings_core::{Outcome, PeerIdentity, Transmit};
+
+use crate::exchange::control::Control;
+use crate::node::Shared;
+use crate::runtime::Runtime;
+use crate::runtime::deadline::after;
+use crate::runtime::signal::Signal;
+use crate::transport::connection::{Connection, Traffic};
+
+/// Tells kept connections when the node's keys or certificates are replaced.
+#[derive(Debug, Default)]
+pub(crate) struct Leases(Mutex<Arc<Signal>>);
+
+impl Leases {
+    /// Returns the lease for a handshake that is about to begin.
+    pub(crate) fn grant(&self) -> Lease {
+        Lease { revoked: Arc::clone(&self.0.lock().unwrap_or_else(PoisonError::into_inner)), until: None }
+    }
+
+    /// Ends all leases that were granted so far.
+    #[cfg(any(feature = "key", feature = "tls-no-provider"))]
+    pub(crate) fn revoke(&self) {
+        std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner)).raise();
+    }
+}
+
+/// The time for which a connection's handshake holds. Afterwards, no exchange begins on the connection.
+#[derive(Debug)]
+pub(crate) struct Lease {
+    revoked: Arc<Signal>,
+    until: Option<Instant>,
+}
+
+impl Lease {
+    /// Limits the lease to the time for which the peer's certificates are valid, if it has any.
+    pub(crate) fn within<R: Runtime>(self, valid_for: Option<Duration>) -> Lease {
+        Lease { until: valid_for.map(after::<R>), ..self }
+    }
+
+    async fn end<R: Runtime>(&self) {
+        let expired = async {
+            match self.until {
+                Some(until) if until > R::now() => R::sleep_until(until).await,
+                Some(_) => {}
+                None => future::pending().await,
+            }
+        };
+        or(self.revoked.wait(), expired).await;
+    }
+}
+
+/// A connection after its handshake.
+pub(crate) struct Secured {
+    pub(crate) connection: Connection,
+    pub(crate) identity: PeerIdentity,
+    pub(crate) lease: Lease,
+}
+
+/// What ends the wait on an idle connection.
+pub(crate) enum Turn {
+    /// This node opens another exchange.
+    Ask(Transmit),
+    /// The peer opens another exchange with this packet.
+    Answer(Bytes, Traffic),
+    /// The connection is to be closed, with this outcome for the node.
+    End(Outcome),
+}
+
+/// Waits on an idle connection. `takes_openings`: the peer may open exchanges on it.
+pub(crate) async fn next_turn<R: Runtime>(
+    shared: &Shared,
+    secured: &mut Secured,
+    control: &Control,
+    takes_openings: bool,
+) -> Turn {
+    let Secured { connection, lease, .. } = secured;
+    let given_up = async {
+        or(lease.end::<R>(), async {
+            control.wait().await;
+        })
+        .await;
+        Turn::End(Outcome::Cancelled)
+    };
+    let read = async {
+        if !takes_openings {
+            connection.wait_for_anything().await;
+            return Turn::End(Outcome::Done);
+        }
+        let traffic = Traffic::default();
+        match connection.receive(shared, &traffic).await {
+            Ok(_) if shared.stopping.is_raised() => Turn::End(Outcome::Cancelled),
+            Ok(packet) => Turn::Answer(packet, traffic),
+            Err(_) => Turn::End(Outcome::Done),
+        }
+    };
+    or(given_up, or(read, async { Turn::Ask(control.next_transmit().await) })).await
+}

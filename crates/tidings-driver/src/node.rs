@@ -1,0 +1,509 @@
+//! The state that the tasks and handles of one node share.
+
+pub(crate) mod background;
+mod busy;
+pub(crate) mod task;
+
+use std::collections::BTreeMap;
+use std::future::Future;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::{Duration, Instant};
+
+use event_listener::Event;
+use futures_lite::future::or;
+use tidings_core::{
+    Address, Carried, Datagram, DialError, EventKind, EventRoom, ExchangeId, MessageError, MessageId, Node, NodeId,
+    NodeState, Outcome, Recipient, Response, Transmit,
+};
+use tracing::{Span, debug, info, warn};
+
+use crate::cluster::report::ShutdownReport;
+use crate::cluster::responses::Responses;
+use crate::encryption::Protection;
+use crate::events::EventBus;
+use crate::exchange::control::Control;
+use crate::exchange::kept::Leases;
+use crate::exchange::log_limiter::LogLimiter;
+use crate::names::Names;
+use crate::node::background::BackgroundTasks;
+use crate::record::{Machine, Recording};
+use crate::runtime::Sleep;
+use crate::runtime::clock::Clock;
+use crate::runtime::signal::Signal;
+use crate::seeds::{self, Dialled, Seeds};
+use crate::stats::history::{Direction, History};
+use crate::stats::{Counters, DriverStats};
+use crate::transport::datagrams;
+use crate::transport::source::Source;
+
+/// A timer that is this late shows that the process has stalled. Timer wheels account for less.
+const OVERDUE: Duration = Duration::from_millis(20);
+
+/// Which live nodes [`Cluster::watch_live_nodes`](crate::Cluster::watch_live_nodes) reports.
+pub(crate) type LivenessPredicate = Box<dyn Fn(&NodeId, &NodeState) -> bool + Send + Sync>;
+
+/// The runtime's timer, for whoever holds a handle outside the runtime.
+pub(crate) type Timer = Box<dyn Fn(Instant) -> Sleep + Send + Sync>;
+
+/// How long the end may take. The deadlines of exchanges are the core's.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Timeouts {
+    pub(crate) leave: Duration,
+    pub(crate) shutdown: Duration,
+}
+
+/// One running node: its protocol state, and all that its tasks and handles tell each other.
+pub(crate) struct Shared {
+    pub(crate) id: NodeId,
+    pub(crate) local_addr: SocketAddr,
+    pub(crate) source: Source,
+    /// The port of seeds that have none; `None` if the system chose this node's.
+    pub(crate) seed_port: Option<u16>,
+    pub(crate) max_frame: usize,
+    pub(crate) timeouts: Timeouts,
+    pub(crate) protection: Protection,
+    pub(crate) leases: Leases,
+    pub(crate) predicate: Option<LivenessPredicate>,
+    pub(crate) span: Span,
+    pub(crate) clock: Clock,
+    timer: Timer,
+    pub(crate) counters: Counters,
+    pub(crate) history: History,
+    pub(crate) seeds: Seeds,
+    pub(crate) names: Names,
+    pub(crate) bus: EventBus,
+    /// Wakes the gossip loop: there is something to send, or an earlier deadline than it waits for.
+    pub(crate) wake: Event,
+    /// Notified after each input, which may have advanced replication.
+    pub(crate) progress: Event,
+    /// A message waits in the inbox.
+    pub(crate) arrival: Event,
+    /// The farewell has begun: nobody hears of what is written from now on.
+    pub(crate) leaving: Signal,
+    /// No new exchange, of either direction.
+    pub(crate) stopping: Signal,
+    /// Every open exchange ends now.
+    pub(crate) cancelled: Signal,
+    /// The last handle is dropped: nobody waits for anything any more.
+    pub(crate) orphaned: Signal,
+    /// Tasks of hooks, and of the file of members.
+    pub(crate) background: BackgroundTasks,
+    /// All tasks are over.
+    pub(crate) stopped: Signal,
+    /// The core's `LeaveFinished` came; `told` has its count.
+    pub(crate) left: Signal,
+    pub(crate) notified: OnceLock<(usize, usize)>,
+    pub(crate) report: OnceLock<ShutdownReport>,
+    /// `None`: the node is not recorded.
+    pub(crate) recording: Option<Recording>,
+    pub(crate) log_limiter: LogLimiter,
+    open: AtomicUsize,
+    idle: Event,
+    core: Mutex<Core>,
+}
+
+struct Core {
+    node: Machine,
+    outbox: Vec<Dial>,
+    datagrams: Vec<Datagram>,
+    /// How to cut each exchange that is open at the node.
+    controls: BTreeMap<ExchangeId, Arc<Control>>,
+    /// Who waits to hear what becomes of a message or a query.
+    awaited: BTreeMap<MessageId, Arc<Responses>>,
+    /// What the gossip loop waits for; `None` when it waits for no deadline.
+    armed: Option<tidings_core::Instant>,
+    /// Whether the gossip loop still takes what is in the outbox.
+    sending: bool,
+    /// The room for events that the node was last told.
+    event_room: Option<EventRoom>,
+}
+
+impl Core {
+    fn register(&mut self, exchange: ExchangeId) -> Arc<Control> {
+        Arc::clone(self.controls.entry(exchange).or_default())
+    }
+
+    /// Tells the node that an exchange is over, unless the node has ended it itself.
+    fn close(&mut self, now: tidings_core::Instant, exchange: ExchangeId, outcome: Outcome) {
+        if self.controls.remove(&exchange).is_some() {
+            self.node.handle_closed(now, exchange, outcome);
+        }
+    }
+}
+
+impl Core {
+    /// Hands a response to whoever waits for it.
+    fn respond(&mut self, response: Response) {
+        let awaited = match &response {
+            Response::Answer { query, .. } => self.awaited.get(query).cloned(),
+            Response::Sent { message, .. } | Response::QueryEnded { query: message } => self.awaited.remove(message),
+            _ => None,
+        };
+        if let Some(awaited) = awaited {
+            awaited.push(response);
+        }
+    }
+}
+
+/// An exchange to open.
+pub(crate) struct Dial {
+    pub(crate) transmit: Transmit,
+    pub(crate) control: Arc<Control>,
+}
+
+/// What the gossip loop has to do next.
+pub(crate) struct Turn {
+    pub(crate) dials: Vec<Dial>,
+    pub(crate) datagrams: Vec<Datagram>,
+    pub(crate) deadline: Option<Instant>,
+    /// Timers are overdue and were not run.
+    pub(crate) has_held_timers: bool,
+    pub(crate) is_busy: bool,
+}
+
+impl Shared {
+    pub(crate) fn new(node: Machine, clock: Clock, settings: SharedSettings) -> Shared {
+        let id = node.id().clone();
+        let span = tracing::info_span!("node", %id);
+        Shared {
+            max_frame: node.config().limits.decode.max_packet_bytes,
+            id,
+            local_addr: settings.local_addr,
+            source: settings.source,
+            seed_port: settings.seed_port,
+            timeouts: settings.timeouts,
+            protection: settings.protection,
+            leases: Leases::default(),
+            predicate: settings.predicate,
+            span,
+            clock,
+            timer: settings.timer,
+            counters: Counters::default(),
+            history: History::default(),
+            seeds: Seeds::default(),
+            names: settings.names,
+            bus: EventBus::new(settings.event_buffer, node.config().limits.max_queued_event_bytes),
+            wake: Event::new(),
+            progress: Event::new(),
+            arrival: Event::new(),
+            leaving: Signal::default(),
+            stopping: Signal::default(),
+            cancelled: Signal::default(),
+            orphaned: Signal::default(),
+            background: BackgroundTasks::default(),
+            stopped: Signal::default(),
+            left: Signal::default(),
+            notified: OnceLock::new(),
+            report: OnceLock::new(),
+            recording: settings.recording,
+            log_limiter: LogLimiter::default(),
+            open: AtomicUsize::new(0),
+            idle: Event::new(),
+            core: Mutex::new(Core {
+                node,
+                outbox: Vec::new(),
+                datagrams: Vec::new(),
+                controls: BTreeMap::new(),
+                awaited: BTreeMap::new(),
+                armed: None,
+                sending: true,
+                event_room: None,
+            }),
+        }
+    }
+
+    /// Looks at the node. `look` must not wait, and must not call back into `self`.
+    pub(crate) fn read<T>(&self, look: impl FnOnce(&Node, tidings_core::Instant) -> T) -> T {
+        let core = self.lock();
+        look(&core.node, self.clock.now())
+    }
+
+    /// Gives the node an input or a command, and passes on all that follows from it.
+    pub(crate) fn with_node<T>(&self, act: impl FnOnce(&mut Machine, tidings_core::Instant) -> T) -> T {
+        self.with_core(|core, now| act(&mut core.node, now))
+    }
+
+    /// Takes in an exchange that a peer opens; `None`: the node is at a limit.
+    pub(crate) fn accept(&self, from: IpAddr) -> Option<(ExchangeId, Arc<Control>)> {
+        self.with_core(|core, now| {
+            let exchange = core.node.accept(now, from)?;
+            Some((exchange, core.register(exchange)))
+        })
+    }
+
+    /// Dials an address now, and gives what is known of the exchange.
+    pub(crate) fn dial(&self, address: &Address) -> Result<Arc<Control>, DialError> {
+        self.with_core(|core, now| {
+            let exchange = core.node.dial(now, address)?;
+            Ok(core.register(exchange))
+        })
+    }
+
+    /// Sends something, and gives its id and where its responses arrive.
+    pub(crate) fn await_responses(
+        &self,
+        send: impl FnOnce(&mut Machine, tidings_core::Instant) -> Result<MessageId, MessageError>,
+    ) -> Result<(MessageId, Arc<Responses>), MessageError> {
+        self.with_core(|core, now| {
+            let message = send(&mut core.node, now)?;
+            Ok((message, Arc::clone(core.awaited.entry(message).or_default())))
+        })
+    }
+
+    /// Nobody reads more answers to a query.
+    pub(crate) fn end_query(&self, query: MessageId) {
+        self.with_core(|core, now| {
+            if core.awaited.remove(&query).is_some() {
+                core.node.end_query(now, query);
+            }
+        });
+    }
+
+    /// Tells the node that an exchange is over, and gives who spoke on it.
+    pub(crate) fn close(&self, exchange: ExchangeId, outcome: Outcome) -> Option<NodeId> {
+        self.with_core(|core, now| {
+            let peer = core.node.exchange_peer(exchange).cloned();
+            core.close(now, exchange, outcome);
+            peer
+        })
+    }
+
+    fn with_core<T>(&self, act: impl FnOnce(&mut Core, tidings_core::Instant) -> T) -> T {
+        let mut core = self.lock();
+        let now = self.clock.now();
+        self.tell_event_room(&mut core, now);
+        let result = act(&mut core, now);
+        let news = self.drain(&mut core, now);
+        let due = core.node.poll_timeout();
+        let has_output = !core.outbox.is_empty() || !core.datagrams.is_empty();
+        let wake = has_output || due.is_some_and(|due| core.armed.is_none_or(|armed| due < armed));
+        drop(core);
+
+        if wake {
+            self.wake.notify(1);
+        }
+        self.log(&news);
+        result
+    }
+
+    /// As [`with_node`](Shared::with_node), but `look` sees the node after all its events are with the subscribers, and
+    /// before any further one is.
+    pub(crate) fn between_events<T>(&self, look: impl FnOnce(&Node, tidings_core::Instant) -> T) -> T {
+        let mut core = self.lock();
+        let now = self.clock.now();
+        let news = self.drain(&mut core, now);
+        let result = look(&core.node, now);
+        drop(core);
+        self.log(&news);
+        result
+    }
+
+    /// Does what is due and says what to send and how long to wait. With `holds_overdue`, timers do not run if they
+    /// are overdue, so that the caller can first read what has arrived during the stall.
+    pub(crate) fn turn(&self, holds_overdue: bool) -> Turn {
+        let mut core = self.lock();
+        let now = self.clock.now();
+        let due = core.node.poll_timeout().filter(|due| *due <= now);
+        let has_held_timers = holds_overdue && due.is_some_and(|due| due + OVERDUE <= now);
+        if due.is_some() && !has_held_timers {
+            self.tell_event_room(&mut core, now);
+            core.node.handle_timeout(now);
+        }
+        let news = self.drain(&mut core, now);
+        core.armed = core.node.poll_timeout();
+        let turn = Turn {
+            dials: std::mem::take(&mut core.outbox),
+            datagrams: std::mem::take(&mut core.datagrams),
+            deadline: core.armed.map(|armed| self.clock.system(armed)),
+            has_held_timers,
+            is_busy: core.node.busy_since(now).is_some(),
+        };
+        drop(core);
+        self.log(&news);
+        turn
+    }
+
+    /// From now on nothing is sent: what waits in the outbox, and what comes later, is closed unsent.
+    pub(crate) fn stop_sending(&self) {
+        let mut core = self.lock();
+        let now = self.clock.now();
+        core.sending = false;
+        for Dial { transmit, .. } in std::mem::take(&mut core.outbox) {
+            core.close(now, transmit.exchange, Outcome::Cancelled);
+        }
+        let news = self.drain(&mut core, now);
+        drop(core);
+        self.log(&news);
+    }
+
+    /// Lets the node pull key-values only as fast as the subscribers read.
+    fn tell_event_room(&self, core: &mut Core, now: tidings_core::Instant) {
+        let room = self.bus.room();
+        if std::mem::replace(&mut core.event_room, room) != room {
+            core.node.set_event_room(now, room);
+        }
+    }
+
+    /// Moves the node's events to the subscribers and its packets to the outbox, and cuts what the node has ended.
+    fn drain(&self, core: &mut Core, now: tidings_core::Instant) -> News {
+        while let Some(transmit) = core.node.poll_transmit() {
+            let control = core.register(transmit.exchange);
+            if !core.sending {
+                core.close(now, transmit.exchange, Outcome::Cancelled);
+            } else if core.node.is_kept(transmit.exchange) {
+                control.hand_over(transmit);
+            } else {
+                core.outbox.push(Dial { transmit, control });
+            }
+        }
+        while let Some(datagram) = core.node.poll_datagram() {
+            if !self.stopping.is_raised() {
+                core.datagrams.push(datagram);
+            }
+        }
+        while let Some(abort) = core.node.poll_abort() {
+            core.outbox.retain(|dial| dial.transmit.exchange != abort.exchange);
+            if let Some(control) = core.controls.remove(&abort.exchange) {
+                control.raise(abort);
+            }
+        }
+        let mut news = News::default();
+        while let Some(carried) = core.node.poll_carried() {
+            let is_seed = matches!(&carried.address, Recipient::Node(address) if core.node.seeds().contains(address));
+            news.carried.push((carried, is_seed));
+        }
+        while let Some(event) = core.node.poll_event() {
+            let event = Arc::new(event);
+            self.bus.publish(&event);
+            news.events.push(event);
+        }
+        if !news.events.is_empty() {
+            self.bus.changes.notify(usize::MAX);
+        }
+        self.progress.notify(usize::MAX);
+        while let Some(response) = core.node.poll_response() {
+            core.respond(response);
+        }
+        if core.node.unread_messages() > 0 {
+            self.arrival.notify(usize::MAX);
+        }
+        if let Some(recording) = &self.recording {
+            recording.notice(&core.node);
+        }
+        news
+    }
+
+    /// Gives the thread that records what it needs of the node. `act` must not wait.
+    #[cfg(feature = "record")]
+    pub(crate) fn recorder<T>(&self, act: impl FnOnce(&mut Machine) -> T) -> T {
+        act(&mut self.lock().node)
+    }
+
+    fn log(&self, news: &News) {
+        for (carried, is_seed) in &news.carried {
+            datagrams::note(self, carried, *is_seed);
+        }
+        for event in &news.events {
+            let kind = &event.kind;
+            match kind {
+                EventKind::KeyChanged { .. } => debug!(parent: &self.span, "{kind:#}"),
+                // Apart from the others, so that a log that holds back lines of one kind holds back none for these.
+                EventKind::NodeDied { .. } => warn!(parent: &self.span, "{kind:#}"),
+                EventKind::NodeConflict { .. }
+                | EventKind::NameRefused { .. }
+                | EventKind::OtherCluster { .. }
+                | EventKind::Isolated { .. }
+                | EventKind::VersionRefused { .. }
+                | EventKind::DigestTruncated { .. } => warn!(parent: &self.span, "{kind:#}"),
+                EventKind::LeaveFinished { notified, missing } => {
+                    info!(parent: &self.span, "{kind}");
+                    self.notified.get_or_init(|| (*notified, *missing));
+                    self.left.raise();
+                }
+                _ => info!(parent: &self.span, "{kind:#}"),
+            }
+        }
+    }
+
+    /// Records how a dial of a seed ended, and logs it if it is news.
+    pub(crate) fn note_seed(&self, seed: &Address, dialled: Dialled<'_>) {
+        match self.seeds.dialled(self.clock.system_now(), seed, dialled) {
+            Some(seeds::News::Unreachable { reason, consecutive_failures }) => {
+                warn!(parent: &self.span, "seed {seed} does not answer ({consecutive_failures} tries): {reason}");
+            }
+            Some(seeds::News::ReachableAgain) => info!(parent: &self.span, "seed {seed} answers again"),
+            None => {}
+        }
+    }
+
+    pub(crate) fn driver_stats(&self) -> DriverStats {
+        let [dialled, accepted] = [Direction::Dialled, Direction::Accepted].map(|it| self.history.counts(it));
+        self.counters.read(self.open_exchanges() as u64, self.protection.handshakes(), dialled, accepted)
+    }
+
+    /// The exchanges, of both directions, that are open now.
+    pub(crate) fn open_exchanges(&self) -> usize {
+        self.open.load(Ordering::SeqCst)
+    }
+
+    pub(crate) fn exchange_opened(&self) {
+        self.open.fetch_add(1, Ordering::SeqCst);
+    }
+
+    pub(crate) fn exchange_closed(&self) {
+        if self.open.fetch_sub(1, Ordering::SeqCst) == 1 {
+            self.idle.notify(usize::MAX);
+        }
+    }
+
+    /// Waits until no exchange is open.
+    pub(crate) async fn idle(&self) {
+        while self.open_exchanges() > 0 {
+            let listener = self.idle.listen();
+            if self.open_exchanges() == 0 {
+                return;
+            }
+            listener.await;
+        }
+    }
+
+    /// Returns the result of `work`, or `None` if `deadline` passes or the node stops first. It needs no runtime around it,
+    /// unlike [`by`](crate::runtime::deadline::by), so the methods of a handle use it.
+    pub(crate) async fn by<T>(&self, deadline: Instant, work: impl Future<Output = T>) -> Option<T> {
+        let over = async {
+            or(self.stopped.wait(), (self.timer)(deadline)).await;
+            None
+        };
+        or(async { Some(work.await) }, over).await
+    }
+
+    /// A panic elsewhere while the lock was held leaves the node usable: each of its calls is whole or a panic of its
+    /// own, which the core does not have.
+    fn lock(&self) -> MutexGuard<'_, Core> {
+        self.core.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// What is to be logged and counted once the lock is released.
+#[derive(Default)]
+struct News {
+    events: Vec<Arc<tidings_core::Event>>,
+    /// Exchanges that datagrams have carried, and whether each was with a seed.
+    carried: Vec<(Carried, bool)>,
+}
+
+/// What [`Shared::new`] needs beside the node.
+pub(crate) struct SharedSettings {
+    pub(crate) local_addr: SocketAddr,
+    pub(crate) source: Source,
+    pub(crate) seed_port: Option<u16>,
+    pub(crate) timer: Timer,
+    pub(crate) names: Names,
+    pub(crate) timeouts: Timeouts,
+    pub(crate) protection: Protection,
+    pub(crate) predicate: Option<LivenessPredicate>,
+    pub(crate) event_buffer: usize,
+    pub(crate) recording: Option<Recording>,
+}

@@ -1,0 +1,72 @@
+//! Background tasks of a node that its shutdown waits for: the hooks, and the file of remembered members.
+
+use std::future::Future;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use event_listener::Event;
+use tracing::Instrument;
+
+use crate::node::Shared;
+use crate::runtime::Runtime;
+
+/// The number of running companions.
+#[derive(Debug, Default)]
+pub(crate) struct BackgroundTasks {
+    running: AtomicUsize,
+    ended: Event,
+}
+
+impl BackgroundTasks {
+    pub(crate) fn spawn<R: Runtime>(shared: &Arc<Shared>, task: impl Future<Output = ()> + Send + 'static) {
+        R::spawn(BackgroundTasks::counted(shared, task));
+    }
+
+    /// The same for a task that may block its thread.
+    pub(crate) fn spawn_blocking<R: Runtime>(
+        shared: &Arc<Shared>,
+        task: impl Future<Output = ()> + Send + 'static,
+    ) -> io::Result<()> {
+        R::spawn_blocking(BackgroundTasks::counted(shared, task))
+    }
+
+    fn counted(
+        shared: &Arc<Shared>,
+        task: impl Future<Output = ()> + Send + 'static,
+    ) -> impl Future<Output = ()> + Send + 'static {
+        shared.background.running.fetch_add(1, Ordering::SeqCst);
+        let guard = TaskGuard(Arc::clone(shared));
+        let task = async move {
+            let _guard = guard;
+            task.await;
+        };
+        task.instrument(shared.span.clone())
+    }
+
+    pub(crate) fn running(&self) -> usize {
+        self.running.load(Ordering::SeqCst)
+    }
+
+    /// Waits until none is running.
+    pub(crate) async fn ended(&self) {
+        while self.running() > 0 {
+            let listener = self.ended.listen();
+            if self.running() == 0 {
+                return;
+            }
+            listener.await;
+        }
+    }
+}
+
+/// One companion. It ends when this is dropped, even if that happens because the runtime shuts down.
+struct TaskGuard(Arc<Shared>);
+
+impl Drop for TaskGuard {
+    fn drop(&mut self) {
+        let background = &self.0.background;
+        background.running.fetch_sub(1, Ordering::SeqCst);
+        background.ended.notify(usize::MAX);
+    }
+}

@@ -1,0 +1,53 @@
+//! What the driver does while the node is short of processor time.
+
+use std::time::{Duration, Instant};
+
+use tracing::{info, warn};
+
+/// The minimum time between two warnings.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Logs when the node becomes busy, and when that ends. A node that flaps logs two lines a minute at most.
+#[derive(Debug, Default)]
+pub(crate) struct BusyLog {
+    warned_at: Option<Instant>,
+    /// Whether the last line said that the node is busy.
+    is_warning: bool,
+}
+
+impl BusyLog {
+    pub(crate) fn note(&mut self, now: Instant, is_busy: bool) {
+        match self.change(now, is_busy) {
+            Some(true) => warn!("this node is short of processor time; check its CPU limit, and its host"),
+            Some(false) => info!("this node has enough processor time again"),
+            None => {}
+        }
+    }
+
+    /// Returns the state to log, if any.
+    fn change(&mut self, now: Instant, is_busy: bool) -> Option<bool> {
+        if is_busy == self.is_warning || (is_busy && self.warned_at.is_some_and(|at| now < at + WARNING_INTERVAL)) {
+            return None;
+        }
+        if is_busy {
+            self.warned_at = Some(now);
+        }
+        self.is_warning = is_busy;
+        Some(is_busy)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_that_flaps_warns_once_a_minute() {
+        let (start, mut log) = (Instant::now(), BusyLog::default());
+        let is_busy = |second: u64| second % 14 < 7;
+        let lines: Vec<_> = (0..130)
+            .filter_map(|second| Some((second, log.change(start + Duration::from_secs(second), is_busy(second))?)))
+            .collect();
+        assert_eq!(lines, [(0, true), (7, false), (60, true), (63, false), (126, true)]);
+    }
+}

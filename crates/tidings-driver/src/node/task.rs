@@ -1,0 +1,170 @@
+//! The node's own task: the gossip loop, the accept loop, and their shutdown.
+
+use std::future::{self, Future};
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_lite::future::{or, yield_now, zip};
+use tracing::{debug, error, info};
+
+use crate::cluster::report::ShutdownReport;
+use crate::exchange;
+use crate::node::busy::BusyLog;
+use crate::node::{Shared, Turn};
+use crate::runtime::Runtime;
+use crate::runtime::deadline::by;
+use crate::transport::datagrams::Carrier;
+use crate::transport::port::Port;
+
+/// The minimum sleep of the gossip loop. Timers are no more precise, and rounds are far apart.
+const SHORTEST_SLEEP: Duration = Duration::from_millis(1);
+/// The most turns of the gossip loop for which overdue timers wait while the node reads what has arrived. A process under
+/// a quota may get only a few dozen turns before it stalls again, and it has to prove in each slice that it lives.
+const MOST_HELD_TURNS: u32 = 8;
+/// The first pause after the system fails to accept a connection. It doubles with each further failure, up to a
+/// maximum.
+const FIRST_PAUSE: Duration = Duration::from_millis(10);
+const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+
+/// Runs the node until it is stopped, and then shuts it down gracefully. If the runtime drops this future before it
+/// starts, the node counts as stopped.
+pub(crate) fn run<R: Runtime>(shared: Arc<Shared>, port: Arc<Port>) -> impl Future<Output = ()> + Send {
+    let stopped = StoppedOnDrop(Arc::clone(&shared), Arc::clone(&port));
+    async move {
+        let _stopped = stopped;
+        or(run_to_the_end::<R>(&shared, &port), flushes::<R>(&shared)).await;
+    }
+}
+
+async fn run_to_the_end<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
+    info!(listening = %shared.local_addr, "node started");
+    zip(or(shared.stopping.wait(), turns::<R>(shared, port)), port.accepting()).await;
+    shared.stop_sending();
+
+    let deadline = R::now() + shared.timeouts.shutdown;
+    let over = or(shared.idle(), shared.cancelled.wait());
+    let finished = by::<R, _>(deadline, or(over, turns::<R>(shared, port))).await;
+    let exchanges_cancelled = shared.open_exchanges();
+    if finished.is_none() {
+        debug!(exchanges_cancelled, "exchanges did not finish in time");
+    }
+    shared.cancelled.raise();
+    shared.idle().await;
+
+    if let Some(recording) = &shared.recording {
+        recording.end();
+        by::<R, _>(deadline, recording.ended()).await;
+    }
+    // What is told stays with the subscribers, who read on in their own time. Hooks run to their end.
+    shared.bus.close();
+    by::<R, _>(deadline, or(shared.background.ended(), shared.orphaned.wait())).await;
+    let report = ShutdownReport { exchanges_cancelled, tasks_unfinished: shared.background.running() };
+    let report = shared.report.get_or_init(|| report);
+    info!(cut_off = report.exchanges_cancelled, unfinished = report.tasks_unfinished, "node stopped");
+}
+
+/// Regularly writes the recording to its file, forever.
+async fn flushes<R: Runtime>(shared: &Shared) {
+    match &shared.recording {
+        Some(recording) => recording.flush_regularly::<R>().await,
+        None => future::pending().await,
+    }
+}
+
+/// Opens the node's connections, carries its datagrams, and calls it when its timer is due, forever. It does not wait for
+/// exchanges.
+///
+/// After a stall, overdue timers are held until the loop has slept once without being woken. The runtime has then looked at
+/// its sockets, the datagrams that waited are read and answered, and exchanges have read their answers.
+async fn turns<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
+    let mut carrier = Carrier::new::<R>(shared, port);
+    let mut busy_log = BusyLog::default();
+    let (mut held_turns, mut has_slept) = (0, false);
+    loop {
+        // Listening begins before the turn, so that no wake-up falls between.
+        let woken = shared.wake.listen();
+        let holds_overdue = held_turns == 0 || (!has_slept && held_turns < MOST_HELD_TURNS);
+        let Turn { dials, datagrams, deadline, has_held_timers, is_busy } = shared.turn(holds_overdue);
+        held_turns = if has_held_timers { held_turns + 1 } else { 0 };
+        for datagram in datagrams {
+            carrier.send::<R>(datagram);
+        }
+        for dial in dials {
+            exchange::dial::<R>(shared, dial);
+        }
+        busy_log.note(R::now(), is_busy);
+        has_slept = false;
+        let due = async {
+            match deadline {
+                Some(deadline) => R::sleep_until(deadline.max(R::now() + SHORTEST_SLEEP)).await,
+                None => future::pending().await,
+            }
+            has_slept = true;
+        };
+        let other = async {
+            or(woken, due).await;
+            None
+        };
+        let received = or(async { Some(carrier.receive::<R>().await) }, other).await;
+        if let Some((length, from)) = received {
+            carrier.take(length, from);
+        }
+    }
+}
+
+/// Accepts connections until the node is stopping.
+pub(crate) async fn accept<R: Runtime>(shared: Arc<Shared>, listener: R::Listener) {
+    let mut pause = FIRST_PAUSE;
+    let stopping = || async {
+        shared.stopping.wait().await;
+        None
+    };
+    while let Some(accepted) = or(stopping(), async { Some(R::accept(&listener).await) }).await {
+        match accepted {
+            Ok((stream, peer)) => {
+                pause = FIRST_PAUSE;
+                exchange::accept::<R>(&shared, stream, peer);
+                // A flood of connections is always ready: the rounds get their turn all the same.
+                yield_now().await;
+            }
+            Err(error) if concerns_one_connection(&error) => {
+                shared.counters.accept_errors.increment();
+                debug!(%error, "an incoming connection closed before it was accepted");
+                yield_now().await;
+            }
+            Err(error) => {
+                // Most likely out of file descriptors. Trying again at once would fail at once.
+                shared.counters.accept_errors.increment();
+                error!(%error, ?pause, "cannot accept connections; trying again after a pause");
+                or(shared.stopping.wait(), R::sleep_until(R::now() + pause)).await;
+                pause = (pause * 2).min(LONGEST_PAUSE);
+            }
+        }
+    }
+}
+
+fn concerns_one_connection(error: &io::Error) -> bool {
+    use io::ErrorKind::{ConnectionAborted, ConnectionRefused, ConnectionReset, Interrupted};
+    matches!(error.kind(), ConnectionAborted | ConnectionRefused | ConnectionReset | Interrupted)
+}
+
+/// Marks the node as stopped, even if its task is dropped with the runtime.
+struct StoppedOnDrop(Arc<Shared>, Arc<Port>);
+
+impl Drop for StoppedOnDrop {
+    fn drop(&mut self) {
+        let StoppedOnDrop(shared, port) = self;
+        port.free();
+        shared.stopping.raise();
+        shared.cancelled.raise();
+        shared.stop_sending();
+        if let Some(recording) = &shared.recording {
+            recording.end();
+        }
+        shared.bus.close();
+        shared.stopped.raise();
+        // The watches end on `stopped`.
+        shared.bus.changes.notify(usize::MAX);
+    }
+}

@@ -1,0 +1,37 @@
+//! Runs blocking disk work away from the tasks that gossip.
+
+use std::io;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use crate::runtime::Runtime;
+use crate::runtime::signal::Signal;
+
+/// Runs `work` where it may block, and returns its result.
+pub(crate) async fn blocking<R: Runtime + ?Sized, T: Send + 'static>(
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
+    let done = Arc::new(Done { result: Mutex::new(None), ended: Signal::default() });
+    let ending = Ending(Arc::clone(&done));
+    let run = async move {
+        let result = work();
+        *ending.0.result.lock().unwrap_or_else(PoisonError::into_inner) = Some(result);
+    };
+    R::spawn_blocking(run)?;
+    done.ended.wait().await;
+    let result = done.result.lock().unwrap_or_else(PoisonError::into_inner).take();
+    result.unwrap_or_else(|| Err(io::Error::other("it panicked")))
+}
+
+struct Done<T> {
+    result: Mutex<Option<io::Result<T>>>,
+    ended: Signal,
+}
+
+/// Signals that the work has ended, even if it panicked.
+struct Ending<T>(Arc<Done<T>>);
+
+impl<T> Drop for Ending<T> {
+    fn drop(&mut self) {
+        self.0.ended.raise();
+    }
+}

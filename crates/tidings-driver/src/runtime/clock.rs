@@ -1,0 +1,96 @@
+//! Converts between the core's instants and the system's monotonic clock.
+
+use std::time::{Duration, Instant};
+
+use crate::runtime::deadline::LONGEST_TIMEOUT;
+
+/// Maps the runtime's monotonic clock to the core's [`Instant`](tidings_core::Instant): nanoseconds since the node started.
+///
+/// The runtime's clock may stop while the machine is suspended. The core's goes on, so that what the node knew before is as
+/// old as it is. To the core that is a long local pause, for which it allows.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Clock {
+    start: Instant,
+    suspended_at_start: Duration,
+    read: fn() -> Instant,
+    suspended: fn() -> Duration,
+}
+
+impl Clock {
+    /// Starts the clock. `read` and `suspended` are the [`Runtime`](crate::Runtime)'s `now` and `suspended`.
+    pub(crate) fn start(read: fn() -> Instant, suspended: fn() -> Duration) -> Clock {
+        Clock { start: read(), suspended_at_start: suspended(), read, suspended }
+    }
+
+    pub(crate) fn now(&self) -> tidings_core::Instant {
+        let suspended = (self.suspended)().saturating_sub(self.suspended_at_start);
+        tidings_core::Instant::ZERO + self.system_now().saturating_duration_since(self.start) + suspended
+    }
+
+    /// The current reading of the runtime's clock.
+    pub(crate) fn system_now(&self) -> Instant {
+        (self.read)()
+    }
+
+    /// The runtime's instant at which `timeout` from now is over.
+    pub(crate) fn after(&self, timeout: Duration) -> Instant {
+        self.system_now() + timeout.min(LONGEST_TIMEOUT)
+    }
+
+    /// The runtime's instant for `at`, limited to what the runtime's clock can represent.
+    pub(crate) fn system(&self, at: tidings_core::Instant) -> Instant {
+        const A_DAY: Duration = Duration::from_secs(86_400);
+        let from_now = at.saturating_duration_since(self.now()).min(A_DAY);
+        self.system_now() + from_now
+    }
+}
+
+/// How long this machine has been suspended since it was booted, where [`Instant`] leaves that out.
+#[cfg(any(target_os = "linux", target_os = "android"))]
+pub(crate) fn suspended() -> Duration {
+    use rustix::time::{ClockId, clock_gettime};
+    // In this order, a delay between the two is never taken for a suspension.
+    let with = clock_gettime(ClockId::Boottime);
+    let without = clock_gettime(ClockId::Monotonic);
+    Duration::try_from(with - without).unwrap_or_default()
+}
+
+#[cfg(not(any(target_os = "linux", target_os = "android")))]
+pub(crate) fn suspended() -> Duration {
+    Duration::ZERO
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    #[test]
+    fn the_nodes_time_goes_on_while_the_machine_is_suspended() {
+        thread_local!(static SUSPENDED: Cell<Duration> = const { Cell::new(Duration::from_secs(5_000)) });
+        let clock = Clock::start(Instant::now, || SUSPENDED.get());
+        let before = clock.now();
+        assert!(before < tidings_core::Instant::from_secs(60), "{before:?}: it was suspended before the node started");
+        SUSPENDED.set(Duration::from_secs(12_200));
+        let passed = clock.now().saturating_duration_since(before);
+        assert!((7_200..7_260).contains(&passed.as_secs()), "{passed:?}");
+        let left = clock.system(clock.now() + Duration::from_secs(5)).saturating_duration_since(Instant::now());
+        assert!(left <= Duration::from_secs(5), "{left:?}: the runtime's timers know nothing of it");
+    }
+
+    #[test]
+    fn instants_there_and_back_keep_their_place() {
+        let clock = Clock::start(Instant::now, suspended);
+        let soon = clock.now() + Duration::from_secs(5);
+        let left = clock.system(soon).saturating_duration_since(Instant::now());
+        assert!(left <= Duration::from_secs(5) && left > Duration::from_secs(2), "{left:?}");
+    }
+
+    #[test]
+    fn the_far_future_is_a_day_away() {
+        let clock = Clock::start(Instant::now, suspended);
+        let left = clock.system(tidings_core::Instant::FAR_FUTURE).saturating_duration_since(Instant::now());
+        assert!(left > Duration::from_secs(86_000), "{left:?}");
+    }
+}

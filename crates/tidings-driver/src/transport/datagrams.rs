@@ -1,0 +1,195 @@
+//! Carries the node's datagrams between a UDP socket and the core.
+
+use std::future::poll_fn;
+use std::io;
+use std::net::SocketAddr;
+use std::task::Poll;
+use std::time::{Duration, Instant};
+
+use futures_lite::future::yield_now;
+use tidings_core::{Address, Carried, Datagram, Outcome, Recipient, Via};
+use tracing::{debug, warn};
+
+use crate::node::Shared;
+use crate::runtime::Runtime;
+use crate::seeds::Dialled;
+use crate::stats::history::{Direction, ExchangeOutcome, RecentExchange};
+use crate::transport::port::Port;
+
+/// More than any datagram has, whatever size the peers have set.
+const BUFFER: usize = 1 << 16;
+/// At most so many datagrams are received in so long. The others wait in the system's buffer, or are lost, so that a flood
+/// takes only a part of the processor's time.
+const MOST: u32 = 100;
+const SLICE: Duration = Duration::from_millis(10);
+/// How long to wait after the system fails to receive.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// Windows reports these for an earlier datagram that has outlived its TTL, and for one that is longer than the buffer.
+const WSAENETRESET: i32 = 10_052;
+const WSAEMSGSIZE: i32 = 10_040;
+
+/// Returns whether an error of receiving is about one datagram, so that the socket can be read again at once. Some systems
+/// report there that an earlier datagram was not delivered.
+fn concerns_one_datagram(error: &io::Error, is_windows: bool) -> bool {
+    use io::ErrorKind::{ConnectionRefused, ConnectionReset, HostUnreachable, NetworkUnreachable};
+    matches!(error.kind(), ConnectionReset | ConnectionRefused | HostUnreachable | NetworkUnreachable)
+        || (is_windows && matches!(error.raw_os_error(), Some(WSAENETRESET | WSAEMSGSIZE)))
+}
+
+/// The gossip loop's end of the UDP socket. The loop sends and receives by itself: on a runtime with several threads, a
+/// wake-up from another loop would cost more than the exchange.
+pub(crate) struct Carrier<'a> {
+    shared: &'a Shared,
+    port: &'a Port,
+    incoming: Vec<u8>,
+    outgoing: Vec<u8>,
+    /// How many datagrams were received in this slice of time, and when it ends.
+    received: u32,
+    slice_ends: Instant,
+    /// The last datagram was there already, so the task has not waited since the one before.
+    must_yield: bool,
+}
+
+impl<'a> Carrier<'a> {
+    pub(crate) fn new<R: Runtime>(shared: &'a Shared, port: &'a Port) -> Carrier<'a> {
+        let incoming = port.with_udp(|_| vec![0; BUFFER]).unwrap_or_default();
+        Carrier {
+            shared,
+            port,
+            incoming,
+            outgoing: Vec::new(),
+            received: 0,
+            slice_ends: R::now() + SLICE,
+            must_yield: false,
+        }
+    }
+
+    /// Sends a datagram. If that fails, the core asks again over a connection.
+    pub(crate) fn send<R: Runtime>(&mut self, Datagram { to, payload, .. }: Datagram) {
+        let counters = &self.shared.counters;
+        match self.try_send::<R>(&to, &payload) {
+            Ok(()) => {
+                counters.datagrams_sent.increment();
+                counters.bytes_sent.add(payload.len() as u64);
+            }
+            Err(error) => {
+                counters.datagrams_unsent.increment();
+                debug!(%to, %error, "datagram not sent");
+            }
+        }
+    }
+
+    fn try_send<R: Runtime>(&mut self, to: &Recipient, payload: &[u8]) -> io::Result<()> {
+        let to = match to {
+            Recipient::Node(address) => self.shared.names.known_address::<R>(address),
+            Recipient::Source(address) => Some(*address),
+        };
+        let to = to.ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, "the host name is not resolved yet"))?;
+        self.shared.protection.seal(payload, &mut self.outgoing)?;
+        let sent = self.port.with_udp(|socket| socket.send(&self.outgoing, as_on(self.shared.local_addr, to)));
+        sent.unwrap_or_else(|| Err(io::ErrorKind::NotConnected.into()))
+    }
+
+    /// Waits for a datagram, and returns its length and source; without a socket, forever. Cancelling this loses nothing.
+    pub(crate) async fn receive<R: Runtime>(&mut self) -> (usize, SocketAddr) {
+        loop {
+            if self.received >= MOST {
+                R::sleep_until(self.slice_ends).await;
+                (self.slice_ends, self.received) = (R::now() + SLICE, 0);
+            }
+            // A flood is always ready: other tasks get their turn all the same.
+            if std::mem::take(&mut self.must_yield) {
+                yield_now().await;
+            }
+            let mut polls = 0_u64;
+            let next = poll_fn(|context| {
+                polls += 1;
+                self.port.with_udp(|socket| socket.poll_receive(context, &mut self.incoming)).unwrap_or(Poll::Pending)
+            });
+            let next = next.await;
+            (self.received, self.must_yield) = (self.received + 1, polls == 1);
+            match next {
+                Ok(received) => return received,
+                Err(error) if concerns_one_datagram(&error, cfg!(windows)) => {}
+                Err(error) => {
+                    warn!(%error, "cannot receive datagrams; trying again after a pause");
+                    (self.slice_ends, self.received) = (R::now() + PAUSE, MOST);
+                }
+            }
+        }
+    }
+
+    /// Hands the datagram that was received last to the core, if it is from a member.
+    pub(crate) fn take(&mut self, length: usize, from: SocketAddr) {
+        let shared = self.shared;
+        let Some(payload) = shared.protection.open(&mut self.incoming[..length]) else {
+            shared.counters.datagrams_refused.increment();
+            return;
+        };
+        shared.counters.bytes_received.add(payload.len() as u64);
+        let from = SocketAddr::new(from.ip().to_canonical(), from.port());
+        if let Some(reason) = shared.with_node(|node, now| node.handle_datagram(now, from, payload)) {
+            shared.counters.packets_rejected.increment();
+            debug!(%from, %reason, "packet rejected");
+        }
+    }
+}
+
+/// `to` as a socket that is bound to `local` takes it: one of IPv6 sends to an IPv4 address in its IPv6 form.
+fn as_on(local: SocketAddr, to: SocketAddr) -> SocketAddr {
+    match (local, to) {
+        (SocketAddr::V6(_), SocketAddr::V4(v4)) => SocketAddr::from((v4.ip().to_ipv6_mapped(), v4.port())),
+        _ => to,
+    }
+}
+
+/// Counts and remembers an exchange that datagrams have carried, as one over a connection.
+pub(crate) fn note(shared: &Shared, carried: &Carried, is_seed: bool) {
+    let (direction, opened) = match carried.via {
+        Via::Dialled(_) => (Direction::Dialled, &shared.counters.dialled),
+        Via::Accepted(_) => (Direction::Accepted, &shared.counters.accepted),
+    };
+    opened.increment();
+    let address = match &carried.address {
+        Recipient::Node(address) => address.clone(),
+        Recipient::Source(from) => Address::new(from.ip().to_string(), from.port()),
+    };
+    if is_seed && carried.outcome == Outcome::Done {
+        shared.note_seed(&address, Dialled::Answered);
+    }
+    shared.history.push(RecentExchange {
+        sequence: 0,
+        direction,
+        address,
+        peer: carried.peer.clone(),
+        outcome: match carried.outcome {
+            Outcome::Done => ExchangeOutcome::Completed,
+            Outcome::Rejected => ExchangeOutcome::Rejected,
+            Outcome::TimedOut => ExchangeOutcome::TimedOut,
+            Outcome::Cancelled => ExchangeOutcome::Cancelled,
+            _ => ExchangeOutcome::Failed,
+        },
+        failure: Some(carried.outcome).filter(|outcome| *outcome != Outcome::Done),
+        ended: shared.clock.system_now(),
+        duration: shared.clock.now().saturating_duration_since(carried.began),
+        bytes_sent: carried.sent,
+        bytes_received: carried.received,
+    });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_about_one_datagram_does_not_pause_the_socket() {
+        for code in [WSAENETRESET, WSAEMSGSIZE] {
+            assert!(concerns_one_datagram(&io::Error::from_raw_os_error(code), true));
+        }
+        for kind in [io::ErrorKind::ConnectionReset, io::ErrorKind::ConnectionRefused, io::ErrorKind::HostUnreachable] {
+            assert!(concerns_one_datagram(&kind.into(), false));
+        }
+        assert!(!concerns_one_datagram(&io::ErrorKind::OutOfMemory.into(), true));
+    }
+}

@@ -1,4 +1,4 @@
-//! Waiting for what must come, with a deadline.
+//! Helpers that wait for a condition with a deadline.
 
 use std::future::Future;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_lite::future;
 use tidings_driver::Runtime;
 
-/// What must come comes long before this, even on a busy machine.
+/// The deadline of every wait, ample even on a busy machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 const BETWEEN_LOOKS: Duration = Duration::from_millis(10);
 
@@ -19,8 +19,8 @@ pub(crate) async fn until<R: Runtime>(what: &str, mut holds: impl FnMut() -> boo
     }
 }
 
-/// What `future` gives in time. The deadline is looked at first: what is ready only because it was looked at again then
-/// was never woken.
+/// Awaits `future`, and panics if the deadline passes first. The deadline is polled first, so a future that missed its
+/// wake-up fails instead of completing when the timer fires.
 pub(crate) async fn soon<R: Runtime, T>(what: &str, future: impl Future<Output = T>) -> T {
     let late = async {
         R::sleep_until(R::now() + PATIENCE).await;

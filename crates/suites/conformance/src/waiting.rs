@@ -1,4 +1,4 @@
-//! Waiting until the cluster is as a program needs it, and watching it change.
+//! Waiting for a cluster state, and watching members and keys.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,10 +9,10 @@ use tidings_driver::{Runtime, WaitError};
 use crate::wait::{PATIENCE, soon};
 use crate::{node, pair, start, started};
 
-/// Too short for anything to come.
+/// A timeout too short for anything to arrive.
 const AT_ONCE: Duration = Duration::from_millis(1);
 
-/// Each wait ends when what it waits for is there, whether it was there before or comes later.
+/// Each wait returns when its condition holds, whether it held already or becomes true later.
 pub async fn a_wait_ends_when_it_is_so<R: Runtime>() {
     let first = started::<R>("first").await;
     let joining = async { start(node::<R>("second").seed(first.local_addr()).key_value("port", "80")).await };
@@ -21,25 +21,25 @@ pub async fn a_wait_ends_when_it_is_so<R: Runtime>() {
     assert_eq!(members.expect("two members"), [first.id().clone(), second.id().clone()]);
     let there = (second.id().clone(), "80".into());
     assert_eq!(port.as_ref(), Ok(&there));
-    assert_eq!(first.wait_for_key(None, "port", AT_ONCE).await, Ok(there), "it is there already");
+    assert_eq!(first.wait_for_key(None, "port", AT_ONCE).await, Ok(there), "the key is already known");
 
     let is_81 = |snapshot: &tidings_driver::core::Snapshot| {
         snapshot.get(&second.id()).is_some_and(|member| member.state.get("port") == Some("81"))
     };
     let changing = async { second.set("port", 81).expect("a short key") };
     let (snapshot, version) = zip(first.wait_for(is_81, Duration::MAX), changing).await;
-    let snapshot = snapshot.expect("it is so some time");
+    let snapshot = snapshot.expect("the change arrives");
     assert!(snapshot.get(&second.id()).is_some_and(|member| member.state.max_version() >= version));
 }
 
-/// Who waits in vain is told for what, and what there is instead; where the node has stopped, at once.
+/// A wait that times out names its condition and the current members. A wait fails at once when the node stops.
 pub async fn a_wait_in_vain_says_what_there_was<R: Runtime>() {
     let (first, second) = pair::<R>().await;
     let errors = [
         first.wait_for_members(3, AT_ONCE).await.expect_err("there are two"),
-        first.wait_for_key("second", "port", AT_ONCE).await.expect_err("it has none"),
-        first.wait_for_key(None, "port", AT_ONCE).await.expect_err("nobody has one"),
-        first.wait_for(|_| false, AT_ONCE).await.expect_err("never so"),
+        first.wait_for_key("second", "port", AT_ONCE).await.expect_err("the second node has no such key"),
+        first.wait_for_key(None, "port", AT_ONCE).await.expect_err("no node has the key"),
+        first.wait_for(|_| false, AT_ONCE).await.expect_err("the condition never holds"),
     ];
     let awaited = ["3 live members", "key \"port\" of \"second\"", "key \"port\" of any live member", "waiting.rs:"];
     for (error, awaited) in errors.into_iter().zip(awaited) {
@@ -55,7 +55,7 @@ pub async fn a_wait_in_vain_says_what_there_was<R: Runtime>() {
     assert!(matches!(error, WaitError::Stopped { .. }) && error.to_string().contains("3 live members"), "{error}");
 }
 
-/// A watch of members, and one of a key, give what is there at once and then each change, until the node stops.
+/// `watch_members` and `watch_key` yield the current state at once, then each change, until the node stops.
 pub async fn watches_follow_members_and_keys<R: Runtime>() {
     let (first, second) = pair::<R>().await;
     let mut web = first.watch_members(|member| member.state.get("role") == Some("web"));
@@ -76,8 +76,8 @@ pub async fn watches_follow_members_and_keys<R: Runtime>() {
     assert_eq!(soon::<R, _>("both ports", ports.changed()).await, Some(both));
 
     second.leave().await;
-    assert_eq!(soon::<R, _>("it is gone", ports.changed()).await, Some(own));
-    assert_eq!(soon::<R, _>("it is gone", web.changed()).await.expect("it runs").len(), 0);
+    assert_eq!(soon::<R, _>("the second node is gone", ports.changed()).await, Some(own));
+    assert_eq!(soon::<R, _>("the second node is gone", web.changed()).await.expect("it runs").len(), 0);
     first.shutdown().await;
     assert_eq!((ports.changed().await, web.changed().await.is_none()), (None, true));
 }

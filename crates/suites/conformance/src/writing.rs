@@ -11,7 +11,7 @@ use tidings_driver::{Runtime, WriteError};
 use crate::wait::{PATIENCE, soon};
 use crate::{pair, started};
 
-/// Numbers, texts of all kinds, and types of the program's own come to others as texts.
+/// Any `Display` or JSON value can be written, and peers read it as text.
 pub async fn whatever_can_be_printed_is_a_value<R: Runtime>() {
     let (first, second) = pair::<R>().await;
     second.set("port", 8080).expect("a short key");
@@ -20,7 +20,7 @@ pub async fn whatever_can_be_printed_is_a_value<R: Runtime>() {
     second.set_json("weights", &weights).expect("a short key");
     assert_eq!(second.get_json("weights"), Ok(Some(weights.clone())));
 
-    let (id, text) = first.wait_for_key("second", "weights", PATIENCE).await.expect("it comes");
+    let (id, text) = first.wait_for_key("second", "weights", PATIENCE).await.expect("the key arrives");
     let state = first.node_state(&id).expect("it is a member");
     assert_eq!((state.get("port"), state.get("zone"), &*text), (Some("8080"), Some("b"), r#"{"a":0.5,"b":2.0}"#));
     assert_eq!(state.get_json("weights"), Ok(Some(weights)));
@@ -50,10 +50,10 @@ pub async fn keys_written_together_arrive_together<R: Runtime>() {
         a == Some(&last)
     };
     let (seen, ()) = zip(first.wait_for(is_last, PATIENCE), writing).await;
-    seen.expect("the last one comes");
+    seen.expect("the last batch arrives");
 }
 
-/// Four threads count up one key, and none undoes what another one wrote.
+/// Four threads increment one key with `compare_and_set`, and no increment is lost.
 pub async fn a_key_that_was_written_meanwhile_is_left_alone<R: Runtime>() {
     let cluster = started::<R>("a").await;
     let count_up = || {
@@ -72,7 +72,7 @@ pub async fn a_key_that_was_written_meanwhile_is_left_alone<R: Runtime>() {
     assert_eq!(cluster.get("n").as_deref(), Some("200"));
 }
 
-/// A write that nobody would hear of is refused, with an error of its own.
+/// Writes to a stopped node fail with `WriteError::Stopped`.
 pub async fn what_is_written_after_the_end_is_refused<R: Runtime>() {
     let (first, second) = pair::<R>().await;
     second.set("key", "last word").expect("a short key");

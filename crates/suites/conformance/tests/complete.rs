@@ -1,4 +1,4 @@
-//! Every scenario is in the list that runtimes make their tests of: one that is not would look as if it passed.
+//! Checks that `list.rs` names every scenario. An unlisted scenario would silently never run.
 
 use std::fs;
 use std::path::Path;

@@ -9,7 +9,7 @@ use tidings_driver::{Builder, Cluster, Runtime, Transport};
 use tidings_smol::Smol;
 use tidings_tokio::Tokio;
 
-/// Long before this all must have happened, even on a busy machine.
+/// The deadline of every wait, ample even on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 #[tokio::test]
@@ -23,7 +23,7 @@ async fn three_nodes_on_three_runtimes_are_one_cluster() {
 
     let owners =
         [(on_tokio.id().clone(), "tokio"), (on_smol.id().clone(), "smol"), (on_async_std.id().clone(), "async-std")];
-    until("all are alive at all, with their keys", || {
+    until("all nodes see each other and each other's keys", || {
         sees_all(&on_tokio, &owners) && sees_all(&on_smol, &owners) && sees_all(&on_async_std, &owners)
     })
     .await;
@@ -32,7 +32,7 @@ async fn three_nodes_on_three_runtimes_are_one_cluster() {
     until("the news is everywhere", || has_news(&on_tokio, &on_smol.id()) && has_news(&on_async_std, &on_smol.id()))
         .await;
 
-    until("datagrams come to each", || {
+    until("each node receives datagrams", || {
         [on_tokio.stats(), on_smol.stats(), on_async_std.stats()].iter().all(|it| it.core.datagrams_received >= 8)
     })
     .await;

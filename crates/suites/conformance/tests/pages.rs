@@ -1,4 +1,4 @@
-//! The Rust of pages that stands in no example. A test of `xtask` makes sure that it is the same there and here.
+//! Compiles the Rust snippets of the docs that appear in no example. A test in `xtask` checks that both copies match.
 #![allow(clippy::print_stdout, reason = "the page prints, too")]
 
 use std::error::Error;
@@ -24,7 +24,7 @@ async fn start() -> Result {
 }
 
 #[cfg(unix)]
-#[allow(dead_code, reason = "it waits for a signal")]
+#[allow(dead_code, reason = "waits for a signal")]
 async fn stop(node: &Cluster) -> Result {
     use tokio::signal::unix::{SignalKind, signal};
 
@@ -45,7 +45,7 @@ async fn keep_out() -> Result {
     Ok(())
 }
 
-#[allow(dead_code, reason = "it waits for ever")]
+#[allow(dead_code, reason = "never returns")]
 async fn watch(node: &Cluster) -> Result {
     let mut web = node.watch_members(|member| member.get("role") == Some("web"));
     while let Some(members) = web.changed().await {
@@ -96,7 +96,7 @@ async fn say(node: &Cluster) -> Result {
     Ok(())
 }
 
-#[allow(dead_code, reason = "it waits for ever")]
+#[allow(dead_code, reason = "never returns")]
 async fn follow(node: &Cluster) -> Result {
     let mut events = node.subscribe();
     while let Some(event) = events.next().await {
@@ -152,7 +152,7 @@ async fn what_the_page_says_of_messages_works() -> Result {
     Ok(())
 }
 
-/// README.md of `tidings-tokio`.
+/// The snippet in the README of `tidings-tokio`.
 #[tokio::test]
 async fn what_the_readme_of_the_crate_says_works() -> Result {
     use std::time::Duration;
@@ -167,7 +167,7 @@ async fn what_the_readme_of_the_crate_says_works() -> Result {
     Ok(())
 }
 
-/// docs/testing.md.
+/// The snippets in docs/testing.md.
 mod testing {
     use std::time::Duration;
 
@@ -196,7 +196,7 @@ mod testing {
         }
     }
 
-    #[allow(unused_imports, reason = "it is to be seen that they are there")]
+    #[allow(unused_imports, reason = "the imports only have to resolve")]
     mod alias {
         #[cfg(test)]
         use tidings_sim::runtime::{Cluster, Simulated as Rt};

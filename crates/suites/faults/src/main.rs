@@ -1,7 +1,7 @@
-//! tidings agents on hosts of their own, made of network namespaces.
+//! Fault tests for tidings agents on separate hosts, built from network namespaces.
 //!
-//! `tidings-faults run` builds the `tidings` binary, connects hosts by a switch, runs an agent on each, and plays the
-//! scenarios: links that go down, partitions, lost packets, hosts that leave. See this crate's README.md.
+//! `tidings-faults run` builds the `tidings` binary, connects hosts with a switch, starts an agent on each, and runs
+//! the scenarios: links that go down, partitions, packet loss, hosts that leave. See this crate's README.md.
 
 #[cfg(target_os = "linux")]
 mod linux;

@@ -66,12 +66,13 @@ impl CpuGroup {
     pub fn create(&self, name: &str) -> Result<CpuGroup> {
         if self.is_version_2 && !self.read("cgroup.subtree_control")?.split_whitespace().any(|word| word == "cpu") {
             self.write("cgroup.subtree_control", "+cpu").context(
-                "cannot enable the cpu controller; that needs root, and a kernel or container that offers it",
+                "cannot enable the cpu controller; this takes root, and a kernel or container that offers the \
+                 controller",
             )?;
         }
         let group = self.child(name);
         fs::create_dir(&group.path).with_context(|| {
-            format!("cannot create the control group {}; that needs root and a writable mount", group.path.display())
+            format!("cannot create the control group {}; this takes root and a writable mount", group.path.display())
         })?;
         Ok(group)
     }

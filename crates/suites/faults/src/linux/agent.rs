@@ -17,7 +17,7 @@ use crate::linux::view::View;
 const HTTP_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// A running agent. Dropping it kills it.
+/// A running agent, killed on drop.
 #[derive(Debug)]
 pub(crate) struct Agent {
     process: Running,
@@ -25,8 +25,8 @@ pub(crate) struct Agent {
 }
 
 impl Agent {
-    /// Starts the host's agent with these flags beside the usual ones, and waits until it listens. Its only key is `host`, with
-    /// the host's name.
+    /// Starts the host's agent with `flags` added to the usual ones, and waits until it listens. The agent publishes
+    /// one key, `host`, with the host's name.
     pub(crate) fn start(
         program: &Program,
         host: &Host,
@@ -46,41 +46,41 @@ impl Agent {
         command.args(["--http", &host.http_address()]);
         command.args(["--gossip-interval", &format!("{}ms", gossip_interval.as_millis())]);
         command.args(flags);
-        // The log tells of every death, however short. Ctrl-C in a terminal is for this program, not for the agents.
+        // At level `info` the log records every death, however brief. A separate process group keeps Ctrl-C from
+        // reaching the agent.
         command.env("RUST_LOG", "info").process_group(0);
         let process = Running::start(&mut command, "event=ready").with_context(|| format!("the agent of {name}"))?;
-        let generation_id = process.field("generation_id")?.parse().context("a generation_id that is no number")?;
+        let generation_id = process.field("generation_id")?.parse().context("generation_id is not a number")?;
         Ok(Agent { process, generation_id })
     }
 
-    /// Its process.
+    /// Returns the agent's process id.
     pub(crate) fn process_id(&self) -> u32 {
         self.process.child().id()
     }
 
-    /// Sends its process a signal.
+    /// Sends a signal to the agent's process.
     pub(crate) fn signal(&self, signal: Signal) -> Result<()> {
-        kill_process(Pid::from_child(self.process.child()), signal).context("the agent has ended before")
+        kill_process(Pid::from_child(self.process.child()), signal).context("the agent has already exited")
     }
 
-    /// Whether its process is stopped, as the kernel says.
+    /// Returns whether the kernel reports the agent's process as stopped.
     pub(crate) fn is_stopped(&self) -> Result<bool> {
         let stat = fs::read_to_string(format!("/proc/{}/stat", self.process_id())).context("the agent has ended")?;
-        // The name before it, in parentheses, may hold anything.
+        // The state follows the parenthesised process name, which may contain any character.
         Ok(stat.rsplit_once(") ").is_some_and(|(_, rest)| rest.starts_with('T')))
     }
 
-    /// The generation it runs as.
     pub(crate) const fn generation_id(&self) -> u64 {
         self.generation_id
     }
 
-    /// The lines of its log so far.
+    /// Returns the agent's log lines so far.
     pub(crate) fn log(&self) -> Vec<String> {
         self.process.log()
     }
 
-    /// Asks it to leave, and waits for its end.
+    /// Sends SIGTERM, which makes the agent leave, and waits up to `within` for it to exit.
     pub(crate) fn leave(mut self, within: Duration) -> Result<ExitStatus> {
         self.signal(Signal::TERM)?;
         let end = Instant::now() + within;
@@ -88,26 +88,27 @@ impl Agent {
             if let Some(status) = self.process.ended()? {
                 return Ok(status);
             }
-            ensure!(Instant::now() < end, "the agent goes on {within:?} after SIGTERM");
+            ensure!(Instant::now() < end, "the agent is still running {within:?} after SIGTERM");
             interrupt::sleep(POLL_INTERVAL)?;
         }
     }
 }
 
-/// What the host's agent holds.
+/// Fetches the cluster state as the host's agent sees it.
 pub(crate) fn view(host: &Host) -> Result<View> {
     let answer = request(host, "GET", "/v1/state", "")?;
-    serde_json::from_str(&answer).with_context(|| format!("{} gave a state of another shape: {answer}", host.name()))
+    serde_json::from_str(&answer)
+        .with_context(|| format!("{} returned a state that cannot be parsed: {answer}", host.name()))
 }
 
-/// One of the metrics of the host's agent, with its labels if it has any.
+/// Reads one metric of the host's agent. `sample` is the metric's name, with its labels if it has any.
 pub(crate) fn metric(host: &Host, sample: &str) -> Result<f64> {
     let metrics = request(host, "GET", "/metrics", "")?;
     let value = metrics.lines().find_map(|line| line.strip_prefix(sample)?.strip_prefix(' ')?.parse().ok());
     value.with_context(|| format!("{} has no {sample}", host.name()))
 }
 
-/// The problems of network and settings that the host's agent warns of: their codes, and what it says of them.
+/// Returns the code and text of each warning that the host's agent gives about its network or settings.
 pub(crate) fn notices(host: &Host) -> Result<Vec<(String, String)>> {
     #[derive(serde::Deserialize)]
     struct Members {
@@ -122,12 +123,12 @@ pub(crate) fn notices(host: &Host) -> Result<Vec<(String, String)>> {
     Ok(members.notices.into_iter().map(|notice| (notice.code, notice.text)).collect())
 }
 
-/// Why the host's agent is not ready; `None`: it is.
+/// Returns why the host's agent is not ready, or `None` if it is ready.
 pub(crate) fn unready(host: &Host) -> Result<Option<String>> {
     Ok(Some(answer(host, "GET", "/readyz", "")?).filter(|(status, _)| *status != 200).map(|(_, text)| text))
 }
 
-/// Sets a key of the host's agent. Takes keys that need no percent-encoding.
+/// Sets a key on the host's agent. The key must not need percent-encoding.
 pub(crate) fn set(host: &Host, key: &str, value: &str) -> Result<()> {
     request(host, "PUT", &format!("/v1/keys/{key}"), value).map(drop)
 }
@@ -137,14 +138,14 @@ pub(crate) fn delete(host: &Host, key: &str) -> Result<()> {
     request(host, "DELETE", &format!("/v1/keys/{key}"), "").map(drop)
 }
 
-/// What the host's agent answers, if that is no error.
+/// Sends an HTTP request to the host's agent and returns the body. Fails unless the status is 200.
 fn request(host: &Host, method: &str, path: &str, body: &str) -> Result<String> {
     let (status, answer) = answer(host, method, path, body)?;
     ensure!(status == 200, "{method} {path} on {} was answered with {status}: {answer}", host.name());
     Ok(answer)
 }
 
-/// Asks the host's agent from inside the host: it serves its API on loopback alone.
+/// Sends an HTTP request from inside the host, whose agent serves only on loopback. Returns the status and body.
 fn answer(host: &Host, method: &str, path: &str, body: &str) -> Result<(u16, String)> {
     host.namespace()
         .enter(|| {

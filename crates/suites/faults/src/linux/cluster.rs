@@ -1,4 +1,4 @@
-//! A cluster of agents on hosts, and the waiting for what should come about in it.
+//! A cluster of agents on hosts, with helpers that wait for expected states.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Write as _};
@@ -19,30 +19,29 @@ use crate::linux::interrupt;
 use crate::linux::network::{Addressing, Host, Network};
 use crate::linux::view::{Liveness, View};
 
-/// What the agents run with, unless a scenario says otherwise.
+/// The agents' gossip interval, unless a scenario overrides it.
 const GOSSIP_INTERVAL: Duration = Duration::from_millis(200);
-/// For what takes a few rounds. Generous, since the machine may be busy; who succeeds never waits for it.
+/// The deadline for changes that take a few rounds. It is generous for busy machines; a passing run never waits it out.
 pub(crate) const SOON: Duration = Duration::from_secs(30);
-/// How long a leaving agent may take to end.
+/// How long a leaving agent may take to exit.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How often the agents are asked while something is waited for.
+/// How often agents are polled while waiting for a condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// How often one is asked while time is measured.
+/// How often an agent is polled while a latency is being measured.
 const ARRIVAL_POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// How long the last news of a member that is cut off may go round, and a death may stay unseen by us.
+/// Extra time for detecting a death: a cut-off member's last updates still circulate, and polling sees the death late.
 const DETECTION_SLACK: Duration = Duration::from_secs(3);
 
-/// What a cluster is started with.
+/// The settings that a cluster starts with.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Setup {
-    /// How many hosts, named host-1, host-2, ...
+    /// The number of hosts, named host-1, host-2, ...
     pub(crate) hosts: u8,
     pub(crate) addressing: Addressing,
-    /// The only seed of all the others.
+    /// The host that all the others use as their only seed.
     pub(crate) seed: &'static str,
-    /// Whether the seed's agent is started at first, or by the scenario.
+    /// Whether the seed's agent starts with the others. If not, the scenario starts it.
     pub(crate) seed_is_up: bool,
-    /// The time from one round to the next.
     pub(crate) gossip_interval: Duration,
     pub(crate) encryption: Encryption,
 }
@@ -63,7 +62,7 @@ impl Default for Setup {
 /// A running cluster. Dropping it kills the agents and removes the hosts.
 #[derive(Debug)]
 pub(crate) struct Cluster<'a> {
-    // Before the network, since a namespace lives on with the last process in it.
+    // Declared before `network` so that it drops first: a namespace lives as long as any process in it.
     agents: BTreeMap<String, Agent>,
     network: Network,
     program: &'a Program,
@@ -74,7 +73,7 @@ pub(crate) struct Cluster<'a> {
 }
 
 impl<'a> Cluster<'a> {
-    /// Makes the hosts and starts an agent on each.
+    /// Creates the hosts and starts an agent on each.
     pub(crate) fn start(program: &'a Program, setup: Setup) -> Result<Cluster<'a>> {
         let network = Network::create(setup.hosts, setup.addressing)?;
         let seed = setup.seed.to_owned();
@@ -89,12 +88,12 @@ impl<'a> Cluster<'a> {
         Ok(cluster)
     }
 
-    /// Starts the agent of this host, with the seed as its seed unless it is the seed itself.
+    /// Starts the agent of host `name`. Every agent but the seed's own is given the cluster's seed.
     pub(crate) fn start_agent(&mut self, name: &str) -> Result<()> {
         self.start_agent_with(name, &[])
     }
 
-    /// The same with more flags.
+    /// Starts the agent of host `name` with the extra flags `more`.
     pub(crate) fn start_agent_with(&mut self, name: &str, more: &[&str]) -> Result<()> {
         interrupt::check()?;
         let seeds = if name == self.seed { Vec::new() } else { vec![self.network.host(&self.seed)?.gossip_address()] };
@@ -106,17 +105,17 @@ impl<'a> Cluster<'a> {
         Ok(())
     }
 
-    /// Sends the agent SIGTERM, so that it leaves, and waits for its good end.
+    /// Sends the agent SIGTERM, so that it leaves, and waits for it to exit successfully.
     pub(crate) fn leave(&mut self, name: &str) -> Result<()> {
         let agent = self.agents.remove(name).with_context(|| format!("{name} has no agent"))?;
         let start = Instant::now();
-        let status = agent.leave(LEAVE_TIMEOUT).with_context(|| format!("{name} is to leave"))?;
-        ensure!(status.success(), "the agent of {name} did not leave in order: {status}");
+        let status = agent.leave(LEAVE_TIMEOUT).with_context(|| format!("making {name} leave"))?;
+        ensure!(status.success(), "the agent of {name} did not leave cleanly: {status}");
         self.tell(format_args!("{name} was sent SIGTERM and ended ({:.1} s)", start.elapsed().as_secs_f64()));
         Ok(())
     }
 
-    /// Kills the agent, and waits for its end.
+    /// Kills the agent and waits for it to exit.
     pub(crate) fn kill(&mut self, name: &str) -> Result<()> {
         self.agents.remove(name).map(drop).with_context(|| format!("{name} has no agent"))
     }
@@ -125,22 +124,21 @@ impl<'a> Cluster<'a> {
         self.agents.get(name).with_context(|| format!("{name} has no agent"))
     }
 
-    /// Sends the agent's process a signal.
+    /// Sends a signal to the agent's process.
     pub(crate) fn signal(&self, name: &str, signal: Signal) -> Result<()> {
         self.agent(name)?.signal(signal)
     }
 
-    /// Whether the agent's process is stopped.
+    /// Returns whether the kernel reports the agent's process as stopped.
     pub(crate) fn is_stopped(&self, name: &str) -> Result<bool> {
         self.agent(name)?.is_stopped()
     }
 
-    /// The agent's process.
+    /// Returns the agent's process id.
     pub(crate) fn process_id(&self, name: &str) -> Result<u32> {
         Ok(self.agent(name)?.process_id())
     }
 
-    /// The host of this name.
     pub(crate) fn host(&self, name: &str) -> Result<&Host> {
         self.network.host(name)
     }
@@ -155,33 +153,33 @@ impl<'a> Cluster<'a> {
         agent::delete(self.network.host(name)?, key)
     }
 
-    /// The generation this host's agent runs as.
     pub(crate) fn generation_id(&self, name: &str) -> Result<u64> {
         Ok(self.agent(name)?.generation_id())
     }
 
-    /// Pulls the host's cable. Gives the instant by which it has to be dead at the others, and they at it.
+    /// Takes the host's link down. Returns the deadline by which the host and the others must declare each other dead.
     pub(crate) fn unplug(&self, name: &str) -> Result<Instant> {
         self.network.set_link(name, false)?;
         self.tell(format_args!("the link of {name} is down"));
         Ok(self.death_of_whom_is_cut_off_now())
     }
 
-    /// Puts the host's cable in again.
+    /// Brings the host's link back up.
     pub(crate) fn plug_in(&self, name: &str) -> Result<()> {
         self.network.set_link(name, true)?;
         self.tell(format_args!("the link of {name} is up"));
         Ok(())
     }
 
-    /// Lets the switch drop what the rules say. Gives the instant by which who is cut off by that has to be dead.
+    /// Makes the switch drop the frames that match `rules`. Returns the deadline by which cut-off hosts must be
+    /// declared dead.
     pub(crate) fn break_network(&mut self, what: &str, rules: &[Rule<'_>]) -> Result<Instant> {
         self.network.break_it(rules)?;
         self.tell(what);
         Ok(self.death_of_whom_is_cut_off_now())
     }
 
-    /// Lets the switch forward everything again. A fault that dropped nothing shows nothing, and is an error.
+    /// Removes the switch's drop rules. Fails if they dropped nothing, since the fault then tested nothing.
     pub(crate) fn heal(&mut self) -> Result<Drops> {
         let drops = self.network.heal()?;
         ensure!(drops.dropped > 0, "the fault did nothing: {drops}");
@@ -196,7 +194,6 @@ impl<'a> Cluster<'a> {
         Ok(())
     }
 
-    /// The hosts and their switch.
     pub(crate) const fn network(&self) -> &Network {
         &self.network
     }
@@ -206,7 +203,7 @@ impl<'a> Cluster<'a> {
         self.network.hosts().iter().map(|host| host.name().to_owned()).collect()
     }
 
-    /// The hosts with a running agent, these left out.
+    /// Returns the names of the hosts with a running agent, except those in `without`.
     pub(crate) fn others(&self, without: &[&str]) -> Vec<&str> {
         self.running().map(Host::name).filter(|name| !without.contains(name)).collect()
     }
@@ -215,7 +212,7 @@ impl<'a> Cluster<'a> {
         self.network.hosts().iter().filter(|host| self.agents.contains_key(host.name()))
     }
 
-    /// Waits until every agent holds every running agent for live, and nobody else.
+    /// Waits until every agent sees exactly the running agents as live.
     pub(crate) fn everyone_is_live(&mut self) -> Result<()> {
         let everyone = self.others(&[]);
         self.holds_live(&everyone, &everyone, SOON)?;
@@ -223,28 +220,28 @@ impl<'a> Cluster<'a> {
         Ok(())
     }
 
-    /// Waits until each of `at` holds exactly `live` for live.
+    /// Waits until each agent in `at` sees exactly the members in `live` as live.
     pub(crate) fn holds_live(&self, at: &[&str], live: &[&str], within: Duration) -> Result<()> {
         let wanted: BTreeSet<&str> = live.iter().copied().collect();
         let what = format!("{} live at {}", brief(live), brief(at));
         self.until(&what, at, within, |view| view.names(Liveness::Live) == wanted)
     }
 
-    /// Waits until each of `at` holds each of `dead` for dead.
+    /// Waits until each agent in `at` sees every member in `dead` as dead.
     pub(crate) fn holds_dead(&self, at: &[&str], dead: &[&str], deadline: Instant) -> Result<()> {
         let what = format!("{} dead at {}", brief(dead), brief(at));
         let within = deadline.saturating_duration_since(Instant::now());
         self.until(&what, at, within, |view| dead.iter().all(|name| view.holds(name, Liveness::Dead)))
     }
 
-    /// Waits until each of `at` reads this value under that host's key.
+    /// Waits until each agent in `at` sees `key` of member `name` set to `value`.
     pub(crate) fn reads(&self, at: &[&str], name: &str, key: &str, value: &str) -> Result<()> {
         let what = format!("{key}={value} of {name} read at {}", brief(at));
         self.until(&what, at, SOON, |view| view.reads(name, key, value))
     }
 
-    /// Waits until the condition holds of the views of all these hosts at the same time, and tells how long it took.
-    /// Where the time runs out, the error says who holds what.
+    /// Waits until `condition` holds for the views of all hosts in `at` at once, and prints how long that took. On
+    /// timeout, the error shows each host's view.
     pub(crate) fn until(
         &self,
         what: &str,
@@ -270,24 +267,24 @@ impl<'a> Cluster<'a> {
         }
     }
 
-    /// Waits, without telling, until the condition holds of this host's view; looks as often as it can.
+    /// Polls the view of host `at` rapidly until `condition` holds, without printing anything.
     pub(crate) fn arrival(&self, at: &str, within: Duration, condition: impl Fn(&View) -> bool) -> Result<()> {
         let start = Instant::now();
         let host = self.network.host(at)?;
         while !condition(&agent::view(host)?) {
-            ensure!(start.elapsed() <= within, "nothing came to {at} within {within:.1?}");
+            ensure!(start.elapsed() <= within, "nothing arrived at {at} within {within:.1?}");
             interrupt::sleep(ARRIVAL_POLL_INTERVAL)?;
         }
         Ok(())
     }
 
-    /// Watches that the condition holds of all views for this long.
+    /// Checks that `condition` keeps holding for every agent's view throughout `time`.
     pub(crate) fn hold(&self, what: &str, time: Duration, condition: impl Fn(&View) -> bool) -> Result<()> {
         let start = Instant::now();
         while start.elapsed() < time {
             let views = self.views()?;
             if !views.iter().all(&condition) {
-                bail!("no longer after {:.1?}: {what}{}", start.elapsed(), verdicts(&views, condition));
+                bail!("stopped holding after {:.1?}: {what}{}", start.elapsed(), verdicts(&views, condition));
             }
             interrupt::sleep(POLL_INTERVAL)?;
         }
@@ -295,13 +292,13 @@ impl<'a> Cluster<'a> {
         Ok(())
     }
 
-    /// Waits until the agents have known each other for this long, so that their detectors know what to expect.
+    /// Sleeps until the cluster has been formed for `time`, so that the failure detectors have gathered samples.
     pub(crate) fn live_together_for(&self, time: Duration) -> Result<()> {
         let formed = self.formed.context("the cluster has not formed yet")?;
         interrupt::sleep(time.saturating_sub(formed.elapsed()))
     }
 
-    /// For how long at most somebody whom nobody hears is not taken for dead. He must have been live since the beginning.
+    /// Returns the longest time until a silent member is declared dead, if it has been live since the cluster formed.
     pub(crate) fn time_to_death(&self) -> Duration {
         let known_for = self.formed.map_or(Duration::ZERO, |formed| formed.elapsed());
         longest_silence(known_for, self.gossip_interval) + DETECTION_SLACK
@@ -311,7 +308,7 @@ impl<'a> Cluster<'a> {
         Instant::now() + self.time_to_death()
     }
 
-    /// Waits until what an agent says of itself fulfils the condition, and tells how long it took.
+    /// Waits until `condition` holds for the host `at`, and prints how long that took.
     pub(crate) fn says(
         &self,
         what: &str,
@@ -328,49 +325,52 @@ impl<'a> Cluster<'a> {
         Ok(())
     }
 
-    /// Whether the log of this host's agent has a line with this text.
+    /// Returns whether the log of the host's agent has a line that contains `text`.
     pub(crate) fn log_has(&self, name: &str, text: &str) -> Result<bool> {
         Ok(self.agent(name)?.log().iter().any(|line| line.contains(text)))
     }
 
-    /// The deaths that the log of this host's agent tells of, in order. It has those too that no view shows, since they
-    /// were over too soon.
+    /// Returns the members that the host's agent has logged as dead, in order. This includes deaths too brief for a
+    /// view to show.
     pub(crate) fn deaths_told_by(&self, name: &str) -> Result<Vec<String>> {
         let agent = self.agent(name)?;
         let hosts = self.all_hosts();
         Ok(agent.log().iter().filter_map(|line| death(line, &hosts)).map(str::to_owned).collect())
     }
 
-    /// Waits until the logs of all these hosts tell of exactly these deaths.
+    /// Waits until the log of each host in `at` reports exactly the deaths in `dead`.
     pub(crate) fn logs_tell_of_deaths(&self, at: &[&str], dead: &[&str]) -> Result<()> {
         let start = Instant::now();
         for name in at {
             // A log comes through a pipe, and may be a moment behind the view.
             while self.deaths_told_by(name)? != dead {
                 let deaths = self.deaths_told_by(name)?;
-                ensure!(start.elapsed() <= SOON, "the log of {name} tells of these deaths: {deaths:?}; not {dead:?}");
+                ensure!(
+                    start.elapsed() <= SOON,
+                    "the log of {name} reports the deaths of {deaths:?}, expected {dead:?}"
+                );
                 interrupt::sleep(POLL_INTERVAL)?;
             }
         }
         Ok(())
     }
 
-    /// Fails when any agent has ever taken another for dead.
+    /// Fails if any agent has ever declared another dead.
     pub(crate) fn nobody_was_declared_dead(&self) -> Result<()> {
         for name in self.others(&[]) {
             let deaths = self.deaths_told_by(name)?;
-            ensure!(deaths.is_empty(), "{name} has taken these for dead: {}", deaths.join(", "));
+            ensure!(deaths.is_empty(), "{name} has declared these members dead: {}", deaths.join(", "));
         }
-        self.tell("no log tells of a death");
+        self.tell("no log reports a death");
         Ok(())
     }
 
-    /// What every agent holds.
+    /// Fetches the view of every running agent.
     pub(crate) fn views(&self) -> Result<Vec<View>> {
         self.views_at(&self.others(&[]))
     }
 
-    /// What these hosts' agents hold, asked at the same time.
+    /// Fetches the views of the named hosts' agents concurrently.
     fn views_at(&self, names: &[&str]) -> Result<Vec<View>> {
         let hosts: Vec<&Host> = names.iter().map(|name| self.network.host(name)).collect::<Result<_>>()?;
         thread::scope(|scope| {
@@ -380,7 +380,7 @@ impl<'a> Cluster<'a> {
         })
     }
 
-    /// The end of each agent's log.
+    /// Returns the last `lines` lines of each agent's log.
     pub(crate) fn log_tails(&self, lines: usize) -> String {
         let mut tails = String::new();
         for (name, agent) in &self.agents {
@@ -390,12 +390,12 @@ impl<'a> Cluster<'a> {
         tails
     }
 
-    /// Whether a fault is still there.
+    /// Returns whether the switch still has drop rules.
     pub(crate) const fn has_fault(&self) -> bool {
         self.network.has_fault()
     }
 
-    /// Prints a step of the story.
+    /// Prints a step of the scenario.
     pub(crate) fn tell(&self, step: impl fmt::Display) {
         let _ = writeln!(std::io::stdout(), "    {step}");
     }
@@ -404,7 +404,7 @@ impl<'a> Cluster<'a> {
 fn verdicts(views: &[View], condition: impl Fn(&View) -> bool) -> String {
     let mut verdicts = String::new();
     for view in views {
-        let verdict = if condition(view) { "so it is at" } else { "NOT SO AT" };
+        let verdict = if condition(view) { "holds at" } else { "FAILS AT" };
         let _ = write!(verdicts, "\n  {verdict} {view}");
     }
     verdicts
@@ -414,7 +414,7 @@ fn brief(names: &[&str]) -> String {
     if names.len() > 5 { format!("{} hosts", names.len()) } else { names.join(", ") }
 }
 
-/// The host whose death a line of a log tells of.
+/// Returns the host whose death a log line reports, if any.
 fn death<'a>(line: &str, hosts: &'a [String]) -> Option<&'a str> {
     let (before, _) = line.split_once(" died: ")?;
     let (_, name) = before.rsplit_once(' ')?;

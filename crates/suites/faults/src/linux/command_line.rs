@@ -13,7 +13,7 @@ use crate::linux::measure::{self, Measurement};
 use crate::linux::soak::{self, Plan};
 use crate::linux::{crashes, interrupt, leftovers, requirements, scenario};
 
-/// What shells give for a process that Ctrl-C ended.
+/// The exit code that shells report for a process ended by Ctrl-C.
 const INTERRUPTED: u8 = 130;
 
 #[derive(Parser)]
@@ -25,16 +25,16 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Play the scenarios and say what was held where
+    /// Run the scenarios and report each agent's final view
     Run {
-        /// Play this one; may be given several times [default: all]
+        /// Run only this scenario; may be repeated [default: all]
         #[arg(long = "scenario", value_name = "NAME", value_parser = scenario_names())]
         scenarios: Vec<String>,
         /// Run this `tidings` binary on the hosts instead of building one
         #[arg(long, value_name = "PATH")]
         program: Option<PathBuf>,
     },
-    /// Measure what agents take on this machine, on loopback and without root
+    /// Measure the agents' resource usage on this machine, on loopback and without root
     Measure {
         #[command(flatten)]
         wanted: Measurement,
@@ -42,7 +42,7 @@ enum Command {
         #[arg(long, value_name = "PATH")]
         program: Option<PathBuf>,
     },
-    /// Measure how soon 20 hosts know of a vanished host and of a killed agent, and what they send, at some packet loss
+    /// Measure how fast 20 hosts detect a vanished host and a killed agent, and their traffic, under packet loss
     Crashes {
         #[command(flatten)]
         wanted: crashes::Plan,
@@ -50,7 +50,7 @@ enum Command {
         #[arg(long, value_name = "PATH")]
         program: Option<PathBuf>,
     },
-    /// Keep a cluster busy for a long time, and check that its agents do not grow
+    /// Keep a cluster busy for a long time, and check that its agents do not leak
     Soak {
         #[command(flatten)]
         wanted: Plan,
@@ -65,7 +65,7 @@ fn scenario_names() -> PossibleValuesParser {
     PossibleValuesParser::new(names)
 }
 
-/// Does what the command line says.
+/// Parses the command line and runs the subcommand.
 pub(crate) fn obey() -> ExitCode {
     let done = match Arguments::parse().command {
         Command::Run { scenarios, program } => run(&scenarios, program),

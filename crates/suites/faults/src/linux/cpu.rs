@@ -1,4 +1,4 @@
-//! A share of a core that a process may not pass, or that others cannot take from it.
+//! Control groups that cap a process's CPU time or give it priority.
 
 use std::io::Write as _;
 use std::process::id;
@@ -6,15 +6,15 @@ use std::process::id;
 use anyhow::Result;
 use tidings_harness::CpuGroup;
 
-/// Our groups begin so; then comes the id of the process that made them.
+/// The name prefix of this suite's control groups. The id of the creating process follows.
 const PREFIX: &str = "tidings-faults-";
 
-/// A control group of this run. Dropping it puts its processes back and removes the group.
+/// A control group of this run. Dropping it moves its processes to the root group and removes it.
 #[derive(Debug)]
 pub(crate) struct Share(CpuGroup);
 
 impl Share {
-    /// Lets the process have so many hundredths of a core from now on.
+    /// Limits `process` to `percent` percent of a core.
     pub(crate) fn of(process: u32, percent: u64) -> Result<Share> {
         let share = Share::new()?;
         share.0.limit(percent as f64 / 100.0)?;
@@ -22,7 +22,7 @@ impl Share {
         Ok(share)
     }
 
-    /// Lets this process, and those that it starts from now on, run before the machine's other work.
+    /// Gives the current process and its future children CPU priority over the machine's other work.
     pub(crate) fn first() -> Result<Share> {
         let share = Share::new()?;
         share.0.favour()?;
@@ -34,7 +34,7 @@ impl Share {
         Ok(Share(CpuGroup::root()?.create(&format!("{PREFIX}{}", id()))?))
     }
 
-    /// In how many periods the process had to wait so far.
+    /// Returns the number of periods in which the process has been throttled.
     pub(crate) fn throttled(&self) -> Result<u64> {
         self.0.throttled()
     }
@@ -43,19 +43,19 @@ impl Share {
 impl Drop for Share {
     fn drop(&mut self) {
         if let Err(error) = self.0.remove() {
-            let _ = writeln!(std::io::stderr(), "warning: {} stays behind: {error:#}", self.0.path().display());
+            let _ = writeln!(std::io::stderr(), "warning: {} was left behind: {error:#}", self.0.path().display());
         }
     }
 }
 
-/// The groups that were made by a run of such a process.
+/// Returns this suite's control groups whose creator's process id satisfies `is_wanted`.
 pub(crate) fn left_by(is_wanted: impl Fn(i32) -> bool) -> Vec<CpuGroup> {
     let groups = CpuGroup::root().into_iter().flat_map(|root| root.children());
     let owner = |group: &CpuGroup| owner(group.path().file_name()?.to_str()?);
     groups.filter(|group| owner(group).is_some_and(&is_wanted)).collect()
 }
 
-/// The process whose run made the group of this name, if it is one of ours.
+/// Returns the id of the process that created the group `name`, or `None` if the group is not this suite's.
 fn owner(name: &str) -> Option<i32> {
     name.strip_prefix(PREFIX)?.parse().ok()
 }

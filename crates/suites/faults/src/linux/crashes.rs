@@ -1,4 +1,4 @@
-//! How soon agents on separate hosts know of a crash, and what they send, while the switch loses packets.
+//! Measures how fast agents on separate hosts detect a crash, and their traffic, while the switch drops packets.
 
 use std::fmt::Write as _;
 use std::time::{Duration, Instant};
@@ -13,11 +13,11 @@ use crate::linux::fault::Rule;
 use crate::linux::interrupt;
 
 const HOSTS: u8 = 20;
-/// The traffic of the start has died away after this.
+/// How long to wait for the start-up traffic to subside.
 const SETTLING: Duration = Duration::from_secs(30);
-/// For so long the bytes are counted.
+/// How long traffic is counted.
 const COUNTED: Duration = Duration::from_secs(20);
-/// The cluster rests for so long once a victim is back.
+/// How long the cluster rests after a crashed agent is back.
 const REST: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
@@ -25,13 +25,13 @@ const HEAD: &str = "\
 | packets lost | bytes/s a host | packets/s | all know of a vanished host after | of a killed agent | false deaths |
 |---|---|---|---|---|---|";
 
-/// What is measured.
+/// The options of the `crashes` subcommand.
 #[derive(Args, Debug)]
 pub(crate) struct Plan {
-    /// The percentage of packets that is lost; a cluster for each
+    /// Packet loss in percent; each value is measured on a separate cluster
     #[arg(long, value_delimiter = ',', default_value = "0,30", value_parser = clap::value_parser!(u8).range(..=60))]
     loss: Vec<u8>,
-    /// So many hosts vanish, one after the other, and as many agents are killed
+    /// How many hosts vanish, one after another; as many agents are killed
     #[arg(long, value_name = "NUMBER", default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=8))]
     times: u8,
 }
@@ -42,7 +42,7 @@ enum Crash {
     IsKilled,
 }
 
-/// Returns a table in Markdown.
+/// Runs the crash measurements and returns a Markdown table.
 pub(crate) fn measure(program: &Program, plan: &Plan) -> Result<String> {
     let _share = Share::first()?;
     let mut table = HEAD.to_owned();
@@ -73,14 +73,15 @@ fn row(program: &Program, percent: u8, times: u8) -> Result<String> {
             times.push(format!("{:.1}", crash(cluster, &victim, how, &loss)?.as_secs_f64()));
         }
     }
-    // A victim's log begins again with its new agent.
+    // Count only at hosts that never crashed: a restarted agent starts a new log.
     let deaths = spared.iter().map(|name| Ok(cluster.deaths_told_by(name)?.len())).sum::<Result<usize>>()?;
     let mistakes = deaths - spared.len() * (vanished.len() + killed.len());
     let [vanished, killed] = [vanished, killed].map(|times| times.join(", "));
     Ok(format!("| {percent} % | {bytes:.0} | {packets:.1} | {vanished} s | {killed} s | {mistakes} |"))
 }
 
-/// Returns how long it takes until the logs of all others tell of the death. The victim then gets a new agent.
+/// Crashes `victim` and returns how long it takes until all other agents have logged its death. Then restarts the
+/// victim.
 fn crash(cluster: &mut Cluster<'_>, victim: &str, how: Crash, loss: &[Rule<'_>]) -> Result<Duration> {
     let before = deaths_of(cluster, victim)?;
     if how == Crash::Vanishes {

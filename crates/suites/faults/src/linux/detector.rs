@@ -1,18 +1,18 @@
-//! How soon the agents' failure detector has to see a death.
+//! Computes the deadline by which the agents' failure detector must declare a death.
 
 use std::time::Duration;
 
 use tidings_core::{Address, Config, NodeId};
 
-/// A member that others gossip with every round is heard of at least once in so many rounds. (With few hosts it is more
-/// than once a round; this leaves room for a busy machine.)
+/// The most rounds between two heartbeats of a healthy member. With few hosts there is more than one per round; the
+/// rest is margin for a busy machine.
 const ROUNDS_FOR_A_BEAT: u32 = 2;
 
-/// How long a member that was heard of for `known_for` may be silent before the agents' detector, which has the default
-/// settings, has to take it for dead.
+/// Returns how long a member known for `known_for` can be silent before the default failure detector must declare it
+/// dead.
 ///
-/// Dead is who is silent for longer than the threshold times the mean interval between beats, of which the interval that
-/// is expected at first stays a part; and for several times as long where the own exchanges hang.
+/// The limit is the threshold times the mean heartbeat interval, which includes the initial interval as a prior. It is
+/// several times longer while the observer's own exchanges hang.
 pub(crate) fn longest_silence(known_for: Duration, gossip_interval: Duration) -> Duration {
     let mut config = Config::new(NodeId::new("any", 1, Address::new("any", 1)));
     config.gossip_interval = gossip_interval;
@@ -33,9 +33,9 @@ mod tests {
         let silence = |seconds| longest_silence(Duration::from_secs(seconds), Duration::from_millis(200)).as_millis();
         // Nothing but the prior: four times 6 times 1 s.
         assert_eq!(silence(0), 24_000);
-        // 25 beats of 0.4 s and fifty of 1 s.
+        // 25 heartbeats 0.4 s apart, and a prior worth fifty 1 s apart.
         assert_eq!(silence(10), 24_000 * 60 / 75);
-        // The prior stays half of it.
+        // The sampling window is full, so the prior keeps half the weight.
         assert_eq!((silence(20), silence(3_600)), (16_800, 16_800));
     }
 }

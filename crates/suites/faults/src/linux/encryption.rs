@@ -1,4 +1,4 @@
-//! What encrypts the connections between agents, and the files that they need for it.
+//! The encryption between agents, and the key or certificate files that it needs.
 
 use std::path::PathBuf;
 
@@ -6,10 +6,10 @@ use anyhow::{Context as _, Result, ensure};
 use tidings_conformance::certificates::{Authority, Files};
 use tidings_harness::Program;
 
-/// What encrypts connections.
+/// How connections between agents are encrypted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Encryption {
-    /// Nothing
+    /// No encryption
     #[default]
     None,
     /// A key that all agents share
@@ -18,7 +18,7 @@ pub(crate) enum Encryption {
     Tls,
 }
 
-/// The files of one cluster, removed when this is dropped.
+/// The key or certificate files of one cluster, deleted on drop.
 #[derive(Debug)]
 pub(crate) enum Secrets {
     None,
@@ -30,7 +30,7 @@ pub(crate) enum Secrets {
 pub(crate) struct KeyFile(PathBuf);
 
 impl Secrets {
-    /// Makes what all agents share.
+    /// Creates the key or the certificate authority that all agents share.
     pub(crate) fn new(encryption: Encryption, program: &Program) -> Result<Secrets> {
         Ok(match encryption {
             Encryption::None => Secrets::None,
@@ -39,7 +39,7 @@ impl Secrets {
         })
     }
 
-    /// The flags of the agent of this name, which others find at `host`.
+    /// Returns the encryption flags for the agent `name` at address `host`. For TLS, also issues its certificate.
     pub(crate) fn flags(&mut self, name: &str, host: &str) -> Vec<String> {
         let file = |flag: &str, path: PathBuf| [flag.to_owned(), path.display().to_string()];
         match self {

@@ -1,4 +1,4 @@
-//! What the switch drops: nftables rules in its bridge, and counters that prove that they did something.
+//! Network faults: nftables drop rules in the switch's bridge, with counters that prove they took effect.
 
 use std::fmt::{self, Write as _};
 use std::path::PathBuf;
@@ -14,22 +14,21 @@ const TABLE: &str = "bridge tidings-faults";
 /// Frames that the switch drops.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Rule<'a> {
-    /// All from one of the first hosts to one of the second, but not the other way.
+    /// Frames from a host in `from` to a host in `to`, but not the reverse.
     OneWay { from: &'a [&'a str], to: &'a [&'a str] },
-    /// All that this host sends.
+    /// Every frame that the host sends.
     Mute(&'a str),
-    /// All IP packets from and to this host. Its hardware address is still found, so that nothing tells a sender that
-    /// its packets vanish.
+    /// All IP packets from and to the host. Its hardware address still resolves, so senders get no error.
     Blackhole(&'a str),
-    /// All IP packets from and to this host that are longer than so many bytes, as on a path with a smaller MTU than both
-    /// ends assume, and nothing that tells them.
+    /// Packets from and to `host` that are longer than `bytes`, as on a path with a small MTU that sends no ICMP
+    /// errors.
     Long { host: &'a str, bytes: u16 },
-    /// UDP between the first hosts and the second, as firewalls do that let only TCP pass.
+    /// UDP between the two groups of hosts, as with a firewall that passes only TCP.
     OnlyTcp { between: &'a [&'a str], and: &'a [&'a str] },
-    /// All that could open an exchange from this host: its datagrams, and its requests for a TCP connection.
-    /// Connections that others open to it work in both directions.
+    /// The host's datagrams and TCP SYNs, so that it cannot open an exchange. Connections that others open to it still
+    /// work in both directions.
     NoDialling(&'a str),
-    /// So many of 100, drawn at random.
+    /// A random `percent` percent of all frames.
     Loss { percent: u8 },
 }
 
@@ -40,7 +39,7 @@ pub(crate) struct Drops {
     pub(crate) dropped: u64,
 }
 
-/// Installs these rules in place of any others, in one step.
+/// Atomically replaces the switch's drop rules with `rules`.
 pub(crate) fn install(switch: &Namespace, rules: &[Rule<'_>]) -> Result<()> {
     tool::run(switch.command(nft()).args(["-f", "-"]), &script(rules)).map(drop).context(
         "cannot install rules in the switch; the kernel needs nf_tables with the bridge family (NF_TABLES_BRIDGE) and \
@@ -48,18 +47,18 @@ pub(crate) fn install(switch: &Namespace, rules: &[Rule<'_>]) -> Result<()> {
     )
 }
 
-/// Removes the rules and gives their counters.
+/// Removes the switch's drop rules and returns their counters.
 pub(crate) fn remove(switch: &Namespace) -> Result<Drops> {
     let listed = tool::run(switch.command(nft()).args(["-j", "list", "counters", "table"]).args(TABLE.split(' ')), "")?;
     tool::run(switch.command(nft()).args(["delete", "table"]).args(TABLE.split(' ')), "")?;
-    drops(&listed).with_context(|| format!("nft gave no such counters: {listed}"))
+    drops(&listed).with_context(|| format!("the counters are missing from nft's output: {listed}"))
 }
 
 fn nft() -> PathBuf {
     requirements::find("nft").unwrap_or_else(|| "nft".into())
 }
 
-/// Rules for `nft -f`.
+/// Renders `rules` as a script for `nft -f`.
 fn script(rules: &[Rule<'_>]) -> String {
     let mut chain = String::new();
     for rule in rules {
@@ -67,7 +66,7 @@ fn script(rules: &[Rule<'_>]) -> String {
             let _ = writeln!(chain, "    {frames} counter name dropped drop");
         }
     }
-    // Declared, then deleted, so that deleting works whether or not it was there.
+    // The table is declared before it is deleted, so that the deletion succeeds even if it did not exist.
     format!(
         "table {TABLE} {{ }}\ndelete table {TABLE}\ntable {TABLE} {{\n  counter seen {{ }}\n  counter dropped {{ }}\n  \
          chain forward {{\n    type filter hook forward priority 0; policy accept;\n    counter name seen\n{chain}  }}\n}}\n"
@@ -100,7 +99,7 @@ fn set(hosts: &[&str]) -> String {
     format!("{{ {} }}", hosts.iter().map(|host| format!("{host:?}")).collect::<Vec<_>>().join(", "))
 }
 
-/// The counters in the output of `nft -j list counters`.
+/// Parses the output of `nft -j list counters`.
 fn drops(listed: &str) -> Option<Drops> {
     let listed: Value = serde_json::from_str(listed).ok()?;
     let counters = || listed["nftables"].as_array().into_iter().flatten().map(|entry| &entry["counter"]);

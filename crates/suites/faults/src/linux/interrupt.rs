@@ -1,5 +1,4 @@
-//! The user's wish to stop. It is a flag that every wait looks at, so that all that was made is taken away on the way
-//! out as after a failure.
+//! Handles Ctrl-C with a flag that every wait checks, so that an interrupted run cleans up like a failed one.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock};
@@ -11,10 +10,10 @@ use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
 static RAISED: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
 
-/// A sleep is cut into pieces no longer than this, to notice the wish.
+/// The longest time that a sleep goes without checking the interrupt flag.
 const LONGEST_NAP: Duration = Duration::from_millis(50);
 
-/// From here on Ctrl-C, SIGTERM and SIGHUP raise the flag instead of ending the process.
+/// Installs handlers so that Ctrl-C, SIGTERM and SIGHUP raise the interrupt flag instead of ending the process.
 pub(crate) fn listen() -> Result<()> {
     for signal in [SIGINT, SIGTERM, SIGHUP] {
         signal_hook::flag::register(signal, Arc::clone(&RAISED)).context("cannot listen for signals")?;
@@ -22,18 +21,18 @@ pub(crate) fn listen() -> Result<()> {
     Ok(())
 }
 
-/// Whether the user wants to stop.
+/// Returns whether a signal has interrupted the run.
 pub(crate) fn is_raised() -> bool {
     RAISED.load(Ordering::Relaxed)
 }
 
-/// Fails when the user wants to stop.
+/// Fails if a signal has interrupted the run.
 pub(crate) fn check() -> Result<()> {
     ensure!(!is_raised(), "stopped by a signal");
     Ok(())
 }
 
-/// Sleeps, and fails as soon as the user wants to stop.
+/// Sleeps for `time`, but fails as soon as a signal interrupts the run.
 pub(crate) fn sleep(time: Duration) -> Result<()> {
     let end = Instant::now() + time;
     loop {

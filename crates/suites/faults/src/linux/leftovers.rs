@@ -1,4 +1,4 @@
-//! What an earlier run left behind because it was killed: it is taken away before the next one.
+//! Cleans up after earlier runs that were killed.
 
 use std::fs;
 use std::io::Write as _;
@@ -9,19 +9,19 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::linux::{cpu, namespace};
 
-/// Ends the agents and removes the namespaces, files and control groups of runs that are over.
+/// Kills the agents and removes the namespaces, files and control groups of runs that have ended.
 pub(crate) fn remove() -> Result<()> {
     let mut left = namespace::left_by(|owner| !is_running(owner));
     for name in &left {
         for process in namespace::processes(name)? {
             if let Some(process) = Pid::from_raw(process) {
-                // It may have ended meanwhile.
+                // The process may have exited in the meantime.
                 let _ = kill_process(process, Signal::KILL);
             }
         }
         namespace::remove(name)?;
     }
-    // After the agents, which may be in them.
+    // Remove the control groups after killing the agents, which may be in them.
     for group in cpu::left_by(|owner| !is_running(owner)) {
         group.remove()?;
         left.push(group.path().display().to_string());
@@ -32,7 +32,7 @@ pub(crate) fn remove() -> Result<()> {
     Ok(())
 }
 
-/// Whether `process` is another run that goes on. An id is given again after a while, so its name has to be ours too.
+/// Returns whether `process` is another live run of this suite. Process ids are reused, so its name must match too.
 fn is_running(process: i32) -> bool {
     let name = |process: String| fs::read_to_string(format!("/proc/{process}/comm")).ok();
     let ours = name("self".to_owned());

@@ -1,4 +1,4 @@
-//! The whole program. Network namespaces are Linux's own.
+//! The implementation, which is Linux-only because it needs network namespaces.
 
 mod agent;
 mod cluster;

@@ -20,7 +20,7 @@ pub(crate) struct Zone {
     pub(crate) targets: Vec<(String, Ipv4Addr, u16)>,
 }
 
-/// Serves until it is dropped.
+/// A DNS server that runs until it is dropped.
 #[derive(Debug)]
 pub(crate) struct NameServer {
     _running: Arc<()>,
@@ -47,7 +47,7 @@ impl NameServer {
 }
 
 impl Zone {
-    /// The response to a query, in the format of RFC 1035.
+    /// Builds the response to a DNS query, in the format of RFC 1035.
     fn respond(&self, query: &[u8]) -> Option<Vec<u8>> {
         let name_length = query.get(HEADER..)?.iter().position(|byte| *byte == 0)? + 1;
         let question = query.get(HEADER..HEADER + name_length + 4)?;
@@ -75,7 +75,7 @@ impl Zone {
     }
 }
 
-/// Each label behind its length, and an empty one at the end.
+/// Encodes a DNS name: length-prefixed labels, ending with an empty one.
 fn encoded(name: &str) -> Vec<u8> {
     let labels = name.split('.').chain([""]);
     labels.flat_map(|label| [u8::try_from(label.len()).unwrap_or(u8::MAX)].into_iter().chain(label.bytes())).collect()

@@ -1,4 +1,4 @@
-//! A network namespace with a name, as `ip netns` makes them.
+//! A named network namespace, managed with `ip netns`.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -14,11 +14,11 @@ use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 use crate::linux::tool;
 
-/// All our namespaces begin so; then comes the id of the process that made them.
+/// The name prefix of this suite's namespaces. The id of the creating process follows.
 const PREFIX: &str = "tidings-faults-";
 /// Where `ip netns` keeps the namespaces.
 const NAMESPACES: &str = "/var/run/netns";
-/// Where `ip netns exec` finds files that stand in /etc for those of the machine.
+/// The directory of per-namespace files that `ip netns exec` mounts over those in /etc.
 const FILES: &str = "/etc/netns";
 
 /// A network namespace. Dropping it removes it, with all interfaces in it.
@@ -28,7 +28,7 @@ pub(crate) struct Namespace {
 }
 
 impl Namespace {
-    /// Makes a namespace with a name that no other run and no other call gives.
+    /// Creates a namespace whose name is unique across runs and calls.
     pub(crate) fn create(role: &str) -> Result<Namespace> {
         static COUNT: AtomicU32 = AtomicU32::new(0);
         let name = format!("{PREFIX}{}-{}-{role}", id(), COUNT.fetch_add(1, Ordering::Relaxed));
@@ -37,36 +37,36 @@ impl Namespace {
         Ok(Namespace { name })
     }
 
-    /// Its name, for `ip`.
+    /// Returns the name by which `ip` knows the namespace.
     pub(crate) fn name(&self) -> &str {
         &self.name
     }
 
-    /// Gives `ip` these commands, a line each, inside.
+    /// Runs `ip` commands, one per line, inside the namespace.
     pub(crate) fn ip(&self, commands: &str) -> Result<()> {
         tool::run(tool::command("ip").args(["-n", &self.name, "-batch", "-"]), commands).map(drop)
     }
 
-    /// A call of `program` inside, with the files of [`write_file`](Namespace::write_file) in place.
+    /// Returns a command that runs `program` inside the namespace, with the files of
+    /// [`write_file`](Namespace::write_file) in place.
     pub(crate) fn command(&self, program: impl AsRef<OsStr>) -> Command {
         let mut command = tool::command("ip");
         command.args(["netns", "exec", &self.name]).arg(program);
         command
     }
 
-    /// Writes a file that programs inside see as /etc/`file`. Those that run already see the change if they were
-    /// started with an earlier content of it.
-    /// Returns the path that the file has for all programs.
+    /// Writes a file that programs in the namespace see as /etc/`file`, and returns its real path. A running program
+    /// sees the change only if the file existed when it started.
     pub(crate) fn write_file(&self, file: &str, content: &str) -> Result<PathBuf> {
         let directory = Path::new(FILES).join(&self.name);
         fs::create_dir_all(&directory).with_context(|| format!("cannot make {}", directory.display()))?;
         let path = directory.join(file);
-        // In place: a running program sees this very file, not what would take its name.
+        // Write in place: running programs have this inode mounted, and would not see a replacement.
         fs::write(&path, content).with_context(|| format!("cannot write {}", path.display()))?;
         Ok(path)
     }
 
-    /// Does `work` in a thread inside; sockets made there stay inside.
+    /// Runs `work` on a thread inside the namespace. Sockets created there stay in the namespace.
     pub(crate) fn enter<T: Send>(&self, work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
         let path = path(&self.name);
         let namespace = File::open(&path).with_context(|| format!("cannot open {}", path.display()))?;
@@ -84,12 +84,13 @@ impl Namespace {
 impl Drop for Namespace {
     fn drop(&mut self) {
         if let Err(error) = remove(&self.name) {
-            let _ = writeln!(std::io::stderr(), "warning: {} stays behind: {error:#}", self.name);
+            let _ = writeln!(std::io::stderr(), "warning: {} was left behind: {error:#}", self.name);
         }
     }
 }
 
-/// The names of all namespaces, and of all directories of files for one, that were made by a run of such a process.
+/// Returns the names of this suite's namespaces and their file directories whose creator's process id satisfies
+/// `is_wanted`.
 pub(crate) fn left_by(is_wanted: impl Fn(i32) -> bool) -> Vec<String> {
     let entries = [NAMESPACES, FILES].into_iter().filter_map(|directory| fs::read_dir(directory).ok()).flatten();
     let names = entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
@@ -99,13 +100,13 @@ pub(crate) fn left_by(is_wanted: impl Fn(i32) -> bool) -> Vec<String> {
     names
 }
 
-/// The process whose run made the namespace of this name, if it is one of ours.
+/// Returns the id of the process that created the namespace `name`, or `None` if the namespace is not this suite's.
 fn owner(name: &str) -> Option<i32> {
     let (owner, _) = name.strip_prefix(PREFIX)?.split_once('-')?;
     owner.parse().ok()
 }
 
-/// The processes in the namespace of this name.
+/// Returns the ids of the processes in the namespace `name`.
 pub(crate) fn processes(name: &str) -> Result<Vec<i32>> {
     if !path(name).exists() {
         return Ok(Vec::new());
@@ -117,7 +118,7 @@ pub(crate) fn processes(name: &str) -> Result<Vec<i32>> {
     listed.lines().map(|line| line.trim().parse().with_context(|| format!("{line:?} is no process id"))).collect()
 }
 
-/// Removes the namespace of this name and its files, where they are.
+/// Removes the namespace `name` and its files, if they exist.
 pub(crate) fn remove(name: &str) -> Result<()> {
     let files = Path::new(FILES).join(name);
     if files.exists() {
@@ -127,7 +128,7 @@ pub(crate) fn remove(name: &str) -> Result<()> {
             }
             _ => {}
         }
-        // It was made with the first of our files, if it was not there before; others' files keep it.
+        // This suite may have created /etc/netns. Removing it fails harmlessly unless it is empty.
         let _ = fs::remove_dir(FILES);
     }
     if !path(name).exists() {

@@ -13,24 +13,24 @@ use crate::linux::tool;
 
 const GOSSIP_PORT: u16 = 7000;
 const HTTP_PORT: u16 = 8000;
-/// Under a name that is reserved for tests (RFC 6761).
+/// The hosts' DNS domain, under a top-level name reserved for tests (RFC 6761).
 const DOMAIN: &str = "tidings.test";
 
-/// How hosts name each other.
+/// How hosts address each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Addressing {
     /// By IPv4 address.
     Ipv4,
-    /// By IPv6 address; there is no IPv4 address on any of them, not even on loopback.
+    /// By IPv6 address. No host has an IPv4 address, even on loopback.
     Ipv6,
     /// By host name, which each host's /etc/hosts maps to an IPv4 address.
     Names,
-    /// By the IPv4 address that each chooses, with one settings file and SRV records. Each has a second interface `eth1`,
-    /// with the default route.
+    /// By an IPv4 address that each agent picks itself, with one shared settings file and SRV records. Each host has a
+    /// second interface, `eth1`, with the default route.
     Chosen,
 }
 
-/// Hosts on one switch, which is a bridge in a namespace of its own. Nothing of it is in the machine's own network.
+/// Hosts on one switch, which is a bridge in its own namespace. The machine's own network is untouched.
 #[derive(Debug)]
 pub(crate) struct Network {
     hosts: Vec<Host>,
@@ -46,12 +46,12 @@ pub(crate) struct Host {
     namespace: Namespace,
     addressing: Addressing,
     address: IpAddr,
-    /// The file with its agent's addresses and seeds, if it has one.
+    /// The settings file with the agent's addresses and seeds, if any.
     settings: Option<PathBuf>,
 }
 
 impl Network {
-    /// Makes `count` hosts, named host-1, host-2, ...
+    /// Creates `count` hosts, named host-1, host-2, ...
     pub(crate) fn create(count: u8, addressing: Addressing) -> Result<Network> {
         let switch = Namespace::create("switch")?;
         // Without snooping, multicast (and with it IPv6's neighbour discovery) goes to all ports at once.
@@ -94,7 +94,7 @@ impl Network {
         self.accept_only(&self.hosts.iter().map(Host::address).collect::<Vec<_>>())
     }
 
-    /// Gives each host a firewall that drops what comes to the gossip port from any other source than these.
+    /// Gives each host a firewall that drops traffic to the gossip port unless it comes from `sources`.
     pub(crate) fn accept_only(&self, sources: &[IpAddr]) -> Result<()> {
         let sources = sources.iter().map(IpAddr::to_string).collect::<Vec<_>>().join(", ");
         let rules = format!(
@@ -112,31 +112,30 @@ impl Network {
         &self.hosts
     }
 
-    /// The host of this name.
     pub(crate) fn host(&self, name: &str) -> Result<&Host> {
         self.hosts.iter().find(|host| host.name == name).with_context(|| format!("there is no {name}"))
     }
 
-    /// Pulls the host's cable out of the switch, or puts it in again.
+    /// Brings the host's link to the switch up or down.
     pub(crate) fn set_link(&self, host: &str, is_up: bool) -> Result<()> {
         let state = if is_up { "up" } else { "down" };
         self.switch.ip(&format!("link set {host} {state}\n"))
     }
 
-    /// Lets the switch drop what the rules say, until [`heal`](Network::heal).
+    /// Makes the switch drop the frames that match `rules`, until [`heal`](Network::heal) is called.
     pub(crate) fn break_it(&mut self, rules: &[Rule<'_>]) -> Result<()> {
         fault::install(&self.switch, rules)?;
         self.has_fault = true;
         Ok(())
     }
 
-    /// Lets the switch forward everything again, and says what it dropped meanwhile.
+    /// Removes the switch's drop rules and returns how many frames they dropped.
     pub(crate) fn heal(&mut self) -> Result<Drops> {
         self.has_fault = false;
         fault::remove(&self.switch)
     }
 
-    /// Whether the switch has rules to drop something.
+    /// Returns whether the switch still has drop rules.
     pub(crate) const fn has_fault(&self) -> bool {
         self.has_fault
     }
@@ -172,7 +171,7 @@ impl Host {
             "link add {name} type veth peer name eth0 netns {}\nlink set {name} master lan up\n",
             namespace.name()
         ))?;
-        // Nobody else can have the address, so it need not be probed for (nodad) before it is used.
+        // No other host can have the address, so `nodad` skips duplicate address detection.
         let addresses = match addressing {
             Addressing::Ipv4 | Addressing::Names | Addressing::Chosen => format!("addr add {address}/24 dev eth0\n"),
             Addressing::Ipv6 => format!("addr add {address}/64 dev eth0 nodad\naddr del 127.0.0.1/8 dev lo\n"),
@@ -181,27 +180,26 @@ impl Host {
         Ok(Host { name, namespace, addressing, address, settings: None })
     }
 
-    /// Its name.
     pub(crate) fn name(&self) -> &str {
         &self.name
     }
 
-    /// Its address on the switch.
+    /// Returns the host's address on the switch.
     pub(crate) const fn address(&self) -> IpAddr {
         self.address
     }
 
-    /// Where its programs and sockets live.
+    /// Returns the network namespace that holds the host's programs and sockets.
     pub(crate) const fn namespace(&self) -> &Namespace {
         &self.namespace
     }
 
-    /// The file that stands in for its agent's flags for addresses and seeds.
+    /// Returns the settings file that replaces the agent's address and seed flags, if any.
     pub(crate) fn settings(&self) -> Option<&Path> {
         self.settings.as_deref()
     }
 
-    /// Where others reach its agent.
+    /// Returns the address at which peers reach the host's agent.
     pub(crate) fn gossip_address(&self) -> String {
         match self.addressing {
             Addressing::Names => format!("{}.{DOMAIN}:{GOSSIP_PORT}", self.name),
@@ -209,7 +207,8 @@ impl Host {
         }
     }
 
-    /// Where its agent listens. One with a name listens everywhere, since its address may change.
+    /// Returns the agent's listen address. A host known by name listens on all interfaces, since its address may
+    /// change.
     pub(crate) fn listen_address(&self) -> String {
         match self.addressing {
             Addressing::Names => format!("0.0.0.0:{GOSSIP_PORT}"),
@@ -217,7 +216,7 @@ impl Host {
         }
     }
 
-    /// Where its agent serves HTTP, on loopback.
+    /// Returns the loopback address at which the host's agent serves HTTP.
     pub(crate) fn http_address(&self) -> String {
         match self.addressing {
             Addressing::Ipv6 => format!("[::1]:{HTTP_PORT}"),

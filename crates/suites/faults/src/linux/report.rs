@@ -1,26 +1,26 @@
-//! What was held where at the end of each scenario, as a table.
+//! The final report: a table of each agent's view at the end of each scenario.
 
 use std::fmt;
 
 use crate::linux::view::{Liveness, View};
 
-/// In a cluster of more, only those whose state is not the usual one are named.
+/// With more live members than this, the report shows a total of keys instead of listing each member.
 const MOST_NAMED: usize = 8;
 
-/// How all scenarios went.
+/// The results of all scenarios.
 #[derive(Debug, Default)]
 pub(crate) struct Report {
-    /// One entry a scenario, in the order of playing.
+    /// One row per scenario, in the order in which they ran.
     pub(crate) rows: Vec<Row>,
 }
 
-/// How one scenario went.
+/// The result of one scenario.
 #[derive(Debug)]
 pub(crate) struct Row {
     pub(crate) scenario: &'static str,
     pub(crate) has_passed: bool,
     pub(crate) seconds: f64,
-    /// What each agent held at the end.
+    /// Each agent's view at the end of the scenario.
     pub(crate) views: Vec<View>,
 }
 
@@ -31,7 +31,7 @@ impl Report {
     }
 }
 
-/// A line for each host of each scenario, and how many scenarios passed.
+/// Prints one line per host and scenario, then how many scenarios passed.
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
@@ -61,7 +61,7 @@ impl fmt::Display for Report {
     }
 }
 
-/// What an agent holds of each live member.
+/// Summarises the key count and highest version that `view` has for each live member.
 fn held(view: &View) -> String {
     let live = view.names(Liveness::Live);
     let members = live.iter().filter_map(|name| view.member(name));
@@ -72,7 +72,7 @@ fn held(view: &View) -> String {
     held.collect::<Vec<_>>().join("  ")
 }
 
-/// One line: who is live, dead, left, and what is held of the live ones.
+/// Prints on one line the live, dead and left members, and a summary of the live ones' keys.
 impl fmt::Display for View {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:", self.name)?;

@@ -1,14 +1,14 @@
-//! What this machine must have before hosts can be made on it.
+//! Checks that this machine has the privileges and tools to create hosts.
 
 use std::env;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail};
 
-/// Where the tools are when the path does not name administrators' directories.
+/// Directories to search for tools when `PATH` lacks them.
 const USUAL_DIRECTORIES: [&str; 2] = ["/usr/sbin", "/sbin"];
 
-/// A program that is needed, and the package that has it.
+/// A required program, and the package that provides it.
 struct Tool {
     program: &'static str,
     package: &'static str,
@@ -16,7 +16,7 @@ struct Tool {
 
 const TOOLS: [Tool; 2] = [Tool { program: "ip", package: "iproute2" }, Tool { program: "nft", package: "nftables" }];
 
-/// Fails with a list of all that is missing and how to get it.
+/// Fails with a list of the missing requirements and how to install each.
 pub(crate) fn check() -> Result<()> {
     let is_root = rustix::process::geteuid().is_root();
     let missing = missing(is_root, |program| find(program).is_some());
@@ -30,8 +30,8 @@ fn missing(is_root: bool, has: impl Fn(&str) -> bool) -> Vec<String> {
     let mut missing = Vec::new();
     if !is_root {
         missing.push(
-            "root: making network namespaces takes it; run this with sudo, or as root in a container with \
-                      CAP_SYS_ADMIN and CAP_NET_ADMIN"
+            "root: needed to create network namespaces; run this with sudo, or as root in a container with \
+             CAP_SYS_ADMIN and CAP_NET_ADMIN"
                 .to_owned(),
         );
     }
@@ -45,7 +45,7 @@ fn missing(is_root: bool, has: impl Fn(&str) -> bool) -> Vec<String> {
     missing
 }
 
-/// Where `program` is.
+/// Searches `PATH` and the usual sbin directories for `program`.
 pub(crate) fn find(program: &str) -> Option<PathBuf> {
     let path = env::var_os("PATH").unwrap_or_default();
     let directories = env::split_paths(&path).chain(USUAL_DIRECTORIES.iter().map(PathBuf::from));

@@ -1,4 +1,4 @@
-//! The system's tools: run, and their errors told.
+//! Runs system tools and reports their errors.
 
 use std::io::Write as _;
 use std::process::{Command, Stdio};
@@ -7,12 +7,12 @@ use anyhow::{Context, Result, ensure};
 
 use crate::linux::requirements;
 
-/// A call of `program`, wherever it is.
+/// Returns a command for `program`, looked up in `PATH` and the usual sbin directories.
 pub(crate) fn command(program: &str) -> Command {
     Command::new(requirements::find(program).unwrap_or_else(|| program.into()))
 }
 
-/// Runs `command` with `input` to its end and gives what it wrote. A failure is an error with what it complained of.
+/// Runs `command` with `input` on stdin and returns its stdout. If it fails, the error includes its stderr.
 pub(crate) fn run(command: &mut Command, input: &str) -> Result<String> {
     let call = format!("{command:?}");
     let mut child = command

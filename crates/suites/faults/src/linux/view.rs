@@ -1,4 +1,4 @@
-//! What one agent says that it holds, read from its HTTP API.
+//! One agent's view of the cluster, read from its HTTP API.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ pub(crate) struct View {
     pub(crate) members: Vec<Member>,
 }
 
-/// A member as that agent knows it.
+/// A member as the queried agent sees it.
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct Member {
     pub(crate) name: String,
@@ -24,11 +24,11 @@ pub(crate) struct Member {
     pub(crate) keys: BTreeMap<String, Held>,
 }
 
-/// A member's liveness in the API's words.
+/// A member's liveness, as the HTTP API names it.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Liveness {
-    /// It may be suspect as well: nobody has declared it dead.
+    /// Live or suspect: not declared dead.
     #[serde(alias = "suspect")]
     Live,
     Dead,
@@ -42,23 +42,23 @@ pub(crate) struct Held {
 }
 
 impl View {
-    /// The member of this name; of several generations the live one, else the newest.
+    /// Returns the member `name`. Among several generations, prefers the live one, then the newest.
     pub(crate) fn member(&self, name: &str) -> Option<&Member> {
         let named = self.members.iter().filter(|member| member.name == name);
         named.max_by_key(|member| (member.state == Liveness::Live, member.generation_id))
     }
 
-    /// Whether it knows the member and holds it for this.
+    /// Returns whether the view has the member `name` in this `state`.
     pub(crate) fn holds(&self, name: &str, state: Liveness) -> bool {
         self.member(name).is_some_and(|member| member.state == state)
     }
 
-    /// Whether it reads this value under that member's key.
+    /// Returns whether the view has `key` of member `name` set to `value`.
     pub(crate) fn reads(&self, name: &str, key: &str, value: &str) -> bool {
         self.member(name).and_then(|member| member.keys.get(key)).is_some_and(|held| held.value == value)
     }
 
-    /// The names of those that are in this state.
+    /// Returns the names of the members in this `state`.
     pub(crate) fn names(&self, state: Liveness) -> BTreeSet<&str> {
         let names: BTreeSet<&str> = self.members.iter().map(|member| member.name.as_str()).collect();
         names.into_iter().filter(|name| self.holds(name, state)).collect()

@@ -1,8 +1,9 @@
-//! Thousands of members that one process plays for one agent, over real connections and in the real dialect.
+//! Emulates thousands of members in one process for a single real agent, over real connections and the real wire
+//! format.
 //!
-//! All of them agree with the agent about everything: each answers with the fingerprint that it was asked with. That is what
-//! a quiet cluster does, and costs the agent just as much, while nobody here has to keep thousands of tables. What it cannot
-//! show is news: nobody dies and nobody writes.
+//! Each member echoes the fingerprint that it receives, so it always agrees with the agent. That costs the agent as
+//! much as a quiet cluster does, and the emulation needs no member tables. It cannot show the cost of changes: no
+//! member dies or writes.
 
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::process::id;
@@ -22,32 +23,32 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
-/// The cluster that an agent belongs to without a setting.
+/// The agent's default cluster id.
 const CLUSTER: &str = "default-cluster";
 const PORT: u16 = 7000;
-/// So many key-values each, as the agent has.
+/// The number of key-values per emulated member, the same as the real agent has.
 const KEYS: u64 = super::flock::KEYS as u64;
-/// So many members, with their key-values, fit one packet of a table.
+/// How many members, with their key-values, fit in one packet of a table transfer.
 const A_PIECE: usize = 40;
-/// How long a peer may say nothing.
+/// The timeout for connecting to, reading from and writing to the agent.
 const PATIENCE: Duration = Duration::from_secs(6);
-/// An agent's rounds are a second apart; those of the members fall anywhere between two.
+/// The agent's gossip interval. The emulated members spread their dials across it.
 const ROUND_MS: u64 = 1_000;
 
-/// The members, while this lives.
+/// The emulated members, which stop on drop.
 #[derive(Debug)]
 pub(super) struct Crowd {
     seed: Address,
     _end: oneshot::Sender<()>,
 }
 
-/// What all members share.
+/// The state that all emulated members share.
 struct Shared {
-    /// In order of their hashes.
+    /// Sorted by hash.
     members: Vec<Member>,
-    /// Whom the agent has last spoken as, and what it knows then.
+    /// The agent's address and fingerprint, from its latest message.
     agent: Mutex<Option<(SocketAddr, u64)>>,
-    /// Chooses who dials next.
+    /// A counter from which the next dialling member is derived.
     turn: AtomicU64,
 }
 
@@ -60,12 +61,12 @@ struct Member {
 }
 
 impl Crowd {
-    /// Has so many members listen, each at an address of its own.
+    /// Starts `count` emulated members, each listening on its own address.
     pub(super) fn start(count: u16) -> Result<Crowd> {
         allow_files(u64::from(count) + 1_000)?;
         let mut members = (0..count).map(Member::new).collect::<Result<Vec<_>>>()?;
         members.sort_by_key(|member| member.hash);
-        let seed = members.first().context("nobody is there")?.id.gossip_advertise_addr().clone();
+        let seed = members.first().context("the crowd has no members")?.id.gossip_advertise_addr().clone();
         let shared = Arc::new(Shared { members, agent: Mutex::new(None), turn: AtomicU64::new(0) });
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let listeners = runtime.block_on(listen(&shared))?;
@@ -79,7 +80,7 @@ impl Crowd {
         Ok(Crowd { seed, _end: end })
     }
 
-    /// Where one of them gossips.
+    /// Returns one member's gossip address, for use as the agent's seed.
     pub(super) fn seed(&self) -> String {
         self.seed.to_string()
     }
@@ -98,7 +99,7 @@ async fn accept(shared: Arc<Shared>, at: usize, listener: TcpListener) {
     while let Ok((stream, _)) = listener.accept().await {
         let shared = Arc::clone(&shared);
         tokio::spawn(async move {
-            // What the agent breaks off, it takes up with another.
+            // Errors are harmless: the agent resumes an aborted exchange with another member.
             let _ = shared.answer_all(at, stream).await;
         });
     }
@@ -153,7 +154,7 @@ impl Shared {
         }
     }
 
-    /// An exchange that the agent opens.
+    /// Answers the agent's messages on one inbound connection, as the member at index `at`.
     async fn answer_all(self: &Arc<Self>, at: usize, mut stream: TcpStream) -> Result<()> {
         let member = &self.members[at];
         let mut decoder = FrameDecoder::new(1 << 20);
@@ -166,7 +167,7 @@ impl Shared {
             }
             let Some(answer) = self.answer(member, &asked) else { break };
             write(&mut stream, answer).await?;
-            // Each dials as often as it is dialled, as in any cluster of equals.
+            // The crowd dials the agent as often as the agent dials the crowd, as in a real cluster.
             if asked.kind == Kind::Open && asked.known > 0 && asked.cursor.is_none() {
                 let shared = Arc::clone(self);
                 tokio::spawn(async move { shared.dial().await });
@@ -199,9 +200,9 @@ impl Shared {
         }
     }
 
-    /// A round of one of the members, which has drawn the agent.
+    /// Dials the agent from a pseudo-random member, at a pseudo-random point of the round.
     async fn dial(&self) -> Result<()> {
-        // Spread over members and time without a generator: the golden ratio's multiples come near each other late.
+        // Multiples of the golden ratio spread evenly over members and time, with no random generator.
         let turn = self.turn.fetch_add(1, Ordering::Relaxed).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         sleep(Duration::from_millis((turn >> 20) % ROUND_MS)).await;
         let agent = *self.agent.lock().unwrap_or_else(PoisonError::into_inner);
@@ -220,7 +221,7 @@ impl Shared {
     }
 }
 
-/// The next message; `None`: the other side has no more to say.
+/// Reads the next message, or returns `None` if the peer has closed the connection.
 async fn read(stream: &mut TcpStream, decoder: &mut FrameDecoder) -> Result<Option<Message>> {
     loop {
         let count = timeout(PATIENCE, stream.read(decoder.space())).await??;
@@ -239,7 +240,7 @@ async fn write(stream: &mut TcpStream, message: Message) -> Result<()> {
     Ok(timeout(PATIENCE, stream.write_all(&frame::encode(&packet)?)).await??)
 }
 
-/// Each member needs a file to listen.
+/// Raises the open-file limit to at least `count`, since each member needs a listening socket.
 fn allow_files(count: u64) -> Result<()> {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     if current.is_some_and(|current| current < count) {

@@ -15,10 +15,10 @@ use crate::linux::encryption::{Encryption, Secrets};
 use crate::linux::interrupt;
 
 const HTTP_TIMEOUT: Duration = Duration::from_secs(30);
-/// For a cluster to form.
+/// How long a cluster may take to form.
 const SOON: Duration = Duration::from_secs(120);
 const BETWEEN_LOOKS: Duration = Duration::from_millis(500);
-/// So many key-values each, of about 50 bytes.
+/// The number of key-values per agent, each of about 50 bytes.
 pub(super) const KEYS: usize = 10;
 
 /// A running agent; killed when dropped.
@@ -31,7 +31,7 @@ pub(super) struct Agent {
 }
 
 impl Agent {
-    /// Starts the agent of this number.
+    /// Starts an agent whose name and loopback address derive from `number`.
     pub(super) fn start(program: &Program, number: u8, seed: Option<&str>, secrets: &mut Secrets) -> Result<Agent> {
         let host = host(number);
         let (name, gossip, http) = (format!("agent-{number}"), format!("{host}:7000"), format!("{host}:8000"));
@@ -61,21 +61,21 @@ impl Agent {
         Ok(response.with_context(|| self.name.clone())?.body_mut().read_to_string()?)
     }
 
-    /// One of its metrics, with its labels if it has any.
+    /// Reads one of the agent's metrics. `sample` is the metric's name, with its labels if it has any.
     pub(super) fn metric(&self, sample: &str) -> Result<usize> {
         let metrics = self.text("/metrics")?;
         let value = metrics.lines().find_map(|line| line.strip_prefix(sample)?.strip_prefix(' ')?.parse().ok());
         value.with_context(|| format!("{} has no {sample}", self.name))
     }
 
-    /// How many members it takes for live, itself and suspects too.
+    /// Returns how many members the agent sees as live or suspect, including itself.
     fn live(&self) -> Result<usize> {
         let [live, suspect] =
             ["live", "suspect"].map(|state| self.metric(&format!("tidings_members{{state=\"{state}\"}}")));
         Ok(live? + suspect?)
     }
 
-    /// Waits until it takes so many members for live, itself too.
+    /// Waits until the agent sees exactly `count` live members, including itself.
     pub(super) fn waits_for_live(&self, count: usize, within: Duration) -> Result<()> {
         let start = Instant::now();
         loop {
@@ -84,13 +84,13 @@ impl Agent {
                 return Ok(());
             }
             if start.elapsed() >= within {
-                bail!("{} takes {live} members for live after {within:?}, not {count}", self.name);
+                bail!("{} sees {live} live members after {within:?}, expected {count}", self.name);
             }
             interrupt::sleep(BETWEEN_LOOKS)?;
         }
     }
 
-    /// Sends its events from now on, until it ends.
+    /// Forwards the agent's events to the channel `to` until the agent exits.
     pub(super) fn follow(&self, to: Sender<Told>) -> Result<()> {
         let response =
             ureq::get(format!("http://{}/v1/events", self.http)).call().with_context(|| self.name.clone())?;
@@ -103,7 +103,7 @@ impl Agent {
     }
 }
 
-/// An event, and when it arrived.
+/// The code of an agent's event, and when the event arrived.
 #[derive(Debug)]
 pub(super) struct Told {
     pub(super) code: String,
@@ -119,7 +119,7 @@ pub(super) struct Flock<'a> {
 }
 
 impl<'a> Flock<'a> {
-    /// Starts them, and waits until each takes all for live.
+    /// Starts `count` agents and waits until each sees all of them as live.
     pub(super) fn start(program: &'a Program, count: u8, encryption: Encryption) -> Result<Flock<'a>> {
         let mut secrets = Secrets::new(encryption, program)?;
         let seed = Agent::start(program, 0, None, &mut secrets)?;
@@ -154,7 +154,7 @@ impl<'a> Flock<'a> {
     }
 }
 
-/// Of this run alone, as far as there are enough.
+/// Returns the loopback address of agent `number`. It depends on the process id, so concurrent runs rarely collide.
 pub(super) fn host(number: u8) -> String {
     format!("127.{}.255.{}", 64 + id() % 64, u16::from(number) + 1)
 }

@@ -1,4 +1,4 @@
-//! How soon agents tell of a killed one, and what they tell of one that is back at once.
+//! Measures how fast agents report a killed member, and what they report when it restarts at once.
 
 use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
@@ -14,14 +14,14 @@ use crate::linux::interrupt;
 pub(super) const HEAD: &str =
     "| agents | suspect at all | dead, median | dead, last | rolling restart |\n|---|---|---|---|---|";
 
-/// The worst of so many kills is shown.
+/// The number of kills, of which the table shows the worst.
 const KILLS: u8 = 10;
-/// A killed agent stays away for so long, and the cluster rests for as long afterwards.
+/// How long a killed agent stays down, and how long the cluster rests afterwards.
 const DEAD_FOR: Duration = Duration::from_secs(7);
 /// In a rolling restart, an agent is started again after this time.
 const BACK_AFTER: Duration = Duration::from_millis(900);
 
-/// Measures a cluster of so many agents, and returns its row.
+/// Measures a cluster of `count` agents and returns its table row.
 pub(super) fn row(program: &Program, count: u8, encryption: Encryption) -> Result<String> {
     let mut flock = Flock::start(program, count, encryption)?;
     let (sender, events) = channel();
@@ -39,7 +39,7 @@ pub(super) fn row(program: &Program, count: u8, encryption: Encryption) -> Resul
     for kill in 0..KILLS {
         let [suspected, dead, _] = restart(kill % count, DEAD_FOR, DEAD_FOR)?;
         let told = (suspected.len(), dead.len());
-        ensure!(told == (others, others), "{others} agents told of {} suspicions and {} deaths", told.0, told.1);
+        ensure!(told == (others, others), "{others} agents reported {} suspicions and {} deaths", told.0, told.1);
         suspect = suspect.max(suspected[others - 1]);
         (median, last) = (median.max(dead[others / 2]), last.max(dead[others - 1]));
     }
@@ -55,7 +55,7 @@ pub(super) fn row(program: &Program, count: u8, encryption: Encryption) -> Resul
     ))
 }
 
-/// How long after `since` each event with this code arrived, in order.
+/// Returns the sorted delays from `since` to each event with this `code`.
 fn times(told: &[Told], code: &str, since: Instant) -> Vec<Duration> {
     let mut times: Vec<_> = told.iter().filter(|told| told.code == code).map(|told| told.at - since).collect();
     times.sort_unstable();

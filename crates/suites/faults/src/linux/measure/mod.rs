@@ -1,5 +1,5 @@
-//! What agents take on one machine: bytes, processor time and memory while nothing happens, and how soon they see a death.
-//! Everything is on loopback, each agent at an address of its own, and needs no root.
+//! Measures agents on one machine: idle traffic, CPU time and memory, and how fast they detect a death. Each agent has
+//! its own loopback address, so root is not needed.
 
 mod crowd;
 mod flock;
@@ -19,27 +19,27 @@ use self::usage::{Usage, Wire};
 use crate::linux::encryption::{Encryption, Secrets};
 use crate::linux::interrupt;
 
-/// How long a cluster lives before it is measured: what it said at its start has died away.
+/// How long a cluster runs before it is measured, so that the start-up traffic has subsided.
 const SETTLING: Duration = Duration::from_secs(20);
 /// How long one agent may take to learn all members of a crowd.
 const JOINING: Duration = Duration::from_secs(300);
 
-/// What is to be measured.
+/// The options of the `measure` subcommand.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Measurement {
-    /// Clusters of so many agents
+    /// Measure idle clusters of these sizes
     #[arg(long, value_name = "N,N", value_delimiter = ',', value_parser = clap::value_parser!(u8).range(2..=100))]
     agents: Vec<u8>,
-    /// Kill and restart agents in clusters of so many
+    /// Kill and restart agents in clusters of these sizes
     #[arg(long, value_name = "N,N", value_delimiter = ',', value_parser = clap::value_parser!(u8).range(2..=100))]
     kills: Vec<u8>,
-    /// What encrypts the connections of these clusters
+    /// How these clusters encrypt their connections
     #[arg(long, value_name = "WITH,WITH", value_delimiter = ',', default_value = "none")]
     encryption: Vec<Encryption>,
-    /// One agent among so many members that this program plays
+    /// Measure one agent among this many emulated members
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=15_000))]
     crowd: Option<u16>,
-    /// For so many seconds
+    /// How long to measure an idle cluster
     #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u16).range(1..))]
     seconds: u16,
 }
@@ -49,13 +49,13 @@ const HEAD: &str = "| cluster | sent | received | on the wire | CPU | memory |\n
 #[derive(Clone, Debug)]
 struct Row {
     cluster: String,
-    /// One for each agent that was looked at.
+    /// One entry per measured agent.
     usage: Vec<Usage>,
-    /// What each puts on the wire; `None`: others send there, too.
+    /// The wire traffic per agent, or `None` if emulated members share the interface.
     on_wire: Option<Wire>,
 }
 
-/// Measures one after the other, and returns tables in Markdown.
+/// Runs the requested measurements one after another and returns Markdown tables.
 pub(crate) fn measure(program: &Program, wanted: &Measurement) -> Result<String> {
     let time = Duration::from_secs(wanted.seconds.into());
     let (mut quiet, mut killed) = (Vec::new(), Vec::new());
@@ -73,7 +73,7 @@ pub(crate) fn measure(program: &Program, wanted: &Measurement) -> Result<String>
     }
     let tables = [(HEAD, quiet), (kills::HEAD, killed)].into_iter().filter(|(_, rows)| !rows.is_empty());
     let tables: Vec<_> = tables.map(|(head, rows)| format!("{head}\n{}", rows.join("\n"))).collect();
-    ensure!(!tables.is_empty(), "nothing is to be measured; give --agents, --kills or --crowd");
+    ensure!(!tables.is_empty(), "nothing to measure; give --agents, --kills or --crowd");
     Ok(tables.join("\n\n"))
 }
 
@@ -97,12 +97,12 @@ fn among(program: &Program, count: u16, time: Duration) -> Result<Row> {
     let (held, all) = (agent.metric("tidings_key_values")?, flock::KEYS * (usize::from(count) + 1));
     ensure!(held == all, "the agent holds {held} key-values, not {all}");
     let (usage, _) = usage::over(time, [&agent])?;
-    // Whoever lost members on the way was not as quiet as it should be.
+    // If the agent lost members meanwhile, the measurement was not of a quiet cluster.
     agent.waits_for_live(usize::from(count) + 1, Duration::ZERO)?;
     Ok(Row { cluster: format!("1 agent among {count} members"), usage, on_wire: None })
 }
 
-/// Medians over the agents.
+/// Formats a Markdown table row with the medians over the agents.
 impl fmt::Display for Row {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let median = |of: fn(&Usage) -> f64| {

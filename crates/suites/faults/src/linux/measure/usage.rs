@@ -1,4 +1,4 @@
-//! What a process takes: as the kernel counts processor time and memory, and as the agent counts bytes.
+//! Measures resource usage: CPU time and memory from the kernel, gossip bytes from the agent's counters.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -8,15 +8,15 @@ use anyhow::{Context as _, Result};
 use super::flock::Agent;
 use crate::linux::interrupt;
 
-/// What one agent takes.
+/// The resource usage of one agent.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Usage {
-    /// Bytes of gossip a second, length prefixes included.
+    /// Gossip bytes sent per second, including length prefixes.
     pub(super) sent: f64,
     pub(super) received: f64,
-    /// The share of one core.
+    /// CPU usage as a fraction of one core.
     pub(super) cpu: f64,
-    /// Resident bytes at the end.
+    /// Resident memory in bytes at the end of the measurement.
     pub(super) memory: f64,
 }
 
@@ -28,7 +28,7 @@ struct Reading {
     cpu: Duration,
 }
 
-/// What goes over the wire a second, with the headers of IP and TCP.
+/// Wire traffic per second, including IP and TCP headers.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Wire {
     pub(super) bytes: f64,
@@ -37,8 +37,8 @@ pub(super) struct Wire {
     pub(super) resets: f64,
 }
 
-/// Over this time, in which nobody asks the agents anything. Also what all of them put on the wire: all that this network
-/// namespace sends on loopback.
+/// Measures each agent's usage over `time`, during which no agent is queried. Also returns the total wire traffic,
+/// which is everything that this network namespace sends on loopback.
 pub(super) fn over<'a>(time: Duration, agents: impl IntoIterator<Item = &'a Agent>) -> Result<(Vec<Usage>, Wire)> {
     let agents: Vec<&Agent> = agents.into_iter().collect();
     let before = agents.iter().map(|agent| read(agent)).collect::<Result<Vec<_>>>()?;
@@ -50,12 +50,12 @@ pub(super) fn over<'a>(time: Duration, agents: impl IntoIterator<Item = &'a Agen
 }
 
 impl Wire {
-    /// All that went over the loopback interface so far.
+    /// Reads the total traffic of the loopback interface so far.
     fn sent() -> Result<Wire> {
         let interfaces = fs::read_to_string("/proc/self/net/dev").context("cannot read what interfaces have sent")?;
         let line =
             interfaces.lines().find_map(|line| line.trim().strip_prefix("lo:")).context("no loopback interface")?;
-        // Eight numbers of what was received come first.
+        // Skip the eight receive counters.
         let sent = |place: usize| line.split_whitespace().nth(8 + place)?.parse().ok();
         Ok(Wire {
             bytes: sent(0).context("no number of bytes sent")?,
@@ -64,7 +64,7 @@ impl Wire {
         })
     }
 
-    /// What came after `before`, for each of these seconds.
+    /// Returns the traffic since `before`, divided by `seconds`.
     fn since(self, before: Wire, seconds: f64) -> Wire {
         Wire {
             bytes: (self.bytes - before.bytes) / seconds,
@@ -73,14 +73,14 @@ impl Wire {
         }
     }
 
-    /// The share of one of `count` agents.
+    /// Divides the traffic evenly among `count` agents.
     pub(super) fn of_one(self, count: u8) -> Wire {
         self.since(Wire { bytes: 0.0, packets: 0.0, resets: 0.0 }, f64::from(count))
     }
 }
 
 fn since(agent: &Agent, before: &Reading) -> Result<Usage> {
-    // The processor's time first: the answer to the question after it costs some.
+    // Read the CPU time first, because answering the stats request costs CPU.
     let (cpu, at) = (agent.process().cpu_time()?, Instant::now());
     let after = read(agent)?;
     let seconds = after.at.duration_since(before.at).as_secs_f64();
@@ -99,7 +99,7 @@ fn read(agent: &Agent) -> Result<Reading> {
     Ok(Reading { sent, received, cpu: agent.process().cpu_time()?, at: Instant::now() })
 }
 
-/// How many resets a network namespace has sent, from the file of its counters: a line with names, and one with numbers.
+/// Reads how many TCP resets a network namespace has sent from its `snmp` file at `path`.
 pub(crate) fn resets(path: &str) -> Result<f64> {
     let counters = fs::read_to_string(path).with_context(|| format!("cannot read {path}"))?;
     let mut tcp = counters.lines().filter(|line| line.starts_with("Tcp:")).map(str::split_whitespace);

@@ -1,4 +1,4 @@
-//! Hosts that name each other otherwise than by IPv4 address.
+//! Scenarios in which hosts use host names, IPv6 or automatically chosen addresses.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -12,7 +12,7 @@ pub(super) fn by_name(cluster: &mut Cluster<'_>) -> Result<()> {
     cluster.everyone_is_live()?;
     let generation_id = cluster.generation_id("host-3")?;
 
-    // Else the others would hear of it without ever looking up its name again.
+    // Keep host-3 from dialling, or the others would hear from it without resolving its name again.
     cluster.break_network("host-3 can open no exchange", &[Rule::NoDialling("host-3")])?;
     cluster.renumber("host-3", Ipv4Addr::new(10, 77, 0, 203))?;
     cluster.set("host-3", "moved", "yes")?;
@@ -36,7 +36,8 @@ pub(super) fn one_file(cluster: &mut Cluster<'_>) -> Result<()> {
     for name in cluster.others(&[]) {
         let address = cluster.host(name)?.gossip_address();
         is_live_at(cluster, name, &address)?;
-        cluster.says("what it chose", name, SOON, |_| cluster.log_has(name, &format!("auto chose {address}")))?;
+        cluster
+            .says("which address it chose", name, SOON, |_| cluster.log_has(name, &format!("auto chose {address}")))?;
     }
     // Too long for a datagram.
     let long = "x".repeat(3_000);
@@ -45,7 +46,8 @@ pub(super) fn one_file(cluster: &mut Cluster<'_>) -> Result<()> {
         view.reads("host-4", "long", &long)
     })?;
 
-    // host-4 gets two more addresses, which its routes never choose. The others learn of one only if host-4 gets through.
+    // Give host-4 two more addresses that its routes never pick as source. The others learn of one only if host-4's
+    // dials pass their firewalls.
     let first = cluster.host("host-4")?.address();
     let [second, third] = [104, 204].map(|last| IpAddr::from([10, 77, 0, last]));
     cluster.leave("host-4")?;

@@ -1,4 +1,4 @@
-//! What connections with certificates cost.
+//! A scenario that checks TLS connection reuse and session resumption.
 
 use std::time::Duration;
 
@@ -9,11 +9,11 @@ use crate::linux::cluster::Cluster;
 use crate::linux::interrupt;
 use crate::linux::measure::resets;
 
-/// Each meets each other in both directions meanwhile.
+/// Long enough for every agent to dial and be dialled by every other.
 const SETTLING: Duration = Duration::from_secs(10);
 const WATCHED_FOR: Duration = Duration::from_secs(20);
 
-/// What an agent has done so far.
+/// An agent's counts of TLS handshakes and TCP resets.
 struct Done {
     full: f64,
     resumed: f64,
@@ -31,14 +31,14 @@ pub(super) fn in_order(cluster: &mut Cluster<'_>) -> Result<()> {
         cluster.start_agent_with(&name, &["--reuse-connections=false"])?;
     }
     for (name, Done { full, resumed, resets }) in watch(cluster)? {
-        // A peer that is kept waiting by a busy machine is dialled twice, or gives up.
+        // Allow 10 %: on a busy machine a slow peer is dialled twice, or gives up.
         ensure!(resumed >= 20.0 && full <= resumed / 10.0, "{name} seldom resumes a session");
         ensure!(resets <= resumed / 10.0, "{name} ends connections with a reset");
     }
     cluster.nobody_was_declared_dead()
 }
 
-/// Returns what each agent does in `WATCHED_FOR`, once the cluster has settled.
+/// Returns each agent's handshakes and resets during `WATCHED_FOR`, once the cluster has settled.
 fn watch(cluster: &mut Cluster<'_>) -> Result<Vec<(String, Done)>> {
     cluster.everyone_is_live()?;
     cluster.live_together_for(SETTLING)?;

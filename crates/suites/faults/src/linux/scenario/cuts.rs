@@ -1,4 +1,4 @@
-//! Networks that part hosts from each other.
+//! Scenarios that cut hosts off from each other.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use crate::linux::cluster::{Cluster, SOON};
 use crate::linux::fault::Rule;
 use crate::linux::view::{Liveness, View};
 
-/// By then a detector knows what to expect, and a death is seen within seconds.
+/// How long a cluster runs before a fault, so that the failure detectors have gathered samples.
 const ACQUAINTANCE: Duration = Duration::from_secs(10);
 
 pub(super) fn link_down(cluster: &mut Cluster<'_>) -> Result<()> {
@@ -23,7 +23,7 @@ pub(super) fn link_down(cluster: &mut Cluster<'_>) -> Result<()> {
     cluster.holds_dead(&others, &["host-3"], deadline)?;
     cluster.holds_dead(&["host-3"], &others, deadline)?;
     cluster.holds_live(&others, &others, SOON)?;
-    // Other scenarios rely on the logs for deaths that did not happen; here are some that did.
+    // Other scenarios trust the logs to show that nobody died, so check here that real deaths are logged.
     cluster.logs_tell_of_deaths(&others, &["host-3"])?;
 
     cluster.plug_in("host-3")?;
@@ -31,7 +31,7 @@ pub(super) fn link_down(cluster: &mut Cluster<'_>) -> Result<()> {
     let everyone = cluster.others(&[]);
     cluster.reads(&everyone, "host-3", "written", "apart")?;
     cluster.reads(&everyone, "host-1", "written", "meanwhile")?;
-    cluster.until("host-3 is back as the generation it was", &everyone, SOON, |view| {
+    cluster.until("host-3 is back with the same generation", &everyone, SOON, |view| {
         view.member("host-3").is_some_and(|member| member.generation_id == generation_id)
     })
 }
@@ -42,7 +42,7 @@ pub(super) fn partition(cluster: &mut Cluster<'_>) -> Result<()> {
     cluster.live_together_for(ACQUAINTANCE)?;
 
     let both_ways = [Rule::OneWay { from: &two, to: &three }, Rule::OneWay { from: &three, to: &two }];
-    let deadline = cluster.break_network("host-1 and host-2 are parted from the rest", &both_ways)?;
+    let deadline = cluster.break_network("host-1 and host-2 are cut off from the rest", &both_ways)?;
     cluster.set("host-1", "side", "two")?;
     cluster.set("host-4", "side", "three")?;
     cluster.holds_dead(&two, &three, deadline)?;
@@ -70,8 +70,8 @@ pub(super) fn one_way(cluster: &mut Cluster<'_>) -> Result<()> {
     let everyone_is_live = |view: &View| view.names(Liveness::Live).len() == everyone;
 
     let one_pair = [Rule::OneWay { from: &["host-1"], to: &["host-2"] }];
-    cluster.break_network("what host-1 sends to host-2 vanishes, not what host-2 sends to host-1", &one_pair)?;
-    cluster.hold("everyone is live at everyone", cluster.time_to_death(), everyone_is_live)?;
+    cluster.break_network("packets from host-1 to host-2 are dropped, but not the reverse", &one_pair)?;
+    cluster.hold("all agents see each other as live", cluster.time_to_death(), everyone_is_live)?;
     cluster.set("host-1", "across", "there")?;
     cluster.set("host-2", "across", "back")?;
     cluster.reads(&["host-2"], "host-1", "across", "there")?;
@@ -80,10 +80,10 @@ pub(super) fn one_way(cluster: &mut Cluster<'_>) -> Result<()> {
     cluster.nobody_was_declared_dead()?;
 
     let deadline =
-        cluster.break_network("all that host-5 sends vanishes, not what is sent to it", &[Rule::Mute("host-5")])?;
+        cluster.break_network("packets from host-5 are dropped, but not those to it", &[Rule::Mute("host-5")])?;
     let others = cluster.others(&["host-5"]);
     cluster.holds_dead(&others, &["host-5"], deadline)?;
-    // No connection comes about, so it hears nothing either.
+    // No connection can be established, so host-5 hears nothing either.
     cluster.holds_dead(&["host-5"], &others, deadline)?;
     cluster.holds_live(&others, &others, SOON)?;
     cluster.heal()?;

@@ -36,14 +36,14 @@ pub(super) fn late_seed(cluster: &mut Cluster<'_>) -> Result<()> {
 pub(super) fn twenty_hosts(cluster: &mut Cluster<'_>) -> Result<()> {
     cluster.everyone_is_live()?;
     let everyone = cluster.others(&[]);
-    cluster.until("the first key of everyone is everywhere", &everyone, SOON, |view| {
+    cluster.until("every agent has every member's first key", &everyone, SOON, |view| {
         everyone.iter().all(|name| view.reads(name, "host", name))
     })?;
     cluster.set("host-20", "colour", "green")?;
     cluster.reads(&everyone, "host-20", "colour", "green")?;
 
     cluster.leave("host-7")?;
-    cluster.until("host-7 left, at all others", &cluster.others(&[]), SOON, |view| {
+    cluster.until("all others see host-7 as left", &cluster.others(&[]), SOON, |view| {
         view.holds("host-7", Liveness::Left) && view.names(Liveness::Live).len() == 19
     })?;
     cluster.nobody_was_declared_dead()

@@ -1,4 +1,4 @@
-//! Agents that say goodbye.
+//! A scenario in which an agent leaves gracefully and comes back.
 
 use std::time::Duration;
 
@@ -14,8 +14,8 @@ pub(super) fn and_coming_back(cluster: &mut Cluster<'_>) -> Result<()> {
 
     cluster.leave("host-4")?;
     let others = cluster.others(&[]);
-    cluster.until("host-4 left, at all others", &others, SOON, |view| view.holds("host-4", Liveness::Left))?;
-    // By then it would be dead to anyone who had missed its goodbye.
+    cluster.until("all others see host-4 as left", &others, SOON, |view| view.holds("host-4", Liveness::Left))?;
+    // Within this time, any agent that missed the farewell would declare host-4 dead.
     cluster.hold("host-4 stays left at all others", cluster.time_to_death(), |view| {
         view.holds("host-4", Liveness::Left)
     })?;
@@ -26,7 +26,7 @@ pub(super) fn and_coming_back(cluster: &mut Cluster<'_>) -> Result<()> {
     cluster.everyone_is_live()?;
     let after = cluster.generation_id("host-4")?;
     ensure!(after > before, "the generation went from {before} to {after}");
-    cluster.until("host-4 is its new generation everywhere", &cluster.others(&[]), SOON, |view| {
+    cluster.until("all agents see the new generation of host-4", &cluster.others(&[]), SOON, |view| {
         view.member("host-4").is_some_and(|member| member.generation_id == after)
     })
 }

@@ -1,4 +1,4 @@
-//! The scenarios: each one a story of a cluster on several hosts, told by a function of its own.
+//! The fault scenarios. Each is a function that drives a cluster of several hosts.
 
 mod addresses;
 mod certificates;
@@ -23,14 +23,13 @@ use crate::linux::network::Addressing;
 use crate::linux::report::{Report, Row};
 use crate::linux::view::View;
 
-/// So many lines of each log are printed after a failure.
+/// How many lines of each agent's log are printed after a failure.
 const LOG_LINES: usize = 12;
 
-/// One scenario.
 pub(crate) struct Scenario {
-    /// What it is called on the command line.
+    /// The scenario's name on the command line.
     pub(crate) name: &'static str,
-    /// What it shows, in a line.
+    /// A one-line description of what the scenario checks.
     pub(crate) about: &'static str,
     setup: fn() -> Setup,
     play: fn(&mut Cluster<'_>) -> Result<()>,
@@ -40,7 +39,7 @@ pub(crate) struct Scenario {
 pub(crate) const ALL: &[Scenario] = &[
     Scenario {
         name: "forming",
-        about: "5 hosts form a cluster from one seed; a key set, changed and deleted on one is so on all",
+        about: "5 hosts form a cluster from one seed; setting, changing and deleting a key on one reaches all",
         setup: Setup::default,
         play: forming::five_hosts,
     },
@@ -88,31 +87,33 @@ pub(crate) const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "link-down",
-        about: "the link of one host goes down: it is dead at the others in time, and back after link up",
+        about: "one host's link goes down: the others declare it dead in time, and it rejoins when the link is back",
         setup: Setup::default,
         play: cuts::link_down,
     },
     Scenario {
         name: "partition",
-        about: "2 and 3 hosts are parted: each side goes on by itself; healed, the writes of both are everywhere",
+        about: "2 hosts are partitioned from 3: each side keeps working; after healing, all hosts have both sides' writes",
         setup: Setup::default,
         play: cuts::partition,
     },
     Scenario {
         name: "one-way",
-        about: "what one host sends another vanishes: both live on through the rest; then all that one host sends",
+        about: "one host's packets to another are dropped: both stay live through the rest; then all of one host's \
+             packets are dropped",
         setup: Setup::default,
         play: cuts::one_way,
     },
     Scenario {
         name: "packet-loss",
-        about: "with a key, 30 % of all packets are lost for 60 s: nobody is declared dead, and news arrive",
+        about: "with a key, 30 % of all packets are lost for 60 s: nobody is declared dead, and updates arrive",
         setup: with_key,
         play: poor_links::packet_loss,
     },
     Scenario {
         name: "long-packets",
-        about: "long packets from and to a host vanish: what is short arrives, and the host's agent says what does not",
+        about: "long packets from and to a host are dropped: short values arrive, and the host's agent warns about \
+             the rest",
         setup: || Setup { hosts: 3, ..slow::usual_interval() },
         play: poor_links::long_packets,
     },
@@ -130,7 +131,8 @@ pub(crate) const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "only-tcp",
-        about: "with a key, UDP is dropped between 2 and 3 hosts: nobody is suspected for it, news arrive, and a crash is seen in time",
+        about: "with a key, UDP is dropped between 2 and 3 hosts: nobody is suspected for it, updates arrive, and a \
+             crash is seen in time",
         setup: with_key,
         play: poor_links::only_tcp,
     },
@@ -148,7 +150,8 @@ pub(crate) const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "stopped",
-        about: "an agent is stopped by SIGSTOP: for 2.5 s, which kills nobody, and until it is dead; it comes back by itself",
+        about: "an agent is stopped by SIGSTOP: first for 2.5 s, which causes no death, then until it is declared \
+             dead; it rejoins by itself",
         setup: slow::usual_interval,
         play: slow::stopped,
     },
@@ -170,7 +173,8 @@ fn with_key() -> Setup {
     Setup { encryption: Encryption::Key, ..Setup::default() }
 }
 
-/// Plays the scenarios of these names, or all where there are none, and reports. A failed one is no error here.
+/// Runs the scenarios in `names`, or all if `names` is empty. A failed scenario appears in the report and is not an
+/// error.
 pub(crate) fn run(program: &Program, names: &[String]) -> Result<Report> {
     let chosen = |scenario: &&Scenario| names.is_empty() || names.iter().any(|name| name == scenario.name);
     let mut report = Report::default();
@@ -189,7 +193,7 @@ impl Scenario {
             Ok(mut cluster) => self.play_in(&mut cluster),
             Err(error) => (Vec::new(), Err(error.context("the cluster did not start"))),
         };
-        // When the user wants to stop, that is no failure of the scenario.
+        // An interrupted scenario does not count as failed.
         interrupt::check()?;
         let has_passed = result.is_ok();
         if let Err(error) = result {
@@ -213,7 +217,7 @@ impl Scenario {
             }
         };
         if result.is_err() && !interrupt::is_raised() {
-            cluster.tell(format_args!("the logs end so:\n{}", cluster.log_tails(LOG_LINES)));
+            cluster.tell(format_args!("the end of each log:\n{}", cluster.log_tails(LOG_LINES)));
         }
         (views, result)
     }

@@ -12,8 +12,8 @@ const VALUE_BYTES: usize = 60_000;
 const TIMES: usize = 10;
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Limits what each host sends to `KBITS` a second. Each value has to reach all others within twice the time of plain
-/// connections from its owner to each, plus 2 s, for at most twice its bytes.
+/// Limits each host's upload to `KBITS` kbit/s. Each value must reach all other hosts within twice the time that plain
+/// connections from its owner would take, plus 2 s, and cost at most twice the bytes.
 pub(super) fn long_values<const KBITS: u32>(cluster: &mut Cluster<'_>) -> Result<()> {
     cluster.everyone_is_live()?;
     let (everyone, readers) = (cluster.others(&[]), cluster.others(&["host-1"]));

@@ -1,4 +1,4 @@
-//! Networks that work badly.
+//! Scenarios with lossy, filtered or small-MTU links.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -13,10 +13,10 @@ use crate::linux::view::{Liveness, View};
 const LOSS_PERCENT: u8 = 30;
 const LOSS_TIME: Duration = Duration::from_secs(60);
 
-/// Values that go one after the other from one host to another.
+/// How many values are sent in sequence from one host to another to time the gossip.
 const VALUES: u32 = 20;
-/// They take so much longer at most while a host's packets vanish. Were rounds to wait for it, each that dials it would
-/// take the 3 s of a connect timeout.
+/// How much longer the values may take while a host is blackholed. If rounds waited for that host, each round that
+/// dials it would add the 3 s connect timeout.
 const LONGEST_DELAY: Duration = Duration::from_secs(3);
 
 pub(super) fn packet_loss(cluster: &mut Cluster<'_>) -> Result<()> {
@@ -27,11 +27,11 @@ pub(super) fn packet_loss(cluster: &mut Cluster<'_>) -> Result<()> {
     for name in &everyone {
         cluster.set(name, "lossy", name)?;
     }
-    cluster.until("the news of everyone are everywhere", &everyone, SOON, |view| {
+    cluster.until("every agent has every member's update", &everyone, SOON, |view| {
         everyone.iter().all(|name| view.reads(name, "lossy", name))
     })?;
     let live = everyone.len();
-    cluster.hold("everyone is live at everyone", LOSS_TIME, |view| view.names(Liveness::Live).len() == live)?;
+    cluster.hold("all agents see each other as live", LOSS_TIME, |view| view.names(Liveness::Live).len() == live)?;
     cluster.nobody_was_declared_dead()?;
     let drops = cluster.heal()?;
     let percent = drops.dropped * 100 / drops.seen.max(1);
@@ -60,7 +60,7 @@ pub(super) fn blackhole(cluster: &mut Cluster<'_>) -> Result<()> {
     cluster.everyone_is_live()
 }
 
-/// So long does it take until an agent has given up datagrams with each of the others.
+/// How long an agent takes to give up on datagrams with each of the others.
 const WITHOUT_UDP: Duration = Duration::from_secs(30);
 
 pub(super) fn only_tcp(cluster: &mut Cluster<'_>) -> Result<()> {
@@ -70,12 +70,12 @@ pub(super) fn only_tcp(cluster: &mut Cluster<'_>) -> Result<()> {
     cluster.break_network("UDP between host-1, host-2 and the others vanishes", &[rule])?;
     let everyone = cluster.others(&[]);
     let live = everyone.len();
-    cluster.hold("everyone is live at everyone", WITHOUT_UDP, |view| view.names(Liveness::Live).len() == live)?;
+    cluster.hold("all agents see each other as live", WITHOUT_UDP, |view| view.names(Liveness::Live).len() == live)?;
     cluster.set("host-1", "over", "tcp")?;
     cluster.reads(&everyone, "host-1", "over", "tcp")?;
     cluster.nobody_was_declared_dead()?;
     let unanswered = metric(cluster.host("host-1")?, "tidings_datagrams_failed_total{reason=\"unanswered\"}")?;
-    ensure!(unanswered > 0.0, "host-1 counts no datagram that was not answered");
+    ensure!(unanswered > 0.0, "host-1 counts no unanswered datagram");
     let deadline = cluster.unplug("host-5")?;
     cluster.holds_dead(&cluster.others(&["host-5"]), &["host-5"], deadline)?;
     cluster.plug_in("host-5")?;
@@ -93,7 +93,7 @@ pub(super) fn narrow_path(cluster: &mut Cluster<'_>) -> Result<()> {
     for name in &everyone {
         cluster.host(name)?.namespace().ip(&format!("link set eth0 mtu {NARROWEST}\n"))?;
     }
-    // Around the length at which a connection takes the place of a datagram, and far beyond.
+    // Lengths around the switch from datagrams to connections, and one far above it.
     for length in (900..=1_300).step_by(40).chain([20_000]) {
         let value = "v".repeat(length);
         cluster.set("host-1", "long", &value)?;
@@ -111,11 +111,11 @@ pub(super) fn narrow_path(cluster: &mut Cluster<'_>) -> Result<()> {
     cluster.nobody_was_declared_dead()
 }
 
-/// More than the short messages of agents, and less than a full segment of TCP.
+/// Longer than the agents' short messages, but shorter than a full TCP segment.
 const LONGEST_PACKET: u16 = 1_400;
-/// An agent that has been up for so long stays ready whatever then fails to arrive.
+/// After this uptime, an agent stays ready even if key-values fail to arrive.
 const JOINING: Duration = Duration::from_secs(40);
-/// For a warning that waits to see whether news is merely under way.
+/// The deadline for a warning that the agent delays in case the data is merely in flight.
 const WARNED: Duration = Duration::from_secs(90);
 
 pub(super) fn long_packets(cluster: &mut Cluster<'_>) -> Result<()> {
@@ -131,17 +131,17 @@ pub(super) fn long_packets(cluster: &mut Cluster<'_>) -> Result<()> {
     cluster.set("host-1", "short", "value")?;
     // Exchanges hang meanwhile, each until its deadline.
     let is_there = |view: &View| view.reads("host-1", "short", "value");
-    cluster.until("the short value at both others", &["host-2", "host-3"], WARNED, is_there)?;
+    cluster.until("the short value reaches both other hosts", &["host-2", "host-3"], WARNED, is_there)?;
     let is_warned_of = |host: &_| {
         let found = notices(host)?;
         Ok(found.iter().any(|(code, text)| code == "key-values-missing" && text.starts_with(PROBLEM)))
     };
     cluster.says("whose key-values are missing", "host-3", WARNED, is_warned_of)?;
-    cluster.says("so in its log", "host-3", WARNED, |_| cluster.log_has("host-3", PROBLEM))?;
-    cluster.says("that it is ready all the same", "host-3", SOON, |host| Ok(unready(host)?.is_none()))?;
-    ensure!(!is_warned_of(cluster.host("host-2")?)?, "host-2 lacks nothing");
+    cluster.says("the same in its log", "host-3", WARNED, |_| cluster.log_has("host-3", PROBLEM))?;
+    cluster.says("that it is still ready", "host-3", SOON, |host| Ok(unready(host)?.is_none()))?;
+    ensure!(!is_warned_of(cluster.host("host-2")?)?, "host-2 warns although it lacks nothing");
 
-    // Who has never been complete must not be put into service.
+    // An agent that has never had the complete state must not report ready.
     cluster.heal()?;
     cluster.leave("host-3")?;
     vanish(cluster)?;
@@ -153,15 +153,15 @@ pub(super) fn long_packets(cluster: &mut Cluster<'_>) -> Result<()> {
     cluster.says("whose key-values are missing", "host-3", WARNED, is_warned_of)?;
 
     cluster.heal()?;
-    // They are asked for now and then only.
-    cluster.says("nothing of it any more", "host-3", WARNED, |host| {
+    // Missing key-values are requested only occasionally, so recovery takes a while.
+    cluster.says("that it is ready, with no warning", "host-3", WARNED, |host| {
         Ok(!is_warned_of(host)? && unready(host)?.is_none())
     })?;
     cluster.until("the long value", &["host-3"], SOON, |view| view.reads("host-1", "long", &"v".repeat(5_000)))?;
     cluster.nobody_was_declared_dead()
 }
 
-/// How long it takes for so many values to go from one host to another, each set when the one before has come.
+/// Times `VALUES` values from host-1 to host-2, each set once the previous one has arrived.
 fn time_of_values(cluster: &Cluster<'_>, key: &str) -> Result<Duration> {
     let start = Instant::now();
     for number in 1..=VALUES {

@@ -1,4 +1,4 @@
-//! Whether real agents cost what the simulator says, and see a crash when it says so.
+//! Checks that real agents match the simulator's predictions of traffic and crash detection time.
 
 use std::time::{Duration, Instant};
 
@@ -12,16 +12,16 @@ use crate::linux::fault::Rule;
 use crate::linux::interrupt;
 use crate::linux::scenario::slow;
 
-/// What they said at their start has died away after this.
+/// How long to wait for the start-up traffic to subside.
 const SETTLING: Duration = Duration::from_secs(20);
-/// For so long the bytes are counted.
+/// How long traffic is counted.
 const COUNTED: Duration = Duration::from_secs(20);
 /// The host that vanishes.
 const VICTIM: &str = "host-20";
 
 /// The percentages of packets that are lost.
 const LOSSES: [u8; 2] = [0, 30];
-/// By these factors, one real run may differ from one simulated run. A single crash is seen a second sooner or later by
+/// The factors by which a real run may differ from a simulated one. Detecting a single crash varies by a second by
 /// chance.
 const BYTES_FACTOR: f64 = 1.5;
 const TIME_FACTOR: f64 = 2.0;

@@ -1,4 +1,4 @@
-//! Processes that are stopped for a while, and one that hardly gets to run.
+//! Scenarios with an agent that is paused or starved of CPU.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,32 +15,32 @@ use crate::linux::interrupt;
 use crate::linux::network::Host;
 use crate::linux::view::Liveness;
 
-/// The host whose agent is slow, and those that have nothing wrong with them.
+/// The host whose agent is paused or starved.
 const SLOW: &str = "host-5";
 const HEALTHY: [&str; 4] = ["host-1", "host-2", "host-3", "host-4"];
 
-/// How long all have known each other when a fault begins.
+/// How long the cluster runs before a fault begins.
 const ACQUAINTANCE: Duration = Duration::from_secs(10);
-/// For so long everyone is watched once a fault is over: a false death may come some rounds after it.
+/// How long to keep watching after a fault ends, since a false death may come a few rounds later.
 const AFTERMATH: Duration = Duration::from_secs(10);
 
-/// Short stops kill nobody.
+/// A pause that must not cause a death.
 const SHORT_STOP: Duration = Duration::from_millis(2_500);
 const SHORT_STOPS: u32 = 5;
-/// From the beginning of one to that of the next.
+/// The time from the start of one short pause to the start of the next.
 const BETWEEN: Duration = Duration::from_secs(8);
-/// It is dead at the others long before the end of this one.
+/// A pause long enough for the other agents to declare the paused one dead.
 const LONG_STOP: Duration = Duration::from_secs(30);
 
-/// The share of a core that a starved agent has, in percent, and for how long.
+/// The percentage of a core that the starved agent gets.
 const STARVED_PERCENT: u64 = 5;
 const STARVED_TIME: Duration = Duration::from_secs(60);
-/// An idle agent needs less than its share; so many readers of its API make it need more.
+/// The number of API readers that push the agent over its CPU share. An idle agent would stay below it.
 const READERS: usize = 3;
-/// In so many of the 600 periods the agent has to wait at least, or it was not starved.
+/// The agent counts as starved only if it was throttled in at least this many of the 600 periods.
 const LEAST_THROTTLED: u64 = 100;
 
-/// The interval that users have, where it matters how long a silence is.
+/// Returns a setup with the default gossip interval of 1 s, for scenarios in which the length of a silence matters.
 pub(super) fn usual_interval() -> Setup {
     Setup { gossip_interval: Duration::from_secs(1), ..Setup::default() }
 }
@@ -51,7 +51,7 @@ pub(super) fn stopped(cluster: &mut Cluster<'_>) -> Result<()> {
     for number in 1..=SHORT_STOPS {
         let begin = Instant::now();
         let stop = Stop::of(cluster, SLOW)?;
-        // Nobody is asked meanwhile: an answer that is late would make the stop longer. The logs keep what happened.
+        // Query no agent meanwhile, since a late answer would lengthen the pause. The logs record any deaths.
         interrupt::sleep(SHORT_STOP)?;
         let time = stop.end()?;
         cluster.tell(format_args!("{SLOW} was stopped for {time:.2?}, {number} of {SHORT_STOPS} times"));
@@ -64,15 +64,15 @@ pub(super) fn stopped(cluster: &mut Cluster<'_>) -> Result<()> {
     cluster.holds_dead(&HEALTHY, &[SLOW], begin + cluster.time_to_death())?;
     interrupt::sleep(LONG_STOP.saturating_sub(begin.elapsed()))?;
     let time = stop.end()?;
-    cluster.tell(format_args!("{SLOW} goes on after {time:.1?}"));
+    cluster.tell(format_args!("{SLOW} resumes after {time:.1?}"));
     cluster.everyone_is_live()?;
     everyone_stays_live(cluster, AFTERMATH)?;
     cluster.logs_tell_of_deaths(&HEALTHY, &[SLOW])?;
-    // Whoever was stopped itself has missed the others' heartbeats, and knows why.
+    // The paused agent missed the others' heartbeats, but notices its own pause and declares nobody dead.
     cluster.logs_tell_of_deaths(&[SLOW], &[])?;
-    cluster.tell(format_args!("each log of the others tells of one death, that of {SLOW}; its own tells of none"));
+    cluster.tell(format_args!("each other agent logged one death, that of {SLOW}, which itself logged none"));
     let generation_id = cluster.generation_id(SLOW)?;
-    cluster.until("it is back as the same generation", &HEALTHY, SOON, |view| {
+    cluster.until("the stopped agent is back with the same generation", &HEALTHY, SOON, |view| {
         view.member(SLOW).is_some_and(|member| member.generation_id == generation_id)
     })
 }
@@ -86,10 +86,10 @@ pub(super) fn starved(cluster: &mut Cluster<'_>) -> Result<()> {
     while_read(cluster.host(SLOW)?, || set_on_the_healthy(cluster, &mut deaths))?;
     let throttled = share.throttled()?;
     drop(share);
-    cluster.tell(format_args!("{SLOW} had to wait in {throttled} periods of 0.1 s, and has its core again"));
+    cluster.tell(format_args!("{SLOW} was throttled in {throttled} periods of 0.1 s, and is no longer limited"));
     ensure!(
         throttled >= LEAST_THROTTLED,
-        "{SLOW} was not starved: it had to wait in {throttled} periods of 0.1 s only"
+        "{SLOW} was not starved: it was throttled in only {throttled} periods of 0.1 s"
     );
     cluster.everyone_is_live()?;
     everyone_stays_live(cluster, AFTERMATH)?;
@@ -97,7 +97,7 @@ pub(super) fn starved(cluster: &mut Cluster<'_>) -> Result<()> {
     deaths.are_all_of(SLOW, cluster)
 }
 
-/// Sets keys on one healthy host after the other, and waits for each at all of them.
+/// Sets a key on each healthy host in turn for `STARVED_TIME`, and waits for each value to reach all healthy hosts.
 fn set_on_the_healthy(cluster: &Cluster<'_>, deaths: &mut Deaths) -> Result<()> {
     let (mut number, mut slowest) = (0_u32, Duration::ZERO);
     for writer in HEALTHY.iter().cycle() {
@@ -119,22 +119,22 @@ fn set_on_the_healthy(cluster: &Cluster<'_>, deaths: &mut Deaths) -> Result<()> 
     Ok(())
 }
 
-/// Watches that everyone holds everyone for live.
+/// Checks that all agents keep seeing each other as live throughout `time`.
 fn everyone_stays_live(cluster: &Cluster<'_>, time: Duration) -> Result<()> {
     let live = cluster.others(&[]).len();
-    cluster.hold("everyone is live at everyone", time, |view| view.names(Liveness::Live).len() == live)
+    cluster.hold("all agents see each other as live", time, |view| view.names(Liveness::Live).len() == live)
 }
 
-/// Does `work` while readers that never have enough of it read this host's API.
+/// Runs `work` while `READERS` threads query the host's API in a tight loop.
 fn while_read(host: &Host, work: impl FnOnce() -> Result<()>) -> Result<()> {
     let is_over = AtomicBool::new(false);
     thread::scope(|scope| {
-        // After a panic too: the scope waits for the readers.
+        // Stop the readers even after a panic, because the scope waits for them.
         let _over = RaiseOnDrop(&is_over);
         for _ in 0..READERS {
             scope.spawn(|| {
                 while !is_over.load(Ordering::Relaxed) {
-                    // It is slow, and may answer too late.
+                    // The starved agent may time out, which is fine.
                     let _ = agent::view(host);
                 }
             });
@@ -143,7 +143,7 @@ fn while_read(host: &Host, work: impl FnOnce() -> Result<()>) -> Result<()> {
     })
 }
 
-/// A flag that is raised in the end.
+/// Sets a flag when dropped.
 struct RaiseOnDrop<'a>(&'a AtomicBool);
 
 impl Drop for RaiseOnDrop<'_> {
@@ -152,7 +152,7 @@ impl Drop for RaiseOnDrop<'_> {
     }
 }
 
-/// An agent whose process is stopped. Dropping it lets the process go on, so that it answers after a failure too.
+/// An agent paused with SIGSTOP. Dropping the guard resumes the agent, so that it answers after a failure too.
 struct Stop<'a> {
     cluster: &'a Cluster<'a>,
     name: &'a str,
@@ -165,7 +165,7 @@ impl<'a> Stop<'a> {
         Ok(Stop { cluster, name, begin: Instant::now() })
     }
 
-    /// Lets it go on, and says how long it was stopped. That it was stopped is the kernel's word.
+    /// Resumes the agent and returns how long it was paused. Fails if the kernel does not report it as stopped.
     fn end(self) -> Result<Duration> {
         ensure!(self.cluster.is_stopped(self.name)?, "{} was not stopped", self.name);
         self.cluster.signal(self.name, Signal::CONT)?;
@@ -175,20 +175,20 @@ impl<'a> Stop<'a> {
 
 impl Drop for Stop<'_> {
     fn drop(&mut self) {
-        // It may have ended. To a process that runs the signal means nothing.
+        // The process may have exited. SIGCONT has no effect on one that is running.
         let _ = self.cluster.signal(self.name, Signal::CONT);
     }
 }
 
-/// The deaths that were told of since a fault began.
+/// The deaths that agents have logged since a fault began.
 struct Deaths {
     begin: Instant,
-    /// How many of those in each host's log we have told.
+    /// How many of each host's logged deaths have been printed.
     told: BTreeMap<String, usize>,
 }
 
 impl Deaths {
-    /// Tells what is new.
+    /// Prints the deaths logged since the last call.
     fn tell_new(&mut self, cluster: &Cluster<'_>) -> Result<()> {
         for name in cluster.others(&[]) {
             let told = self.told.entry(name.to_owned()).or_default();
@@ -201,11 +201,11 @@ impl Deaths {
         Ok(())
     }
 
-    /// Fails when anybody declared somebody else dead.
+    /// Fails if any agent declared a member other than `name` dead.
     fn are_all_of(&self, name: &str, cluster: &Cluster<'_>) -> Result<()> {
         for at in cluster.others(&[]) {
             let deaths = cluster.deaths_told_by(at)?;
-            ensure!(deaths.iter().all(|dead| dead == name), "{at} took healthy hosts for dead: {}", deaths.join(", "));
+            ensure!(deaths.iter().all(|dead| dead == name), "{at} declared healthy hosts dead: {}", deaths.join(", "));
         }
         let count: usize = self.told.values().sum();
         cluster.tell(format_args!("{name} was declared dead {count} times, and nobody else"));

@@ -1,4 +1,4 @@
-//! One agent of the soak, and what it was told to publish.
+//! One agent of the soak test, and the key-values that it should be publishing.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -15,10 +15,10 @@ use crate::linux::view::View;
 
 /// How many key-values an agent keeps.
 const KEYS: usize = 10;
-/// The exit code of an agent whose goodbye reached too few members in time.
+/// The exit code of an agent whose farewell reached too few members in time.
 const TOO_FEW_TOLD: i32 = 3;
 
-/// A running agent. Dropping it kills it.
+/// A running agent, killed on drop.
 #[derive(Debug)]
 pub(super) struct Agent {
     number: u16,
@@ -28,14 +28,14 @@ pub(super) struct Agent {
 }
 
 impl Agent {
-    /// The number gives it its name and its address. Numbers 1 and 2 are the seeds.
+    /// Starts an agent whose name and address derive from `number`. Agents 1 and 2 are the seeds.
     pub(super) fn start(program: &Program, number: u16, keys: &KeyFile) -> Result<Agent> {
         let gossip = |number| address(number, 7000).to_string();
         let mut command = Command::new(program.path());
         command.args(["agent", "--name", &name(number), "--listen", &gossip(number)]);
         command.args(["--http", &http(number).to_string(), "--seed", &gossip(1), "--seed", &gossip(2)]);
         command.arg("--key-file").arg(keys.path());
-        // By default these are hours, and no run would see anything removed.
+        // The default grace periods are hours long, so a run would never see anything removed.
         command.args(["--marked-for-deletion-grace-period", "10s", "--failure-detector-dead-node-grace-period", "30s"]);
         command.env("RUST_LOG", "warn").env_remove("TIDINGS_HTTP_TOKEN").process_group(0);
         let process = Running::start(&mut command, "event=ready").with_context(|| name(number))?;
@@ -54,18 +54,19 @@ impl Agent {
         http(self.number)
     }
 
-    /// Its key-values, without those that expire.
+    /// Returns the key-values that the agent has published, except those that expire.
     pub(super) const fn published(&self) -> &BTreeMap<String, String> {
         &self.published
     }
 
-    /// Adds a key, changes one, sets one that expires, or deletes the oldest. No name of a key is used twice.
+    /// Makes one write: adds a key, changes one, sets one that expires, or deletes the oldest. Added keys always get
+    /// new names.
     pub(super) fn write(&mut self) -> Result<()> {
         self.writes += 1;
         if self.published.len() > KEYS
             && let Some((oldest, _)) = self.published.pop_first()
         {
-            // A request that is repeated may find the key gone.
+            // A retried request may find the key already deleted.
             return self.request("DELETE", &format!("/v1/keys/{oldest}"), "", &[200, 404]).map(drop);
         }
         // Some values do not fit a datagram, and travel over TCP.
@@ -81,7 +82,8 @@ impl Agent {
         Ok(())
     }
 
-    /// Has it read the key file. It refuses until it has heard that all members are ready for the change.
+    /// Asks the agent to reload its key file. The agent refuses until it knows that all members are ready for the
+    /// change.
     pub(super) fn reload(&self) -> Result<Attempt> {
         let (status, answer) = self.request("POST", "/v1/reload", "", &[200, 409])?;
         Ok(Attempt::done_if(status == 200, || format!("{} refuses its keys: {answer}", self.name())))
@@ -92,7 +94,7 @@ impl Agent {
     }
 
     pub(super) fn read(&self) -> Result<Reading> {
-        // Before the request, which takes a socket itself.
+        // List the descriptors before the request, which itself uses a socket.
         let descriptors = self.process.descriptors()?;
         let sockets = descriptors.iter().filter(|target| target.starts_with("socket:")).count();
         let metrics = self.get("/metrics")?;
@@ -112,7 +114,7 @@ impl Agent {
         kill_process(Pid::from_child(self.process.child()), signal).with_context(|| self.name())
     }
 
-    /// Has it leave the cluster, and waits for its end.
+    /// Makes the agent leave the cluster and waits for it to exit.
     pub(super) fn leave(mut self) -> Result<()> {
         self.signal(Signal::TERM)?;
         let goes_on = || Attempt::NotYet(format!("{} has not left", name(self.number)));
@@ -121,7 +123,7 @@ impl Agent {
         Ok(())
     }
 
-    /// Fails if one of its tasks has panicked, which the process may survive.
+    /// Fails if the agent's log shows a panic, which the process may have survived.
     pub(super) fn check_log(&self) -> Result<()> {
         match self.process.log().iter().find(|line| line.contains("panicked")) {
             Some(line) => bail!("{}: {line}", self.name()),
@@ -137,7 +139,7 @@ impl Agent {
         self.request("PUT", &format!("/v1/keys/{key}"), value, &[200]).map(drop)
     }
 
-    /// Repeats a request that ran into one of the agent's time limits, as it may on a busy machine.
+    /// Sends an HTTP request, and retries it if it hits one of the agent's time limits, as it may on a busy machine.
     fn request(&self, method: &str, path: &str, body: &str, expected: &[u16]) -> Result<(u16, String)> {
         let call = format!("{method} {path} at {}", self.name());
         until(|| match self.request_once(method, path, body) {

@@ -1,4 +1,4 @@
-//! The agents of the soak, and the load that they are under.
+//! The agents of the soak test, and the load applied to them.
 
 use std::mem;
 
@@ -11,7 +11,7 @@ use super::history::History;
 use super::wait::{Attempt, until};
 use super::watchers::Watchers;
 
-/// So many agents come and go. The others, the residents, run from start to end, and are measured.
+/// The number of agents that join and leave. The others, the residents, run throughout and are measured.
 const VISITORS: usize = 3;
 const WRITES_PER_STEP: usize = 2;
 
@@ -68,12 +68,11 @@ impl<'a> Cluster<'a> {
         &self.history
     }
 
-    /// Takes out the visitor that has stayed longest. It still runs.
+    /// Removes the oldest visitor from the list and returns it, still running.
     pub(super) fn take_visitor(&mut self) -> Agent {
         self.agents.remove(self.residents)
     }
 
-    /// Starts the agent of this number.
     pub(super) fn add(&mut self, number: u16) -> Result<()> {
         self.agents.push(Agent::start(self.program, number, &self.key_file)?);
         Ok(())
@@ -85,7 +84,7 @@ impl<'a> Cluster<'a> {
         self.add(self.last_number)
     }
 
-    /// Stops the process of a resident while `meanwhile` runs.
+    /// Keeps a resident's process stopped with SIGSTOP while `meanwhile` runs.
     pub(super) fn pause(&mut self, resident: usize, meanwhile: impl FnOnce(&mut Self) -> Result<()>) -> Result<()> {
         self.agents[resident].signal(Signal::STOP)?;
         self.paused = Some(resident);
@@ -94,7 +93,7 @@ impl<'a> Cluster<'a> {
         self.agents[resident].signal(Signal::CONT).and(outcome)
     }
 
-    /// Changes the cluster's key under load, in the three steps that an operator takes.
+    /// Rotates the cluster key under load, in the three steps that an operator takes.
     pub(super) fn change_key(&mut self) -> Result<()> {
         let new = new_key(self.program)?;
         let old = mem::replace(&mut self.key, new.clone());
@@ -107,7 +106,7 @@ impl<'a> Cluster<'a> {
         Ok(())
     }
 
-    /// Writes, and has watchers come and go, until `attempt` is done.
+    /// Keeps writing keys and replacing watchers until `attempt` is done.
     pub(super) fn work_until(&mut self, attempt: impl Fn(&Self) -> Result<Attempt>) -> Result<()> {
         until(|| {
             self.step()?;

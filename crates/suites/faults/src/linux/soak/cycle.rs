@@ -1,4 +1,4 @@
-//! What happens to the cluster between two rests.
+//! One cycle of the soak test: the load and faults between two idle checks.
 
 use anyhow::{Context as _, Result};
 
@@ -6,10 +6,10 @@ use super::cluster::Cluster;
 use super::wait::Attempt;
 use crate::linux::view::Liveness;
 
-/// The load goes on until so many watchers have received events.
+/// Each cycle's load continues until this many more watchers have received events.
 const WATCHERS: usize = 200;
 
-/// A crash, a departure, a restart, a pause and a change of the key, under writes and watchers.
+/// Runs one cycle: a crash, a restart, a leave, a pause and a key rotation, with writes and watchers throughout.
 pub(super) fn play(cluster: &mut Cluster<'_>, number: usize) -> Result<()> {
     let enough = cluster.watchers().served() + WATCHERS;
     churn(cluster).context("replacing members")?;
@@ -21,11 +21,11 @@ pub(super) fn play(cluster: &mut Cluster<'_>, number: usize) -> Result<()> {
 }
 
 fn churn(cluster: &mut Cluster<'_>) -> Result<()> {
-    // SIGKILL, for good.
+    // Kill a visitor permanently.
     drop(cluster.take_visitor());
     cluster.add_newcomer()?;
 
-    // SIGKILL, and back under the same name.
+    // Kill a visitor and restart it under the same name.
     let number = cluster.take_visitor().number();
     cluster.add(number)?;
 

@@ -1,19 +1,19 @@
-//! What the residents held over time.
+//! The residents' resource usage over time.
 
 use std::fmt;
 use std::time::{Duration, Instant};
 
 const BETWEEN_SAMPLES: Duration = Duration::from_secs(10);
 
-/// What one agent holds at one moment.
+/// One agent's resource usage at one moment.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Reading {
-    /// Of resident memory.
+    /// Resident memory in megabytes.
     pub(super) megabytes: f64,
     pub(super) threads: f64,
     pub(super) sockets: f64,
     pub(super) other_descriptors: f64,
-    /// Including the dead and those that left.
+    /// The number of known members, including those that died or left.
     pub(super) members: f64,
     pub(super) key_values: f64,
     pub(super) tombstones: f64,
@@ -73,7 +73,7 @@ impl History {
     }
 }
 
-/// A table in Markdown.
+/// Prints a Markdown table with each gauge's median and maximum in each third of the run.
 impl fmt::Display for History {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "| median / highest | first third | second third | last third |\n|---|---|---|---|")?;
@@ -94,14 +94,14 @@ pub(super) fn thirds(samples: &[Sample]) -> [&[Sample]; 3] {
     [0, 1, 2].map(|third| &samples[samples.len() * third / 3..samples.len() * (third + 1) / 3])
 }
 
-/// NaN without values.
+/// Returns the median, or NaN if there are no values.
 pub(super) fn median(values: impl Iterator<Item = f64>) -> f64 {
     let mut values: Vec<f64> = values.collect();
     values.sort_by(f64::total_cmp);
     values.get(values.len() / 2).copied().unwrap_or(f64::NAN)
 }
 
-/// NaN without values.
+/// Returns the maximum, or NaN if there are no values.
 pub(super) fn highest(values: impl Iterator<Item = f64>) -> f64 {
     values.fold(f64::NAN, f64::max)
 }

@@ -1,14 +1,14 @@
-//! Whether resident memory is flat.
+//! Checks that the agents' resident memory does not grow.
 
 use anyhow::{Result, ensure};
 
 use super::history::{Sample, highest, median, thirds};
 
-/// An allocator keeps the pages of its busiest moment, so a process without a leak still gains a few.
+/// The allowed growth. An allocator keeps the pages of its peak, so even a process without a leak grows a little.
 const TOLERANCE: f64 = 0.03;
 
-/// The largest share by which an agent grew from the second third of the run to the last; an error if that is too much.
-/// The first third is left for buffers to fill.
+/// Returns the largest relative memory growth of any agent from the second third of the run to the last, and fails if
+/// it exceeds `TOLERANCE`. The first third is ignored, since buffers are still filling.
 pub(super) fn judge(samples: &[Sample]) -> Result<f64> {
     let [_, second, last] = thirds(samples);
     let level = |third: &[Sample], agent: usize| median(third.iter().map(|sample| sample.readings[agent].megabytes));
@@ -25,7 +25,7 @@ mod tests {
     use super::super::history::Reading;
     use super::*;
 
-    /// An hour of three agents, of which one has so many megabytes in each minute.
+    /// Returns an hour of samples for three agents, one of which uses `of_one(minute)` megabytes.
     fn hour(of_one: fn(f64) -> f64) -> Vec<Sample> {
         let reading = |megabytes| Reading { megabytes, ..Reading::default() };
         let sample = |minute: u32| Sample {

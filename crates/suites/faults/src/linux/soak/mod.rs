@@ -1,8 +1,8 @@
-//! A cluster that is kept busy for a long time, to find what grows.
+//! A soak test that keeps a cluster busy for a long time to find leaks.
 //!
-//! The soak repeats a [cycle] of load and faults. After each one, every agent has to return to [rest]: to the tables,
-//! descriptors and threads that it began with. The soak waits for that, so a busy machine delays the verdict and does
-//! not change it. Resident [memory] has no such exact level, and only long runs judge its trend.
+//! The test repeats a [cycle] of load and faults. After each one, every agent must return to [rest]: the tables,
+//! descriptors and threads that it began with. The test waits for that state, so a busy machine delays the verdict but
+//! does not change it. Resident [memory] has no exact baseline, so only long runs check its trend.
 
 mod agent;
 mod cluster;
@@ -25,10 +25,10 @@ use self::cluster::Cluster;
 use self::rest::Rest;
 use crate::linux::namespace::Namespace;
 
-/// In a shorter run, the agents' bounded buffers are still filling.
+/// The shortest run whose memory trend is checked. In shorter runs, the agents' bounded buffers are still filling.
 const MINUTES_TO_JUDGE_MEMORY: u16 = 45;
 
-/// How long, and with how many.
+/// The options of the `soak` subcommand.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Plan {
     /// Begin new cycles for this long

@@ -1,4 +1,4 @@
-//! What every agent returns to when the load ends.
+//! The idle baseline that every agent must return to when the load ends.
 
 use anyhow::Result;
 
@@ -14,12 +14,12 @@ const KEY_IDS: &str = "cluster.key";
 /// Once a cluster has settled, each agent keeps a connection to one member, and one from another.
 const KEPT: f64 = 2.0;
 
-/// The most that an agent at rest may hold.
+/// Upper bounds on the resources of an idle agent.
 #[derive(Debug)]
 pub(super) struct Rest(Reading);
 
 impl Rest {
-    /// Takes the measure from agents that have just started.
+    /// Takes the baseline from agents that have just started.
     pub(super) fn of_new(cluster: &Cluster<'_>) -> Result<Rest> {
         let readings = cluster.agents().iter().map(Agent::read).collect::<Result<Vec<_>>>()?;
         let least = |of: fn(&Reading) -> f64| readings.iter().map(of).fold(f64::INFINITY, f64::min);
@@ -29,14 +29,14 @@ impl Rest {
             sockets: least(|reading| reading.sockets) + KEPT,
             other_descriptors: least(|reading| reading.other_descriptors),
             members: readings.len() as f64,
-            // They are compared one by one.
+            // Not bounded here: `knows_all` compares the key-values one by one.
             key_values: f64::INFINITY,
             tombstones: 0.0,
             watchers: 0.0,
         }))
     }
 
-    /// Waits until each agent has given back what the load took, and knows exactly what the members have published.
+    /// Waits until each agent is back within the baseline and knows exactly what the members have published.
     pub(super) fn wait(&self, cluster: &mut Cluster<'_>) -> Result<()> {
         for at in 0..cluster.agents().len() {
             let name = cluster.agents()[at].name();

@@ -1,4 +1,4 @@
-//! The one way in which the soak waits.
+//! The retry loop behind every wait of the soak test.
 
 use std::time::{Duration, Instant};
 
@@ -6,15 +6,15 @@ use anyhow::{Result, ensure};
 
 use crate::linux::interrupt;
 
-/// Only ends a run that is stuck: what is waited for takes seconds.
+/// A deadline that only a stuck run reaches: normal waits take seconds.
 pub(super) const PATIENCE: Duration = Duration::from_secs(600);
 const BETWEEN_ATTEMPTS: Duration = Duration::from_millis(200);
 
-/// What an attempt came to.
+/// The outcome of one attempt.
 #[derive(Debug, PartialEq)]
 pub(super) enum Attempt<T = ()> {
     Done(T),
-    /// With what is still wrong.
+    /// Not done yet, with a description of what is still wrong.
     NotYet(String),
 }
 

@@ -1,4 +1,4 @@
-//! Readers of the agents' event streams, which come and go.
+//! Short-lived readers of the agents' event streams.
 
 use std::collections::VecDeque;
 use std::io::{Read as _, Write as _};
@@ -6,7 +6,7 @@ use std::net::{SocketAddr, TcpStream};
 
 use anyhow::{Context as _, Result};
 
-/// In the whole cluster.
+/// The number of concurrent watchers across the whole cluster.
 const AT_ONCE: usize = 30;
 
 #[derive(Debug, Default)]
@@ -16,11 +16,11 @@ pub(super) struct Watchers {
 }
 
 impl Watchers {
-    /// Adds a watcher at this agent. The oldest one reads what it was sent, and closes its connection.
+    /// Opens an event stream at `agent`. With more than `AT_ONCE` open, also drains and closes the oldest.
     pub(super) fn come_and_go(&mut self, agent: SocketAddr) -> Result<()> {
         let mut stream = TcpStream::connect(agent).with_context(|| format!("no agent listens at {agent}"))?;
         stream.set_nonblocking(true)?;
-        // An agent hangs up on a caller that is slow to begin.
+        // The write may fail: an agent disconnects a client that is slow to send its request.
         if stream.write_all(b"GET /v1/events HTTP/1.1\r\nhost: localhost\r\n\r\n").is_ok() {
             self.streams.push_back(stream);
         }
@@ -28,19 +28,19 @@ impl Watchers {
             && let Some(mut oldest) = self.streams.pop_front()
         {
             let mut received = Vec::new();
-            // The stream has no end: this fails when all that has arrived is read.
+            // The stream never ends, so this non-blocking read fails once it has drained the socket.
             let _ = oldest.read_to_end(&mut received);
             self.served += usize::from(String::from_utf8_lossy(&received).contains("event: key-changed"));
         }
         Ok(())
     }
 
-    /// All go without reading, which resets their connections.
+    /// Closes all streams without reading them, which resets their connections.
     pub(super) fn dismiss(&mut self) {
         self.streams.clear();
     }
 
-    /// How many have read the change of a key so far.
+    /// Returns how many watchers have received a key change so far.
     pub(super) const fn served(&self) -> usize {
         self.served
     }

@@ -1,9 +1,9 @@
-//! Prometheus' text format, which prometheus-client does not write.
+//! Converts metrics to Prometheus' text format, which prometheus-client cannot write.
 
 use std::fmt::Write;
 
-/// Converts OpenMetrics to Prometheus' text format. The samples stay the same. A family takes the name of its samples,
-/// units are dropped, and information becomes a gauge.
+/// Converts OpenMetrics to Prometheus' text format. Samples are unchanged. Each family is renamed after its samples,
+/// units are dropped, and info metrics become gauges.
 pub(crate) fn prometheus_text(open_metrics: &str) -> String {
     let mut text = String::with_capacity(open_metrics.len());
     let mut help = "";
@@ -20,7 +20,7 @@ pub(crate) fn prometheus_text(open_metrics: &str) -> String {
                     "info" => ("_info", "gauge"),
                     _ => ("", kind),
                 };
-                // Only OpenMetrics escapes quotes here.
+                // Only OpenMetrics escapes quotes in help texts.
                 let help = help.replace("\\\"", "\"");
                 let _ = write!(text, "# HELP {family}{suffix} {help}\n# TYPE {family}{suffix} {kind}\n");
             }

@@ -6,7 +6,7 @@
 //!
 //! The feature `router`, which is on by default, provides `Api` and needs tokio. [`Metrics`] works on any runtime.
 
-// The objects of the statistics have more members than `json!` takes otherwise.
+// The large `json!` objects of `/v1/stats` exceed the default recursion limit.
 #![recursion_limit = "256"]
 
 mod exposition;

@@ -21,10 +21,10 @@ use tidings_driver::{
 
 use crate::exposition::prometheus_text;
 
-/// Of so many members phi is told, those that are suspected most: a cluster may be large.
+/// Phi is exported for at most this many members, those with the highest values, to bound the number of series.
 const MEMBERS_WITH_PHI: usize = 20;
-/// And only of those that have been what they are for so many rounds, or have answered and are suspected: who invents members
-/// makes no series.
+/// A member gets a phi series only after this many rounds in one state, or if it is a suspect that has answered before.
+/// This keeps forged members from creating series.
 const ROUNDS_BEFORE_PHI: u32 = 30;
 
 /// The metrics of one node, under the names that the agent uses. Each scrape reads them from the node.
@@ -51,17 +51,17 @@ const ROUNDS_BEFORE_PHI: u32 = 30;
 pub struct Metrics {
     scrape: Arc<dyn Fn() -> Scrape + Send + Sync>,
     pub(crate) api: Arc<ApiCounts>,
-    /// Only the agent has a log that drops lines.
+    /// Returns the number of lost log lines. Only the agent sets this.
     pub(crate) log_lines_lost: Option<fn() -> u64>,
 }
 
-/// What the HTTP API counts. Without an API, all stay zero.
+/// The HTTP API's own counters. They stay zero if no API is built.
 #[derive(Debug, Default)]
 pub(crate) struct ApiCounts {
     pub(crate) requests: Family<RequestLabels, Counter>,
     /// Open event streams.
     pub(crate) streams: AtomicU64,
-    /// Events that were gone when a stream reached them, summed over all streams.
+    /// Events that were evicted before a stream read them, summed over all streams.
     pub(crate) events_missed: AtomicU64,
 }
 
@@ -74,7 +74,7 @@ pub(crate) struct RequestLabels {
 }
 
 impl Metrics {
-    /// The metrics of this node. `tidings_uptime_seconds` counts from this call.
+    /// Creates the metrics for `cluster`. `tidings_uptime_seconds` counts from this call.
     #[must_use]
     pub fn new<R: Runtime>(cluster: &Cluster<R>) -> Metrics {
         let (cluster, started) = (cluster.clone(), R::now());
@@ -87,7 +87,7 @@ impl Metrics {
         registry.sub_registry_with_prefix("tidings").register_collector(Box::new(Registered(self.clone())));
     }
 
-    /// The metrics in the OpenMetrics format.
+    /// Encodes the metrics in the OpenMetrics format.
     pub(crate) fn open_metrics(&self) -> Result<String, fmt::Error> {
         let (mut registry, mut text) = (Registry::default(), String::new());
         self.register(&mut registry);
@@ -131,7 +131,7 @@ impl Collector for Registered {
     }
 }
 
-/// All numbers at one moment.
+/// The values read from the node for one scrape.
 #[derive(Debug)]
 struct Scrape {
     /// The labels of `tidings_node_info`.
@@ -140,24 +140,24 @@ struct Scrape {
     uptime_s: f64,
     reachable_ratio: f64,
     speaks_aiocluster: bool,
-    /// Live, suspect, dead and left.
+    /// The numbers of live, suspect, dead and left members, in that order.
     members: [u64; 4],
     unreached: u64,
     busy_members: u64,
-    /// How long this node has been short of processor time.
+    /// Seconds for which this node has been short of processor time.
     busy_s: f64,
     name_conflicts: u64,
-    /// The most suspected members' phi, the highest first.
+    /// The names and phi values of the most suspected members, highest first.
     phi: Vec<(String, f64)>,
     phi_threshold: f64,
     key_values: u64,
     tombstones: u64,
-    /// How long this node's oldest unconfirmed write has been waiting.
+    /// Age in seconds of this node's oldest unconfirmed write.
     unconfirmed_s: f64,
     versions_behind: u64,
-    /// How long the key-values that have been missing for longest have made no progress.
+    /// The longest time, in seconds, for which a member's missing key-values have made no progress.
     missing_s: f64,
-    /// When the node's certificates end, in seconds since 1970; 0: it has none.
+    /// Expiry of the node's certificate as a Unix timestamp, or 0 without TLS.
     certificate_expiry: u64,
 }
 
@@ -306,7 +306,7 @@ impl Scrape {
         )
     }
 
-    /// Whether this node and its peers get the processor time that they need.
+    /// Encodes the metrics that show whether this node and its peers are short of processor time.
     fn load(&self, out: &mut Output<'_>) -> fmt::Result {
         let core = &self.stats.core;
         let help = "For how long this node has been short of processor time, or 0";
@@ -318,7 +318,7 @@ impl Scrape {
         out.counter("pauses", "Pauses of this process", core.pauses)
     }
 
-    /// How quickly other nodes receive this node's writes, and this node theirs.
+    /// Encodes the metrics of replication delay, for this node's writes and for those of its peers.
     fn news(&self, out: &mut Output<'_>) -> fmt::Result {
         let core = &self.stats.core;
         let help = "Writes of this node that another node confirmed, sampled if they are frequent";
@@ -403,7 +403,7 @@ fn packets(direction: &'static str, counts: &PacketCounts) -> [([(&'static str, 
         .map(|(kind, count)| ([("direction", direction), ("kind", kind)], count))
 }
 
-/// Writes numbers as metrics.
+/// An encoder with shorthands for constant counters and gauges.
 struct Output<'a>(DescriptorEncoder<'a>);
 
 impl Output<'_> {

@@ -77,7 +77,7 @@ pub(crate) struct DemoArgs {
     pub(crate) http: Option<SocketAddr>,
 }
 
-/// The demo asks for no token, so that nobody else may reach it.
+/// Parses the demo's HTTP address, which must be loopback because the demo requires no token.
 fn loopback(text: &str) -> Result<SocketAddr, String> {
     let address = agent::socket(text)?;
     if !address.ip().to_canonical().is_loopback() {

@@ -9,7 +9,8 @@ use std::path::Path;
 use tidings_tokio::text::shown_path;
 use zeroize::Zeroizing;
 
-/// Writes a random key to a new file that only its owner can read, or prints it. `if_missing`: a file that exists is kept.
+/// Writes a random key to a new owner-only file, or prints it. With `if_missing`, an existing file is kept without
+/// error.
 pub(crate) fn keygen(path: Option<&Path>, if_missing: bool) -> Result<(), Box<dyn Error>> {
     let mut secret = Zeroizing::new([0; 32]);
     getrandom::fill(&mut *secret)?;

@@ -24,9 +24,9 @@ use clap::Parser;
 
 use crate::cli::{Cli, Command};
 
-/// How long a task that cannot be cancelled (a name being resolved) may hold up the exit.
+/// Maximum time that an uncancellable task, such as a DNS lookup, may delay the exit.
 const EXIT_GRACE: Duration = Duration::from_millis(200);
-/// How long stderr may take the reason of the end.
+/// Time limit for writing a fatal error to stderr.
 const LAST_WORDS: Duration = Duration::from_secs(1);
 
 fn main() -> ExitCode {
@@ -39,7 +39,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Says on stderr why the program ends. It ends all the same where nobody reads that, or there is no room for it.
+/// Prints a fatal error to stderr, with a timeout so that a blocked stderr cannot prevent the exit.
 fn complain(error: &dyn Error) {
     let text = format!("tidings: {error}\n");
     let (done, is_done) = mpsc::channel();

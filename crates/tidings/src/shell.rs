@@ -12,18 +12,18 @@ use tidings_tokio::text::shown_path;
 
 use crate::cli::Cli;
 
-/// Prints the script that completes `tidings` in this shell.
+/// Prints the completion script for `shell`.
 pub(crate) fn completions(shell: Shell) -> Result<(), Box<dyn Error>> {
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut Cli::command(), "tidings", &mut script);
     match io::stdout().write_all(&script) {
-        // Whoever reads has had enough.
+        // The reader closed the pipe early, as `head` does.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
         written => Ok(written?),
     }
 }
 
-/// Writes a page for the command and one for each of its parts into a directory, which is made if it is not there.
+/// Writes manual pages for `tidings` and each subcommand into `directory`, creating it if needed.
 pub(crate) fn manual(directory: &Path) -> Result<(), Box<dyn Error>> {
     fs::create_dir_all(directory).and_then(|()| clap_mangen::generate_to(Cli::command(), directory)).map_err(
         |error| format!("cannot write manual pages into {}: {error}; use another directory", shown_path(directory)),

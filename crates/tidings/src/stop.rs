@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 #[cfg(unix)]
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// Signals that come this soon after one another are one wish. A terminal sends Ctrl-C to a whole group, and who started
-/// the program may pass it on.
+/// Signals within this interval count as one stop request. A terminal sends Ctrl-C to the whole process group, and the
+/// parent process may forward it as well.
 const ONE_WISH: Duration = Duration::from_secs(1);
 
-/// Listens from its making on, so that no early signal is lost.
+/// Listens for stop signals from its creation on, so that an early signal is not lost.
 pub(crate) struct Stop {
     #[cfg(unix)]
     interrupt: Signal,
@@ -19,7 +19,7 @@ pub(crate) struct Stop {
 }
 
 impl Stop {
-    /// Waits for a signal that is a wish of its own, where the first was heard just now.
+    /// Waits for a second stop request, ignoring signals that arrive within [`ONE_WISH`] of this call.
     pub(crate) async fn asked_again(&mut self) {
         let first = Instant::now();
         loop {
@@ -37,7 +37,7 @@ impl Stop {
         Ok(Stop { interrupt: signal(SignalKind::interrupt())?, terminate: signal(SignalKind::terminate())? })
     }
 
-    /// Waits for the next signal. Cancelling it loses none.
+    /// Waits for the next signal. This method is cancel safe.
     pub(crate) async fn asked(&mut self) {
         tokio::select! {
             _ = self.interrupt.recv() => (),
@@ -54,7 +54,7 @@ impl Stop {
 
     /// Waits for the next signal.
     pub(crate) async fn asked(&mut self) {
-        // Where Ctrl-C cannot be listened for, the system ends the process at once anyway.
+        // If no handler can be installed, Ctrl-C terminates the process by default.
         if tokio::signal::ctrl_c().await.is_err() {
             std::future::pending::<()>().await;
         }

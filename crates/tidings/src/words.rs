@@ -1,7 +1,7 @@
-//! Text from outside: flags, variables, files and request bodies, as people and templates write it.
+//! Parses user input from flags, variables and files.
 //!
-//! What nobody can mean is left out: blanks and a pair of quotes around a value, and a byte order mark. What can be meant in
-//! two ways is refused, with both.
+//! Surrounding blanks, a pair of quotes and a byte order mark are stripped. Ambiguous input is rejected with an error
+//! that names both readings.
 
 use std::io::{self, Error, ErrorKind};
 use std::path::Path;
@@ -11,14 +11,14 @@ use tidings_tokio::Address;
 pub(crate) use tidings_tokio::text::plain;
 use tidings_tokio::text::{QUOTES, is_blank};
 
-/// The parts of a list, which commas or blanks separate. There is always one: without any, the text itself.
+/// Splits a list at commas and blanks. An empty list yields the text itself, so that the caller rejects it.
 pub(crate) fn list(text: &str) -> Vec<&str> {
     let text = plain(text);
     let parts: Vec<_> = text.split(|c| c == ',' || is_blank(c)).map(plain).filter(|part| !part.is_empty()).collect();
     if parts.is_empty() { vec![text] } else { parts }
 }
 
-/// A seed, as text: one without a port gets that of the node, which may not be known yet.
+/// Validates a seed but keeps it as text, because its default port, the node's own, may not be known yet.
 pub(crate) fn seed(text: &str) -> Result<String, String> {
     let text = plain(text);
     match Address::parse_seed(text, Some(1)) {
@@ -27,10 +27,10 @@ pub(crate) fn seed(text: &str) -> Result<String, String> {
     }
 }
 
-/// A key and its value, `KEY=VALUE`. Blanks around the `=` are for the reader; a value otherwise stays as it is.
+/// Parses `KEY=VALUE`. The value is kept verbatim, unless a blank precedes the `=`, in which case it is trimmed.
 pub(crate) fn key_value(text: &str) -> Result<(String, String), String> {
     const WANTED: &str = "write KEY=VALUE, such as role=web";
-    // The quotes of an argument that no shell has read.
+    // Strip quotes around the whole argument, which remain if no shell processed it.
     let text = if text.starts_with(['"', '\'']) { plain(text) } else { text };
     let (key, value) = text.split_once('=').ok_or(WANTED)?;
     let value = if key.ends_with(is_blank) { value.trim_matches(is_blank) } else { value };
@@ -40,7 +40,7 @@ pub(crate) fn key_value(text: &str) -> Result<(String, String), String> {
     }
 }
 
-/// A time with its unit, such as `1m 30s`.
+/// Parses a duration with units, such as `1m 30s`. Rejects the ambiguous unit `M`.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     let text = plain(text);
     match humantime::parse_duration(text) {
@@ -49,16 +49,16 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     }
 }
 
-/// A character that looks like a blank or a quote and is neither to a program: web pages and word processors write them.
+/// Finds a non-ASCII blank or quote, as pasted from web pages and word processors.
 pub(crate) fn look_alike(line: &str) -> Option<char> {
     line.chars().find(|c| !c.is_ascii() && (is_blank(*c) || QUOTES.as_flattened().contains(c)))
 }
 
-/// Reads a text file that has to be UTF-8, or say by its first bytes that it is UTF-16.
+/// Reads a text file in UTF-8, or in UTF-16 with a byte order mark.
 pub(crate) fn read(path: &Path) -> io::Result<String> {
     let wrong = |what: &str| Error::new(ErrorKind::InvalidData, format!("{what}; save the file as UTF-8"));
     match String::from_utf8(tidings_tokio::read_text(path)?) {
-        // No text has any, but for UTF-16 without its mark.
+        // NUL characters suggest UTF-16 without a byte order mark.
         Ok(text) if text.contains('\0') => Err(wrong("it contains NUL characters")),
         Ok(text) => Ok(text),
         Err(error) => {
@@ -78,7 +78,7 @@ mod tests {
         for text in ["a:1,b:2", "a:1, b:2,", "a:1 b:2\n", "\"a:1,b:2\"", "\"a:1\", \"b:2\""] {
             assert_eq!(list(text), ["a:1", "b:2"], "{text:?}");
         }
-        assert_eq!(list(" "), [""], "so that it is refused");
+        assert_eq!(list(" "), [""], "an empty list yields one empty item");
     }
 
     #[test]
@@ -91,7 +91,7 @@ mod tests {
             ("\"role=web\"", "role|web"),
             ("k==a=b", "k|=a=b"),
             ("k=", "k|"),
-            // What is written as a value is one.
+            // Quotes and blanks in a value are kept.
             ("k={\"a\": \"b\"}", "k|{\"a\": \"b\"}"),
             ("prompt=> ", "prompt|> "),
         ] {

@@ -13,18 +13,18 @@ use super::Problem;
 use super::api::ClusterApi;
 use super::token::Token;
 
-/// What is served without a token: it tells nothing of the cluster.
+/// The paths that need no token, because they reveal nothing about the cluster.
 const OPEN: [&str; 7] = ["/", "/index.html", "/guide", "/healthz", "/readyz", "/page.json", "/v1/openapi.json"];
 
-/// The path that other agents may read if they prove that they know the token, without sending it.
+/// The path that other agents may read with a proof of the token instead of the token itself.
 const FOR_AGENTS: &str = "/v1/liveness";
 
-/// Who may call the API.
+/// The policy that decides which requests the API serves.
 #[derive(Debug)]
 pub(super) enum Access {
     Anybody,
-    /// Requests that name this machine as their host. A web page elsewhere can have its own name resolve to 127.0.0.1
-    /// (DNS rebinding); without this check its scripts could use the API through the user's browser.
+    /// Only requests whose `Host` is a loopback name. This blocks DNS rebinding, in which a foreign site resolves its
+    /// own name to 127.0.0.1 to reach the API through the user's browser.
     Loopback,
     /// Requests with the token, from any address, and all requests to public paths.
     TokenHolders(Token),
@@ -39,7 +39,7 @@ impl Access {
     }
 }
 
-/// Passes a request on if its caller has access, and may do what it asks for.
+/// Middleware that rejects unauthorized or malformed requests, and writes to a read-only API.
 pub(super) async fn guard(State(api): State<ClusterApi>, request: Request, next: Next) -> Result<Response, Problem> {
     match &api.access {
         Access::Anybody => well_formed(&request)?,
@@ -48,7 +48,7 @@ pub(super) async fn guard(State(api): State<ClusterApi>, request: Request, next:
             authorized(api.cluster.id().name(), token, &request).and_then(|()| well_formed(&request))?;
         }
     }
-    // The method decides, so that no route can be overlooked.
+    // Check the method rather than the route, so that no write route can be overlooked.
     if !(api.is_writable || request.method().is_safe()) {
         let detail =
             "this API is read-only; the service that contains the node can allow changes with ApiBuilder::writable";
@@ -57,7 +57,7 @@ pub(super) async fn guard(State(api): State<ClusterApi>, request: Request, next:
     Ok(next.run(request).await)
 }
 
-/// Restricts any router to requests that name this machine as their host.
+/// Restricts `router` to requests whose `Host` is a loopback name.
 pub fn for_this_machine(router: Router) -> Router {
     router.layer(middleware::from_fn(async |request: Request, next: Next| {
         well_formed(&request).and_then(|()| named_host(&request))?;
@@ -81,8 +81,7 @@ fn authorized(name: &str, token: &Token, request: &Request) -> Result<(), Proble
     }
 }
 
-/// What holds for every request: it says once whom it is for, changes nothing on behalf of a foreign page, and its address
-/// can be decoded.
+/// Checks that the request names exactly one host, is not a cross-origin write, and has a decodable path and query.
 fn well_formed(request: &Request) -> Result<(), Problem> {
     one_host(request)?;
     own_origin(request)?;
@@ -99,7 +98,7 @@ fn well_formed(request: &Request) -> Result<(), Problem> {
     }
 }
 
-/// Whether each `%` begins an encoded byte, and all are UTF-8 together.
+/// Returns whether every `%` starts a valid escape and the decoded bytes are UTF-8.
 fn is_percent_encoded(text: &str) -> bool {
     let mut bytes = text.bytes();
     let mut decoded = Vec::with_capacity(text.len());
@@ -116,13 +115,13 @@ fn is_percent_encoded(text: &str) -> bool {
     str::from_utf8(&decoded).is_ok()
 }
 
-/// Two readers of one request must not take it to be for two hosts. Before HTTP/1.1 it may name none, and
-/// HTTP/2 has the host in the URI.
+/// Requires exactly one host, so that a proxy and this server cannot disagree about it. HTTP/1.0 may omit the host, and
+/// HTTP/2 carries it in the URI.
 fn one_host(request: &Request) -> Result<(), Problem> {
     let mut hosts = request.headers().get_all(header::HOST).iter();
     let (first, second) = (hosts.next(), hosts.next());
     let is_one = match first.map(|host| host.to_str().map(str::parse::<Authority>)) {
-        // With a user before it, or without a name, it is no host.
+        // Reject an empty host, and one with a `user@` prefix.
         Some(Ok(Ok(host))) => {
             let is_the_same = request.uri().authority().is_none_or(|authority| *authority == host);
             second.is_none() && is_the_same && !host.host().is_empty() && !host.as_str().contains('@')
@@ -139,7 +138,7 @@ fn one_host(request: &Request) -> Result<(), Problem> {
     Err(Problem::new(StatusCode::BAD_REQUEST, "bad-host", detail))
 }
 
-/// The host that the request is for, with its port.
+/// Returns the request's host and port, from the `Host` header or else the URI.
 fn host(request: &Request) -> Option<&str> {
     match request.headers().get(header::HOST) {
         Some(host) => host.to_str().ok(),
@@ -156,7 +155,7 @@ fn named_host(request: &Request) -> Result<(), Problem> {
     Err(Problem::new(StatusCode::MISDIRECTED_REQUEST, "foreign-host", detail))
 }
 
-/// A browser says from which site a request comes that changes something.
+/// Rejects a write whose `Origin` header names another site, to prevent cross-site request forgery.
 fn own_origin(request: &Request) -> Result<(), Problem> {
     let Some(origin) = request.headers().get(header::ORIGIN).filter(|_| !request.method().is_safe()) else {
         return Ok(());
@@ -172,7 +171,7 @@ fn own_origin(request: &Request) -> Result<(), Problem> {
     }
 }
 
-/// Whether a Host header (`host` or `host:port`) names a loopback address.
+/// Returns whether a `Host` header (`host` or `host:port`) is `localhost` or a loopback address.
 pub fn is_this_machine(host: &str) -> bool {
     let Ok(authority) = host.parse::<Authority>() else { return false };
     let host = authority.host();

@@ -16,17 +16,17 @@ use super::runtime::NodeRuntime;
 use super::views::Views;
 use crate::Metrics;
 
-/// The owner's handler of `POST /v1/leave`.
+/// The application's callback for `POST /v1/leave`.
 pub(super) type OnLeave = Box<dyn Fn() + Send + Sync>;
-/// The owner's handler of `POST /v1/reload`.
+/// The application's callback for `POST /v1/reload`.
 pub(super) type OnReload = Box<dyn Fn(bool) -> Boxed<Result<(), String>> + Send + Sync>;
 
-/// One node behind the API. Clones are the same; the last one that is dropped lets the node go.
+/// The handlers' shared state for one node. Dropping the last clone releases its handle to the node.
 #[derive(Clone)]
 pub(crate) struct ClusterApi(Arc<Inner>);
 
 pub(crate) struct Inner {
-    /// Its type names tokio, whichever runtime it has.
+    /// The node, retyped to tokio whatever its actual runtime, so that the handlers are not generic.
     pub(crate) cluster: Cluster,
     pub(crate) runtime: NodeRuntime,
     pub(crate) started: Instant,
@@ -43,7 +43,7 @@ pub(crate) struct Inner {
 }
 
 impl ClusterApi {
-    /// Call it on the runtime.
+    /// Builds the state and spawns the event log's task. Must be called within a tokio runtime.
     pub(super) fn new(builder: ApiBuilder) -> ClusterApi {
         let ApiBuilder { cluster, runtime, metrics, access, is_writable, max_streams, on_leave, on_reload } = builder;
         ClusterApi(Arc::new(Inner {
@@ -63,7 +63,7 @@ impl ClusterApi {
         }))
     }
 
-    /// From now on the node takes no writes and is not healthy.
+    /// Makes the API reject key writes and fail health checks from now on.
     pub(crate) fn set_leaving(&self) {
         self.leaving.store(true, Ordering::SeqCst);
     }
@@ -76,7 +76,7 @@ impl ClusterApi {
         self.leaving.load(Ordering::SeqCst)
     }
 
-    /// Asks the node's owner to end it. Returns false if the owner takes no such requests.
+    /// Marks the node as leaving and calls the `on_leave` callback. Returns `false` if there is no callback.
     pub(crate) fn ask_to_leave(&self) -> bool {
         let Some(leave) = &self.on_leave else { return false };
         self.set_leaving();

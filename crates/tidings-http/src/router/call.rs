@@ -1,4 +1,4 @@
-//! Sends a single HTTP request on its own connection. The commands and the agent both use it.
+//! Sends a single HTTP request on its own connection. The client commands and `/v1/views` both use it.
 
 use axum::body::Bytes;
 use axum::http::{Request, Response};

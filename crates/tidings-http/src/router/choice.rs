@@ -7,20 +7,20 @@ use tidings_tokio::NodeState;
 
 use super::problem::Problem;
 
-/// Of one member, so many key-values are told at most for each word that they hold.
+/// Maximum number of key-values returned per member and search word.
 const MOST_FOUND: usize = 8;
 
-/// The key-values to tell with each member.
+/// Selects the key-values to include with each member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Choice {
-    /// Those of these keys.
+    /// Keys to include by exact name, from `show`.
     keys: Vec<String>,
-    /// Those that hold one of these, in lower case, when written as `key=value`.
+    /// Lower-case words from `search`. A key-value matches if its `key=value` form contains one.
     words: Vec<String>,
 }
 
 impl Choice {
-    /// Out of a query, where each may be there several times.
+    /// Parses a query string. Both parameters may be repeated.
     pub(crate) fn parse(query: &str) -> Result<Choice, Problem> {
         let mut choice = Choice::default();
         for (name, value) in form_urlencoded::parse(query.as_bytes()) {
@@ -41,11 +41,11 @@ impl Choice {
         !(self.keys.is_empty() && self.words.is_empty())
     }
 
-    /// What is chosen of a node's key-values.
+    /// Returns the selected key-values of one node.
     pub(crate) fn of<'a>(&self, state: &'a NodeState) -> BTreeMap<&'a str, &'a str> {
         let all = || state.iter().map(|(key, held)| (key, &*held.value));
         let holds = |(key, value): &(&str, &str), word| format!("{key}={value}").to_lowercase().contains(word);
-        // Each word by itself: whoever looks for all of them is to find each.
+        // Apply the limit per word, so that a common word cannot crowd out the matches of another.
         let found = self.words.iter().flat_map(|word| all().filter(move |held| holds(held, word)).take(MOST_FOUND));
         let shown = all().filter(|(key, _)| self.keys.iter().any(|wanted| wanted == key));
         found.chain(shown).collect()

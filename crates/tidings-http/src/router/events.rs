@@ -1,4 +1,4 @@
-//! The latest events, each encoded once for all streams.
+//! A ring buffer of recent events, each encoded once and shared by all streams.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,34 +12,34 @@ use tokio::time::Instant;
 
 use super::json::{ValueJson, seconds};
 
-/// The most events that are kept.
+/// Maximum number of events in the ring.
 const MAX_EVENTS: usize = 4_096;
-/// The most bytes of them, as rendered.
+/// Maximum total size of the encoded events in the ring.
 const MAX_BYTES: usize = 16 << 20;
-/// What a stream is given at a time, unless one event alone is longer.
+/// Maximum size of one read from the log. A single larger event is returned whole.
 const CHUNK_BYTES: usize = 32 << 10;
 
-/// Where one node's events are read from, by any number of streams, each at its own pace.
+/// One node's recent events, which any number of streams read at their own pace.
 pub(crate) struct EventLog {
-    /// The node that tells.
+    /// The id of the local node.
     own: NodeId,
     ring: Mutex<Ring>,
-    /// The newest event from before the log.
+    /// The sequence number of the last event before this log was created.
     first_floor: u64,
-    /// Changes whenever there is more to read.
+    /// Wakes the streams when an event is added or the log ends.
     news: watch::Sender<()>,
 }
 
 struct Ring {
     entries: VecDeque<Entry>,
     bytes: usize,
-    /// Events up to this number can no longer be read.
+    /// Events up to this sequence number are no longer available.
     floor: u64,
-    /// The number of the newest event, of any kind.
+    /// The sequence number of the newest event, including kinds that the API does not expose.
     last: u64,
-    /// No event follows.
+    /// Whether the node has stopped, so that no more events will arrive.
     ended: bool,
-    /// Since when the node has reached fewer than half of the members that it knew.
+    /// When the node became isolated: able to reach fewer than half of its known members.
     isolated_since: Option<Instant>,
 }
 
@@ -50,12 +50,12 @@ struct Entry {
     frame: Bytes,
 }
 
-/// Which events a stream sends.
+/// Selects the events that a stream sends.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Filter {
-    /// Of this member only.
+    /// If set, only events about the member with this name pass.
     pub(crate) member: Option<String>,
-    /// Of the events about keys only those whose key begins so.
+    /// If set, key events pass only if their key has this prefix. Other events are unaffected.
     pub(crate) key_prefix: Option<String>,
 }
 
@@ -69,30 +69,30 @@ impl Filter {
     }
 }
 
-/// What there is to read after some event.
+/// The result of reading the log after a given sequence number.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Read {
-    /// Frames to send, none if all were filtered out; the events up to `sequence` are done with.
+    /// The encoded events up to `sequence`. `frames` is empty if the filter dropped them all.
     Frames { frames: Bytes, sequence: u64 },
-    /// So many events are gone; what is left begins after `sequence`.
+    /// The reader fell behind and lost `missed` events. It can resume after `sequence`.
     Lagged { missed: u64, sequence: u64 },
-    /// Nothing yet.
+    /// There are no new events yet.
     Nothing,
-    /// Nothing any more: the node has stopped.
+    /// The node has stopped, and all events have been read.
     End,
 }
 
-/// Where a stream begins.
+/// The position at which a new stream starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Start {
-    /// After this event.
+    /// Start after this sequence number.
     After(u64),
-    /// The event that was asked for is none of this run's: after this one, and the reader is told.
+    /// The requested event is not from this run. Send `lagged`, then start after this sequence number.
     Lost(u64),
 }
 
 impl EventLog {
-    /// Follows the node's events until it stops, in a task of its own that keeps neither node nor log.
+    /// Creates the log and spawns a task that fills it until the node stops. The task does not keep the node alive.
     pub(crate) fn follow(cluster: &Cluster) -> Arc<EventLog> {
         let events = cluster.subscribe();
         let sequence = events.snapshot().sequence;
@@ -113,13 +113,13 @@ impl EventLog {
         EventLog { own, ring: Mutex::new(ring), first_floor: sequence, news: watch::Sender::new(()) }
     }
 
-    /// Tells when there is more to read.
+    /// Returns a receiver that is notified when an event is added or the log ends.
     pub(crate) fn news(&self) -> watch::Receiver<()> {
         self.news.subscribe()
     }
 
-    /// Where to begin: after the newest event, or after the one that a reader has seen last, given as its id or its
-    /// bare number. `None`: that is neither. `newest` is the node's newest event, which may be on its way here.
+    /// Chooses where a stream starts: after `seen`, the client's last event id or sequence number, or else after
+    /// `newest`, the node's latest event, which may not be in the log yet. Returns `None` if `seen` is malformed.
     pub(crate) fn start(&self, seen: Option<&str>, newest: u64) -> Option<Start> {
         let Some(seen) = seen else { return Some(Start::After(newest)) };
         let (generation_id, sequence) = match seen.split_once('-') {
@@ -148,18 +148,18 @@ impl EventLog {
         Read::Frames { frames: chunk.into_bytes(), sequence: ring.last }
     }
 
-    /// How many events a reader missed between these two. Those from before the log were never there to read.
+    /// Counts the events that a reader missed between `after` and `floor`, excluding those that predate this log.
     pub(crate) fn missed_between(&self, after: u64, floor: u64) -> u64 {
         floor - after.max(self.first_floor)
     }
 
-    /// What tells a reader that its picture is no longer whole.
+    /// Encodes the `lagged` event, which tells a client that it missed events and must reload the state.
     pub(crate) fn lagged(&self, missed: Option<u64>, sequence: u64) -> Bytes {
         let detail = "events are missing here; read /v1/state again and continue after its sequence";
         self.frame("lagged", sequence, &json!({"missed": missed, "sequence": sequence, "detail": detail}))
     }
 
-    /// A comment, and the number of an event after which a reader can go on. It starts no event in a browser.
+    /// Encodes an SSE comment with an id from which the client can resume. Browsers dispatch no event for it.
     pub(crate) fn comment(&self, text: &str, sequence: u64) -> Bytes {
         format!(": {text}\nid: {}-{sequence}\n\n", self.own.generation_id()).into()
     }
@@ -168,7 +168,7 @@ impl EventLog {
         format!("event: {event}\nid: {}-{sequence}\ndata: {data}\n\n", self.own.generation_id()).into()
     }
 
-    /// For how long the node has reached fewer than half of the members that it knew.
+    /// Returns how long the node has been able to reach fewer than half of its known members.
     pub(crate) fn isolated_for(&self) -> Option<Duration> {
         self.lock().isolated_since.map(|since| since.elapsed())
     }
@@ -192,7 +192,7 @@ impl EventLog {
         self.news.send_replace(());
     }
 
-    /// Events are missing between the last one and `next`.
+    /// Empties the ring after a gap before the event `next`, so that all readers get `lagged`.
     fn lose_all_before(&self, next: u64) {
         let mut ring = self.lock();
         ring.entries.clear();
@@ -223,7 +223,7 @@ impl Ring {
     }
 }
 
-/// Frames on their way to one reader. One that is long is shared with the log, not copied.
+/// A batch of frames for one reader. A lone frame shares the log's buffer instead of being copied.
 #[derive(Default)]
 struct Chunk {
     first: Bytes,
@@ -231,7 +231,7 @@ struct Chunk {
 }
 
 impl Chunk {
-    /// False: it does not fit.
+    /// Appends `frame`, or returns `false` if the chunk is too full. The first frame always fits.
     fn push(&mut self, frame: &Bytes) -> bool {
         if self.first.is_empty() {
             self.first = frame.clone();
@@ -269,7 +269,7 @@ async fn follow(mut events: Subscription, log: Arc<EventLog>) {
     log.end();
 }
 
-/// The event's name in the API, whom and which key it is about, and its data. `None`: it is not told of there.
+/// Returns an event's API name, node, key and JSON data, or `None` if the API does not expose that kind of event.
 fn describe<'a>(
     kind: &'a EventKind,
     own: &'a NodeId,
@@ -339,12 +339,12 @@ fn member_json(node: &NodeId, at_ms: u64) -> Value {
     json!({"name": node.name(), "generation_id": node.generation_id(), "address": address, "at_ms": at_ms})
 }
 
-/// Digits alone: no sign, no space.
+/// Parses a number that consists of digits only, without a sign or spaces.
 fn number(text: &str) -> Option<u64> {
     text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok())?
 }
 
-/// Milliseconds since 1970 on the wall clock.
+/// Returns the wall-clock time in Unix milliseconds.
 fn now_ms() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)

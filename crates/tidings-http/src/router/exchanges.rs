@@ -15,7 +15,7 @@ use super::problem::Problem;
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Parameters {
-    /// The last exchange that the caller knows of.
+    /// Only exchanges with a higher sequence number are returned.
     #[serde(default)]
     after: u64,
 }
@@ -34,7 +34,7 @@ struct ExchangeJson<'a> {
     received: u64,
 }
 
-/// Why it failed.
+/// The reason why an exchange failed.
 #[derive(Serialize)]
 struct FailureJson {
     code: &'static str,
@@ -48,7 +48,7 @@ pub(crate) async fn exchanges(
     let Query(Parameters { after }) = parameters?;
     let recent = api.cluster.recent_exchanges();
     let snapshot = api.cluster.snapshot();
-    // Where nobody answered, the address still tells who was meant.
+    // If a dial got no answer, the peer's name is looked up by its address.
     let names: BTreeMap<_, _> =
         snapshot.members.iter().map(|member| (member.id.gossip_advertise_addr(), member.id.name())).collect();
     let now = (api.runtime.now)();

@@ -11,93 +11,93 @@ use super::choice::Choice;
 use super::view::View;
 use super::warnings::Warning;
 
-/// `GET /v1/members` (`keys` is a number) and `GET /v1/state` (`keys` are the key-values).
+/// The response of `GET /v1/members` (`keys` is a count) and `GET /v1/state` (`keys` holds the key-values).
 #[derive(Serialize)]
 pub(crate) struct MembersJson<'a, K> {
     cluster_id: &'a str,
     /// This node's name.
     #[serde(rename = "self")]
     self_name: &'a str,
-    /// The last event that shows in this.
+    /// The sequence number of the last event that this response reflects.
     sequence: u64,
-    /// What is wrong with this view as a whole.
+    /// Problems with this node's view of the whole cluster.
     warnings: &'a [Warning],
-    /// What is wrong with the host, the network or the settings.
+    /// Problems with the host, the network or the settings.
     notices: &'a [Warning],
     seeds: Vec<SeedJson<'a>>,
     members: Vec<MemberJson<'a, K>>,
 }
 
-/// A node to begin with, and how it answers.
+/// A seed and its reachability.
 #[derive(Serialize)]
 struct SeedJson<'a> {
     address: String,
     state: &'static str,
-    /// How many seconds ago another node last answered there. Null: never.
+    /// Seconds since another node last answered at this address. Null if none ever has.
     answered: Option<f64>,
     failure: Option<FailureJson<'a>>,
-    /// The same as the failure's: a former name.
+    /// A deprecated alias of `failure.reason`.
     reason: Option<&'a str>,
 }
 
 #[derive(Serialize)]
 struct MemberJson<'a, K> {
     name: &'a str,
-    /// Nanoseconds since 1970 unless the node chose otherwise: more digits than a JavaScript number holds.
+    /// By default, the node's start time in Unix nanoseconds. The value exceeds the precision of a JavaScript number.
     generation_id: u64,
-    /// `host:port` where others reach it.
+    /// The member's advertised gossip address, as `host:port`.
     address: String,
     state: &'static str,
-    /// How long it has been in this state, in seconds.
+    /// Seconds since the member entered its current state.
     since: f64,
-    /// Why it is so, or what else is wrong with it, for people. Null where there is nothing to say.
+    /// A human-readable reason for the state, or a warning about a live member. Null for a healthy member.
     why: Option<String>,
     evidence: Option<EvidenceJson<'a>>,
-    /// Who told of its last sign of life: itself, where it spoke to this node.
+    /// The node that reported the member's last sign of life. After direct contact, this is the member itself.
     heard_from: Option<&'a str>,
-    /// In seconds, how soon it last answered.
+    /// The last measured round-trip time, in seconds.
     round_trip: Option<f64>,
     failure: Option<FailureJson<'a>>,
-    /// In seconds, by every account there is. Null for this node itself.
+    /// Seconds since the member's last sign of life, direct or relayed. Null for this node.
     silent_for: Option<f64>,
-    /// For how many seconds it has been short of processor time. Null if it is not.
+    /// Seconds for which the member has been short of processor time. Null if it is not.
     busy_for: Option<f64>,
-    /// Seven hexadecimal digits. Null while it is unknown.
+    /// The id of the member's process, as seven hexadecimal digits. Null if unknown.
     run: Option<String>,
-    /// Null while it is unknown, and for this node itself.
+    /// The failure detector's suspicion level. Null if unknown, and for this node.
     phi: Option<f64>,
     heartbeat: u64,
     max_version: u64,
     last_gc_version: u64,
     keys: K,
-    /// The key-values that were asked for beside.
+    /// The key-values selected by the `show` and `search` parameters.
     #[serde(skip_serializing_if = "Option::is_none")]
     values: Option<BTreeMap<&'a str, &'a str>>,
 }
 
-/// Why it is suspect or dead.
+/// The evidence for a member being suspect or dead.
 #[derive(Serialize)]
 struct EvidenceJson<'a> {
-    /// In seconds.
+    /// The length of the member's silence, in seconds.
     silent_for: f64,
-    /// Who found that out.
+    /// The name of the node that detected the silence.
     detected_by: &'a str,
-    /// Null where another node found it out.
+    /// The strength of this node's own evidence. Null if another node detected the silence.
     strength: Option<f64>,
     port_refuses: bool,
 }
 
-/// Why dialling it comes to nothing.
+/// The reason why dialling a member or seed fails.
 #[derive(Serialize)]
 struct FailureJson<'a> {
     code: &'static str,
     reason: Cow<'a, str>,
-    /// In seconds.
+    /// Seconds since the last failed dial.
     ago: f64,
     consecutive_failures: u32,
 }
 
-/// `GET /v1/nodes/{name}/keys`: the keys that can be read; a deleted one is not among them.
+/// The response of `GET /v1/nodes/{name}/keys`. Deleted keys are omitted.
 pub(crate) type KeysJson<'a> = BTreeMap<&'a str, ValueJson<'a>>;
 
 #[derive(Serialize)]
@@ -130,7 +130,7 @@ impl<'a> ValueJson<'a> {
     }
 }
 
-/// In milliseconds' steps.
+/// Converts a duration to seconds, rounded to milliseconds.
 pub(super) fn seconds(time: Duration) -> f64 {
     (time.as_secs_f64() * 1e3).round() / 1e3
 }

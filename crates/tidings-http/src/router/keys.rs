@@ -1,4 +1,4 @@
-//! Changes this node's own key-values.
+//! `/v1/keys`: reads and changes this node's own key-values.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use super::problem::Problem;
 /// The longest lifetime of a key, in seconds: a year.
 const MAX_TTL_S: f64 = 365.0 * 86_400.0;
 
-/// The key in the path; none is the empty key.
+/// The extractor for the key in the request path. A missing segment means the empty key.
 pub(crate) type KeyPath = Result<Option<Path<String>>, PathRejection>;
 
 #[derive(Deserialize)]
@@ -51,7 +51,7 @@ pub(crate) async fn set(
     held(&api, &key)
 }
 
-/// All keys of this node.
+/// `GET /v1/keys`: returns this node's key-values.
 pub(crate) async fn all(State(api): State<ClusterApi>) -> Response {
     let own = api.cluster.node_state(&api.cluster.id()).unwrap_or_default();
     Json(json::keys(&own)).into_response()
@@ -96,7 +96,7 @@ fn lifetime(seconds: &str) -> Result<Lifetime, Problem> {
     }
 }
 
-/// The key as it is now.
+/// Responds with the key's current value, version and status, even if the key is deleted.
 fn held(api: &ClusterApi, key: &str) -> Result<Response, Problem> {
     let held: VersionedValue = api.cluster.get_versioned(key).ok_or_else(|| unknown_own_key(key))?;
     Ok(Json(BTreeMap::from([(key, ValueJson::of(&held))])).into_response())

@@ -15,16 +15,16 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::problem::Problem;
 
-/// So many are written at once.
+/// Maximum number of large responses that are serialized concurrently.
 const AT_ONCE: usize = 4;
-/// How long a request waits for its turn.
+/// How long a request waits for a free slot before it gets a 503.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// How long one may take in all. Who takes it slower than this would keep others from theirs.
+/// Time limit for a whole response, so that a slow client cannot hold a slot indefinitely.
 const LONGEST: Duration = Duration::from_secs(60);
-/// What is handed to the connection at once.
+/// The buffered size at which a chunk is sent to the connection.
 const CHUNK_BYTES: usize = 32 << 10;
 
-/// The places for large answers.
+/// Limits the number of large responses in progress.
 #[derive(Clone, Debug)]
 pub(crate) struct LargeAnswers(Arc<Semaphore>);
 
@@ -35,7 +35,7 @@ impl Default for LargeAnswers {
 }
 
 impl LargeAnswers {
-    /// Answers with what `describe` makes of `source`, as JSON.
+    /// Streams the JSON that `describe` writes for `source`, from a blocking thread.
     pub(crate) async fn json<S, F>(&self, source: S, describe: F) -> Result<Response, Problem>
     where
         S: Send + 'static,
@@ -51,7 +51,7 @@ impl LargeAnswers {
             let described = describe(&source, chunks);
             drop(place);
             if let Err(error) = described {
-                // The caller sees the connection break, and takes no half of it for the whole.
+                // Abort the connection, so that the client cannot mistake a partial body for a complete one.
                 let _ = sender.blocking_send(Err(error.into()));
             }
         });
@@ -60,7 +60,7 @@ impl LargeAnswers {
     }
 }
 
-/// Takes the text as it is written, and waits while the caller reads.
+/// A writer that sends the response body in chunks, and blocks while the client is not reading.
 pub(crate) struct Chunks {
     waiting: Vec<u8>,
     sender: mpsc::Sender<io::Result<Bytes>>,
@@ -68,7 +68,7 @@ pub(crate) struct Chunks {
 }
 
 impl Chunks {
-    /// Writes `value`, and sends all of it.
+    /// Serializes `value` as JSON and flushes the last chunk.
     pub(crate) fn write(mut self, value: &impl Serialize) -> serde_json::Result<()> {
         serde_json::to_writer(&mut self, value)?;
         self.flush().map_err(serde_json::Error::io)

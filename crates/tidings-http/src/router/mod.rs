@@ -56,10 +56,10 @@ use self::problem::Problem;
 pub use self::token::{Token, TokenError};
 use self::view::View;
 
-/// The largest body that is read, in bytes. What the node takes is a little less: key and value have to fit a packet.
+/// Maximum size of a request body. The limit for a value is slightly lower, because key and value must fit in a packet.
 const MAX_BODY_BYTES: usize = 65_507;
 
-/// Everything under `/v1`, `/healthz`, `/readyz` and `/metrics`.
+/// Builds the routes for `/v1/*`, `/healthz`, `/readyz` and `/metrics`.
 fn routes(api: ClusterApi) -> Router {
     let own_key = put(keys::set).get(keys::get).delete(keys::delete);
     Router::new()
@@ -109,7 +109,7 @@ async fn node_keys(
     Ok(Json(json::keys(&member.state)).into_response())
 }
 
-/// The name of a node and one of its keys; no key is the empty one.
+/// The path parameters of `/v1/nodes/{name}/keys/{key}`. A missing key means the empty key.
 #[derive(serde::Deserialize)]
 struct NodeKey {
     name: String,
@@ -134,7 +134,7 @@ async fn node_key(
     }
 }
 
-/// A name may be bound to a certificate for longer than its node is known: then it is released all the same.
+/// Forgets a node that is not live. Also releases a name that is still bound to a certificate after its node is gone.
 async fn forget(State(api): State<ClusterApi>, name: Result<Path<String>, PathRejection>) -> Result<Response, Problem> {
     let Path(name) = name?;
     let snapshot = api.cluster.snapshot();
@@ -151,7 +151,7 @@ async fn forget(State(api): State<ClusterApi>, name: Result<Path<String>, PathRe
     }
 }
 
-/// What this API is, for programs.
+/// Serves the API's OpenAPI document.
 async fn openapi() -> Response {
     ([(header::CONTENT_TYPE, "application/json")], include_str!("../../openapi.json")).into_response()
 }
@@ -170,7 +170,7 @@ struct ReloadParameters {
     force: bool,
 }
 
-/// Reads the files with keys and certificates again, and waits for what comes of it.
+/// `POST /v1/reload`: calls the application's callback to reload keys or certificates, and returns the outcome.
 async fn reload(
     State(api): State<ClusterApi>,
     parameters: Result<Query<ReloadParameters>, QueryRejection>,
@@ -190,15 +190,15 @@ async fn health(State(api): State<ClusterApi>) -> Response {
     if api.is_leaving() { Problem::leaving().into_response() } else { "ok".into_response() }
 }
 
-/// Whether it is a member of a cluster: it is not leaving, and has reached a seed or another member. How many members it
-/// reaches now does not matter. If many are down, nothing may take the rest out of service. With `?synced`, it also has to
+/// `GET /readyz`: succeeds if the node is not leaving and has joined a cluster. The number of reachable members is
+/// ignored, so that a large outage does not take the remaining nodes out of service. With `?synced`, the node must also
 /// hold the key-values that the cluster had when it joined.
 async fn ready(State(api): State<ClusterApi>, RawQuery(query): RawQuery) -> Response {
     if api.is_leaving() {
         return Problem::leaving().into_response();
     }
     let mut seeds = api.cluster.seeds();
-    // All nodes may share one list of seeds, and the first of them has nobody else to reach.
+    // Ignore a seed that is this node: with a shared seed list, the first node may have no other.
     seeds.retain(|seed| seed.state != SeedState::ThisNode);
     if !seeds.is_empty() && api.cluster.stats().core.exchanges_completed == 0 {
         return Problem::not_ready().into_response();
@@ -216,8 +216,8 @@ async fn ready(State(api): State<ClusterApi>, RawQuery(query): RawQuery) -> Resp
     "ok".into_response()
 }
 
-/// Whether key-values of a member have never arrived since this node joined. If that begins later, the node stays in service,
-/// and a warning tells of it.
+/// Returns whether a member's key-values have been missing ever since this node joined. A gap that opens later only
+/// raises a notice, and does not affect readiness.
 fn lacks_values_since_its_start(api: &ClusterApi) -> bool {
     const UNDER_WAY: Duration = Duration::from_secs(10);
     const JOINING: Duration = Duration::from_secs(30);

@@ -1,4 +1,4 @@
-//! What a service uses to configure the API and to mount it.
+//! The public types with which a service configures and mounts the API.
 
 use std::fmt;
 
@@ -36,7 +36,7 @@ use crate::Metrics;
 pub struct Api(ClusterApi);
 
 impl Api {
-    /// Begins an API that anybody who reaches it can read, and through which nobody can change anything.
+    /// Returns a builder for an API that, by default, is read-only and needs no authentication.
     ///
     /// The router needs tokio. The node may also be one of `tidings-turmoil`, for tests in virtual time.
     pub fn builder<R: Runtime>(cluster: &tidings_driver::Cluster<R>) -> ApiBuilder {
@@ -52,8 +52,8 @@ impl Api {
         }
     }
 
-    /// The routes, to nest in a service's router or to merge with it: the page at `/`, everything under `/v1`,
-    /// `/healthz`, `/readyz` and `/metrics`. Requests for other paths are left to the service.
+    /// Returns the routes, to nest in or merge with a service's router: the page at `/`, everything under `/v1`,
+    /// `/healthz`, `/readyz` and `/metrics`. The service handles all other paths.
     pub fn router<S>(&self) -> Router<S> {
         self.routes()
             .route_layer(from_fn_with_state(self.0.clone(), access::guard))
@@ -61,7 +61,8 @@ impl Api {
             .with_state(())
     }
 
-    /// The same routes for a port of their own. This router also checks, counts and answers requests for unknown paths.
+    /// Returns the routes for a dedicated port. Unlike [`router`](Api::router), this also checks, counts and answers
+    /// requests for unknown paths.
     pub fn standalone(&self) -> Router {
         self.routes()
             .fallback(unknown_path)
@@ -75,7 +76,7 @@ impl Api {
         routes(self.0.clone()).merge(page).method_not_allowed_fallback(wrong_method)
     }
 
-    /// The metrics that `/metrics` serves, including this API's requests and event streams.
+    /// Returns the metrics that `/metrics` serves, including this API's requests and event streams.
     #[must_use]
     pub fn metrics(&self) -> &Metrics {
         &self.0.metrics
@@ -97,7 +98,7 @@ impl Api {
         self.0.set_leaving();
     }
 
-    /// Whether [`set_leaving`](Api::set_leaving) was called, or `POST /v1/leave` was accepted.
+    /// Returns whether [`set_leaving`](Api::set_leaving) was called or `POST /v1/leave` was accepted.
     #[must_use]
     pub fn is_leaving(&self) -> bool {
         self.0.was_told_to_leave()
@@ -159,9 +160,9 @@ impl ApiBuilder {
         self
     }
 
-    /// Makes `POST /v1/reload` of a [`writable`](ApiBuilder::writable) API call `reload`, which should read the keys or
-    /// certificates again. Its argument is `true` for `tidings reload --force`, which asks for `Cluster::force_reload_key`.
-    /// The caller sees its error. Default: the request is refused.
+    /// Makes `POST /v1/reload` of a [`writable`](ApiBuilder::writable) API call `reload`, which should reload the keys
+    /// or certificates. Its argument is `true` for `tidings reload --force`, which asks for
+    /// `Cluster::force_reload_key`. An error from `reload` is returned to the client. Default: the request is refused.
     pub fn on_reload<F>(mut self, reload: impl Fn(bool) -> F + Send + Sync + 'static) -> ApiBuilder
     where
         F: Future<Output = Result<(), String>> + Send + 'static,

@@ -45,7 +45,7 @@ pub(crate) async fn owners(
 #[derive(Default)]
 struct Query {
     count: Option<usize>,
-    /// The keys that an owner must have, each with its value if that matters.
+    /// The keys that an owner must have, each with an optional required value.
     having: Vec<(String, Option<String>)>,
     /// The key in which members publish their weights.
     weight: Option<String>,

@@ -7,7 +7,7 @@ use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 use tidings_tokio::{SetError, WriteError};
 
-/// An error status, a stable word for programs, and a sentence that says what is wrong and what to do.
+/// An error response: an HTTP status, a stable machine-readable code, and a message with the cause and the remedy.
 #[derive(Clone, Debug)]
 pub struct Problem {
     status: StatusCode,
@@ -19,24 +19,25 @@ pub struct Problem {
 }
 
 impl Problem {
-    /// `code` is the stable word, and `detail` the sentence.
+    /// Creates a problem with the machine-readable `code` and the human-readable `detail`.
     pub fn new(status: StatusCode, code: &'static str, detail: impl Into<String>) -> Problem {
         Problem { status, code, detail: detail.into(), hint: None, field: None, header: None }
     }
 
-    /// Says which request tells more. Other programs than HTTP clients have other ways, so it stands apart.
+    /// Suggests a request that returns more information. It is separate from `detail` so that the CLI can give its own
+    /// hint.
     pub(crate) fn hint(mut self, hint: &'static str) -> Problem {
         self.hint = Some(hint);
         self
     }
 
-    /// Names the part of the request that is wrong.
+    /// Names the invalid field of the request.
     pub(crate) fn field(mut self, field: &'static str) -> Problem {
         self.field = Some(field);
         self
     }
 
-    /// Adds a header; its name is in lower case.
+    /// Adds a response header. `name` must be in lower case.
     pub fn header(mut self, name: &'static str, value: &'static str) -> Problem {
         self.header = Some((name, value));
         self
@@ -47,13 +48,13 @@ impl Problem {
         Problem::new(StatusCode::NOT_FOUND, "unknown-node", detail).hint("GET /v1/members lists all nodes")
     }
 
-    /// It is said without a token, so it does not name the seeds.
+    /// The error for a node that has reached no member. It omits the seeds, because `/readyz` needs no token.
     pub(crate) fn not_ready() -> Problem {
         let detail = "no member has been reached yet; `tidings members` of this agent says why";
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not-ready", detail)
     }
 
-    /// It is said without a token, so it does not name the member.
+    /// The error for a node that lacks a member's key-values. It omits the name, because `/readyz` needs no token.
     pub(crate) fn incomplete() -> Problem {
         let detail = "key-values of a member have not arrived since this node joined; `tidings members` of this agent says whose";
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not-ready", detail)
@@ -70,7 +71,6 @@ impl Problem {
     }
 }
 
-/// A write that was not made.
 impl From<WriteError> for Problem {
     fn from(error: WriteError) -> Problem {
         match error {
@@ -80,7 +80,7 @@ impl From<WriteError> for Problem {
     }
 }
 
-/// The node's refusal of a write; nothing was changed.
+/// Maps each reason for rejecting a write to a status, a code and a field.
 impl From<SetError> for Problem {
     fn from(error: SetError) -> Problem {
         let (status, code, field) = match error {
@@ -98,7 +98,6 @@ impl From<SetError> for Problem {
     }
 }
 
-/// A path that cannot be decoded.
 impl From<PathRejection> for Problem {
     fn from(rejection: PathRejection) -> Problem {
         let detail = format!("{}; percent-encode it as UTF-8", rejection.body_text());
@@ -106,14 +105,13 @@ impl From<PathRejection> for Problem {
     }
 }
 
-/// A query that cannot be decoded, or asks for something that there is not.
 impl From<QueryRejection> for Problem {
     fn from(rejection: QueryRejection) -> Problem {
         Problem::new(rejection.status(), "bad-query", rejection.body_text())
     }
 }
 
-/// A body that is too large, or was cut off.
+/// Reports a request body that is too large or truncated.
 impl From<BytesRejection> for Problem {
     fn from(rejection: BytesRejection) -> Problem {
         let (code, advice) = match rejection.status() {

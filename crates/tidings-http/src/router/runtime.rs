@@ -1,4 +1,4 @@
-//! The clock and the network of the node's runtime, without its type.
+//! Type-erased access to the clock and network of the node's runtime.
 //!
 //! The router runs on tokio, but under turmoil the node has a simulated clock and network. Function pointers keep the
 //! handlers from being generic, so they are compiled once.

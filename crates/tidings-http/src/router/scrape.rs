@@ -1,4 +1,4 @@
-//! `GET /metrics`, in the format that the client reads, and the count of requests.
+//! Serves `GET /metrics` with content negotiation, and counts requests.
 
 use std::fmt;
 
@@ -15,7 +15,7 @@ use crate::metrics::RequestLabels;
 
 const OPEN_METRICS: &str = "application/openmetrics-text";
 
-/// Counts a request under its route, of which there are few, not under its path.
+/// Middleware that counts requests by route pattern rather than by path, to bound the number of series.
 pub(super) async fn count(State(api): State<ClusterApi>, request: Request, next: Next) -> Response {
     let route = request.extensions().get::<MatchedPath>().map_or("none", MatchedPath::as_str).to_string();
     let known = [Method::GET, Method::PUT, Method::DELETE, Method::POST, Method::HEAD, Method::OPTIONS];
@@ -44,13 +44,13 @@ pub(super) async fn metrics(State(api): State<ClusterApi>, headers: HeaderMap) -
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Format {
     OpenMetrics,
-    /// Version 0.0.4, which any client reads.
+    /// Text format 0.0.4, which every scraper supports.
     Prometheus,
 }
 
 impl Format {
-    /// OpenMetrics for a client that names it, as Prometheus does, and does not prefer plain text. Prometheus' own client
-    /// libraries answer the others in plain text, too.
+    /// Chooses OpenMetrics if the `Accept` header names it and does not prefer plain text. Other clients get plain
+    /// text, as they do from Prometheus' own libraries.
     fn asked_for(headers: &HeaderMap) -> Format {
         let accepted = headers.get_all(header::ACCEPT).iter().filter_map(|value| value.to_str().ok());
         let (mut open_metrics, mut text) = (0.0, 0.0);

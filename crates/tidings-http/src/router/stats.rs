@@ -35,7 +35,7 @@ pub(crate) async fn stats(State(api): State<ClusterApi>) -> Response {
     .into_response()
 }
 
-/// The smallest and largest that are heard of.
+/// Returns the minimum and maximum of each setting that the members report, as JSON.
 fn settings(range: SettingsRange) -> Value {
     let both = |(least, most): (Duration, Duration)| {
         let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
@@ -182,7 +182,7 @@ fn events(stats: &EventStats) -> Value {
 mod tests {
     use super::*;
 
-    /// The names of the fields of `debug`, as derived `Debug` prints them.
+    /// Extracts the field names from the output of a derived `Debug`.
     fn fields(debug: &str) -> Vec<&str> {
         let mut names: Vec<&str> = debug.split(": ").filter_map(|part| part.rsplit([' ', '{']).next()).collect();
         names.pop();

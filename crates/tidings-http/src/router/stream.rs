@@ -19,7 +19,7 @@ use super::events::{EventLog, Filter, Read, Start};
 use super::problem::Problem;
 use crate::metrics::ApiCounts;
 
-/// After so long without an event a comment shows that the stream is alive.
+/// An idle stream sends a keep-alive comment at this interval.
 const ALIVE_EVERY: Duration = Duration::from_secs(15);
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 
@@ -37,7 +37,7 @@ pub(crate) async fn events(
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let Query(Parameters { after, member, key_prefix }) = parameters?;
-    // A browser that connects again sends the header, and the same address as before.
+    // The header overrides `?after`, because a reconnecting browser repeats its original URL.
     let header = headers.get(LAST_EVENT_ID).map(|id| id.to_str().unwrap_or("?"));
     let seen = header.filter(|id| !id.is_empty()).or(after.as_deref());
     let newest = api.cluster.stats().core.events;
@@ -68,7 +68,7 @@ pub(crate) async fn events(
     let headers = [
         (header::CONTENT_TYPE, "text/event-stream"),
         (header::CACHE_CONTROL, "no-store"),
-        // A proxy that knows this one (nginx) passes events on at once.
+        // Stops nginx from buffering the stream.
         (HeaderName::from_static("x-accel-buffering"), "no"),
     ];
     Ok((headers, Body::from_stream(body)).into_response())
@@ -81,11 +81,11 @@ fn bad_id(id: &str) -> Problem {
     Problem::new(StatusCode::BAD_REQUEST, "bad-event-id", detail).field("after")
 }
 
-/// Counts as an open stream until it is dropped.
+/// A guard that counts towards the limit on open streams until it is dropped.
 struct OpenStream(Arc<ApiCounts>);
 
 impl OpenStream {
-    /// Returns `None` if the limit is reached.
+    /// Reserves a stream slot, or returns `None` if the limit is reached.
     fn take(api: &ClusterApi) -> Option<OpenStream> {
         let counts = &api.metrics.api;
         let one_more = |open| (open < api.max_streams as u64).then_some(open + 1);
@@ -100,24 +100,24 @@ impl Drop for OpenStream {
     }
 }
 
-/// One stream's place in the log. It keeps the log, not the node.
+/// One stream's cursor into the event log. It does not keep the node alive.
 struct Reader {
     log: Arc<EventLog>,
     news: watch::Receiver<()>,
     filter: Filter,
-    /// The last event that was sent or passed over.
+    /// The sequence number of the last event that was sent or skipped.
     sequence: u64,
     greeting: Option<Bytes>,
     open: OpenStream,
 }
 
 impl Reader {
-    /// What to send next; it is asked for only when the reader has taken what was before. `None`: the node has stopped.
+    /// Waits for the next chunk to send, or returns `None` once the node has stopped. A slow client delays the calls.
     async fn next(&mut self) -> Option<Bytes> {
         if let Some(greeting) = self.greeting.take() {
             return Some(greeting);
         }
-        // However many events the filter leaves out meanwhile.
+        // Fix the deadline now, so that filtered-out events do not postpone the keep-alive.
         let alive_at = Instant::now() + ALIVE_EVERY;
         loop {
             self.news.mark_unchanged();

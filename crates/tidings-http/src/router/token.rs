@@ -8,19 +8,19 @@ use sha2::Sha256;
 use subtle::ConstantTimeEq;
 use tidings_tokio::text::plain;
 
-/// The shortest token that is taken, in bytes.
+/// Minimum length of a token in bytes.
 const SHORTEST: usize = 16;
-/// The longest.
+/// Maximum length of a token in bytes.
 const LONGEST: usize = 4_096;
 
 /// The authorization scheme of a [proof](Token::proof_for).
 const PROOF: &str = "Tidings-Proof";
 
-/// A secret that gives access to the API. `openssl rand -hex 32` makes one.
+/// A secret that grants access to the API. Generate one with `openssl rand -hex 32`.
 #[derive(Clone)]
 pub struct Token(Vec<u8>);
 
-/// A text that cannot be a [`Token`]. The error does not contain the text.
+/// The error for an invalid [`Token`]. It does not contain the rejected text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TokenError {
     bytes: usize,
@@ -40,7 +40,7 @@ impl fmt::Display for TokenError {
 impl std::error::Error for TokenError {}
 
 impl Token {
-    /// Takes the token without the blanks and quotes around it.
+    /// Parses a token, stripping surrounding blanks and quotes.
     ///
     /// # Errors
     ///
@@ -53,18 +53,18 @@ impl Token {
         Ok(Token(text.as_bytes().to_vec()))
     }
 
-    /// Whether a request shows this token; `None`: it shows none. Takes the same time for all of one length.
+    /// Compares the request's bearer token with this one in constant time. Returns `None` if the request has none.
     pub(crate) fn is_shown(&self, headers: &HeaderMap) -> Option<bool> {
         let (scheme, shown) = split(headers.get(header::AUTHORIZATION)?)?;
-        // A caller that reads the same file of variables as this agent may have kept its quotes.
+        // Strip quotes, which a client may have kept from a shared env file.
         let shown = str::from_utf8(shown).map_or(shown, |shown| plain(shown).as_bytes());
         scheme.eq_ignore_ascii_case(b"bearer").then(|| shown.ct_eq(&self.0).into())
     }
 
-    /// The `authorization` header that proves to the agent `name` that the caller knows the token. If somebody else
-    /// intercepts it, they can only ask that agent for its view of the members, which every member knows anyway.
+    /// Returns an `authorization` header that proves knowledge of the token to the agent `name`. An eavesdropper could
+    /// only use it to read that agent's view of the members, which every member knows anyway.
     pub(crate) fn proof_for(&self, name: &str) -> String {
-        // A key of any length will do.
+        // HMAC accepts a key of any length, so this cannot fail.
         let code = Hmac::<Sha256>::new_from_slice(&self.0).map(|mac| {
             let code = mac.chain_update(b"whom it sees: ").chain_update(name.as_bytes()).finalize().into_bytes();
             code.iter().map(|byte| format!("{byte:02x}")).collect::<String>()
@@ -72,21 +72,21 @@ impl Token {
         format!("{PROOF} {}", code.unwrap_or_default())
     }
 
-    /// Whether a request to the agent `name` contains a valid proof.
+    /// Returns whether a request to the agent `name` contains a valid proof.
     pub(crate) fn is_proved(&self, name: &str, headers: &HeaderMap) -> bool {
         let shown = headers.get(header::AUTHORIZATION);
         shown.is_some_and(|shown| shown.as_bytes().ct_eq(self.proof_for(name).as_bytes()).into())
     }
 }
 
-/// The scheme, and what is behind it.
+/// Splits an `Authorization` value into its scheme and the rest, at the first space.
 fn split(value: &HeaderValue) -> Option<(&[u8], &[u8])> {
     let value = value.as_bytes();
     let space = value.iter().position(|byte| *byte == b' ')?;
     Some((&value[..space], &value[space..]))
 }
 
-/// Never the secret.
+/// Hides the secret.
 impl fmt::Debug for Token {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Token(..)")

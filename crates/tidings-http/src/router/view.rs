@@ -7,7 +7,7 @@ use tidings_tokio::{Liveness, Member, Outcome, Seed, Snapshot};
 use super::api::ClusterApi;
 use super::warnings::{Warning, notices, warnings};
 
-/// The cluster as one node sees it, with what is wrong and why.
+/// One node's view of the cluster, with its seeds, warnings and notices.
 pub(crate) struct View {
     pub(crate) snapshot: Snapshot,
     /// When the snapshot was taken, by the clock of the node's runtime.
@@ -24,7 +24,7 @@ impl View {
         View { snapshot, at: (api.runtime.now)(), seeds, warnings, notices: notices(api) }
     }
 
-    /// Why a member is in its state, or what else is wrong with it, in a few words. `None`: there is nothing to say.
+    /// Briefly explains a member's state, or a problem of a live member. Returns `None` for a healthy member.
     pub(crate) fn why(&self, member: &Member) -> Option<String> {
         let failure = member.contact.failure;
         let teller =
@@ -41,7 +41,7 @@ impl View {
             }
             Liveness::Left => Some("said goodbye".to_string()),
             Liveness::Suspect | Liveness::Dead => Some(match (failure, teller) {
-                // Scripts look for the outcome of this agent's own dial, so that stays at the beginning.
+                // Scripts match the outcome of this agent's own dial, so the outcome must come first.
                 (Some(failure), _) if port_refuses && failure.outcome == Outcome::Refused => {
                     format!("{}: no process", failure.outcome)
                 }

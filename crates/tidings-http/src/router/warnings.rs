@@ -8,23 +8,23 @@ use tidings_tokio::{Cluster, Liveness, Outcome, Seed, SeedState, SettingsRange, 
 use super::api::ClusterApi;
 use super::json::seconds;
 
-/// Seeds are called silent when so many dials in a row have failed: at a common start one node is there before another.
+/// Consecutive failed dials after which a seed is reported. Fewer are normal while a cluster starts up.
 const SILENT_AFTER: u32 = 3;
 
-/// One thing that is wrong. What is wrong with one member alone is told with that member.
+/// A problem with the node or the cluster as a whole. Problems of a single member are listed with that member.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Warning {
-    /// A stable word for programs.
+    /// A stable, machine-readable identifier.
     pub(crate) code: &'static str,
-    /// What is wrong and why, in a sentence without a full stop.
+    /// The problem and its cause, as a sentence without a full stop.
     pub text: String,
-    /// For so many seconds. Null while that is unknown.
+    /// Seconds for which the problem has lasted. Null if unknown.
     pub(crate) since: Option<f64>,
-    /// What to do, in a sentence without a full stop.
+    /// The suggested remedy, as a sentence without a full stop.
     pub advice: &'static str,
 }
 
-/// The gravest first.
+/// Returns the problems with this node's view of the cluster, most severe first.
 pub(crate) fn warnings(api: &ClusterApi, snapshot: &Snapshot, seeds: &[Seed]) -> Vec<Warning> {
     let mut found = conflicts(api);
     found.extend(isolated(api));
@@ -37,8 +37,8 @@ pub(crate) fn warnings(api: &ClusterApi, snapshot: &Snapshot, seeds: &[Seed]) ->
     found
 }
 
-/// What is wrong with the host, the network or the settings, though the view may be right. Programs of the first version
-/// know no other codes among the warnings than those above.
+/// Returns the problems with the host, the network or the settings. They are separate from the warnings because clients
+/// of the first release expect a fixed set of warning codes.
 pub(crate) fn notices(api: &ClusterApi) -> Vec<Warning> {
     busy(&api.cluster).into_iter().chain(missing_values(api)).chain(open_to_all(&api.cluster)).collect()
 }
@@ -75,7 +75,7 @@ fn isolated(api: &ClusterApi) -> Option<Warning> {
     })
 }
 
-/// Seeds matter when there is nobody else, and when one has never answered: then its address is probably wrong.
+/// Warns if the node is alone and no seed answers, or if a seed has never answered, which suggests a wrong address.
 fn silent_seeds(seeds: &[Seed], is_alone: bool, now: Instant) -> Option<Warning> {
     let others = seeds.iter().filter(|seed| seed.state != SeedState::ThisNode);
     let silent = others.clone().filter_map(|seed| match &seed.state {
@@ -112,11 +112,11 @@ fn busy(cluster: &Cluster) -> Option<Warning> {
     })
 }
 
-/// News is under way for moments, and where much is lost for some seconds.
+/// Warns if a member's key-values are overdue. Delays of a few seconds are normal on a lossy network.
 fn missing_values(api: &ClusterApi) -> Option<Warning> {
     const UNDER_WAY: Duration = Duration::from_secs(15);
     let (owner, missing_for) = api.cluster.missing_key_values().filter(|(_, time)| *time >= UNDER_WAY)?;
-    // A connection that times out may have met a small MTU.
+    // A timeout may be due to a small MTU, so it gets the MTU advice.
     let failure = api.cluster.member(owner.name()).and_then(|member| member.failing_connections());
     let (cause, advice) = match failure.filter(|outcome| *outcome != Outcome::TimedOut) {
         Some(outcome) => (
@@ -136,7 +136,7 @@ fn missing_values(api: &ClusterApi) -> Option<Warning> {
     })
 }
 
-/// On loopback, only this machine's own programs can join.
+/// Returns a warning if anybody can join the cluster through a non-loopback address.
 pub fn open_to_all(cluster: &Cluster) -> Option<Warning> {
     let address = cluster.local_addr();
     (cluster.is_open() && !address.ip().to_canonical().is_loopback()).then(|| Warning {
@@ -165,7 +165,7 @@ fn differing_settings(range: SettingsRange) -> Option<Warning> {
     })
 }
 
-/// In milliseconds' steps, so that a setting reads as it was written.
+/// Formats a duration, truncated to milliseconds so that it looks like the configured value.
 fn time(time: Duration) -> String {
     let millis = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
     humantime::format_duration(Duration::from_millis(millis)).to_string()

@@ -1,4 +1,4 @@
-//! `tidings agent --print-config`: shows the settings, and checks them as a start does.
+//! `tidings agent --print-config`: prints the settings and validates them as at startup.
 
 use std::process::ExitCode;
 
@@ -9,7 +9,7 @@ use super::config::{self, Loaded};
 use super::log::Log;
 use super::{AgentError, start, token, write_out};
 
-/// Prints the settings whatever they are worth, and fails if an agent would not start with them.
+/// Prints the settings even if they are invalid, then fails if an agent would not start with them.
 pub(super) fn print_and_check(mut loaded: Loaded, token_in_env: Option<&str>) -> Result<ExitCode, AgentError> {
     write_out(&config::print(&loaded.without_secrets(), token_in_env.is_some())).map_err(AgentError::Output)?;
     let absent = loaded.be_a_template();
@@ -19,7 +19,7 @@ pub(super) fn print_and_check(mut loaded: Loaded, token_in_env: Option<&str>) ->
     let log = Log::start(&loaded.settings.log)?;
     loaded.doubts.iter().for_each(|doubt| warn!("{doubt}"));
     for (name, path) in absent {
-        warn!("{name}: there is no {} on this machine, so that it was not checked", shown_path(&path));
+        warn!("{name}: there is no {} on this machine, so it was not checked", shown_path(&path));
     }
     let checked = start::check(&loaded);
     log.finish();

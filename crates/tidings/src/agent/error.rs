@@ -20,7 +20,7 @@ pub(crate) enum AgentError {
 }
 
 impl AgentError {
-    /// Whether the settings are to blame, and not the machine.
+    /// Returns whether the error is caused by invalid settings rather than by the system.
     pub(crate) fn is_usage(&self) -> bool {
         match self {
             AgentError::Config(_) | AgentError::LogFilter(_) => true,

@@ -35,12 +35,12 @@ use crate::logfmt::Line;
 use crate::stop::Stop;
 use crate::words;
 
-/// The exit code for settings that are of no use, as for flags that are.
+/// The exit code for invalid settings, the same as for invalid flags.
 const USAGE: u8 = 2;
-/// The exit code of an agent that was stopped before all who should know were told: they take it for dead.
+/// The exit code if the agent stopped before it had notified enough peers, which will then report it as dead.
 const NO_GOODBYE: u8 = 3;
 
-/// Runs the agent until it is told to stop, and says goodbye to the cluster.
+/// Runs the agent until a signal or the API stops it, then leaves the cluster.
 pub(crate) async fn run(args: AgentArgs) -> Result<ExitCode, AgentError> {
     match run_with(&args).await {
         Err(error) if error.is_usage() => {
@@ -72,7 +72,7 @@ async fn run_with(args: &AgentArgs) -> Result<ExitCode, AgentError> {
 
 async fn run_node(mut loaded: Loaded, token: Option<Token>) -> Result<ExitCode, AgentError> {
     let mut stop = Stop::listen().map_err(AgentError::Signals)?;
-    // Before the cluster hears of this node, so that a taken port leaves no trace there.
+    // Bind the API port before joining, so that peers never learn of a node that fails to start.
     let listener = match loaded.settings.http.listen {
         Some(address) => Some(listen_http(address).await?),
         None => None,
@@ -130,7 +130,7 @@ async fn run_node(mut loaded: Loaded, token: Option<Token>) -> Result<ExitCode, 
     Ok(if all_know { ExitCode::SUCCESS } else { ExitCode::from(NO_GOODBYE) })
 }
 
-/// One line for scripts: the node runs, and these are the real addresses. Whether anybody takes it is not waited for.
+/// Prints the `ready` line with the actual addresses, for scripts. Does not wait for the write to finish.
 fn announce(cluster: &Cluster, http: Option<SocketAddr>) {
     let id = cluster.id();
     let mut line = Line::new("ready")
@@ -148,7 +148,7 @@ fn announce(cluster: &Cluster, http: Option<SocketAddr>) {
     });
 }
 
-/// Publishes the port of this agent's API to the members. The host is that of its gossip address.
+/// Publishes the API's port to the members. They combine it with the host of this node's gossip address.
 fn tell_port(cluster: &Cluster, api: &Api, http: SocketAddr) {
     let host = cluster.id().gossip_advertise_addr().host().to_owned();
     if http.ip().to_canonical().is_loopback() && !is_this_machine(&host) {
@@ -162,13 +162,13 @@ fn tell_port(cluster: &Cluster, api: &Api, http: SocketAddr) {
 fn write_out(text: &str) -> io::Result<()> {
     let mut out = io::stdout();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
-        // Nobody reads; that is no reason not to run.
+        // A closed stdout must not stop the agent.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
         written => written,
     }
 }
 
-/// The API's token: of flags, environment and file the first that has one, as with every setting.
+/// Loads the API token. As for other settings, a flag overrides the environment, which overrides the file.
 fn token(loaded: &Loaded, in_env: Option<&str>) -> Result<Option<Token>, ConfigError> {
     let file = loaded.settings.http.token_file.as_ref();
     match (file, in_env) {
@@ -193,7 +193,7 @@ async fn listen_http(address: SocketAddr) -> Result<TcpListener, AgentError> {
     TcpListener::bind(address).await.map_err(|source| AgentError::Http { address, source })
 }
 
-/// The API of the agent's node. `POST /v1/leave` notifies `leave`.
+/// Builds the HTTP API for the agent's node. `POST /v1/leave` notifies `leave`.
 fn api(cluster: &Cluster, token: Option<Token>, settings: &HttpSettings, leave: Arc<Notify>) -> Api {
     let node = cluster.clone();
     let builder = Api::builder(cluster)

@@ -5,11 +5,11 @@ use tracing::warn;
 use super::Settings;
 use super::server::WAITING_ROOM;
 
-/// For everything but connections: the log, the runtime, certificates, lookups of names.
+/// File descriptors reserved for the log, the runtime, certificates and DNS lookups.
 const OTHERS: usize = 64;
 
-/// Raises the limit as far as the system lets an ordinary process, and has the places for connections follow it. What
-/// callers hold open must not keep the node from dialling.
+/// Raises the soft limit on open files, and lowers the connection limits to fit it, so that inbound connections cannot
+/// use up the descriptors that the node needs to dial.
 pub(super) fn share_out(settings: &mut Settings) {
     let Some(limit) = raised_limit() else { return };
     let reserve = settings.protocol.max_concurrent_gossip.saturating_add(OTHERS + WAITING_ROOM);
@@ -22,7 +22,7 @@ pub(super) fn share_out(settings: &mut Settings) {
     settings.http.max_streams = settings.http.max_streams.min((http / 2).max(1));
 }
 
-/// What callers of HTTP and of gossip get of `free` where that is less than they want; gossip comes first, up to half.
+/// Splits `free` descriptors between HTTP and gossip, giving gossip priority up to half. Returns `None` if both fit.
 fn shares(free: usize, [http, gossip]: [usize; 2]) -> Option<[usize; 2]> {
     if http.saturating_add(gossip) <= free {
         return None;
@@ -31,7 +31,7 @@ fn shares(free: usize, [http, gossip]: [usize; 2]) -> Option<[usize; 2]> {
     Some([http.min(free.saturating_sub(gossip)).max(1), gossip])
 }
 
-/// By default it is 1,024 on Linux, for the sake of old programs. `None`: there is none.
+/// Raises the soft limit on open files (often 1,024 on Linux) to the hard limit and returns it. `None` means unlimited.
 #[cfg(unix)]
 fn raised_limit() -> Option<usize> {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};

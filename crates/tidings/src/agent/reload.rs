@@ -8,14 +8,14 @@ use tracing::{error, info};
 
 use super::Settings;
 
-/// Reads the files again and returns why the node keeps what it had, if it does. The log has it, too.
-/// `is_forced`: new keys are taken even if they cut live members off.
+/// Reloads the key file or the TLS files and logs the outcome. On error, the node keeps its current credentials.
+/// `is_forced` accepts new keys even if they cut off live members.
 pub(super) async fn reload(cluster: Cluster, is_forced: bool) -> Result<(), String> {
-    // It waits for files.
+    // Reading the files blocks.
     let read = tokio::task::spawn_blocking(move || read_again(&cluster, is_forced)).await;
     match read.unwrap_or_else(|error| Err(format!("the files cannot be read: {error}"))) {
         Ok(true) => {
-            info!("the files of keys and certificates were read again; new connections use them");
+            info!("the key or certificate files were read again; new connections use them");
             Ok(())
         }
         Ok(false) => {
@@ -29,7 +29,7 @@ pub(super) async fn reload(cluster: Cluster, is_forced: bool) -> Result<(), Stri
     }
 }
 
-/// False: there is nothing to read again.
+/// Reloads the key file or the TLS files. Returns `false` if the node has neither.
 fn read_again(cluster: &Cluster, is_forced: bool) -> Result<bool, String> {
     #[cfg(feature = "key")]
     match if is_forced { cluster.force_reload_key() } else { cluster.reload_key().map(|()| Vec::new()) } {
@@ -54,7 +54,7 @@ fn read_again(cluster: &Cluster, is_forced: bool) -> Result<bool, String> {
     Ok(false)
 }
 
-/// Serves the signal if there is a file to read again.
+/// Returns a task that reloads on each SIGHUP, or `None` if the node has neither a key file nor TLS.
 #[cfg(all(unix, any(feature = "key", feature = "tls")))]
 pub(super) fn on_hangup(settings: &Settings, cluster: Cluster) -> io::Result<Option<impl Future<Output = ()> + use<>>> {
     use tokio::signal::unix::{SignalKind, signal};
@@ -68,7 +68,7 @@ pub(super) fn on_hangup(settings: &Settings, cluster: Cluster) -> io::Result<Opt
     Ok(Some(async move {
         while hangup.recv().await.is_some() {
             service::reloading();
-            // The log says what comes of it.
+            // `reload` logs its own outcome.
             let _ = reload(cluster.clone(), false).await;
             service::ready();
         }

@@ -17,33 +17,33 @@ use tidings_tokio::Cluster;
 #[cfg(unix)]
 use tracing::warn;
 
-/// A round that is later than this many stands still.
+/// Watchdog pings stop after this many gossip intervals without a round.
 #[cfg(unix)]
 const MOST_ROUNDS_LATE: u32 = 5;
 
-/// The node runs.
+/// Notifies the service manager that the node is running.
 pub(super) fn ready() {
     #[cfg(unix)]
     tell(&[NotifyState::Ready]);
 }
 
-/// The agent reads its files again, until it is ready.
+/// Notifies the service manager that a reload has begun. [`ready`] reports its end.
 #[cfg(all(unix, any(feature = "key", feature = "tls")))]
 pub(super) fn reloading() {
-    // Of several reloads the manager tells by the time which one has ended.
+    // The service manager uses the timestamp to match this notification to its reload request.
     match NotifyState::monotonic_usec_now() {
         Ok(now) => tell(&[NotifyState::Reloading, now]),
         Err(error) => warn!(%error, "cannot read the system's clock"),
     }
 }
 
-/// The node is leaving.
+/// Notifies the service manager that the node is leaving.
 pub(super) fn stopping() {
     #[cfg(unix)]
     tell(&[NotifyState::Stopping]);
 }
 
-/// Says twice in each of the watchdog's intervals that the node is alive, for as long as its gossip rounds go on.
+/// Pings the systemd watchdog twice per watchdog interval, as long as gossip rounds continue.
 #[cfg(unix)]
 pub(super) async fn keep_alive(cluster: Cluster, api: Api) {
     let Some(interval) = sd_notify::watchdog_enabled() else { return };
@@ -56,7 +56,7 @@ pub(super) async fn keep_alive(cluster: Cluster, api: Api) {
         if rounds_now != rounds {
             (rounds, since) = (rounds_now, Instant::now());
         }
-        // Also when it is leaving: that has a deadline of its own.
+        // Keep pinging while the node leaves, because leaving has its own timeout.
         if (api.is_leaving() || cluster.is_running()) && since.elapsed() <= longest_pause {
             tell(&[NotifyState::Watchdog]);
         }
@@ -77,7 +77,8 @@ fn tell(state: &[NotifyState<'_>]) {
     }
 }
 
-/// The address of a path, or, on Linux, of an abstract name behind an `@`, which sd_notify's crate takes for a path.
+/// Parses `NOTIFY_SOCKET` as a path or, on Linux, as an `@` abstract name, which the sd-notify crate mistakes for a
+/// path.
 #[cfg(unix)]
 fn address(socket: &[u8]) -> io::Result<SocketAddr> {
     #[cfg(target_os = "linux")]

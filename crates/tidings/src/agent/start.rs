@@ -13,7 +13,7 @@ pub(super) async fn start(loaded: &Loaded) -> Result<Cluster, AgentError> {
     builder.start().await.map_err(|error| refusal(loaded, error))
 }
 
-/// Checks all that a start checks before it opens a socket.
+/// Runs the startup validation without opening a socket.
 pub(super) fn check(loaded: &Loaded) -> Result<(), AgentError> {
     protected(loaded)?.check().map_err(|error| refusal(loaded, error))
 }
@@ -61,7 +61,7 @@ fn with_tls(builder: Builder, loaded: &Loaded) -> Result<Builder, ConfigError> {
     let tls = &loaded.settings.tls;
     let files = [("tls.certificates", &tls.certificates), ("tls.key", &tls.key), ("tls.authorities", &tls.authorities)];
     let [Some(certificates), Some(key), Some(authorities)] = files.map(|(_, file)| file.clone()) else {
-        // None of them: without TLS. Some: the others are missing.
+        // TLS is off if no file is set. An incomplete set is an error.
         let missing =
             files.iter().find(|(_, file)| file.is_none()).filter(|_| files.iter().any(|(_, file)| file.is_some()));
         return match missing {
@@ -114,7 +114,7 @@ fn with_key(builder: Builder, loaded: &Loaded) -> Result<Builder, ConfigError> {
     }
 }
 
-/// Why the node did not start; of a setting that is refused, by the word that it was given with.
+/// Converts a startup error, naming an invalid setting by the flag, variable or file entry that supplied it.
 fn refusal(loaded: &Loaded, error: StartError) -> AgentError {
     let wrong = |name, value, allowed| loaded.wrong(name, value, format!("allowed: {allowed}")).into();
     match error {
@@ -131,7 +131,7 @@ fn refusal(loaded: &Loaded, error: StartError) -> AgentError {
     }
 }
 
-/// The agent's name for a field of the core's.
+/// Maps a field of the core's `Config` to the name of the agent's setting.
 fn setting(field: &'static str) -> &'static str {
     match field {
         "node_id.name" => "name",

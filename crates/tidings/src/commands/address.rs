@@ -7,7 +7,7 @@ use axum::http::Uri;
 
 use crate::words::plain;
 
-/// `http://HOST:PORT`, with a path before that of each request where a proxy or the demo wants one.
+/// `http://HOST:PORT`, with an optional path prefix for an agent behind a proxy or a node of the demo.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ApiAddress {
     host: String,
@@ -16,7 +16,7 @@ pub(crate) struct ApiAddress {
 }
 
 impl ApiAddress {
-    /// A name or an IP address, without brackets.
+    /// Returns the host name or IP address, without IPv6 brackets.
     pub(crate) fn host(&self) -> &str {
         self.host.trim_start_matches('[').trim_end_matches(']')
     }
@@ -25,12 +25,12 @@ impl ApiAddress {
         self.port
     }
 
-    /// What the header `Host` is to say.
+    /// Returns `HOST:PORT` for the `Host` header.
     pub(crate) fn authority(&self) -> String {
         format!("{}:{}", self.host, self.port)
     }
 
-    /// The path of a request, `path` beginning with a slash.
+    /// Prepends the address's prefix to `path`, which must begin with a slash.
     pub(crate) fn path(&self, path: &str) -> String {
         format!("{}{path}", self.prefix)
     }
@@ -54,15 +54,15 @@ impl FromStr for ApiAddress {
             return Err("an agent takes no user name; give its token by --token-file or TIDINGS_HTTP_TOKEN".into());
         }
         if uri.query().is_some() {
-            return Err(format!("there is no place for a query; {EXAMPLE}"));
+            return Err(format!("the address must not have a query; {EXAMPLE}"));
         }
         let port = match authority.as_str().strip_prefix(authority.host()) {
-            // A URL has a port by itself; of a bare name nobody knows what was meant.
+            // A URL defaults to port 80, but a bare host name needs an explicit port.
             Some("") if has_scheme => 80,
-            _ => authority.port_u16().ok_or_else(|| format!("the port is none; {EXAMPLE}"))?,
+            _ => authority.port_u16().ok_or_else(|| format!("the port is missing or invalid; {EXAMPLE}"))?,
         };
         if authority.host().is_empty() {
-            return Err(format!("there is no host; {EXAMPLE}"));
+            return Err(format!("the host is missing; {EXAMPLE}"));
         }
         Ok(ApiAddress {
             host: authority.host().to_string(),

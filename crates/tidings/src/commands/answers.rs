@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-/// `GET /v1/members` (`K` is a number) and `GET /v1/state` (`K` are key-values).
+/// The response of `GET /v1/members` (`K` is a key count) or `GET /v1/state` (`K` holds the key-values).
 #[derive(Debug, Deserialize)]
 pub(crate) struct Members<K> {
     pub(crate) cluster_id: String,
     #[serde(rename = "self")]
     pub(crate) self_name: String,
     pub(crate) warnings: Vec<Warning>,
-    /// Agents of the first version have none.
+    /// Empty for older agents, which do not send this field.
     #[serde(default)]
     pub(crate) notices: Vec<Warning>,
     pub(crate) members: Vec<Member<K>>,
@@ -23,27 +23,27 @@ pub(crate) struct Member<K> {
     pub(crate) generation_id: u64,
     pub(crate) address: String,
     pub(crate) state: String,
-    /// How long it has been in this state, in seconds.
+    /// Seconds since the member entered its current state.
     pub(crate) since: f64,
-    /// Why it is in its state, or what else is wrong with it.
+    /// The reason for the member's state, or a warning about a live member.
     pub(crate) why: Option<String>,
-    /// How long it has been short of processor time, in seconds. Older agents do not say.
+    /// Seconds for which the member has been short of processor time. Older agents omit this field.
     pub(crate) busy_for: Option<f64>,
     pub(crate) run: Option<String>,
     pub(crate) phi: Option<f64>,
     pub(crate) heartbeat: u64,
     pub(crate) max_version: u64,
     pub(crate) keys: K,
-    /// Those that were asked for by `show`.
+    /// The values of the keys that the `show` parameter requested.
     #[serde(default)]
     pub(crate) values: BTreeMap<String, String>,
 }
 
-/// What is wrong with the agent's view as a whole.
+/// A warning about the agent's view of the whole cluster.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Warning {
     pub(crate) text: String,
-    /// How long it has been in this state, in seconds.
+    /// Seconds for which the condition has lasted.
     pub(crate) since: Option<f64>,
     pub(crate) advice: String,
 }

@@ -136,7 +136,7 @@ pub(crate) struct MembersArgs {
     #[arg(long)]
     pub(crate) wide: bool,
 
-    /// Former runs too, which are no longer listed. It has no effect.
+    /// Deprecated and ignored: former runs are no longer listed.
     #[arg(long, hide = true)]
     pub(crate) all: bool,
 
@@ -223,7 +223,7 @@ pub(crate) struct ApiArgs {
     pub(crate) json: bool,
 }
 
-/// A variable that is set to nothing is a template that was not filled in.
+/// Parses `--api`. An empty `TIDINGS_API`, as from an unfilled template, selects the default address.
 fn api(text: &str) -> Result<ApiAddress, String> {
     let is_unfilled = text.is_empty() && std::env::var_os(API_VARIABLE).is_some_and(|text| text.is_empty());
     if is_unfilled { DEFAULT_API } else { text }.parse()

@@ -20,10 +20,10 @@ use super::error::{CommandError, Refusal};
 use crate::words::{plain, read};
 
 const TOKEN_VARIABLE: &str = "TIDINGS_HTTP_TOKEN";
-/// RFC 3986's unreserved characters stay as they are.
+/// The characters to percent-encode: all but the unreserved ones of RFC 3986.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
-/// One agent's API. Each request has a connection of its own, and no proxy comes between.
+/// A client for one agent's API. It opens a connection per request and ignores proxy settings.
 #[derive(Debug)]
 pub(crate) struct Client {
     api: ApiAddress,
@@ -35,7 +35,7 @@ impl Client {
     pub(crate) fn new(args: &ApiArgs) -> Result<Client, CommandError> {
         let authorization = match &args.token_file {
             Some(path) => Some(token_in(path)?),
-            // A variable that is set to nothing is a template that was not filled in, as for the agent.
+            // An empty variable counts as unset, as it does for the agent.
             None => match std::env::var_os(TOKEN_VARIABLE).filter(|token| token.to_str().map(plain) != Some("")) {
                 Some(token) => Some(token.to_str().and_then(bearer).ok_or(CommandError::TokenVariable)?),
                 None => None,
@@ -44,12 +44,12 @@ impl Client {
         Ok(Client { api: args.api.clone(), authorization, timeout: args.timeout })
     }
 
-    /// The text of the answer, and what it says.
+    /// Sends a GET request, and returns the response body both as text and parsed.
     pub(crate) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<(String, T), CommandError> {
         self.call(Method::GET, path, Bytes::new()).await
     }
 
-    /// The text of the answer, and what it says.
+    /// Sends a request, and returns the response body both as text and parsed.
     pub(crate) async fn call<T: DeserializeOwned>(
         &self,
         method: Method,
@@ -62,7 +62,7 @@ impl Client {
         Ok((text, parsed))
     }
 
-    /// Opens the stream of events at `path`, with those after `last_id`.
+    /// Opens the event stream at `path`, resuming after `last_id`.
     pub(crate) async fn events(&self, path: &str, last_id: &str) -> Result<Response<Incoming>, CommandError> {
         let request = self.request(Method::GET, path);
         let request = request.header(ACCEPT, "text/event-stream").header("Last-Event-ID", last_id);
@@ -73,7 +73,7 @@ impl Client {
         Ok(response)
     }
 
-    /// What the answer brings next, awaited for at most `patience`; nothing at its end.
+    /// Waits up to `patience` for the next chunk of the body. Returns `None` at the end of the body.
     pub(crate) async fn next_piece(
         &self,
         response: &mut Response<Incoming>,
@@ -103,7 +103,7 @@ impl Client {
         }
     }
 
-    /// Sends it, and gives an answer that is no refusal.
+    /// Connects and sends the request. A status other than 2xx becomes an error.
     async fn send(
         &self,
         request: axum::http::request::Builder,
@@ -155,7 +155,7 @@ impl Client {
     }
 }
 
-/// A part of a path, for any name or key.
+/// Percent-encodes `text` for a path segment or query value.
 pub(crate) fn segment(text: &str) -> String {
     utf8_percent_encode(text, ESCAPED).to_string()
 }
@@ -165,7 +165,7 @@ fn has_type(response: &Response<Incoming>, wanted: &str) -> bool {
     content_type.is_some_and(|content_type| content_type.split(';').next() == Some(wanted))
 }
 
-/// hyper says what happened in one error and why in the one below.
+/// Formats an error with its source, because hyper puts the cause there.
 fn with_cause(error: &dyn std::error::Error) -> String {
     match error.source() {
         Some(cause) => format!("{error}: {cause}"),
@@ -185,7 +185,7 @@ fn bearer(token: &str) -> Option<HeaderValue> {
         return None;
     }
     let mut value = HeaderValue::try_from(format!("Bearer {token}")).ok()?;
-    // So that it is not shown where requests are logged.
+    // Hides the token from `Debug` output.
     value.set_sensitive(true);
     Some(value)
 }

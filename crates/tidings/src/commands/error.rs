@@ -9,30 +9,30 @@ use serde::Deserialize;
 
 use super::address::ApiAddress;
 
-/// Nothing was changed in the cluster unless the variant says otherwise.
+/// The failure of a command. The cluster is unchanged unless the variant notes otherwise.
 #[derive(Debug)]
 pub(crate) enum CommandError {
-    /// The agent refused, or has no such node or key.
+    /// The agent rejected the request, for example for an unknown node or key.
     Refused(Refusal),
-    /// A token that cannot be used.
+    /// The token file is unreadable or holds an invalid token.
     TokenFile { path: PathBuf, problem: String },
-    /// The environment variable's.
+    /// `TIDINGS_HTTP_TOKEN` holds an invalid token.
     TokenVariable,
-    /// `set` was given one word that is no pair.
+    /// `set` was given a single argument that is not `KEY=VALUE`.
     NoValue(String),
     /// The value could not be read from the standard input.
     Input(io::Error),
-    /// No connection.
+    /// Connecting to the agent failed.
     NotReached { api: ApiAddress, problem: String },
-    /// The connection was lost before the answer was there. A write may have been made.
+    /// The connection broke or timed out before the response was complete. A write may have been applied.
     Interrupted { api: ApiAddress, problem: String },
-    /// The answer is not that of an agent.
+    /// The response does not come from a tidings agent.
     NotAnAgent { api: ApiAddress, problem: String },
-    /// The answer could not be written; what was asked has been done.
+    /// The command succeeded, but printing its result failed.
     Output(io::Error),
 }
 
-/// What an agent says when it refuses: a problem document.
+/// The problem document with which an agent rejects a request.
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct Refusal {
     pub(crate) status: u16,
@@ -41,7 +41,7 @@ pub(crate) struct Refusal {
 }
 
 impl CommandError {
-    /// As documented in the crate's README; clap's own errors exit with 2, too.
+    /// Returns the exit code documented in the crate's README. Usage errors share code 2 with clap.
     pub(crate) fn exit_code(&self) -> ExitCode {
         match self {
             CommandError::Refused(_) => 1.into(),
@@ -51,13 +51,13 @@ impl CommandError {
             | CommandError::Input(_) => 2.into(),
             CommandError::NotReached { .. } | CommandError::Interrupted { .. } => 3.into(),
             CommandError::NotAnAgent { .. } => 4.into(),
-            // Whoever read the output has had enough of it, as `head` has.
+            // The reader closed the pipe early, as `head` does.
             CommandError::Output(error) if error.kind() == io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
             CommandError::Output(_) => 5.into(),
         }
     }
 
-    /// Whether the same request may succeed a little later.
+    /// Returns whether a retry of the same request may succeed.
     pub(crate) fn is_worth_another_try(&self) -> bool {
         match self {
             CommandError::Refused(refusal) => refusal.status == 503,
@@ -66,7 +66,7 @@ impl CommandError {
         }
     }
 
-    /// Whether there is nobody to be told of it.
+    /// Returns whether to exit without a message, because the reader closed the output pipe.
     pub(crate) fn is_silent(&self) -> bool {
         matches!(self, CommandError::Output(error) if error.kind() == io::ErrorKind::BrokenPipe)
     }
@@ -75,7 +75,7 @@ impl CommandError {
 impl fmt::Display for CommandError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            // The agent did what it was asked to.
+            // The agent accepted the request but the peer did not answer, so do not call this a refusal.
             CommandError::Refused(Refusal { code, detail, .. }) if code == "no-answer" => f.write_str(detail),
             CommandError::Refused(Refusal { status, code, detail }) => {
                 write!(f, "the agent refused the request ({status} {code}): {detail}")?;

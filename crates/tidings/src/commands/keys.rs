@@ -17,10 +17,10 @@ use super::table::{Table, number, text};
 use super::text::visible;
 use crate::words::key_value;
 
-/// The standard input instead of a value.
+/// The value argument that makes `set` read standard input.
 const STDIN: &str = "-";
 
-/// All key-values, or those of one node.
+/// Prints all key-values, or those of one node.
 pub(crate) async fn keys(node: Option<&str>, api: &ApiArgs) -> Result<(), CommandError> {
     let client = Client::new(api)?;
     let mut table =
@@ -52,7 +52,7 @@ pub(crate) async fn keys(node: Option<&str>, api: &ApiArgs) -> Result<(), Comman
     output.table(&table)
 }
 
-/// Who has a key, and with which value.
+/// Prints the members that publish `key`, with their values.
 pub(crate) async fn key(key: &str, api: &ApiArgs) -> Result<(), CommandError> {
     let path = format!("/v1/members?show={}", segment(key));
     let (_, members) = Client::new(api)?.get::<Members<u64>>(&path).await?;
@@ -67,7 +67,7 @@ pub(crate) async fn key(key: &str, api: &ApiArgs) -> Result<(), CommandError> {
     output.table(&table)
 }
 
-/// One value. `words`: its key, and before it perhaps the node that has it.
+/// Prints one value. `words` is `[NODE, KEY]`, or `[KEY]` for the agent's own node.
 pub(crate) async fn get(words: &[String], api: &ApiArgs) -> Result<(), CommandError> {
     let client = Client::new(api)?;
     let own;
@@ -110,7 +110,7 @@ pub(crate) async fn delete(key: &str, api: &ApiArgs) -> Result<(), CommandError>
     wrote(&Client::new(api)?, Method::DELETE, &path, Bytes::new(), "deleted", api).await
 }
 
-/// Writes, and tells of the key as it is then.
+/// Sends a write request, and prints the verb `done` with the key and its new version.
 async fn wrote(
     client: &Client,
     method: Method,

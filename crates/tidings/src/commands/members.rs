@@ -15,7 +15,7 @@ use super::output::Output;
 use super::table::{Table, address, number, text};
 use super::text::{visible, wrapped};
 
-/// What stands where there is nothing to say.
+/// The placeholder for an empty cell.
 const NOTHING: &str = "-";
 
 pub(crate) async fn members(args: &MembersArgs) -> Result<(), CommandError> {
@@ -43,7 +43,7 @@ pub(crate) async fn forget(node: &str, api: &ApiArgs) -> Result<(), CommandError
     if api.json { output.document(&document) } else { output.line(&format!("forgot {}", visible(node))) }
 }
 
-/// Who sees whom, and how many are in which state.
+/// Returns the heading line: the cluster id, the agent's name and the number of members in each state.
 pub(crate) fn summary<K>(members: &Members<K>) -> String {
     let count = |state: &str| members.members.iter().filter(|member| member.state == state).count();
     let counts = ["live", "suspect", "dead", "left"].map(|state| (count(state), state));
@@ -57,19 +57,19 @@ pub(crate) fn summary<K>(members: &Members<K>) -> String {
     )
 }
 
-/// What is wrong and since when, behind a mark, and below it what to do.
+/// Formats a warning as wrapped lines: `!`, the problem and its duration, then the advice.
 fn told(warning: &Warning, columns: usize) -> Vec<String> {
     let texts = [visible(&warning.text) + &lasting(warning.since), visible(&warning.advice)];
     let lines = texts.iter().flat_map(|text| wrapped(text, columns.saturating_sub(2)));
     lines.enumerate().map(|(at, line)| format!("{} {line}", if at == 0 { '!' } else { ' ' })).collect()
 }
 
-/// Says for how many seconds a trouble has lasted, if that is known.
+/// Formats a duration as the suffix ` (for 5s)`, or returns an empty string if it is unknown.
 fn lasting(seconds: Option<f64>) -> String {
     seconds.map(|seconds| format!(" (for {})", time(seconds))).unwrap_or_default()
 }
 
-/// The places of the members to show, in their order.
+/// Returns the indices of the members that match the filters, in display order.
 fn chosen<K>(members: &[Member<K>], args: &MembersArgs) -> Vec<usize> {
     let has_state = |member: &Member<K>| args.state.is_empty() || args.state.iter().any(|state| member.is(*state));
     let has = |member: &Member<K>| args.having.iter().all(|(key, value)| member.values.get(key) == Some(value));
@@ -91,12 +91,12 @@ fn chosen<K>(members: &[Member<K>], args: &MembersArgs) -> Vec<usize> {
     chosen
 }
 
-/// What is wrong with a member, the gravest first.
+/// A member's sort rank, most severe first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Trouble {
     Dead,
     Suspect,
-    /// It lives, and something is to be said of it.
+    /// Live, with a warning.
     Impaired,
     None,
     Left,
@@ -124,7 +124,7 @@ impl<K> Member<K> {
     }
 }
 
-/// The agent's document with these of its members alone, in this order.
+/// Rewrites the agent's JSON response to hold only the members at the `chosen` indices, in that order.
 fn with_members(document: &str, chosen: &[usize]) -> Result<String, serde_json::Error> {
     let mut document: Json = serde_json::from_str(document)?;
     if let Some(members) = document.get_mut("members").and_then(Json::as_array_mut) {
@@ -133,7 +133,7 @@ fn with_members(document: &str, chosen: &[usize]) -> Result<String, serde_json::
     serde_json::to_string(&document)
 }
 
-/// In whole seconds, and of a long time its two largest units: nobody reads more.
+/// Formats a duration in whole seconds, keeping only its two largest units.
 fn time(seconds: f64) -> String {
     let seconds = Duration::try_from_secs_f64(seconds.trunc()).unwrap_or_default();
     let text = humantime::format_duration(seconds).to_string();
@@ -184,7 +184,7 @@ mod tests {
         }
     }
 
-    /// Of 80 columns.
+    /// Renders the table for the arguments `words` on an 80-column terminal.
     fn shown(members: &Members<u64>, words: &[&str]) -> Vec<String> {
         let args = args(words);
         let chosen: Vec<_> = chosen(&members.members, &args).into_iter().map(|at| &members.members[at]).collect();
@@ -240,7 +240,10 @@ mod tests {
         assert_eq!(names(&["role=web", "--sort", "latest"]), ["gone", "a-web-server"]);
         assert_eq!(names(&["role=web", "--state", "live"]), ["a-web-server"]);
         let with_role = shown(&members, &["--show", "run, role"]);
-        assert!(with_role.iter().any(|line| line.contains("  web  ")), "a blank is no part of a key: {with_role:?}");
+        assert!(
+            with_role.iter().any(|line| line.contains("  web  ")),
+            "blanks around a key are trimmed: {with_role:?}"
+        );
         assert!(shown(&members, &["--wide"])[1].ends_with("0.50     1        1         12  1795298149057459107"));
     }
 

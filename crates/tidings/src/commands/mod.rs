@@ -29,7 +29,7 @@ use client::Client;
 use error::CommandError;
 use output::Output;
 
-/// Carries it out. What goes wrong is told on stderr, and by the exit code.
+/// Runs the command, prints any error to stderr, and returns the exit code.
 pub(crate) async fn run(command: AgentCommand) -> ExitCode {
     match carry_out(command).await {
         Ok(()) => ExitCode::SUCCESS,
@@ -66,7 +66,7 @@ async fn carry_out(command: AgentCommand) -> Result<(), CommandError> {
     }
 }
 
-/// What to write instead of a former name.
+/// Returns a warning if the command or one of its flags is deprecated.
 fn deprecation(command: &AgentCommand) -> Option<&'static str> {
     match command {
         AgentCommand::State { .. } => Some("'state' is a former name, and still works; write 'keys' instead"),
@@ -75,7 +75,7 @@ fn deprecation(command: &AgentCommand) -> Option<&'static str> {
     }
 }
 
-/// Has the agent do something that needs no more words, and says `done`.
+/// Sends a POST request without a body to `path`, and prints `done` on success.
 async fn order(api: &ApiArgs, path: &str, done: &str) -> Result<(), CommandError> {
     let (text, IgnoredAny) = Client::new(api)?.call(Method::POST, path, Bytes::new()).await?;
     let mut output = Output::new();

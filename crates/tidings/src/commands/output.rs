@@ -1,4 +1,4 @@
-//! Writes to standard output, and what goes wrong to standard error.
+//! Writes results to standard output and errors to standard error.
 
 use std::fmt::Display;
 use std::io::{self, IsTerminal, Write};
@@ -8,12 +8,12 @@ use crossterm::terminal;
 use super::error::CommandError;
 use super::table::Table;
 
-/// Writes a line to standard error. If that is impossible, the exit code says enough.
+/// Writes a line to standard error. Write failures are ignored, since the exit code still reports the error.
 pub(crate) fn complain(what: &dyn Display) {
     let _ = writeln!(io::stderr(), "tidings: {what}");
 }
 
-/// What people read is fitted to `COLUMNS`, or else to a terminal if there is one; what programs read is not.
+/// Standard output. Tables are fitted to `COLUMNS` or else to the terminal's width; JSON is never truncated.
 pub(crate) struct Output {
     out: io::Stdout,
     columns: Option<usize>,
@@ -22,14 +22,14 @@ pub(crate) struct Output {
 impl Output {
     pub(crate) fn new() -> Output {
         let out = io::stdout();
-        // A serial console says that it has no columns: nobody has told it how many.
+        // A serial console of unknown size reports zero columns.
         let size = out.is_terminal().then(terminal::size).and_then(Result::ok).filter(|(columns, _)| *columns > 0);
         let asked =
             std::env::var("COLUMNS").ok().and_then(|text| text.parse().ok()).filter(|columns: &usize| *columns > 0);
         Output { out, columns: asked.or(size.map(|(columns, _)| columns.into())) }
     }
 
-    /// The width that lines are fitted to, if any.
+    /// Returns the maximum line width, if there is one.
     pub(crate) fn columns(&self) -> Option<usize> {
         self.columns
     }
@@ -38,7 +38,7 @@ impl Output {
         table.lines(self.columns).try_for_each(|line| self.line(&line))
     }
 
-    /// An answer of the agent's as it came, ended by a newline.
+    /// Prints an agent's response verbatim, followed by one newline.
     pub(crate) fn document(&mut self, text: &str) -> Result<(), CommandError> {
         self.line(text.trim_end())
     }

@@ -1,23 +1,23 @@
 //! Parses server-sent events, as defined by the HTML standard, from chunks of any size.
 
-/// The longest event that is taken: it holds two values, whose characters may be escaped to six bytes each.
+/// Maximum size of an event. An event can hold two values, and JSON may escape each character to six bytes.
 const MAX_BYTES: usize = 4 << 20;
 
-/// One event.
+/// A parsed server-sent event.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Event {
-    /// Its kind.
+    /// The event type, from the `event` field.
     pub(crate) name: String,
     pub(crate) data: String,
-    /// Its own, if it has one.
+    /// The event's own `id` field. It is not inherited from earlier events.
     pub(crate) id: Option<String>,
 }
 
-/// Takes bytes and gives events.
+/// An incremental parser for an event stream.
 #[derive(Debug, Default)]
 pub(crate) struct Parser {
     line: Vec<u8>,
-    /// The last byte was a carriage return: a line feed after it ends no further line.
+    /// Whether the last byte was a carriage return, so that CRLF counts as one line ending.
     after_return: bool,
     name: String,
     data: String,
@@ -25,17 +25,17 @@ pub(crate) struct Parser {
     last_id: Option<String>,
 }
 
-/// An event that is too long, or not UTF-8.
+/// The error for a stream that has an oversized event or is not UTF-8.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct NotEvents;
 
 impl Parser {
-    /// The last id that came, with a whole event or without one: from where to go on after a lost connection.
+    /// Returns the id from which to resume after a reconnect. Blocks with an id but no data count too.
     pub(crate) fn last_id(&self) -> Option<&str> {
         self.last_id.as_deref()
     }
 
-    /// Gives the events that `bytes` complete.
+    /// Feeds `bytes` to the parser and returns the events that they complete.
     pub(crate) fn take(&mut self, bytes: &[u8]) -> Result<Vec<Event>, NotEvents> {
         let mut events = Vec::new();
         for &byte in bytes {
@@ -59,10 +59,10 @@ impl Parser {
     fn take_line(&mut self, line: &str) -> Option<Event> {
         if line.is_empty() {
             let id = self.id.take();
-            // Only now: an event that is cut off in its midst has to come again.
+            // Commit the id only at the end of the event, so that a truncated event is requested again.
             self.last_id = id.clone().or(self.last_id.take());
             let (name, mut data) = (std::mem::take(&mut self.name), std::mem::take(&mut self.data));
-            // Each line of data ended with a line feed; the last one is not part of it.
+            // Remove the line feed after the last data line.
             data.pop();
             return (!data.is_empty()).then_some(Event { name, data, id });
         }
@@ -72,7 +72,7 @@ impl Parser {
             "event" => self.name = value.to_string(),
             "data" => self.data.extend([value, "\n"]),
             "id" if !value.contains('\0') => self.id = Some(value.to_string()),
-            // Comments have an empty name; how long to wait is decided here, not by `retry`.
+            // Ignore comments, whose field name is empty, and `retry`: the client has its own backoff.
             _ => (),
         }
         None

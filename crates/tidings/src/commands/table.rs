@@ -3,7 +3,7 @@
 use super::text::{cut, cut_address, visible, width};
 
 const GAP: &str = "  ";
-/// A column is not cut below this, even where that makes the lines too long.
+/// Minimum width to which a column is truncated, even if the lines then overflow.
 const NARROWEST: usize = 8;
 
 /// A table with a heading above each column.
@@ -21,25 +21,25 @@ pub(crate) struct Column {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
-    /// From the left; may be cut where the terminal is narrow.
+    /// Left-aligned, and truncated on a narrow terminal.
     Text,
-    /// As a text, but the port stays whole.
+    /// Like `Text`, but truncation keeps the port.
     Address,
-    /// From the right, and whole.
+    /// Right-aligned, and never truncated.
     Number,
 }
 
-/// A column of texts.
+/// Returns a left-aligned text column.
 pub(crate) fn text(head: &str) -> Column {
     Column { head: visible(head), kind: Kind::Text }
 }
 
-/// A column of `host:port`.
+/// Returns a column for `host:port` addresses.
 pub(crate) fn address(head: &str) -> Column {
     Column { head: visible(head), kind: Kind::Address }
 }
 
-/// A column of numbers.
+/// Returns a right-aligned number column.
 pub(crate) fn number(head: &str) -> Column {
     Column { head: visible(head), kind: Kind::Number }
 }
@@ -60,14 +60,14 @@ impl Table {
         Table { columns, rows: vec![heads] }
     }
 
-    /// Adds a row, a cell for each column. What cannot be seen in a cell is escaped.
+    /// Adds a row with one cell per column. Invisible and control characters are escaped.
     pub(crate) fn row<'a>(&mut self, cells: impl IntoIterator<Item = &'a str>) {
         let cells: Vec<String> = cells.into_iter().map(visible).collect();
         debug_assert_eq!(cells.len(), self.columns.len());
         self.rows.push(cells);
     }
 
-    /// The lines; where `columns` are given, texts are cut so that a line has no more of them.
+    /// Renders the table, truncating text cells to fit a width of `columns` if given.
     pub(crate) fn lines(&self, columns: Option<usize>) -> impl Iterator<Item = String> {
         let widths = self.widths(columns.unwrap_or(usize::MAX));
         self.rows.iter().map(move |row| self.line(row, &widths))
@@ -78,7 +78,7 @@ impl Table {
         let mut widths: Vec<usize> = (0..self.columns.len()).map(widest).collect();
         let gaps = GAP.len() * self.columns.len().saturating_sub(1);
         let mut over = (widths.iter().sum::<usize>() + gaps).saturating_sub(most);
-        // The widest text gives way first, so that short ones stay whole.
+        // Shrink the widest column first, so that short cells stay intact.
         while over > 0 {
             let can_be_cut = |&at: &usize| widths[at] > self.columns[at].narrowest();
             let Some(widest) = (0..widths.len()).filter(can_be_cut).max_by_key(|&at| widths[at]) else { break };
@@ -143,7 +143,7 @@ mod tests {
         let narrow = lines(Some(40));
         assert_eq!(narrow[2], "名前        a longer value …  1234567890");
         assert!(narrow.iter().all(|line| width(line) <= 40), "{narrow:#?}");
-        // Numbers are never cut, nor texts to nothing: then the lines are too long.
+        // Numbers are never truncated and text has a minimum width, so the line overflows.
         assert_eq!(lines(Some(5))[2], "名前      a longe…  1234567890");
     }
 

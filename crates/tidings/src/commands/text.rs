@@ -2,11 +2,10 @@
 
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
-/// What stands where something was cut off.
+/// Marks the end of truncated text.
 const CUT: char = '…';
 
-/// `text` on one line, without anything that steers a terminal or cannot be seen: such characters, and backslashes, are
-/// escaped as in Rust. Nothing at all is shown as `""`.
+/// Escapes control characters, invisible characters and backslashes as Rust does. Empty text becomes `""`.
 pub(crate) fn visible(text: &str) -> String {
     if text.is_empty() {
         return "\"\"".to_string();
@@ -16,7 +15,7 @@ pub(crate) fn visible(text: &str) -> String {
         let escaped = c.escape_debug();
         match c {
             '\'' => shown.push(c),
-            // A quote at the start is escaped, so that `""` stands for nothing at all only.
+            // Only a leading quote is escaped, so that `""` always means empty text.
             '"' if at > 0 => shown.push(c),
             _ if escaped.len() > 1 => shown.extend(escaped),
             _ if c.width() == Some(0) => shown.extend(c.escape_unicode()),
@@ -26,12 +25,12 @@ pub(crate) fn visible(text: &str) -> String {
     shown
 }
 
-/// How many columns of a terminal `text` takes.
+/// Returns the display width of `text` in terminal columns.
 pub(crate) fn width(text: &str) -> usize {
     text.width()
 }
 
-/// At most `columns` columns of `text`; where something is cut off, the end says so.
+/// Truncates `text` to a width of `columns`, ending in an ellipsis if it was too long.
 pub(crate) fn cut(text: &str, columns: usize) -> String {
     if width(text) <= columns {
         return text.to_string();
@@ -49,7 +48,7 @@ pub(crate) fn cut(text: &str, columns: usize) -> String {
     kept
 }
 
-/// As [`cut`], but the port at the end stays whole.
+/// Truncates an address like [`cut`], but keeps the port.
 pub(crate) fn cut_address(text: &str, columns: usize) -> String {
     let port = text.rfind(':').map_or(text.len(), |at| at);
     let (host, port) = text.split_at(port);
@@ -59,7 +58,7 @@ pub(crate) fn cut_address(text: &str, columns: usize) -> String {
     }
 }
 
-/// `text` in lines of at most `columns` columns, broken between words. A word that is longer has a line of its own.
+/// Wraps `text` at spaces to a width of `columns`. A longer word gets a line of its own.
 pub(crate) fn wrapped(text: &str, columns: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for word in text.split(' ') {
@@ -111,7 +110,7 @@ mod tests {
     #[test]
     fn what_is_cut_says_so_and_fits() {
         assert_eq!((cut("abcdef", 6), cut("abcdef", 5)), ("abcdef".into(), "abcd…".into()));
-        // Each of these takes two columns.
+        // Each of these characters is two columns wide.
         assert_eq!(cut("名前名前", 6), "名前…");
         assert_eq!((cut("ab", 1), cut("ab", 0)), ("…".into(), String::new()));
         assert_eq!(cut_address("host.example:7000", 12), "host.e…:7000");

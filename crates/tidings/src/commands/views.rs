@@ -9,10 +9,10 @@ use super::output::Output;
 use super::table::{Table, text};
 use super::text::visible;
 
-/// How many names to show for a side or a row.
+/// Maximum number of names in a column heading or a row label.
 const MOST_NAMED: usize = 4;
 
-/// `GET /v1/views`.
+/// The response of `GET /v1/views`.
 #[derive(Debug, Deserialize)]
 struct Views {
     announced: usize,
@@ -77,7 +77,7 @@ fn table(views: &Views) -> Table {
     table
 }
 
-/// `one, two, and 7 more`.
+/// Lists the first few of `count` names, as in `a, b, c, d, and 7 more`.
 fn some(names: &[String], count: usize) -> String {
     let named = names.len().min(MOST_NAMED);
     let text = names[..named].join(", ");

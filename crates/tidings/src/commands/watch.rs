@@ -14,12 +14,12 @@ use super::output::{Output, complain};
 use super::sse::{Event, Parser};
 use super::text::{cut, visible};
 
-/// An agent sends something every 15 s, if only that it is there.
+/// Read timeout of the event stream. An idle agent sends a keep-alive every 15 s.
 const PATIENCE: Duration = Duration::from_secs(45);
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
 const LONGEST_PAUSE: Duration = Duration::from_secs(8);
 
-/// Ends only with an error that another try would not mend.
+/// Prints events until a permanent error occurs. A failure of the first connection is not retried.
 pub(crate) async fn watch(args: &WatchArgs) -> Result<(), CommandError> {
     let client = Client::new(&args.api)?;
     let mut stream = Stream {
@@ -58,16 +58,16 @@ fn path(args: &WatchArgs) -> String {
 struct Stream {
     client: Client,
     path: String,
-    /// The id of the last event that was told, or with which the stream began.
+    /// The id to resume from: that of the last event printed, or of the start of the stream.
     from: String,
     output: Output,
     json: bool,
-    /// Whether the agent has answered since the last loss.
+    /// Whether the current connection attempt has opened the stream.
     open: bool,
 }
 
 impl Stream {
-    /// Tells of events until something goes wrong.
+    /// Prints events until the stream fails, and returns the error. `again` marks a reconnect.
     async fn follow(&mut self, again: bool) -> CommandError {
         match self.try_to_follow(again).await {
             Ok(()) => self.client.interrupted("it ended the event stream"),
@@ -104,7 +104,7 @@ impl Stream {
     }
 }
 
-/// The event's data, with its kind and its id.
+/// Formats an event as one JSON object: its data plus the fields `event` and `id`.
 fn for_programs(event: &Event) -> Result<String, serde_json::Error> {
     let mut fields: Map<String, Json> = serde_json::from_str(&event.data)?;
     fields.insert("event".into(), event.name.as_str().into());
@@ -154,7 +154,7 @@ fn for_people(event: &Event) -> Result<String, serde_json::Error> {
     Ok(line)
 }
 
-/// A date, or the number itself where that has no date of four digits for the year: an agent's clock may be anywhere.
+/// Formats Unix milliseconds as RFC 3339. From the year 10000 on, as from a wrong clock, it returns the raw number.
 fn date(at_ms: u64) -> String {
     /// The beginning of the year 10,000.
     const END_MS: u64 = 253_402_300_800_000;
@@ -185,7 +185,7 @@ struct Data {
     port_refuses: Option<bool>,
 }
 
-/// Who went by the name of another.
+/// Another process that claimed a member's name.
 #[derive(Deserialize)]
 struct Other {
     address: String,

@@ -4,16 +4,16 @@ use std::time::Duration;
 
 use tidings_tokio::core::FailureDetectorConfig;
 
-/// The expected interval stays half of the mean, and it is a second by default, however quick the rounds are. The demo's
-/// nodes hear each other several times a round; with rounds of 200 ms, a silence of two to three seconds is a death.
+/// The detector's initial interval, in gossip rounds. This prior makes up half of the mean, and its default of at least
+/// 1 s is too slow for the demo. With 200 ms rounds, a node is declared dead after two to three seconds of silence.
 const EXPECTED_ROUNDS: u32 = 4;
 
-/// Changes the setting that [`describe`] names.
+/// Sets the detector's initial interval for the demo. Keep [`describe`] in step with this function.
 pub(crate) fn tune(config: &mut FailureDetectorConfig, gossip_interval: Duration) {
     config.initial_interval = Some(initial_interval(gossip_interval));
 }
 
-/// What is not as it is by default, in one line.
+/// Describes in one line how the demo's detector differs from the defaults.
 pub(crate) fn describe(gossip_interval: Duration) -> String {
     format!("initial_interval {}", humantime::format_duration(initial_interval(gossip_interval)))
 }

@@ -33,10 +33,10 @@ use crate::cli::DemoArgs;
 use crate::logfmt::Line;
 use crate::stop::Stop;
 
-/// Between two looks at the cluster, and two frames on the screen.
+/// Interval at which the demo polls the cluster and redraws the screen.
 const TICK: Duration = Duration::from_millis(100);
 
-/// Runs the demo to its end. The exit code tells whether the cluster formed.
+/// Runs the demo until its time is up or a signal arrives. Fails if the cluster never formed.
 pub(crate) async fn run(args: DemoArgs) -> Result<ExitCode, DemoError> {
     let mut stop = Stop::listen().map_err(DemoError::Signals)?;
     let start = Instant::now();
@@ -54,7 +54,7 @@ pub(crate) async fn run(args: DemoArgs) -> Result<ExitCode, DemoError> {
     match shown {
         Ok(summary) if summary.formed_after.is_some() => Ok(ExitCode::SUCCESS),
         Ok(summary) => Err(DemoError::NotFormed { after: summary.elapsed }),
-        // Whoever read the lines has read enough.
+        // The reader closed the pipe early, as `head` does.
         Err(DemoError::Output(error)) if error.kind() == io::ErrorKind::BrokenPipe => Ok(ExitCode::SUCCESS),
         Err(error) => Err(error),
     }
@@ -114,7 +114,7 @@ fn heading(args: &DemoArgs, nodes: &Nodes, web: Option<&Web>) -> Heading {
     }
 }
 
-/// What node 0 noticed since the last look.
+/// Drains node 0's pending events into notes.
 fn noticed(events: &mut Subscription, now: Duration) -> Vec<Note> {
     let mut notes = Vec::new();
     while let Some(event) = events.try_next() {
@@ -130,7 +130,7 @@ fn formed(nodes: u16, now: Duration) -> Note {
     Note::new(now, Line::new("formed").field("nodes", nodes), format!("all {nodes} nodes see each other live"))
 }
 
-/// Does it; the note tells of it where node 0 will not notice at once.
+/// Performs a scripted action. Returns a note for kills and restarts, which node 0 notices only later.
 async fn act(nodes: &mut Nodes, web: Option<&Web>, action: Action, now: Duration) -> Result<Option<Note>, DemoError> {
     match action {
         Action::Write { node, number } => {
@@ -156,7 +156,7 @@ async fn act(nodes: &mut Nodes, web: Option<&Web>, action: Action, now: Duration
     }
 }
 
-/// Why the demo ended early, or in vain.
+/// An error that stops the demo, or the failure of the cluster to form.
 #[derive(Debug)]
 pub(crate) enum DemoError {
     Signals(io::Error),

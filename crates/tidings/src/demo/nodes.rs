@@ -10,34 +10,34 @@ use super::detector;
 use super::view::{Row, State, Traffic, View};
 
 pub(crate) const CLUSTER_ID: &str = "demo";
-/// The key that the three-node example in aiocluster's documentation sets, and the one that the demo writes to.
+/// The key that every node sets at startup, as in the three-node example of aiocluster's documentation.
 const EXAMPLE_KEY: &str = "cluster";
 const WRITTEN_KEY: &str = "written";
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The nodes, counted from 0. Node 0 watches the others and is never killed.
+/// The demo's nodes, indexed from 0. Node 0 observes the others and is never killed.
 pub(crate) struct Nodes {
     gossip_interval: Duration,
     watcher: Cluster,
     slots: Vec<Slot>,
-    /// The names that node 0 has seen live: only they can be called dead.
+    /// The names that node 0 has seen live. Only these members are shown as dead, the others as new.
     been_live: BTreeSet<String>,
 }
 
-/// The place of one node, through all its runs.
+/// A node's state across restarts.
 struct Slot {
     name: String,
     address: Address,
-    /// `None` while it is killed.
+    /// The running node, or `None` between a kill and the restart.
     cluster: Option<Cluster>,
-    /// Of all its runs, as last looked at.
+    /// Total traffic of all the node's runs, as of the last sample.
     traffic: Traffic,
-    /// Of the runs before this one.
+    /// Total traffic of the runs before the current one.
     earlier: Traffic,
 }
 
 impl Nodes {
-    /// Starts `count` nodes (at least one), each with the one before it as its seed, and the first with the last.
+    /// Starts `count` nodes (at least one) in a ring: each node's seed is its predecessor.
     pub(crate) async fn start(count: usize, gossip_interval: Duration) -> Result<Nodes, StartError> {
         let any_port = Address::new("127.0.0.1", 0);
         let watcher = start_node(0, &any_port, None, gossip_interval).await?;
@@ -52,30 +52,30 @@ impl Nodes {
         Ok(Nodes { gossip_interval, watcher, slots, been_live: BTreeSet::new() })
     }
 
-    /// Where a node from elsewhere can join.
+    /// Returns the seed address through which an external node can join.
     pub(crate) fn seed(&self) -> Address {
         self.watcher.id().gossip_advertise_addr().clone()
     }
 
-    /// What node 0 notices.
+    /// Subscribes to node 0's events.
     pub(crate) fn subscribe(&self) -> Subscription {
         self.watcher.subscribe()
     }
 
-    /// Writes a number at a node; one that is killed is left alone.
+    /// Publishes `number` on the node at `index`. Does nothing if that node is down.
     pub(crate) fn write(&self, index: usize, number: u64) -> Result<(), WriteError> {
         let Some(cluster) = self.slots.get(index).and_then(|slot| slot.cluster.as_ref()) else { return Ok(()) };
         cluster.set(WRITTEN_KEY, number).map(|_| ())
     }
 
-    /// Stops a node without a word to the others, as a crash would. Its name, if it ran.
+    /// Stops a node without notifying peers, as in a crash. Returns its name if it was running.
     pub(crate) fn kill(&mut self, index: usize) -> Option<&str> {
         let slot = self.slots.get_mut(index).filter(|_| index > 0)?;
         slot.note_traffic();
         slot.cluster.take().map(|_| slot.name.as_str())
     }
 
-    /// Starts a killed node again: same name, same address, a new generation.
+    /// Restarts a killed node with the same name and a new generation, at its old address if that is still free.
     pub(crate) async fn revive(&mut self, index: usize) -> Result<Option<&Cluster>, StartError> {
         let Some(seed) =
             index.checked_sub(1).and_then(|before| self.slots.get(before)).map(|slot| slot.address.clone())
@@ -94,7 +94,7 @@ impl Nodes {
         Ok(slot.cluster.as_ref())
     }
 
-    /// The cluster as node 0 sees it, with each running node's own counters.
+    /// Returns the cluster as node 0 sees it, with each node's own traffic counters.
     pub(crate) fn view(&mut self, elapsed: Duration) -> View {
         self.slots.iter_mut().for_each(Slot::note_traffic);
         let watched = self.watcher.snapshot();
@@ -142,7 +142,7 @@ impl Nodes {
         }
     }
 
-    /// Whether every running node holds what every running node says of itself.
+    /// Returns whether every running node holds the current key-values of every running node.
     pub(crate) fn have_converged(&self) -> bool {
         let snapshots: Vec<Snapshot> = self.running().map(Cluster::snapshot).collect();
         snapshots.iter().all(|owner| {
@@ -151,7 +151,7 @@ impl Nodes {
         })
     }
 
-    /// Stops all nodes at once and waits for them.
+    /// Stops all nodes concurrently and waits for them.
     pub(crate) async fn shutdown(self) {
         let mut stopping: JoinSet<()> = JoinSet::new();
         for cluster in self.slots.into_iter().filter_map(|slot| slot.cluster) {
@@ -162,7 +162,7 @@ impl Nodes {
         stopping.join_all().await;
     }
 
-    /// Those that are not killed, in order.
+    /// Returns the running nodes in index order.
     pub(crate) fn running(&self) -> impl Iterator<Item = &Cluster> {
         self.slots.iter().filter_map(|slot| slot.cluster.as_ref())
     }
@@ -191,7 +191,7 @@ impl Slot {
     }
 }
 
-/// Numbered from 1.
+/// Returns the name for a zero-based index: `node1` for 0.
 fn name(index: usize) -> String {
     format!("node{}", index + 1)
 }
@@ -220,7 +220,7 @@ fn state_of<'a>(snapshot: &'a Snapshot, id: &NodeId) -> Option<&'a NodeState> {
 
 fn same_key_values(own: Option<&NodeState>, copy: Option<&NodeState>) -> bool {
     let (Some(own), Some(copy)) = (own, copy) else { return false };
-    // The versioned values themselves also hold when each node learned of them.
+    // Compare field by field, because `VersionedValue` also holds a local timestamp.
     let parts = |state: &NodeState| -> Vec<_> {
         state.iter().map(|(key, value)| (key.to_string(), value.value.clone(), value.version)).collect()
     };

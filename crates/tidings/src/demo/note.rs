@@ -8,7 +8,7 @@ use crate::logfmt::Line;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Note {
-    /// Since the demo's start.
+    /// Time since the demo started.
     pub(crate) at: Duration,
     pub(crate) line: Line,
     pub(crate) sentence: String,
@@ -19,7 +19,7 @@ impl Note {
         Note { at, line, sentence: sentence.into() }
     }
 
-    /// What the first node noticed.
+    /// Creates a note for an event of node 0.
     pub(crate) fn of_event(at: Duration, kind: &EventKind) -> Note {
         let about = |event, node: &NodeId, sentence: String| {
             let line = Line::new(event)

@@ -1,4 +1,4 @@
-//! The demo's output: a screen, or lines.
+//! The demo's output: a full-screen table or plain lines.
 
 use std::io::{self, IsTerminal};
 
@@ -15,7 +15,7 @@ pub(crate) enum Output {
 }
 
 impl Output {
-    /// A screen, unless `plain` is asked for or the output is no terminal that can be drawn on.
+    /// Opens the full-screen table, or plain output if `plain` is set or stdout is not a capable terminal.
     pub(crate) fn open(plain: bool, heading: Heading) -> io::Result<Output> {
         let is_dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
         if plain || is_dumb || !io::stdout().is_terminal() {
@@ -25,7 +25,7 @@ impl Output {
         }
     }
 
-    /// Something happened.
+    /// Reports an event.
     pub(crate) fn note(&mut self, note: Note) -> io::Result<()> {
         match self {
             Output::Screen(screen) => {
@@ -36,7 +36,7 @@ impl Output {
         }
     }
 
-    /// The cluster as it is now.
+    /// Reports the current state of the cluster.
     pub(crate) fn view(&mut self, view: &View) -> io::Result<()> {
         match self {
             Output::Screen(screen) => screen.draw(view),
@@ -44,7 +44,7 @@ impl Output {
         }
     }
 
-    /// The last view and the closing word.
+    /// Ends the output with the final summary.
     pub(crate) fn close(self, view: &View, summary: &Summary) -> io::Result<()> {
         match self {
             Output::Screen(screen) => screen.close(view, summary),

@@ -14,13 +14,13 @@ use super::table::{self, Heading, Line, Tint};
 use super::tally::Summary;
 use super::view::View;
 
-/// Kept for the lower part of the screen; more than any screen shows.
+/// Number of recent notes kept for the area below the table. It exceeds the height of a typical screen.
 const NOTES_KEPT: usize = 200;
-/// How many notes stay on the terminal when the demo is over.
+/// Number of lines, besides the member rows, that remain on the terminal after the demo.
 const NOTES_LEFT: usize = 12;
 const USUAL_SIZE: (u16, u16) = (80, 24);
 
-/// Draws on the terminal's other page, so that what stood there before comes back; dropping it gives the terminal back.
+/// Draws on the terminal's alternate screen. Dropping it restores the previous content and the cursor.
 pub(crate) struct Screen {
     out: Stdout,
     heading: Heading,
@@ -42,7 +42,7 @@ impl Screen {
     }
 
     pub(crate) fn draw(&mut self, view: &View) -> io::Result<()> {
-        // Asked anew at every frame: the window may have been resized.
+        // Query the size for every frame, because the window may have been resized.
         let (width, height) = size();
         let lines = table::render(view, &self.heading, &self.notes, width.into(), height.into());
         queue!(self.out, BeginSynchronizedUpdate)?;
@@ -61,7 +61,7 @@ impl Screen {
         execute!(self.out, EndSynchronizedUpdate)
     }
 
-    /// Gives the terminal back and leaves the last view and the closing word on it.
+    /// Restores the terminal, then prints the final table and summary.
     pub(crate) fn close(self, view: &View, summary: &Summary) -> io::Result<()> {
         let (width, _) = size();
         let height = view.rows.len() + NOTES_LEFT;
@@ -76,14 +76,14 @@ impl Screen {
     }
 }
 
-/// Columns and lines. A serial console says that it has none: nobody has told it how many.
+/// Returns the terminal's width and height. Falls back to 80x24, as for a serial console that reports zero.
 fn size() -> (u16, u16) {
     terminal::size().ok().filter(|(columns, lines)| *columns > 0 && *lines > 0).unwrap_or(USUAL_SIZE)
 }
 
 impl Drop for Screen {
     fn drop(&mut self) {
-        // Nothing can be done about a terminal that is gone.
+        // Ignore errors, because the terminal may be closed.
         let _ = execute!(self.out, Show, LeaveAlternateScreen);
     }
 }
@@ -96,7 +96,7 @@ fn print(out: &mut Stdout, line: &Line) -> io::Result<()> {
         Tint::Good => queue!(out, SetForegroundColor(Color::DarkGreen))?,
         Tint::Bad => queue!(out, SetForegroundColor(Color::DarkRed))?,
     }
-    // Resets the colour too.
+    // `Attribute::Reset` also resets the colour.
     queue!(out, Print(&line.text), SetAttribute(Attribute::Reset))
 }
 

@@ -4,20 +4,20 @@ use std::time::Duration;
 
 use super::view::View;
 
-/// From a whole cluster to the next kill.
+/// Delay between the cluster becoming complete and the next kill.
 const CALM: Duration = Duration::from_millis(2_500);
-/// From a death that all have seen to the node's return.
+/// Delay between all nodes detecting a death and the restart of the killed node.
 const MOURNING: Duration = Duration::from_millis(1_500);
-/// A node is killed only when there is this much time left, so that its return can be seen.
+/// A node is killed only if this much run time remains, so that viewers see it rejoin.
 const ROOM_FOR_A_DEATH: Duration = Duration::from_secs(7);
 const BETWEEN_WRITES: Duration = Duration::from_millis(1_300);
-/// No write this close to the end, so that the last one can reach every node.
+/// Writes stop this long before the end, so that the last one reaches every node.
 const NO_WRITE_BEFORE_END: Duration = Duration::from_secs(2);
 
-/// Something to be done to the cluster. Nodes are counted from 0; node 0 is the one that watches, and never killed.
+/// A scripted action. Nodes are indexed from 0, and node 0, the observer, is never killed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Action {
-    /// Write this number at a node.
+    /// Publish `number` on `node`.
     Write {
         node: usize,
         number: u64,
@@ -30,7 +30,7 @@ pub(crate) enum Action {
     },
 }
 
-/// Decides from what is seen, not from the clock alone: on a slow machine the same story takes longer.
+/// Chooses the next action from the observed cluster state, so that a slow machine plays the same sequence.
 #[derive(Debug)]
 pub(crate) struct Script {
     nodes: usize,
@@ -43,12 +43,12 @@ pub(crate) struct Script {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Scene {
-    /// Until every node sees every node.
+    /// Waiting until every node sees all nodes live.
     Gathering,
     Calm {
         since: Duration,
     },
-    /// The victim is killed, and not all have noticed.
+    /// Waiting until every node has detected the victim's death.
     Silence,
     Mourning {
         since: Duration,
@@ -56,12 +56,12 @@ enum Scene {
 }
 
 impl Script {
-    /// A script for `nodes` nodes that ends at `end` after the start, or never.
+    /// Creates a script for `nodes` nodes that runs for the duration `end`, or forever.
     pub(crate) fn new(nodes: usize, end: Option<Duration>) -> Script {
         Script { nodes, end, scene: Scene::Gathering, victim: 0, next_write: None, writes: 0 }
     }
 
-    /// What to do now, if anything. Call it at every view.
+    /// Returns the action that is due, if any. Call it with every new view.
     pub(crate) fn next(&mut self, view: &View) -> Option<Action> {
         self.next_scene(view).or_else(|| self.write(view.elapsed))
     }
@@ -91,7 +91,7 @@ impl Script {
         }
     }
 
-    /// The last node first, then downwards, never node 0.
+    /// Returns the next node to kill, cycling from the last node down to node 1.
     fn next_victim(&self) -> usize {
         if self.victim <= 1 { self.nodes - 1 } else { self.victim - 1 }
     }
@@ -119,7 +119,7 @@ mod tests {
     use super::super::view::tests::view;
     use super::*;
 
-    /// Plays the script against nodes that are noticed `delay` after the deed, and returns what it did, and when.
+    /// Runs the script on a mock cluster that detects kills and restarts after `delay`. Returns the timed actions.
     fn play(nodes: usize, seconds: u64, delay: Duration) -> Vec<(Duration, Action)> {
         let end = Duration::from_secs(seconds);
         let mut script = Script::new(nodes, Some(end));

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::note::Note;
 use super::view::{Row, State, Traffic, View};
 
-/// What stands above the table and does not change.
+/// The fixed information above the table.
 #[derive(Clone, Debug)]
 pub(crate) struct Heading {
     pub(crate) cluster_id: String,
@@ -13,13 +13,13 @@ pub(crate) struct Heading {
     pub(crate) run_for: Option<Duration>,
     /// How the failure detector differs from the defaults.
     pub(crate) detector: String,
-    /// Where the first node can be reached.
+    /// The gossip address of node 0.
     pub(crate) seed: String,
-    /// Where a browser finds the page, if it is served.
+    /// The URL of the web page, if it is served.
     pub(crate) page: Option<String>,
 }
 
-/// A line and how it is to look.
+/// A line of the screen with its style.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Line {
     pub(crate) text: String,
@@ -35,11 +35,11 @@ pub(crate) enum Tint {
     Bad,
 }
 
-/// Lines besides title, column heads and rows: two or three of heading, a blank, a blank before the notes.
+/// The optional lines: two heading lines, a blank line after them, and a blank line before the notes.
 const EXTRAS: usize = 4;
 
-/// At most `height` lines of at most `width` characters. Where room is short, the rows go before the rest of the
-/// heading, and that before the notes.
+/// Renders at most `height` lines of at most `width` characters. If space is short, member rows take priority over the
+/// optional heading lines, and those over the notes.
 pub(crate) fn render(view: &View, heading: &Heading, notes: &[Note], width: usize, height: usize) -> Vec<Line> {
     let mut lines = vec![Line::new(title(view, heading), Tint::Title)];
     if let Some(page) = &heading.page {
@@ -61,7 +61,7 @@ pub(crate) fn render(view: &View, heading: &Heading, notes: &[Note], width: usiz
     }
     lines.truncate(height);
     for line in &mut lines {
-        // Names and keys come from other nodes: none may steer the terminal.
+        // Names and keys come from other nodes, so replace control characters.
         line.text = line.text.chars().map(|c| if c.is_control() { '\u{fffd}' } else { c }).take(width).collect();
     }
     lines
@@ -90,7 +90,7 @@ fn told(note: &Note) -> String {
 
 const HEADS: [&str; 9] = ["MEMBER", "STATE", "PHI", "LIVE AT", "KEYS", "VERSION", "HEARTBEAT", "SENT", "RECEIVED"];
 
-/// 78 characters, so that it fits a terminal of 80.
+/// Formats one table row in 78 characters, to fit an 80-column terminal.
 fn columns(cells: [&str; 9]) -> String {
     let [name, state, phi, live_at, keys, version, heartbeat, sent, received] = cells;
     format!(
@@ -98,7 +98,7 @@ fn columns(cells: [&str; 9]) -> String {
     )
 }
 
-/// All rows, or as many as fit and a word about the others.
+/// Returns at most `room` lines of members. If some do not fit, the last line counts them.
 fn rows(view: &View, room: usize) -> Vec<Line> {
     let fits = view.rows.len() <= room;
     let shown = if fits { view.rows.len() } else { room.saturating_sub(1) };
@@ -131,7 +131,7 @@ fn tint(row: &Row) -> Tint {
     }
 }
 
-/// A number of bytes in at most eight characters.
+/// Formats a byte count with a decimal unit, such as `1.5 MB`.
 #[expect(clippy::cast_precision_loss, reason = "one decimal is shown")]
 fn size(bytes: u64) -> String {
     match bytes {
@@ -207,7 +207,7 @@ mod tests {
                 let lines = render(&view, &heading(), &notes, width, height);
                 assert!(lines.len() <= height && lines.iter().all(|line| line.text.chars().count() <= width));
             }
-            // One line may stay empty: a blank line alone would tell nothing.
+            // The last line may stay unused, because the blank line before the notes is omitted if no note fits.
             assert!(render(&view, &heading(), &notes, 80, height).len() + 1 >= height);
         }
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::view::{State, View};
 
-/// Counts what the first node saw.
+/// Counts the deaths and rejoins that node 0 observes.
 #[derive(Debug)]
 pub(crate) struct Tally {
     nodes: usize,
@@ -15,13 +15,13 @@ pub(crate) struct Tally {
     rejoins: u64,
 }
 
-/// The closing word.
+/// The statistics printed when the demo ends.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Summary {
     pub(crate) elapsed: Duration,
-    /// How many nodes the demo was to run.
+    /// The number of nodes requested with `--nodes`.
     pub(crate) nodes: usize,
-    /// When every node first saw every node.
+    /// Time from the start until every node first saw all nodes live.
     pub(crate) formed_after: Option<Duration>,
     /// Members live at the end, as the first node sees it.
     pub(crate) live: usize,
@@ -36,7 +36,7 @@ impl Tally {
         Tally { nodes, last: BTreeMap::new(), formed_after: None, deaths: 0, rejoins: 0 }
     }
 
-    /// Takes a view in. True: the cluster has just formed for the first time.
+    /// Updates the counts from `view`. Returns `true` the first time that the cluster is complete.
     pub(crate) fn observe(&mut self, view: &View) -> bool {
         for row in &view.rows {
             match (self.last.get(&row.name), row.state) {

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-/// The cluster at one moment.
+/// A snapshot of the cluster for display.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct View {
-    /// Since the demo's start.
+    /// Time since the demo started.
     pub(crate) elapsed: Duration,
     /// The demo's own nodes in order, then those that joined from outside.
     pub(crate) rows: Vec<Row>,
@@ -13,19 +13,19 @@ pub(crate) struct View {
     pub(crate) running: usize,
 }
 
-/// One member.
+/// One member's row in the table.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Row {
     pub(crate) name: String,
-    /// As the first node sees it.
+    /// The member's state as node 0 sees it.
     pub(crate) state: State,
     pub(crate) phi: Option<f64>,
-    /// At how many of the running nodes it is live.
+    /// The number of running nodes that see this member as live.
     pub(crate) live_at: usize,
     pub(crate) keys: usize,
     pub(crate) max_version: u64,
     pub(crate) heartbeat: u64,
-    /// What it sent and received in all its runs; unknown of a node in another process.
+    /// The member's traffic over all its runs, or `None` for a node in another process.
     pub(crate) traffic: Option<Traffic>,
 }
 
@@ -37,7 +37,7 @@ pub(crate) struct Traffic {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum State {
-    /// Not live yet: not heard of, or its heartbeats not yet seen.
+    /// Node 0 has not yet seen the member live.
     New,
     Live,
     Dead,
@@ -56,17 +56,17 @@ impl State {
 }
 
 impl View {
-    /// How many members the first node sees in this state.
+    /// Returns the number of members that node 0 sees in `state`.
     pub(crate) fn count(&self, state: State) -> usize {
         self.rows.iter().filter(|row| row.state == state).count()
     }
 
-    /// Whether each of the demo's `nodes` nodes is live at all of them.
+    /// Returns whether all `nodes` demo nodes see each other live.
     pub(crate) fn is_whole(&self, nodes: usize) -> bool {
         self.rows.iter().take(nodes).all(|row| row.live_at == nodes)
     }
 
-    /// Whether every running node agrees that the member at `index` is not live, and the first one calls it dead.
+    /// Returns whether node 0 sees the member at `index` as dead and no running node sees it as live.
     pub(crate) fn is_lost(&self, index: usize) -> bool {
         self.rows.get(index).is_some_and(|row| row.state == State::Dead && row.live_at == 0)
     }
@@ -76,7 +76,7 @@ impl View {
 pub(crate) mod tests {
     use super::*;
 
-    /// A cluster of `states.len()` nodes, all of whose running nodes agree.
+    /// Builds a view with one node per entry of `states`, on which all running nodes agree.
     pub(crate) fn view(states: &[State]) -> View {
         let running = states.iter().filter(|state| **state == State::Live).count();
         let rows = states.iter().enumerate().map(|(index, &state)| Row {
@@ -96,9 +96,9 @@ pub(crate) mod tests {
     fn whole_means_that_every_node_sees_every_node() {
         let mut view = view(&[State::Live; 3]);
         assert!(view.is_whole(3));
-        assert!(!view.is_whole(4), "one more was asked for");
+        assert!(!view.is_whole(4), "a fourth node is missing");
         view.rows[1].live_at = 2;
-        assert!(!view.is_whole(3), "one is not live at another");
+        assert!(!view.is_whole(3), "one node does not see another live");
     }
 
     #[test]
@@ -106,6 +106,6 @@ pub(crate) mod tests {
         let mut view = view(&[State::Live, State::Live, State::Dead]);
         assert!(view.is_lost(2) && !view.is_lost(1) && !view.is_lost(9));
         view.rows[2].live_at = 1;
-        assert!(!view.is_lost(2), "one node still takes it for live");
+        assert!(!view.is_lost(2), "one node still sees it live");
     }
 }

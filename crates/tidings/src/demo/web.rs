@@ -16,13 +16,13 @@ use tower_service::Service as _;
 use crate::agent::Settings;
 use crate::agent::server::Server;
 
-/// The server and the ways through it.
+/// The demo's HTTP server, with a route to each node's API.
 pub(crate) struct Web {
     doors: Vec<Door>,
     server: Server,
 }
 
-/// The way to one node through all its runs. While the node is killed it is shut.
+/// Forwards requests to a node's current run, and answers 503 while the node is down.
 #[derive(Clone)]
 struct Door {
     name: Arc<str>,
@@ -30,7 +30,7 @@ struct Door {
 }
 
 impl Web {
-    /// Serves these nodes, which run, in the order in which they are to be offered.
+    /// Starts the server for `nodes`, which the page lists in the given order.
     pub(crate) fn serve(listener: TcpListener, nodes: &[&Cluster]) -> io::Result<Web> {
         let doors: Vec<Door> = nodes.iter().map(|cluster| Door::open_to(cluster)).collect();
         let pages = doors
@@ -48,26 +48,26 @@ impl Web {
         Ok(Web { doors, server })
     }
 
-    /// Where a browser finds the page.
+    /// Returns the URL of the web page.
     pub(crate) fn url(&self) -> String {
         format!("http://{}/", self.server.address)
     }
 
-    /// Lets go of a node, which is to be killed: no handle to it stays here.
+    /// Drops the server's handles to a node, so that the demo can kill it.
     pub(crate) fn shut(&self, index: usize) {
         if let Some(door) = self.doors.get(index) {
             door.set(None);
         }
     }
 
-    /// Serves a node that was started again.
+    /// Routes requests to a restarted node.
     pub(crate) fn open(&self, index: usize, cluster: &Cluster) {
         if let Some(door) = self.doors.get(index) {
             door.set(Some(router(cluster)));
         }
     }
 
-    /// Lets go of all nodes and ends the server.
+    /// Drops all node handles and stops the server.
     pub(crate) async fn stop(self) {
         self.doors.iter().for_each(|door| door.set(None));
         self.server.stop().await;

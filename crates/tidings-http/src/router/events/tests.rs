@@ -4,7 +4,7 @@ use tidings_tokio::{ValueStatus, VersionedValue};
 
 use super::*;
 
-/// Whose log it is.
+/// Returns the id of the node that owns the log.
 fn own() -> NodeId {
     NodeId::new("one", 7, Address::new("h", 1))
 }
@@ -16,7 +16,7 @@ fn key_changed(sequence: u64, key: &str, value: &str) -> Event {
     Event { sequence, kind: EventKind::KeyChanged { node, key: key.into(), old: None, new } }
 }
 
-/// A log of this many events after the third.
+/// Builds a log with `events` key changes, numbered from 4.
 fn log(events: u64, value: &str) -> EventLog {
     let log = EventLog::new(own(), 3);
     (4..4 + events).for_each(|sequence| log.push(&key_changed(sequence, "k", value), 0));
@@ -27,7 +27,7 @@ fn text(frames: &Bytes) -> &str {
     str::from_utf8(frames).unwrap()
 }
 
-/// The numbers of the events in these frames.
+/// Extracts the sequence numbers from encoded frames.
 fn sequences(frames: &Bytes) -> Vec<u64> {
     text(frames).lines().filter_map(|line| line.strip_prefix("id: 7-")?.parse().ok()).collect()
 }
@@ -42,7 +42,7 @@ fn what_follows_is_read_and_what_is_not_told_of_is_passed_over() {
                     \"status\":\"set\",\"value\":\"v\",\"version\":5}\n\n";
     assert_eq!(text(&frames), expected);
     assert_eq!(log.read(6, &Filter::default()), Read::Nothing);
-    // Its number may be known before it is here.
+    // A reader may know a sequence number before its event reaches the log.
     assert_eq!(log.read(7, &Filter::default()), Read::Nothing);
     log.end();
     assert_eq!(log.read(6, &Filter::default()), Read::End);
@@ -85,7 +85,7 @@ fn a_reader_gets_a_chunk_at_a_time_and_a_long_event_as_it_is() {
     let long = log(2, &"x".repeat(60_000));
     let Read::Frames { frames, sequence } = long.read(3, &Filter::default()) else { panic!("nothing") };
     assert_eq!((sequences(&frames), sequence), (vec![4], 4));
-    assert_eq!(frames.as_ptr(), long.lock().entries[0].frame.as_ptr(), "it is copied for no reader");
+    assert_eq!(frames.as_ptr(), long.lock().entries[0].frame.as_ptr(), "a long frame is shared, not copied");
 }
 
 #[test]

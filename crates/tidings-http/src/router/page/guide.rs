@@ -16,7 +16,7 @@ pub(super) async fn guide() -> Result<Response, Problem> {
     super::serve(&GUIDE)
 }
 
-/// As HTML, with headings that can be linked to. Other documents are not served here: a link to them is its text alone.
+/// Renders Markdown as HTML with heading anchors. Links to other documents, which are not served, become plain text.
 fn rendered(markdown: &str) -> String {
     let mut events: Vec<Event<'_>> = Vec::new();
     let mut heading = None;
@@ -52,7 +52,7 @@ fn rendered(markdown: &str) -> String {
     text
 }
 
-/// How GitHub names a heading.
+/// Derives a heading's anchor as GitHub does.
 fn anchor(title: &str) -> String {
     let kept = title.chars().filter(|c| c.is_alphanumeric() || matches!(c, ' ' | '-'));
     kept.map(|c| if c == ' ' { '-' } else { c.to_ascii_lowercase() }).collect()

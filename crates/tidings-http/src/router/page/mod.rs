@@ -31,40 +31,40 @@ const SCRIPTS: [&str; 12] = [
     include_str!("script/main.js"),
 ];
 
-/// Whole but for the nonces.
+/// The assembled page, with the nonce placeholders still in it.
 static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
     let document = include_str!("index.html").replace("{{style}}", include_str!("style.css"));
     document.replace("{{script}}", &SCRIPTS.concat())
 });
 
-/// A node that the page can look through.
+/// A node whose view of the cluster the page can show.
 #[derive(Clone, Debug, Serialize)]
 pub struct PageNode {
     /// The node's name.
     pub name: String,
-    /// What stands before `/v1` in the paths of its API: nothing, or as in `/nodes/one`.
+    /// The path prefix of the node's API, such as `/nodes/one`. It may be empty.
     pub api: String,
     /// Whether the page hides its controls for changing keys.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub read_only: bool,
 }
 
-/// `/`, the guide for who looks at it, and `/page.json`, which says through which nodes the page can look.
+/// Returns the routes of the page: `/`, `/guide`, and `/page.json`, which lists `nodes`.
 pub fn router(nodes: Vec<PageNode>) -> Router {
     let nodes = json!({"nodes": nodes});
-    // Nested under `/cluster`, the page is not at `/cluster/`. So the guide links to its other name.
+    // When nested at `/cluster`, the page is not served at `/cluster/`, so the guide links to `index.html`.
     let router =
         Router::new().route("/", get(document)).route("/index.html", get(document)).route("/guide", get(guide::guide));
     router.route("/page.json", get(async move || Json(nodes)))
 }
 
-/// The document with a nonce of its own. Only the style and the script that carry it are obeyed, so that no key or value
-/// could ever run, even if the script put one into the page as markup; which the browser does not let it either.
+/// Serves the page. Its content security policy allows only the style and script that carry a fresh nonce, so a key or
+/// value could not run as code even if it were inserted as markup.
 async fn document() -> Result<Response, Problem> {
     serve(&DOCUMENT)
 }
 
-/// A document with a nonce of its own where it wants one.
+/// Fills in a fresh nonce and serves `document` with the security headers.
 fn serve(document: &str) -> Result<Response, Problem> {
     let nonce = nonce()?;
     let policy = format!(

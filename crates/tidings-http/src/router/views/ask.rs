@@ -16,12 +16,12 @@ use crate::router::call::call;
 use crate::router::runtime::{Connection, NodeRuntime};
 use crate::router::token::Token;
 
-/// The timeout for one agent.
+/// Time limit for querying one agent.
 const PATIENCE: Duration = Duration::from_secs(2);
 /// The maximum size of an answer. It is enough for 20,000 members with names of normal length.
 const MOST_BYTES: usize = 4 << 20;
 
-/// An agent with an API.
+/// The name and API address of an agent to query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Target {
     pub(super) name: String,
@@ -29,7 +29,7 @@ pub(super) struct Target {
 }
 
 impl Target {
-    /// `None` if the node has left, or has not announced an API.
+    /// Returns the member's API address, or `None` if the member has left or has not announced one.
     pub(super) fn of(member: &Member) -> Option<Target> {
         let port = member.get(PORT_KEY)?.parse().ok().filter(|port| *port > 0)?;
         let is_here = member.liveness != tidings_tokio::Liveness::Left;
@@ -37,7 +37,7 @@ impl Target {
     }
 }
 
-/// Returns the agent's view, or why there is none.
+/// Fetches another agent's view. The error is a message for the user.
 pub(super) async fn ask(
     runtime: NodeRuntime,
     target: &Target,
@@ -90,7 +90,7 @@ async fn connect(runtime: NodeRuntime, api: &Address, rules: &[DialRule]) -> Res
     Err(problem)
 }
 
-/// The error's text without the system's error number.
+/// Formats an I/O error, omitting the OS error number for a refused connection.
 fn said(error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::ConnectionRefused => "connection refused".to_owned(),

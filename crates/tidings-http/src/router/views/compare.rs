@@ -27,16 +27,16 @@ pub(super) struct Comparison {
 /// Members that have the same states in all views.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 struct Difference {
-    /// Some of their names. `count` is the total.
+    /// Up to [`MOST_NAMED`] of the members' names. `count` is the total.
     members: Vec<String>,
     count: usize,
-    /// Their state for each side.
+    /// The state in which each side sees these members.
     states: Vec<SeenState>,
 }
 
 impl Comparison {
-    /// Ignores members whose state changed less than `settled` ago in any view, because other agents may not know
-    /// yet.
+    /// Compares the views. Ignores members whose state changed less than `settled` ago in any view, because the change
+    /// may still be spreading.
     pub(super) fn of(all: &[Seen], settled: Duration) -> Comparison {
         let mut members: BTreeMap<&str, Vec<Option<(SeenState, f64)>>> = BTreeMap::new();
         for (at, seen) in all.iter().enumerate() {
@@ -103,7 +103,7 @@ mod tests {
     use super::super::SeenMember;
     use super::*;
 
-    /// `live` and `dead` for an hour, with `!` for a second.
+    /// Builds a view. A state is an hour old, or a second old if it ends in `!`.
     fn seen(by: &str, members: &[(&str, &str)]) -> Seen {
         let member = |(name, state): &(&str, &str)| SeenMember {
             name: (*name).to_owned(),
@@ -128,7 +128,7 @@ mod tests {
     fn who_agrees_is_one_side_and_nothing_differs() {
         let all = [seen("a", &[("a", "live"), ("b", "live")]), seen("b", &[("a", "live"), ("b", "live")])];
         assert_eq!(compared(&all), "a+b |  | 0");
-        // That a dead one is forgotten here and not yet there is no difference.
+        // A dead member that only one agent has forgotten does not count as a difference.
         let all = [seen("a", &[("a", "live"), ("x", "dead")]), seen("b", &[("a", "live")])];
         assert_eq!(compared(&all), "a+b |  | 0");
     }
@@ -151,7 +151,7 @@ mod tests {
 
     #[test]
     fn a_table_stays_short() {
-        // Each of ten agents alone takes 30 others for dead.
+        // Each of 20 agents sees a different group of 30 members as dead.
         let name = |agent: usize, member: usize| format!("m{agent}-{member}");
         let all: Vec<Seen> = (0..20)
             .map(|agent| {

@@ -48,11 +48,11 @@ pub(crate) struct Seen {
 struct SeenMember {
     name: String,
     state: SeenState,
-    /// How long it has been in this state, in seconds.
+    /// Seconds since the member entered its current state.
     since: f64,
 }
 
-/// A member's state for one agent. Suspects count as live.
+/// A member's state as one agent sees it. Suspects count as live.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum SeenState {
@@ -62,7 +62,7 @@ enum SeenState {
     Unknown,
 }
 
-/// `GET /v1/views`.
+/// The response of `GET /v1/views`.
 #[derive(Debug, Serialize)]
 struct ViewsJson {
     /// The number of other agents that have announced an API.
@@ -80,7 +80,7 @@ struct AskedJson {
     problem: Option<String>,
 }
 
-/// The last comparison, and the token for the other agents.
+/// The cached comparison, and the token for querying other agents.
 #[derive(Debug)]
 pub(crate) struct Views {
     token: Option<Arc<Token>>,
@@ -88,18 +88,18 @@ pub(crate) struct Views {
 }
 
 impl Views {
-    /// `token` is this agent's token. The other agents must have the same one.
+    /// Creates an empty cache. `token` is this agent's token, which the other agents must share.
     pub(crate) fn new(token: Option<Token>) -> Views {
         Views { token: token.map(Arc::new), last: Mutex::new(None) }
     }
 }
 
-/// This agent's view, for other agents that compare views.
+/// Returns this agent's view, for other agents that compare views.
 pub(crate) async fn liveness(State(api): State<ClusterApi>) -> Response {
     Json(seen(&api.cluster.snapshot())).into_response()
 }
 
-/// Asks the other agents. All callers share one comparison at a time.
+/// Queries the other agents and compares their views. Concurrent requests share one cached result.
 pub(crate) async fn views(State(api): State<ClusterApi>) -> Response {
     let mut last = api.views.last.lock().await;
     if let Some((_, views)) = last.as_ref().filter(|(at, _)| at.elapsed() < KEPT) {
@@ -157,13 +157,13 @@ async fn ask_all(cluster: &Cluster, runtime: NodeRuntime, token: Option<&Arc<Tok
     ViewsJson { announced, asked, comparison: Comparison::of(&all, settled) }
 }
 
-/// Returns how many agents have announced an API, and which of them to ask: up to half are dead ones, and the rest
-/// are spread evenly by name.
+/// Returns the number of agents that announced an API, and a sample of them to query, spread evenly by name. Half of
+/// the sample is reserved for dead members.
 fn targets(snapshot: &Snapshot) -> (usize, Vec<Target>) {
     let others = snapshot.members.iter().filter(|member| member.id != snapshot.self_id);
     let mut all: Vec<(&Member, Target)> = others.filter_map(|member| Some((member, Target::of(member)?))).collect();
     let announced = all.len();
-    // Nobody is dialled for it who has never answered this node at its advertised host.
+    // Query only members that have answered this node at their advertised host.
     all.retain(|(member, _)| member.contact.round_trip.is_some());
     let (dead, live): (Vec<_>, Vec<_>) = all.into_iter().partition(|(member, _)| member.liveness == Liveness::Dead);
     let dead = spread(dead, (MOST_ASKED / 2).max(MOST_ASKED.saturating_sub(live.len())));
@@ -171,7 +171,7 @@ fn targets(snapshot: &Snapshot) -> (usize, Vec<Target>) {
     (announced, dead.into_iter().chain(live).map(|(_, target)| target).collect())
 }
 
-/// Selects at most this many, spread evenly.
+/// Selects at most `most` items, evenly spaced.
 fn spread<T>(all: Vec<T>, most: usize) -> Vec<T> {
     let count = all.len();
     let is_chosen = |at: usize| count <= most || (at * most) / count != ((at + 1) * most) / count;

@@ -10,18 +10,18 @@ use super::field::{Field, Given};
 use super::settings::Settings;
 use super::table::Name;
 
-/// What the command line says.
+/// The parsed arguments of `tidings agent`.
 #[derive(Clone, Debug)]
 pub(crate) struct AgentArgs {
-    /// The file to read first.
+    /// The settings file, which variables and flags override.
     pub(crate) config: Option<PathBuf>,
-    /// Print the settings and end.
+    /// Whether to print the settings and exit.
     pub(crate) print_config: bool,
-    /// The settings that were given, each with its words.
+    /// The settings given as flags, each with its raw arguments.
     pub(super) given: Vec<(Name, Vec<String>)>,
 }
 
-/// The settings that nearly everybody needs; the help shows the others only when it is asked for in full.
+/// The settings that `-h` lists. The others appear only in `--help`.
 const COMMON: [&str; 8] =
     ["name", "listen", "advertise", "seeds", "cluster_id", "gossip_interval", "key_values", "http.listen"];
 

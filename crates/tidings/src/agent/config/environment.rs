@@ -1,4 +1,4 @@
-//! The variables of the environment: those that are settings, and those that were meant to be.
+//! Reads settings from environment variables, and detects misspelled variable names.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -7,19 +7,19 @@ use super::error::ConfigError;
 use super::table::Name;
 use crate::words::plain;
 
-/// The variable that names the file.
+/// The variable that holds the path of the settings file.
 pub(super) const CONFIG: &str = "TIDINGS_CONFIG";
-/// The variable that holds the API's token itself.
+/// The variable that holds the API token.
 pub(crate) const TOKEN: &str = "TIDINGS_HTTP_TOKEN";
-/// What else has a meaning; the last is for the commands that call an agent.
+/// Valid variables that are not settings. Only the client commands read `TIDINGS_API`.
 const OTHERS: [&str; 3] = [TOKEN, CONFIG, "TIDINGS_API"];
 
 const PREFIX: &str = "TIDINGS_";
-/// Names at least this much alike (1.0: the same) differ by a slip of the pen.
+/// Minimum Levenshtein similarity (1.0 is identical) at which an unknown name counts as a typo of a known one.
 const SLIP: f64 = 0.85;
-/// And at least this share of the words of one are those of the other where something else is said with them.
+/// Minimum fraction of shared words at which a known name is suggested for an unknown one that is not a typo.
 const KINDRED: f64 = 0.3;
-/// What other programs call the same.
+/// Words that other programs use in variable names, each with the tidings equivalent.
 const WORDS: [(&str, &str); 8] = [
     ("ADDR", "LISTEN"),
     ("ADDRESS", "LISTEN"),
@@ -31,22 +31,22 @@ const WORDS: [(&str, &str); 8] = [
     ("LABELS", "VALUES"),
 ];
 
-/// Variables with their values.
+/// A snapshot of environment variables.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Environment(BTreeMap<String, OsString>);
 
 impl Environment {
-    /// The variables of this process.
+    /// Captures this process's environment, skipping names that are not UTF-8.
     pub(crate) fn of_process() -> Environment {
         std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value))).collect()
     }
 
-    /// A variable's text as it is. One that is set to nothing is a template that was not filled in, and counts as not set.
+    /// Returns a variable's raw value. A blank value counts as unset, because unfilled templates produce those.
     pub(crate) fn get(&self, name: &str) -> Result<Option<&str>, ConfigError> {
         let Some(value) = self.0.get(name) else { return Ok(None) };
         match value.to_str() {
             Some(text) => Ok(Some(text).filter(|text| !plain(text).is_empty())),
-            // Its value may be a secret.
+            // Do not show the value, which may be a secret.
             None => Err(ConfigError::Value {
                 subject: name.to_string(),
                 value: "not UTF-8".to_string(),
@@ -55,7 +55,7 @@ impl Environment {
         }
     }
 
-    /// Variables that have no effect although somebody seems to have meant a setting, each with the right name.
+    /// Returns the unknown `TIDINGS_*` variables that resemble a known one, each with the suggested name.
     pub(super) fn slips(&self) -> impl Iterator<Item = (&str, String)> {
         let is_ours = |name: &str| name.get(..PREFIX.len()).is_some_and(|prefix| prefix.eq_ignore_ascii_case(PREFIX));
         let candidates = self.0.iter().filter(move |(name, value)| is_ours(name) && !is_of_kubernetes(name, value));
@@ -69,8 +69,8 @@ impl FromIterator<(String, OsString)> for Environment {
     }
 }
 
-/// Whether Kubernetes has made this variable for a service whose name begins with "tidings", as it does for each service
-/// of a namespace: `TIDINGS_SERVICE_HOST`, `TIDINGS_HTTP_PORT=tcp://10.0.0.1:80`, `TIDINGS_PORT_7000_TCP_ADDR`.
+/// Returns whether Kubernetes injected this variable for a service whose name begins with "tidings", such as
+/// `TIDINGS_SERVICE_HOST`, `TIDINGS_HTTP_PORT=tcp://10.0.0.1:80` or `TIDINGS_PORT_7000_TCP_ADDR`.
 fn is_of_kubernetes(name: &str, value: &OsString) -> bool {
     let is_link = value.to_str().is_some_and(|value| value.contains("://"));
     let words: Vec<_> = name.split('_').collect();
@@ -81,14 +81,14 @@ fn is_of_kubernetes(name: &str, value: &OsString) -> bool {
         || (is_link && name.ends_with("_PORT"))
 }
 
-/// The variable that was meant by one that is none; `None`: it is one, or resembles none.
+/// Suggests the known variable closest to `name`. Returns `None` if `name` is valid or resembles no variable.
 fn meant(name: &str) -> Option<String> {
     let known = || Name::all().map(|name| name.env()).chain(OTHERS.map(str::to_string));
     if known().any(|known| known == name) {
         return None;
     }
     let name = name.to_uppercase();
-    // Somebody has turned the flag into a variable.
+    // The user may have derived the variable from the flag, as in TIDINGS_SET.
     let by_flag = |setting: &Name| format!("{PREFIX}{}", setting.flag().replace('-', "_").to_uppercase()) == name;
     if let Some(setting) = Name::all().find(by_flag) {
         return Some(setting.env());
@@ -102,7 +102,7 @@ fn meant(name: &str) -> Option<String> {
     best(&alike, SLIP).or_else(|| best(&kindred, KINDRED))
 }
 
-/// Which share of the words of both names is in each of them.
+/// Returns the number of words that both names share, divided by the number of words in either.
 fn shared(known: &str, name: &str) -> f64 {
     let words = |name: &str| -> Vec<String> {
         let words = name.split('_').skip(1).filter(|word| !word.is_empty());
@@ -160,7 +160,7 @@ mod tests {
             ("TIDINGS_PORT", "tcp://10.0.0.1:7000"),
             ("TIDINGS_PORT_7000_TCP", "tcp://10.0.0.1:7000"),
             ("TIDINGS_PORT_7000_TCP_ADDR", "10.0.0.1"),
-            // Of a service that is named tidings-http.
+            // Kubernetes sets these for a service named tidings-http.
             ("TIDINGS_HTTP_SERVICE_HOST", "10.0.0.1"),
             ("TIDINGS_HTTP_PORT", "tcp://10.0.0.1:80"),
             ("TIDINGS_HTTP_PORT_80_TCP_PROTO", "tcp"),

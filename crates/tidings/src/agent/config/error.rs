@@ -7,22 +7,22 @@ use std::path::PathBuf;
 use tidings_tokio::SetError;
 use tidings_tokio::text::shown_path;
 
-/// Nothing was started.
+/// An error in the settings, found before the node starts.
 #[derive(Debug)]
 pub(crate) enum ConfigError {
     /// The file cannot be read.
     File { path: PathBuf, source: io::Error },
-    /// It is not TOML. `look_alike`: a character in that line that looks like another.
+    /// The file is not valid TOML. `look_alike` is a character in the bad line that resembles a space or a quote.
     Syntax { path: PathBuf, source: Box<toml::de::Error>, look_alike: Option<char> },
-    /// It is not TOML, in a line that seems to hold a secret.
+    /// The file has a syntax error in a line that may hold a secret, so the line is not shown.
     Secret { path: PathBuf, line: usize },
-    /// It names a setting that there is not.
+    /// The file names an unknown setting.
     Unknown { path: PathBuf, name: String, hint: String },
-    /// A value is none that the setting takes. `subject`: the setting, as it was given.
+    /// A setting has an invalid value. `subject` is the flag, variable or file entry that supplied the value.
     Value { subject: String, value: String, advice: String },
-    /// Of several values one is refused.
+    /// The node rejected one of the initial key-values.
     Part { subject: String, source: SetError },
-    /// A setting is missing.
+    /// A required setting is missing.
     Missing { name: &'static str, advice: String },
 }
 

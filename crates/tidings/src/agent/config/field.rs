@@ -1,4 +1,4 @@
-//! The types of settings: parses values from words and from TOML, and formats them.
+//! The types of settings. Parses values from flags, variables and TOML, and formats them as TOML.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::ops::RangeInclusive;
@@ -14,18 +14,18 @@ use toml::Value;
 use super::settings::{LogFormat, Settings};
 use crate::words::{duration, key_value, list, plain, seed};
 
-/// Finds a value of type `T` among the settings.
+/// An accessor for one field of [`Settings`].
 pub(super) type Place<T> = fn(&mut Settings) -> &mut T;
 
-/// Where a setting's value is kept, which says what it may be.
+/// A setting's type, with the accessor for the field that stores its value.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Field {
     Text(Place<String>),
-    /// A text that many nodes must have alike, so that it stays as it is written.
+    /// Text that must match across nodes, so it is neither trimmed nor unquoted.
     Id(Place<String>),
     OptionalText(Place<Option<String>>),
     Address(Place<Address>),
-    // The driver hides this type, so a link to it would lead nowhere.
+    // The driver hides this type, so rustdoc cannot link to it.
     #[doc(hidden)]
     Advertise(Place<Option<Advertise>>),
     Seeds(Place<Vec<String>>),
@@ -34,7 +34,7 @@ pub(crate) enum Field {
     Time(Place<Duration>),
     OptionalTime(Place<Option<Duration>>),
     Count(Place<usize>),
-    /// A count with bounds that nobody else checks.
+    /// A count with an inclusive minimum and maximum, for settings that the library does not validate.
     Bounded(Place<usize>, usize, usize),
     Number(Place<u32>),
     OptionalNumber(Place<Option<u64>>),
@@ -47,7 +47,7 @@ pub(crate) enum Field {
     Transport(Place<Transport>),
 }
 
-/// A value as it is given: words of a command line or the environment, or a value of a TOML file.
+/// An unparsed value: strings from flags or a variable, or a value from the TOML file.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Given<'a> {
     Words(&'a [String]),
@@ -55,16 +55,16 @@ pub(crate) enum Given<'a> {
 }
 
 impl Field {
-    /// Whether several may be given, one by one.
+    /// Returns whether the setting's flag can be repeated to build a list.
     pub(crate) fn is_list(&self) -> bool {
         matches!(self, Field::Seeds(_) | Field::Rules(_) | Field::Pairs(_))
     }
 
-    /// Puts a value in its place.
+    /// Parses `given` and stores the value in `settings`.
     ///
     /// # Errors
     ///
-    /// What to write instead; nothing has changed.
+    /// Returns advice on the correct syntax, and leaves `settings` unchanged.
     pub(crate) fn put(&self, settings: &mut Settings, given: Given<'_>) -> Result<(), String> {
         match self {
             Field::Text(place) => *place(settings) = plain(&name(given)?).to_string(),
@@ -97,7 +97,7 @@ impl Field {
         Ok(())
     }
 
-    /// The value in TOML; `None`: it has none.
+    /// Formats the current value as TOML, or returns `None` if the setting is unset.
     pub(crate) fn toml(&self, settings: &mut Settings) -> Option<String> {
         Some(match self {
             Field::Text(place) | Field::Id(place) => quoted(place(settings)),
@@ -129,24 +129,24 @@ impl Field {
     }
 }
 
-/// A TOML list of strings.
+/// Formats `items` as a TOML array of strings.
 fn strings(items: &[impl ToString]) -> String {
     let items: Vec<_> = items.iter().map(|item| quoted(&item.to_string())).collect();
     format!("[{}]", items.join(", "))
 }
 
-/// A TOML integer, or a string where the number is too large for one.
+/// Formats `number` as a TOML integer, or as a string if it exceeds `i64`.
 fn integer(number: impl ToString) -> String {
     let digits = number.to_string();
     if digits.parse::<i64>().is_ok() { digits } else { quoted(&digits) }
 }
 
-/// A TOML string.
+/// Formats `text` as a TOML string.
 fn quoted(text: &str) -> String {
     Value::from(text).to_string()
 }
 
-/// The one word or string; of several words the last.
+/// Returns the TOML string, or the last argument if a flag was repeated.
 fn text(given: Given<'_>) -> Result<&str, String> {
     match given {
         Given::Words(words) => words.last().map(String::as_str),
@@ -155,7 +155,7 @@ fn text(given: Given<'_>) -> Result<&str, String> {
     .ok_or_else(|| r#"write text in quotes, such as "one""#.to_string())
 }
 
-/// Text, or a whole number, as templates write the name of a numbered node.
+/// Parses a name. Accepts an integer too, because templates write the names of numbered nodes unquoted.
 fn name(given: Given<'_>) -> Result<String, String> {
     match given {
         Given::Toml(Value::Integer(number)) => Ok(number.to_string()),
@@ -178,7 +178,7 @@ fn address(text: &str) -> Result<Address, String> {
     plain(text).parse().map_err(|error: tidings_tokio::core::ParseAddressError| error.to_string())
 }
 
-/// Of a key that is given twice, the last value counts, as with every setting.
+/// Parses key-values. If a key is repeated, its last value wins.
 fn pairs(given: Given<'_>) -> Result<Vec<(String, String)>, String> {
     let mut pairs: Vec<(String, String)> = Vec::new();
     for (key, value) in pairs_in(given)? {
@@ -208,7 +208,7 @@ fn time(given: Given<'_>) -> Result<Duration, String> {
     duration(text).map_err(|error| format!("{error}; {wanted}"))
 }
 
-/// One number or keyword, with or without quotes in TOML.
+/// Returns a number or keyword as text, whether or not it is quoted.
 fn scalar(given: Given<'_>) -> String {
     match text(given) {
         Ok(text) => plain(text).to_string(),

@@ -12,15 +12,14 @@ use super::key_values;
 use super::table::{Name, SETTINGS};
 use crate::words;
 
-/// Names at least this much alike (1.0: the same) may be meant for one another.
+/// Minimum Levenshtein similarity (1.0 is identical) at which a setting is suggested for an unknown name.
 const ALIKE: f64 = 0.7;
 
-/// The text of the file.
 pub(super) fn read(path: &Path) -> Result<String, ConfigError> {
     words::read(path).map_err(|source| ConfigError::File { path: path.into(), source })
 }
 
-/// Every setting that the text of the file gives, those by former names first.
+/// Parses the file's `text` and returns its settings, those under deprecated names first.
 pub(super) fn settings(path: &Path, text: &str) -> Result<Vec<(Name, Value)>, ConfigError> {
     let table = parse(text).map_err(|mut source| {
         let at = source.span().map(|span| span.start);
@@ -50,7 +49,7 @@ fn parse(text: &str) -> Result<Table, toml::de::Error> {
     Table::deserialize(Deserializer::from(document))
 }
 
-/// The line that holds the byte at `at`. The end of the text belongs to the last line, which the parser then shows.
+/// Returns the line that contains byte offset `at`. The end of the text counts as the last line, as in parser errors.
 fn line_at(text: &str, at: usize) -> &str {
     let text = if at >= text.len() { text.strip_suffix('\n').unwrap_or(text) } else { text };
     let (before, after) = text.split_at_checked(at).unwrap_or((text, ""));
@@ -59,7 +58,7 @@ fn line_at(text: &str, at: usize) -> &str {
     &text[begin..end]
 }
 
-/// Adds what is in a section to `found`; fails with the name of something that there is not.
+/// Appends the settings in a section to `found`, recursively. The error is the first unknown name.
 fn collect(section: &str, table: Table, found: &mut Vec<(Name, Value)>) -> Result<(), String> {
     for (key, value) in table {
         let name = if section.is_empty() { key } else { format!("{section}.{key}") };
@@ -76,7 +75,7 @@ fn is_section(name: &str) -> bool {
     SETTINGS.iter().any(|setting| setting.name.strip_prefix(name).is_some_and(|rest| rest.starts_with('.')))
 }
 
-/// What may have been meant.
+/// Returns advice for the unknown setting `name`: where to move it, a similar name, or the valid names.
 fn hint(name: &str) -> String {
     let (section, key) = name.rsplit_once('.').unwrap_or(("", name));
     if !section.is_empty() && SETTINGS.iter().any(|setting| setting.name == key) {
@@ -88,7 +87,7 @@ fn hint(name: &str) -> String {
     let likeness = |candidate: &str| {
         let whole = strsim::normalized_levenshtein(candidate, name);
         let candidate_key = candidate.rsplit_once('.').map_or(candidate, |(_, key)| key);
-        // The right name in the wrong section counts a little less.
+        // A matching key in another section scores slightly below a full match.
         whole.max(strsim::normalized_levenshtein(candidate_key, key) - 0.01)
     };
     let nearest = candidates.max_by(|a, b| likeness(a).total_cmp(&likeness(b)));

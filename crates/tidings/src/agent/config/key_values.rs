@@ -12,7 +12,7 @@ use super::table::Name;
 
 const MOVE_UP: &str = "a setting goes above the first line in [brackets], or into its own section";
 
-/// Replaces each number with a fraction by its text, so that `version = 1.10` is not published as `1.1`.
+/// Replaces each float with its source text, so that `version = 1.10` is not published as `1.1`.
 pub(super) fn keep_digits(value: &mut DeValue<'_>) {
     match value {
         DeValue::Float(number) => *value = DeValue::String(number.as_str().to_owned().into()),
@@ -21,7 +21,7 @@ pub(super) fn keep_digits(value: &mut DeValue<'_>) {
     }
 }
 
-/// The table with strings only. TOML reads `service.orders = ".."` as an inner table; here the dots are part of the key.
+/// Converts all values to strings and joins nested tables into dotted keys, such as `service.orders`.
 pub(super) fn flatten(path: &Path, table: &Table) -> Result<Table, ConfigError> {
     let mut flat = Table::new();
     let mut open = vec![(String::new(), table)];
@@ -54,7 +54,7 @@ pub(super) fn flatten(path: &Path, table: &Table) -> Result<Table, ConfigError> 
     Ok(flat)
 }
 
-/// A warning for each key with the name of a setting: TOML puts all lines below `[key_values]` into that table.
+/// Returns a warning for each key that is named like a setting. TOML puts all lines below `[key_values]` in that table.
 pub(super) fn doubts(path: &Path, flat: &Table) -> impl Iterator<Item = String> {
     flat.keys().filter(|key| Name::resembling(key).is_some()).map(move |key| {
         format!(

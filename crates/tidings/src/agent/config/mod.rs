@@ -32,7 +32,7 @@ use crate::words::plain;
 
 const LONGEST_HTTP_TIMEOUT: Duration = Duration::from_secs(86_400);
 
-/// Where a value comes from.
+/// The source of a setting's value.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Origin {
     File(PathBuf),
@@ -41,7 +41,7 @@ pub(crate) enum Origin {
 }
 
 impl Origin {
-    /// The setting `name` that comes from here: a flag and a variable say themselves which one it is.
+    /// Names the setting for a message: `FILE: name` for a file, otherwise just the flag or variable.
     fn subject(&self, name: &str) -> String {
         match self {
             Origin::File(_) => format!("{self}: {name}"),
@@ -60,19 +60,19 @@ impl fmt::Display for Origin {
     }
 }
 
-/// The settings, and where each comes from that is not a default.
+/// The settings, with the source of each value that is not a default.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Loaded {
     pub(crate) settings: Settings,
     origins: BTreeMap<&'static str, Origin>,
-    /// What was taken in one way and may have been meant in another, each in a sentence for the log.
+    /// Warnings to log about input that was accepted but may be a mistake.
     pub(crate) doubts: Vec<String>,
-    /// The former names that were used, each with its source.
+    /// The deprecated names that were used, each with its source.
     former: Vec<(Name, Origin)>,
 }
 
 impl Loaded {
-    /// Reads the file, if one is named, and puts environment and flags above it.
+    /// Reads the settings file, if any, then applies variables and flags on top of it.
     pub(crate) fn from(args: &AgentArgs, environment: &Environment) -> Result<Loaded, ConfigError> {
         let mut loaded = Loaded::default();
         let path = match &args.config {
@@ -106,7 +106,8 @@ impl Loaded {
         Ok(loaded)
     }
 
-    /// Takes what `RUST_LOG` says of this program. It is set for others, too.
+    /// Sets `log.filter` from the directives in `RUST_LOG` that concern tidings. The variable may target other
+    /// programs.
     fn take_rust_log(&mut self, environment: &Environment) -> Result<(), ConfigError> {
         const RUST_LOG: &str = "RUST_LOG";
         let filter = match environment.get(RUST_LOG) {
@@ -131,7 +132,7 @@ impl Loaded {
         }
     }
 
-    /// Doubts texts that stay as they are given although they begin or end with a blank or stand in quotes.
+    /// Warns if the cluster id or a published value has surrounding blanks or quotes, since those are kept verbatim.
     fn doubt_ends(&mut self) {
         let is_odd = |text: &str| plain(text) != text;
         let cluster_id = &self.settings.protocol.cluster_id;
@@ -152,8 +153,8 @@ impl Loaded {
         self.doubts.extend(doubts);
     }
 
-    /// Doubts a flag or a variable such as `--set key_file=..`, which sets a setting in other programs, if that setting is
-    /// not given. [`read_text`](Loaded::read_text) doubts the file's.
+    /// Warns if a flag or variable such as `--set key_file=..` publishes a key named like a setting that is unset. In
+    /// other programs, `--set` changes settings. [`read_text`](Loaded::read_text) does this check for the file.
     fn doubt_published_settings(&mut self) {
         let Some(origin @ (Origin::Flag(_) | Origin::Environment(_))) = self.origin("key_values") else { return };
         let doubt = |(key, _): &(String, String)| {
@@ -169,7 +170,7 @@ impl Loaded {
         self.doubts.extend(doubts);
     }
 
-    /// Doubts a path in the file that would be right if it were relative to the file.
+    /// Warns if a path in the settings file exists relative to that file but not relative to the working directory.
     fn doubt_relative_paths(&mut self) {
         for (name, place) in files() {
             let (Some(Origin::File(file)), Some(path)) = (self.origins.get(name), place(&mut self.settings)) else {
@@ -183,7 +184,7 @@ impl Loaded {
         }
     }
 
-    /// A copy that can be shown, even if a secret was given in place of the path of its file.
+    /// Returns a copy that is safe to print: a secret that was given in place of a file path is redacted.
     pub(crate) fn without_secrets(&self) -> Loaded {
         let mut copy = self.clone();
         for (_, place) in files() {
@@ -194,18 +195,18 @@ impl Loaded {
         copy
     }
 
-    /// Where a setting comes from; `None`: it is the default.
+    /// Returns the source of a setting's value, or `None` for a default.
     pub(crate) fn origin(&self, name: &str) -> Option<&Origin> {
         self.origins.get(name)
     }
 
-    /// Whether a setting was given on the command line.
+    /// Returns whether a setting was given on the command line.
     pub(crate) fn is_flag(&self, name: &str) -> bool {
         matches!(self.origin(name), Some(Origin::Flag(_)))
     }
 
-    /// Lets the settings be checked on another machine than they are for: many nodes may share them, each with a name of
-    /// its own. Takes out the files that are not here, and gives their settings' names and paths.
+    /// Relaxes the settings so that a file shared by many nodes can be checked on any machine. Fills in a missing node
+    /// name, and clears the paths that do not exist here. Returns those paths with their setting names.
     pub(crate) fn be_a_template(&mut self) -> Vec<(&'static str, PathBuf)> {
         if self.lacks_a_name() {
             self.settings.name = "any".to_string();
@@ -218,7 +219,7 @@ impl Loaded {
             match *name {
                 "http.token_file" => settings.http.token_file = None,
                 "key_file" => settings.key_file = None,
-                // Of the three for TLS, one that is not named is missing on every machine.
+                // Keeps an incomplete set of TLS files, because an unset path is an error on every machine.
                 _ => settings.tls.without_files(),
             }
         }
@@ -229,11 +230,11 @@ impl Loaded {
         self.settings.name.is_empty() && self.origin("name").is_none()
     }
 
-    /// What no setting says by itself.
+    /// Validates the rules that parsing a single setting cannot check.
     ///
     /// # Errors
     ///
-    /// A setting is missing, or does not go with the others.
+    /// The name is missing, an HTTP timeout is out of range, or settings conflict.
     pub(crate) fn check(&self, has_token: bool) -> Result<(), ConfigError> {
         if self.lacks_a_name() {
             let advice =
@@ -267,17 +268,17 @@ impl Loaded {
         Ok(())
     }
 
-    /// That a setting's value is of no use.
+    /// Builds the error for an invalid value of the setting `name`.
     pub(crate) fn wrong(&self, name: &'static str, value: String, advice: String) -> ConfigError {
         ConfigError::Value { subject: self.subject(name), value, advice }
     }
 
-    /// A setting by the word that it was given with.
+    /// Names a setting as the user gave it: by its flag, its variable or its entry in the file.
     pub(crate) fn subject(&self, name: &str) -> String {
         self.origin(name).map_or_else(|| name.to_string(), |origin| origin.subject(name))
     }
 
-    /// Takes the settings from the text of the file at `path`.
+    /// Parses `text`, the content of the settings file at `path`, and applies its settings.
     pub(crate) fn read_text(&mut self, path: &Path, text: &str) -> Result<(), ConfigError> {
         for (name, mut value) in file::settings(path, text)? {
             if let (Field::Pairs(_), toml::Value::Table(table)) = (name.setting.field, &mut value) {
@@ -309,7 +310,7 @@ impl Loaded {
         Ok(())
     }
 
-    /// The time that another former name of the same setting has given in the same source.
+    /// Returns the duration that another deprecated alias of this setting already set from the same kind of source.
     fn given_beside(&mut self, name: Name, origin: &Origin) -> Option<Duration> {
         let is_beside = |(other, from): &(Name, Origin)| {
             other.setting.name == name.setting.name && discriminant(from) == discriminant(origin)
@@ -323,7 +324,7 @@ impl Loaded {
     }
 }
 
-/// The settings that are paths.
+/// Returns the name and accessor of each setting that is a file path.
 fn files() -> impl Iterator<Item = (&'static str, Place<Option<PathBuf>>)> {
     SETTINGS.iter().filter_map(|setting| match setting.field {
         Field::File(place) => Some((setting.name, place)),
@@ -331,7 +332,7 @@ fn files() -> impl Iterator<Item = (&'static str, Place<Option<PathBuf>>)> {
     })
 }
 
-/// What to write instead of a former name, as it was given.
+/// Returns the warning for a deprecated name, with its replacement as a flag, variable or file entry.
 fn deprecation(name: Name, origin: &Origin) -> String {
     let present = Name { name: name.setting.name, setting: name.setting };
     let present = match origin {
@@ -342,12 +343,12 @@ fn deprecation(name: Name, origin: &Origin) -> String {
     format!("{} is a former name, and still works; write {present} instead", origin.subject(name.name))
 }
 
-/// The pairs of a variable, which commas separate.
+/// Splits a variable's value into its comma-separated `KEY=VALUE` pairs.
 fn parts(text: &str) -> Vec<String> {
     plain(text).split(',').map(str::trim).filter(|part| !part.is_empty()).map(str::to_string).collect()
 }
 
-/// A value for an error's text, cut where it is long.
+/// Formats a value for an error message. Truncates long values and hides those that look like secrets.
 fn shown(given: Given<'_>) -> String {
     let whole = match given {
         Given::Words(words) => format!("{:?}", words.join(",")),

@@ -5,8 +5,8 @@ use std::fmt::Write;
 use super::table::SETTINGS;
 use super::{Loaded, environment};
 
-/// Each setting with what it is for, its value, and where that comes from if it is no default. What has no value is
-/// shown as a comment.
+/// Formats each setting with its description, its value and, unless it is a default, its source. Unset settings are
+/// commented out.
 pub(crate) fn print(loaded: &Loaded, token_in_env: bool) -> String {
     let mut settings = loaded.settings.clone();
     let mut text = String::from("# Settings of a tidings agent. Use them with `tidings agent --config FILE`.\n");
@@ -22,7 +22,7 @@ pub(crate) fn print(loaded: &Loaded, token_in_env: bool) -> String {
             None => write!(text, "#{} = {}", setting.key(), setting.example),
         };
         if let Some(origin) = loaded.origin(setting.name) {
-            // A comment ends with its line, and a path may hold a line break.
+            // A line break in a path would end the TOML comment.
             let origin: String = origin.to_string().chars().map(|c| if c.is_control() { '?' } else { c }).collect();
             let _ = write!(text, "  # from {origin}");
         } else if setting.name == "http.token_file" && token_in_env {

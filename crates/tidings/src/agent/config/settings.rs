@@ -9,12 +9,12 @@ use tidings_tokio::{Address, Advertise, Config, NodeId, Transport};
 
 use crate::agent::server::Patience;
 
-/// Everything that an agent can be told.
+/// All settings of an agent.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
     pub(crate) name: String,
     pub(crate) listen: Address,
-    // The driver hides this type, so a link to it would lead nowhere.
+    // The driver hides this type, so rustdoc cannot link to it.
     #[doc(hidden)]
     pub(crate) advertise: Option<Advertise>,
     pub(crate) generation: Option<u64>,
@@ -23,11 +23,11 @@ pub(crate) struct Settings {
     pub(crate) transport: Transport,
     pub(crate) max_datagram_bytes: usize,
     pub(crate) detects_refusals: bool,
-    /// `None`: the cluster has no key.
+    /// The cluster key file, or `None` if the cluster has no key.
     pub(crate) key_file: Option<PathBuf>,
     pub(crate) allows_world_readable_key: bool,
     pub(crate) key_values: Vec<(String, String)>,
-    /// The protocol's; of its `node_id` and `seeds` nothing is used.
+    /// The protocol configuration. Its `node_id` and `seeds` are ignored.
     pub(crate) protocol: Config,
     pub(crate) resolve_interval: Duration,
     pub(crate) leave_timeout: Duration,
@@ -41,7 +41,7 @@ pub(crate) struct Settings {
     pub(crate) log: LogSettings,
 }
 
-/// TLS between the nodes.
+/// Settings for TLS between nodes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TlsSettings {
     pub(crate) certificates: Option<PathBuf>,
@@ -53,7 +53,7 @@ pub(crate) struct TlsSettings {
 }
 
 impl TlsSettings {
-    /// Without TLS, if that has all of its files.
+    /// Disables TLS by clearing its three file paths, but only if all three are set.
     pub(crate) fn without_files(&mut self) {
         if let TlsSettings { certificates: Some(_), key: Some(_), authorities: Some(_), .. } = self {
             (self.certificates, self.key, self.authorities) = (None, None, None);
@@ -61,10 +61,10 @@ impl TlsSettings {
     }
 }
 
-/// The API.
+/// Settings of the HTTP API.
 #[derive(Clone, Debug)]
 pub(crate) struct HttpSettings {
-    /// `None`: no API.
+    /// The address to listen on. `None` disables the API.
     pub(crate) listen: Option<SocketAddr>,
     pub(crate) token_file: Option<PathBuf>,
     pub(crate) announce: bool,
@@ -81,14 +81,13 @@ impl HttpSettings {
     }
 }
 
-/// What is written to stderr.
+/// Settings of the log on stderr.
 #[derive(Clone, Debug)]
 pub(crate) struct LogSettings {
     pub(crate) format: LogFormat,
     pub(crate) filter: String,
 }
 
-/// How a line of the log looks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LogFormat {
     Text,

@@ -8,22 +8,22 @@ use super::field::Field::{
 
 use super::settings::Settings;
 
-/// One setting.
+/// A row of the settings table.
 #[derive(Debug)]
 pub(crate) struct Setting {
-    /// Its place in the file: `section.field`.
+    /// The dotted name in the settings file: `section.field`.
     pub(crate) name: &'static str,
-    /// What it is for, in one sentence or two.
+    /// The description for `--help` and `--print-config`.
     pub(crate) help: &'static str,
-    /// A value that it could have, in TOML, for those that have none by default.
+    /// An example value in TOML, for settings without a default.
     pub(crate) example: &'static str,
     pub(crate) field: Field,
 }
 
-/// Where a flag differs from what the rule makes of the name.
+/// Settings whose flag is not derived from their name, each with its flag.
 const FLAGS: [(&str, &str); 3] = [("seeds", "seed"), ("key_values", "set"), ("http.listen", "http")];
 
-/// Former names of settings, each with the present one. They still work. Where two became one, the longer time counts.
+/// Deprecated names, each with its replacement. If two aliases of one timeout are both given, the longer duration wins.
 const FORMER: [(&str, &str); 4] = [
     ("read_timeout", "packet_timeout"),
     ("write_timeout", "packet_timeout"),
@@ -31,7 +31,7 @@ const FORMER: [(&str, &str); 4] = [
     ("tls.server_only", "tls.server_auth_only"),
 ];
 
-/// A name by which a setting can be given.
+/// A setting's current name or one of its deprecated aliases.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Name {
     pub(crate) name: &'static str,
@@ -39,14 +39,14 @@ pub(crate) struct Name {
 }
 
 impl Name {
-    /// All of them, former names first, so that a present one wins over them.
+    /// Returns all names, deprecated ones first, so that a current name overrides its aliases.
     pub(crate) fn all() -> impl Iterator<Item = Name> {
         let of = |name: &str| SETTINGS.iter().find(move |setting| setting.name == name);
         let former = FORMER.iter().filter_map(move |(name, now)| Some(Name { name, setting: of(now)? }));
         former.chain(SETTINGS.iter().map(|setting| Name { name: setting.name, setting }))
     }
 
-    /// The setting that `key` names, in any case and with `-` for `_`.
+    /// Looks up the setting named `key`, ignoring case and treating `-` as `_`.
     pub(crate) fn resembling(key: &str) -> Option<Name> {
         let key = key.to_lowercase().replace('-', "_");
         Name::all().find(|name| name.name == key)
@@ -56,38 +56,38 @@ impl Name {
         self.name != self.setting.name
     }
 
-    /// The flag, without its dashes.
+    /// Returns the flag without its leading dashes.
     pub(crate) fn flag(&self) -> String {
         let other = FLAGS.iter().find(|(name, _)| *name == self.name);
         other.map_or_else(|| self.name.replace(['.', '_'], "-"), |(_, flag)| flag.to_string())
     }
 
-    /// The environment's variable.
+    /// Returns the name of the environment variable.
     pub(crate) fn env(&self) -> String {
         format!("TIDINGS_{}", self.name.replace('.', "_").to_uppercase())
     }
 }
 
 impl Setting {
-    /// Its value in TOML; `None`: it has none.
+    /// Formats the current value as TOML, or returns `None` if the setting is unset.
     pub(crate) fn value(&self, settings: &mut Settings) -> Option<String> {
         let value = self.field.toml(settings)?;
-        // An empty text is one, but not an empty name.
+        // An empty node name means unset. Other text settings may be empty.
         let is_none = matches!(self.field, Text(_)) && !self.example.is_empty() && value == r#""""#;
         (!is_none).then_some(value)
     }
 
-    /// The section of the file that it stands in; empty for the top.
+    /// Returns the setting's section in the file, which is empty at the top level.
     pub(crate) fn section(&self) -> &'static str {
         self.name.rsplit_once('.').map_or("", |(section, _)| section)
     }
 
-    /// The name within its section.
+    /// Returns the name without its section.
     pub(crate) fn key(&self) -> &'static str {
         self.name.rsplit_once('.').map_or(self.name, |(_, key)| key)
     }
 
-    /// What stands for the value in the help.
+    /// Returns the value's placeholder in `--help`.
     pub(crate) fn placeholder(&self) -> &'static str {
         match self.field {
             Text(_) | Id(_) | OptionalText(_) => "TEXT",
@@ -116,7 +116,7 @@ const fn without_default(name: &'static str, help: &'static str, example: &'stat
     Setting { name, help, example, field }
 }
 
-/// All settings, in the order of the file: those of one section stand together, the top before all sections.
+/// All settings in file order: top-level settings first, then the others grouped by section.
 #[rustfmt::skip]
 pub(crate) const SETTINGS: &[Setting] = &[
     without_default("name", "The node's name. It must be unique in the cluster and the same at every start.", r#""one""#,

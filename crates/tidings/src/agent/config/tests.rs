@@ -8,7 +8,7 @@ use tidings_tokio::Address;
 use super::*;
 use crate::cli::{Cli, Command};
 
-/// What is in the repository as an example.
+/// The example settings file that ships with the crate.
 const EXAMPLE: &str = include_str!("../../../agent.toml");
 
 fn args(words: &[&str]) -> Result<AgentArgs, String> {
@@ -24,7 +24,7 @@ fn load(words: &[&str], env: &[(&str, &str)]) -> Result<Loaded, String> {
     Loaded::from(&args(words)?, &environment).map_err(|error| error.to_string())
 }
 
-/// A file in the tests' own folder; removed at the end.
+/// A file in the system's temporary directory, removed on drop.
 struct TemporaryFile(PathBuf);
 
 impl TemporaryFile {
@@ -101,7 +101,7 @@ fn flags_win_over_the_environment_and_that_over_the_file() {
     assert_eq!(loaded.settings.seeds, ["flag:1", "flag:2"]);
     assert_eq!((&*loaded.settings.name, &*loaded.settings.protocol.cluster_id), ("env", "file"));
     assert_eq!(loaded.settings.http.max_streams, 7);
-    assert_eq!(loaded.settings.listen, Address::new("127.0.0.1", 7000), "a variable set to nothing is none");
+    assert_eq!(loaded.settings.listen, Address::new("127.0.0.1", 7000), "an empty variable counts as unset");
     assert_eq!(load(&[], &env).unwrap().settings.seeds, ["env:1", "env:2"]);
 
     let printed = print(&loaded, true);
@@ -123,7 +123,7 @@ fn former_names_still_work_and_are_told_of() {
         let timeouts = &loaded.settings.protocol.exchange_timeouts;
         (timeouts.packet.as_secs(), timeouts.total.as_secs())
     };
-    assert_eq!(times(&loaded), (5, 20), "the longer of the two that became one");
+    assert_eq!(times(&loaded), (5, 20), "the longer of the two deprecated timeouts wins");
     assert!(loaded.settings.tls.server_auth_only);
     let mut told = loaded.doubts.clone();
     told.sort();
@@ -136,7 +136,7 @@ fn former_names_still_work_and_are_told_of() {
     ];
     assert_eq!(told, expected);
 
-    // What wins over the file wins over its former names, and a present name over a former one beside it.
+    // Flags override deprecated names in the file. Within one source, the current name overrides a deprecated one.
     let flags = ["--config", file.path(), "--read-timeout", "1s", "--tls-server-only=false"];
     let loaded = load(&flags, &[]).unwrap();
     assert_eq!((times(&loaded).0, loaded.settings.tls.server_auth_only), (1, false));
@@ -156,7 +156,7 @@ fn every_setting_has_a_flag_and_a_variable_of_its_own() {
     assert!(!names.iter().any(|name| [environment::TOKEN, environment::CONFIG].contains(&name.as_str())));
     for name in Name::all() {
         let setting = name.setting;
-        // The value that it has, or could have, is taken by flag and variable.
+        // The flag and the variable both accept the default value, or else the example.
         let value = setting.value(&mut Settings::default()).unwrap_or(setting.example.to_string());
         if setting.field.is_list() {
             continue;
@@ -270,7 +270,7 @@ fn a_list_given_by_flags_is_in_order() {
     assert_eq!(loaded.settings.protocol.dial_allowed.len(), 2);
 }
 
-/// One text as shells, lists of arguments, files of variables and editors hand it over.
+/// Covers the quotes, blanks and line endings that shells, argument lists, env files and editors add to a value.
 #[test]
 fn a_setting_is_the_same_however_it_was_written() {
     let same = |words: &[&str], env: &[(&str, &str)], text: &str| {
@@ -345,7 +345,7 @@ fn what_may_have_been_meant_otherwise_is_told() {
         assert!(told.iter().all(|word| doubts.contains(word)), "{words:?} {env:?}: {doubts}");
     }
     assert_eq!(doubts(&["--name", "a", "--set", "name=a"], &[]), "", "the setting is given too");
-    // Both are sure of themselves.
+    // Neither a JSON value nor a RUST_LOG with a level causes a warning.
     assert_eq!(doubts(&["--set", "conf={\"a\": 1}"], &[("RUST_LOG", "info,my_service=debug")]), "");
 }
 
@@ -373,7 +373,7 @@ fn a_number_is_a_name_and_one_text_a_list() {
 fn every_setting_below_key_values_is_warned_of() {
     for key in Name::all().map(|name| name.name).chain(["key-file", "KEY_FILE"]) {
         let file = TemporaryFile::new("appended", &format!("[key_values]\nrole = 'web'\n{key} = 'hidden'"));
-        // The flag replaces the table, and the setting is still not set.
+        // The warning remains even though --set replaces the table, because the setting is still unset.
         let doubts = load(&["--config", file.path(), "--set", "zone=b"], &[]).unwrap().doubts;
         let [doubt] = &doubts[..] else { panic!("{key}: {doubts:?}") };
         assert!(doubt.contains(&format!("{key} is in the table key_values")) && !doubt.contains("hidden"), "{doubt}");
@@ -441,7 +441,7 @@ fn what_is_printed_is_toml_whatever_was_given() {
     assert_eq!(format!("{:?}", first.settings), format!("{:?}", second.settings));
 }
 
-/// All others are in agent.toml, and their flags and variables follow a rule.
+/// The README need not list other settings: agent.toml has them, and their flags and variables derive from their names.
 #[test]
 fn the_readme_lists_former_names_and_flags_of_another_name() {
     let readme = include_str!("../../../README.md");

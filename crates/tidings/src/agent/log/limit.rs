@@ -11,29 +11,28 @@ use tracing::{Event, Level, Subscriber, error, info, warn};
 use tracing_subscriber::Layer;
 use tracing_subscriber::layer::Context;
 
-/// So many lines of one kind may come at once,
+/// Burst size: the number of lines that one call site may log at once.
 const AT_ONCE: u32 = 20;
-/// and then one in this time.
+/// After a burst, a call site may log one line per this interval.
 const PACE: Duration = Duration::from_secs(1);
-/// How much of a line stands for those like it.
+/// Maximum characters of the sample message in a summary of suppressed lines.
 const LONGEST_EXAMPLE: usize = 60;
 
-/// Lets through some lines of each kind, a kind being the place in the program that logs them. Lines for debugging all
-/// pass. Clones count together.
+/// Rate-limits log lines per call site. Debug and trace lines are exempt. Clones share their counters.
 #[derive(Clone, Default)]
 pub(super) struct Limit(Arc<Mutex<HashMap<Identifier, Kind>>>);
 
 struct Kind {
-    /// When this kind will have used up nothing of its allowance.
+    /// The time at which this call site regains its full burst allowance.
     rested: Instant,
     held_back: u64,
     level: Level,
-    /// The last line that was let through.
+    /// The start of the last message that was logged.
     example: String,
 }
 
 impl Kind {
-    /// Whether one more may pass.
+    /// Returns whether the rate limit allows another line, and counts the line as suppressed if not.
     fn may_pass(&mut self, now: Instant) -> bool {
         let rested = self.rested.max(now) + PACE;
         let may_pass = rested <= now + PACE * AT_ONCE;
@@ -47,13 +46,13 @@ impl Kind {
 }
 
 impl Limit {
-    /// Says how many lines of each kind were held back since the last time.
+    /// Logs how many lines of each call site were suppressed since the last summary.
     pub(super) fn sum_up(&self) {
         let held_back = |kind: &mut Kind| {
             let more = std::mem::take(&mut kind.held_back);
             (more > 0).then(|| (kind.level, more, kind.example.clone()))
         };
-        // Not while it is locked: these lines pass through here, too.
+        // Release the lock before logging, because the summaries pass through this layer too.
         let sums: Vec<_> = self.lock().values_mut().filter_map(held_back).collect();
         for (level, more, example) in sums {
             match level {
@@ -92,13 +91,13 @@ impl<S: Subscriber> Layer<S> for Limit {
     }
 }
 
-/// Takes down the beginning of an event's message.
+/// A field visitor that copies the start of an event's message.
 struct Message<'a>(&'a mut String);
 
 impl Visit for Message<'_> {
     fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
         if field.name() == "message" {
-            // It ends with an error where it is cut, and that is all it says.
+            // An error only means that the message was truncated.
             let _ = write!(self, "{value:?}");
         }
     }

@@ -8,10 +8,11 @@ use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields, FormattedFields};
 use tracing_subscriber::registry::LookupSpan;
 
-/// The span that every line of a node is in. An agent is one node, so that it says nothing.
+/// The span that wraps every log line of a node. It is omitted because an agent runs only one node.
 const OWN_SPAN: &str = "node";
 
-/// `2026-01-31T12:00:00.000Z  WARN two died`: when, how bad, what. Those who debug are told where as well.
+/// Formats time, level and message: `2026-01-31T12:00:00.000Z  WARN two died`. Debug and trace lines add target and
+/// spans.
 pub(super) struct Line;
 
 impl<S, N> FormatEvent<S, N> for Line

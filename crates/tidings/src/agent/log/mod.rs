@@ -24,46 +24,46 @@ use super::config::{LogFormat, LogSettings};
 
 pub(crate) use self::writer::lines_lost;
 
-/// How often the log says what it has held back and lost.
+/// Interval between summaries of suppressed and lost log lines.
 const SUMMARY_EVERY: Duration = Duration::from_secs(10);
-/// How long the last lines may hold up the end.
+/// Maximum time to wait for the log to flush at exit.
 const LAST_LINES: Duration = Duration::from_millis(500);
 
 fn directives(filter: &str) -> impl Iterator<Item = &str> {
     filter.split(',').map(str::trim)
 }
 
-/// Whether a directive is a level, or is about spans or targets of this program, whose own crates alone write to the log.
+/// Returns whether a filter directive applies to this program: a bare level, a span filter or a `tidings*` target.
 fn is_own(directive: &str) -> bool {
     directive.starts_with('[') || directive.starts_with("tidings") || directive.parse::<LevelFilter>().is_ok()
 }
 
-/// What of a filter for many programs concerns this one.
+/// Returns only those directives of `filter` that apply to this program.
 pub(super) fn own_part(filter: &str) -> String {
     directives(filter).filter(|directive| !directive.is_empty() && is_own(directive)).collect::<Vec<_>>().join(",")
 }
 
-/// Refuses a word that is neither a level nor a target of ours: it would turn off all other targets.
+/// Parses a log filter. Rejects a bare word that is neither a level nor a tidings target, as it would silence the log.
 fn filter_of(text: &str) -> Result<EnvFilter, String> {
     match directives(text).find(|directive| !directive.contains(['=', '[']) && !is_own(directive)) {
-        Some(directive) => Err(format!("{directive:?} is no level")),
+        Some(directive) => Err(format!("{directive:?} is not a level")),
         None => EnvFilter::try_new(directives(text).collect::<Vec<_>>().join(",")).map_err(|error| error.to_string()),
     }
 }
 
-/// Whether lines may be coloured: on a terminal that can, unless the user wants none (<https://no-color.org>).
+/// Returns whether to colour the log: only on a capable terminal, and not with `NO_COLOR` (<https://no-color.org>).
 fn has_colours(is_terminal: bool, env: impl Fn(&str) -> Option<OsString>) -> bool {
     is_terminal && env("NO_COLOR").is_none_or(|value| value.is_empty()) && env("TERM").is_none_or(|term| term != "dumb")
 }
 
-/// The running log.
+/// A handle to the installed logger.
 pub(super) struct Log {
     writer: Writer,
     limit: Limit,
 }
 
 impl Log {
-    /// Everything that is logged from now on goes to stderr.
+    /// Installs the global subscriber, which writes to stderr.
     pub(super) fn start(settings: &LogSettings) -> Result<Log, AgentError> {
         let filter = filter_of(&settings.filter).map_err(AgentError::LogFilter)?;
         let log = Log { writer: Writer::start().map_err(AgentError::Log)?, limit: Limit::default() };
@@ -81,7 +81,7 @@ impl Log {
         Ok(log)
     }
 
-    /// Says from time to time what was held back, and what was lost once lines are written again.
+    /// Periodically logs the number of suppressed lines, and the number of lost lines once stderr accepts writes again.
     pub(super) async fn sum_up(&self) -> Infallible {
         let (mut told, mut written) = (0, 0);
         loop {
@@ -96,7 +96,7 @@ impl Log {
         }
     }
 
-    /// Waits a moment for the last lines to be written.
+    /// Logs a final summary and waits briefly for queued lines to be written.
     pub(super) fn finish(&self) {
         self.limit.sum_up();
         self.writer.drain(LAST_LINES);

@@ -1,7 +1,7 @@
-//! Writes log lines to stderr.
+//! Writes log lines to stderr from a background thread.
 //!
-//! `tracing-appender` does much the same, but its guard prints to stdout when its thread is stuck, which can hang or panic
-//! just where nobody reads.
+//! `tracing-appender` is not used because its guard prints to stdout when its thread is stuck, which can hang or panic
+//! if nobody reads the output.
 
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,18 +9,18 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
-/// So many bytes may wait; further lines are lost.
+/// Capacity of the queue in bytes. Lines that do not fit are dropped.
 const MOST_WAITING: usize = 256 << 10;
 
-/// There is one log in a process.
+/// The number of lost lines. It is global because a process has only one log.
 static LOST: AtomicU64 = AtomicU64::new(0);
 
-/// How many lines of the log were never written, because nobody read them or there was no room.
+/// Returns the number of log lines lost to a full queue or a failed write.
 pub(crate) fn lines_lost() -> u64 {
     LOST.load(Ordering::Relaxed)
 }
 
-/// Takes whole lines and never waits. Clones write to the same place.
+/// A non-blocking writer that queues whole lines. Clones share the queue.
 #[derive(Clone)]
 pub(super) struct Writer(Arc<Queue>);
 
@@ -34,12 +34,12 @@ struct Queue {
 #[derive(Default)]
 struct Lines {
     waiting: Vec<u8>,
-    /// Whether the thread is at some that waited before.
+    /// Whether the writer thread is still writing lines that it took from the queue.
     is_writing: bool,
 }
 
 impl Writer {
-    /// Writes to stderr, in a thread of its own.
+    /// Spawns the thread that writes queued lines to stderr.
     pub(super) fn start() -> io::Result<Writer> {
         Writer::to(stderr()?)
     }
@@ -51,12 +51,12 @@ impl Writer {
         Ok(writer)
     }
 
-    /// How many lines were written.
+    /// Returns the number of lines written so far.
     pub(super) fn written(&self) -> u64 {
         self.0.written.load(Ordering::Relaxed)
     }
 
-    /// Waits until all that was logged is written, but no longer than `patience`.
+    /// Waits up to `patience` for all queued lines to be written.
     pub(super) fn drain(&self, patience: Duration) {
         let is_busy = |lines: &mut Lines| lines.is_writing || !lines.waiting.is_empty();
         let _ = self.0.changed.wait_timeout_while(self.0.lock(), patience, is_busy);
@@ -104,7 +104,7 @@ impl Write for Writer {
     }
 }
 
-/// A handle of its own: whoever else writes to stderr would wait for the standard one's lock, for as long as nobody reads.
+/// Duplicates stderr, so that a blocked write does not hold the lock of `io::stderr()` and stall other threads.
 #[cfg(unix)]
 fn stderr() -> io::Result<impl Write + Send + 'static> {
     use std::os::fd::AsFd;
@@ -123,7 +123,7 @@ mod tests {
 
     const DEADLINE: Duration = Duration::from_secs(60);
 
-    /// Says what it is to write, then waits to be told whether it may.
+    /// A sink that reports each write on a channel, then blocks until the test decides whether the write succeeds.
     struct Slow(Sender<Vec<u8>>, Receiver<bool>);
 
     impl Write for Slow {
@@ -144,7 +144,7 @@ mod tests {
         let mut log = Writer::to(Slow(said, allowed)).unwrap();
         log.write_all(b"first\n").unwrap();
         assert_eq!(lines.recv_timeout(DEADLINE).unwrap(), b"first\n");
-        // The thread is stuck now: what fits waits, the rest is lost.
+        // The writer thread is now blocked, so lines queue up to the limit and the rest are dropped.
         let line = [&[b'x'; 1_023][..], b"\n"].concat();
         for _ in 0..300 {
             log.write_all(&line).unwrap();
@@ -152,7 +152,7 @@ mod tests {
         assert_eq!(lines_lost(), 300 - 256);
         log.drain(Duration::from_millis(1));
 
-        // The first finds no room on the disk, the others do.
+        // The first write fails with a full disk, and the others succeed.
         allow.send(false).unwrap();
         for _ in 0..256 {
             allow.send(true).unwrap();

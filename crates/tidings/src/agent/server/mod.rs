@@ -30,34 +30,34 @@ use tracing::warn;
 
 use self::places::Places;
 
-/// The most headers of a request; one with more is answered with 431, and so is one whose headers are too long.
+/// Maximum number of request headers. Too many headers, or oversized ones, are answered with 431.
 const MAX_HEADERS: usize = 64;
-/// How much of a request's head is read, and of an answer is held for a caller who does not take it.
+/// Size limit of a connection's buffers, which hold the request head and unsent response data.
 const BUFFER_BYTES: usize = 64 << 10;
-/// How long a caller may say nothing at all at first.
+/// Time limit for the first byte on a new connection.
 const FIRST_BYTE: Duration = Duration::from_secs(5);
-/// Connections past the limit: they are told so, unless they ask after the agent's health. Where even these are too many,
-/// the newest takes the place of the oldest, so that a flood of silent ones keeps out nobody who has something to say.
+/// Number of connections kept beyond the limit, to answer health checks and reject other requests with 503. When full,
+/// the oldest one is closed, so that a flood of idle connections cannot lock out real requests.
 pub(crate) const WAITING_ROOM: usize = 32;
-/// What is answered there.
+/// The paths that are served even beyond the connection limit.
 const HEALTH: [&str; 2] = ["/healthz", "/readyz"];
-/// How long requests that are being answered may hold up the end.
+/// Maximum time that shutdown waits for requests in progress.
 const GRACE: Duration = Duration::from_secs(1);
-/// After the system failed to accept a connection, as when out of file descriptors.
+/// Delay after a failed `accept`, for example when file descriptors run out.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// How much a server bears.
+/// The server's connection limit and timeouts.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Patience {
-    /// Connections at once, of which one caller gets half; further ones are refused.
+    /// Maximum number of open connections. One client may use half of them.
     pub(crate) max_connections: usize,
-    /// For a whole request, and for the next one on a connection that is kept.
+    /// Time limit for receiving a whole request, and for an idle keep-alive connection.
     pub(crate) read_timeout: Duration,
-    /// For a caller to take something of an answer.
+    /// Time limit for a write that is blocked because the client does not read.
     pub(crate) write_timeout: Duration,
 }
 
-/// A running server. It ends when it is stopped or dropped.
+/// A running HTTP server. Dropping it stops the server.
 pub(crate) struct Server {
     pub(crate) address: SocketAddr,
     stop: oneshot::Sender<()>,
@@ -65,7 +65,7 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// Serves `app` on the runtime.
+    /// Spawns a task that serves `app` on `listener`.
     pub(crate) fn start(listener: TcpListener, app: Router, patience: Patience) -> io::Result<Server> {
         let address = listener.local_addr()?;
         let (stop, stopped) = oneshot::channel();
@@ -75,17 +75,17 @@ impl Server {
         Ok(Server { address, stop, task: tokio::spawn(serve(listener, app, patience, stopped)) })
     }
 
-    /// Takes no further request; those under way have a second.
+    /// Stops accepting requests, and gives those in progress one second to finish.
     pub(crate) async fn stop(self) {
         let _ = self.stop.send(());
-        // A panic in a handler is reported where it happens.
+        // The panic hook has already reported any panic in the task.
         let _ = self.task.await;
     }
 }
 
-/// The answer to a request that is whole in time. A handler may take as long as it needs.
+/// Runs the handler, but answers 408 if the request body takes longer than `patience`. The handler has no time limit.
 async fn answer(request: Request, next: Next, patience: Duration) -> Response {
-    // The body holds one end until all of it is read, or nobody wants it.
+    // The body owns the sender, so `is_read` resolves when the body is consumed or dropped.
     let (unread, is_read) = oneshot::channel::<()>();
     let request = request.map(|body| {
         Body::new(body.map_frame(move |frame| {
@@ -104,7 +104,7 @@ async fn answer(request: Request, next: Next, patience: Duration) -> Response {
     }
 }
 
-/// A browser takes the answer for what it says it is, and shows it to no page of another site.
+/// Adds headers that stop browsers from sniffing the content type and from sharing the response with other origins.
 fn for_nobody_else(mut response: Response) -> Response {
     let headers = response.headers_mut();
     headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
@@ -112,7 +112,7 @@ fn for_nobody_else(mut response: Response) -> Response {
     response
 }
 
-/// Answers those for whom there is no place.
+/// Handles a request beyond the connection limit: serves health checks, and rejects everything else with 503.
 async fn without_a_place(request: Request, next: Next) -> Response {
     if HEALTH.contains(&request.uri().path()) {
         return next.run(request).await;
@@ -149,7 +149,7 @@ async fn serve(listener: TcpListener, app: Router, patience: Patience, mut stopp
                 continue;
             }
         };
-        // An event is short and should not wait for a second one.
+        // Disable Nagle's algorithm, which would delay short events.
         let _ = stream.set_nodelay(true);
         let stream = TokioIo::new(Impatient::new(stream, patience));
         let place = places.take(caller.ip());
@@ -158,7 +158,7 @@ async fn serve(listener: TcpListener, app: Router, patience: Patience, mut stopp
         let connection = graceful.watch(http.serve_connection(stream, TowerToHyperService::new(app.clone())));
         let task = connections.spawn(async move {
             let _place = place;
-            // What breaks here is the caller's connection, and the caller knows.
+            // An error here only affects this client's connection, so it is not logged.
             let _ = connection.await;
         });
         if !has_place {
@@ -168,7 +168,8 @@ async fn serve(listener: TcpListener, app: Router, patience: Patience, mut stopp
                 && let Some(oldest) = waiting_room.pop_front()
             {
                 oldest.abort();
-                // Its file is closed before the next one is opened: a flood must not take the files of gossip.
+                // Wait for the socket to close before accepting another, so a flood cannot starve gossip of
+                // descriptors.
                 while !oldest.is_finished() && connections.join_next().await.is_some() {}
             }
         }
@@ -178,7 +179,7 @@ async fn serve(listener: TcpListener, app: Router, patience: Patience, mut stopp
     connections.shutdown().await;
 }
 
-/// A connection that breaks when the other side says nothing at first, or takes nothing later, for too long.
+/// A TCP stream that times out if the client's first byte is late, or if a write stays blocked.
 struct Impatient {
     stream: TcpStream,
     write_timeout: Duration,
@@ -186,7 +187,7 @@ struct Impatient {
     waits_for: Option<Wait>,
 }
 
-/// What the deadline is for.
+/// The operation that the current deadline applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Wait {
     FirstByte,

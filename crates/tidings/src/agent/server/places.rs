@@ -6,14 +6,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tidings_tokio::core::caller_network;
 
-/// So many connections at once, and half of them for one caller. Clones count together.
+/// Counts connections against a total limit, of which one client may use half. Clones share their counts.
 #[derive(Clone, Debug)]
 pub(super) struct Places {
     most: usize,
     taken: Arc<Mutex<HashMap<IpAddr, usize>>>,
 }
 
-/// Taken until it is dropped.
+/// A connection slot, released on drop.
 #[derive(Debug)]
 pub(super) struct Place {
     places: Places,
@@ -25,7 +25,7 @@ impl Places {
         Places { most, taken: Arc::default() }
     }
 
-    /// A place for whoever calls from `ip`; `None`: there is none, or this caller has enough.
+    /// Reserves a slot for a client at `ip`. Returns `None` if the total limit or that client's limit is reached.
     pub(super) fn take(&self, ip: IpAddr) -> Option<Place> {
         let caller = caller_network(ip);
         let mut taken = self.lock();
@@ -65,13 +65,13 @@ mod tests {
         let mut held = vec![take("10.0.0.1").unwrap(), take("::ffff:10.0.0.1").unwrap()];
         assert!(take("10.0.0.1").is_none());
         held.extend([take("fd00::1").unwrap(), take("fd00::2").unwrap()]);
-        assert!(take("10.0.0.2").is_none(), "four in all");
+        assert!(take("10.0.0.2").is_none(), "the total limit is four");
         held.pop();
         held.pop();
         held.push(take("fd00::3").unwrap());
         held.push(take("fd00::4").unwrap());
         held.remove(0);
-        assert!(take("fd00::5").is_none(), "all of one network are one caller");
+        assert!(take("fd00::5").is_none(), "addresses in one /64 count as one caller");
         drop(held);
         assert!(places.lock().is_empty());
     }

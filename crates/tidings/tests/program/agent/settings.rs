@@ -43,7 +43,7 @@ fn settings_that_are_of_no_use_end_it_with_the_way_out() {
         (given(&["--set", "k"]), 2, &["--set", "KEY=VALUE"]),
         (vec!["agent"], 2, &["name: not set", "--name"]),
         (given(&["--log-filter", "a=b=c"]), 2, &["log.filter", "debug"]),
-        (given(&["--log-filter", "inof"]), 2, &["log.filter", "\"inof\" is no level"]),
+        (given(&["--log-filter", "inof"]), 2, &["log.filter", "\"inof\" is not a level"]),
         (given(&["--config", "/none.toml"]), 2, &["/none.toml", "can read"]),
         (vec!["agent", "--name", "", "--listen", "127.0.0.1:0"], 2, &["tidings: --name is ", "allowed: text of 1 to"]),
         (vec!["agent", "--name", "a", "--listen", "0.0.0.0:0"], 2, &["advertise"]),
@@ -105,7 +105,7 @@ fn settings_are_checked_without_a_start() {
         (&["--http-token-file", "/"], &["/: ", "can read"]),
         (&["--advertise", "0.0.0.0:7000"], &["0.0.0.0:7000", "advertise"]),
         (&["--set", "tidings.left=1"], &["--set: key \"tidings.left\""]),
-        (&["--log-filter", "inof"], &["log.filter", "is no level"]),
+        (&["--log-filter", "inof"], &["log.filter", "is not a level"]),
         (
             &["--tls-certificates", &certificates, "--tls-key", &key, "--tls-authorities", &key, "--tls-name", "a"],
             &["holds no certificate"],

@@ -1,4 +1,4 @@
-// At the foot of the page: which program this is, what it speaks, and whom it began with.
+// The page footer: version, dialect, transport and seeds.
 
 const ENCRYPTION = { none: "TCP, not encrypted: anybody who reaches a member can join", key: "TCP, encrypted with the cluster's key", tls: "TLS" };
 const SEED_SAID = { untried: "not dialled yet", reachable: "answers", self: "this node" };

@@ -1,6 +1,6 @@
 // Two charts over the last minutes, in SVG.
 
-/** It begins with the shortest, and grows with what there is to show. */
+/** Time spans of the x axis in ms. A chart uses the shortest one that holds all samples. */
 const SPANS = [60000, 120000, 300000];
 const LONGEST_MS = SPANS.at(-1);
 const SVG = "http://www.w3.org/2000/svg";
@@ -10,7 +10,7 @@ class Chart {
   #samples = [];
   #wait = 0;
 
-  /** `series` is [{name, label}]; the first number of a sample is its time. `least` is the least height of the y axis. */
+  /** `series` is [{name, label}]; `least` is the minimum range of the y axis; `says` formats the ARIA label. */
   constructor(svg, legend, { series, unit, least, says }) {
     Object.assign(this, { svg, series, unit, least, says });
     this.limit = null;
@@ -19,7 +19,7 @@ class Chart {
     new ResizeObserver(() => this.draw()).observe(svg);
   }
 
-  /** Numbers in the order of the series; null where there is none. */
+  /** Adds a sample at time `at`, with one number or null per series. */
   add(at, numbers) {
     this.#samples.push([at, ...numbers]);
     while (this.#samples[0][0] < at - LONGEST_MS - 5000) this.#samples.shift();
@@ -31,7 +31,7 @@ class Chart {
     this.draw();
   }
 
-  /** Forgets one series: it stands for something else from now on. */
+  /** Clears the history of one series, for when it starts to track something else. */
   restart(index) {
     for (const sample of this.#samples) sample[index + 1] = null;
   }
@@ -58,7 +58,7 @@ class Chart {
   }
 
   draw() {
-    // Both a sample and a change of size may ask for it in the same moment.
+    // Coalesce redraws, since a sample and a resize may arrive in the same frame.
     cancelAnimationFrame(this.#wait);
     this.#wait = requestAnimationFrame(() => this.#draw());
   }
@@ -100,7 +100,7 @@ class Chart {
     if (last) this.svg.setAttribute("aria-label", this.says(last.slice(1)));
   }
 
-  /** A gap where nothing was heard for a while. */
+  /** Builds the SVG path of one series, with a gap wherever samples are missing. */
   #path(index, x, y, from) {
     let path = "";
     let before = null;
@@ -133,7 +133,7 @@ function label(x, y, anchor, text) {
   return made;
 }
 
-/** The next of 1, 2, 5, 10, ... */
+/** Rounds `least` up to 1, 2 or 5 times a power of ten. */
 function roundStep(least) {
   const power = 10 ** Math.floor(Math.log10(least));
   return [1, 2, 5, 10].map((n) => n * power).find((n) => n >= least * 0.999) ?? 10 * power;

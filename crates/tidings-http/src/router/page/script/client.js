@@ -1,11 +1,11 @@
-// The agent's HTTP API: requests with their token, and the event stream.
+// A client for the agent's HTTP API: authenticated requests and the event stream.
 
 const TOKEN_SLOT = "tidings-token";
 const REQUEST_TIMEOUT_MS = 8000;
-/** The agent sends at least a comment every 15 s. */
+/** Read timeout of the event stream. An idle agent sends a keep-alive every 15 s. */
 const STREAM_SILENCE_MS = 40000;
 
-/** The agent answered, and said no. */
+/** The agent answered with an error status. */
 class Refused extends Error {
   constructor(status, problem) {
     super(problem.detail || `status ${status} ${problem.title || ""}`.trim());
@@ -13,10 +13,10 @@ class Refused extends Error {
   }
 }
 
-/** There was no answer. */
+/** The request failed or timed out without a response. */
 class Silent extends Error {}
 
-/** The folder of the API. A service may serve the page as /cluster, /cluster/ or /cluster/index.html. */
+/** The API's base URL. A service may serve the page as /cluster, /cluster/ or /cluster/index.html. */
 const BASE = location.origin + location.pathname.replace(/(\/|\/index\.html)?$/, "/");
 
 const address = (path) => new URL(path.replace(/^\//, ""), BASE);
@@ -28,7 +28,10 @@ function headers(more) {
   return token ? { ...more, Authorization: `Bearer ${token}` } : { ...more };
 }
 
-/** Integers that a JavaScript number would round, as generation_id, become texts. Inside JSON strings quotes are escaped, so this cannot match there. */
+/**
+ * Parses JSON, keeping integers too large for a JavaScript number, such as generation_id, as strings.
+ * The pattern cannot match inside a JSON string, where quotes are escaped.
+ */
 const parse = (text) => JSON.parse(text.replace(/("[a-z_]+":\s*)(\d{16,})/g, '$1"$2"'));
 
 async function refusal(response) {
@@ -36,7 +39,7 @@ async function refusal(response) {
   try {
     problem = parse(await response.text());
   } catch {
-    // Something between us and the agent answered; its status has to do.
+    // The body is not JSON, as with a proxy's error page, so report only the status.
   }
   return new Refused(response.status, problem);
 }
@@ -57,7 +60,10 @@ async function request(path, options = {}) {
   return text ? parse(text) : null;
 }
 
-/** Reads the event stream to its end, and calls `opened()` once and `hear({id, kind, data})` for each event; one without data only tells its id. */
+/**
+ * Reads the event stream to its end. Calls `opened()` once, then `hear({id, kind, data})` for each event.
+ * A keep-alive has an id but null data.
+ */
 async function stream(path, lastId, signal, opened, hear) {
   const quiet = new AbortController();
   let timer;
@@ -86,7 +92,7 @@ async function stream(path, lastId, signal, opened, hear) {
   }
 }
 
-/** Server-sent events out of pieces of text. */
+/** An incremental parser for server-sent events. */
 class Lines {
   #rest = "";
   #event = { id: null, kind: "message", data: [] };

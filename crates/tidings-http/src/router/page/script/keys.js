@@ -1,4 +1,4 @@
-// The chosen member's key-values; those of the observed node can be set and deleted.
+// The selected member's key-values. Those of the observed node can be set and deleted.
 
 const MOST_KEYS = 400;
 const SURE_FOR_MS = 4000;
@@ -41,7 +41,7 @@ class Keys {
     this.body.replaceChildren();
   }
 
-  /** The chosen member as it is now; its keys are read again when its version is another. */
+  /** Shows the selected member, and reloads its keys if its version has changed. */
   show(member, { self }) {
     if (!member) return;
     this.isWritable = member.name === self && !this.#session.node.read_only;
@@ -151,7 +151,7 @@ class Keys {
   }
 }
 
-/** When, and by whom where it was told by another. */
+/** Formats the time since a member's last sign of life, with the node that relayed it, if any. */
 function lastHeard({ name, silent_for: silentFor, heard_from: from }) {
   if (silentFor === null) return "–";
   return `${age(silentFor)} ago${from && from !== name ? `, through ${brief(from, 60)}` : ""}`;
@@ -166,14 +166,14 @@ class KeyRow {
     this.version = make("td", "number");
     this.status = make("td");
     const acts = make("td");
-    // Keys that the cluster itself writes are not for users to delete.
+    // Keys with the prefix "tidings." are reserved, so they get no delete button.
     if (isWritable && !key.startsWith("tidings.")) acts.append(this.#remover(key, remove));
     this.element = make("tr", "", make("td", "", name), make("td", "", this.value), this.version, this.status, acts);
     this.element.dataset.key = key;
   }
 
   show({ value, version, status }, isNews) {
-    // The version alone does not tell: a new run of the member counts from 1 again.
+    // Compare more than the version, which restarts at 1 in a new run of the member.
     const shown = `${version} ${status} ${value}`;
     if (shown === this.#shown) return;
     this.#shown = shown;
@@ -182,12 +182,12 @@ class KeyRow {
     tell(this.status, status === "delete_after_ttl" ? "expires" : status);
     this.element.classList.remove("fresh");
     if (!isNews) return;
-    // Reading a measure starts the fading anew.
+    // Force a reflow to restart the fade animation.
     void this.element.offsetWidth;
     this.element.classList.add("fresh");
   }
 
-  /** Deletes at the second press. */
+  /** Creates a delete button that asks for confirmation with a second press. */
   #remover(key, remove) {
     const button = make("button", "", "delete");
     button.type = "button";

@@ -1,7 +1,7 @@
-// What happened, newest first.
+// The event log, newest first.
 
 const MOST_ENTRIES = 300;
-/** Announcements are gathered for so long, and only members' states are announced. */
+/** Delay for batching screen reader announcements. Key changes are not announced. */
 const GATHERED_FOR_MS = 1200;
 
 class Log {
@@ -22,7 +22,7 @@ class Log {
     this.#draw();
   }
 
-  /** An event of the stream. */
+  /** Adds an event from the stream to the log. */
   heard({ id, kind, data }) {
     const isKey = kind.startsWith("key-");
     const said = isKey ? keySaid(kind, data) : memberSaid(kind, data);
@@ -51,7 +51,7 @@ class Log {
     }, GATHERED_FOR_MS);
   }
 
-  /** Many events may come at once, and are drawn once. */
+  /** Schedules one redraw for a burst of events. */
   #drawSoon() {
     if (this.#drawn) return;
     this.#drawn = true;

@@ -1,6 +1,6 @@
-// The page: one observed node, and all parts that show what it says.
+// The page's entry point: connects the session with the observed node to all components.
 
-/** Their table is short enough to leave room below it. */
+/** Up to this many members, the layout assumes a short member table. */
 const FEW_MEMBERS = 8;
 
 const page = { nodes: [], session: null, seen: null, foremost: new Map(), chosen: "", before: null, failing: null };
@@ -81,7 +81,7 @@ const hears = {
     const shown = page.seen ? ` The data shown is from ${clock(page.seenAt)}.` : "";
     const alarm = byId("alarm");
     const text = `${what}${shown} Retrying.`;
-    // Written once: it is read aloud at every change.
+    // Write the text only when it changes, because screen readers announce every write.
     if (page.failing.text !== text) {
       page.failing.text = text;
       tell(alarm, text);
@@ -96,7 +96,7 @@ const hears = {
   },
 };
 
-/** Of each name one: who was restarted is known in several generations for a while. */
+/** Maps each name to one member, since a restarted node may briefly be listed in several generations. */
 function foremostOf(all) {
   const named = new Map();
   for (const member of all) named.set(member.name, [...(named.get(member.name) ?? []), member]);
@@ -146,7 +146,7 @@ function pictureNote(many) {
   return `${rows}Lines show exchanges of ${by} in the last ${picture.isGrid ? 10 : 30} s, dashed if they failed. Moving dots start at the node that dialled.`;
 }
 
-/** From and to by name; who is unknown by name is found by address. An exchange that two saw is told by who dialled. */
+/** Converts exchanges to edges between member names. If both ends report one, the dialler's report is used. */
 function exchangesOf(seen) {
   const byAddress = new Map([...page.foremost.values()].map(({ address, name }) => [address, name]));
   const witnesses = new Set(page.session.witnesses.map(({ name }) => name));
@@ -156,7 +156,7 @@ function exchangesOf(seen) {
     const peer = exchange.peer ?? byAddress.get(exchange.address);
     const isDialled = exchange.direction === "dialled";
     if (peer === undefined || (!isDialled && witnesses.has(peer))) continue;
-    // Neither of these reached anybody.
+    // Skipped and cancelled exchanges reached no peer.
     if (exchange.outcome === "skipped" || exchange.outcome === "cancelled") continue;
     const [from, to] = isDialled ? [witness, peer] : [peer, witness];
     told.push({ from, to, went: exchange.outcome === "completed", ago: exchange.ended_ms_ago });
@@ -166,7 +166,7 @@ function exchangesOf(seen) {
 
 function showFigures({ stats }, list) {
   const now = performance.now();
-  // A suspect takes part; it stands among the troubles.
+  // Suspects count as live here. The list of problems shows them separately.
   const asCounted = ({ state }) => (state === "suspect" ? "live" : state);
   for (const state of ["live", "dead", "left"]) tell(byId(`count-${state}`), count(list.filter((member) => asCounted(member) === state).length));
   byId("count-dead").dataset.mood = list.some((member) => member.state === "dead") ? "alarm" : "";
@@ -185,7 +185,7 @@ function showFigures({ stats }, list) {
   const { bytes_sent: sent, bytes_received: received } = stats.driver;
   const before = page.before;
   const passed = before ? stats.uptime_ms - before.uptime : 0;
-  // Looks that follow one another at once measure nothing; a node that has started anew counts from 0.
+  // Skip samples too close together to give a rate. After a restart, the counters begin at 0 again.
   if (before && passed > 0 && passed < 300) return;
   page.before = { sent, received, uptime: stats.uptime_ms };
   if (!before || passed <= 0) return;
@@ -227,7 +227,7 @@ byId("asks-form").addEventListener("submit", () => {
   sessionStorage.setItem(TOKEN_SLOT, byId("token").value.trim());
   observe(page.session.node);
 });
-// Without a token there is nothing to show, so that the question stays.
+// The dialog cannot be dismissed, because the page shows nothing without a token.
 byId("asks").addEventListener("cancel", (event) => event.preventDefault());
 
 byId("node").addEventListener("change", (event) => {

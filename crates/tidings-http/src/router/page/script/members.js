@@ -1,10 +1,10 @@
-// The table of members: searched, sorted, walked by keyboard, with a column for each chosen key.
+// The member table, with search, sorting, keyboard navigation and a column for each chosen key.
 
-/** More rows than anybody reads; a search narrows them. */
+/** Maximum number of rows to render. The search finds the other members. */
 const MOST_ROWS = 600;
 const COLUMNS_SLOT = "tidings-columns";
 
-/** The columns at either side of those for keys. `less` are there where there is room. */
+/** The fixed columns before and after the key columns. Narrow screens hide those of kind `less`. */
 const BEFORE_KEYS = [
   { by: "name", says: (member) => brief(member.name) },
   { by: "state", says: (member) => member.state },
@@ -26,7 +26,7 @@ class Members {
   #chosen = "";
   #here = null;
 
-  /** `ask` is called when other key-values are wanted than before. */
+  /** `ask` is called when the search or the key columns change, to refetch the members. */
   constructor(choose, ask) {
     this.choose = choose;
     this.ask = ask;
@@ -53,13 +53,13 @@ class Members {
     this.#setColumns();
   }
 
-  /** Which key-values the agent is to tell with each member, as a query. */
+  /** The query string that selects the key-values to fetch with each member. */
   get query() {
     const parts = [...this.keys.map((key) => `show=${segment(key)}`), ...this.#words().map((word) => `search=${segment(word)}`)];
     return parts.length ? `?${parts.join("&")}` : "";
   }
 
-  /** Members of distinct names. */
+  /** Updates the table. The members must have distinct names. */
   show(members, { self, threshold }) {
     this.self = self;
     this.threshold = threshold;
@@ -93,7 +93,7 @@ class Members {
     byId("members").dataset.keys = this.keys.length ? "some" : "none";
     if (!this.columns.some(({ by }) => by === this.#sort.by)) this.#sort = { by: "state", down: false };
     this.#markHead();
-    // Rows are made anew with the next look.
+    // Rebuild the rows with the new columns.
     const members = [...this.#rows.values()].map((row) => row.member);
     this.#rows.clear();
     if (members.length) this.show(members, this);
@@ -132,7 +132,7 @@ class Members {
     const names = collator.compare(a.name, b.name);
     if (by === "name") return down ? -names : names;
     const [x, y] = by.startsWith("key:") ? [a, b].map((member) => member.values?.[by.slice(4)] ?? null) : [a[by], b[by]];
-    // What is unknown comes last in either direction.
+    // Unknown values sort last in both directions.
     if (x === null || y === null) return (x === null) - (y === null) || names;
     const order = typeof x === "string" ? collator.compare(x, y) : x - y;
     return (down ? -order : order) || names;
@@ -153,7 +153,7 @@ class Members {
     }
   }
 
-  /** One row alone is a tab stop: the one last used, else the chosen one, else the first. */
+  /** Marks the selected row, and makes one row the tab stop: the last used, else the selected, else the first. */
   #markChosen() {
     for (const row of this.#shown) row.mark(row.member.name === this.#chosen);
     const stop = this.#shown.find((row) => row === this.#here)
@@ -232,7 +232,7 @@ class MemberRow {
     });
   }
 
-  /** Where only a key-value has a word that is searched for, that is shown. */
+  /** Shows the matching key-value if a search word is not in the name, address or state. */
   tellWhy(words) {
     const hidden = words.filter((word) => !this.plain.includes(word));
     const found = this.values.find((value) => hidden.some((word) => value.toLowerCase().includes(word)));

@@ -1,15 +1,15 @@
-// The members as a picture: few in a ring with their names, many row by row. Nodes and lines are drawn on a sheet of
-// their own when something changes; a frame of animation is that sheet and the dots under way.
+// Draws the members: in a labelled ring if there are few, otherwise in a grid. Nodes and lines are drawn on an
+// offscreen canvas when they change. Each animation frame copies that canvas and adds the moving dots.
 
 const LINE_LASTS_MS = 30000;
 const DOT_LASTS_MS = 750;
 const DOTS_APART_MS = 300;
 const MOST_DOTS = 60;
 const MOST_LINES = 300;
-/** Among many members the newest lines are enough. */
+/** The grid shows only this many of the newest lines. */
 const MOST_LINES_IN_GRID = 24;
 const MOST_IN_RING = 24;
-/** Among many members the dead are named, as far as there is room. */
+/** Maximum number of dead or suspect members that a dense grid labels. */
 const MOST_NAMED_IN_GRID = 12;
 
 class Picture {
@@ -41,12 +41,12 @@ class Picture {
     canvas.addEventListener("keydown", (event) => this.#key(event));
   }
 
-  /** Whether the members are in rows, without room for every name. */
+  /** Whether the members are laid out in a grid rather than a ring. */
   get isGrid() {
     return this.#columns > 0;
   }
 
-  /** Members of distinct names, in the order in which they are shown. */
+  /** Draws the members in the given order. They must have distinct names. */
   show(members, { self, threshold }) {
     const moved = members.length !== this.#members.length || members.some((m, i) => m.name !== this.#members[i].name);
     this.#members = members;
@@ -61,7 +61,7 @@ class Picture {
     this.#draw();
   }
 
-  /** Lets these exchanges be seen: a line each, and a dot from who dialled. They are played back over `span` ms. */
+  /** Draws a line for each exchange, and animates a dot from the dialler. Replays them over `span` ms. */
   exchanged(exchanges, span) {
     const now = performance.now();
     for (const { from, to, went, ago } of exchanges) {
@@ -78,7 +78,7 @@ class Picture {
     this.#animate();
   }
 
-  /** One after the other, and not so close that they would be a line of their own. */
+  /** Queues a dot, unless there are too many or one on the same edge starts at nearly the same time. */
   #send(dot) {
     const isClose = ({ from, to, start }) => from === dot.from && to === dot.to && Math.abs(start - dot.start) < DOTS_APART_MS;
     if (this.#dots.length < MOST_DOTS && !this.#dots.some(isClose)) this.#dots.push(dot);
@@ -137,7 +137,7 @@ class Picture {
     }));
   }
 
-  /** The observed node is at the top (of two at the left), the others follow clockwise by name. */
+  /** Places the observed node at the top (at the left if there are two), and the others clockwise by name. */
   #placeInRing(across, down) {
     const { width, height } = this.size;
     const many = this.#members.length;
@@ -153,7 +153,7 @@ class Picture {
     for (const place of this.#places) place.y += height / 2 - middle;
   }
 
-  /** Beside the ring, in pixels. */
+  /** Returns the margin in pixels that the labels need on each side of the ring. */
   #roomForNames() {
     const { width } = this.size;
     this.context.font = this.font;
@@ -199,7 +199,7 @@ class Picture {
     context.globalAlpha = 1;
   }
 
-  /** A line bends a little towards the middle; the same for both directions. */
+  /** Returns the control point that curves a line towards the centre. It is the same in both directions. */
   #bend(a, b) {
     const pull = this.isGrid ? 0 : 0.12;
     const { width, height } = this.size;
@@ -294,7 +294,7 @@ class Picture {
     return this.cell.width >= 62 && this.cell.height >= 34;
   }
 
-  /** Names who is dead or suspect, the latest first, beside its place and never over another name. */
+  /** Labels dead and suspect members, the latest first, skipping labels that would overlap. */
   #nameTroubled(context) {
     const troubled = this.#members.map((member, i) => ({ member, place: this.#places[i] }))
       .filter(({ member }) => gravity(member) < 2).sort((a, b) => byTrouble(a.member, b.member));
@@ -320,7 +320,7 @@ class Picture {
     while (shown.length > 1 && context.measureText(shown).width > room) {
       shown = `${shown.slice(0, Math.min(shown.length - 2, Math.ceil(shown.length * 0.9)))}…`.replace(/……$/, "…");
     }
-    // Lines may run behind it.
+    // Outline the text, so that it stays legible over lines.
     context.strokeStyle = this.colours.card;
     context.lineWidth = 3;
     context.lineJoin = "round";

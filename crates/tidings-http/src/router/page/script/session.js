@@ -1,25 +1,25 @@
-// One observed node: asked again and again, and listened to. Whatever it says goes to `hears`.
+// A session with the observed node: polls its API, follows its events, and passes the results to `hears`.
 
 const PACE_MS = 1000;
-/** From so many members on an answer is large, and is asked for half as often. */
+/** Above this many members, responses are large, so the page polls half as often. */
 const MANY_MEMBERS = 150;
-/** Of so many of the page's other nodes, the exchanges are asked for too. */
+/** Maximum number of the page's other nodes whose exchanges are also polled. */
 const MOST_WITNESSES = 11;
 const LONGEST_PAUSE_MS = 10000;
-/** So many events from before the page was opened are shown. */
+/** Number of past events to load when the page opens. */
 const EARLIER_EVENTS = 50;
 
 class Session {
   #end = new AbortController();
   #seen = new Map();
   #generations = new Map();
-  /** Who is not live need not be asked. */
+  /** The names of members that are not live. They are not polled. */
   #absent = new Set();
   #lastId = null;
   #hasHeard = false;
   #wake = () => {};
 
-  /** `query` gives what is asked of the members beside. */
+  /** `query` returns the query string for `/v1/members`. */
   constructor(node, witnesses, hears, query) {
     this.node = node;
     this.witnesses = [node, ...witnesses.slice(0, MOST_WITNESSES)];
@@ -44,7 +44,7 @@ class Session {
     return request(`${this.node.api}${path}`, { ...options, signal: this.#end.signal });
   }
 
-  /** Looks now, not at the next turn. */
+  /** Polls as soon as possible instead of waiting for the interval. */
   hurry() {
     this.#wake();
   }
@@ -87,7 +87,7 @@ class Session {
     return { ...members, stats, exchanges: [...exchanges, ...more.flat()] };
   }
 
-  /** What is new since the last time, told from the one who saw it: from, to, and whether it went well. */
+  /** Fetches a node's exchanges since the last poll, each tagged with that node's name as `witness`. */
   async #exchanges(node) {
     const after = this.#seen.get(node.api);
     const query = after === undefined ? "" : `?after=${after}`;
@@ -97,7 +97,7 @@ class Session {
     return answer.exchanges.map((exchange) => ({ ...exchange, witness: node.name }));
   }
 
-  /** A node that has started anew counts its exchanges from the beginning. */
+  /** Resets the exchange cursor of each node that has restarted, because its numbering starts over. */
   #noteGenerations({ self, members }) {
     for (const node of this.witnesses) {
       const name = node === this.node ? self : node.name;
@@ -133,7 +133,7 @@ class Session {
     if (!event.data) return;
     const isFirst = !this.#hasHeard;
     this.#hasHeard = true;
-    // Nothing was missed at the beginning: the state was read just now.
+    // Ignore an initial `lagged` event, because the state was just loaded.
     if (event.kind === "lagged" && isFirst) return;
     this.hears.heard(event);
     if (event.kind !== "key-changed" || this.pace === PACE_MS) this.hurry();
@@ -155,7 +155,7 @@ class Session {
   }
 }
 
-/** Of the generations of one name the live one, else the newest. They are texts or numbers of any length. */
+/** Picks the live generation of a member, or else the newest. Generation ids may be strings or numbers. */
 function newest(members) {
   const weight = (member) => [member.state === "live" ? 1n : 0n, BigInt(member.generation_id)];
   return members.reduce((best, member) => {

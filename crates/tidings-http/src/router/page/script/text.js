@@ -1,11 +1,11 @@
-// Words and numbers for people. All text goes into the page as text, never as markup.
+// Formats text and numbers for display. Text always enters the page as text, never as markup.
 
 const byId = (id) => document.getElementById(id);
 
 const collator = new Intl.Collator("en", { numeric: true });
 const whole = new Intl.NumberFormat("en");
 
-/** An element with classes, text and children. */
+/** Creates an element with the given classes and children. */
 function make(tag, className, ...children) {
   const element = document.createElement(tag);
   if (className) element.className = className;
@@ -13,25 +13,25 @@ function make(tag, className, ...children) {
   return element;
 }
 
-/** Writes only what differs, so that nothing is laid out in vain. */
+/** Sets an element's text only if it differs, to avoid needless layout. */
 function tell(element, text) {
   if (element.textContent !== text) element.textContent = text;
 }
 
-// Names, keys and values come from other nodes: what would be invisible, or turn the reading direction, is shown.
+// Invisible and text-direction characters, which are escaped because names, keys and values come from other nodes.
 const UNSEEN = /[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u00ad\u061c\u180e\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff\ufff9-\ufffb]/g;
 
 function visible(text) {
   return text.replace(UNSEEN, (c) => `⟨U+${c.charCodeAt(0).toString(16).toUpperCase().padStart(4, "0")}⟩`);
 }
 
-/** In one line, and no longer than it is worth reading there. */
+/** Escapes `text`, collapses its whitespace and truncates it to `most` characters. */
 function brief(text, most = 120) {
   const line = visible(text).replace(/\s+/g, " ");
   return line.length > most ? `${line.slice(0, most - 1)}…` : line;
 }
 
-/** A count; what is too large for a JavaScript number comes as text, and stays as it is. */
+/** Formats a count with separators. Counts too large for a JavaScript number arrive as strings and pass unchanged. */
 const count = (number) => (typeof number === "number" ? whole.format(number) : String(number));
 
 function bytes(number) {

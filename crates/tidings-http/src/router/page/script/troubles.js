@@ -1,17 +1,17 @@
-// What is wrong, in a short list above all else; nothing where nothing is.
+// The list of problems at the top of the page. It is hidden if there are none.
 
-/** So many members are named; the table has them all, in the same order. */
+/** Maximum number of members in the list. The table shows all of them in the same order. */
 const MOST_NAMED = 3;
-/** What is wrong with a member, the gravest first. */
+/** The sort rank of each state, most severe first. */
 const GRAVITY = { dead: 0, suspect: 1, live: 3, left: 4 };
 
-/** The agent's words for a member that has no other trouble. */
+/** The agent's `why` text for a member whose only problem is lack of processor time. */
 const BUSY = "short of processor time";
 
-/** A live member of which there is something to say is a small trouble. */
+/** Returns a member's sort rank. A live member with a warning ranks between suspect and healthy. */
 const gravity = ({ state, why }) => (state === "live" && why ? 2 : GRAVITY[state] ?? 3);
 
-/** Trouble first, of that the latest; the others by name. */
+/** Orders members by severity, then dead and suspect ones by most recent change, then by name. */
 function byTrouble(a, b) {
   const order = gravity(a) - gravity(b);
   return order || (gravity(a) < 2 ? a.since - b.since : 0) || collator.compare(a.name, b.name);
@@ -23,7 +23,7 @@ class Troubles {
     this.list = byId("troubles-list");
   }
 
-  /** Notices come last, with those warnings that can wait. */
+  /** Lists severe warnings, then members with problems, then notices and minor warnings. */
   show(members, warnings, notices) {
     const inTrouble = members.filter((member) => gravity(member) < 3).sort(byTrouble);
     const named = inTrouble.slice(0, MOST_NAMED);
@@ -37,7 +37,7 @@ class Troubles {
     entries.forEach((entry, i) => this.#entry(i, entry));
   }
 
-  /** Written anew only when it says something else than the time, so that a click or a screen reader is not disturbed. */
+  /** Updates entry `i`. Rebuilds it only if more than the time changed, to not disturb clicks or screen readers. */
   #entry(i, { mark, said, since, more, of }) {
     let element = this.list.children[i];
     const text = JSON.stringify([mark, of, more, said.map((part) => part.textContent ?? part)]);
@@ -72,7 +72,7 @@ const warningSaid = ({ text, since, advice }) => ({
   mark: "warning", said: [sentence(brief(text, 600))], since, more: `. ${sentence(brief(advice, 300))}.`,
 });
 
-/** As much of a time as is of use: its largest unit, and below ten of these the next one too. */
+/** Formats a duration in its largest unit, adding the next smaller unit for values below ten. */
 function age(seconds) {
   const [s, min, h, d] = [1, 60, 3600, 86400].map((unit) => Math.floor(seconds / unit));
   if (min < 1) return `${s} s`;

@@ -1,11 +1,11 @@
-// Whom the agents see, side by side; only where they do not agree.
+// Shows the agents' views of the members side by side, if they disagree.
 
-/** The agent asks the others each time. */
+/** Polling interval. It is long because each poll makes the agent query the other agents. */
 const VIEWS_EVERY_MS = 10000;
-/** A side or a row of more names than this is called by its first two. */
+/** A heading with more names than this is shortened to its first two. */
 const MOST_OF_A_SIDE = 3;
 
-/** `one, two, three`, or `one, two and 7 more`. */
+/** Lists names as `one, two, three` or `one, two and 7 more`. */
 function some(names, total = names.length) {
   const named = names.slice(0, total > MOST_OF_A_SIDE ? 2 : MOST_OF_A_SIDE).map((name) => brief(name, 40));
   return named.join(", ") + (total > named.length ? ` and ${count(total - named.length)} more` : "");
@@ -14,7 +14,7 @@ function some(names, total = names.length) {
 class Views {
   #shown = "";
 
-  /** Asks through this node until another is observed. */
+  /** Polls `/v1/views` until the session ends. */
   async observe(session) {
     this.#show(null);
     while (!session.ended) {
@@ -22,7 +22,7 @@ class Views {
         const views = await session.request("/v1/views");
         if (!session.ended) this.#show(views);
       } catch {
-        // That the agent is silent is said elsewhere. An old comparison would be worse than none.
+        // Hide the stale comparison. The main session reports the failure.
         if (!session.ended) this.#show(null);
       }
       await pauseFor(VIEWS_EVERY_MS);
@@ -30,7 +30,7 @@ class Views {
     }
   }
 
-  /** Written anew only when something is different. */
+  /** Renders the comparison if it has changed, and hides it if the agents agree. */
   #show(views) {
     const differs = Boolean(views?.differences.length);
     byId("views").hidden = !differs;

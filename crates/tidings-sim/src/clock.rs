@@ -8,23 +8,23 @@ use crate::random::nanos;
 
 const MILLION: i128 = 1_000_000;
 
-/// What one process reads as its monotonic clock, as a function of the world's time.
+/// A process's monotonic clock, as a function of the world's time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Clock {
     world: Instant,
     local: Instant,
-    /// By how many millionths it runs too fast; negative: too slow.
+    /// The drift in parts per million. Positive is fast, negative is slow.
     rate_ppm: i32,
 }
 
 impl Clock {
-    /// A clock that reads zero at `world` and runs right.
+    /// Creates a clock without drift that reads zero at the world's time `world`.
     #[must_use]
     pub(crate) fn started_at(world: Instant) -> Clock {
         Clock { world, local: Instant::ZERO, rate_ppm: 0 }
     }
 
-    /// What it reads at `world`.
+    /// Converts the world's time to local time.
     #[must_use]
     pub(crate) fn read(&self, world: Instant) -> Instant {
         let elapsed = i128::from(nanos(world.saturating_duration_since(self.world)));
@@ -32,7 +32,7 @@ impl Clock {
         self.local + Duration::from_nanos(u64::try_from(local).unwrap_or(u64::MAX))
     }
 
-    /// The first instant of the world at which it reads `local` or later.
+    /// Returns the earliest world time at which the clock reads `local` or later.
     #[must_use]
     pub(crate) fn when(&self, local: Instant) -> Instant {
         let elapsed = i128::from(nanos(local.saturating_duration_since(self.local)));
@@ -41,13 +41,13 @@ impl Clock {
         self.world + Duration::from_nanos(u64::try_from(world).unwrap_or(u64::MAX))
     }
 
-    /// Lets it run `rate_ppm` millionths too fast from `world` on; at most half a million either way.
+    /// Sets the drift from the time `world` on, clamped to ±500,000 ppm.
     pub(crate) fn set_rate(&mut self, world: Instant, rate_ppm: i32) {
         const MAX: i32 = 500_000;
         *self = Clock { world, local: self.read(world), rate_ppm: rate_ppm.clamp(-MAX, MAX) };
     }
 
-    /// Lets it jump ahead. (A monotonic clock does not jump back.)
+    /// Moves the clock ahead. A monotonic clock never jumps back.
     pub(crate) fn jump(&mut self, world: Instant, by: Duration) {
         *self = Clock { world, local: self.read(world) + by, rate_ppm: self.rate_ppm };
     }

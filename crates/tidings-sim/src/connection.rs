@@ -7,7 +7,7 @@ use tidings_core::{ExchangeId, Instant, NodeId, Via};
 
 use crate::costs::Handshake;
 
-/// Names one connection, for the whole run.
+/// Identifies a connection. Ids are never reused within a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ConnectionId(u64);
 
@@ -30,39 +30,39 @@ impl Side {
 #[derive(Clone, Debug)]
 pub(crate) struct End {
     pub(crate) node: usize,
-    /// The node's exchange; `None`: the acceptor has not accepted yet, or is no node.
+    /// The node's exchange. `None` before the acceptor has accepted, and for a stranger.
     pub(crate) exchange: Option<ExchangeId>,
     pub(crate) is_open: bool,
-    /// It has sent a packet.
+    /// Whether this end has sent a packet.
     pub(crate) has_spoken: bool,
-    /// Something it sent was lost: what it sends later waits for that, so for ever.
+    /// Whether a packet from this end was lost. Ideal hosts do not retransmit, so all later packets are lost too.
     pub(crate) stalls: bool,
-    /// When the last of what it sent arrives; its end comes after that.
+    /// The arrival time of the last packet from this end. The peer sees a close only after that time.
     pub(crate) sent_until: Instant,
-    /// On a realistic host: it has read a packet.
+    /// Whether this end has read a packet. Only used on realistic hosts.
     pub(crate) has_read: bool,
-    /// On a realistic host: how far its kernel is.
+    /// The kernel's TCP state. Only used on realistic hosts.
     pub(crate) state: State,
-    /// On a realistic host: a flight of which something was lost, and those behind it.
+    /// A write that awaits retransmission, and the writes queued behind it. Only used on realistic hosts.
     pub(crate) unsent: VecDeque<Flight>,
 }
 
-/// The state of one end in its kernel.
+/// The TCP state of one end of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum State {
     Unused,
-    /// It has sent a SYN, or answered one.
+    /// A SYN or SYN-ACK has been sent.
     Opening,
     Established,
-    /// It was closed or refused.
+    /// The connection was closed or refused.
     Finished,
 }
 
-/// What a process has written at once.
+/// The data of one write to a connection.
 #[derive(Clone, Debug)]
 pub(crate) struct Flight {
     pub(crate) content: Content,
-    /// The bytes that have yet to get through.
+    /// The number of bytes that have not been delivered yet.
     pub(crate) bytes: usize,
 }
 
@@ -77,26 +77,26 @@ pub(crate) enum Content {
 pub(crate) struct Connection {
     dialler: End,
     acceptor: End,
-    /// The Syn, until the dialler is connected.
+    /// The first packet of the exchange, held until the dialler is connected.
     pub(crate) syn: Option<Bytes>,
     /// The name that the acceptor's certificate must hold, where the dialler expects one.
     pub(crate) expects: Option<String>,
     /// The handshake that the dialler has begun.
     pub(crate) handshake: Option<&'static Handshake>,
-    /// On a realistic host: the node that dialled.
+    /// The node that dialled. Only set on realistic hosts.
     pub(crate) dialled_by: Option<NodeId>,
     /// When either end last wrote a packet.
     pub(crate) used_at: Option<Instant>,
-    /// It has carried more than one exchange.
+    /// Whether the connection has carried more than one exchange.
     pub(crate) is_reused: bool,
-    /// A NAT drops all its packets.
+    /// Whether a NAT has lost its entry for the connection, and drops all its packets.
     pub(crate) is_forgotten: bool,
 }
 
-/// What a process sends first on a connection of its own.
+/// A request to open a connection, with the first packet to send.
 #[derive(Debug)]
 pub(crate) struct Dial {
-    /// The node's exchange; `None`: it is no node that dials.
+    /// The node's exchange. `None` if a stranger dials.
     pub(crate) exchange: Option<ExchangeId>,
     pub(crate) syn: Bytes,
     pub(crate) expects: Option<String>,
@@ -117,7 +117,7 @@ impl Connection {
         }
     }
 
-    /// The node's name for the exchange at this end.
+    /// Returns the `Via` by which the node at `side` identifies the exchange.
     pub(crate) fn via(&self, side: Side) -> Option<Via> {
         let exchange = self.end(side).exchange?;
         Some(match side {
@@ -131,11 +131,11 @@ impl Connection {
     }
 }
 
-/// The connections that are open, or about to be, at one end at least.
+/// The connections with at least one end that is open or opening.
 #[derive(Debug, Default)]
 pub(crate) struct Connections {
     open: BTreeMap<ConnectionId, Connection>,
-    /// Which connection carries a node's exchange, and which side of it the node is.
+    /// The connection and side that carry each exchange, by node and exchange id.
     carriers: BTreeMap<(usize, ExchangeId), (ConnectionId, Side)>,
     last: u64,
 }
@@ -177,7 +177,7 @@ impl Connections {
         id
     }
 
-    /// The acceptor has accepted: as an exchange of its own, if it is a node.
+    /// Records that the acceptor has accepted the connection. `exchange` is `None` for a stranger.
     pub(crate) fn accepted(&mut self, id: ConnectionId, exchange: Option<ExchangeId>) {
         let Some(connection) = self.open.get_mut(&id) else { return };
         connection.acceptor.exchange = exchange;
@@ -190,7 +190,7 @@ impl Connections {
         self.open.get_mut(&id)
     }
 
-    /// Forgets a connection both ends of which are closed.
+    /// Removes a connection if both its ends are closed.
     pub(crate) fn tidy(&mut self, id: ConnectionId) {
         if !self.open.get(&id).is_some_and(Connection::is_over) {
             return;
@@ -198,14 +198,14 @@ impl Connections {
         let connection = self.open.remove(&id);
         for end in connection.iter().flat_map(|connection| [&connection.dialler, &connection.acceptor]) {
             let Some(exchange) = end.exchange else { continue };
-            // A node that was restarted may have used the number again.
+            // A restarted node may have reused the exchange id for another connection.
             if self.carriers.get(&(end.node, exchange)).is_some_and(|(carrier, _)| *carrier == id) {
                 self.carriers.remove(&(end.node, exchange));
             }
         }
     }
 
-    /// The open ends at this node.
+    /// Returns the open connection ends at `node`.
     pub(crate) fn at(&self, node: usize) -> Vec<(ConnectionId, Side)> {
         let ends = self
             .open
@@ -214,7 +214,7 @@ impl Connections {
         ends.filter(|(_, _, end)| end.is_open && end.node == node).map(|(id, side, _)| (id, side)).collect()
     }
 
-    /// The open end at this node that carries its exchange.
+    /// Returns the open end at `node` that carries `exchange`.
     pub(crate) fn of(&self, node: usize, exchange: ExchangeId) -> Option<(ConnectionId, Side)> {
         let (id, side) = *self.carriers.get(&(node, exchange))?;
         self.open.get(&id)?.end(side).is_open.then_some((id, side))

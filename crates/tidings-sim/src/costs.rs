@@ -8,27 +8,27 @@ const fn micros(micros: u64) -> Duration {
     Duration::from_micros(micros)
 }
 
-/// Waking a process whose caches are cold. Inputs that wait together share it.
+/// The cost of waking a process with cold caches, paid once for all inputs that it handles in one turn.
 pub(crate) const WAKE: Duration = micros(60);
-/// Running the timer, or a user's write.
+/// The cost of handling a timer or a user's write.
 pub(crate) const CALL: Duration = micros(70);
 pub(crate) const SEND_DATAGRAM: Duration = micros(55);
 pub(crate) const RECEIVE_DATAGRAM: Duration = micros(45);
-/// Opening a connection and closing it later.
+/// The cost of opening a connection, including closing it later.
 pub(crate) const DIAL: Duration = micros(180);
-/// Accepting a connection and closing it later.
+/// The cost of accepting a connection, including closing it later.
 pub(crate) const ACCEPT: Duration = micros(190);
-/// Writing a packet to a connection, or reading one.
+/// The fixed cost of writing a packet to a connection, or of reading one.
 pub(crate) const PACKET: Duration = micros(35);
-/// Building or applying one byte of a packet.
+/// The cost of building or applying one byte of a packet.
 const BYTE: Duration = Duration::from_nanos(100);
 
-/// The work on the content of a packet or datagram.
+/// Returns the cost of building or applying `len` bytes of a packet or datagram.
 pub(crate) fn bytes(len: usize) -> Duration {
     BYTE.saturating_mul(u32::try_from(len).unwrap_or(u32::MAX))
 }
 
-/// One step of a handshake: its work, and the bytes that it sends.
+/// One step of a handshake: its processor time, and the number of bytes that it sends.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Step {
     pub(crate) time: Duration,
@@ -38,13 +38,14 @@ pub(crate) struct Step {
 /// The steps of a handshake, in their order.
 #[derive(Debug)]
 pub(crate) struct Handshake {
-    /// The dialler greets.
+    /// The dialler sends the first message.
     pub(crate) hello: Step,
-    /// The acceptor answers.
+    /// The acceptor replies.
     pub(crate) welcome: Step,
-    /// The dialler checks the answer. Its bytes go with the first packet.
+    /// The dialler verifies the reply. The bytes of this step are sent with the first packet.
     pub(crate) finish: Step,
-    /// The acceptor checks the dialler before it reads that packet. Its bytes go with the answer.
+    /// The acceptor verifies the dialler before reading the first packet. The bytes of this step are sent with the
+    /// response.
     pub(crate) confirm: Step,
 }
 

@@ -10,14 +10,14 @@ use crate::stranger::Lie;
 use crate::text::{Who, duration};
 use crate::world::Listens;
 
-/// A fault.
+/// A fault in a scenario: its kind, its time and the nodes that it affects.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Fault {
-    /// The time of the fault, from the start. What happens to a node's process waits until the node has started, and
-    /// guests wait for all nodes.
+    /// The time of the fault since the start. A fault that affects a node's process waits until that node has started,
+    /// and guests wait until all nodes have started.
     #[serde(with = "duration")]
     pub at: Duration,
-    /// The nodes that it affects, or that a stranger lies about. By default none, because guests start on their own.
+    /// The nodes that the fault affects, or that a stranger lies about. Empty by default, because guests need none.
     #[serde(default, skip_serializing_if = "Who::is_nobody")]
     pub who: Who,
     /// The delay between one affected node and the next.
@@ -181,13 +181,13 @@ pub enum FaultKind {
         lies: Vec<Lie>,
         /// The nodes that the stranger dials.
         to: Who,
-        /// Whether it dials the nodes that it lies about instead.
+        /// Whether the stranger dials the nodes that it lies about, instead of `to`.
         #[serde(default)]
         to_owner: bool,
-        /// Whether it claims to be the node that it lies about.
+        /// Whether the stranger claims to be the node that it lies about.
         #[serde(default)]
         as_owner: bool,
-        /// Whether it behaves like an aiocluster node.
+        /// Whether the stranger behaves like an aiocluster node.
         #[serde(default)]
         unmarked: bool,
         /// The time between two packets.
@@ -203,22 +203,22 @@ pub enum FaultKind {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Generation {
-    /// A higher one, as the wall clock has advanced.
+    /// A higher generation, as the wall clock has advanced.
     #[default]
     New,
-    /// The same one, as if it were fixed in the config. If the peers know too little about the previous run to
-    /// distinguish the two, this is a higher one, because no protocol can detect two short runs with one generation.
+    /// The same generation, as if it were fixed in the config. Acts like `New` if the peers know too little about the
+    /// previous run to distinguish the two, because no protocol can detect two short runs with one generation.
     Same,
-    /// The same one, whatever the peers know about the previous run.
+    /// The same generation, whatever the peers know about the previous run.
     Reused,
-    /// A lower one, as if the wall clock had been set back.
+    /// A lower generation, as if the wall clock had been set back.
     Lower,
-    /// One that is a day too high, as if the wall clock were ahead. The next start with [`Generation::New`] uses the
-    /// correct time, and so a lower generation.
+    /// A generation that is a day too high, as if the wall clock were ahead. The next start with [`Generation::New`]
+    /// uses the correct time, and so a lower generation.
     Future,
 }
 
-/// So many guests may come by one fault.
+/// The maximum number of guests that one churn fault may start.
 const MAX_GUESTS: u128 = 1_000_000;
 
 impl Fault {
@@ -250,7 +250,7 @@ impl Fault {
         }
     }
 
-    /// Checks that it begins before the run ends, and that the nodes it needs exist.
+    /// Checks that the fault begins before the run ends, and that the nodes it names exist.
     pub(crate) fn can_happen(&self, nodes: usize, end: Duration) -> Result<(), ScenarioError> {
         if self.at >= end {
             let at = self.at;
@@ -274,7 +274,7 @@ impl Fault {
         Ok(())
     }
 
-    /// Forgets nodes from this one on.
+    /// Removes the indexes from `nodes` upward from the fault's lists of nodes.
     pub(crate) fn keep_nodes_below(&mut self, nodes: usize) {
         let others = match &mut self.kind {
             FaultKind::Cut { to: others, .. }
@@ -287,7 +287,7 @@ impl Fault {
         }
     }
 
-    /// Whether the nodes it happens to stay disturbed by it, though they run.
+    /// Returns whether the fault impairs nodes while they run, as opposed to ending or starting them.
     pub(crate) fn disturbs_running_nodes(&self) -> bool {
         !matches!(
             self.kind,
@@ -297,7 +297,7 @@ impl Fault {
 }
 
 impl FaultKind {
-    /// Half as many guests, or half of the lies.
+    /// Halves the duration of a churn, or a stranger's lies or duration, to shrink a scenario.
     pub(crate) fn halve(&mut self) {
         match self {
             FaultKind::Churn { interval, duration, .. } if *duration > *interval => *duration /= 2,

@@ -9,7 +9,7 @@ use tidings_core::{KeyValueUpdate, MAX_VERSION, Node, Run, ValueStatus};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "in", rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Forgery {
-    /// An entry, as in news.
+    /// A forged membership entry, as nodes gossip them.
     Entry {
         /// The node's status.
         #[serde(default)]
@@ -33,7 +33,7 @@ pub enum Forgery {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         key: Option<String>,
     },
-    /// The sender: the message claims to come from the node.
+    /// A forged sender: the message claims to come from the node.
     Sender {
         /// The amount added to the highest message counter that the liar has heard of the node.
         #[serde(default)]
@@ -45,20 +45,20 @@ pub enum Forgery {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ForgedStatus {
-    /// It is live, which is true.
+    /// The node is live, which is true.
     #[default]
     Live,
-    /// It is accused of being dead.
+    /// The node is suspected of being dead.
     Suspect,
-    /// It is dead.
+    /// The node is dead.
     Dead,
-    /// Another run of its name has taken its place.
+    /// Another run of the same name has replaced the node.
     Replaced,
-    /// It has left.
+    /// The node has left.
     Left,
 }
 
-/// A false claim with all of its numbers.
+/// A [`Forgery`] resolved against the victim's current state, ready to be put into a message.
 #[derive(Clone, Debug)]
 pub(crate) enum Forged {
     Entry(Entry),
@@ -67,12 +67,12 @@ pub(crate) enum Forged {
 }
 
 impl Forgery {
-    /// Whether a node that believes it knows more of the other one than there is.
+    /// Returns whether the claim may inflate the victim's incarnation, version or counter at a node that believes it.
     pub(crate) fn raises_numbers(&self) -> bool {
         !matches!(self, Forgery::Entry { incarnation: 0, version: 0, .. })
     }
 
-    /// What `liar` claims about a node as it is now.
+    /// Builds the claim that `liar` makes about `node`, from the current state of both.
     pub(crate) fn about(&self, node: &Node, liar: &Node) -> Forged {
         let state = node.node_state(node.id());
         let (max_version, last_gc_version) =
@@ -120,7 +120,8 @@ impl Forgery {
 }
 
 impl Forged {
-    /// Whether a message of this kind can hold it. Whoever opens an exchange may be anybody, and makes no accusations.
+    /// Returns whether a message of this kind can carry the claim. A forged sender goes into messages that open an
+    /// exchange, which anybody can send. Other claims go into all other messages.
     pub(crate) fn fits(&self, kind: Kind) -> bool {
         matches!(self, Forged::Sender { .. }) == matches!(kind, Kind::Open | Kind::Probe)
     }
@@ -129,7 +130,7 @@ impl Forged {
         match self {
             Forged::Entry(entry) => message.rumours.push(entry),
             Forged::Delta(delta) => {
-                // Of two deltas about one node the first would count.
+                // Remove any true delta about the node, because the receiver would use only the first.
                 message.delta.node_deltas.retain(|other| other.node_id != delta.node_id);
                 message.delta.node_deltas.push(delta);
             }

@@ -83,10 +83,10 @@ pub struct Point {
     pub detection_s: Percentiles,
 }
 
-/// Nodes that crash where any do.
+/// The number of nodes that crash in a cluster with `crash_at`.
 const CRASHES: usize = 3;
 
-/// Above every phi, so that nobody is declared dead.
+/// A threshold that phi never reaches, so that no node is declared dead.
 const NEVER: f64 = 1_000.0;
 
 impl Experiment {
@@ -170,7 +170,7 @@ impl Cluster {
 #[derive(Clone, Debug, Default)]
 pub struct Heard(Vec<Tally>);
 
-/// For one candidate and one threshold.
+/// The results of one candidate with one threshold.
 #[derive(Clone, Debug, Default)]
 struct Tally {
     false_alarms: u64,

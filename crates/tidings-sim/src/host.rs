@@ -28,7 +28,7 @@ pub enum Process {
     Gone,
 }
 
-/// What turns connections to a running process away; see [`World::set_refuser`](crate::World::set_refuser).
+/// An obstacle that blocks connections to a running process; see [`World::set_refuser`](crate::World::set_refuser).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Refuser {
@@ -40,77 +40,73 @@ pub enum Refuser {
     Firewall(Vec<usize>),
 }
 
-/// What stands in front of a host and ends its idle connections; see
-/// [`World::set_middlebox`](crate::World::set_middlebox).
+/// A device in front of a host that ends idle connections; see [`World::set_middlebox`](crate::World::set_middlebox).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Middlebox {
     /// Closes both ends of a connection.
     Proxy {
-        /// The time without a packet after which it does so.
+        /// The time without a packet after which the proxy closes a connection.
         idle: Duration,
     },
-    /// Forgets a connection, and drops its packets without telling either end.
+    /// Forgets a connection, and drops its packets without notifying either end.
     Nat {
-        /// The time without a packet after which it does so.
+        /// The time without a packet after which the NAT forgets a connection.
         idle: Duration,
     },
 }
 
-/// What runs on a host.
+/// The software that runs on a host.
 #[derive(Debug)]
 pub(crate) enum Program {
-    /// A node: what the process is, or was when it ended.
+    /// A node. Its last state is kept after the process ends.
     Node(Box<Recorder>),
-    /// What makes packets of its own.
+    /// A stranger, which builds its own packets.
     Stranger(Box<Actor>),
-    /// Nothing, for good.
+    /// No software: the host has been retired.
     Nothing,
 }
 
 #[derive(Debug)]
 pub(crate) struct Host {
     pub(crate) program: Program,
-    /// Its address in the network.
     pub(crate) ip: IpAddr,
-    /// What its connections prove it to be.
+    /// The identity that the host's connections prove to peers.
     pub(crate) identity: PeerIdentity,
-    /// What was recorded of it; `None`: it is not recorded.
+    /// The recording so far. `None` if the node is not being recorded.
     pub(crate) recording: Option<Vec<u8>>,
     pub(crate) process: Process,
-    /// Counts the processes there have been.
+    /// The number of restarts, which distinguishes the host's successive processes.
     pub(crate) run: u64,
     pub(crate) clock: Clock,
-    /// What came while the process was paused, or waited for its processor.
+    /// The inputs that arrived while the process was paused or waiting for its processor.
     pub(crate) backlog: VecDeque<SimEvent>,
-    /// When the process last went on after a pause.
+    /// When the process last resumed after a pause.
     pub(crate) resumed_at: Instant,
-    /// When the process wakes, in the world's time, and which setting of the timer that is.
+    /// When the timer fires, in the world's time. `setting` counts changes of the timer, to detect stale events.
     pub(crate) armed: Option<Instant>,
     pub(crate) setting: u64,
-    /// No packet passes in or out before this.
+    /// All packets from and to the host are held back until this time.
     pub(crate) stalled_until: Instant,
-    /// What it says falsely of another node, as soon as it can.
+    /// A false claim to put into the next suitable message.
     pub(crate) forged: Option<Forged>,
-    /// The bytes that it has sent.
     pub(crate) bytes_sent: u64,
-    /// How much longer every packet takes, in and out.
+    /// The extra delay of every packet from and to the host.
     pub(crate) delay: Duration,
-    /// By how much every timer is late.
     pub(crate) timers_late_by: Duration,
-    /// What stands behind each packet that it sends.
+    /// Bytes that are appended to every packet that the host sends.
     pub(crate) adds: Bytes,
     pub(crate) refuser: Option<Refuser>,
-    /// The number of its processor; `None`: it gets one of its own when it needs one.
+    /// The index of the host's processor. If `None`, a dedicated one is created on first use.
     pub(crate) processor: Option<usize>,
-    /// How much of the backlog is handled before the timer that is due.
+    /// The number of backlog inputs still to handle before the overdue timer.
     pub(crate) ahead_of_timer: Option<usize>,
-    /// How many TLS tickets the process has, by the host and run that gave them.
+    /// The number of TLS session tickets that the process holds, by the host and run that issued them.
     pub(crate) tickets: BTreeMap<(usize, u64), u8>,
     pub(crate) spent: Spent,
 }
 
-/// What a realistic host has spent.
+/// The processor time and network resources that a realistic host has used.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Spent {
     pub(crate) time: Duration,
@@ -149,7 +145,7 @@ impl Sub for Spent {
 }
 
 impl Host {
-    /// A host at `ip` on which this begins to run now.
+    /// Creates a host at `ip` that starts running `program` at `now`.
     pub(crate) fn new(now: Instant, program: Program, ip: IpAddr) -> Host {
         Host {
             program,
@@ -177,7 +173,7 @@ impl Host {
         }
     }
 
-    /// Whether its system accepts a connection from that host, or refuses it. `None`: it does not answer.
+    /// Returns whether the kernel accepts a connection from `host`, or `None` if it does not answer at all.
     pub(crate) fn listens_to(&self, host: usize) -> Option<bool> {
         match (self.process, &self.refuser) {
             (Process::Gone, _) => None,
@@ -187,7 +183,7 @@ impl Host {
         }
     }
 
-    /// Whether a firewall keeps that host out.
+    /// Returns whether this host's firewall blocks `host`.
     pub(crate) fn is_walled_from(&self, host: usize) -> bool {
         matches!(&self.refuser, Some(Refuser::Firewall(hosts)) if hosts.contains(&host))
     }
@@ -217,7 +213,7 @@ impl Host {
         }
     }
 
-    /// Puts the false claim into a packet that can hold it.
+    /// Puts the pending false claim into `packet`, if the packet can carry it.
     pub(crate) fn forge(&mut self, packet: Bytes) -> Bytes {
         if self.forged.is_none() {
             return packet;
@@ -229,7 +225,7 @@ impl Host {
         encode(&decoded.packet)
     }
 
-    /// When a packet that is there at `at` gets through the host.
+    /// Returns when a packet that is ready at `at` passes the host, after any stall and delay.
     pub(crate) fn passes(&self, at: Instant) -> Instant {
         at.max(self.stalled_until) + self.delay
     }

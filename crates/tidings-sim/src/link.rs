@@ -108,7 +108,7 @@ impl Default for LinkConfig {
     }
 }
 
-/// The fate of a packet.
+/// The result of sending a packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Delivery {
     /// The packet is lost.
@@ -122,7 +122,7 @@ pub enum Delivery {
     },
 }
 
-/// Where the datagrams go that are addressed to a node; see [`Network::misdirect_datagrams`].
+/// The wrong destination of datagrams that are addressed to a node; see [`Network::misdirect_datagrams`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Detour {
@@ -137,27 +137,27 @@ pub enum Detour {
 pub struct Network {
     config: LinkConfig,
     random: Random,
-    /// One-way cuts, from and to.
+    /// One-way cuts, as pairs of sender and receiver.
     cuts: BTreeSet<(usize, usize)>,
-    /// Nodes that nobody reaches.
+    /// Nodes that receive no packets.
     deaf: BTreeSet<usize>,
-    /// The side of a partition each node is on; absent: side 0.
+    /// The side of the partition that each node is on. The default is side 0.
     sides: BTreeMap<usize, u32>,
-    /// The share of all links that are silent, and which: others with each number.
+    /// The fraction of links that drop all packets, and the number that selects them.
     silence: (f64, u64),
-    /// The loss of what a node sends and receives, where it is worse than the others'.
+    /// The loss rates of individual nodes, in both directions. The highest applicable rate counts.
     losses: BTreeMap<usize, f64>,
     /// The longest packet that a node can send and receive, where that is limited.
     longest: BTreeMap<usize, usize>,
     /// Nodes that can open no connections.
     walled_in: BTreeSet<usize>,
-    /// The share of all links that carry no datagrams, and which: others with each number.
+    /// The fraction of links that drop datagrams, and the number that selects them.
     only_connections: (f64, u64),
     /// The nodes whose UDP ports lead elsewhere.
     detours: BTreeMap<usize, Detour>,
     /// The probability that a datagram is held back, and for how long.
     late: Option<(f64, RangeInclusive<Duration>)>,
-    /// When each node has sent what it was given to send.
+    /// When each node will have finished sending its queued packets.
     free_at: BTreeMap<usize, Instant>,
 }
 
@@ -230,8 +230,8 @@ impl Network {
         !is_among(self.only_connections, from, to) && !self.walled_in.contains(&from) && !self.walled_in.contains(&to)
     }
 
-    /// Sends the datagrams for a node's advertised address elsewhere, or ends that. Connections, and answers to the node's
-    /// own datagrams, still reach it.
+    /// Redirects the datagrams for a node's advertised address, or stops doing so if `detour` is `None`. Connections,
+    /// and answers to the node's own datagrams, still reach the node.
     pub fn misdirect_datagrams(&mut self, node: usize, detour: Option<Detour>) {
         match detour {
             Some(detour) => drop(self.detours.insert(node, detour)),
@@ -249,7 +249,7 @@ impl Network {
         self.late = (probability > 0.0).then_some((probability, by));
     }
 
-    /// Draws whether a datagram is held back, and for how long.
+    /// Returns a random extra delay for a datagram, or `None` if the datagram is not held back.
     pub(crate) fn datagram_delay(&mut self) -> Option<Duration> {
         let (probability, by) = self.late.as_ref()?;
         self.random.chance(*probability).then(|| self.random.duration(*by.start(), *by.end()))
@@ -269,7 +269,7 @@ impl Network {
         }
     }
 
-    /// Drops whatever opens a connection from `node`, or ends that. Others can still connect to it.
+    /// Blocks or unblocks the outgoing connections of `node`, and all its datagrams. Others can still connect to it.
     pub fn set_walled_in(&mut self, node: usize, is_walled_in: bool) {
         if is_walled_in {
             self.walled_in.insert(node);
@@ -283,7 +283,7 @@ impl Network {
         !self.walled_in.contains(&from) && !self.is_cut(from, to)
     }
 
-    /// Ends all cuts and partitions, and whatever is wrong with individual nodes.
+    /// Ends all cuts and partitions, and the faults of individual nodes.
     pub fn heal(&mut self) {
         self.cuts.clear();
         self.deaf.clear();
@@ -295,7 +295,7 @@ impl Network {
         self.late = None;
     }
 
-    /// Ends all that holds for this one node, which is gone.
+    /// Discards all faults and state of a node that has been removed.
     pub(crate) fn forget(&mut self, node: usize) {
         self.cuts.retain(|(from, to)| *from != node && *to != node);
         self.deaf.remove(&node);
@@ -317,7 +317,7 @@ impl Network {
             || self.is_silent(from, to)
     }
 
-    /// The time that something small takes, for example a segment of TCP's handshake.
+    /// Returns a random latency for a small packet, such as a segment of TCP's handshake.
     pub fn latency(&mut self) -> Duration {
         self.config.latency.draw(&mut self.random)
     }
@@ -340,7 +340,7 @@ impl Network {
         Delivery::Arrives { at: sent + latency, again }
     }
 
-    /// When the last byte has left.
+    /// Queues a packet on the sender's link, and returns when its last byte has been sent.
     fn sent_at(&mut self, now: Instant, from: usize, bytes: usize) -> Instant {
         if self.config.bandwidth == 0 {
             return now;
@@ -353,7 +353,7 @@ impl Network {
     }
 }
 
-/// Whether the link between two nodes is one of this share of all.
+/// Returns whether the link between two nodes is among the fraction `share` of links that `number` selects.
 fn is_among((share, number): (f64, u64), from: usize, to: usize) -> bool {
     share > 0.0 && Random::from_seed(number ^ ((from.min(to) as u64) << 32 | from.max(to) as u64)).chance(share)
 }

@@ -45,7 +45,7 @@ pub struct Sample {
     pub false_positives: u64,
     /// The average number of bytes that a node has sent per second since the last sample.
     pub bytes_per_node_per_s: f64,
-    /// The same for the node that sent the most.
+    /// The bytes per second since the last sample, of the node that sent the most.
     pub busiest_bytes_per_s: f64,
 }
 
@@ -56,27 +56,27 @@ pub struct Measure {
     /// When each id's process ended.
     ended: BTreeMap<NodeId, Instant>,
     indexes: BTreeMap<NodeId, usize>,
-    /// The nodes each node takes for live.
+    /// The peers that each node considers live.
     live: Vec<BTreeSet<NodeId>>,
     detections: Vec<Duration>,
     false_positives: FalsePositives,
-    /// Nodes that something is done to while they run.
+    /// The nodes that a fault affects while they run.
     disturbed: BTreeSet<usize>,
-    /// When each version was written, where that is followed.
+    /// The time of each tracked write, by owner and version.
     written: BTreeMap<(NodeId, u64), Instant>,
     spreads: Vec<Duration>,
-    /// Whom each node has declared dead.
+    /// The peers that each node has declared dead.
     dead: Vec<BTreeSet<NodeId>>,
-    /// How often a node that had ended became live again somewhere.
+    /// How often a node that had ended was considered live again after being declared dead.
     revived: u64,
-    /// How often a running node that was declared dead became live again there.
+    /// How often a running node was considered live again after being declared dead.
     flaps: u64,
-    /// Who has said that it is cut off.
+    /// The nodes that have reported being cut off.
     isolated: BTreeSet<usize>,
     suspicions: Suspicions,
     samples: Vec<Sample>,
     bytes: u64,
-    /// What each node had sent at the last sample.
+    /// The total bytes that each node had sent at the last sample.
     sent: Vec<u64>,
     sampled_at: Instant,
 }
@@ -84,7 +84,7 @@ pub struct Measure {
 /// How often running nodes declared running nodes dead.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FalsePositives {
-    /// In total.
+    /// All cases.
     pub all: u64,
     /// Cases in which no fault affected the node declared dead.
     pub about_healthy: u64,
@@ -92,12 +92,12 @@ pub struct FalsePositives {
     pub among_healthy: u64,
 }
 
-/// Running nodes that running nodes suspect, where those are told of before they are declared dead.
+/// Suspicions against running nodes, in dialects that report a suspicion before a death.
 #[derive(Clone, Debug, Default)]
 struct Suspicions {
-    /// Who is suspected now, and by whom.
+    /// The current suspicions, as pairs of suspect and observer.
     now: BTreeSet<(NodeId, usize)>,
-    /// How many are suspected now by anybody.
+    /// The number of distinct nodes that are currently suspected.
     suspects: usize,
     most_suspects: usize,
     among_healthy: u64,
@@ -135,13 +135,13 @@ impl Measure {
         self.ended.remove(id);
     }
 
-    /// The process `old` goes by the id `new` from now on.
+    /// Records that the node `index` has changed its id from `old` to `new`.
     pub(crate) fn moved(&mut self, now: Instant, index: usize, old: &NodeId, new: &NodeId) {
         self.indexes.insert(new.clone(), index);
         self.ended.insert(old.clone(), now);
     }
 
-    /// What `index` tells counts from now on: it has just started.
+    /// Resets the view of the node `index`, which has just started.
     pub(crate) fn observe(&mut self, index: usize) {
         if self.live.len() <= index {
             self.live.resize_with(index + 1, BTreeSet::new);
@@ -151,14 +151,14 @@ impl Measure {
         self.dead[index].clear();
     }
 
-    /// The host of the node `index` is gone.
+    /// Frees the view of the node `index`, whose host has been removed.
     pub(crate) fn retire(&mut self, index: usize) {
         if let Some(live) = self.live.get_mut(index) {
             (*live, self.dead[index]) = (BTreeSet::new(), BTreeSet::new());
         }
     }
 
-    /// Nobody tells of this run any more.
+    /// Discards a run that no node reports on any more.
     pub(crate) fn forget(&mut self, id: &NodeId) {
         self.ended.remove(id);
         self.indexes.remove(id);
@@ -169,12 +169,12 @@ impl Measure {
         self.ended.insert(id.clone(), now);
     }
 
-    /// Takes an event of the node `observer`. True: that node declared one dead that runs.
+    /// Records an event of the node `observer`. Returns `true` if the event declares a running node dead.
     pub(crate) fn event(&mut self, now: Instant, observer: usize, kind: &EventKind) -> bool {
         match kind {
             EventKind::NodeJoined { node } => self.joined(observer, node),
             EventKind::NodeLeft { node } | EventKind::NodeRestarted { old: node, .. } => self.left(observer, node),
-            // A node that moves itself does not stand among those that it takes for live.
+            // Ignore the observer's own move: its live set holds only peers.
             EventKind::NodeMoved { new, .. } if self.indexes.get(new) == Some(&observer) => {}
             EventKind::NodeMoved { old, new } => {
                 self.left(observer, old);
@@ -199,12 +199,12 @@ impl Measure {
         false
     }
 
-    /// A node's user has written this version: how it spreads is followed.
+    /// Records the time of a write, to measure how fast the write spreads.
     pub(crate) fn wrote(&mut self, now: Instant, node: &NodeId, version: u64) {
         self.written.insert((node.clone(), version), now);
     }
 
-    /// When the node's user made its last write up to this version.
+    /// Returns the time of the node's last tracked write at or below `version`.
     pub(crate) fn written_at(&self, node: &NodeId, version: u64) -> Option<Instant> {
         self.written.range((node.clone(), 0)..=(node.clone(), version)).next_back().map(|(_, at)| *at)
     }
@@ -213,19 +213,18 @@ impl Measure {
         !self.written.is_empty()
     }
 
-    /// When the node's user made its first write above this version.
+    /// Returns the time of the node's first tracked write above `version`.
     pub(crate) fn first_write_above(&self, node: &NodeId, version: u64) -> Option<Instant> {
         self.written.range((node.clone(), version + 1)..=(node.clone(), u64::MAX)).next().map(|(_, at)| *at)
     }
 
-    /// The index of the node that has this id.
     pub(crate) fn index_of(&self, id: &NodeId) -> Option<usize> {
         self.indexes.get(id).copied()
     }
 
     /// Records that `observer` now considers `node` live.
     pub fn joined(&mut self, observer: usize, node: &NodeId) {
-        // To a newcomer a node that has just ended is live at first, and that is no return.
+        // Count only nodes that this observer had declared dead: a newcomer may first see an ended node as live.
         if self.dead.get_mut(observer).is_some_and(|dead| dead.remove(node)) {
             let count = if self.ended.contains_key(node) { &mut self.revived } else { &mut self.flaps };
             *count += 1;
@@ -300,7 +299,7 @@ impl Measure {
         let nodes = running.len().max(1) as f64;
         let live: Vec<_> = running.iter().filter_map(|index| self.live.get(*index)).collect();
         let known: usize = live.iter().map(|live| live.len()).sum();
-        // Whichever are fewer are looked up among the others.
+        // Iterate over the smaller set, and look up in the larger one.
         let ended_among = |live: &BTreeSet<NodeId>| match self.ended.len() < live.len() {
             true => self.ended.keys().filter(|id| live.contains(*id)).count(),
             false => live.iter().filter(|id| self.ended.contains_key(*id)).count(),
@@ -363,7 +362,7 @@ impl Measure {
         self.since(fault).map(|sample| sample.busiest_bytes_per_s).fold(0.0, f64::max)
     }
 
-    /// The samples from 20 s before `fault` on, or of the last 20.
+    /// Returns the samples from 20 s before `fault` on, or those of the last 20 s.
     fn since(&self, fault: Option<Duration>) -> impl Iterator<Item = &Sample> + Clone {
         let end = self.samples.last().map_or(0.0, |sample| sample.at_s);
         let to = fault.map_or(end, |fault| fault.as_secs_f64()).min(end);

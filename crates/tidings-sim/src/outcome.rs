@@ -32,9 +32,9 @@ pub struct Report {
     pub detection_s: Percentiles,
     /// How often a running node declared a running node dead.
     pub false_positives: u64,
-    /// The same, only for nodes that no fault affected.
+    /// The false positives in which no fault affected the node declared dead.
     pub false_positives_about_healthy: u64,
-    /// The same, only between two nodes that no fault affected.
+    /// The false positives in which no fault affected either node.
     pub false_positives_among_healthy: u64,
     /// The average number of bytes that a node sent in packets per virtual second.
     pub bytes_per_node_per_s: f64,
@@ -43,9 +43,10 @@ pub struct Report {
     /// The average number of bytes that a node sent per second in the 20 s before the first fault, or in the last 20
     /// s if there was none.
     pub quiet_bytes_per_node_per_s: f64,
-    /// The maximum of that average since then.
+    /// The peak of the average bytes per node and second, from 20 s before the first fault on, or in the last 20 s.
     pub peak_bytes_per_node_per_s: f64,
-    /// The maximum number of bytes that one node sent per second since then.
+    /// The maximum number of bytes that one node sent per second, from 20 s before the first fault on, or in the last
+    /// 20 s.
     pub busiest_node_bytes_per_s: f64,
     /// How often a running node suspected another while no fault affected either.
     pub suspected_among_healthy: u64,
@@ -64,7 +65,7 @@ pub struct Report {
     /// The statistics of each [day](crate::Scenario::day). Empty if the scenario sets no day.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub days: Vec<Day>,
-    /// What was measured on realistic [hosts](crate::Hosts). Absent if the hosts were ideal.
+    /// The measurements of realistic [hosts](crate::Hosts). Absent if the hosts were ideal.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hosts: Option<HostReport>,
     /// The violated rules. A run ends with the first violation.

@@ -11,15 +11,15 @@ use crate::random::Random;
 use crate::setup::Quota;
 use crate::world::{Listens, QuotaId};
 
-/// A process beside the scenario's own nodes: the fault that brings it, and which one of that fault's it is.
+/// Identifies a process that a fault adds to the scenario's nodes, by the fault and a number within that fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Guest {
-    /// The number of the fault, from 0 on.
+    /// The index of the fault in the scenario.
     pub(crate) fault: usize,
     pub(crate) number: usize,
 }
 
-/// One thing to do to the world.
+/// A single change to the world.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Action {
     Crash(usize),
@@ -38,25 +38,26 @@ pub(crate) enum Action {
     Separate(Vec<usize>, u32),
     Deaf(usize, bool),
     Cut(usize, usize, bool),
-    /// This share of all links is silent from now on; which, follows from the number.
+    /// Drops all packets on this fraction of the links. The number selects the links.
     Silence(f64, u64),
-    /// This node says this falsely of one of these.
+    /// Makes a node forge a claim about a random node from the list.
     Forge(usize, Vec<usize>, Forgery),
     Loss(usize, f64),
     ClockJump(usize, Duration),
     ClockSkew(usize, i32),
-    /// A guest starts, or starts again; the flag: its name will not come again.
+    /// Starts or restarts a guest. The flag is set if its name will not be reused.
     Arrive(Guest, bool),
-    /// A guest ends; the flag: it says goodbye first.
+    /// Ends a guest. The flag is set if it leaves gracefully.
     Depart(Guest, bool),
     Clone(Guest, usize, Listens),
     Rival(Guest, usize, Generation),
-    /// The stranger of this fault begins to lie, about these nodes.
+    /// Starts a stranger that lies about the listed nodes.
     Lie(Guest, Vec<usize>),
 }
 
 impl Action {
-    /// The node that has to have started before this can be done. Guests take the places after those of all nodes.
+    /// Returns the node that must have started before this action. Guests need all nodes, since their indexes come
+    /// last.
     pub(crate) fn needs(&self) -> usize {
         match *self {
             Action::Crash(node)
@@ -84,7 +85,7 @@ impl Action {
 }
 
 impl Fault {
-    /// The nodes it happens to, and what is done when. `number`: which of the scenario's faults it is.
+    /// Returns the affected nodes and the timed actions of this fault. `number` is the fault's index in the scenario.
     pub(crate) fn plan(
         &self,
         nodes: usize,
@@ -113,7 +114,7 @@ impl Fault {
 }
 
 impl Quota {
-    /// When these nodes come under the quota, and when they are freed.
+    /// Returns the timed actions that put these nodes under the quota and lift it again.
     pub(crate) fn plan(&self, who: &[usize], id: QuotaId) -> Vec<(Instant, Action)> {
         let at = Instant::ZERO + self.at;
         let changes = [(at, Some(id))].into_iter().chain(self.duration.map(|duration| (at + duration, None)));
@@ -161,14 +162,14 @@ impl FaultKind {
             }
             FaultKind::ClockJump { by } => plan.push((at, Action::ClockJump(node, by))),
             FaultKind::ClockSkew { rate_ppm } => plan.push((at, Action::ClockSkew(node, rate_ppm))),
-            // Planned as a whole, or as a second process.
+            // Handled by `plan_as_a_whole` or `plan_doubles`.
             FaultKind::Partition { .. } | FaultKind::Churn { .. } | FaultKind::Stranger { .. } => {}
             FaultKind::Silence { .. } => {}
             FaultKind::Clone { .. } | FaultKind::Rival { .. } => {}
         }
     }
 
-    /// Plans what does not happen to each node by itself. False: it is nothing of that kind.
+    /// Plans the kinds of fault that do not apply node by node. Returns `false` for all other kinds.
     fn plan_as_a_whole(&self, at: Instant, fault: usize, who: &[usize], plan: &mut Vec<(Instant, Action)>) -> bool {
         match *self {
             FaultKind::Partition { duration } => {
@@ -178,11 +179,11 @@ impl FaultKind {
             }
             FaultKind::Silence { share, duration } => {
                 plan.push((at, Action::Silence(share, at.as_nanos())));
-                // Where the next time begins as this one ends, that counts.
+                // End 1 ns early, so as not to cancel an occurrence that begins at the same instant.
                 plan.push((at + duration - Duration::from_nanos(1), Action::Silence(0.0, 0)));
             }
             FaultKind::Churn { interval, lives, leave, stable_names, duration } => {
-                // A name's turn comes when its last run is over.
+                // Use enough names that each is reused only after its previous run has ended.
                 let names = usize::try_from(lives.as_nanos() / interval.as_nanos()).unwrap_or(usize::MAX);
                 let names = if stable_names { names.saturating_add(1) } else { usize::MAX };
                 let mut starts = at;
@@ -206,7 +207,7 @@ impl FaultKind {
         true
     }
 
-    /// Plans a second process beside a node's own.
+    /// Plans the start and end of a clone or rival of a node.
     fn plan_doubles(&self, at: Instant, guest: Guest, plan: &mut Vec<(Instant, Action)>) {
         let (action, duration) = match *self {
             FaultKind::Clone { listens, duration } => (Action::Clone(guest, guest.number, listens), duration),

@@ -7,23 +7,23 @@ use tidings_core::Instant;
 
 use crate::random::nanos;
 
-/// The longest turn of a process. Linux looks at a quota only between turns, so a group can overdraw it.
+/// The longest time slice of a process. Linux checks a quota only between slices, so a group can overdraw it.
 const TURN: Duration = Duration::from_millis(3);
 
 #[derive(Debug, Default)]
 pub(crate) struct Processor {
     budget: Option<Budget>,
-    /// When the work so far is done.
+    /// When the work charged so far will be finished.
     free_at: Instant,
-    /// The host whose turn it is, and when that began.
+    /// The host that is running, and the start of its turn.
     turn: Option<(usize, Instant)>,
     /// The hosts that wait for a turn.
     waiting: VecDeque<usize>,
-    /// An event in the world's queue will make it go on.
+    /// Whether the world's queue already holds a `Work` event for this processor.
     pub(crate) is_called: bool,
 }
 
-/// What a group has used of its quota. An overdraft is paid off in the following periods.
+/// A group's quota and the part of it that is used. An overdraft is paid off in the following periods.
 #[derive(Clone, Copy, Debug)]
 struct Budget {
     time_ns: u64,
@@ -45,7 +45,7 @@ impl Budget {
         }
     }
 
-    /// The first moment from `now` on at which time is left.
+    /// Returns the earliest time from `now` on at which the quota is not exhausted.
     fn allows(self, now: Instant) -> Instant {
         let Budget { time_ns, period_ns, period_ends, used_ns } = self.at(now);
         match used_ns / time_ns {
@@ -56,7 +56,7 @@ impl Budget {
 }
 
 impl Processor {
-    /// A processor that works for `time` in each period. The first period ends at `period_ends`.
+    /// Creates a processor that may work for `time` in each period. The first period ends at `period_ends`.
     pub(crate) fn with_quota(time: Duration, period: Duration, period_ends: Instant) -> Processor {
         let budget = Budget { time_ns: nanos(time).max(1), period_ns: nanos(period).max(1), period_ends, used_ns: 0 };
         Processor { budget: Some(budget), ..Processor::default() }
@@ -71,12 +71,12 @@ impl Processor {
         self.free_at = self.free_at.max(now) + time;
     }
 
-    /// Whether its quota is used up.
+    /// Returns whether the quota is exhausted.
     pub(crate) fn is_throttled(&self, now: Instant) -> bool {
         self.budget.is_some_and(|budget| budget.allows(now) > now)
     }
 
-    /// Lets a host wait for a turn, unless it has one or waits already.
+    /// Queues a host for a turn, unless the host is already running or queued.
     pub(crate) fn enqueue(&mut self, host: usize) {
         if self.turn.is_none_or(|(running, _)| running != host) && !self.waiting.contains(&host) {
             self.waiting.push_back(host);
@@ -89,7 +89,7 @@ impl Processor {
         self.waiting.retain(|other| *other != host);
     }
 
-    /// When it can go on; `None`: nobody waits for it.
+    /// Returns when the processor can next handle an input, or `None` if no host is running or waiting.
     pub(crate) fn next_work(&self, now: Instant) -> Option<Instant> {
         let free_at = self.free_at.max(now);
         match self.turn {
@@ -99,7 +99,7 @@ impl Processor {
         }
     }
 
-    /// The host that handles an input now, and whether its turn begins with that.
+    /// Picks the host that handles an input now. The flag is set if this starts a new turn.
     pub(crate) fn choose(&mut self, now: Instant, has_input: impl Fn(usize) -> bool) -> Option<(usize, bool)> {
         if now < self.free_at {
             return None;
@@ -127,7 +127,7 @@ mod tests {
         Duration::from_millis(millis)
     }
 
-    /// When two hosts that always have inputs of this cost handle one, in the first ten seconds.
+    /// Simulates two busy hosts for ten seconds. Returns the time and host of each handled input, which takes `cost`.
     fn inputs(mut processor: Processor, cost: Duration) -> Vec<(Instant, usize)> {
         let (mut now, mut handled) = (Instant::ZERO, Vec::new());
         processor.enqueue(0);

@@ -9,18 +9,18 @@ use tidings_core::{Instant, Via};
 use crate::connection::{ConnectionId, Side};
 use crate::world::{Post, Tcp};
 
-/// Something that is going to happen.
+/// A scheduled event of the simulated world.
 #[derive(Clone, Debug)]
 pub(crate) enum SimEvent {
-    /// A node's timer goes off, unless it was set anew since.
+    /// A node's timer fires. The event is ignored if the timer has been reset since.
     Timer { node: usize, setting: u64 },
     /// The dialler's SYN reaches the other host.
     Connect(ConnectionId),
-    /// The process at the other end gets the connection.
+    /// The dialled process accepts the connection.
     Accept(ConnectionId),
-    /// The handshake is over, at the dialler.
+    /// The dialler completes TCP's handshake.
     Connected(ConnectionId),
-    /// Nobody listens there, the dialler learns.
+    /// The dialler learns that the connection was refused.
     Refused(ConnectionId),
     /// A packet reaches a node.
     Packet(Arrival),
@@ -28,17 +28,17 @@ pub(crate) enum SimEvent {
     Datagram(Post),
     /// `side` learns that the other end has closed.
     PeerClosed { connection: ConnectionId, side: Side },
-    /// A stranger at `side` has waited long enough.
+    /// The stranger at `side` times out and closes the connection.
     GivenUp { connection: ConnectionId, side: Side },
-    /// Something happens in the kernel of the realistic host at `side`.
+    /// A TCP event in the kernel of the realistic host at `side`.
     Tcp { connection: ConnectionId, side: Side, event: Tcp },
-    /// The other side's part of a handshake reaches `side`.
+    /// The peer's key or TLS handshake message reaches `side`.
     Handshake { connection: ConnectionId, side: Side },
-    /// A proxy's timeout for a connection that was used at `since` has passed.
+    /// A proxy's idle timeout expires, unless the connection has been used after `since`.
     Idle { connection: ConnectionId, since: Instant },
     /// This node's user wants to write.
     User(usize),
-    /// This processor can go on.
+    /// The processor with this index can handle its next input.
     Work(usize),
 }
 
@@ -49,28 +49,28 @@ pub(crate) struct Arrival {
     pub(crate) side: Side,
     pub(crate) from: usize,
     pub(crate) node: usize,
-    /// The run of the process at that node that the packet is for: a later one never sees it.
+    /// The run of the receiving host's process. If the process has restarted since, the packet is dropped.
     pub(crate) run: u64,
-    /// The node's exchange; `None`: it had not accepted it when the packet was sent.
+    /// The receiver's exchange. `None` if it was not known when the packet was sent.
     pub(crate) via: Option<Via>,
     pub(crate) packet: Bytes,
     pub(crate) copy: Copy,
 }
 
-/// Whether a packet comes for the first time.
+/// Whether an arriving packet is the original or a duplicate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Copy {
     Original,
-    /// Once more, for the same exchange.
+    /// A duplicate within the same exchange.
     Again,
-    /// Once more, on a connection of its own.
+    /// A duplicate that is replayed on a new connection.
     Anew,
 }
 
 #[derive(Debug)]
 struct Scheduled<H> {
     at: Instant,
-    /// What was scheduled first happens first.
+    /// Breaks ties: of two simultaneous events, the one scheduled first happens first.
     sequence: u64,
     event: H,
 }

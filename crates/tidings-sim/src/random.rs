@@ -76,7 +76,7 @@ impl Random {
     }
 }
 
-/// A duration in nanoseconds, at most 584 years.
+/// Converts a duration to nanoseconds, saturating at 584 years.
 pub(crate) fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
@@ -87,7 +87,7 @@ mod tests {
 
     #[test]
     fn the_stream_of_a_seed_is_fixed() {
-        // A change of these numbers makes every seed that was ever written down mean something else.
+        // If these numbers change, every saved seed produces a different run.
         let mut random = Random::from_seed(7);
         let drawn: Vec<u64> = (0..4).map(|_| random.below(1_000)).collect();
         assert_eq!(drawn, [157, 167, 704, 726]);

@@ -316,7 +316,7 @@ impl Scenario {
         config
     }
 
-    /// When this node starts.
+    /// Returns the start time of the node `index`.
     pub(crate) fn starts_at(&self, index: usize) -> Instant {
         let number = |number| u32::try_from(number).unwrap_or(u32::MAX);
         Instant::ZERO + (self.boot_over / number(self.nodes) * number(index)).min(self.duration)
@@ -338,7 +338,7 @@ impl Scenario {
         self
     }
 
-    /// The same scenario without nodes in its faults that do not exist, and without faults that cannot happen.
+    /// Removes nonexistent nodes from the faults, and then the faults that cannot happen.
     pub(crate) fn without_impossible_faults(mut self) -> Scenario {
         let Scenario { nodes, duration, faults, .. } = &mut self;
         faults.retain_mut(|fault| {
@@ -354,7 +354,7 @@ impl Scenario {
         (self.seeds * self.clusters).min(self.nodes)
     }
 
-    /// Whether the links lose and delay nothing to speak of.
+    /// Returns whether the links are fast, unlimited, and never lose, reorder or duplicate packets.
     pub(crate) fn is_clean(&self) -> bool {
         let LinkConfig { latency, loss, duplicate, reorder, bandwidth } = self.link;
         let is_quick = latency.max * 20 < self.protocol.interval && latency.tail == 0.0;
@@ -366,9 +366,9 @@ impl Scenario {
         self.faults.iter().any(|fault| matches!(fault.kind, FaultKind::Undialable {}))
     }
 
-    /// Whether nothing happens that may cost a running node its life: a few links are cut between nodes that know each other,
-    /// so that each still reaches half of the others; and beside that one process is paused for moments, or one lies about
-    /// others.
+    /// Returns whether the faults are too mild to justify declaring a running node dead. They may cut a few links in a
+    /// settled cluster, as long as each node still reaches half of the others. In addition, one node may pause briefly
+    /// or lie about others.
     pub(crate) fn harms_nobody(&self) -> bool {
         const MOMENT: Duration = Duration::from_millis(2_500);
         let (mut cut, mut others) = (0, 0);
@@ -389,7 +389,7 @@ impl Scenario {
         self.boot_over.is_zero() && cut <= self.nodes.saturating_sub(1) / 2 && others <= 1
     }
 
-    /// Whether nothing happens but that nodes leave, all of which have had the time to get to know each other.
+    /// Returns whether the only faults are graceful leaves, after the nodes have had time to find each other.
     pub(crate) fn leaves_only(&self) -> bool {
         let is_leave = |fault: &Fault| {
             matches!(fault.kind, FaultKind::Leave {}) && fault.at >= self.boot_over + self.protocol.interval * 20

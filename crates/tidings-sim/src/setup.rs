@@ -67,10 +67,10 @@ pub struct Hosts {
     pub reuse_connections: bool,
     /// The fraction of hosts behind a proxy that closes idle connections, 0 to 1. Healing does not end this.
     pub proxied_hosts: f64,
-    /// The fraction of the other hosts behind a NAT that forgets idle connections in silence, 0 to 1. Healing does not end
+    /// The fraction of the other hosts behind a NAT that silently drops idle connections, 0 to 1. Healing does not end
     /// this.
     pub nat_hosts: f64,
-    /// The time without a packet after which a connection is idle for those. By default, a minute.
+    /// The time without a packet after which proxies and NATs end a connection. By default, a minute.
     #[serde(with = "duration")]
     pub idle_timeout: Duration,
     /// Whether the nodes write in turn, at even intervals, and always their first key. Otherwise, writer, time and key
@@ -180,7 +180,7 @@ impl Setup {
         Setup { scenario: self.scenario.speaking(dialect), ..self }
     }
 
-    /// The same setup without nodes that do not exist, and without faults and quotas that cannot happen.
+    /// Removes nonexistent nodes from the faults and quotas, and then the faults and quotas that cannot happen.
     pub(crate) fn without_the_impossible(self) -> Setup {
         let Setup { scenario, mut hosts } = self;
         if let Some(hosts) = &mut hosts {
@@ -218,7 +218,7 @@ impl Hosts {
             return Err(ScenarioError::new("hosts.write_rate is out of order; sort its entries by at".to_string()));
         }
         if self.idle_timeout.is_zero() {
-            return Err(ScenarioError::new("hosts.idle_timeout is 0s, allowed: more than that".to_string()));
+            return Err(ScenarioError::new("hosts.idle_timeout is 0s, allowed: above 0".to_string()));
         }
         (1..).zip(&self.quotas).try_for_each(|(number, quota)| {
             quota.validate(scenario).map_err(|error| ScenarioError::new(format!("quota {number}: {error}")))

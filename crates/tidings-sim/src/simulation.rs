@@ -65,27 +65,27 @@ pub(crate) fn run_on(scenario: &Scenario, hosts: Option<&Hosts>, options: RunOpt
     simulation.run()
 }
 
-/// As [`run`], but a panic ends the run as a violation.
+/// Like [`run`], but reports a panic as a violation.
 pub(crate) fn run_and_catch(setup: &Setup) -> Result<Report, ScenarioError> {
     let mut simulation = Simulation::new(&setup.scenario, setup.hosts.as_ref())?;
     simulation.catches_panics = true;
     simulation.run()
 }
 
-/// As [`run`], and lets `tap` look at each node that something has happened to.
+/// Like [`run`], but calls `tap` after each step with the node that the step affected.
 pub(crate) fn run_with_tap<'a>(scenario: &'a Scenario, tap: Tap<'a>) -> Result<Report, ScenarioError> {
     let mut simulation = Simulation::new(scenario, None)?;
     simulation.tap = Some(tap);
     simulation.run()
 }
 
-/// Looks at a node after each step.
+/// A callback that inspects a node after each step.
 type Tap<'a> = &'a mut dyn FnMut(&World, usize);
 
-/// The longest payload of a datagram that a node may encrypt in 1,200 bytes.
+/// The largest datagram payload that still fits in 1,200 bytes after encryption.
 const MAX_DATAGRAM_BYTES: usize = 1_160;
 
-/// Between ideal hosts, datagrams pass on all links for three of four seeds; for the others, some links drop them.
+/// Configures the world's hosts and datagrams. With ideal hosts, one seed in four gets links that drop datagrams.
 fn equip(world: &mut World, scenario: &Scenario, hosts: Option<&Hosts>) {
     if !scenario.tls && hosts.is_none_or(|hosts| hosts.datagrams) {
         world.set_max_datagram_bytes(MAX_DATAGRAM_BYTES);
@@ -114,7 +114,7 @@ fn place_middleboxes(world: &mut World, scenario: &Scenario, hosts: &Hosts) {
 /// The delay of a late datagram. With its latency, it stays within the two minutes that RFC 8085 says to expect.
 const LATE_BY: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(118);
 
-/// Lets the UDP ports of this share of the hosts lead elsewhere: one in four back to the sender.
+/// Misdirects the datagrams for this fraction of the hosts: a quarter back to the sender, the rest to another host.
 fn misdirect(world: &mut World, scenario: &Scenario, share: f64) {
     let mut random = Random::from_seed(scenario.seed.rotate_left(8) ^ 0xd17e);
     for host in 0..scenario.nodes {
@@ -132,45 +132,45 @@ struct Simulation<'a> {
     world: World,
     checker: Checker,
     measure: Measure,
-    /// Measures what only realistic hosts show.
+    /// Measures resource usage. `None` on ideal hosts.
     meter: Option<Meter>,
-    /// The users' chance.
+    /// The random source for the users' writes, and for the targets of lies.
     random: Random,
     plan: Vec<(Instant, Action)>,
-    /// Nodes that are told to leave and have not finished.
+    /// The nodes that have started to leave and not finished yet.
     leaving: BTreeSet<usize>,
-    /// Who refuses a name to another than this node.
+    /// The reported name conflicts: the node that refused a name, and the run that holds the name there.
     refusing: BTreeSet<(usize, NodeId)>,
-    /// The processes beside the scenario's own nodes.
+    /// The processes that faults have added to the scenario's nodes.
     guests: BTreeMap<Guest, Visit>,
-    /// Hosts of guests that will not come again, and when nobody may know them any more.
+    /// The hosts of guests that will not return, each with the time at which it can be removed.
     retiring: Vec<(Instant, usize)>,
-    /// What one stranger may do; `None`: more is wrong than that.
+    /// The checker of the rule about lies. `None` if the rule does not apply to the scenario.
     words: Option<Words>,
-    /// What nodes that end, come and go, or are invented may do; `None`: more is wrong than that.
+    /// The checker of the precedence rule. `None` if the rule does not apply to the scenario.
     precedence: Option<Precedence>,
     days: Days,
     next_write: Instant,
     staleness: Vec<Staleness>,
     last_writer: usize,
     next_message: Instant,
-    /// The chance of those who send messages.
+    /// The random source for the users' messages.
     senders: Random,
-    /// Messages from this number on have to arrive.
+    /// The number of the first message that must be delivered.
     must_arrive: usize,
     converged_at: Option<Instant>,
-    /// Nothing can be wrong with anybody for long: a running node that is declared dead is a violation.
+    /// Whether the faults are so mild that declaring any running node dead is a violation.
     is_undisturbed: bool,
-    /// Nothing is wrong but that some nodes are starved: the others must not declare each other dead.
+    /// Whether quotas are the only faults, so that nodes without a quota must not declare each other dead.
     spares_the_healthy: bool,
-    /// Nothing is wrong but that nodes leave.
+    /// Whether graceful leaves are the only faults, so that no node may be declared dead.
     says_goodbye: bool,
     node_hours: f64,
-    /// How often a node has moved.
+    /// The number of address changes so far.
     moves: usize,
-    /// The node that is to be recorded.
+    /// The node to record.
     recorded: Option<usize>,
-    /// A panic is a violation.
+    /// Whether a panic is caught and reported as a violation.
     catches_panics: bool,
     tap: Option<Tap<'a>>,
 }
@@ -214,7 +214,7 @@ impl<'a> Simulation<'a> {
         plan.sort_by_key(|(at, _)| *at);
         let is_watched = scenario.checks != Checks::Off;
         let is_fed = starved.is_empty();
-        // A heartbeat reaches a node through others, so most of them have to pass it on in time.
+        // Heartbeats are relayed by other nodes, so most nodes must be able to forward them in time.
         let are_few_starved = scenario.protocol.dialect == Dialect::Tidings || starved.len() * 3 <= scenario.nodes;
         let mut simulation = Simulation {
             scenario,
@@ -260,7 +260,7 @@ impl<'a> Simulation<'a> {
             let caught = catch_unwind(AssertUnwindSafe(|| self.phases(&mut rounds_to_heal)));
             caught.unwrap_or_else(|panic| {
                 let text = panic.downcast_ref::<String>().map(String::as_str);
-                let text = text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("without a text");
+                let text = text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no panic message");
                 Err(Violation { at: self.world.now(), rule: Rule::Panic, message: text.to_string() })
             })
         } else {
@@ -283,7 +283,7 @@ impl<'a> Simulation<'a> {
         self.days.growth(self.world.now())
     }
 
-    /// Boots the nodes; then faults and users do what they do.
+    /// Starts the nodes, and runs the faults and the workload for the scenario's duration.
     fn safety(&mut self) -> Result<(), Violation> {
         let end = Instant::ZERO + self.scenario.duration;
         let mut plan = std::mem::take(&mut self.plan).into_iter().peekable();
@@ -316,7 +316,7 @@ impl<'a> Simulation<'a> {
         self.checker.sweep(&self.world)
     }
 
-    /// All faults end, and the nodes must agree in time. Gives the rounds they took.
+    /// Ends all faults, and checks that the nodes agree within the time limit. Returns the number of rounds needed.
     fn liveness(&mut self) -> Result<f64, Violation> {
         (self.next_write, self.next_message) = (Instant::FAR_FUTURE, Instant::FAR_FUTURE);
         let latency = Latency { tail: 0.0, ..self.scenario.link.latency };
@@ -351,7 +351,8 @@ impl<'a> Simulation<'a> {
         }
     }
 
-    /// An operator reads that a name is refused to its node, since a stranger used it first, and has the stranger forgotten.
+    /// Acts as an operator: where a stranger or an ended run holds a name that was refused, makes the node forget the
+    /// holder.
     fn forget_usurpers(&mut self) -> Result<(), Violation> {
         for (index, holder) in std::mem::take(&mut self.refusing) {
             let is_one_of_us =
@@ -363,8 +364,8 @@ impl<'a> Simulation<'a> {
         self.news()
     }
 
-    /// How long it may take to agree: for the detector to find out who is there and who is not, for grace periods to end,
-    /// and for as many rounds as the news is packets long.
+    /// Returns the time limit for agreement. It allows for failure detection, for grace periods to expire, and for
+    /// enough rounds to transfer all state.
     fn bound(&self) -> Duration {
         let Scenario { protocol, workload, .. } = self.scenario;
         let nodes = self.scenario.nodes.max(self.world.running().count());
@@ -380,8 +381,8 @@ impl<'a> Simulation<'a> {
         detector + deletions + protocol.interval * rounds
     }
 
-    /// Whether every running node takes exactly the running nodes of its cluster for live and shows their key-values as
-    /// their users set them.
+    /// Checks that every running node considers exactly the running nodes of its cluster live, and shows their
+    /// key-values as their users set them.
     fn agreement(&self) -> Result<(), String> {
         let running: Vec<usize> = self.world.running().collect();
         for observer in &running {
@@ -391,23 +392,24 @@ impl<'a> Simulation<'a> {
             for owner in running.iter().filter(|owner| self.scenario.cluster_of(**owner) == cluster) {
                 let Some((id, run)) = self.world.node(*owner).map(|node| (node.id(), node.run())) else { continue };
                 let Some(position) = live.iter().position(|live| live == id) else {
-                    return Err(format!("node {observer} does not take {id} for live"));
+                    return Err(format!("node {observer} does not consider {id} live"));
                 };
                 live.swap_remove(position);
-                // Of two processes with one id the other one may count here for a while, and nothing that this one writes.
+                // If two processes had this id, the observer may still follow the other one and ignore this one's
+                // writes.
                 let counts = node.member(self.world.local_now(*observer), id.name()).and_then(|member| member.run);
                 if counts.is_some_and(|other| other != run) {
-                    return Err(format!("node {observer} takes another process for {id}"));
+                    return Err(format!("node {observer} follows another process with the id {id}"));
                 }
                 let shown = node.node_state(id).into_iter().flat_map(|state| state.iter());
                 let shown = shown.map(|(key, value)| (key, &*value.value));
-                // What is about to go may be gone at the owner and not here, or the other way.
+                // A key close to its expiry may be gone at the owner but not at the observer, or vice versa.
                 let slack = self.scenario.protocol.grace + Duration::from_secs(5);
                 let compared = self.checker.history.compare(id, self.world.local_now(*owner), slack, shown);
                 compared.map_err(|message| format!("node {observer}: {message}"))?;
             }
             if let Some(id) = live.first() {
-                return Err(format!("node {observer} takes {id} for live, which does not run"));
+                return Err(format!("node {observer} considers {id} live, but it is not running"));
             }
         }
         Ok(())
@@ -415,7 +417,7 @@ impl<'a> Simulation<'a> {
 
     // ---- time ----
 
-    /// Lets time pass, with all that happens, is written, and is sampled in it.
+    /// Advances the time to `until`, with all events, writes, messages and samples on the way.
     fn advance(&mut self, until: Instant) -> Result<(), Violation> {
         loop {
             let sample = self.next_sample();
@@ -456,7 +458,7 @@ impl<'a> Simulation<'a> {
         }
     }
 
-    /// Once a round: measures, and holds the nodes against the rules that take a look at all of them.
+    /// Takes the measurements of a round, and checks the rules that concern the whole cluster.
     fn sample(&mut self) -> Result<(), Violation> {
         let running: Vec<usize> = self.world.running().collect();
         self.measure.sample(self.world.now(), &running, self.world.traffic().bytes);
@@ -481,7 +483,7 @@ impl<'a> Simulation<'a> {
         self.words()
     }
 
-    /// While strangers lie, and after: that it hurts few, and for a short time.
+    /// Checks that a stranger's lies affect only a few nodes, and that the cluster agrees again soon afterwards.
     fn words(&mut self) -> Result<(), Violation> {
         let Some(words) = &mut self.words else { return Ok(()) };
         let now = self.world.now();
@@ -491,7 +493,7 @@ impl<'a> Simulation<'a> {
         if !is_due {
             return Ok(());
         }
-        let message = |what| format!("{what}, a while after the last stranger was gone");
+        let message = |what| format!("{what}, at the deadline for recovery from the last stranger");
         self.agreement().map_err(|what| Violation { at: now, rule: Rule::Word, message: message(what) })
     }
 
@@ -510,7 +512,7 @@ impl<'a> Simulation<'a> {
         })
     }
 
-    /// Takes what the nodes tell.
+    /// Collects the nodes' responses and events, and passes them to the checks and measurements.
     fn news(&mut self) -> Result<(), Violation> {
         self.responses()?;
         for (index, event) in self.world.take_events() {
@@ -523,14 +525,14 @@ impl<'a> Simulation<'a> {
                 precedence.event(&self.world, &self.checker.runs, index, &event.kind)?;
             }
             if self.says_goodbye && matches!(event.kind, EventKind::NodeDied { .. }) {
-                let message = format!("node {index} tells: {}, and all that ended had said goodbye", event.kind);
+                let message = format!("node {index} reports: {}, but nodes only left gracefully", event.kind);
                 return Err(Violation { at: self.world.now(), rule: Rule::Farewell, message });
             }
             let is_false = self.measure.event(self.world.now(), index, &event.kind);
             self.meter_event(index, &event.kind, is_false);
             let is_among_healthy = || self.measure.false_positives().among_healthy > 0;
             if is_false && (self.is_undisturbed || (self.spares_the_healthy && is_among_healthy())) {
-                let message = format!("node {index} tells: {}, and nothing is wrong with it", event.kind);
+                let message = format!("node {index} reports: {}, but that node is healthy", event.kind);
                 return Err(Violation { at: self.world.now(), rule: Rule::FalseAlarm, message });
             }
             if let EventKind::NameRefused { node, .. } = &event.kind {
@@ -543,7 +545,7 @@ impl<'a> Simulation<'a> {
         Ok(())
     }
 
-    /// Tells the meter what a node's event has changed. `is_false`: it declared a running node dead.
+    /// Updates the meter after an event of `observer`. `is_false` is set if the event declared a running node dead.
     fn meter_event(&mut self, observer: usize, kind: &EventKind, is_false: bool) {
         let Some(meter) = &mut self.meter else { return };
         if let EventKind::NodeDied { node, .. } = kind
@@ -555,7 +557,7 @@ impl<'a> Simulation<'a> {
         meter.noticed(self.world.now(), observer, |id| live.is_none_or(|live| !live.contains(id)));
     }
 
-    // ---- the end ----
+    // ---- the report ----
 
     fn report(mut self, violation: Option<Violation>, rounds_to_heal: Option<f64>, cpu_s: f64) -> Report {
         (0..self.world.len()).for_each(|index| self.world.note_view(index, true));
@@ -607,7 +609,7 @@ impl<'a> Simulation<'a> {
     }
 }
 
-/// No link is slower than this once all is healed.
+/// The maximum latency after healing.
 const QUICK: Duration = Duration::from_millis(20);
 
 #[cfg(test)]
@@ -628,7 +630,7 @@ mod tests {
         })
         .unwrap();
         assert!(ended.is_some_and(|at| at < Instant::from_secs(20)), "{ended:?}");
-        assert!(!has_second, "it crashes as soon as it has started");
+        assert!(!has_second, "node 2 must crash as soon as it starts");
     }
 
     #[test]

@@ -63,8 +63,8 @@ pub fn third_edition(seed: u64) -> Setup {
     connections::with_reuse(datagrams::with_strays(writes::with_load(setup(seed))))
 }
 
-/// Adds what chance alone brings about too seldom: late in a longer run a node, well known by then, comes back with the
-/// generation it had. Half of the time nothing was written since the start, so that the versions of both runs agree.
+/// Adds a case that random faults rarely produce: late in a long run, a well-known node restarts with the same
+/// generation. For half of the seeds there are no writes, so that both runs have the same versions.
 fn with_repeated_generation(mut scenario: Scenario) -> Scenario {
     let random = &mut Random::from_seed(!scenario.seed);
     scenario.duration = scenario.duration.max(Duration::from_secs(60));
@@ -84,7 +84,7 @@ fn with_repeated_generation(mut scenario: Scenario) -> Scenario {
     scenario
 }
 
-/// A number from one of these ranges.
+/// Returns a random number from a randomly chosen one of the inclusive `ranges`.
 fn count(random: &mut Random, ranges: &[(u64, u64)]) -> usize {
     let (low, high) = random.choose(ranges).copied().unwrap_or((1, 1));
     usize::try_from(random.between(low, high)).unwrap_or(usize::MAX)
@@ -102,7 +102,7 @@ fn workload(random: &mut Random) -> Workload {
 
 fn protocol(random: &mut Random, nodes: usize, workload: &Workload) -> Protocol {
     let defaults = Protocol::default();
-    // A digest of less than half of all nodes would let heartbeats come too seldom.
+    // If a digest held less than half of the nodes, heartbeats would arrive too rarely.
     let floor = (512 + workload.value_bytes).max(nodes * 50);
     let mut payload = || match random.index(3) {
         0 => 65_507,
@@ -228,7 +228,7 @@ fn shrink_with(setup: &Setup, budget: usize, run: impl Fn(&Setup) -> Option<Repo
     Some(best)
 }
 
-/// Setups that are a little smaller, the boldest first.
+/// Returns smaller variants of a setup to try, the largest reductions first.
 fn smaller(setup: &Setup, report: &Report) -> Vec<Setup> {
     let hosts = setup.hosts.iter().flat_map(hosts::simpler).map(|hosts| Setup { hosts, ..setup.clone() });
     let scenarios = smaller_scenarios(&setup.scenario, report).into_iter();
@@ -261,7 +261,7 @@ fn smaller_scenarios(scenario: &Scenario, report: &Report) -> Vec<Scenario> {
         });
     }
     let failed_at = Duration::from_secs_f64(report.virtual_s);
-    // What happens at that very moment may be the cause.
+    // Keep the instant of the failure, because an event at that instant may be the cause.
     with(&|s| s.duration = s.duration.min(failed_at + Duration::from_millis(1)));
     with(&|s| s.duration /= 2);
     with(&|s| s.clusters = 1);
@@ -331,7 +331,7 @@ mod tests {
         let (Setup { scenario: small, hosts }, _) = shrink_with(&large, 400, fails).unwrap();
         assert_eq!(hosts, None);
         assert_eq!((small.nodes, small.seeds, small.tls, small.faults), (2, 1, false, vec![crash.clone()]));
-        assert!(shrink_with(&Setup::default(), 400, fails).is_none(), "it does not fail");
+        assert!(shrink_with(&Setup::default(), 400, fails).is_none(), "a passing scenario is not shrunk");
     }
 
     fn fault_of(node: usize, kind: FaultKind) -> Fault {

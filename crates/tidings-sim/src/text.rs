@@ -12,7 +12,8 @@ use crate::random::Random;
 ///
 /// # Errors
 ///
-/// The text is no duration, or it has the unit `M`, which means months and is mostly written for minutes.
+/// Returns an error if the text is not a duration, or uses the unit `M`, which means months but is usually a typo for
+/// minutes.
 #[doc(hidden)]
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     match humantime::parse_duration(text) {
@@ -37,7 +38,7 @@ pub(crate) mod duration {
     }
 }
 
-/// The same, where there may be none.
+/// Optional durations as text. For `#[serde(with = ...)]`.
 pub(crate) mod optional_duration {
     use super::Duration;
     use serde::{Deserialize, Deserializer, Serializer};
@@ -59,7 +60,7 @@ pub(crate) mod optional_duration {
 /// A selection of nodes: `[0, 3]` for these indexes, `"3"` for three random nodes, `"1%"` for that percentage but at
 /// least one, or `"all"`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(untagged, expecting = "nodes are a list as [0, 3], or a text: \"3\" of them by chance, \"1%\" or \"all\"")]
+#[serde(untagged, expecting = "expected a list of nodes such as [0, 3], or a number of them: \"3\", \"1%\" or \"all\"")]
 pub enum Who {
     /// These nodes.
     Nodes(Vec<usize>),
@@ -88,7 +89,7 @@ impl Who {
         matches!(self, Who::Nodes(nodes) if nodes.is_empty())
     }
 
-    /// Checks that the nodes in `field` exist, and that there are any.
+    /// Checks that the selection in `field` names only existing nodes, and is not empty unless `may_be_empty`.
     pub(crate) fn check(&self, field: &str, nodes: usize, may_be_empty: bool) -> Result<(), String> {
         if self.is_nobody() && !may_be_empty {
             return Err(format!(
@@ -104,7 +105,7 @@ impl Who {
         Ok(())
     }
 
-    /// Forgets nodes from this one on.
+    /// Removes the indexes from `nodes` upward from an explicit list.
     pub(crate) fn keep_below(&mut self, nodes: usize) {
         if let Who::Nodes(list) = self {
             list.retain(|index| *index < nodes);
@@ -118,7 +119,7 @@ impl Who {
             Who::Nodes(list) => list.iter().copied().filter(|index| *index < nodes).collect(),
             Who::Some(Share::Count(count)) => random.sample(nodes, *count),
             Who::Some(Share::Percent(percent)) => {
-                // Of at most a few million nodes: exact.
+                // An `f64` represents any possible number of nodes exactly.
                 #[allow(clippy::cast_possible_truncation, reason = "rounded, and never above the number of nodes")]
                 let count = (percent * nodes as f64 / 100.0).round() as usize;
                 random.sample(nodes, count.clamp(1, nodes))

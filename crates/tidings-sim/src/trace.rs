@@ -8,7 +8,7 @@ use tidings_core::reconcile::Delta;
 use tidings_core::wire::tidings::{Entry, Message, Named, NodeHash, Status};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
-/// One thing that happened to one node.
+/// One entry of the trace: a step at one node.
 #[derive(Clone, Copy)]
 pub(crate) enum Note<'a> {
     Started { generation: u64 },
@@ -32,10 +32,10 @@ pub(crate) enum Note<'a> {
     Overflowed,
 }
 
-/// The history of one run. The hash stands for every step of it, packets and all.
+/// The history of one run. The hash covers every step, including the bytes of all packets.
 pub(crate) struct Trace {
     hash: Xxh3,
-    /// Where a note's text is written to be hashed; kept, so that it is not made anew each time.
+    /// A buffer for hashing the text of notes, reused to avoid allocations.
     text: String,
     sink: Option<Box<dyn Write + Send>>,
 }
@@ -66,7 +66,7 @@ impl Trace {
             place.copy_from_slice(&number.to_le_bytes());
         }
         self.hash.update(&bytes);
-        // What a node shows would hide what happens.
+        // Hash views but do not print them: they would drown out the steps.
         if let Some(sink) = self.sink.as_mut().filter(|_| !matches!(note, Note::Shows { .. })) {
             // A trace that cannot be written must not change the run.
             let _ = writeln!(sink, "{now:?} {node:>4} {note}");
@@ -75,7 +75,7 @@ impl Trace {
 }
 
 impl Note<'_> {
-    /// What the note stands for in the hash; its text, if it has one, is written to `buffer`.
+    /// Returns the three numbers that represent the note in the hash. `buffer` is scratch space for hashing its text.
     fn numbers(&self, buffer: &mut String) -> (u64, u64, u64) {
         let mut text = |what: &dyn fmt::Display| {
             buffer.clear();
@@ -147,10 +147,10 @@ impl fmt::Display for Note<'_> {
     }
 }
 
-/// The first byte of a further datagram of a reply, which holds no packet.
+/// The first byte of a continuation datagram of a reply, which contains no packet.
 pub(crate) const PART: u8 = 0x47;
 
-/// How many bytes of a datagram stand before its packet: kind and number, and the reader's hash or a token.
+/// Returns the length of a datagram's header: its kind and number, and the recipient's hash or a token.
 pub(crate) fn header_len(datagram: &[u8]) -> usize {
     match datagram.first() {
         Some(0x07) => 7,
@@ -159,7 +159,7 @@ pub(crate) fn header_len(datagram: &[u8]) -> usize {
     }
 }
 
-/// A datagram as one readable line.
+/// Formats a datagram as one readable line.
 struct DatagramText<'a>(&'a [u8]);
 
 impl fmt::Display for DatagramText<'_> {
@@ -225,8 +225,8 @@ fn write_delta(f: &mut fmt::Formatter<'_>, delta: &Delta) -> fmt::Result {
     Ok(())
 }
 
-/// A message of the dialect between nodes of ours. Nodes are named by the first half of their hash; who introduces itself
-/// shows both that and its name.
+/// Formats a message in the dialect of tidings nodes. A node appears as the first half of its hash, or as its id if the
+/// entry contains that.
 fn write_message(f: &mut fmt::Formatter<'_>, len: usize, message: &Message) -> fmt::Result {
     let named = |node: &Named| match node {
         Named::Id(id) => id.to_string(),

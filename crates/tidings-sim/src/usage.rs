@@ -17,12 +17,12 @@ use crate::world::World;
 const BEFORE: Duration = Duration::from_secs(20);
 /// The time between the end of the last quota and [`HostReport::after`].
 const RECOVERY: Duration = Duration::from_secs(10);
-/// The ages of values are taken at about so many nodes, so that large clusters stay cheap.
+/// The approximate number of nodes at which the ages of values are sampled, so that large clusters stay cheap.
 const READERS: usize = 50;
 
 /// The results of a run on [`Hosts`]. A node is *starved* if any quota names it, and *healthy* otherwise.
 ///
-/// Spans consist of whole gossip rounds, and leave out the time to heal. One without a round is `None`.
+/// Each span consists of whole gossip rounds and excludes the time to heal. A span without a round is `None`.
 #[derive(Clone, Debug, Default, Serialize)]
 #[non_exhaustive]
 pub struct HostReport {
@@ -46,13 +46,13 @@ pub struct HostReport {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct FalseDeaths {
-    /// A healthy node, by a healthy one.
+    /// How often a healthy node was declared dead by a healthy node.
     pub healthy_by_healthy: u64,
-    /// A healthy node, by a starved one.
+    /// How often a healthy node was declared dead by a starved node.
     pub healthy_by_starved: u64,
-    /// A starved node, by a healthy one.
+    /// How often a starved node was declared dead by a healthy node.
     pub starved_by_healthy: u64,
-    /// A starved node, by a starved one.
+    /// How often a starved node was declared dead by a starved node.
     pub starved_by_starved: u64,
 }
 
@@ -68,7 +68,7 @@ pub struct Crash {
     pub known_after_s: Option<f64>,
 }
 
-/// What the nodes spent in a span of time. Rates are per second.
+/// The resources that the nodes used in a span of time. Rates are per second.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct Usage {
@@ -76,7 +76,7 @@ pub struct Usage {
     pub seconds: f64,
     /// The connections that a node dialled, on average.
     pub connections_per_s: f64,
-    /// The same for the node that dialled the most.
+    /// The connections dialled by the node that dialled the most.
     pub most_connections_per_s: f64,
     /// The TLS handshakes without a ticket that a node began, on average.
     pub full_handshakes_per_s: f64,
@@ -86,7 +86,7 @@ pub struct Usage {
     pub wire_packets_per_s: f64,
     /// The processor time that a node took, on average, in percent of a core.
     pub processor_percent: f64,
-    /// The time since the last write of another node that a node shows, taken each round.
+    /// The age of the newest write that a node shows of each other node, sampled every round.
     pub value_age_s: Percentiles,
 }
 
@@ -99,7 +99,7 @@ pub(crate) struct Meter {
     /// The whole run, and before, during and after the quotas.
     spans: [Span; 4],
     sampled_at: Instant,
-    /// What each host had spent by then.
+    /// The total usage of each host at `sampled_at`.
     spent: BTreeMap<usize, Spent>,
 }
 
@@ -116,7 +116,7 @@ struct Unnoticed {
 struct Span {
     from: Instant,
     to: Instant,
-    /// The time that was measured, and the same multiplied by the running nodes.
+    /// The measured time. `node_seconds` is that time multiplied by the number of running nodes.
     seconds: f64,
     node_seconds: f64,
     spent: BTreeMap<usize, Spent>,
@@ -141,7 +141,7 @@ impl Meter {
         }
     }
 
-    /// Counts that `observer` has declared `subject` dead, which runs.
+    /// Counts that `observer` has declared the running node `subject` dead.
     pub(crate) fn false_death(&mut self, observer: usize, subject: usize) {
         let deaths = &mut self.false_deaths;
         *match (self.starved.contains(&subject), self.starved.contains(&observer)) {
@@ -152,7 +152,7 @@ impl Meter {
         } += 1;
     }
 
-    /// A node is about to crash.
+    /// Starts timing the detection of a crash. Call this just before `node` crashes.
     pub(crate) fn crash(&mut self, world: &World, measure: &Measure, node: usize) {
         let Some(victim) = world.node(node) else { return };
         let hash = |node: &Node| hash_of(&node.config().cluster_id, node.id()).0;
@@ -166,7 +166,7 @@ impl Meter {
         self.noticed(world.now(), node, |_| true);
     }
 
-    /// `observer` is no longer waited for by the crashes of the ids that `is_gone` holds for.
+    /// Records that `observer` has noticed the crashes of all ids for which `is_gone` returns `true`.
     pub(crate) fn noticed(&mut self, now: Instant, observer: usize, is_gone: impl Fn(&NodeId) -> bool) {
         for Unnoticed { crash, id, at, by } in &mut self.crashes {
             if by.contains(&observer) && is_gone(id) && by.remove(&observer) && by.is_empty() {
@@ -210,7 +210,7 @@ impl Meter {
     }
 }
 
-/// How old the values are that nodes show of the others that have written.
+/// Returns the age of the newest write that each sampled node shows of each other writer.
 fn ages(world: &World, measure: &Measure, running: &[usize]) -> Vec<Duration> {
     let nodes = || running.iter().filter_map(|index| world.node(*index));
     let writers: Vec<&Node> = nodes().filter(|node| measure.written_at(node.id(), u64::MAX).is_some()).collect();

@@ -91,19 +91,19 @@ pub struct World {
     traffic: Traffic,
     news: Vec<(usize, Event)>,
     responses: Vec<(usize, Response)>,
-    /// The first packet that cost more than it may.
+    /// The first violation of the limit on work per packet.
     too_dear: Option<invariants::Violation>,
     max_datagram_bytes: usize,
     detects_refusals: bool,
     reuses_connections: bool,
     middleboxes: BTreeMap<usize, Middlebox>,
-    /// Hosts have processors and TCP; see [`World::use_realistic_hosts`].
+    /// Whether hosts have processors and TCP; see [`World::use_realistic_hosts`].
     is_realistic: bool,
     has_key: bool,
     /// See [`World::last_established`].
     last_established: BTreeMap<NodeId, Instant>,
     processors: Vec<Processor>,
-    /// The node whose user has just got its turn.
+    /// The node whose user got the processor in the last step.
     user: Option<usize>,
 }
 
@@ -153,7 +153,7 @@ impl World {
         self.trace.write_to(sink);
     }
 
-    // ---- what is ----
+    // ---- state ----
 
     /// The current time of the world.
     #[must_use]
@@ -223,7 +223,7 @@ impl World {
         self.hosts.get(index).map_or(self.now, |host| host.clock.read(self.now))
     }
 
-    /// When a node's process last went on after a pause.
+    /// Returns when a node's process last resumed after a pause.
     pub(crate) fn resumed_at(&self, index: usize) -> Instant {
         self.hosts.get(index).map_or(Instant::ZERO, |host| host.resumed_at)
     }
@@ -259,7 +259,7 @@ impl World {
         self.trace.hash()
     }
 
-    /// Adds to the trace what a node shows of itself, and of the others if `with_members`.
+    /// Adds a node's counters to the trace hash, and its snapshot too if `with_members`.
     pub(crate) fn note_view(&mut self, index: usize, with_members: bool) {
         let now = self.local_now(index);
         let Some(node) = self.hosts.get(index).and_then(Host::node) else { return };
@@ -269,7 +269,7 @@ impl World {
         }
     }
 
-    /// The first packet that cost a node more than it may, if there was one.
+    /// Returns the first violation of the limit on work per packet, if any.
     pub(crate) fn too_dear(&self) -> Option<&invariants::Violation> {
         self.too_dear.as_ref()
     }
@@ -305,9 +305,9 @@ impl World {
         while self.step(until).is_some() {}
     }
 
-    // ---- what happens ----
+    // ---- events ----
 
-    /// Lets it happen, and gives the node that it happened to.
+    /// Dispatches an event. Returns the node that handled it, or `None` if no process did.
     fn happen(&mut self, event: SimEvent) -> Option<usize> {
         let node = match event {
             SimEvent::Timer { node, .. } | SimEvent::User(node) => node,
@@ -336,7 +336,7 @@ impl World {
         None
     }
 
-    /// A running process handles an input.
+    /// Makes a running process handle an input. Returns `node`, unless the input was stale.
     fn handle(&mut self, node: usize, event: SimEvent) -> Option<usize> {
         let has_happened = match event {
             SimEvent::Timer { setting, .. } => self.wake(node, setting),
@@ -385,7 +385,7 @@ impl World {
         Some(())
     }
 
-    /// Takes out what a node has to say, and sets its timer.
+    /// Sends a node's pending packets, collects its events and responses, and sets its timer.
     fn drain(&mut self, index: usize) {
         while let Some(transmit) = self.hosts[index].node_mut().and_then(|node| node.poll_transmit()) {
             let Transmit { exchange, to, tls_name, packet, .. } = transmit;
@@ -412,11 +412,11 @@ impl World {
         self.arm(index);
     }
 
-    /// Dials an address, whoever is there.
+    /// Dials the host that is reached at `to`.
     fn open(&mut self, from: usize, to: &Address, dial: Dial) {
         match self.listeners.at(to, &mut self.random).filter(|to| *to < self.hosts.len()) {
             Some(to) => self.dial(from, to, dial),
-            // No such host: the name is not resolved, or the network has no route.
+            // No host has the address, as if the name did not resolve or there were no route.
             None => {
                 let host = &mut self.hosts[from];
                 let now = host.clock.read(self.now);

@@ -10,20 +10,20 @@ use crate::fault::FaultKind;
 use crate::scenario::Scenario;
 use crate::world::World;
 
-/// How long a run may be known after its end.
+/// Limits on how long nodes may remember a run after it has ended.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Ages {
-    /// `None`: more is lost than the dialect bears, and a death may be found late.
+    /// The maximum time. `None` if the loss is too high for the dialect, so that deaths may be detected late.
     longest: Option<Duration>,
-    /// How long the last news of a run may take to come around.
+    /// The time allowed for the last news of a run to spread.
     news: Duration,
-    /// All clocks run at one rate, so that a silence is as long at every node.
+    /// Whether all clocks run at the same rate, so that the silences that nodes report can be checked exactly.
     is_exact: bool,
 }
 
 impl Ages {
-    /// A grace period, and a few rounds and broken exchanges for the last news to come around. `None`: strangers make up
-    /// runs, and nothing can be said.
+    /// Allows a grace period, plus a few rounds and failed exchanges for the last news to spread. Returns `None` if the
+    /// scenario has strangers, who may invent runs.
     pub(crate) fn new(scenario: &Scenario) -> Option<Ages> {
         const TRANSIT_ROUNDS: u32 = 10;
         const BROKEN_EXCHANGES: Duration = Duration::from_secs(30);
@@ -31,47 +31,45 @@ impl Ages {
         let is_stranger = |kind: &FaultKind| matches!(kind, FaultKind::Stranger { .. });
         let makes_up_runs = scenario.faults.iter().any(|fault| is_stranger(&fault.kind));
         let has_slow_clocks = scenario.faults.iter().any(|fault| matches!(fault.kind, FaultKind::ClockSkew { .. }));
-        // A clock that is a fifth too slow, beside those of the nodes that it passed through.
+        // Allow for a clock that is 20 % slow, and for the clocks of the nodes that relayed the news.
         let grace = scenario.protocol.dead_grace.mul_f64(if has_slow_clocks { 1.6 } else { 1.0 });
         let news = scenario.protocol.interval * TRANSIT_ROUNDS + BROKEN_EXCHANGES;
         let longest = (scenario.link.loss <= MOST_LOSS).then_some(grace + news);
         (!makes_up_runs).then_some(Ages { longest, news, is_exact: !has_slow_clocks })
     }
 
-    /// Looks at whom a node knows.
+    /// Checks the runs that the node `index` knows.
     ///
     /// # Errors
-    /// It knows a run that ended too long ago, or takes one to have lived later than it did.
+    /// Returns an error if the node knows a run that ended too long ago, or believes that a run was live after its end.
     pub(crate) fn check(&self, world: &World, runs: &Runs, index: usize) -> Result<(), String> {
         let Some(node) = world.node(index) else { return Ok(()) };
-        // After a pause it has first to be woken.
+        // Skip a node whose timer is overdue, as after a pause: it has not expired its entries yet.
         if node.poll_timeout().is_some_and(|deadline| deadline <= world.local_now(index)) {
             return Ok(());
         }
         let is_over = |id: &NodeId, longest: Duration| match runs.ended(id) {
             Some(ended) => world.now() > ended + longest,
-            // Nothing is remembered of a run whose grace period is long over.
+            // The checker itself forgets runs long after their grace period.
             None => !runs.is_running(id),
         };
-        // After a long pause it reads first what waited for it, from runs that may have ended since.
+        // After a long pause, a node first reads queued packets, whose senders may have ended since.
         if let Some(longest) = self.longest.filter(|_| world.now() > world.resumed_at(index) + self.news)
             && let Some((id, _)) = node.heartbeats().find(|(id, _)| is_over(id, longest))
         {
-            return Err(format!("it knows {id}, which ended {:?}; nobody may after {longest:?}", runs.ended(id)));
+            return Err(format!("still knows {id}, which ended at {:?}; the limit is {longest:?}", runs.ended(id)));
         }
         if !self.is_exact {
             return Ok(());
         }
         for member in node.snapshot(world.local_now(index)).members {
             let (Some(silent_for), Some(ended)) = (member.silent_for, runs.ended(&member.id)) else { continue };
-            // No acceptor can tell a connection that a kernel completes for an ended process from any other.
+            // A kernel can complete a connection after its process has ended, and the acceptor cannot detect that.
             let ended = world.last_established(&member.id).map_or(ended, |established| established.max(ended));
             let silence = world.now().saturating_duration_since(ended);
             if silent_for < silence {
                 let id = &member.id;
-                return Err(format!(
-                    "it takes {id} to have been silent for {silent_for:?}, and it has been for {silence:?}"
-                ));
+                return Err(format!("reports {id} as silent for {silent_for:?}, but that run ended {silence:?} ago"));
             }
         }
         Ok(())

@@ -5,41 +5,41 @@ use std::time::Duration;
 
 use tidings_core::{Instant, Lifetime, NodeId};
 
-/// What every node was told. Each value ever written says which write it is, so that no two are alike.
+/// The writes of every node's user. Each value starts with the number of its write, so all values are unique.
 #[derive(Debug, Default)]
 pub(crate) struct History {
     owners: BTreeMap<NodeId, Owner>,
     writes: u64,
-    /// Names of which several processes run at a time, or of which strangers lie.
+    /// Names that several processes use at the same time, or that strangers lie about.
     doubtful_names: BTreeSet<String>,
-    /// Names in which strangers set keys.
+    /// Names under which liars may forge keys.
     slandered_names: BTreeSet<String>,
 }
 
 #[derive(Debug, Default)]
 struct Owner {
-    /// Every write of every run with this id.
+    /// The key and value of every write under this id, by write number.
     written: BTreeMap<u64, (String, String)>,
-    /// What the present run was told.
+    /// The key-values that the current run should have.
     told: BTreeMap<String, Told>,
-    /// Two runs had this id, so that for a while its peers know more of it than it does.
+    /// Whether two runs have used this id, so that peers may for a while hold data that the current run lacks.
     is_doubtful: bool,
 }
 
 #[derive(Debug)]
 struct Told {
     value: String,
-    /// When it goes by itself, by its owner's clock.
+    /// The expiry time, on the owner's clock.
     until: Instant,
 }
 
-/// Which write a value comes from.
+/// Parses the number of the write that produced `value`.
 pub(crate) fn write_of(value: &str) -> Option<u64> {
     value.split(':').next()?.parse().ok()
 }
 
 impl History {
-    /// A value for the next write, of about `len` bytes.
+    /// Returns a unique value of about `len` bytes for the next write.
     pub(crate) fn next_value(&mut self, len: usize) -> String {
         self.writes += 1;
         let number = format!("{}:", self.writes);
@@ -47,7 +47,7 @@ impl History {
         number + &"v".repeat(padding)
     }
 
-    /// A run of a node begins.
+    /// Records the start of a run, which has no keys yet.
     pub(crate) fn begin(&mut self, id: &NodeId) {
         let is_second = self.owners.contains_key(id);
         let owner = self.owners.entry(id.clone()).or_default();
@@ -55,7 +55,7 @@ impl History {
         owner.is_doubtful |= is_second;
     }
 
-    /// A run goes by another id from now on. What it was told is what the other is told; the rest of the old id's is over.
+    /// Records that a run has changed its id. The expected key-values move to the new id.
     pub(crate) fn moved(&mut self, old: &NodeId, new: &NodeId) {
         let Some(owner) = self.owners.get_mut(old) else { return };
         let told = std::mem::take(&mut owner.told);
@@ -63,7 +63,7 @@ impl History {
         self.owners.insert(new.clone(), moved);
     }
 
-    /// A node's user has set a key at `now` of its own clock.
+    /// Records that a node's user has set a key, at `now` on the node's clock.
     pub(crate) fn set(
         &mut self,
         id: &NodeId,
@@ -85,21 +85,21 @@ impl History {
         }
     }
 
-    /// A node's user has deleted a key.
+    /// Records that a node's user has deleted a key.
     pub(crate) fn delete(&mut self, id: &NodeId, key: &str) {
         if let Some(owner) = self.owners.get_mut(id) {
             owner.told.remove(key);
         }
     }
 
-    /// A key that is there goes at `until`, by its owner's clock.
+    /// Records that an existing key expires at `until`, on its owner's clock.
     pub(crate) fn delete_after(&mut self, id: &NodeId, key: &str, until: Instant) {
         if let Some(told) = self.owners.get_mut(id).and_then(|owner| owner.told.get_mut(key)) {
             told.until = until;
         }
     }
 
-    /// A second process with this node's id was told this. The truth is what the first one was told.
+    /// Records a write at a second process with the same id. Peers may show the value, but are not expected to.
     pub(crate) fn set_at_clone(&mut self, id: &NodeId, key: &str, value: &str) {
         let owner = self.owners.entry(id.clone()).or_default();
         if let Some(write) = write_of(value) {
@@ -107,23 +107,23 @@ impl History {
         }
     }
 
-    /// Several processes of this name run at a time: its peers may know more of each than it does itself.
+    /// Marks a name as doubtful: peers may hold data under this name that its process never wrote.
     pub(crate) fn doubt(&mut self, name: &str) {
         self.doubtful_names.insert(name.to_string());
     }
 
-    /// Strangers set keys in this name.
+    /// Marks a name as doubtful, and allows forged values under it.
     pub(crate) fn slander(&mut self, name: &str) {
         self.doubt(name);
         self.slandered_names.insert(name.to_string());
     }
 
-    /// A run whose key-values nobody may have any more.
+    /// Discards the writes of a run that all nodes must have forgotten by now.
     pub(crate) fn forget(&mut self, id: &NodeId) {
         self.owners.remove(id);
     }
 
-    /// Whether its peers may know of its name what its present run does not.
+    /// Returns whether peers may hold data under this id or name that the current run never wrote.
     pub(crate) fn is_doubtful(&self, id: &NodeId) -> bool {
         self.owners.get(id).is_some_and(|owner| owner.is_doubtful) || self.is_name_doubtful(id.name())
     }
@@ -132,7 +132,7 @@ impl History {
         self.doubtful_names.contains(name)
     }
 
-    /// Whether the node with this id was ever told this, or a stranger may have said so.
+    /// Returns whether this key-value was ever written under `id`, or may have been forged by a liar.
     pub(crate) fn has_written(&self, id: &NodeId, key: &str, value: &str) -> bool {
         if self.slandered_names.contains(id.name()) && write_of(value).is_none() {
             return true;
@@ -141,11 +141,11 @@ impl History {
         written.is_some_and(|(k, v)| k == key && v == value)
     }
 
-    /// Compares what is shown of a node's key-values with what it was told, at `now` of its own clock. What goes by
-    /// itself may go up to `slack` late, or be gone so much early.
+    /// Compares `shown` with the expected key-values of `id`, at `now` on the owner's clock. Keys may expire up to
+    /// `slack` early or late.
     ///
     /// # Errors
-    /// The first key that is lost, left over, or has an old value.
+    /// Returns an error for the first key that is missing, left over or outdated.
     pub(crate) fn compare<'a>(
         &self,
         id: &NodeId,
@@ -162,11 +162,11 @@ impl History {
                 return Err(format!("key {key:?} of {id} is {shown:?} and should be {:?}", told.value));
             }
             if let Some(shown) = shown.filter(|_| told.until + slack <= now) {
-                return Err(format!("key {key:?} of {id} is {shown:?} and should be gone since {:?}", told.until));
+                return Err(format!("key {key:?} of {id} is {shown:?} but expired at {:?}", told.until));
             }
         }
         match shown.keys().find(|key| !told.contains_key(**key)) {
-            Some(key) => Err(format!("key {key:?} of {id} is shown, which was deleted or never set")),
+            Some(key) => Err(format!("key {key:?} of {id} is shown, but was deleted or never set")),
             None => Ok(()),
         }
     }

@@ -29,29 +29,30 @@ use replay::Replay;
 pub(crate) use runs::Runs;
 pub(crate) use word::Words;
 
-/// In a large run so many nodes are watched.
+/// The maximum number of nodes that sampled checks watch.
 const MAX_WATCHED: usize = 32;
-/// A look at a whole node costs time in proportion to the key-values it knows; now and then, so that it stays bounded.
+/// The average number of entries checked per step. Checking a node takes time in proportion to its key-values, so
+/// larger nodes are checked less often.
 const ENTRIES_A_STEP: f64 = 8.0;
-/// What it costs however few there are, in entries.
+/// The fixed cost of checking a node, in entries.
 const ENTRIES_A_LOOK: usize = 24;
 
-/// Watches a run.
+/// Checks the nodes of a run against the rules.
 #[derive(Debug)]
 pub(crate) struct Checker {
     checks: Checks,
-    /// The nodes that are watched.
+    /// The nodes that are checked, by index.
     watched: BTreeMap<usize, Watched>,
-    /// The indexes of nodes that there are, running or not.
+    /// The sorted indexes of all nodes that have not been retired, running or not.
     present: Vec<usize>,
-    /// Owners as they were when their processes ended: what others may still say of them.
+    /// The final states of ended runs, against which other nodes' replicas are checked.
     remains: BTreeMap<NodeId, Node>,
     pub(crate) runs: Runs,
-    /// How long the ended are known; `None`: nothing can be said.
+    /// The limits of the age rule. `None` if the rule does not apply to the scenario.
     ages: Option<Ages>,
-    /// Somebody lies, so that copies may have to go back.
+    /// Whether the scenario has liars, so that replicas may have to roll back.
     has_liars: bool,
-    /// The probability of a look at a whole node, at each step.
+    /// The probability that a step checks the whole node.
     look: f64,
     random: Random,
     pub(crate) history: History,
@@ -92,14 +93,14 @@ impl Checker {
         }
     }
 
-    /// A node's process begins, which had been this one before.
+    /// Records the start of a process. `before` is the final state of the previous process on that host.
     pub(crate) fn begin(&mut self, index: usize, id: &NodeId, before: Option<Node>) {
         self.history.begin(id);
         self.runs.begin(id);
         if let Err(place) = self.present.binary_search(&index) {
             self.present.insert(place, index);
         }
-        // Guests are watched as long as there is room.
+        // Guests are watched only while there is room.
         if self.watched.contains_key(&index) || (self.checks != Checks::Off && self.watched.len() < MAX_WATCHED) {
             self.watched.insert(index, Watched::default());
         }
@@ -108,12 +109,13 @@ impl Checker {
         }
     }
 
-    /// A node's process has ended.
+    /// Records the end of a process.
     pub(crate) fn end(&mut self, now: Instant, id: &NodeId) {
         self.runs.end(now, id);
     }
 
-    /// A process goes by another id from now on, since it has another address. It was this.
+    /// Records that a process has moved to a new address, and so has the id `new`. `before` is its state before the
+    /// move.
     pub(crate) fn moved(&mut self, now: Instant, index: usize, before: Node, new: &NodeId) {
         let old = before.id().clone();
         self.history.moved(&old, new);
@@ -122,13 +124,13 @@ impl Checker {
         if self.checks != Checks::Off {
             self.remains.insert(old, before);
         }
-        // What it shows of itself has another name.
+        // Reset the monitor, because the node now reports itself under another id.
         if let Some(watched) = self.watched.get_mut(&index) {
             watched.monitor = Monitor::default();
         }
     }
 
-    /// A node's host is gone.
+    /// Stops checking a node whose host has been removed.
     pub(crate) fn retire(&mut self, index: usize) {
         self.watched.remove(&index);
         if let Ok(place) = self.present.binary_search(&index) {
@@ -136,12 +138,12 @@ impl Checker {
         }
     }
 
-    /// The indexes of nodes that there are, running or not; clones left out.
+    /// Returns the indexes of all nodes that have not been retired, running or not, except clones.
     pub(crate) fn present(&self) -> impl Iterator<Item = usize> {
         self.present.iter().copied()
     }
 
-    /// Forgets what nobody may tell of any more, so that long runs take no more memory than short ones. Gives the runs.
+    /// Discards the runs that ended before `then`, so that memory stays bounded in long simulations. Returns their ids.
     pub(crate) fn forget_before(&mut self, then: Instant) -> Vec<NodeId> {
         let over = self.runs.forget_before(then);
         for run in &over {
@@ -154,7 +156,7 @@ impl Checker {
         over
     }
 
-    /// Looks at whom the nodes know. Once a round: a look at each entry.
+    /// Checks the age rule at every watched node. This visits every member, so it runs only once a round.
     pub(crate) fn ages(&self, world: &World) -> Result<(), Violation> {
         let Some(ages) = &self.ages else { return Ok(()) };
         for index in self.watched.keys() {
@@ -163,11 +165,11 @@ impl Checker {
         Ok(())
     }
 
-    /// Takes an event of a node.
+    /// Checks an event that the node `index` has emitted.
     pub(crate) fn event(&mut self, world: &World, index: usize, event: &Event) -> Result<(), Violation> {
         let Some(watched) = self.watched.get_mut(&index) else { return Ok(()) };
         watched.replay.take(event, &self.history, &self.runs).map_err(|found| violation(world, index, found))?;
-        // A forgotten node that is back before the next look would seem to have gone backwards.
+        // Observe now: a forgotten node that returns before the next check would seem to have rolled back.
         match (&event.kind, world.node(index)) {
             (EventKind::NodeForgotten { .. }, Some(node)) if !self.has_liars => {
                 watched.monitor.observe(world.local_now(index), node).map_err(|found| of_core(world, found))
@@ -176,7 +178,7 @@ impl Checker {
         }
     }
 
-    /// Something has happened to a node.
+    /// Checks a node after it has handled an input. Sampled checks skip most steps.
     pub(crate) fn step(&mut self, world: &World, index: usize) -> Result<(), Violation> {
         if let Some(dear) = world.too_dear().filter(|_| self.checks != Checks::Off) {
             return Err(of_core(world, dear.clone()));
@@ -185,12 +187,12 @@ impl Checker {
             return Ok(());
         }
         self.look_at(world, index)?;
-        // All pairs would be too many; every pair has its turn.
+        // Comparing all pairs would cost too much, so pick a random owner each time.
         let owner = self.present.get(self.random.index(self.present.len())).copied();
         self.compare(world, owner.unwrap_or(index), index)
     }
 
-    /// Looks at everything.
+    /// Checks every watched node, and its replicas of all other nodes.
     pub(crate) fn sweep(&mut self, world: &World) -> Result<(), Violation> {
         let watched: Vec<usize> = self.watched.keys().copied().collect();
         for index in &watched {
@@ -202,7 +204,7 @@ impl Checker {
         Ok(())
     }
 
-    /// One node by itself, and against what it showed before.
+    /// Checks one node against the invariants, its earlier states, its events and its user's writes.
     fn look_at(&mut self, world: &World, index: usize) -> Result<(), Violation> {
         let Some((node, watched)) = world.node(index).zip(self.watched.get_mut(&index)) else { return Ok(()) };
         let now = world.local_now(index);
@@ -214,7 +216,7 @@ impl Checker {
         let slack = node.config().gossip_interval * 2 + Duration::from_secs(1);
         let own = node.node_state(node.id()).into_iter().flat_map(|state| state.iter());
         let own = own.map(|(key, value)| (key, &*value.value));
-        // After a pause, or a jump of its clock, it has first to be woken.
+        // If the timer is overdue, as after a pause or a clock jump, the node has not expired its keys yet.
         if node.poll_timeout().is_some_and(|deadline| deadline <= now) {
             return Ok(());
         }
@@ -222,7 +224,7 @@ impl Checker {
         compared.map_err(|message| violation(world, index, (Rule::OwnKeys, message)))
     }
 
-    /// What one node holds of another's runs.
+    /// Checks the replicas that the node `index` holds of the current and past runs of `owner`.
     fn compare(&self, world: &World, owner: usize, index: usize) -> Result<(), Violation> {
         let (Some(replica), Some(present)) = (world.node(index), world.last_node(owner)) else { return Ok(()) };
         if owner == index {

@@ -11,17 +11,18 @@ use crate::scenario::Scenario;
 use crate::stranger::Lie;
 use crate::world::World;
 
-/// Holds the nodes against the rule, in a scenario where nothing is wrong but that nodes end, come and go, and that
-/// strangers invent some.
+/// Checks the precedence rule in scenarios whose only faults are nodes that end, come and go, or are invented by
+/// strangers.
 #[derive(Debug)]
 pub(crate) struct Precedence {
-    /// The nodes that nothing happens to. They knew each other before anything went wrong.
+    /// The nodes that no fault affects. The rule protects them once the cluster has converged.
     spared: Vec<usize>,
     is_settled: bool,
 }
 
 impl Precedence {
-    /// `touched`: the nodes that something happens to, strangers' lies left out. `None`: something else may be wrong as well.
+    /// Returns `None` if the rule does not apply to the scenario. `touched` holds the nodes that are affected by faults
+    /// other than strangers' lies.
     pub(crate) fn new(scenario: &Scenario, touched: &BTreeSet<usize>) -> Option<Precedence> {
         let is_of_kind = |kind: &FaultKind| match kind {
             FaultKind::Stranger { lies, as_owner, .. } => {
@@ -38,12 +39,12 @@ impl Precedence {
         (spared.len() > 1).then_some(Precedence { spared, is_settled: false })
     }
 
-    /// All know all, or not.
+    /// Starts enforcing the rule once the cluster has converged.
     pub(crate) fn settle(&mut self, is_converged: bool) {
         self.is_settled |= is_converged;
     }
 
-    /// Takes an event of a node.
+    /// Fails if one unaffected node reports another as dead, left or forgotten.
     pub(crate) fn event(&self, world: &World, runs: &Runs, index: usize, kind: &EventKind) -> Result<(), Violation> {
         let (EventKind::NodeDied { node, .. } | EventKind::NodeLeft { node } | EventKind::NodeForgotten { node }) =
             kind
@@ -54,11 +55,11 @@ impl Precedence {
         if !self.is_settled || of.is_none() || !self.spared.contains(&index) || !runs.is_running(node) {
             return Ok(());
         }
-        let message = format!("node {index} tells: {kind}, which runs, as nothing happens to either");
+        let message = format!("node {index} reports: {kind}, although no fault affects either node");
         Err(Violation { at: world.now(), rule: Rule::Precedence, message })
     }
 
-    /// Looks at whom the nodes take for live. `live`: itself left out.
+    /// Checks that the unaffected nodes consider each other live. `live` returns the peers that a node considers live.
     pub(crate) fn check<'a>(
         &self,
         world: &World,
@@ -72,7 +73,8 @@ impl Precedence {
             for of in self.spared.iter().filter(|of| *of != observer && cluster_of(**of) == cluster_of(*observer)) {
                 let Some(id) = world.node(*of).map(|node| node.id()) else { continue };
                 if live(*observer).is_some_and(|live| !live.contains(id)) {
-                    let message = format!("node {observer} does not take {id} for live, and nothing happens to either");
+                    let message =
+                        format!("node {observer} does not consider {id} live, although no fault affects either");
                     return Err(Violation { at: world.now(), rule: Rule::Precedence, message });
                 }
             }

@@ -9,33 +9,33 @@ use super::history::{History, write_of};
 use super::runs::Runs;
 use super::violation::Rule;
 
-/// What one node's events say so far.
+/// The view of the cluster that results from one node's events so far.
 #[derive(Debug, Default)]
 pub(crate) struct Replay {
     last_sequence: u64,
     live: BTreeSet<NodeId>,
-    /// Those of them that are suspected.
+    /// The live nodes that are suspected.
     suspects: BTreeSet<NodeId>,
     nodes: BTreeMap<NodeId, BTreeMap<Arc<str>, Shown>>,
-    /// The latest run of each name that was told of, and which of all runs that is.
+    /// The latest run of each name that an event has mentioned, with its position in the order of starts.
     latest: BTreeMap<String, (u64, NodeId)>,
-    /// The key-values that were last found to be as the events say. While they are held nobody changes them.
+    /// The states that matched the events at the last comparison. Holding the `Arc` keeps each state unchanged.
     compared: BTreeMap<NodeId, Arc<NodeState>>,
 }
 
-/// One key.
+/// The state of one key according to the events.
 #[derive(Debug, Default)]
 struct Shown {
-    /// `None`: deleted.
+    /// `None` if the key is deleted.
     value: Option<Arc<str>>,
-    /// The newest write that was ever shown, and its version.
+    /// The number and version of the newest write that any event has shown.
     newest: (u64, u64),
 }
 
 type Judgement = Result<(), (Rule, String)>;
 
 impl Replay {
-    /// Takes the next event, and holds it against those before it and against the truth.
+    /// Applies the next event, and checks it against the earlier events and the users' actual writes.
     pub(crate) fn take(&mut self, event: &Event, history: &History, runs: &Runs) -> Judgement {
         if event.sequence != self.last_sequence + 1 {
             let last = self.last_sequence;
@@ -67,18 +67,18 @@ impl Replay {
                 must_be(
                     !was_suspect && self.live.contains(node),
                     node,
-                    "is suspected, which was not live, or was suspected already",
+                    "is suspected, but was not live or was already suspected",
                 )
             }
-            EventKind::NodeRecovered { node } => must_be(was_suspect, node, "recovered, which was not suspected"),
+            EventKind::NodeRecovered { node } => must_be(was_suspect, node, "recovered, but was not suspected"),
             EventKind::NodeJoined { node } => {
-                must_be(self.live.insert(node.clone()), node, "joined, which was live already")
+                must_be(self.live.insert(node.clone()), node, "joined, but was already live")
             }
-            EventKind::NodeLeft { node } => must_be(self.live.remove(node), node, "left, which was not live"),
-            EventKind::NodeDied { node, .. } => must_be(self.live.remove(node), node, "died, which was not live"),
+            EventKind::NodeLeft { node } => must_be(self.live.remove(node), node, "left, but was not live"),
+            EventKind::NodeDied { node, .. } => must_be(self.live.remove(node), node, "died, but was not live"),
             EventKind::NodeRestarted { old, .. } => {
                 self.nodes.remove(old);
-                must_be(self.live.remove(old), old, "restarted, which was not live")
+                must_be(self.live.remove(old), old, "restarted, but was not live")
             }
             EventKind::NodeMoved { old, new } => {
                 if let Some(known) = self.nodes.remove(old) {
@@ -91,14 +91,15 @@ impl Replay {
             }
             EventKind::NodeForgotten { node } => {
                 self.nodes.remove(node);
-                must_be(!self.live.contains(node), node, "is forgotten, which is live")
+                must_be(!self.live.contains(node), node, "is forgotten, but is still live")
             }
             EventKind::KeyChanged { node, key, old, new } => self.change(node, key, old.as_ref(), new, history),
             _ => Ok(()),
         }
     }
 
-    /// Of one name nothing is told of a run once a later one was told of, but that it is forgotten.
+    /// Checks that no join, leave, death, restart or key change of a run follows an event about a later run of its
+    /// name.
     fn in_order_of_runs(&mut self, event: &Event, history: &History, runs: &Runs) -> Judgement {
         let (subject, successor) = match &event.kind {
             EventKind::NodeJoined { node }
@@ -108,12 +109,12 @@ impl Replay {
             EventKind::NodeRestarted { old, new } => (old, Some(new)),
             _ => return Ok(()),
         };
-        // Where several run at a time, or nobody runs, there is no order.
+        // Concurrent and invented runs have no order.
         let Some(order) = runs.order(subject).filter(|_| !history.is_doubtful(subject)) else { return Ok(()) };
         if let Some((latest, run)) = self.latest.get(subject.name())
             && *latest > order
         {
-            let message = format!("event {}: {}, after {run} was told of", event.sequence, event.kind);
+            let message = format!("event {}: {}, after an event about {run}", event.sequence, event.kind);
             return Err((Rule::RunOrder, message));
         }
         let newest = successor.and_then(|new| Some((runs.order(new)?, new))).unwrap_or((order, subject));
@@ -123,7 +124,7 @@ impl Replay {
         Ok(())
     }
 
-    /// Forgets a run that nobody may tell of any more.
+    /// Discards a run that no event may mention any more.
     pub(crate) fn forget(&mut self, run: &NodeId) {
         if self.latest.get(run.name()).is_some_and(|(_, latest)| latest == run) {
             self.latest.remove(run.name());
@@ -142,17 +143,17 @@ impl Replay {
         let shown = self.nodes.entry(node.clone()).or_default().entry(key.clone()).or_default();
         let place = || format!("key {key:?} of {node}");
         if old.and_then(readable) != shown.value {
-            let message = format!("{} was shown as {:?}, and is said to have been {old:?}", place(), shown.value);
+            let message = format!("{} was shown as {:?}, but the event's old value is {old:?}", place(), shown.value);
             return Err((Rule::Events, message));
         }
         let had_value = shown.value.is_some();
         shown.value = readable(new);
         let Some(value) = &shown.value else { return Ok(()) };
         if !history.has_written(node, key, value) {
-            return Err((Rule::NeverWritten, format!("{} is {value:?}, which it was never told", place())));
+            return Err((Rule::NeverWritten, format!("{} is {value:?}, which was never written", place())));
         }
-        // A value that was gone may come back only if its owner has said so since, with a new version. (A copy that starts
-        // again may lose sight of a key that its owner still has.)
+        // A removed value may reappear only with a higher version from its owner. (A replica that is reset may
+        // temporarily lose a key that its owner still has.)
         let shown_now = (write_of(value).unwrap_or_default(), new.version);
         let newest = shown.newest;
         shown.newest = shown_now.max(newest);
@@ -164,7 +165,7 @@ impl Replay {
         Err((Rule::Resurrection, format!("{} is {value:?} again, after write {} was {before}", place(), newest.0)))
     }
 
-    /// Compares what the events said with what the node shows.
+    /// Checks that the view built from the events matches the node's snapshot.
     pub(crate) fn compare(&mut self, snapshot: &Snapshot) -> Judgement {
         if snapshot.sequence != self.last_sequence {
             let message = format!("snapshot of event {} after event {}", snapshot.sequence, self.last_sequence);
@@ -176,10 +177,10 @@ impl Replay {
             .map(|member| &member.id)
             .collect();
         if let Some(node) = self.live.iter().find(|node| !live.contains(*node)) {
-            return Err((Rule::Events, format!("{node} is live by the events, not in the snapshot")));
+            return Err((Rule::Events, format!("{node} is live in the events, but not in the snapshot")));
         }
         if let Some(node) = live.iter().find(|node| !self.live.contains(**node)) {
-            return Err((Rule::Events, format!("{node} is live in the snapshot, not by the events")));
+            return Err((Rule::Events, format!("{node} is live in the snapshot, but not in the events")));
         }
         let suspects: BTreeSet<&NodeId> = snapshot
             .members
@@ -188,7 +189,7 @@ impl Replay {
             .map(|member| &member.id)
             .collect();
         if !self.suspects.iter().eq(suspects.iter().copied()) {
-            let message = format!("suspects are {:?} by the events, {suspects:?} in the snapshot", self.suspects);
+            let message = format!("suspects are {:?} in the events, but {suspects:?} in the snapshot", self.suspects);
             return Err((Rule::Events, message));
         }
         self.compared.retain(|id, state| snapshot.get(id).is_some_and(|member| Arc::ptr_eq(state, &member.state)));
@@ -197,8 +198,11 @@ impl Replay {
             let shown = |key: &str| member?.state.get(key);
             let differs = keys.iter().find(|(key, event)| event.value.as_deref() != shown(key));
             if let Some((key, event)) = differs {
-                let message =
-                    format!("key {key:?} of {node} is {:?} by the events, {:?} shown", event.value, shown(key));
+                let message = format!(
+                    "key {key:?} of {node} is {:?} in the events, but {:?} in the snapshot",
+                    event.value,
+                    shown(key)
+                );
                 return Err((Rule::Events, message));
             }
         }
@@ -209,7 +213,10 @@ impl Replay {
             let keys = self.nodes.get(&member.id);
             let told = |key: &str| keys.is_some_and(|keys| keys.contains_key(key));
             if let Some((key, _)) = member.state.iter().find(|(key, _)| !told(key)) {
-                return Err((Rule::Events, format!("key {key:?} of {} is shown, but no event told of it", member.id)));
+                return Err((
+                    Rule::Events,
+                    format!("key {key:?} of {} is in the snapshot, but in no event", member.id),
+                ));
             }
             self.compared.insert(member.id.clone(), member.state.clone());
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use tidings_core::{Instant, NodeId};
 
-/// Every run that is remembered. Two processes may share an id.
+/// The start order and end time of each run that is still remembered. Two processes may share an id.
 #[derive(Debug, Default)]
 pub(crate) struct Runs {
     runs: BTreeMap<NodeId, Run>,
@@ -19,14 +19,14 @@ struct Run {
 }
 
 impl Runs {
-    /// A process with this id begins.
+    /// Records the start of a process with this id.
     pub(crate) fn begin(&mut self, id: &NodeId) {
         self.begun += 1;
         let run = Run { processes: 0, ended: Instant::ZERO, order: self.begun };
         self.runs.entry(id.clone()).or_insert(run).processes += 1;
     }
 
-    /// A process with this id has ended.
+    /// Records the end of a process with this id.
     pub(crate) fn end(&mut self, now: Instant, id: &NodeId) {
         if let Some(run) = self.runs.get_mut(id) {
             run.processes = run.processes.saturating_sub(1);
@@ -34,7 +34,7 @@ impl Runs {
         }
     }
 
-    /// Which run it is, of all that there have been.
+    /// Returns the position of a run in the order in which all runs started.
     pub(crate) fn order(&self, id: &NodeId) -> Option<u64> {
         self.runs.get(id).map(|run| run.order)
     }
@@ -43,12 +43,12 @@ impl Runs {
         self.runs.get(id).is_some_and(|run| run.processes > 0)
     }
 
-    /// When it ended, if it has.
+    /// Returns when a run ended, or `None` if it is still running or unknown.
     pub(crate) fn ended(&self, id: &NodeId) -> Option<Instant> {
         self.runs.get(id).filter(|run| run.processes == 0).map(|run| run.ended)
     }
 
-    /// Forgets the runs that ended before `then`, and gives their ids.
+    /// Discards the runs that ended before `then`, and returns their ids.
     pub(crate) fn forget_before(&mut self, then: Instant) -> Vec<NodeId> {
         let is_over = |run: &Run| run.processes == 0 && run.ended < then;
         let over: Vec<NodeId> = self.runs.iter().filter(|(_, run)| is_over(run)).map(|(id, _)| id.clone()).collect();

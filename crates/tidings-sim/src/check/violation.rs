@@ -30,8 +30,8 @@ pub enum Rule {
     Age,
     /// An event about a run follows an event about a later run of the same node.
     RunOrder,
-    /// While a single stranger lies, more than a few nodes are not live somewhere, or a running one is declared dead.
-    /// Or the cluster does not recover soon afterwards.
+    /// While a single stranger lies, more than three running nodes are missing from some node's live set, or a running
+    /// node is declared dead. Or the cluster does not recover soon after the stranger is gone.
     Word,
     /// A running node is missing or dead on another node, although no fault affects either. The cause is other nodes
     /// that ended, came and went, or never existed.
@@ -40,10 +40,10 @@ pub enum Rule {
     Farewell,
     /// The traffic grows from day to day.
     Growth,
-    /// A message is read twice, or by a member to whom nobody sent it. Or it did not arrive although its sender was told
-    /// so, or although nothing is wrong.
+    /// A message is read twice, or by a member that it was not sent to. Or a message is lost although its delivery was
+    /// confirmed, or although there is no fault.
     Messages,
-    /// The code panicked. Only [`swarm::run`](crate::swarm::run) reports this; elsewhere the panic goes on.
+    /// The code panicked. Only [`swarm::run`](crate::swarm::run) reports this; elsewhere the panic propagates.
     Panic,
 }
 
@@ -77,7 +77,7 @@ pub struct Violation {
     pub at: Instant,
     /// The rule.
     pub rule: Rule,
-    /// What was found, and where.
+    /// A description of the violation, with the nodes involved.
     pub message: String,
 }
 

@@ -12,21 +12,21 @@ use crate::fault::FaultKind;
 use crate::scenario::Scenario;
 use crate::world::World;
 
-/// So many nodes may be not live somewhere while one stranger lies.
+/// The maximum number of running nodes that may be missing from some node's live set while one stranger lies.
 const MOST_SUSPECTS: usize = 3;
 
-/// Holds the nodes against the rule, in a scenario where nothing is wrong but that strangers lie, one at a time.
+/// Checks the rule about lies in scenarios whose only faults are strangers that lie one at a time.
 #[derive(Debug)]
 pub(crate) struct Words {
-    /// The nodes knew each other before anybody lied.
+    /// Whether the cluster had converged before a stranger began to lie.
     is_settled: bool,
-    /// All must be right then.
+    /// The deadline by which the cluster must have recovered from the last stranger.
     right_by: Option<Instant>,
     soon: Duration,
 }
 
 impl Words {
-    /// `None`: something else may be wrong as well.
+    /// Returns `None` if the rule does not apply to the scenario.
     pub(crate) fn new(scenario: &Scenario) -> Option<Words> {
         let stranger = |kind: &FaultKind| match kind {
             FaultKind::Stranger { duration, .. } => Some(*duration),
@@ -43,28 +43,28 @@ impl Words {
         is_strict.then_some(Words { is_settled: false, right_by: None, soon })
     }
 
-    /// Somebody begins to lie.
+    /// Records that a stranger starts to lie.
     pub(crate) fn begin(&mut self, is_converged: bool) {
         self.is_settled |= is_converged;
         self.right_by = None;
     }
 
-    /// The liar is gone.
+    /// Records that the stranger is gone, and starts the time limit for recovery.
     pub(crate) fn end(&mut self, now: Instant) {
         self.right_by = Some(now + self.soon);
     }
 
-    /// Whether a liar is gone, and the nodes have some time left to set all right. Their users hold still.
+    /// Returns whether the time limit for recovery is running. Users do not write during that time.
     pub(crate) fn is_recovering(&self) -> bool {
         self.right_by.is_some()
     }
 
-    /// When all must be right, once a liar is gone. Taken once.
+    /// Returns `true` once when the time limit for recovery has passed, if the cluster had converged before the lies.
     pub(crate) fn is_due(&mut self, now: Instant) -> bool {
         self.right_by.take_if(|at| *at <= now).is_some() && self.is_settled
     }
 
-    /// Takes an event of a node.
+    /// Fails if the event reports a running node as dead, left or restarted.
     pub(crate) fn event(&self, world: &World, runs: &Runs, index: usize, kind: &EventKind) -> Result<(), Violation> {
         let (EventKind::NodeDied { node, .. }
         | EventKind::NodeLeft { node }
@@ -75,11 +75,12 @@ impl Words {
         if !self.is_settled || !runs.is_running(node) {
             return Ok(());
         }
-        let message = format!("node {index} tells: {kind}, and it runs");
+        let message = format!("node {index} reports: {kind}, but that node is still running");
         Err(Violation { at: world.now(), rule: Rule::Word, message })
     }
 
-    /// Counts the running nodes that are not live somewhere. `live`: whom a node takes for live, itself left out.
+    /// Fails if too many running nodes are missing from some node's live set. `live` returns the peers that a node
+    /// considers live.
     pub(crate) fn check<'a>(
         &self,
         world: &World,
@@ -100,7 +101,7 @@ impl Words {
         if suspects.len() <= MOST_SUSPECTS {
             return Ok(());
         }
-        let message = format!("the nodes {suspects:?} are not live somewhere, while one stranger lies");
+        let message = format!("a single stranger keeps nodes {suspects:?} out of some node's live set");
         Err(Violation { at: world.now(), rule: Rule::Word, message })
     }
 }

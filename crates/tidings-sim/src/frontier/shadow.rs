@@ -8,7 +8,7 @@ use crate::scenario::{Protocol, Scenario, ScenarioError};
 use crate::world::World;
 
 pub(super) struct Shadow {
-    /// Each candidate with each of its thresholds, those of one candidate in a row.
+    /// The configs of each candidate, one per threshold, in ascending order.
     candidates: Vec<Vec<Config>>,
     tallies: Vec<Vec<Tally>>,
     crash: Option<Instant>,
@@ -18,7 +18,8 @@ pub(super) struct Shadow {
     end: Instant,
 }
 
-/// What one node has heard, in the order of [`Node::heartbeats`](tidings_core::Node::heartbeats): nobody is forgotten.
+/// The heartbeats that one node has received, in the order of [`Node::heartbeats`](tidings_core::Node::heartbeats).
+/// That order is stable, because no node is forgotten.
 #[derive(Default)]
 struct Observer {
     subjects: Vec<Subject>,
@@ -29,7 +30,7 @@ struct Subject {
     is_crashed: bool,
     heartbeat: u64,
     failure_ratio: f64,
-    /// One a candidate.
+    /// One window per candidate.
     windows: Vec<HeartbeatWindow>,
 }
 
@@ -63,7 +64,7 @@ impl Shadow {
         })
     }
 
-    /// Something has happened to this node: it may have heard a heartbeat.
+    /// Feeds any new heartbeats of the node `index` to its shadow detectors.
     pub(super) fn step(&mut self, world: &World, index: usize) {
         let Some(node) = world.node(index) else { return };
         let now = world.local_now(index);
@@ -90,7 +91,7 @@ impl Shadow {
         }
     }
 
-    /// The run is over.
+    /// Evaluates the silences that remain at the end of the run, and returns the results.
     pub(super) fn finish(self) -> Heard {
         let Shadow { candidates, mut tallies, observers, crashed, .. } = self;
         for (_, observer) in observers.iter().enumerate().filter(|(index, _)| !crashed.contains(index)) {
@@ -107,7 +108,7 @@ impl Shadow {
 }
 
 impl Subject {
-    /// Holds the silence that ends now against all thresholds.
+    /// Counts a false alarm for each threshold that phi exceeds at `now`.
     fn count_alarms(
         &self,
         now: Instant,
@@ -126,7 +127,7 @@ impl Subject {
         }
     }
 
-    /// When a crash would have been noticed, as things stood when the last heartbeat was heard.
+    /// Records when each config would have detected the crash, given its state at the last heartbeat.
     fn detect(&self, crash: Instant, candidates: &[Vec<Config>], tallies: &mut [Vec<Tally>]) {
         for (position, window) in self.windows.iter().enumerate() {
             for (config, tally) in candidates[position].iter().zip(&mut tallies[position]) {
@@ -138,7 +139,7 @@ impl Subject {
     }
 }
 
-/// One a candidate: phi does not depend on the threshold.
+/// Creates one detector per candidate, which is enough because phi does not depend on the threshold.
 fn detectors_of(candidates: &[Vec<Config>], failure_ratio: f64) -> Vec<Detector> {
     candidates.iter().filter_map(|configs| Some(Detector::new(configs.first()?, failure_ratio))).collect()
 }

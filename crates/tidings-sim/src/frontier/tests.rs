@@ -21,7 +21,7 @@ fn points(experiment: &Experiment) -> Vec<Point> {
     experiment.points(0, heard)
 }
 
-/// The same cluster, and nodes that really have the candidate's settings.
+/// Runs the same cluster with nodes that really use the candidate's settings.
 fn real(experiment: &Experiment, candidate: usize, threshold: f64) -> crate::Report {
     let mut scenario = experiment.clusters[0].scenario(1).unwrap();
     scenario.protocol = Protocol { phi_threshold: threshold, ..experiment.candidates[candidate].protocol.clone() };
@@ -49,7 +49,7 @@ fn a_shadow_cries_where_a_real_detector_does() {
     for point in points(&experiment) {
         let real = real(&experiment, point.candidate, point.threshold).false_positives;
         match point.threshold {
-            // After an alarm the real cluster goes another way: who was declared dead is heard anew, and gossiped with less.
+            // After an alarm the real cluster diverges: a node declared dead gets a new window, and less gossip.
             2.0 => assert!(real > 10 && (real / 2..real * 3).contains(&point.false_alarms), "{real}, {point:?}"),
             _ => assert_eq!(real, point.false_alarms, "{point:?}"),
         }

@@ -18,43 +18,43 @@ use crate::queue::Queue;
 use crate::random::Random;
 
 thread_local! {
-    /// The simulation of this thread. A runtime's functions take no `self`, so they look here. One that is over stays,
-    /// for handles that still ask for the time.
+    /// This thread's simulation, which the runtime's functions use because they take no `self`. A finished simulation
+    /// stays here, for handles that still read the clock.
     static ENGINE: RefCell<Option<Engine>> = const { RefCell::new(None) };
 }
 
-/// The wall clock at the beginning: 2026-01-01, 0:00 UTC.
+/// The wall clock at the start of a simulation: 2026-01-01, 0:00 UTC.
 const BEGINNING: Duration = Duration::from_secs(1_767_225_600);
 
-/// What a host runs, or a part of it.
+/// The future of a host's main task or of a spawned task.
 pub(super) type Program = Pin<Box<dyn Future<Output = ()>>>;
 
 pub(super) struct Engine {
     is_over: bool,
     pub(super) at: Instant,
-    /// What the runtime's clock reads at zero. It is never looked at, but for differences.
+    /// The runtime's clock at the start. Only differences from this value matter.
     origin: std::time::Instant,
     pub(super) queue: Queue<SimEvent>,
     timers: BTreeMap<u64, Waiting>,
     last_id: u64,
-    /// Whose code runs now.
+    /// The host whose code is currently running.
     pub(super) host: usize,
     spawned: Vec<(usize, Program)>,
     random: Random,
     pub(super) network: Network,
     pub(super) hosts: Vec<Host>,
     pub(super) connections: BTreeMap<u64, Connection>,
-    /// Packets on their way, or waiting to be sent again.
+    /// The number of packets in transit or awaiting retransmission.
     pub(super) flights: usize,
-    /// To be woken once the engine is free: a waker may be anybody's, and call back.
+    /// Wakers to call once the engine is no longer borrowed, because a foreign waker may call back into it.
     pub(super) woken: Vec<Waker>,
     pub(super) hash: Xxh3,
 }
 
-/// Something that is going to happen.
+/// A scheduled event of the simulation.
 #[derive(Debug)]
 pub(super) enum SimEvent {
-    /// A timer goes off, unless its sleeper is gone.
+    /// A timer fires, unless its `Sleep` has been dropped.
     Timer(u64),
     /// A packet reaches the other host.
     Arrives(Flight),
@@ -64,7 +64,7 @@ pub(super) enum SimEvent {
     Datagram(Datagram),
 }
 
-/// Tasks that wait for one thing.
+/// The wakers of the tasks that wait for one timer or socket.
 #[derive(Debug, Default)]
 pub(super) struct Waiting(Vec<Waker>);
 
@@ -75,18 +75,18 @@ impl Waiting {
         }
     }
 
-    /// Hands them over, to be woken.
+    /// Moves all wakers to `woken`, to be called later.
     pub(super) fn wake(&mut self, woken: &mut Vec<Waker>) {
         woken.append(&mut self.0);
     }
 }
 
-/// Looks at the simulation of this thread; `None`: there is none, or it is over. `act` must not call back into it.
+/// Calls `act` on this thread's engine. Returns `None` if no simulation is running. `act` must not re-enter the engine.
 pub(super) fn with<T>(act: impl FnOnce(&mut Engine) -> T) -> Option<T> {
     look(|engine| (!engine.is_over).then(|| act(engine))).flatten()
 }
 
-/// As [`with`], but one that is over will do.
+/// Like [`with`], but also accepts a finished simulation. Panics if the thread never had one.
 pub(super) fn existing<T>(act: impl FnOnce(&mut Engine) -> T) -> T {
     look(act).unwrap_or_else(|| panic!("{}", outside()))
 }
@@ -103,7 +103,7 @@ fn look<T>(act: impl FnOnce(&mut Engine) -> T) -> Option<T> {
     Some(result)
 }
 
-/// The error of whoever calls from elsewhere.
+/// Returns the error for a call from a thread without a simulation.
 pub(super) fn outside() -> io::Error {
     io::Error::other(
         "there is no simulation on this thread; make a Sim first, and call the runtime from its hosts, its block_on, or \
@@ -112,14 +112,14 @@ pub(super) fn outside() -> io::Error {
 }
 
 impl Engine {
-    /// Makes this thread's simulation. `false`: there is another one.
+    /// Creates this thread's simulation. Returns `false` if one is already running.
     pub(super) fn begin(links: LinkConfig, random: &mut Random) -> bool {
         let (network, random) = (Network::new(links, random.fork()), random.fork());
         ENGINE.with_borrow_mut(|engine| {
             if engine.as_ref().is_some_and(|former| !former.is_over) {
                 return false;
             }
-            // So that a socket that outlived the former simulation means nothing in this one.
+            // Continue the ids, so that a socket left over from the previous simulation matches nothing in this one.
             let last_id = engine.as_ref().map_or(0, |former| former.last_id);
             *engine = Some(Engine {
                 is_over: false,
@@ -142,7 +142,7 @@ impl Engine {
         })
     }
 
-    /// Nothing happens any more. The caller has dropped all code that ran.
+    /// Ends the simulation and discards its events. The caller must have dropped all tasks.
     pub(super) fn end(&mut self) {
         self.is_over = true;
         self.queue = Queue::default();
@@ -164,13 +164,13 @@ impl Engine {
         self.random.seed()
     }
 
-    /// A number that nothing else has.
+    /// Returns a new unique id.
     pub(super) fn next_id(&mut self) -> u64 {
         self.last_id += 1;
         self.last_id
     }
 
-    /// Has the host whose code runs now run this as well.
+    /// Spawns a task on the current host.
     pub(super) fn spawn(&mut self, program: Program) {
         self.spawned.push((self.host, program));
     }
@@ -179,7 +179,8 @@ impl Engine {
         mem::take(&mut self.spawned)
     }
 
-    /// Whether `deadline` has passed. If not, `waker` is woken then; `timer` is the sleeper's own.
+    /// Returns whether `deadline` has passed, and otherwise registers `waker` for it. `timer` stores the timer's id
+    /// between polls.
     pub(super) fn is_due(&mut self, deadline: std::time::Instant, timer: &mut Option<u64>, waker: &Waker) -> bool {
         let deadline = Instant::ZERO + deadline.saturating_duration_since(self.origin);
         if deadline <= self.at {
@@ -194,23 +195,23 @@ impl Engine {
         false
     }
 
-    /// Nobody waits for this timer any more. What it held is the caller's to drop.
+    /// Cancels a timer. Returns its wakers, which the caller must drop outside the engine.
     pub(super) fn forget_timer(&mut self, timer: u64) -> Option<Waiting> {
         self.timers.remove(&timer)
     }
 
-    /// Whether nothing will ever happen.
+    /// Returns whether no timers or packets are pending, so that nothing more can happen.
     pub(super) fn is_still(&self) -> bool {
         self.timers.is_empty() && self.flights == 0
     }
 
-    /// Lets the next thing happen; `false`: there is none until then, and it is `until` now.
+    /// Processes the next event. If there is none up to `until`, advances the clock to `until` and returns `false`.
     pub(super) fn happen(&mut self, until: Instant) -> bool {
         let Some((at, event)) = self.queue.pop(until) else {
             self.at = until;
             return false;
         };
-        // A timer that nobody waits for any more may have been passed over.
+        // The event of a cancelled timer may lie in the past.
         self.at = self.at.max(at);
         match event {
             SimEvent::Timer(timer) => {
@@ -225,7 +226,7 @@ impl Engine {
         true
     }
 
-    /// Notes what happens, for the fingerprint.
+    /// Adds an event to the hash behind `Sim::fingerprint`.
     pub(super) fn note(&mut self, what: u8, hosts: [usize; 2], bytes: &[u8]) {
         self.hash.update(&self.at.as_nanos().to_le_bytes());
         self.hash.update(&[what]);

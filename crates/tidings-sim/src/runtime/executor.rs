@@ -14,19 +14,19 @@ use super::engine::{self, Program};
 use super::sleep::{self, Sleep};
 use crate::random::Random;
 
-/// Tasks that run so often while no time passes never wait for anything.
+/// The maximum number of polls while no time passes. Beyond that, the tasks are taken to be in a busy loop.
 const MOST_POLLS: usize = 100_000;
 
 pub(super) struct Executor {
     tasks: BTreeMap<u64, Task>,
     ready: Arc<Mutex<Vec<u64>>>,
-    /// The hosts whose processes are stopped, with the tasks that could run.
+    /// The paused hosts, each with its tasks that are ready to run.
     paused: BTreeMap<usize, Vec<u64>>,
     delay: Option<Delay>,
     random: Random,
 }
 
-/// How often a task that could run has to wait first, and for how long.
+/// The probability that a ready task is delayed, and the maximum delay.
 #[derive(Clone, Copy)]
 pub(super) struct Delay {
     pub(super) probability: f64,
@@ -35,16 +35,16 @@ pub(super) struct Delay {
 
 struct Task {
     host: usize,
-    /// Its host's process ends with it.
+    /// Whether this is the host's main task, whose end stops the process.
     is_main: bool,
     program: Program,
     wakeup: Arc<Wakeup>,
-    /// It was woken, and runs when this is over.
+    /// The injected delay that must pass before the woken task is polled.
     delayed: Option<Sleep>,
 }
 
 impl Task {
-    /// Whether it has to wait although it was woken. If so, it is woken again when it may run.
+    /// Returns whether an injected delay holds the task back. If so, the task is woken again when the delay ends.
     fn is_delayed(&mut self, delay: Option<Delay>, random: &mut Random) -> bool {
         if let (None, Some(Delay { probability, longest })) = (&self.delayed, delay)
             && random.chance(probability)
@@ -80,7 +80,7 @@ impl Wake for Wakeup {
     }
 }
 
-/// A host's code went wrong.
+/// A panic or a busy loop in a host's code.
 pub(super) struct Crash {
     pub(super) host: usize,
     pub(super) message: String,
@@ -140,7 +140,7 @@ impl Executor {
         }
     }
 
-    /// Runs whatever can run now.
+    /// Polls tasks until none is ready.
     pub(super) fn run(&mut self) -> Result<(), Crash> {
         self.adopt();
         let mut polls = 0;
@@ -156,7 +156,7 @@ impl Executor {
             }
             polls += 1;
             if polls > MOST_POLLS {
-                let message = "its tasks run for ever without waiting for anything, and no time passes".into();
+                let message = "busy loop: its tasks run for ever without waiting, so no time passes".into();
                 return Err(Crash { host, message });
             }
             engine::existing(|engine| {
@@ -183,12 +183,12 @@ impl Executor {
     }
 }
 
-/// Runs a task until it waits or is over. The error is the message of its panic.
+/// Polls a task once. If the task panics, returns the panic message as the error.
 fn poll(task: &mut Task) -> Result<Poll<()>, String> {
     task.wakeup.is_ready.store(false, Ordering::SeqCst);
     let waker = Waker::from(Arc::clone(&task.wakeup));
     let program = &mut task.program;
-    // After a panic the simulation is over, and nobody looks at what the task left behind.
+    // Unwind safety does not matter: a panic ends the simulation, and the task is not polled again.
     let polled = catch_unwind(AssertUnwindSafe(|| program.as_mut().poll(&mut Context::from_waker(&waker))));
     polled.map_err(|panic| message(&*panic))
 }

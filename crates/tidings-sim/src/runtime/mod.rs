@@ -146,7 +146,7 @@ impl Runtime for Simulated {
     }
 
     fn spawn_blocking(task: impl Future<Output = ()> + Send + 'static) -> io::Result<()> {
-        // There is one thread. What blocks it takes no virtual time.
+        // The simulation has one thread, and blocking it takes no virtual time.
         Simulated::spawn(task);
         Ok(())
     }

@@ -27,19 +27,19 @@ pub struct Sim {
     seed: u64,
     links: LinkConfig,
     executor: Executor,
-    /// What each host runs; the first is the test's own.
+    /// The software of each host, by index. Index 0 is the host `test`.
     software: Vec<Software>,
 }
 
 type Software = Box<dyn Fn() -> Program>;
 
-/// Why a simulation stopped to go on.
+/// The reason why `Sim::advance` returned.
 enum Stop {
-    /// What was waited for is there.
+    /// The condition is met.
     Met,
-    /// The time is over.
+    /// The time limit has passed.
     Late,
-    /// Nothing is left to happen.
+    /// No events are left.
     Still,
 }
 
@@ -75,7 +75,7 @@ impl Sim {
         self.software.push(Box::new(move || {
             let software = software();
             Box::pin(async move {
-                // An error is printed here.
+                // `report` prints the error, if there is one.
                 let code = software.await.report();
                 assert!(code == ExitCode::SUCCESS, "its software ended with an error, which is printed above");
             })
@@ -116,7 +116,7 @@ impl Sim {
         self.executor.pause(self.index(name));
     }
 
-    /// Lets a [paused](Sim::pause) process go on.
+    /// Resumes a [paused](Sim::pause) process.
     ///
     /// # Panics
     ///
@@ -245,7 +245,7 @@ impl Sim {
             }));
         });
         self.run_until(limit, || output.borrow().is_some());
-        output.take().unwrap_or_else(|| unreachable!("it was there"))
+        output.take().unwrap_or_else(|| unreachable!("run_until returns only once the output is set"))
     }
 
     /// The time since the start of the simulation.
@@ -283,12 +283,12 @@ impl Sim {
         engine::existing(|engine| {
             let hosts = engine.hosts.iter().map(|host| host.name.as_str());
             let index = hosts.clone().position(|host| host == name);
-            index.unwrap_or_else(|| panic!("there is no host {name:?}, but {:?}", hosts.collect::<Vec<_>>()))
+            index.unwrap_or_else(|| panic!("there is no host {name:?}; the hosts are {:?}", hosts.collect::<Vec<_>>()))
         })
     }
 }
 
-/// As it is named where something went wrong.
+/// Formats the elapsed time and the seed, for failure messages.
 impl fmt::Display for Sim {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "after {:?} of the simulation with seed {}", self.elapsed(), self.seed)

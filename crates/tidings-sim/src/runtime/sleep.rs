@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use super::engine;
 
-/// Is ready when the runtime's clock reads `deadline`.
+/// Returns a future that completes when the runtime's clock reaches `deadline`.
 pub(super) fn until(deadline: Instant) -> Sleep {
     Sleep { deadline, timer: None }
 }
@@ -31,7 +31,7 @@ impl Future for Sleep {
 
 impl Drop for Sleep {
     fn drop(&mut self) {
-        // What it held is dropped here, with the engine free.
+        // Drop the timer's wakers here, after the engine has been released.
         drop(self.timer.and_then(|timer| engine::with(|engine| engine.forget_timer(timer))));
     }
 }

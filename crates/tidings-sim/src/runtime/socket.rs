@@ -50,7 +50,7 @@ pub struct Stream {
 impl Stream {
     pub(super) async fn connect(address: SocketAddr) -> io::Result<Stream> {
         let id = engine::with(|engine| engine.dial(address)).ok_or_else(engine::outside)?;
-        // From here on its drop ends it, also while it is being made.
+        // Create the stream first, so that cancelling this future closes the connection.
         let stream = Stream { id, side: Side::Dialler };
         poll(|engine, context| engine.connected(id, context.waker())).await?;
         Ok(stream)
@@ -98,7 +98,7 @@ impl fmt::Debug for Stream {
     }
 }
 
-/// Waits until `look` gives something.
+/// Polls `look` until it returns a result.
 async fn poll<T>(mut look: impl FnMut(&mut Engine, &mut Context<'_>) -> Option<io::Result<T>>) -> io::Result<T> {
     poll_fn(|context| ready(|engine| look(engine, context))).await
 }

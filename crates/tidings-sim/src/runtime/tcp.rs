@@ -14,13 +14,13 @@ use super::udp::Bound;
 use crate::connection::Side;
 use crate::link::Delivery;
 
-/// What a sender may have under way and unread at the peer.
+/// The maximum number of bytes that have been sent but not yet read by the peer.
 const WINDOW: usize = 256 << 10;
-/// Connections that wait for a listener to accept them, at most.
+/// The maximum number of connections that wait to be accepted.
 const BACKLOG: usize = 4_096;
-/// Where ports begin that the system chooses.
+/// The start of the ephemeral port range.
 const FIRST_FREE_PORT: u16 = 49_152;
-/// The bytes of a packet beside what it carries.
+/// The size of the IP and TCP headers.
 const HEADERS: usize = 40;
 const LONGEST_PAUSE: Duration = Duration::from_secs(120);
 
@@ -29,13 +29,13 @@ pub(super) struct Host {
     pub(super) name: String,
     pub(super) ip: Ipv4Addr,
     listeners: BTreeMap<u64, Listening>,
-    /// Those for datagrams.
+    /// The UDP sockets.
     pub(super) sockets: BTreeMap<u64, Bound>,
     last_port: u16,
 }
 
 impl Host {
-    /// A port that the system chooses.
+    /// Returns the next ephemeral port.
     pub(super) fn next_port(&mut self) -> u16 {
         self.last_port = self.last_port.checked_add(1).unwrap_or(FIRST_FREE_PORT);
         self.last_port
@@ -55,10 +55,10 @@ impl Listening {
     }
 }
 
-/// Both ends, the dialler's first.
+/// A TCP connection. The dialler's end comes first.
 pub(super) struct Connection {
     ends: [End; 2],
-    /// Packets on their way, or waiting to be sent again.
+    /// The number of packets in transit or awaiting retransmission.
     flights: usize,
 }
 
@@ -69,26 +69,26 @@ impl Connection {
 }
 
 struct End {
-    /// `None`: there is no such host.
+    /// `None` if no host has the dialled address.
     host: Option<usize>,
     address: SocketAddr,
-    /// A process has it.
+    /// Whether a process holds this end, or is about to accept it.
     is_open: bool,
     is_connected: bool,
-    /// Its host knows nothing of it any more, and sends nothing again.
+    /// Whether the kernel has dropped this end after a reset or an error, and so retransmits nothing.
     is_forgotten: bool,
-    /// The last packet sent, and whether nothing may follow it.
+    /// The sequence number of the last packet sent. `is_shut` is set once the stream has ended.
     sent: u64,
     is_shut: bool,
     /// Bytes sent that the peer's process has not read.
     outstanding: usize,
-    /// The last packet received of those without a gap, and those after the gap.
+    /// The sequence number of the last packet received in order. `early` holds the packets after a gap.
     received: u64,
     early: BTreeMap<u64, Bytes>,
     unread: VecDeque<Bytes>,
     has_ended: bool,
     error: Option<ErrorKind>,
-    /// Tasks that wait for anything to change here.
+    /// The tasks that wait for any change of this end.
     waiting: Waiting,
 }
 
@@ -119,7 +119,7 @@ pub(super) struct Flight {
     connection: u64,
     from: Side,
     parcel: Parcel,
-    /// How often it was lost.
+    /// The number of times that the packet has been lost.
     losses: u32,
 }
 
@@ -128,7 +128,7 @@ enum Parcel {
     Syn,
     SynAck,
     Refused,
-    /// Bytes; none of them is the end of the stream.
+    /// Stream data. Empty `bytes` mark the end of the stream.
     Data {
         sequence: u64,
         bytes: Bytes,
@@ -144,7 +144,7 @@ impl Parcel {
         }
     }
 
-    /// When it is sent again that was lost so often before, as Linux does; `None`: never.
+    /// Returns the retransmission delay after this many earlier losses, as on Linux, or `None` to give up.
     fn pause(&self, losses: u32) -> Option<Duration> {
         let (first, most) = match self {
             Parcel::Syn | Parcel::SynAck | Parcel::Refused => (Duration::from_secs(1), 7),
@@ -178,12 +178,12 @@ impl Engine {
         host.map(|host| host.ip.into()).ok_or_else(unknown)
     }
 
-    /// The address of the host whose code runs.
+    /// Returns the address of the current host.
     pub(super) fn own_ip(&self) -> IpAddr {
         self.hosts[self.host].ip.into()
     }
 
-    /// The host at `ip`, as seen from the host whose code runs.
+    /// Returns the host at `ip`. A loopback address means the current host.
     fn host_at(&self, ip: IpAddr) -> Option<usize> {
         if ip.is_loopback() { Some(self.host) } else { self.host_with(ip) }
     }
@@ -216,7 +216,7 @@ impl Engine {
         Ok((id, address))
     }
 
-    /// The next connection for a listener of the host whose code runs, and who opened it.
+    /// Takes the next pending connection of a listener, with the peer's address. Returns `None` if there is none yet.
     pub(super) fn accept(&mut self, listener: u64, waker: &Waker) -> Option<io::Result<(u64, SocketAddr)>> {
         let Some(listening) = self.hosts.iter_mut().find_map(|host| host.listeners.get_mut(&listener)) else {
             return Some(Err(ErrorKind::NotConnected.into()));
@@ -244,7 +244,7 @@ impl Engine {
 
 /// Connections, as their processes see them.
 impl Engine {
-    /// Begins to connect the host whose code runs.
+    /// Starts to connect from the current host to `to`, and returns the connection's id.
     pub(super) fn dial(&mut self, to: SocketAddr) -> u64 {
         let id = self.next_id();
         let host = &mut self.hosts[self.host];
@@ -258,7 +258,7 @@ impl Engine {
         id
     }
 
-    /// Whether the dialler is connected; `None`: not yet.
+    /// Returns the result of a dial, or `None` while it is pending.
     pub(super) fn connected(&mut self, id: u64, waker: &Waker) -> Option<io::Result<()>> {
         let Some(connection) = self.connections.get_mut(&id) else { return Some(Err(ErrorKind::NotConnected.into())) };
         let end = connection.end(Side::Dialler);
@@ -272,7 +272,7 @@ impl Engine {
         }
     }
 
-    /// Reads into `buffer`; `None`: there is nothing to read yet.
+    /// Reads into `buffer`. Returns `None` if no data has arrived yet.
     pub(super) fn read(&mut self, id: u64, side: Side, buffer: &mut [u8], waker: &Waker) -> Option<io::Result<usize>> {
         let Some(connection) = self.connections.get_mut(&id) else { return Some(Err(ErrorKind::NotConnected.into())) };
         let end = connection.end(side);
@@ -301,7 +301,7 @@ impl Engine {
         }
     }
 
-    /// Sends what there is room for; `None`: there is none.
+    /// Sends as many bytes as the window allows. Returns `None` if the window is full.
     pub(super) fn write(
         &mut self,
         id: u64,
@@ -333,7 +333,7 @@ impl Engine {
         Some(Ok(count))
     }
 
-    /// Ends what this side sends; the other one goes on.
+    /// Shuts down the sending direction of `side`. The peer can still send.
     pub(super) fn shut(&mut self, id: u64, side: Side) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
         let end = connection.end(side);
@@ -342,7 +342,7 @@ impl Engine {
         }
     }
 
-    /// The process drops its end. What it sent still arrives, unless something is unread here: then all is reset.
+    /// Closes one end. Data already sent still arrives, unless this end has unread data, which resets the connection.
     pub(super) fn close(&mut self, id: u64, side: Side) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
         if !connection.end(side).unread.is_empty() {
@@ -355,7 +355,7 @@ impl Engine {
         self.tidy(id);
     }
 
-    /// The process on this host is no more: its connections are reset, and nobody listens.
+    /// Closes the listeners and resets the connections of a host whose process was killed.
     pub(super) fn kill(&mut self, host: usize) {
         let listeners: Vec<u64> = self.hosts[host].listeners.keys().copied().collect();
         listeners.into_iter().for_each(|listener| self.stop_listening(listener));
@@ -405,7 +405,7 @@ impl Engine {
         let pause = parcel.pause(losses);
         let flight = Flight { connection: id, from, parcel, losses };
         let (at, event) = match (fate, pause) {
-            // Whoever gets a packet twice takes it once.
+            // TCP discards duplicates.
             (Delivery::Arrives { at, again: _ }, _) => (at, SimEvent::Arrives(flight)),
             (Delivery::Lost, Some(pause)) => (self.at + pause, SimEvent::Again(flight)),
             (Delivery::Lost, None) => return self.give_up(id, from),
@@ -463,7 +463,7 @@ impl Engine {
         self.tidy(id);
     }
 
-    /// Hands a new connection to whoever listens.
+    /// Queues a new connection at its listener, or refuses it if there is no listener or the backlog is full.
     fn take_in(&mut self, id: u64) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
         let end = connection.end(Side::Acceptor);
@@ -500,7 +500,7 @@ impl Engine {
         let Some(connection) = self.connections.get_mut(&id) else { return };
         let end = connection.end(side);
         if !end.is_open {
-            // An end of the stream is no news to whoever has closed.
+            // A closed end answers data with a reset, but ignores the end of the stream.
             if !bytes.is_empty() {
                 self.send(id, side, Parcel::Reset, 0);
             }
@@ -518,12 +518,12 @@ impl Engine {
         end.waiting.wake(&mut self.woken);
     }
 
-    /// Drops a connection that nobody has and nothing belongs to.
+    /// Removes a connection once both ends are closed and no packets are in flight.
     fn tidy(&mut self, id: u64) {
         let is_over =
             |connection: &Connection| connection.flights == 0 && connection.ends.iter().all(|end| !end.is_open);
         if self.connections.get(&id).is_some_and(is_over) {
-            // Its wakers are not dropped here: they may be anybody's.
+            // Do not drop the wakers here: a foreign waker's destructor may call back into the engine.
             for mut end in self.connections.remove(&id).into_iter().flat_map(|connection| connection.ends) {
                 end.waiting.wake(&mut self.woken);
             }

@@ -11,12 +11,12 @@ use tidings_driver::DatagramSocket;
 use super::engine::{self, Engine, SimEvent, Waiting};
 use crate::link::Delivery;
 
-/// The bytes of a packet beside what it carries.
+/// The size of the IP and UDP headers.
 const HEADERS: usize = 28;
-/// What a socket holds for its process to read, at most.
+/// The maximum number of unread datagrams per socket.
 const BACKLOG: usize = 256;
 
-/// A socket of a host, as the engine sees it.
+/// The engine's state of a bound UDP socket.
 pub(super) struct Bound {
     address: SocketAddr,
     unread: VecDeque<(Bytes, SocketAddr)>,
@@ -32,7 +32,7 @@ pub(super) struct Datagram {
     bytes: Bytes,
 }
 
-/// Dropping it frees its port.
+/// A handle to a UDP socket. Dropping it frees the port.
 pub(super) struct Socket(u64);
 
 impl Socket {

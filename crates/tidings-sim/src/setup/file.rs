@@ -1,4 +1,4 @@
-//! Reads a setup: the key `hosts` here, and all others as a [`Scenario`].
+//! Deserializes a setup: the key `hosts` is read here, and all other keys as a [`Scenario`].
 //!
 //! `#[serde(flatten)]` would do the same, but its errors lose their line in the file.
 
@@ -32,7 +32,7 @@ impl<'de> Visitor<'de> for Table {
     }
 }
 
-/// A table whose key `hosts` is set aside.
+/// A map that extracts the key `hosts`, and passes all other keys on.
 struct WithoutHosts<A> {
     map: A,
     hosts: Option<Hosts>,
@@ -56,7 +56,7 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for WithoutHosts<A> {
     }
 }
 
-/// Reads a key with the scenario's seed, unless it is `hosts`.
+/// Deserializes a key with the wrapped `DeserializeSeed`, unless the key is `hosts`.
 struct UnlessHosts<K>(K);
 
 enum Key<K, V> {

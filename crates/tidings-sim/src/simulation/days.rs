@@ -9,13 +9,13 @@ use crate::outcome::Day;
 use crate::scenario::Scenario;
 use crate::world::World;
 
-/// The days so far.
+/// The statistics of the finished days, and the counters of the current day.
 #[derive(Debug)]
 pub(super) struct Days {
     length: Option<Duration>,
     pub(super) all: Vec<Day>,
     began: Instant,
-    /// Bytes sent before the day.
+    /// The total bytes sent before the current day.
     bytes: u64,
     pub(super) starts: u64,
     pub(super) events: u64,
@@ -26,7 +26,7 @@ impl Days {
         Days { length: scenario.day, all: Vec::new(), began: Instant::ZERO, bytes: 0, starts: 0, events: 0 }
     }
 
-    /// Ends the day, if it is over.
+    /// Records the statistics of the current day if it is over, and starts the next day.
     pub(super) fn look(&mut self, world: &World, running: &[usize]) {
         let Some(length) = self.length.filter(|length| world.now() >= self.began + *length) else { return };
         let bytes = world.traffic().bytes;
@@ -45,10 +45,10 @@ impl Days {
         self.began += length;
     }
 
-    /// Whether no day cost half as much again as the second one. (The first one has the start in it.)
+    /// Checks that no day has over 50 % more traffic than day 2. Day 1 includes the start, so it is not the baseline.
     ///
     /// # Errors
-    /// The first day that did.
+    /// Returns a violation for the first day that exceeds the limit.
     pub(super) fn growth(&self, now: Instant) -> Result<(), Violation> {
         let Some(second) = self.all.get(1) else { return Ok(()) };
         let then = second.bytes_per_node_per_s;
@@ -72,7 +72,7 @@ mod tests {
         let mut days = Days::new(&Scenario::default());
         let day = |day, rate| Day { day, bytes_per_node_per_s: rate, ..Day::default() };
         days.all = vec![day(1, 900.0), day(2, 100.0), day(3, 150.0)];
-        assert!(days.growth(Instant::ZERO).is_err(), "the first day has the start in it, and is no day to go by");
+        assert!(days.growth(Instant::ZERO).is_err(), "day 2 is the baseline, and day 1 exceeds it");
         days.all[0] = day(1, 120.0);
         days.growth(Instant::ZERO).unwrap();
         days.all.push(day(4, 151.0));

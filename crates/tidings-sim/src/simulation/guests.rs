@@ -12,7 +12,7 @@ use crate::plan::{Action, Guest};
 use crate::stranger::{Lie, Stranger};
 use crate::world::{Listens, World, address};
 
-/// A guest as it was last here.
+/// The host and role of a guest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Visit {
     index: usize,
@@ -21,11 +21,11 @@ pub(super) struct Visit {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum What {
-    /// A node that will not come again.
+    /// A node that runs only once.
     Once,
-    /// A node whose name comes again.
+    /// A node that later restarts under the same name.
     Returning,
-    /// A second process of a name, with an id of its own.
+    /// A second process with a node's name but its own id.
     Rival,
     /// A second process with the same id.
     Clone,
@@ -70,13 +70,13 @@ impl Simulation<'_> {
         Ok(())
     }
 
-    /// For so long after its end a run may matter to somebody, and longer.
+    /// Returns a generous upper bound on how long nodes may remember a run after its end.
     fn memory(&self) -> Duration {
         let protocol = &self.scenario.protocol;
         protocol.dead_grace * 3 + protocol.interval * 30 + Duration::from_secs(60)
     }
 
-    /// Takes hosts away whose nodes nobody may know any more, and what is remembered of all such runs.
+    /// Removes the hosts and records of runs that all nodes must have forgotten by now.
     pub(super) fn retire_the_long_gone(&mut self) {
         let now = self.world.now();
         let (over, waiting) = std::mem::take(&mut self.retiring).into_iter().partition(|(at, _)| *at <= now);
@@ -105,12 +105,12 @@ impl Simulation<'_> {
             let value = self.checker.history.next_value(self.scenario.workload.value_bytes);
             let key = format!("key{key}");
             self.checker.history.set_at_clone(&id, &key, &value);
-            // It is refused at the clone where it would be at the first process.
+            // Ignore errors: the same write would fail, and be reported, at the original process.
             let _ = self.world.set(clone, &key, &value, Lifetime::Forever);
         }
     }
 
-    /// Whether this is a second process with another one's id, which no user knows of.
+    /// Returns whether the host `index` runs a clone. Users do not act on clones.
     pub(super) fn is_clone(&self, index: usize) -> bool {
         self.guests.values().any(|visit| visit.index == index && visit.what == What::Clone)
     }
@@ -167,7 +167,7 @@ impl Simulation<'_> {
         }
     }
 
-    /// Ends what no cluster agrees on.
+    /// Ends all clones, rivals and strangers, because the cluster cannot agree while they run.
     pub(super) fn end_doubles_and_strangers(&mut self) -> Result<(), Violation> {
         let is_one = |visit: &Visit| matches!(visit.what, What::Clone | What::Rival | What::Stranger);
         let over: Vec<Guest> = self.guests.iter().filter(|(_, visit)| is_one(visit)).map(|(guest, _)| *guest).collect();

@@ -11,10 +11,10 @@ use crate::forgery::Forgery;
 use crate::plan::Action;
 use crate::world::{World, address};
 
-/// Nodes that move do so to places from here on.
+/// The first index from which the new addresses of moved nodes are derived.
 const FIRST_NEW_PLACE: usize = 1 << 20;
 
-/// The wall clock at the start: generations come from it, in nanoseconds since 1970.
+/// The wall clock at the start, in nanoseconds since 1970. Generations are derived from it.
 const WALL_CLOCK: u64 = 1_750_000_000_000_000_000;
 
 impl Simulation<'_> {
@@ -37,14 +37,14 @@ impl Simulation<'_> {
         self.set_first_keys(index)
     }
 
-    /// Tells those who watch that a process begins, which had been this one before.
+    /// Records the start of a process in the checks and measurements. `before` is the host's previous process.
     pub(super) fn begin(&mut self, index: usize, id: &NodeId, before: Option<Node>) {
         self.days.starts += 1;
         self.checker.begin(index, id, before);
         self.measure.begin(index, id);
     }
 
-    /// Gives a host the certificate for its node's id, where all have one.
+    /// Gives a host a certificate for its node's TLS name, if the node has one.
     pub(super) fn certify(&mut self, index: usize) {
         let tls_name = self.world.node(index).and_then(|node| node.id().tls_name().map(str::to_string));
         if let Some(tls_name) = tls_name {
@@ -104,7 +104,7 @@ impl Simulation<'_> {
         self.news()
     }
 
-    /// A node says something false of one of those that the claim may be about.
+    /// Makes the node `index` forge a claim about a random running node from `about`.
     fn forge(&mut self, index: usize, about: &[usize], claim: &Forgery) {
         let others: Vec<usize> =
             self.world.running().filter(|other| *other != index && about.contains(other)).collect();
@@ -131,7 +131,7 @@ impl Simulation<'_> {
         end(&mut self.world, index);
     }
 
-    /// Gives a node's host an address that nobody has had.
+    /// Moves a running node to an address that has never been used.
     fn move_host(&mut self, index: usize) {
         let is_running = self.world.running().any(|running| running == index);
         let Some(before) = self.world.node(index).cloned().filter(|_| is_running) else { return };
@@ -159,12 +159,12 @@ impl Simulation<'_> {
         self.set_first_keys(index)
     }
 
-    /// The generation of a run after one that had `old`.
+    /// Returns the generation number of a run whose predecessor had `old`.
     pub(super) fn generation(&self, generation: Generation, old: u64) -> u64 {
         const HOUR: u64 = 3_600_000_000_000;
         let now = self.wall_clock();
         match generation {
-            // The one before may have started with a clock in the future.
+            // The previous run may have started with its clock in the future.
             Generation::New if old > now => now,
             Generation::New => now.max(old + 1),
             Generation::Same | Generation::Reused => old,
@@ -173,8 +173,8 @@ impl Simulation<'_> {
         }
     }
 
-    /// Whether a second run of this id will find out that there was a first one: its peers have heard of more heartbeats
-    /// than the second run can have before the faults end. (Each inbound exchange counts as well, about four a round.)
+    /// Returns whether a second run of `id` can detect the first: all peers that know `id` have seen a higher heartbeat
+    /// than the second run can reach before the faults end. Inbound exchanges, about four a round, also raise it.
     pub(super) fn is_earlier_run_known(&self, id: &NodeId) -> bool {
         const BEATS_A_ROUND: f64 = 5.0;
         let left = (Instant::ZERO + self.scenario.duration).saturating_duration_since(self.world.now());
@@ -187,13 +187,13 @@ impl Simulation<'_> {
     }
 }
 
-/// The same node's id with another generation.
+/// Returns `id` with another generation.
 pub(super) fn with_generation(id: &NodeId, generation: u64) -> NodeId {
     let tls_name = id.tls_name().map(str::to_string);
     NodeId::with_tls_name(id.name(), generation, id.gossip_advertise_addr().clone(), tls_name)
 }
 
-/// What a host with a certificate of this name proves.
+/// Returns the identity of a host with a certificate for `tls_name`.
 pub(super) fn certificate(tls_name: String) -> PeerIdentity {
     PeerIdentity::RequiredCertificate(Arc::new(CertificateNames::new(vec![tls_name], Vec::new())))
 }

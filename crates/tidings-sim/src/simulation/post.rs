@@ -1,4 +1,4 @@
-//! Lets the users send messages to each other, and read them.
+//! Makes the users send and read messages.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use super::users::most_missed;
 use crate::check::{Rule, Violation};
 use crate::scenario::Checks;
 
-/// By then a message has arrived, or its sender has heard that it has not. Clocks may be slow.
+/// The time within which a message arrives or its sender gets an error, with a margin for slow clocks.
 const LONGEST: Duration = Duration::from_secs(15);
 
 impl Simulation<'_> {
@@ -25,7 +25,7 @@ impl Simulation<'_> {
         }
     }
 
-    /// One user sends a message to a member, or to all; and all read theirs.
+    /// Makes a random user send a message to one member or to all. Then all users read their inboxes.
     pub(super) fn send(&mut self) -> Result<(), Violation> {
         let running: Vec<usize> = self.awake().filter(|index| !self.is_clone(*index)).collect();
         if let Some(index) = self.senders.choose(&running).copied() {
@@ -45,13 +45,13 @@ impl Simulation<'_> {
             Some(to) => self.world.send(index, to, text.as_bytes()),
             None => self.world.broadcast(index, text.as_bytes()),
         };
-        // It may have left, or sent too many.
+        // Sending fails if the node has left or has sent too many messages.
         if let Some(Ok(message)) = sent {
             self.checker.post.sent(index, &from, to, message);
         }
     }
 
-    /// The nodes whose users can act now.
+    /// Returns the running nodes that are not stalled by a quota.
     fn awake(&self) -> impl Iterator<Item = usize> {
         self.world.running().filter(|index| !self.world.is_stalled(*index))
     }
@@ -73,17 +73,17 @@ impl Simulation<'_> {
     fn judge_message(&mut self, index: usize, message: &Message) -> Result<(), Violation> {
         let Some(reader) = self.world.node(index).map(|node| node.id()) else { return Ok(()) };
         let read = self.checker.post.read(index, reader, message);
-        // Of two processes under one id each reads for itself.
+        // Two processes with one id may both read the same message.
         let is_doubtful = [reader, &message.from].into_iter().any(|id| self.checker.history.is_doubtful(id));
         if is_doubtful { Ok(()) } else { read.or_else(|what| self.wrong_message(index, &what)) }
     }
 
-    /// Takes what the senders hear of their messages.
+    /// Checks the delivery results that the senders have received.
     pub(super) fn responses(&mut self) -> Result<(), Violation> {
         for (index, response) in self.world.take_responses() {
             let Response::Sent { message, result } = response else { continue };
             let Some((number, to)) = self.checker.post.answered(index, message) else {
-                self.wrong_message(index, &format!("it hears of {message:?} a second time, or has not sent it"))?;
+                self.wrong_message(index, &format!("got a duplicate or unexpected result for {message:?}"))?;
                 continue;
             };
             match result {
@@ -91,7 +91,7 @@ impl Simulation<'_> {
                 Err(error) if number >= self.must_arrive => {
                     self.wrong_message(
                         index,
-                        &format!("message {number} to {to} has failed, and nothing is wrong: {error}"),
+                        &format!("message {number} to {to} failed although there is no fault: {error}"),
                     )?;
                 }
                 Err(_) => {}
@@ -100,7 +100,7 @@ impl Simulation<'_> {
         Ok(())
     }
 
-    /// A message is said to have reached its reader. It may have ended since.
+    /// Checks that a confirmed message has reached its recipient, unless the recipient has ended since.
     fn arrived(&mut self, number: usize, to: &NodeId) -> Result<(), Violation> {
         let reader = self.world.running().find(|index| self.world.node(*index).is_some_and(|node| node.id() == to));
         let Some(reader) = reader else { return Ok(()) };
@@ -108,10 +108,10 @@ impl Simulation<'_> {
         if self.checker.post.has_read(reader, to, number) || self.checker.history.is_doubtful(to) {
             return Ok(());
         }
-        self.wrong_message(reader, &format!("it has no message {number}, and the sender was told that it has arrived"))
+        self.wrong_message(reader, &format!("never received message {number}, but its delivery was confirmed"))
     }
 
-    /// When nothing is wrong any more, every message to a member arrives, and one to all reaches nearly all.
+    /// Checks after healing that every direct message arrives, and that a broadcast reaches nearly all nodes.
     pub(super) fn last_messages(&mut self) -> Result<(), Violation> {
         if !self.has_messages() || self.scenario.has_undialable() {
             return Ok(());
@@ -125,7 +125,7 @@ impl Simulation<'_> {
         self.advance(self.world.now() + LONGEST)?;
         self.read_all()?;
         if let Some(number) = self.checker.post.unanswered(self.must_arrive) {
-            return self.wrong_message(*sender, &format!("nobody says what has become of message {number}"));
+            return self.wrong_message(*sender, &format!("no delivery result was reported for message {number}"));
         }
         if for_all == self.checker.post.len() {
             return Ok(());
@@ -140,7 +140,7 @@ impl Simulation<'_> {
         if lacking.len() <= most_missed(running.len()) {
             return Ok(());
         }
-        self.wrong_message(*sender, &format!("its message {for_all} to all has not reached the nodes {lacking:?}"))
+        self.wrong_message(*sender, &format!("broadcast {for_all} did not reach nodes {lacking:?}"))
     }
 
     fn wrong_message(&self, index: usize, what: &str) -> Result<(), Violation> {

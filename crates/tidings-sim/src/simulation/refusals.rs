@@ -1,4 +1,5 @@
-//! Draws refusals by hosts that run. They follow from the seed, as links without datagrams do: a scenario cannot name them.
+//! Plans periods in which running hosts refuse connections. They are derived from the seed; a scenario cannot list
+//! them.
 
 use std::time::Duration;
 
@@ -9,7 +10,8 @@ use crate::plan::Action;
 use crate::random::Random;
 use crate::scenario::Scenario;
 
-/// For one seed in four, up to three hosts refuse for a while, if the scenario has poor links and heals at its end.
+/// For one seed in four, makes up to three hosts refuse connections for a while. Applies only to scenarios in the
+/// dialect of tidings nodes that have poor links and heal at the end.
 pub(super) fn plan(scenario: &Scenario) -> Vec<(Instant, Action)> {
     let is_drawn = scenario.seed / 16 % 4 == 3 && scenario.heal && !scenario.is_clean();
     if !is_drawn || scenario.protocol.dialect != Dialect::Tidings {

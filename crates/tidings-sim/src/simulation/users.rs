@@ -8,10 +8,10 @@ use super::Simulation;
 use crate::check::{Rule, Violation, Words};
 use crate::fault::{Fault, FaultKind};
 
-/// News takes no longer where nothing is wrong, but for a few nodes that it may miss until the next round.
+/// The time in which a write reaches a healthy cluster, except for a few nodes that get it in the next round.
 const SOON: Duration = Duration::from_millis(1_500);
 
-/// How many nodes the news of one may miss at first: each piece is passed on a certain number of times, to random nodes.
+/// Returns how many nodes gossip may miss at first. Each update is relayed a limited number of times, to random nodes.
 pub(super) fn most_missed(nodes: usize) -> usize {
     2 + nodes / 8
 }
@@ -44,7 +44,7 @@ impl Simulation<'_> {
             && !self.is_clone(index)
     }
 
-    /// One user does something, as soon as its process runs.
+    /// Picks a user and performs its write. On a realistic host, the write waits for the processor.
     pub(super) fn write(&mut self) -> Result<(), Violation> {
         if self.words.as_ref().is_some_and(Words::is_recovering) {
             return Ok(());
@@ -89,7 +89,7 @@ impl Simulation<'_> {
         let value = self.checker.history.next_value(self.scenario.workload.value_bytes);
         let key = format!("key{key}");
         let (now, grace) = (self.world.local_now(index), self.scenario.protocol.grace);
-        // The history comes first: the event that tells of the write is held against it.
+        // Update the history first, because the event for this write is checked against it.
         if let Some(id) = self.world.node(index).map(|node| node.id().clone()) {
             self.checker.history.set(&id, now, &key, &value, lifetime, grace);
         }
@@ -102,18 +102,19 @@ impl Simulation<'_> {
         }
     }
 
-    /// When nothing is wrong any more, what a user writes is nearly everywhere soon. (In aiocluster's dialect that takes rounds.)
+    /// Checks after healing that a write reaches nearly all nodes quickly. Skipped in aiocluster's dialect, which needs
+    /// several rounds.
     pub(super) fn last_write(&mut self) -> Result<(), Violation> {
         let speaks_this = |index| self.world.node(index).is_some_and(|node| node.dialect() == Dialect::Tidings);
         let running: Vec<usize> = self.world.running().collect();
         let Some(writer) = running.first().copied().filter(|_| running.iter().copied().all(speaks_this)) else {
             return Ok(());
         };
-        // Nobody passes news to a member that it could not dial, until a round finds that it can.
+        // Nodes push no updates to a member that they failed to dial, until a round reaches it again.
         if self.scenario.has_undialable() || !super::refusals::plan(self.scenario).is_empty() {
             return Ok(());
         }
-        // Whom others believe to be further than it is moves past that first, in steps.
+        // A node whose version was forged upward first has to overtake that version, which takes several steps.
         let is_forged = |fault: &Fault| matches!(&fault.kind, FaultKind::Forge { claim, .. } if claim.raises_numbers());
         if self.scenario.faults.iter().any(is_forged) {
             self.advance(self.world.now() + self.scenario.protocol.interval * 20)?;
@@ -132,7 +133,7 @@ impl Simulation<'_> {
         if behind.len() <= most {
             return Ok(());
         }
-        let message = format!("the nodes {behind:?} do not know what node {writer} wrote {SOON:?} ago");
+        let message = format!("nodes {behind:?} lack the value that node {writer} wrote {SOON:?} ago");
         Err(Violation { at: self.world.now(), rule: Rule::Agreement, message })
     }
 

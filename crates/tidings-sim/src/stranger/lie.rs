@@ -79,20 +79,21 @@ pub enum ForgedAddress {
     Stranger,
 }
 
-/// A forged key-value at a version that its owner is about to use is not told from the owner's own: what one node relays of
-/// another is not signed (docs/protocol.md). So lies stand above what an owner writes meanwhile, where it hears of them.
+/// A version offset beyond anything that an owner writes during a lie, so that the owner notices the forgery. Relayed
+/// key-values are not signed (docs/protocol.md), so a forgery at a version that the owner is about to use is
+/// undetectable.
 pub(crate) const BEYOND_WHAT_IS_WRITTEN: u64 = 5_000;
 
-/// A packet with more entries than these would be longer than any that is taken.
+/// The maximum number of invented nodes per packet. More would exceed the packet size that nodes accept.
 const MOST_A_PACKET: u32 = 2_500;
 
-/// The key in which a node says that it leaves.
+/// The key that a node sets to announce that it is leaving.
 const LEFT: &str = "tidings.left";
-/// A second of a generation, which counts nanoseconds.
+/// One second in the unit of generations, which is nanoseconds.
 const SECOND: u64 = 1_000_000_000;
 
 impl Actor {
-    /// What the digest says against the truth.
+    /// Builds the false entries of a digest.
     pub(super) fn false_entries(&mut self, victim: Option<&NodeDigest>) -> Vec<NodeDigest> {
         let mut entries: Vec<NodeDigest> = Vec::new();
         for lie in self.stranger.lies.clone() {
@@ -105,7 +106,7 @@ impl Actor {
             }
             let Some(heard) = victim else { continue };
             let about_heard = |entries: &mut Vec<NodeDigest>, change: &dyn Fn(&mut NodeDigest)| {
-                // Several lies about one node are one entry.
+                // Merge several lies about one node into one entry.
                 match entries.iter_mut().find(|entry| entry.node_id == heard.node_id) {
                     Some(entry) => change(entry),
                     None => {
@@ -136,7 +137,7 @@ impl Actor {
         entries
     }
 
-    /// What the delta says against the truth.
+    /// Builds the forged key-values of a delta.
     pub(super) fn false_news(&self, victim: Option<&NodeDigest>) -> Vec<NodeDelta> {
         let Some(heard) = victim else { return Vec::new() };
         let of_victim = |key: &str, value: &str, above: u64| {
@@ -186,7 +187,7 @@ impl Actor {
     }
 }
 
-/// An address where nobody is.
+/// Returns an address that no host has.
 fn nowhere(number: u32) -> Address {
     let [_, high, middle, low] = number.to_be_bytes();
     Address::new(format!("192.{high}.{middle}.{low}"), 7000)

@@ -35,7 +35,7 @@ pub use lie::{ForgedAddress, ForgedGeneration, Lie};
 /// }
 /// world.run_until(Instant::from_secs(10));
 ///
-/// // It tells node 2, once, that node 1 has beaten a thousand times more often than it has.
+/// The stranger tells node 2, once, that node 1's heartbeat is 1,000 higher than it really is.
 /// let mut stranger = Stranger::new(NodeId::new("stranger", 1, address(99)), vec![address(2)]);
 /// stranger.about = vec!["node1".into()];
 /// stranger.lies = vec![Lie::Raise { heartbeat: 1_000, version: 0 }];
@@ -48,28 +48,28 @@ pub use lie::{ForgedAddress, ForgedGeneration, Lie};
 /// ```
 #[derive(Clone, Debug)]
 pub struct Stranger {
-    /// The identity that it claims. It answers at the address in this id.
+    /// The identity that the stranger claims. The stranger answers at the address in this id.
     pub id: NodeId,
-    /// The cluster that it talks to. Default: the default cluster.
+    /// The cluster that the stranger talks to. Default: the default cluster.
     pub cluster_id: String,
-    /// Whether its packets declare that it follows tidings' rules, as those of a node do. Default: yes.
+    /// Whether the stranger's packets declare that it follows tidings' rules, as those of a node do. Default: yes.
     pub is_marked: bool,
-    /// The addresses that it dials, each time a random one.
+    /// The addresses that the stranger dials, each time a random one.
     pub tells: Vec<Address>,
-    /// The names of the nodes that it lies about.
+    /// The names of the nodes that the stranger lies about.
     pub about: Vec<String>,
-    /// Its lies, which every packet contains. Default: none.
+    /// The lies, which every packet contains. Default: none.
     pub lies: Vec<Lie>,
-    /// Whether it dials the nodes that it lies about instead of `tells`.
+    /// Whether the stranger dials the nodes that it lies about, instead of `tells`.
     pub to_owner: bool,
-    /// Whether it claims to be the node that it lies about. The first entry of its digests is then that node's,
-    /// including the lie.
+    /// Whether the stranger claims to be the node that it lies about. Its digests then start with that node's forged
+    /// entry.
     pub as_owner: bool,
-    /// What it claims to hold of other nodes' key-values.
+    /// How much of other nodes' key-values the stranger claims to hold.
     pub holding: Holding,
     /// The time between two packets. Default: one second.
     pub every: Duration,
-    /// From this time on, it dials no one and answers truthfully.
+    /// The time from which the stranger stops dialling and answers truthfully.
     pub until: Instant,
     /// The maximum number of packets with lies.
     pub most: u64,
@@ -78,11 +78,11 @@ pub struct Stranger {
 /// What a stranger claims to hold of other nodes' key-values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Holding {
-    /// Everything that it has heard of, so it receives no key-values.
+    /// Every version that the stranger has heard of, so peers send it no key-values.
     Everything,
-    /// Nothing, however often it receives everything.
+    /// Nothing, so peers send all key-values again in every exchange.
     Nothing,
-    /// What it has received, as an aiocluster node would store it: with the version that the delta claims.
+    /// The key-values received, stored as an aiocluster node does: up to the version that the delta claims.
     Taken,
 }
 
@@ -107,25 +107,25 @@ impl Stranger {
     }
 }
 
-/// A stranger at work: what it has heard and said so far. Sans-IO, as a node is.
+/// The state machine of a running stranger. It is sans-IO, like a node.
 #[derive(Debug)]
 pub(crate) struct Actor {
     stranger: Stranger,
     random: Random,
     heartbeat: u64,
-    /// The newest that was heard of each node.
+    /// The newest digest entry received about each node.
     heard: BTreeMap<NodeId, NodeDigest>,
-    /// Runs that it made up: what it hears of them proves nothing.
+    /// The runs that the stranger has forged. Entries received about them are ignored.
     forged: BTreeSet<NodeId>,
-    /// What was taken of each node's key-values.
+    /// The key-values stored for each node.
     taken: BTreeMap<NodeId, Taken>,
     next_dial: Instant,
     lies_told: u64,
-    /// Which of the invented nodes is told of next, where one packet cannot tell of all.
+    /// The first invented node of the next packet, if they do not all fit in one.
     numbers_told: u32,
 }
 
-/// One node's key-values as a stranger has taken them.
+/// A stranger's replica of one node's key-values.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Taken {
     pub(crate) version: u64,
@@ -133,10 +133,10 @@ pub(crate) struct Taken {
     pub(crate) keys: BTreeMap<Arc<str>, Arc<str>>,
 }
 
-/// A stranger remembers and tells of so many nodes, and of so many keys of each.
+/// The maximum number of nodes that a stranger remembers, and of keys for each.
 const MAX_HEARD: usize = 1_000;
 
-/// What a stranger answers to a packet.
+/// A stranger's response to a packet.
 #[derive(Debug, Default)]
 pub(crate) struct Answer {
     pub(crate) packet: Option<Bytes>,
@@ -174,12 +174,12 @@ impl Actor {
         self.lies_told
     }
 
-    /// When it dials next.
+    /// Returns the time of the next dial, or `None` if the stranger has stopped dialling.
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         Some(self.next_dial).filter(|at| *at < self.stranger.until)
     }
 
-    /// Dials somebody, if it is time: whom, and what it sends first.
+    /// Returns the address to dial and the first packet, if a dial is due.
     pub(crate) fn handle_timeout(&mut self, now: Instant) -> Option<(Address, Bytes)> {
         if now < self.next_dial || now >= self.stranger.until {
             return None;
@@ -196,12 +196,12 @@ impl Actor {
         Some((to, self.packet(Message::Syn { digest })))
     }
 
-    /// A peer has connected.
+    /// Handles an incoming connection, which raises the heartbeat.
     pub(crate) fn accept(&mut self) {
         self.heartbeat += 1;
     }
 
-    /// Takes a packet, on a connection of either direction.
+    /// Handles a packet from a dialled or an accepted connection.
     pub(crate) fn handle_packet(&mut self, now: Instant, packet: &[u8]) -> Answer {
         let Ok(decoded) = wire::decode(packet, &DecodeLimits::default()) else { return Answer::default() };
         match decoded.packet.message {
@@ -239,7 +239,7 @@ impl Actor {
         }
     }
 
-    /// Takes key-values as an aiocluster node does.
+    /// Stores the key-values of a delta as an aiocluster node does.
     fn take(&mut self, delta: &Delta) {
         if self.stranger.holding != Holding::Taken {
             return;
@@ -252,7 +252,7 @@ impl Actor {
         }
     }
 
-    /// Whom the next lie is about: the newest run of a name that it has heard of.
+    /// Picks the subject of the next lie: the newest known run of a random name from `about`.
     fn victim(&mut self) -> Option<NodeDigest> {
         let name = self.random.choose(&self.stranger.about)?;
         self.heard.values().rfind(|entry| entry.node_id.name() == name).cloned()
@@ -262,7 +262,7 @@ impl Actor {
         !self.stranger.lies.is_empty() && now < self.stranger.until && self.lies_told < self.stranger.most
     }
 
-    /// Its own entry first, or its victim's; then the lies; then whatever it has heard.
+    /// Builds a digest: the stranger's own entry unless it poses as its victim, then the lies, then the true entries.
     fn digest(&mut self, now: Instant, victim: Option<&NodeDigest>) -> Digest {
         let own = self.own_entry();
         let lies = if self.is_lying(now) { self.false_entries(victim) } else { Vec::new() };
@@ -291,7 +291,7 @@ impl Actor {
         }
     }
 
-    /// What it tells of a node where it tells the truth.
+    /// Returns the truthful digest entry for a node, with the versions that the stranger claims to hold.
     fn shown(&self, heard: &NodeDigest) -> NodeDigest {
         let (max_version, last_gc_version) = match self.stranger.holding {
             Holding::Everything => (heard.max_version.max(heard.complete_version()), heard.last_gc_version),

@@ -1,12 +1,12 @@
-//! Draws connections that stay, and what ends them, for the third edition of the swarm.
+//! Adds reused connections, and middleboxes that end them, for the third edition of the swarm.
 
 use std::time::Duration;
 
 use crate::random::Random;
 use crate::setup::Setup;
 
-/// Seven of eight seeds reuse connections. A third of those have no datagrams, and half have proxies, NATs or both, whose
-/// patience is between a third of a round and 30 rounds.
+/// Turns on connection reuse for seven seeds in eight. A third of those have no datagrams, and half have proxies, NATs
+/// or both, with an idle timeout between a third of a round and 30 rounds.
 pub(super) fn with_reuse(mut setup: Setup) -> Setup {
     let random = &mut Random::from_seed(setup.scenario.seed.rotate_left(48) ^ 0x4e97);
     let round = setup.scenario.protocol.interval;

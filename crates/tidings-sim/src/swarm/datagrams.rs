@@ -1,4 +1,4 @@
-//! Draws datagrams that go astray or arrive late, for the third edition of the swarm.
+//! Adds misdirected and late datagrams, for the third edition of the swarm.
 
 use crate::random::Random;
 use crate::setup::Setup;

@@ -1,4 +1,4 @@
-//! Realistic hosts for the scenario of a seed: encryption, links without datagrams, and short processors.
+//! Realistic hosts for the scenario of a seed: encryption, links without datagrams, and processor quotas.
 
 use std::time::Duration;
 
@@ -9,7 +9,8 @@ use crate::scenario::Scenario;
 use crate::setup::{Hosts, Quota, Setup};
 use crate::text::Who;
 
-/// Half of the seeds have quotas. In a third of those, little else is wrong, so that the rules for healthy nodes hold.
+/// Puts a scenario on realistic hosts, with quotas for half of the seeds. A third of those have almost no other faults,
+/// so that the rules for healthy nodes apply.
 pub(super) fn with_hosts(mut scenario: Scenario) -> Setup {
     let random = &mut Random::from_seed(scenario.seed.rotate_left(24) ^ 0x4057);
     let mut hosts = Hosts { key: !scenario.tls && random.chance(0.5), ..Hosts::default() };
@@ -35,7 +36,7 @@ pub(super) fn with_hosts(mut scenario: Scenario) -> Setup {
     Setup { scenario, hosts: Some(hosts) }.without_the_impossible()
 }
 
-/// Up to a third of a settled cluster is starved. Nothing else happens, except that nodes may crash.
+/// Returns a quota for up to a third of a settled cluster, and removes all faults except crashes from the scenario.
 fn starve_some(scenario: &mut Scenario, random: &mut Random) -> Quota {
     scenario.nodes = scenario.nodes.max(3);
     (scenario.clusters, scenario.boot_over) = (1, Duration::ZERO);
@@ -49,7 +50,7 @@ fn starve_some(scenario: &mut Scenario, random: &mut Random) -> Quota {
     Quota { at, ..quota(scenario, starved, random) }
 }
 
-/// Each of the starved nodes gets between a third of what a quiet node takes and ten times as much.
+/// Returns a random quota for `starved` nodes, which gives each between a third and ten times a quiet node's usage.
 fn quota(scenario: &Scenario, starved: usize, random: &mut Random) -> Quota {
     let mut who = random.sample(scenario.nodes, starved);
     who.sort_unstable();
@@ -59,7 +60,7 @@ fn quota(scenario: &Scenario, starved: usize, random: &mut Random) -> Quota {
     Quota { duration, period, ..Quota::new(Who::Nodes(who), period / 1_000_000 * millionths) }
 }
 
-/// Hosts that are a little simpler, the boldest first.
+/// Returns simpler variants of `hosts` for shrinking, the largest reductions first. `None` means ideal hosts.
 pub(super) fn simpler(hosts: &Hosts) -> Vec<Option<Hosts>> {
     let mut all = vec![None, Some(Hosts::default())];
     for index in 0..hosts.quotas.len() {

@@ -13,8 +13,8 @@ use crate::stranger::{BEYOND_WHAT_IS_WRITTEN, ForgedAddress, ForgedGeneration, L
 use crate::text::Who;
 use crate::world::Listens;
 
-/// Adds to the seed's scenario what its number asks for. (The numbers are such that the seeds of `regressions.txt` stay
-/// what they were.)
+/// Adds the condition that the scenario's seed selects. The remainders are chosen so that the seeds in
+/// `regressions.txt` keep their scenarios.
 pub(super) fn with_life(scenario: Scenario) -> Scenario {
     let random = &mut Random::from_seed(scenario.seed.rotate_left(32) ^ 0x11fe);
     match scenario.seed % 14 {
@@ -34,7 +34,7 @@ fn fault(at: Duration, who: Vec<usize>, kind: FaultKind) -> Fault {
     Fault { at, who: Who::Nodes(who), stagger: Duration::ZERO, times: 0, every: Duration::ZERO, kind }
 }
 
-/// Several grace periods, with rounds so slow that they cost little, of nodes that come and go.
+/// Makes nodes come and go for several grace periods. Long gossip intervals keep the run cheap.
 fn with_ages(mut scenario: Scenario, random: &mut Random) -> Scenario {
     let nodes = count(random, &[(3, 8)]);
     let interval = Duration::from_secs(random.between(1, 10));
@@ -49,14 +49,14 @@ fn with_ages(mut scenario: Scenario, random: &mut Random) -> Scenario {
     let (at, duration) = (interval * 10, scenario.duration - interval * 10);
     scenario.faults.push(match random.index(5) {
         0 => {
-            // One crashes a while after each start.
+            // A crash loop: one node crashes a few rounds after each start.
             let every = interval * count_u32(random, 2, 8);
             let times = u32::try_from(duration.as_nanos() / every.as_nanos()).unwrap_or(1);
             let kind = FaultKind::Restart { down: interval / 2, generation: Generation::New };
             Fault { times, every, ..fault(at, vec![random.index(nodes)], kind) }
         }
         1 => {
-            // All are started again, one after the other, every "night".
+            // A rolling restart of all nodes, repeated every "night".
             let (stagger, every) = (interval * 4, grace / 2 + interval * 40);
             let times = u32::try_from(duration.as_nanos() / every.as_nanos()).unwrap_or(1);
             let kind = FaultKind::Restart { down: interval, generation: Generation::New };
@@ -76,7 +76,7 @@ fn with_ages(mut scenario: Scenario, random: &mut Random) -> Scenario {
     scenario
 }
 
-/// One stranger or two; half of the time nothing else is wrong, so that the rule of words holds strictly.
+/// Adds one or two strangers. Half of the time there are no other faults, so that the rule about lies applies.
 fn with_strangers(mut scenario: Scenario, random: &mut Random) -> Scenario {
     let nodes = count(random, &[(4, 10)]);
     (scenario.nodes, scenario.clusters) = (nodes, 1);
@@ -96,8 +96,8 @@ fn with_strangers(mut scenario: Scenario, random: &mut Random) -> Scenario {
         let about = count(random, &[(1, 1), (1, nodes as u64)]);
         let told = count(random, &[(1, 1), (1, nodes as u64), (nodes as u64, nodes as u64)]);
         let lies: Vec<Lie> = (0..count(random, &[(1, 1), (1, 2)])).map(|_| lie(random)).collect();
-        // Without certificates, a stranger that answers at its own address in another's name is a restart of that one,
-        // for all that anybody can tell.
+        // Without certificates, a stranger that answers at its own address under another node's name is
+        // indistinguishable from a restart of that node.
         let is_run_of_its_own = |lie: &Lie| matches!(lie, Lie::Run { at: ForgedAddress::Stranger, .. });
         let may_be_owner = scenario.tls || !lies.iter().any(is_run_of_its_own);
         let kind = FaultKind::Stranger {
@@ -112,14 +112,14 @@ fn with_strangers(mut scenario: Scenario, random: &mut Random) -> Scenario {
         scenario.faults.push(fault(at, random.sample(nodes, about), kind));
         at += duration + Duration::from_secs(40);
     }
-    // Half of the time there is time to see that all is right again.
+    // Half of the time, the run lasts long enough to check the recovery.
     let ends = if random.chance(0.5) { at } else { at - Duration::from_secs(35) };
     scenario.duration = scenario.duration.max(ends);
     scenario
 }
 
 fn lie(random: &mut Random) -> Lie {
-    /// More than anybody believes, and than an owner follows.
+    /// An increase larger than any peer accepts or any owner catches up with.
     const BEYOND: u64 = 3 << 30;
     let mut by = || [0, 1, 3, 1_000, (1 << 30) - 5_000, BEYOND][random.index(6)];
     let (heartbeat, version, above) = (by(), by(), by().max(1));
@@ -142,8 +142,8 @@ fn lie(random: &mut Random) -> Lie {
     }
 }
 
-/// Nothing is wrong but trifles, which may cost nobody its life: a few links are cut, and one node stops for moments or lies
-/// about others.
+/// Replaces the faults with mild ones that must cause no false death: a few cut links, and one node that pauses briefly
+/// or lies about others.
 fn with_trifles(scenario: Scenario, random: &mut Random) -> Scenario {
     let nodes = count(random, &[(5, 8), (9, 20)]);
     let mut scenario = in_good_order(scenario, nodes);
@@ -171,7 +171,7 @@ fn with_trifles(scenario: Scenario, random: &mut Random) -> Scenario {
     scenario
 }
 
-/// What a member says falsely of others; half of the time, that they are dead.
+/// Returns a random false claim. Half of the claims accuse a node of being dead.
 fn forgery(random: &mut Random) -> Forgery {
     let status = [ForgedStatus::Live, ForgedStatus::Dead, ForgedStatus::Replaced, ForgedStatus::Left][random.index(4)];
     let by = [BEYOND_WHAT_IS_WRITTEN, 1 << 23, (1 << 28) + (1 << 22), 1 << 62][random.index(4)];
@@ -184,7 +184,8 @@ fn forgery(random: &mut Random) -> Forgery {
     }
 }
 
-/// Nodes come and go that speak aiocluster's dialect alone, so that the others change theirs. That may cost nobody its life.
+/// Adds guests that speak only aiocluster's dialect, so that the other nodes switch dialects. The switch must cause no
+/// false death.
 fn with_changes(scenario: Scenario, random: &mut Random) -> Scenario {
     let mut scenario = in_good_order(scenario, count(random, &[(3, 8)]));
     let begin = scenario.protocol.interval * 40;
@@ -201,7 +202,7 @@ fn with_changes(scenario: Scenario, random: &mut Random) -> Scenario {
     scenario
 }
 
-/// The same with so many nodes, which start at once, and with nothing wrong.
+/// Resets the scenario to one cluster of `nodes` nodes that start together, with clean links and no faults.
 fn in_good_order(mut scenario: Scenario, nodes: usize) -> Scenario {
     (scenario.nodes, scenario.clusters, scenario.boot_over) = (nodes, 1, Duration::ZERO);
     scenario.seeds = scenario.seeds.min(nodes);
@@ -212,19 +213,20 @@ fn in_good_order(mut scenario: Scenario, nodes: usize) -> Scenario {
     scenario
 }
 
-/// Links that lose nothing and are quick.
+/// Returns fast links without loss.
 pub(super) fn clean_links() -> LinkConfig {
     let latency = Latency { min: Duration::from_millis(1), max: Duration::from_millis(20), tail: 0.0 };
     LinkConfig { latency, ..LinkConfig::default() }
 }
 
-/// Users send each other messages. In aiocluster's dialect there are none.
+/// Makes users send messages to each other. This has no effect in aiocluster's dialect.
 fn with_messages(mut scenario: Scenario, random: &mut Random) -> Scenario {
     scenario.workload.messages_per_s = [0.5, 2.0, 10.0][random.index(3)];
     scenario
 }
 
-/// Two processes of one name, a clock in the future, a generation used again, a restart behind a partition.
+/// Adds identity conflicts: two processes with one name, a clock in the future, a reused generation, or a restart
+/// behind a partition.
 fn with_doubles(mut scenario: Scenario, random: &mut Random) -> Scenario {
     let nodes = count(random, &[(3, 8)]);
     (scenario.nodes, scenario.clusters) = (nodes, 1);
@@ -263,13 +265,13 @@ fn with_doubles(mut scenario: Scenario, random: &mut Random) -> Scenario {
     scenario
 }
 
-/// A seed that is one address for all, nodes that nobody can dial, nodes whose addresses change.
+/// Adds address faults: a virtual seed address, nodes that cannot be dialled, or nodes that change their address.
 fn with_addresses(mut scenario: Scenario, random: &mut Random) -> Scenario {
     let nodes = count(random, &[(3, 10)]);
     (scenario.nodes, scenario.clusters) = (nodes, 1);
     scenario.seeds = scenario.seeds.min(nodes - 1);
     scenario.tls = random.chance(0.3);
-    // A moved node's generation goes up by itself.
+    // Drop restarts with the same or a lower generation, because a move raises the generation itself.
     let is_apart =
         |kind: &FaultKind| !matches!(kind, FaultKind::Restart { generation: Generation::Same | Generation::Lower, .. });
     scenario.faults.retain(|fault| is_apart(&fault.kind));
@@ -291,8 +293,8 @@ fn with_addresses(mut scenario: Scenario, random: &mut Random) -> Scenario {
     scenario
 }
 
-/// Nothing is wrong but that many leave at once, come and go, crash, or were invented, so that the rule of precedence holds
-/// strictly. Tables are small.
+/// Replaces the faults with mass leaves, churn, restarts or invented nodes, so that the precedence rule applies. The
+/// member tables are small.
 fn with_crowds(mut scenario: Scenario, random: &mut Random) -> Scenario {
     let nodes = count(random, &[(4, 12)]);
     (scenario.nodes, scenario.clusters, scenario.boot_over) = (nodes, 1, Duration::ZERO);
@@ -305,7 +307,7 @@ fn with_crowds(mut scenario: Scenario, random: &mut Random) -> Scenario {
     let begin = scenario.protocol.interval * 40;
     scenario.duration = scenario.duration.max(begin + Duration::from_secs(40));
     let rest = scenario.duration - begin;
-    // Two stay in any case.
+    // At least two nodes stay.
     let (stay, go) = (2 + random.index(2), count(random, &[(1, nodes as u64 - 3)]));
     let mut who = random.sample(nodes, nodes);
     let mut going = who.split_off(stay.min(nodes - 1));

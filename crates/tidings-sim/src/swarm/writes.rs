@@ -1,4 +1,4 @@
-//! Draws heavy writes and large states, for the third edition of the swarm.
+//! Adds heavy writes and large states, for the third edition of the swarm.
 
 use std::time::Duration;
 
@@ -7,8 +7,8 @@ use crate::setup::{Setup, WriteRate};
 
 use super::count;
 
-/// A quarter of the seeds get some seconds of heavy writes. A quarter of those whose packets and links can carry it get
-/// states that take transfers.
+/// Adds some seconds of heavy writes to a quarter of the seeds. Also gives a quarter of the small clusters without a
+/// bandwidth limit states that are large enough to need transfers.
 pub(super) fn with_load(mut setup: Setup) -> Setup {
     let Setup { scenario, hosts } = &mut setup;
     let random = &mut Random::from_seed(scenario.seed.rotate_left(32) ^ 0x3e17);

@@ -21,7 +21,8 @@ const LONGEST_WAY: Duration = Duration::from_secs(1);
 pub(crate) struct Post {
     from: usize,
     pub(crate) node: usize,
-    /// The run of the process at that node: a later one never sees it. `None` if the datagram was held back.
+    /// The run of the receiving host's process; a later run drops the datagram. `None` if the datagram was held back,
+    /// so that any run receives it.
     run: Option<u64>,
     payload: Bytes,
     is_copy: bool,
@@ -40,7 +41,7 @@ impl World {
         let is_answer = matches!(to, Recipient::Source(_));
         let to = match to {
             Recipient::Node(address) => self.listeners.at(&address, &mut self.random),
-            // Each host sends from a port that is its index.
+            // Each host uses its index as its source port.
             Recipient::Source(source) => Some(usize::from(source.port())),
         };
         let Some(to) = to.filter(|to| *to < self.hosts.len()) else { return };
@@ -74,7 +75,7 @@ impl World {
         }
     }
 
-    /// The packet in a datagram as the host sends it: with what it lies, and what it adds.
+    /// Applies the sender's pending forgery and extra bytes to the packet in a datagram.
     fn dress(&mut self, from: usize, payload: Bytes) -> Bytes {
         let header = header_len(&payload);
         let host = &mut self.hosts[from];
@@ -97,7 +98,7 @@ impl World {
         let now = host.clock.read(self.now);
         let before = recorder.stats().work;
         let rejected = recorder.handle_datagram(now, source, payload);
-        // An answer is as long as a datagram at most.
+        // Allow for a response of up to one datagram.
         if let Err(dear) = invariants::work(before, recorder, payload.len() + self.max_datagram_bytes) {
             self.too_dear.get_or_insert(dear);
         }

@@ -34,7 +34,7 @@ impl World {
         }
     }
 
-    /// The system of the dialled host answers, whatever the process there does.
+    /// Handles a SYN at an ideal host, whose kernel answers even if the process is paused.
     pub(super) fn reach_host(&mut self, id: ConnectionId) -> Option<usize> {
         let connection = self.connections.get_mut(id)?;
         let (from, to) = (connection.end(Side::Dialler).node, connection.end(Side::Acceptor).node);
@@ -133,12 +133,13 @@ impl World {
             return;
         };
         let mut at = self.hosts[to].passes(at);
-        // The next exchange relies on a stream that keeps the order of packets and repeats none.
+        // A reused connection must deliver packets in order and without duplicates, as the next exchange relies on
+        // that.
         if self.reuses_connections {
             at = at.max(connection.end(side).sent_until);
         }
         connection.end_mut(side).sent_until = at;
-        // The peer has its exchange by now, unless its process is paused: then it gets it first of all when it goes on.
+        // The peer has accepted by now, unless it is paused. In that case it accepts on resuming, before this packet.
         let side = side.other();
         let (via, run) = (connection.via(side), self.hosts[to].run);
         let arrival = |copy| {
@@ -147,8 +148,8 @@ impl World {
         };
         self.queue.push(at, arrival(Copy::Original));
         if let Some(again) = again {
-            // A copy that is long under way comes on its own connection, if that is still there. A new connection shows
-            // that its sender lives, so only the network's owner could play an old message on one.
+            // A late duplicate arrives only on the original connection. A new connection proves that its sender is
+            // alive, so only an attacker who controls the network could replay an old message on one.
             let again = self.hosts[to].passes(again);
             let is_recent = again <= self.now + Duration::from_millis(500);
             // TLS rules out a replay: only the sender itself can show its certificate on a new connection.
@@ -160,7 +161,7 @@ impl World {
         }
     }
 
-    /// A packet has come. The copy of one counts only if it overtook the original; the node must not mind the others.
+    /// Delivers a packet. A duplicate counts only if it overtook the original; the node must tolerate all others.
     pub(super) fn receive_packet(&mut self, arrival: &Arrival) -> Option<()> {
         let Arrival { connection: id, side, from, node, .. } = *arrival;
         if self.is_realistic {
@@ -215,7 +216,7 @@ impl World {
         self.reply(id, side, reply.packet, reply.next == Next::Read)
     }
 
-    /// Sends the answer, if there is one, and reads on or closes.
+    /// Sends the reply, if there is one, and closes the connection unless `reads_on`.
     fn reply(&mut self, id: ConnectionId, side: Side, packet: Option<Bytes>, reads_on: bool) -> Option<()> {
         if let Some(packet) = packet {
             self.send_packet(id, side, packet);
@@ -226,7 +227,7 @@ impl World {
         Some(())
     }
 
-    /// Closes one end, if it is open, and tells the node.
+    /// Closes one end, if it is open, and notifies its node.
     pub(super) fn close(&mut self, id: ConnectionId, side: Side, outcome: Outcome) -> Option<()> {
         let node = self.connections.get_mut(id)?.end(side).node;
         let exchange = self.cut(id, side, outcome)?;
@@ -240,20 +241,20 @@ impl World {
         Some(())
     }
 
-    /// A deadline passed at this node.
+    /// Closes the connection of an exchange that its node has aborted after a timeout.
     pub(super) fn abort(&mut self, node: usize, exchange: ExchangeId) {
         if let Some((id, side)) = self.connections.of(node, exchange) {
             self.cut(id, side, Outcome::TimedOut);
         }
     }
 
-    /// A stranger has no core that keeps its deadlines.
+    /// Schedules a timeout for a stranger's connection, because strangers track no deadlines themselves.
     fn give_up_later(&mut self, id: ConnectionId, side: Side) {
         const WHOLE_EXCHANGE: Duration = Duration::from_secs(10);
         self.queue.push(self.now + WHOLE_EXCHANGE, SimEvent::GivenUp { connection: id, side });
     }
 
-    /// Closes one end, if it is open, and gives the exchange that it carried.
+    /// Closes one end without notifying its node. Returns the end's exchange, or `None` if it was already closed.
     fn cut(&mut self, id: ConnectionId, side: Side, outcome: Outcome) -> Option<Option<ExchangeId>> {
         let connection = self.connections.get_mut(id)?;
         let peer = connection.end(side.other()).node;
@@ -268,7 +269,7 @@ impl World {
         Some(exchange)
     }
 
-    /// The end at `side` is closed: the other one learns of it after all that was sent, unless something of that is lost.
+    /// Notifies the peer that `side` has closed. The notice follows all data sent, and never arrives if data was lost.
     pub(super) fn tell_peer_of_close(&mut self, id: ConnectionId, side: Side) {
         self.pass_middleboxes(id);
         if self.is_realistic {
@@ -287,8 +288,8 @@ impl World {
     }
 }
 
-/// Whether a connection comes about, as TLS or without: the dialler checks the name that it expects. (That the acceptor
-/// insists on a certificate is the same for all: one cluster has it, or has not.)
+/// Returns whether two hosts can connect: both or neither must use TLS, and the acceptor's certificate must hold the
+/// `expected` name. Whether acceptors require a client certificate is uniform in a cluster, and is not checked.
 fn agree_on_tls(dialler: &PeerIdentity, acceptor: &PeerIdentity, expected: Option<&str>) -> bool {
     match (dialler, acceptor) {
         (PeerIdentity::Plaintext, PeerIdentity::Plaintext) => true,

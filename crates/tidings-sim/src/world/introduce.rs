@@ -7,13 +7,13 @@ use tidings_core::{Instant, KeyValueUpdate, Node, Outcome, Via};
 
 use super::World;
 
-/// So many nodes are told of in a packet.
+/// The number of nodes that one packet of an introduction describes.
 const NODES_A_PACKET: usize = 100;
 
-/// What nodes learn about each other when a simulated cluster starts formed.
+/// The membership data that nodes receive when a simulated cluster starts formed.
 #[derive(Debug)]
 pub struct Introduction {
-    /// Two nodes speak: nobody asks itself.
+    /// The packets of two different senders, so that each of the two can be introduced by the other.
     by: [(usize, Vec<Bytes>); 2],
 }
 
@@ -40,7 +40,7 @@ impl World {
         if node.set_seeds(vec![speaker]).is_err() {
             return;
         }
-        // Its first round comes now and not within its first interval. In that it asks for everybody.
+        // Run the first round now instead of within the first interval. In that round the node asks for all members.
         let mut now = Instant::ZERO;
         while let Some(due) = node.poll_timeout().filter(|_| node.stats().rounds == 0) {
             now = due;
@@ -54,12 +54,12 @@ impl World {
             }
             node.handle_closed(now, transmit.exchange, Outcome::Done);
         }
-        // They were valid before.
+        // Cannot fail: these seeds were valid before.
         let _ = node.set_seeds(seeds);
         self.drain(index);
     }
 
-    /// What this node would tell one who joins if it knew all.
+    /// Builds the packets that `speaker` would send to a joining node if it knew all running nodes.
     fn introductions(&self, speaker: usize) -> Vec<Bytes> {
         let Some(speaker) = self.node(speaker) else { return Vec::new() };
         let nodes = self.running().filter_map(|index| self.node(index));
@@ -82,7 +82,7 @@ impl World {
     }
 }
 
-/// A message of this node without any content.
+/// Returns an empty message from `node`.
 fn from(node: &Node) -> Message {
     Message {
         own: Some(entry(node)),

@@ -11,15 +11,15 @@ use crate::random::Random;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Listens {
-    /// It takes over the address: all new connections go to it.
+    /// The second process takes over the address, and gets all new connections.
     TakesOver,
     /// Both share the address: each connection goes to one of them at random.
     Shares,
-    /// It uses its own, unknown address, and only dials others.
+    /// The second process has its own, unadvertised address, and only dials others.
     Elsewhere,
 }
 
-/// The hosts at each address, in the order in which they came.
+/// The hosts at each address, in the order in which they were added.
 #[derive(Debug, Default)]
 pub(super) struct Listeners(BTreeMap<Address, Vec<(usize, Listens)>>);
 
@@ -30,12 +30,12 @@ impl Listeners {
         }
     }
 
-    /// Whoever was at this address is not; these hosts share it.
+    /// Replaces the hosts at `address` with `to`, which share it.
     pub(super) fn route(&mut self, address: Address, to: &[usize]) {
         self.0.insert(address, to.iter().map(|host| (*host, Listens::Shares)).collect());
     }
 
-    /// The host is no longer there; whom it took the address from has it again.
+    /// Removes a host. An address that it had taken over returns to the previous host.
     pub(super) fn remove(&mut self, host: usize) {
         self.0.retain(|_, hosts| {
             hosts.retain(|(other, _)| *other != host);
@@ -43,16 +43,16 @@ impl Listeners {
         });
     }
 
-    /// The host is reached at this address and at no other.
+    /// Makes a host reachable at `address` only.
     pub(super) fn move_to(&mut self, address: Address, host: usize) {
         self.remove(host);
         self.add(address, host, Listens::TakesOver);
     }
 
-    /// The host that a connection to this address comes to.
+    /// Picks the host that a connection to `address` reaches.
     pub(super) fn at(&self, address: &Address, random: &mut Random) -> Option<usize> {
         let hosts = self.0.get(address)?;
-        // Whoever took it over last, and all that have shared it since.
+        // The candidates are the last host that took the address over, and all hosts added after it.
         let first = hosts.iter().rposition(|(_, listens)| *listens == Listens::TakesOver).unwrap_or(0);
         match hosts.get(first..)? {
             [(only, _)] => Some(*only),

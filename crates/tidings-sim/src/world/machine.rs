@@ -47,7 +47,7 @@ impl World {
         Ok(index)
     }
 
-    /// Tells the node that has just started on a host what it may use.
+    /// Enables the world's optional features, such as datagrams, on a node that has just started.
     fn equip(&mut self, index: usize) {
         let now = self.local_now(index);
         let Some(node) = self.hosts[index].node_mut() else { return };
@@ -73,15 +73,14 @@ impl World {
         let stranger = Actor::new(self.now, stranger, self.random.fork());
         let ip = stranger.address().host().parse().unwrap_or_else(|_| ip(index));
         self.listeners.add(stranger.address().clone(), index, Listens::TakesOver);
-        // It goes by the world's time, in which it was told until when to lie.
+        // A stranger's clock shows the world's time, because `Stranger::until` is given in that time.
         self.hosts.push(Host::new(Instant::ZERO, Program::Stranger(Box::new(stranger)), ip));
         self.arm(index);
         index
     }
 
-    /// Sets what a host's connections prove about its identity. By default, they prove nothing. Hosts with a
-    /// certificate cannot exchange packets with hosts without one, and a node rejects a dialled peer without the
-    /// expected name.
+    /// Sets the identity that a host's connections prove. By default, they prove nothing. Hosts with a certificate
+    /// cannot exchange packets with hosts without one, and a node rejects a dialled peer without the expected name.
     pub fn set_identity(&mut self, index: usize, identity: PeerIdentity) {
         if let Some(host) = self.hosts.get_mut(index) {
             host.identity = identity;

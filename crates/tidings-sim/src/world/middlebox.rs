@@ -21,8 +21,8 @@ impl World {
         self.middleboxes.extend(middlebox.map(|middlebox| (index, middlebox)));
     }
 
-    /// Drops all further packets of a host's open connections without telling either end, as a NAT does that restarts. New
-    /// connections work.
+    /// Drops all further packets of a host's open connections without notifying either end, as a restarted NAT does.
+    /// New connections work.
     pub fn forget_connections(&mut self, index: usize) {
         for (id, _) in self.connections.at(index) {
             if let Some(connection) = self.connections.get_mut(id) {
@@ -42,7 +42,7 @@ impl World {
         Some(())
     }
 
-    /// Shows the middleboxes at both ends that a connection is used now.
+    /// Records activity on a connection at the middleboxes of both ends, which restarts their idle timeouts.
     pub(super) fn pass_middleboxes(&mut self, id: ConnectionId) -> Option<()> {
         let connection = self.connections.get_mut(id)?;
         let before = connection.used_at.replace(self.now).unwrap_or(self.now);
@@ -58,7 +58,7 @@ impl World {
         Some(())
     }
 
-    /// A proxy closes both ends of a connection, unless it has been used after `since`.
+    /// Closes both ends of a connection as a proxy does, unless the connection has been used after `since`.
     pub(super) fn cut_idle(&mut self, id: ConnectionId, since: Instant) {
         if self.connections.get_mut(id).is_some_and(|connection| connection.used_at == Some(since)) {
             for side in [Side::Dialler, Side::Acceptor] {

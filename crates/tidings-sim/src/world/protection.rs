@@ -1,4 +1,4 @@
-//! What a cluster key or TLS adds on realistic hosts: a handshake before the first packet, and bytes around each.
+//! The cost of a cluster key or TLS on realistic hosts: a handshake before the first packet, and overhead per packet.
 
 use bytes::Bytes;
 use tidings_core::{Handshake, PeerIdentity};
@@ -9,17 +9,17 @@ use crate::costs::{self, Step};
 use crate::queue::SimEvent;
 use crate::trace::Note;
 
-/// The TLS tickets that a node keeps for one peer. Each is good for one connection.
+/// The maximum number of TLS tickets that a node keeps per peer. Each ticket resumes one connection.
 const MOST_TICKETS: u8 = 8;
 
-/// The bytes that go with the node's own.
+/// The overhead in bytes that the transport adds to a node's data.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Framing {
-    /// With a datagram, including the headers of IPv4 and UDP.
+    /// The overhead per datagram, including the IPv4 and UDP headers.
     pub(super) datagram: usize,
-    /// With a packet on a connection, including its length.
+    /// The overhead per packet on a connection, including the length prefix.
     packet: usize,
-    /// At the end of a connection.
+    /// The bytes sent when a connection is closed.
     pub(super) goodbye: usize,
 }
 
@@ -45,7 +45,7 @@ impl World {
         self.is_realistic && (self.has_key || self.has_tls(host))
     }
 
-    /// Tells a host's node which handshake its connections begin with, if any.
+    /// Informs a host's node of the handshake that its connections use, if any.
     pub(super) fn declare_handshake(&mut self, host: usize) {
         let (now, shakes_hands) = (self.local_now(host), self.shakes_hands(host));
         let handshake = if self.has_tls(host) { Handshake::Tls } else { Handshake::Key };
@@ -54,14 +54,14 @@ impl World {
         }
     }
 
-    /// Returns whether a busy node finds that the dialler has closed a connection that it has not begun to read.
+    /// Returns whether `node` is busy and the dialler's close of this connection is already in its backlog.
     fn is_abandoned(&self, node: usize, id: ConnectionId) -> bool {
         let is_close = |event: &SimEvent| matches!(event, SimEvent::PeerClosed { connection, .. } if *connection == id);
         let is_busy = self.node(node).is_some_and(|running| running.busy_since(self.local_now(node)).is_some());
         is_busy && self.hosts[node].backlog.iter().any(is_close)
     }
 
-    /// The dialler is connected, and begins the handshake.
+    /// Starts the handshake once the dialler is connected.
     pub(super) fn greet(&mut self, id: ConnectionId) -> Option<()> {
         let connection = self.connections.get_mut(id).filter(|connection| connection.end(Side::Dialler).is_open)?;
         let (from, to) = (connection.end(Side::Dialler).node, connection.end(Side::Acceptor).node);
@@ -81,7 +81,7 @@ impl World {
         self.shake(id, Side::Dialler, handshake.hello)
     }
 
-    /// The other side's part of the handshake is read.
+    /// Handles the peer's handshake message at `side`.
     pub(super) fn read_handshake(&mut self, id: ConnectionId, side: Side) -> Option<()> {
         let connection = self.connections.get_mut(id).filter(|connection| connection.end(side).is_open)?;
         let (node, handshake) = (connection.end(side).node, connection.handshake?);
@@ -119,7 +119,8 @@ impl World {
         self.write(id, side, Content::Packet(packet), bytes)
     }
 
-    /// Reads a packet of `len` bytes, and before the first the rest of the handshake. `None`: this end is closed.
+    /// Charges for reading a packet of `len` bytes, and for finishing the handshake if it is the first. Returns `None`
+    /// if this end is closed.
     pub(super) fn read_packet(&mut self, id: ConnectionId, side: Side, len: usize) -> Option<()> {
         let connection = self.connections.get_mut(id).filter(|connection| connection.end(side).is_open)?;
         let is_first = !std::mem::replace(&mut connection.end_mut(side).has_read, true);
@@ -141,7 +142,7 @@ impl World {
         tickets.checked_sub(1).map(|left| *tickets = left).is_some()
     }
 
-    /// The tickets of the process at `from` that the present process at `to` accepts.
+    /// Returns the number of tickets that `from` holds for the current process at `to`.
     fn tickets(&mut self, from: usize, to: usize) -> &mut u8 {
         let run = self.hosts[to].run;
         self.hosts[from].tickets.entry((to, run)).or_default()

@@ -1,4 +1,4 @@
-//! What turns connections away although the process behind it runs.
+//! Faults that block or reset connections to a host whose process is running.
 
 use super::World;
 use crate::connection::Side;
@@ -12,14 +12,14 @@ impl World {
         self.detects_refusals = is_on;
     }
 
-    /// Puts something in front of a host that turns new connections away, or removes it. The host can still dial others.
+    /// Sets or removes an obstacle that blocks new connections to a host. The host can still dial others.
     pub fn set_refuser(&mut self, index: usize, refuser: Option<Refuser>) {
         if let Some(host) = self.hosts.get_mut(index) {
             host.refuser = refuser;
         }
     }
 
-    /// Resets all open connections of a host at both ends, as a proxy does that restarts.
+    /// Resets all open connections of a host at both ends, as a restarted proxy does.
     pub fn break_connections(&mut self, index: usize) {
         for (connection, _) in self.connections.at(index) {
             for side in [Side::Dialler, Side::Acceptor] {

@@ -1,6 +1,6 @@
-//! TCP in the kernels of realistic hosts. It goes on while a process stalls, and sends lost segments again.
+//! TCP in the kernels of realistic hosts. It keeps running while a process stalls, and retransmits lost segments.
 //!
-//! It has no windows, and acknowledgements are counted but never lost.
+//! The model has no windows, and acknowledgements are counted but never lost.
 
 use std::time::Duration;
 
@@ -13,28 +13,29 @@ use crate::link::Delivery;
 use crate::queue::{Arrival, Copy, SimEvent};
 use crate::trace::Note;
 
-/// The headers of IPv4 and of TCP with timestamps. Those of a SYN have more options.
+/// The size of the IPv4 and TCP headers, with timestamps. A SYN has more options.
 const HEADERS: usize = 52;
 const SYN_HEADERS: usize = 60;
-/// The data in one segment on Ethernet.
+/// The maximum payload of one segment on Ethernet.
 const SEGMENT_BYTES: usize = 1_448;
-/// Linux sends a SYN or its answer again after so long, and data after a round trip and so long. Both delays double.
+/// Linux's first retransmission delay for a SYN or SYN-ACK. For data, it is a round trip plus `DATA_DELAY`. Both delays
+/// double with each attempt.
 const SYN_DELAY: Duration = Duration::from_secs(1);
 const DATA_DELAY: Duration = Duration::from_millis(200);
-/// It gives up after so many repeats.
+/// The number of retransmissions after which the sender gives up.
 const SYN_REPEATS: u32 = 6;
 const DATA_REPEATS: u32 = 9;
-/// The connections that wait for a process to accept them at most. Further SYNs are ignored.
+/// The maximum number of connections that wait to be accepted. Further SYNs are ignored.
 const MOST_UNACCEPTED: usize = 128;
 
-/// What happens to one end of a connection in its kernel.
+/// A kernel event at one end of a connection.
 #[derive(Clone, Debug)]
 pub(crate) enum Tcp {
-    /// It repeats its SYN, or its answer to one, unless the connection is established by now.
+    /// Retransmits the SYN or SYN-ACK, unless the connection has been established since.
     RepeatOpening {
         repeats: u32,
     },
-    /// It repeats what is lost of its oldest flight.
+    /// Retransmits the lost part of the oldest write.
     RepeatData {
         repeats: u32,
     },
@@ -42,14 +43,14 @@ pub(crate) enum Tcp {
     SynAck,
     /// The third segment of TCP's handshake.
     Ack,
-    /// Nobody listens at the other end.
+    /// The connection is refused, as nothing listens at the other end.
     Reset,
-    /// The last missing segment of a flight arrives.
+    /// The last missing segment of a write arrives.
     Data(Content),
 }
 
 impl World {
-    /// Lets it happen, whatever the process does.
+    /// Handles a TCP event in the kernel, even if the process is paused or stalled.
     pub(super) fn tcp(&mut self, id: ConnectionId, side: Side, event: Tcp) -> Option<()> {
         let connection = self.connections.get_mut(id)?;
         let (end, peer) = (connection.end(side), connection.end(side.other()).node);
@@ -85,7 +86,7 @@ impl World {
         Some(())
     }
 
-    /// Sends the dialler's SYN, or the acceptor's answer.
+    /// Sends the dialler's SYN or the acceptor's SYN-ACK, and schedules its retransmission.
     pub(super) fn send_opening(&mut self, id: ConnectionId, side: Side, repeats: u32) -> Option<()> {
         let connection = self.connections.get_mut(id)?;
         connection.end_mut(side).state = State::Opening;
@@ -115,7 +116,7 @@ impl World {
         self.send_opening(id, Side::Acceptor, 0)
     }
 
-    /// The acceptor's kernel hears from the dialler again, and offers the connection to its process.
+    /// Completes TCP's handshake at the acceptor, and queues the connection for its process.
     fn establish(&mut self, id: ConnectionId) -> Option<()> {
         let connection = self.connections.get_mut(id)?;
         let dialled_by = connection.dialled_by.clone();
@@ -129,8 +130,8 @@ impl World {
         Some(())
     }
 
-    /// Returns when a peer's kernel last completed a connection that this node had dialled. That can be after the node's
-    /// end, because its kernel goes on repeating lost segments.
+    /// Returns when a peer's kernel last completed a connection that `dialler` had opened. That can be after the node's
+    /// end, because its kernel keeps retransmitting lost segments.
     pub(crate) fn last_established(&self, dialler: &NodeId) -> Option<Instant> {
         self.last_established.get(dialler).copied()
     }
@@ -142,7 +143,7 @@ impl World {
         let connection = self.connections.get_mut(id)?;
         let (node, from) = (connection.end(side).node, connection.end(side.other()).node);
         if !connection.end(side).is_open {
-            // A host that has lost its power since tells the peer only now.
+            // If this end was closed by a power failure, the peer learns of that only now.
             return self.finish(id, side);
         }
         let event = match content {
@@ -157,24 +158,24 @@ impl World {
         Some(())
     }
 
-    /// The process writes `bytes` to its end. They wait behind whatever is lost.
+    /// Sends a write of `bytes` bytes from `side`, or queues it behind data that awaits retransmission.
     pub(super) fn write(&mut self, id: ConnectionId, side: Side, content: Content, bytes: usize) -> Option<()> {
         let unsent = &mut self.connections.get_mut(id)?.end_mut(side).unsent;
         unsent.push_back(Flight { content, bytes });
         if unsent.len() == 1 { self.flush(id, side, 0) } else { Some(()) }
     }
 
-    /// The process has closed its end.
+    /// Handles the close of `side` by its process, and sends a FIN if the peer is still open.
     pub(super) fn finish(&mut self, id: ConnectionId, side: Side) -> Option<()> {
         let connection = self.connections.get_mut(id)?;
         let state = std::mem::replace(&mut connection.end_mut(side).state, State::Finished);
         let (node, peer) = (connection.end(side).node, connection.end_mut(side.other()));
         match state {
             State::Unused | State::Finished => {}
-            // The acceptor's process never hears of a connection that was given up so early.
+            // The acceptor's process never sees a connection that is abandoned during TCP's handshake.
             State::Opening if side == Side::Dialler => (peer.is_open, peer.state) = (false, State::Finished),
             _ if peer.is_open => self.write(id, side, Content::End, self.framing(node).goodbye)?,
-            // Nobody waits for the second FIN and its acknowledgement.
+            // No process waits for the second FIN and its acknowledgement, so only count their bytes.
             _ => {
                 let peer = peer.node;
                 self.count_on_wire(node, HEADERS + self.framing(node).goodbye);
@@ -184,12 +185,12 @@ impl World {
         Some(())
     }
 
-    /// Sends the flights of one end in their order, until a segment is lost.
+    /// Sends the queued writes of one end in order, until a segment is lost.
     fn flush(&mut self, id: ConnectionId, side: Side, mut repeats: u32) -> Option<()> {
         loop {
             let connection = self.connections.get_mut(id)?;
             let (from, to) = (connection.end(side).node, connection.end(side.other()).node);
-            // Once a connection has carried some exchanges, Linux sends the acknowledgement of a question with its answer.
+            // On a connection that has carried several exchanges, Linux delays the ACK of a request until the response.
             let is_ack_delayed = side == Side::Dialler && connection.is_reused;
             let (is_forgotten, end) = (connection.is_forgotten, connection.end_mut(side));
             let (Flight { content, bytes }, mut arrives) = (end.unsent.pop_front()?, end.sent_until);
@@ -201,7 +202,7 @@ impl World {
                 is_last_lost = fate.is_none();
                 lost += if is_last_lost { data } else { 0 };
                 arrives = arrives.max(fate.unwrap_or(arrives));
-                // A FIN and a handshake are acknowledged with what the peer sends next.
+                // A FIN or a handshake is acknowledged with the peer's next segment.
                 if !is_last_lost && number % 2 == 0 && matches!(content, Content::Packet(_)) && !is_ack_delayed {
                     self.count_on_wire(to, HEADERS);
                 }
@@ -216,7 +217,7 @@ impl World {
             }
             end.unsent.push_front(Flight { content, bytes: lost });
             let repeats = if lost < bytes { 0 } else { repeats };
-            // A later segment that arrives shows the gap at once.
+            // If a later segment arrives, it reveals the gap after one round trip (fast retransmit).
             let round_trip = self.network.latency() * 2;
             let delay = if is_last_lost { (round_trip + DATA_DELAY) * (1 << repeats) } else { round_trip };
             if repeats < DATA_REPEATS {
@@ -237,7 +238,7 @@ impl World {
         Some(())
     }
 
-    /// Puts a segment on the wire, and returns when it arrives. TCP discards copies.
+    /// Sends a segment, and returns its arrival time or `None` if it is lost. TCP discards duplicates.
     fn emit(&mut self, from: usize, to: usize, bytes: usize) -> Option<Instant> {
         self.count_on_wire(from, bytes);
         match self.network.carry(self.hosts[from].passes(self.now), from, to, bytes) {

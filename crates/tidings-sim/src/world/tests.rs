@@ -1,4 +1,4 @@
-//! Realistic hosts: their kernels, their processors, and what a run on them reports.
+//! Tests of realistic hosts: their kernels, their processors and their reports.
 
 use std::io::{self, Write};
 use std::sync::{Arc, Mutex};
@@ -58,7 +58,7 @@ impl Pair {
         self.world.spend(1, ms(1_500));
     }
 
-    /// Lets time pass, and returns the milliseconds at which the trace has got a line with `text`.
+    /// Runs until `until_ms`, and returns the times in milliseconds of the trace lines that contain `text`.
     fn times(&mut self, until_ms: u64, text: &str) -> Vec<u64> {
         let mut times = Vec::new();
         while self.world.now() < Instant::from_millis(until_ms) {
@@ -141,7 +141,7 @@ fn measure(text: &str) -> HostReport {
 
 #[test]
 fn quiet_nodes_spend_within_a_third_of_what_real_ones_do() {
-    // The real figures of docs/simulation.md, which are also from the 20 s after the first 30.
+    // The measurements of real agents in docs/simulation.md, which also cover seconds 30 to 50.
     for (hosts, percent, bytes) in [
         ("[hosts]", 0.050, 199.0),
         ("hosts.key = true", 0.056, 319.0),

@@ -44,44 +44,44 @@ impl World {
         self.command(index, format_args!("leave"), Recorder::leave);
     }
 
-    /// Has a running node forget another, and whose its name is; `None`: it does not run.
+    /// Makes a running node forget the run `id` and release its name. Returns `None` if the node is not running.
     ///
     /// # Errors
-    /// As [`Recorder::forget`].
+    /// The same as for [`Recorder::forget`].
     pub fn forget(&mut self, index: usize, id: &NodeId) -> Option<Result<(), ForgetError>> {
         self.command(index, format_args!("forget {id}"), |node, now| node.forget(now, id))
     }
 
-    /// Sends a message from a running node to a member; `None`: it does not run.
+    /// Sends a message from a running node to a member. Returns `None` if the node is not running.
     ///
     /// # Errors
-    /// As [`Recorder::send`].
+    /// The same as for [`Recorder::send`].
     pub fn send(&mut self, index: usize, to: &NodeId, body: &[u8]) -> Option<Result<MessageId, MessageError>> {
         self.command(index, format_args!("send {} bytes to {to}", body.len()), |node, now| node.send(now, to, body))
     }
 
-    /// Sends a message from a running node to all others; `None`: it does not run.
+    /// Sends a message from a running node to all others. Returns `None` if the node is not running.
     ///
     /// # Errors
-    /// As [`Recorder::broadcast`].
+    /// The same as for [`Recorder::broadcast`].
     pub fn broadcast(&mut self, index: usize, body: &[u8]) -> Option<Result<MessageId, MessageError>> {
         self.command(index, format_args!("send {} bytes to all", body.len()), |node, now| node.broadcast(now, body))
     }
 
-    /// Has a running node ask all others; `None`: it does not run.
+    /// Sends a query from a running node to all others. Returns `None` if the node is not running.
     ///
     /// # Errors
-    /// As [`Recorder::query`].
+    /// The same as for [`Recorder::query`].
     pub fn query(&mut self, index: usize, body: &[u8], timeout: Duration) -> Option<Result<MessageId, MessageError>> {
         self.command(index, format_args!("ask all with {} bytes for {timeout:?}", body.len()), |node, now| {
             node.query(now, body, timeout)
         })
     }
 
-    /// Has a running node answer a query that it has received; `None`: it does not run.
+    /// Makes a running node answer a query that it has received. Returns `None` if the node is not running.
     ///
     /// # Errors
-    /// As [`Recorder::answer`].
+    /// The same as for [`Recorder::answer`].
     pub fn answer(&mut self, index: usize, query: &Message, body: &[u8]) -> Option<Result<(), MessageError>> {
         self.command(index, format_args!("answer {} with {} bytes", query.from, body.len()), |node, now| {
             node.answer(now, query, body)
@@ -93,7 +93,7 @@ impl World {
         self.command(index, format_args!("receive a message"), Recorder::receive)?
     }
 
-    /// Takes what has become of the messages and queries of all nodes since the last call, in the order in which it came.
+    /// Takes the results of all nodes' messages and queries since the last call, in order.
     pub fn take_responses(&mut self) -> Vec<(usize, Response)> {
         std::mem::take(&mut self.responses)
     }

@@ -11,13 +11,13 @@ use crate::processor::Processor;
 use crate::queue::SimEvent;
 use crate::trace::Note;
 
-/// The datagrams that wait for a process at most. Linux's default buffer holds so many short ones.
+/// The maximum number of unread datagrams per process: the number of short ones that Linux's default buffer holds.
 const MOST_DATAGRAMS: usize = 256;
 
-/// The inputs that a process handles at most before an overdue timer, as the driver does.
+/// The maximum number of inputs that a process handles before an overdue timer, as in the driver.
 const MOST_BEFORE_TIMER: usize = 8;
 
-/// Names a quota of a [`World`]; see [`World::add_quota`].
+/// Identifies a quota of a [`World`]; see [`World::add_quota`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QuotaId(usize);
 
@@ -36,8 +36,8 @@ impl World {
         QuotaId(self.processors.len() - 1)
     }
 
-    /// Puts a host under a quota, or gives it a core of its own again. Only [realistic
-    /// hosts](World::use_realistic_hosts) feel a quota.
+    /// Puts a host under a quota, or gives it a core of its own again. Quotas affect only [realistic
+    /// hosts](World::use_realistic_hosts).
     pub fn set_quota(&mut self, index: usize, quota: Option<QuotaId>) {
         let Some(host) = self.hosts.get_mut(index).filter(|_| self.is_realistic) else { return };
         let new = quota.map(|QuotaId(number)| number).filter(|number| *number < self.processors.len());
@@ -53,22 +53,22 @@ impl World {
         processor.is_some_and(|number| self.processors[number].is_throttled(self.now))
     }
 
-    /// What a host has spent so far.
+    /// Returns the resources that a host has used so far.
     pub(crate) fn spent(&self, index: usize) -> Spent {
         self.hosts.get(index).map(|host| host.spent).unwrap_or_default()
     }
 
-    /// Lets a node's user wait for the process to run, like any other input; [`World::take_user`] tells when it does.
-    /// False: the host is ideal, and nobody has to wait.
+    /// Queues a user's write like any other input; [`World::take_user`] reports when its turn has come. Returns `false`
+    /// on an ideal host, where the write need not wait.
     pub(crate) fn queue_user(&mut self, node: usize) -> bool {
-        // A user who is held up does not catch up later.
+        // Queue at most one write: a delayed user does not catch up later.
         if self.is_realistic && !self.hosts[node].backlog.iter().any(|event| matches!(event, SimEvent::User(_))) {
             self.hand_over(node, SimEvent::User(node));
         }
         self.is_realistic
     }
 
-    /// The node whose user has got its turn in the last step.
+    /// Takes the node whose user got the processor in the last step.
     pub(crate) fn take_user(&mut self) -> Option<usize> {
         self.user.take()
     }
@@ -82,12 +82,12 @@ impl World {
         }
     }
 
-    /// The kernel keeps an input until the process reads it.
+    /// Queues an input in the kernel until the process gets a turn to read it.
     pub(super) fn hand_over(&mut self, node: usize, event: SimEvent) {
         let backlog = &mut self.hosts[node].backlog;
         let is_datagram = |event: &&SimEvent| matches!(event, SimEvent::Datagram(_));
         match event {
-            // The host knows when its timer is due.
+            // Timers are not queued: `Host::armed` already holds the deadline.
             SimEvent::Timer { .. } => {}
             SimEvent::Datagram(_) if backlog.iter().filter(is_datagram).count() >= MOST_DATAGRAMS => {
                 self.trace.note(self.now, node, Note::Overflowed);
@@ -120,7 +120,7 @@ impl World {
         }
     }
 
-    /// Lets a processor handle one input, and returns the node that it was for.
+    /// Makes a processor handle one input, and returns the node that received it.
     pub(super) fn work(&mut self, number: usize) -> Option<usize> {
         let chosen = self.processors[number].choose(self.now, |host| self.hosts[host].has_input(self.now));
         let handled = chosen.and_then(|(node, is_woken)| {
@@ -145,7 +145,7 @@ impl Host {
         self.is_running() && (self.is_due(now) || !self.backlog.is_empty())
     }
 
-    /// The timer comes after the first few inputs that waited when the process found it due.
+    /// Takes the next input. An overdue timer runs after at most `MOST_BEFORE_TIMER` queued inputs.
     fn next_input(&mut self, now: Instant, node: usize) -> Option<SimEvent> {
         let ahead = self.ahead_of_timer.take().unwrap_or(MOST_BEFORE_TIMER).min(self.backlog.len());
         if self.is_due(now) {

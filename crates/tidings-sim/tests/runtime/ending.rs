@@ -1,4 +1,4 @@
-//! What a test hears when its simulation goes wrong.
+//! The failure messages of a simulation, and its fingerprint.
 
 use std::future::{pending, poll_fn};
 use std::task::Poll;
@@ -61,7 +61,7 @@ fn a_task_that_never_waits_does_not_hang_the_test() {
 }
 
 #[test]
-#[should_panic(expected = "there is no host \"web-2\", but [\"test\", \"web-1\"]")]
+#[should_panic(expected = "there is no host \"web-2\"; the hosts are [\"test\", \"web-1\"]")]
 fn a_wrong_name_says_which_there_are() {
     let mut sim = Sim::new(7);
     sim.host("web-1", || async {});

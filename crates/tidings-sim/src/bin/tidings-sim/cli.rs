@@ -28,7 +28,7 @@ pub(crate) enum Command {
     Run(Box<RunArgs>),
     /// Run the scenarios of many seeds, and shrink the first one that fails.
     Swarm(SwarmArgs),
-    /// Run the scenarios of seeds that nobody has run before, in both dialects, and shrink each one that fails.
+    /// Run the scenarios of fresh random seeds in both dialects, and shrink each one that fails.
     Search(SearchArgs),
     /// Run clusters for a long time, and show their size and traffic day by day.
     Life(LifeArgs),
@@ -54,7 +54,7 @@ pub(crate) struct RunArgs {
     #[arg(long, default_value = "1", requires = "swarm_seed")]
     pub(crate) edition: Edition,
 
-    /// Run on realistic hosts, with processor time and TCP's retransmissions, which talk in this way.
+    /// Run on realistic hosts, with processor time and TCP's retransmissions, using this transport.
     #[arg(long, value_name = "TRANSPORT")]
     pub(crate) hosts: Option<Transport>,
 
@@ -98,8 +98,8 @@ pub(crate) struct RunArgs {
     #[arg(long, value_name = "TIME", default_value = "60s", requires = "crash", value_parser = parse_duration)]
     pub(crate) crash_at: Duration,
 
-    /// Dialect of the nodes. By default tidings, or what the scenario's file or --swarm-seed states: without a word,
-    /// aiocluster.
+    /// Dialect of the nodes. The default is tidings, but a scenario file or --swarm-seed runs in its own dialect, or in
+    /// aiocluster's if it names none.
     #[arg(long, value_name = "aiocluster|tidings", value_parser = dialect)]
     pub(crate) dialect: Option<Dialect>,
 
@@ -298,7 +298,7 @@ pub(crate) struct ReplayArgs {
     pub(crate) keep_going: bool,
 }
 
-/// What the seeds of the swarm mean. An edition never changes, so that a seed that was written down stays useful.
+/// The mapping from swarm seeds to scenarios. An edition never changes, so that saved seeds stay reproducible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Edition {
     #[value(name = "1")]
@@ -319,7 +319,7 @@ impl Edition {
     }
 }
 
-/// How nodes talk to each other. `Tcp` is `Plain` without datagrams.
+/// The transport between nodes. `Tcp` is `Plain` without datagrams.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Transport {
     Plain,
@@ -378,7 +378,7 @@ pub(crate) fn run(args: &RunArgs) -> Result<ExitCode, Box<dyn Error>> {
     Ok(if report.violations.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// Checks before a long run that there is a folder for a file that is written after it.
+/// Checks that the folder of an output file exists, so that a long run does not fail at its end.
 fn check_folder(file: &Path) -> Result<(), String> {
     match file.parent() {
         Some(folder) if !folder.as_os_str().is_empty() && !folder.is_dir() => {
@@ -388,7 +388,7 @@ fn check_folder(file: &Path) -> Result<(), String> {
     }
 }
 
-/// Writes a file, and names it in the error.
+/// Writes a file. The error includes the path.
 pub(crate) fn write(file: &Path, content: impl AsRef<[u8]>) -> Result<(), String> {
     fs::write(file, content).map_err(|error| format!("{}: {error}", file.display()))
 }
@@ -399,7 +399,7 @@ pub(crate) fn read(file: &Path) -> Result<Setup, Box<dyn Error>> {
     Ok(toml::from_str(&text).map_err(|error| format!("{}: {error}", file.display()))?)
 }
 
-/// The scenarios of a folder, by name: those that have `only` in their names.
+/// Lists the scenario files in `folder` whose names contain `only`, sorted by name.
 pub(crate) fn scenarios(folder: &Path, only: Option<&str>) -> Result<Vec<PathBuf>, Box<dyn Error>> {
     let mut files: Vec<PathBuf> = fs::read_dir(folder)
         .map_err(|error| format!("{}: {error}", folder.display()))?
@@ -414,7 +414,7 @@ pub(crate) fn scenarios(folder: &Path, only: Option<&str>) -> Result<Vec<PathBuf
     Ok(files)
 }
 
-/// What a scenario's file is called.
+/// Returns the file name without its extension.
 pub(crate) fn stem(file: &Path) -> String {
     file.file_stem().map_or_else(String::new, |stem| stem.to_string_lossy().into_owned())
 }
@@ -514,7 +514,7 @@ mod tests {
         let dialect_of = |flags: &str| setup(&parse(flags).unwrap()).unwrap().scenario.protocol.dialect;
         assert_eq!(dialect_of("--nodes 3"), Dialect::Tidings);
         assert_eq!(dialect_of("--dialect aiocluster"), Dialect::Aiocluster);
-        // What was written down keeps its meaning.
+        // Saved seeds and files without a dialect keep running in aiocluster's.
         assert_eq!(dialect_of("--swarm-seed 390"), Dialect::Aiocluster);
         for (text, dialect) in [("nodes = 3", Dialect::Aiocluster), ("protocol.dialect = 'tidings'", Dialect::Tidings)]
         {

@@ -1,4 +1,4 @@
-//! What a random scenario has drawn, and how often runs with it fail.
+//! The features of random scenarios, and the failure rate of the runs with each feature.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -6,10 +6,10 @@ use std::fmt;
 use tidings_core::Dialect;
 use tidings_sim::{Fault, Scenario, Setup};
 
-/// Every scenario counts for this.
+/// The label of the row that counts all scenarios.
 const ANY: &str = "any scenario";
 
-/// The features of a scenario.
+/// Returns the names of the faults and conditions that a scenario contains.
 fn features(setup: &Setup) -> BTreeSet<String> {
     let (scenario, hosts) = (&setup.scenario, setup.hosts.as_ref());
     let Scenario { link, workload, protocol, .. } = scenario;
@@ -40,7 +40,7 @@ fn features(setup: &Setup) -> BTreeSet<String> {
     scenario.faults.iter().filter_map(kind).chain(other).collect()
 }
 
-/// The fault as scenarios name it.
+/// Returns a fault's label, with its kind spelled as in scenario files.
 fn kind(fault: &Fault) -> Option<String> {
     let value = serde_json::to_value(&fault.kind).ok()?;
     let kind = value.get("kind")?.as_str()?;
@@ -82,7 +82,7 @@ impl Tally {
     }
 }
 
-/// A table, the features with the most failures per thousand runs first.
+/// Formats a table: the totals, then the features by descending failure rate.
 impl fmt::Display for Tally {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let rate = |count: &Count| count.failed as f64 * 1_000.0 / count.runs.max(1) as f64;

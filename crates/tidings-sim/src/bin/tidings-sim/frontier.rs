@@ -18,7 +18,7 @@ use tidings_sim::frontier::{Cluster, Experiment, Heard, Point};
 use crate::cli::FrontierArgs;
 use crate::say::say;
 
-/// The experiment behind the defaults.
+/// The built-in experiment, which the failure detector's defaults are based on.
 const OURS: &str = include_str!("../../../frontier.toml");
 
 pub(crate) fn run(args: &FrontierArgs) -> Result<ExitCode, Box<dyn Error>> {
@@ -45,13 +45,13 @@ pub(crate) fn run(args: &FrontierArgs) -> Result<ExitCode, Box<dyn Error>> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Runs every cluster with every seed, some at once.
+/// Runs every cluster with every seed, on `jobs` threads.
 fn points(experiment: &Experiment, jobs: Option<usize>) -> Result<Vec<Point>, Box<dyn Error>> {
     let clusters = experiment.clusters.iter().enumerate();
     let runs: Vec<(usize, u64)> =
         clusters.flat_map(|(index, cluster)| (1..=cluster.seeds).map(move |seed| (index, seed))).collect();
     let jobs = jobs.unwrap_or_else(|| thread::available_parallelism().map_or(1, usize::from)).max(1);
-    // It draws nothing where the output is no terminal.
+    // The bar is hidden if the output is not a terminal.
     let bar = ProgressBar::new(runs.len() as u64);
     bar.set_style(ProgressStyle::with_template("{wide_bar} {pos}/{len} runs, {elapsed}")?);
     bar.enable_steady_tick(Duration::from_millis(250));
@@ -80,7 +80,7 @@ fn points(experiment: &Experiment, jobs: Option<usize>) -> Result<Vec<Point>, Bo
     Ok(heard.into_iter().enumerate().flat_map(|(cluster, heard)| experiment.points(cluster, heard)).collect())
 }
 
-/// Each candidate with its own threshold, and with the lowest one that makes no false alarm.
+/// Formats a Markdown table with each candidate at its own threshold, and at the lowest one without false alarms.
 fn table(experiment: &Experiment, points: &[Point]) -> String {
     let mut table = String::from("| settings | threshold |");
     for cluster in &experiment.clusters {
@@ -108,7 +108,7 @@ fn table(experiment: &Experiment, points: &[Point]) -> String {
     table
 }
 
-/// What is measured in this cluster.
+/// Returns a heading that describes the cluster and the quantity measured in it.
 fn title(cluster: &Cluster) -> String {
     let Cluster { nodes, seeds, duration, loss, .. } = cluster;
     let duration = humantime::format_duration(*duration);

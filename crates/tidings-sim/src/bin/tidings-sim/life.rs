@@ -66,7 +66,7 @@ fn print(file: &Path, report: &Report) {
     say!("");
 }
 
-/// The most memory that this process has had, where the system says so.
+/// Returns the peak resident memory of this process, if `/proc` reports it.
 fn memory_kib() -> Option<u64> {
     let status = fs::read_to_string("/proc/self/status").ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;

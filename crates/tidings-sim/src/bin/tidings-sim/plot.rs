@@ -79,7 +79,7 @@ pub(crate) fn draw(file: &Path, report: &Report) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Draws `lines` through `samples`, each of which comes with its time.
+/// Draws a chart of `lines` from `samples`, which are pairs of a time in seconds and a sample.
 fn lines<'a, T: 'a>(
     area: &Area<'_>,
     report: &Report,

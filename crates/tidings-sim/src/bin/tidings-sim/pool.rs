@@ -16,10 +16,11 @@ pub(crate) struct Pool {
 }
 
 impl Pool {
-    /// A pool for this number of tasks. `jobs`: by default, the number of processors. No task starts after `run_for`.
+    /// Creates a pool for this number of tasks, with `jobs` threads or one per processor. No task starts after
+    /// `run_for`.
     pub(crate) fn new(tasks: u64, jobs: Option<usize>, run_for: Option<Duration>) -> Pool {
         let jobs = jobs.unwrap_or_else(|| thread::available_parallelism().map_or(1, NonZero::get)).max(1);
-        // It draws nothing where the output is no terminal.
+        // The bar is hidden if the output is not a terminal.
         let bar = ProgressBar::new(tasks);
         if let Ok(style) = ProgressStyle::with_template("{wide_bar} {pos}/{len} seeds, {per_sec}, {eta} left {msg}") {
             bar.set_style(style);
@@ -27,7 +28,8 @@ impl Pool {
         Pool { jobs, deadline: run_for.map(|duration| Instant::now() + duration), bar }
     }
 
-    /// Hands each result to `take` as soon as it is there, until there are no tasks left or `take` breaks.
+    /// Runs `work` on the tasks and passes each result to `take` as it arrives. Starts no more tasks once `take`
+    /// breaks.
     pub(crate) fn run<T: Send, R: Send>(
         &self,
         tasks: impl Iterator<Item = T> + Send,

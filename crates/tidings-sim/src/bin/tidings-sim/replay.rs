@@ -1,5 +1,5 @@
-//! The command `replay`: replays a node's recording step by step, or shows what is recorded if only another version can
-//! replay it.
+//! The command `replay`: replays a node's recording step by step. If only another version can replay the recording, the
+//! command prints the recorded steps instead.
 
 use std::error::Error;
 use std::fs;
@@ -36,7 +36,7 @@ pub(crate) fn run(args: &ReplayArgs) -> Result<ExitCode, Box<dyn Error>> {
         };
         let is_shown = step.number >= shown_from;
         if is_shown || step.output.is_none() {
-            // Before the node has it: it may panic on it.
+            // Print the step before feeding it, in case the node panics.
             say!("{}", title(&step));
         }
         if step.output.is_none() {
@@ -101,7 +101,7 @@ fn show_recorded(
     Ok(ExitCode::FAILURE)
 }
 
-/// The first step to show.
+/// Returns the number of the first step to print.
 fn shown_from(args: &ReplayArgs) -> u64 {
     args.from.unwrap_or(if args.verbose { 0 } else { u64::MAX })
 }

@@ -1,9 +1,9 @@
-//! Prints lines. Whoever reads them may have had enough, as `head` does, and the exit code still tells what was found.
+//! Prints to stdout and ignores a closed pipe, as with `head`, so that the exit code still reports the result.
 
 use std::fmt;
 use std::io::{self, ErrorKind, Write};
 
-/// `println!`, which does not panic where nobody reads any more.
+/// Like `println!`, but does not panic on a broken pipe.
 macro_rules! say {
     ($($argument:tt)*) => { $crate::say::line(format_args!($($argument)*)) };
 }

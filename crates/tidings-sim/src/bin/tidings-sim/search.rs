@@ -1,4 +1,4 @@
-//! The command `search`: runs seeds that no run had before, and shrinks each failure.
+//! The command `search`: runs seeds from a random starting point, and shrinks each failure.
 
 use std::error::Error;
 use std::hash::{BuildHasher, RandomState};
@@ -15,7 +15,7 @@ use crate::pool::Pool;
 use crate::say::say;
 use crate::swarm::{Outcome, check_folder, command, outcome, shrink};
 
-/// Seeds are below this, so that they stay readable. It is so high that nobody comes upon the same ones twice.
+/// The upper bound of the first seed: low enough to be readable, and high enough that searches rarely overlap.
 const SEEDS: u64 = 1_000_000_000_000;
 
 pub(crate) fn run(args: &SearchArgs) -> Result<ExitCode, Box<dyn Error>> {
@@ -31,7 +31,7 @@ fn search(
     check_folder(&args.save_to)?;
     let dialects = args.dialect.map_or(vec![Dialect::Tidings, Dialect::Aiocluster], |dialect| vec![dialect]);
     let pool = Pool::new(args.seeds.saturating_mul(dialects.len() as u64), args.jobs, args.run_for);
-    // The violation says what the panic said.
+    // Silence panics: the violation already contains the panic message.
     panic::set_hook(Box::new(|_| ()));
     let seeds = from..from.saturating_add(args.seeds);
     let tasks = seeds.flat_map(|seed| dialects.iter().map(move |dialect| (seed, *dialect)));
@@ -86,7 +86,7 @@ mod tests {
             let (at, who) = (Duration::from_secs(1), Who::Nodes(vec![who]));
             Fault { at, who, stagger: Duration::ZERO, times: 0, every: Duration::ZERO, kind }
         };
-        // Where nobody can dial the first node, the others never find each other.
+        // If the seed node cannot be dialled, the other nodes never find each other.
         let fails = |seed, dialect| {
             let pause = fault(1, FaultKind::Pause { duration: Duration::from_secs(1) });
             let wall = Fault { at: Duration::from_millis(1), ..fault(0, FaultKind::Undialable {}) };

@@ -15,7 +15,7 @@ use crate::cli::{Edition, SwarmArgs, write};
 use crate::pool::Pool;
 use crate::say::say;
 
-/// Runs of a failing scenario, at most, to make it smaller.
+/// The maximum number of runs spent on shrinking a failing scenario.
 const SHRINK_RUNS: usize = 400;
 
 pub(crate) fn run(args: &SwarmArgs) -> Result<ExitCode, Box<dyn Error>> {
@@ -24,7 +24,7 @@ pub(crate) fn run(args: &SwarmArgs) -> Result<ExitCode, Box<dyn Error>> {
     let pool = Pool::new(args.seeds, args.jobs, args.run_for);
     let began = Instant::now();
     let (mut runs, mut virtual_s, mut failed) = (0, 0.0, Vec::new());
-    // The trace hashes of all runs in one, in whatever order they end.
+    // Combines the trace hashes of all runs, independently of the order in which the runs finish.
     let mut trace_hash = 0;
     let seeds = args.from..args.from.saturating_add(args.seeds);
     pool.run(
@@ -57,7 +57,7 @@ pub(crate) fn run(args: &SwarmArgs) -> Result<ExitCode, Box<dyn Error>> {
     }
     if let (Some((seed, _)), false) = (failed.first(), args.keep_going) {
         say!("shrinking the scenario ...");
-        // Each panic was told of when the seed ran; here the same one may come hundreds of times.
+        // Silence panics: each was printed when its seed ran, and shrinking may repeat it hundreds of times.
         panic::set_hook(Box::new(|_| ()));
         if let Some(smallest) = shrink(&setup(*seed)) {
             smallest.save(&args.save_to.join(format!("swarm-{seed}.toml")))?;
@@ -66,10 +66,10 @@ pub(crate) fn run(args: &SwarmArgs) -> Result<ExitCode, Box<dyn Error>> {
     Ok(if failed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// How a run ended.
+/// The result of one run.
 pub(crate) struct Outcome {
     pub(crate) virtual_s: f64,
-    /// `None`: the scenario is invalid.
+    /// `None` if the scenario is invalid.
     pub(crate) trace_hash: Option<String>,
     pub(crate) failure: Option<String>,
 }
@@ -83,7 +83,7 @@ pub(crate) fn outcome(setup: &Setup) -> Outcome {
     }
 }
 
-/// The command that shows what happens with a seed.
+/// Returns the command line that reruns a seed with a trace.
 pub(crate) fn command(seed: u64, edition: Edition, dialect: Dialect) -> String {
     let edition = match edition {
         Edition::IdealHosts => "",
@@ -94,7 +94,7 @@ pub(crate) fn command(seed: u64, edition: Edition, dialect: Dialect) -> String {
     format!("tidings-sim run --swarm-seed {seed}{edition}{dialect} --trace")
 }
 
-/// A folder that is missing is said before the runs, not after them.
+/// Checks that the folder `--save-to` exists, so that the error comes before the runs.
 pub(crate) fn check_folder(save_to: &Path) -> Result<(), String> {
     match save_to.is_dir() {
         true => Ok(()),
@@ -102,20 +102,20 @@ pub(crate) fn check_folder(save_to: &Path) -> Result<(), String> {
     }
 }
 
-/// A failing scenario made small.
+/// A shrunk failing scenario, with the report of its run.
 pub(crate) struct Smallest {
     setup: Setup,
     report: Report,
 }
 
-/// Makes a scenario smaller that fails.
+/// Shrinks a failing scenario. Returns `None` if the scenario does not fail.
 pub(crate) fn shrink(setup: &Setup) -> Option<Smallest> {
     let (setup, report) = swarm::shrink_setup(setup, SHRINK_RUNS)?;
     Some(Smallest { setup, report })
 }
 
 impl Smallest {
-    /// Writes the scenario down, and says what it is and how to run it.
+    /// Writes the scenario to `file`, and prints a summary and the command that runs it.
     pub(crate) fn save(&self, file: &Path) -> Result<(), Box<dyn Error>> {
         let Smallest { setup, report } = self;
         let scenario = &setup.scenario;

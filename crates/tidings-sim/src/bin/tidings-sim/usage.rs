@@ -1,4 +1,4 @@
-//! Prints what was measured on realistic hosts.
+//! Prints the measurements of a run on realistic hosts.
 
 use tidings_sim::{FalseDeaths, HostReport};
 

@@ -1,4 +1,4 @@
-//! Detection against false alarms as a picture: a panel for each cluster with a crash, a line for each candidate.
+//! Plots detection time against false alarms: a panel for each cluster with a crash, a line for each candidate.
 
 use std::error::Error;
 use std::path::Path;
@@ -20,7 +20,7 @@ const COLORS: [RGBColor; 8] = [
     RGBColor(160, 90, 60),
 ];
 
-/// Where no false alarm at all stands, on a scale of powers of ten.
+/// The position of zero false alarms on the logarithmic axis.
 const NONE: f64 = -1.0;
 
 /// Draws the points into an SVG file.
@@ -30,8 +30,8 @@ pub(crate) fn draw(file: &Path, experiment: &Experiment, points: &[Point]) -> Re
     let height = 60 + 380 * u32::try_from(rows)?;
     let root = SVGBackend::new(file, (960, height)).into_drawing_area();
     root.fill(&WHITE)?;
-    let root =
-        root.titled("Detection against false alarms, by threshold; large: the settings' own", ("sans-serif", 18))?;
+    let root = root
+        .titled("Detection against false alarms, by threshold; large dots: each candidate's own", ("sans-serif", 18))?;
     for (area, cluster) in root.split_evenly((rows, 2)).iter().zip(crashes) {
         panel(area, experiment, points, cluster)?;
     }
@@ -87,7 +87,7 @@ fn panel(area: &Area<'_>, experiment: &Experiment, points: &[Point], cluster: us
             .label(settings.name.as_str())
             .legend(move |(x, y)| PathElement::new(vec![(x, y), (x + 16, y)], color.stroke_width(2)));
     }
-    // The first candidate is on top.
+    // Draw in reverse order, so that the first candidate is on top.
     for (candidate, settings) in experiment.candidates.iter().enumerate().rev() {
         let color = COLORS[candidate % COLORS.len()];
         let own = settings.protocol.phi_threshold;

@@ -1,4 +1,5 @@
-//! Clusters that outlive their members: the dead end everywhere within one grace period, and nothing grows.
+//! Clusters that outlive their members: dead nodes are forgotten everywhere within one grace period, and costs do not
+//! grow.
 
 use std::time::Duration;
 
@@ -7,24 +8,24 @@ use tidings_core::{Config, EventKind, Instant, NodeId};
 use tidings_sim::{LinkConfig, World};
 
 const GRACE: Duration = Duration::from_secs(120);
-/// News may be so late: a few rounds.
+/// The time allowed for news to spread: a few rounds.
 const TRANSIT: Duration = Duration::from_secs(10);
 
 fn with_short_grace(config: &mut Config) {
     config.failure_detector.dead_node_grace_period = GRACE;
 }
 
-/// How a guest's life ends, and what the next one is called.
+/// How guests end, and whether their names are reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Guests {
     Crash,
     Leave,
-    /// Three names, each started again 15 s after its end.
+    /// Three names take turns, each restarted 15 s after its crash.
     StableNames,
 }
 
-/// Three nodes stay, one more joins every 30 s and runs 75 s. After 50 minutes: the nodes known to the newest one that
-/// has had time to learn, and how many there may be.
+/// Runs three permanent nodes for 50 minutes, while a guest joins every 30 s and runs for 75 s. Returns how many nodes
+/// the newest guest knows, and how many it may know.
 fn after_fifty_minutes(guests: Guests) -> (usize, usize) {
     let mut world = cluster(1, 3, with_short_grace);
     let mut ends: Vec<(Instant, usize)> = Vec::new();
@@ -93,7 +94,7 @@ fn one_dead_node_ends_everywhere_though_newcomers_go_on_hearing_of_it() {
     let mut world = cluster(1, 3, with_short_grace);
     set(&mut world, 2, "colour", "green");
     world.run_until(secs(20));
-    let dead = world.node(2).expect("it runs").id().clone();
+    let dead = world.node(2).expect("a running node").id().clone();
     world.crash(2);
     for number in 1..30 {
         world.run_until(secs(20 + 40 * number));
@@ -106,10 +107,10 @@ fn one_dead_node_ends_everywhere_though_newcomers_go_on_hearing_of_it() {
     let still: Vec<usize> = world.running().filter(knows).collect();
     let newest = world.len() - 1;
     let colour = value(&world, newest, &dead, "colour");
-    assert_eq!((still.len(), colour), (0, None), "these still know it: {still:?}");
+    assert_eq!((still.len(), colour), (0, None), "nodes that still know the dead node: {still:?}");
 }
 
-/// Bytes that a node sends in a second, on average, while `pass` lets time pass.
+/// Returns the average bytes per node and second that are sent while `pass` advances the world.
 fn rate(world: &mut World, pass: impl FnOnce(&mut World)) -> f64 {
     let (before, began) = (world.traffic().bytes, world.now());
     pass(world);
@@ -117,8 +118,8 @@ fn rate(world: &mut World, pass: impl FnOnce(&mut World)) -> f64 {
     (world.traffic().bytes - before) as f64 / elapsed / world.running().count() as f64
 }
 
-/// Six nodes with a round each 10 s, one of which is started again every sixth of a grace period, for so many of them.
-/// Bytes a second of a node, a grace period each.
+/// Runs six nodes with 10 s rounds for `periods` grace periods, restarting each node once per period. Returns the bytes
+/// per node and second of each period.
 fn with_regular_restarts(grace: Duration, periods: u64) -> Vec<f64> {
     let mut world = World::new(1, LinkConfig::default());
     for index in 0..6 {
@@ -143,7 +144,7 @@ fn with_regular_restarts(grace: Duration, periods: u64) -> Vec<f64> {
 fn restarts_cost_on_the_fourteenth_day_what_they_cost_on_the_second() {
     // Days of 24 minutes, which is the grace period, and a restart every 4 minutes.
     let days = with_regular_restarts(Duration::from_secs(24 * 60), 14);
-    assert!(days[13] <= 1.2 * days[1], "bytes a second of a node, day by day: {days:.0?}");
+    assert!(days[13] <= 1.2 * days[1], "bytes per node and second, day by day: {days:.0?}");
 }
 
 #[test]
@@ -159,7 +160,7 @@ fn a_node_that_crashes_after_each_start_does_not_cost_more_and_more() {
         }
     };
     let minutes: Vec<f64> = (0..10).map(|_| rate(&mut world, minute)).collect();
-    assert!(minutes[9] <= 1.5 * minutes[1], "bytes a second of a node, minute by minute: {minutes:.0?}");
+    assert!(minutes[9] <= 1.5 * minutes[1], "bytes per node and second, minute by minute: {minutes:.0?}");
 }
 
 #[test]
@@ -181,7 +182,7 @@ fn those_who_came_and_left_keep_nobody_out() {
     world.run_until(world.now() + Duration::from_secs(20));
     let name = format!("node{newest}");
     let sees = (0..10).filter(|index| live_names(&world, *index).contains(&name)).count();
-    assert_eq!(sees, 10, "of ten take the newcomer for live");
+    assert_eq!(sees, 10, "all ten nodes must consider the newcomer live");
 }
 
 #[test]
@@ -194,7 +195,7 @@ fn a_subscriber_is_told_nothing_of_a_run_that_was_replaced() {
         }
         set(&mut world, 1, "role", "old");
         world.run_until(secs(30));
-        let old = world.node(1).expect("it runs").id().clone();
+        let old = world.node(1).expect("a running node").id().clone();
         world.crash(1);
         world.run_until(secs(31));
         let generation = wall_clock(&world);
@@ -207,10 +208,10 @@ fn a_subscriber_is_told_nothing_of_a_run_that_was_replaced() {
         world.run_until(secs(60));
         late += usize::from(tells_of_old_after_new(&mut world, joiner, &old));
     }
-    assert_eq!(late, 0, "of eight subscribers were told of the old run after the new one");
+    assert_eq!(late, 0, "subscribers that saw the old run after the new one");
 }
 
-/// Whether a node's events speak of `old` after they have spoken of another run of its name.
+/// Returns whether `observer` emitted an event about `old` after one about another run of the same name.
 fn tells_of_old_after_new(world: &mut World, observer: usize, old: &NodeId) -> bool {
     let mut has_told_new = false;
     for (index, event) in world.take_events() {

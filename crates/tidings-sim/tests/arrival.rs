@@ -1,9 +1,9 @@
-//! What `set` accepts reaches everybody, also a member that can dial but not be dialled.
+//! Every value that `set` accepts reaches all members, including one that can dial but cannot be dialled.
 
 use tidings_core::{Config, Dialect, Instant, Lifetime, NodeId};
 use tidings_sim::{LinkConfig, World, address};
 
-/// The last of three nodes cannot be dialled: a firewall is before it. `payload` is everybody's.
+/// Creates three nodes with a `max_payload_size` of `payload`. The last is behind a firewall, and cannot be dialled.
 fn world(dialect: Dialect, seed: u64, payload: usize) -> World {
     let mut world = World::new(seed, LinkConfig::default());
     for index in 0..3 {
@@ -17,12 +17,12 @@ fn world(dialect: Dialect, seed: u64, payload: usize) -> World {
     world
 }
 
-/// The longest value that the node accepts for this key.
+/// Sets the key `k` to the longest value that the node accepts, and returns its length.
 fn set_longest(world: &mut World, index: usize, payload: usize) -> usize {
     let is_set = |world: &mut World, len: usize| {
         matches!(world.set(index, "k", &"v".repeat(len), Lifetime::Forever), Some(Ok(_)))
     };
-    // Nothing is accepted above the first that is; halving needs no more than that.
+    // Binary search: the node accepts every length up to a limit, and none above it.
     let (mut accepted, mut refused) = (0, payload);
     while refused - accepted > 1 {
         let middle = usize::midpoint(accepted, refused);
@@ -41,7 +41,7 @@ fn the_longest_value_and_all_later_news_come_to_a_member_that_nobody_can_dial() 
         assert!(longest > payload / 2, "{longest} of {payload}");
         world.set(0, "later", "news", Lifetime::Forever);
         world.run_until(Instant::from_secs(60));
-        let owner = world.node(0).expect("it runs").id().clone();
+        let owner = world.node(0).expect("a running node").id().clone();
         for reader in [1, 2] {
             let state = world.node(reader).and_then(|node| node.node_state(&owner));
             let len = |key| state.and_then(|state| state.get(key)).map(|value| value.len());
@@ -52,13 +52,13 @@ fn the_longest_value_and_all_later_news_come_to_a_member_that_nobody_can_dial() 
 
 #[test]
 fn so_do_the_values_of_another_that_nobody_can_dial() {
-    // Two that cannot be dialled have nothing but the third between them, which relays in a SynAck.
+    // Two nodes that cannot be dialled communicate only through the third, which relays in its SynAck.
     let mut world = world(Dialect::Aiocluster, 7, 65_507);
     world.route(address(1), &[]);
     world.run_until(Instant::from_secs(10));
     let longest = set_longest(&mut world, 1, 65_507);
     world.run_until(Instant::from_secs(90));
-    let owner = world.node(1).expect("it runs").id().clone();
+    let owner = world.node(1).expect("a running node").id().clone();
     let state = world.node(2).and_then(|node| node.node_state(&owner));
     assert_eq!(state.and_then(|state| state.get("k")).map(|value| value.len()), Some(longest));
 }
@@ -71,14 +71,14 @@ fn what_one_that_nobody_can_dial_sets_comes_to_the_others() {
         for value in ["1", "2", "3"] {
             world.set(2, "k", value, Lifetime::Forever);
             world.run_until(world.now() + std::time::Duration::from_secs(20));
-            let owner = world.node(2).expect("it runs").id().clone();
+            let owner = world.node(2).expect("a running node").id().clone();
             let shown = |reader| world.node(reader)?.node_state(&owner)?.get("k").map(str::to_string);
             assert_eq!([shown(0), shown(1)], [Some(value.to_string()), Some(value.to_string())], "{dialect:?}");
         }
     }
 }
 
-/// Exchanges have room for the table and for key-values, however short the longest packet may be.
+/// Exchanges leave room for both the member table and key-values, even with a small packet limit.
 #[test]
 fn many_key_values_are_soon_everywhere_though_packets_are_short() {
     let mut world = World::new(8, LinkConfig::default());
@@ -94,14 +94,14 @@ fn many_key_values_are_soon_everywhere_though_packets_are_short() {
         }
     }
     world.run_until(Instant::from_secs(20));
-    let owner = world.node(4).expect("it runs").id().clone();
+    let owner = world.node(4).expect("a running node").id().clone();
     for reader in 0..4 {
         let state = world.node(reader).and_then(|node| node.node_state(&owner));
         assert_eq!(state.map(|state| state.max_version()), Some(100), "node {reader}");
     }
 }
 
-/// With rounds of a minute, only news can bring it.
+/// Rounds take a minute here, so only pushed updates can deliver the write in time.
 #[test]
 fn a_write_reaches_every_member_without_waiting_for_a_round() {
     let mut world = World::new(1, LinkConfig::default());
@@ -116,7 +116,7 @@ fn a_write_reaches_every_member_without_waiting_for_a_round() {
         world.run_until(Instant::from_secs(written_at));
         world.set(writer, "k", "v", Lifetime::Forever);
         world.run_until(Instant::from_secs(written_at + 2));
-        let owner = world.node(writer).expect("it runs").id();
+        let owner = world.node(writer).expect("a running node").id();
         let lacks = |reader: &usize| world.node(*reader).and_then(|node| node.node_state(owner)?.get("k")).is_none();
         assert_eq!((0..30).filter(lacks).collect::<Vec<_>>(), [0; 0], "the write of node {writer}");
     }

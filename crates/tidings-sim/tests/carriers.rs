@@ -1,4 +1,4 @@
-//! When only TCP or only UDP fails, a node shows which, and the other goes on working.
+//! When only TCP or only UDP fails, a node reports which of them fails, and keeps using the other.
 
 use std::time::Duration;
 
@@ -24,10 +24,10 @@ fn run(world: &mut World, millis: u64) {
     world.run_until(world.now() + Duration::from_millis(millis));
 }
 
-/// The second node, as the first one sees it.
+/// Returns node 1 as node 0 sees it.
 fn second(world: &World) -> Member {
-    let name = world.node(1).expect("it runs").id().name();
-    world.node(0).expect("it runs").member(world.local_now(0), name).expect("a member")
+    let name = world.node(1).expect("a running node").id().name();
+    world.node(0).expect("a running node").member(world.local_now(0), name).expect("a member")
 }
 
 fn refuse_everywhere(world: &mut World, refuser: Option<Refuser>) {

@@ -1,4 +1,4 @@
-//! Clusters that change their dialect, since a node comes that speaks aiocluster's alone, and goes again.
+//! Clusters that switch their dialect when a node that speaks only aiocluster's joins, and again when it is gone.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use crate::common::*;
 use tidings_core::{Config, Dialect, Event, EventKind, Instant};
 use tidings_sim::{LinkConfig, World};
 
-/// Speaks both, as by default.
+/// Lets the node speak both dialects, which is the default.
 fn open(config: &mut Config) {
     config.dialect = None;
 }
@@ -22,7 +22,7 @@ fn all_speak(world: &World, nodes: usize, dialect: Dialect) -> bool {
     (0..nodes).filter_map(|index| world.node(index)).all(|node| node.dialect() == dialect)
 }
 
-/// Who was told dead, but for this node.
+/// Takes the events that report a death, leave or restart, except those about the node `but`.
 fn deaths(world: &mut World, but: usize) -> Vec<(usize, EventKind)> {
     let name = format!("node{but}");
     obituaries(world).into_iter().filter(|(_, kind)| !format!("{kind}").starts_with(&name)).collect()
@@ -39,12 +39,12 @@ fn the_cluster_changes_over_for_one_node_and_back_when_it_is_gone() {
         let within = Duration::from_secs(20);
         let took = time_until(&mut world, within, |world| agree(world, &everybody)).expect("it is live everywhere");
         assert!(all_speak(&world, nodes, Dialect::Aiocluster), "{nodes} nodes, after {took:?}");
-        // It hears the others' heartbeats, and their keys.
+        // The newcomer keeps receiving the others' heartbeats and keys.
         world.run_until(world.now() + Duration::from_secs(60));
         assert!(agree(&world, &everybody));
-        let first = world.node(0).expect("it runs").id().clone();
+        let first = world.node(0).expect("a running node").id().clone();
         assert_eq!(value(&world, newcomer, &first, "role").as_deref(), Some("first"));
-        assert_eq!(deaths(&mut world, newcomer), [], "{nodes} nodes, there");
+        assert_eq!(deaths(&mut world, newcomer), [], "{nodes} nodes, after the switch");
 
         world.crash(newcomer);
         let rest: Vec<usize> = (0..nodes).collect();
@@ -53,18 +53,18 @@ fn the_cluster_changes_over_for_one_node_and_back_when_it_is_gone() {
         assert!(took.is_some_and(|took| took >= Duration::from_secs(55)), "{nodes} nodes: {took:?}");
         world.run_until(world.now() + Duration::from_secs(60));
         assert!(agree(&world, &rest) && all_speak(&world, nodes, Dialect::Tidings));
-        assert_eq!(deaths(&mut world, newcomer), [], "{nodes} nodes, and back");
+        assert_eq!(deaths(&mut world, newcomer), [], "{nodes} nodes, after the switch back");
     }
 }
 
-/// In the dialect of tidings nodes no heartbeats are passed on, so each node has another last one of whoever has ended.
+/// The dialect of tidings nodes relays no heartbeats, so each node holds a different last heartbeat of an ended member.
 #[test]
 fn a_change_brings_nobody_back_who_ended_before() {
     let nodes = 12;
     for seed in 1..=3 {
         let mut world = cluster(seed, nodes, open);
         world.run_until(world.now() + Duration::from_secs(60));
-        let ended = world.node(5).expect("it runs").id().clone();
+        let ended = world.node(5).expect("a running node").id().clone();
         world.crash(5);
         world.run_until(world.now() + Duration::from_secs(60));
         world.take_events();
@@ -97,7 +97,7 @@ fn a_cluster_with_a_node_that_comes_and_goes_changes_back_once_in_five_minutes()
             }
         }
     }
-    // A thousand seconds: there and back at first, and then at most once in three hundred.
+    // In 1,000 s, the cluster switches back once at first, and then at most once every 300 s.
     let back = changes.iter().filter(|dialect| **dialect == Dialect::Tidings).count();
     assert!((2..=4).contains(&back), "{changes:?}");
 }
@@ -136,7 +136,7 @@ fn a_cluster_that_was_two_agrees_on_one_dialect() {
     assert!(all_speak(&world, nodes, Dialect::Aiocluster));
 }
 
-/// The side without the other node speaks its own dialect again, and still knows whom it has lost.
+/// The side without the aiocluster node switches back to its own dialect, and still remembers the members that it lost.
 #[test]
 fn a_split_that_outlasts_the_way_back_is_told_and_mended_without_a_seed() {
     let mut world = cluster(4, 6, |config| {

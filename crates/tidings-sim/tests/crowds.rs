@@ -1,12 +1,12 @@
-//! Clusters that do not fit their packets.
+//! Clusters that are too large for their packets, or for their seed's limit on exchanges.
 
 use std::time::Duration;
 
 use tidings_core::{Config, Dialect, EventKind, Instant, NodeId};
 use tidings_sim::{Checks, LinkConfig, Protocol, Scenario, Workload, World, address, run};
 
-/// Sixty nodes whose digest holds a fifth of them. No packet is lost, and none may be declared dead. (A loss of nearly
-/// nothing keeps the run going after a false alarm, so that all are counted.)
+/// Sixty nodes run with digests that hold only a fifth of them, and none may be declared dead. The negligible loss rate
+/// keeps the run going after a false alarm, so that all alarms are counted.
 #[test]
 fn nobody_is_declared_dead_because_digests_hold_a_fifth_of_the_nodes() {
     let scenario = Scenario {
@@ -20,11 +20,11 @@ fn nobody_is_declared_dead_because_digests_hold_a_fifth_of_the_nodes() {
     };
     let report = run(&scenario).expect("a valid scenario");
     assert_eq!(report.false_positives, 0);
-    assert!(report.rounds_to_converge.is_some(), "not all heard of all");
+    assert!(report.rounds_to_converge.is_some(), "the cluster did not converge");
 }
 
-/// Starts nodes at once from one seed, at 50 % loss: how many exchanges the seed refused in five runs, and in how many of them
-/// a node was suspected. None may be declared dead.
+/// Starts all nodes at once with one seed node, at 50 % loss, in five runs. Returns how many exchanges the seed
+/// refused, and in how many runs a node was suspected. Fails if a node is declared dead.
 fn start_at_once(nodes: usize, places_of_seed: usize, secs: u64) -> (u64, usize) {
     let (mut refused, mut suspected) = (0, 0);
     for seed in 1..=5 {
@@ -47,14 +47,14 @@ fn start_at_once(nodes: usize, places_of_seed: usize, secs: u64) -> (u64, usize)
     (refused, suspected)
 }
 
-/// Many exchanges with the seed wait for packets that never come. They must not take so many of its places that it turns the
-/// others away.
+/// Many exchanges with the seed wait for lost packets. They must not use up the seed's limit, so that it refuses
+/// others.
 #[test]
 fn a_seed_that_all_others_dial_at_once_has_places_for_them() {
     assert_eq!(start_at_once(60, 100, 8), (0, 0));
 }
 
-/// About one run in ten suspects it for a moment: half of the few probes that get a place are lost.
+/// In about one run in ten, the seed is briefly suspected: half of the few probes that it accepts are lost.
 #[test]
 fn a_seed_that_turns_most_others_away_is_seldom_suspected_and_never_dead() {
     let (refused, suspected) = start_at_once(100, 12, 15);

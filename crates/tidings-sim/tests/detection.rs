@@ -5,7 +5,7 @@ use std::time::Duration;
 use tidings_core::{Config, Dialect, Instant, NodeId};
 use tidings_sim::{Checks, Fault, FaultKind, LinkConfig, Report, Scenario, ScenarioError, Who, World, address};
 
-/// Three of a hundred nodes crash after `at_s`; nothing else is wrong.
+/// Runs a hundred nodes, three of which crash after `at_s` seconds.
 fn crash(at_s: u64) -> Result<Report, ScenarioError> {
     let at = Duration::from_secs(at_s);
     let fault = Fault {
@@ -37,7 +37,7 @@ fn a_crash_among_a_hundred_is_noticed_in_time_and_an_early_one_nearly_as_soon() 
     assert!(early.median <= 1.3 * late.median && early.max <= 1.3 * late.max, "{early:?}, {late:?}");
 }
 
-/// How long after the crash of its only peer a node tells of it, in virtual seconds; all timers of the node are late.
+/// Returns the virtual seconds that a node with late timers needs to detect the crash of its only peer.
 fn detection_with_late_timers(interval_ms: u64, late_ms: u64) -> Option<u64> {
     let mut world = World::new(1, LinkConfig::default());
     for index in 0..2 {
@@ -78,7 +78,7 @@ fn half_of_all_packets_are_lost_and_nobody_is_declared_dead() {
     }
 }
 
-/// How long after the crash of a node behind a proxy all others have noticed it, in virtual seconds. The proxy goes on
+/// Returns the virtual seconds until all nodes have detected the crash of a node behind a proxy. The proxy keeps
 /// accepting connections, and closes them without an answer.
 fn detection_behind_a_proxy(nodes: usize, loss: f64, seed: u64) -> Option<u64> {
     let mut world = World::new(seed, LinkConfig { loss, ..LinkConfig::default() });

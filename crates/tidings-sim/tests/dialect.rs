@@ -1,4 +1,4 @@
-//! The dialect between nodes of ours: what it costs, and how soon and how rightly a death is seen.
+//! The dialect of tidings nodes: its traffic, and how quickly and accurately it detects deaths.
 
 use std::time::Duration;
 
@@ -39,7 +39,7 @@ fn a_quiet_cluster_costs_the_same_at_any_size() {
     assert!(few < 300.0 && many < few * 1.15, "{few} {many}");
 }
 
-/// An owner collects its tombstones without writing anything, and everybody has to hear of that.
+/// An owner collects its tombstones without a new write, and all other nodes must still learn of the collection.
 #[test]
 fn a_cluster_is_quiet_again_when_tombstones_were_collected() {
     let nodes = 5;
@@ -53,7 +53,7 @@ fn a_cluster_is_quiet_again_when_tombstones_were_collected() {
     }
     world.run_until(world.now() + Duration::from_secs(90));
     for owner in 0..nodes {
-        let id = world.node(owner).expect("it runs").id().clone();
+        let id = world.node(owner).expect("a running node").id().clone();
         let seen: Vec<(u64, u64)> = (0..nodes)
             .filter_map(|index| world.node(index)?.node_state(&id))
             .map(|state| (state.max_version(), state.last_gc_version()))
@@ -159,7 +159,11 @@ fn who_leaves_has_left_at_everybody() {
     scenario.faults = vec![fault(30, vec![4], FaultKind::Leave {})];
     scenario.heal = true;
     let report = clean_run(&scenario);
-    assert_eq!((report.false_positives, report.detection_s.count), (0, 0), "it has left and is not dead");
+    assert_eq!(
+        (report.false_positives, report.detection_s.count),
+        (0, 0),
+        "a node that left must not be declared dead"
+    );
 }
 
 #[test]
@@ -178,8 +182,8 @@ fn a_node_that_nobody_answers_says_so_and_accuses_nobody() {
         news.iter().filter(|(_, event)| kind(&event.kind)).map(|(node, _)| *node).collect()
     };
     assert_eq!(told(|kind| matches!(kind, EventKind::Isolated { .. })), [3]);
-    // It sees them dead in the end, and they see it; among the others nobody is even suspected.
-    let third = world.node(3).expect("it runs").id().clone();
+    // Node 3 and the others eventually declare each other dead, but the others never suspect one another.
+    let third = world.node(3).expect("a running node").id().clone();
     let suspected = news.iter().filter(|(node, event)| {
         *node != 3 && matches!(&event.kind, EventKind::NodeSuspected { node, .. } if *node != third)
     });
@@ -209,7 +213,7 @@ fn nodes_that_can_only_dial_cost_little_and_their_end_is_seen() {
             fault(80, vec![3], FaultKind::Crash { power: true }),
         ];
         let report = clean_run(&scenario);
-        // Three exchanges a round and node, and their answers, are six of them.
+        // Three exchanges per round, with their answers, account for six of a node's packets.
         assert!(report.messages_per_node_per_s < 22.0, "seed {seed}: {}", report.messages_per_node_per_s);
         assert_eq!(report.detection_s.count, 7, "seed {seed}: {report:?}");
         assert!(report.detection_s.max < 40.0, "seed {seed}: {:?}", report.detection_s);
@@ -228,13 +232,13 @@ fn assert_crashes_behind_firewalls_are_seen(at: u64, further: &[Fault]) {
     }
 }
 
-/// The seed cannot ask anybody, and the crashed member has not called it regularly yet.
+/// The seed cannot ask any helper, and the crashed member has not dialled the seed regularly yet.
 #[test]
 fn an_early_crash_is_seen_when_only_the_seed_can_be_dialled() {
     assert_crashes_behind_firewalls_are_seen(6, &[]);
 }
 
-/// The seed is the only node that the crashed member called, and its next run knows nothing of those calls.
+/// The crashed member dialled only the seed, and the restarted seed has no record of those dials.
 #[test]
 fn a_crash_is_seen_when_the_only_node_that_can_be_dialled_restarts_with_it() {
     let restart = FaultKind::Restart { down: Duration::from_secs(1), generation: Generation::New };

@@ -1,8 +1,8 @@
-//! Every order of events there is, up to a depth: few nodes, two keys, and packets that are delivered in any order, lost,
-//! or delivered twice.
+//! Explores every order of events up to a depth, with a few nodes, two keys, and packets that are reordered, lost or
+//! delivered twice.
 //!
-//! The search branches from clones of real nodes. Two states are the same if all that their nodes hold and all packets on
-//! their way are the same.
+//! The search branches by cloning real nodes. Two states are equal if their nodes and their packets in flight are
+//! equal.
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -22,7 +22,7 @@ struct Packet {
     from: usize,
     to: usize,
     sender: Via,
-    /// `None`: still to be accepted.
+    /// The receiver's exchange. `None` if the receiver has not accepted the connection yet.
     receiver: Option<Via>,
     bytes: Bytes,
     is_last: bool,
@@ -43,7 +43,7 @@ enum Step {
     Wake(usize),
     Write(usize),
     Deliver(usize),
-    /// Delivers a packet, which is to come once more.
+    /// Delivers a packet, and keeps a duplicate of it in flight.
     DeliverTwice(usize),
     Lose(usize),
 }
@@ -55,7 +55,7 @@ impl State {
             let mut config = Config::new(NodeId::new(format!("n{index}"), 1, address(index)));
             config.dialect = Some(Dialect::Aiocluster);
             config.seeds = (0..count).map(address).collect();
-            // Grace periods end within the search, and few key-values fit a packet.
+            // Use a grace period that ends within the search, and packets that hold only a few key-values.
             config.marked_for_deletion_grace_period = Duration::from_millis(1_500);
             config.max_payload_size = 512;
             config
@@ -68,7 +68,7 @@ impl State {
     fn steps(&self) -> Vec<Step> {
         let mut steps: Vec<Step> = (0..self.flying.len()).flat_map(|p| [Step::Deliver(p), Step::Lose(p)]).collect();
         steps.extend((0..self.flying.len()).filter(|p| !self.flying[*p].is_copied).map(Step::DeliverTwice));
-        // More exchanges at once only make the search wide.
+        // Limit concurrent exchanges: more of them only widen the search.
         if self.flying.len() < 2 {
             steps.extend((0..self.nodes.len()).map(Step::Wake));
         }
@@ -81,11 +81,11 @@ impl State {
     fn take(&mut self, step: Step) {
         match step {
             Step::Wake(index) => {
-                self.now = self.now.max(self.nodes[index].poll_timeout().expect("always one"));
+                self.now = self.now.max(self.nodes[index].poll_timeout().expect("a node always has a deadline"));
                 self.nodes[index].handle_timeout(self.now);
             }
             Step::Write(index) => {
-                // Two keys of node 0, of which one is deleted and set again; one of node 1.
+                // Node 0 sets and then deletes its key `a`. Node 1 sets its key `b` twice.
                 let node = &mut self.nodes[index];
                 match self.writes {
                     0 => {
@@ -142,7 +142,7 @@ impl State {
         }
     }
 
-    /// A packet does not arrive, and neither side waits for it any more.
+    /// Drops a packet, and times out its exchange on both sides.
     fn lose(&mut self, position: usize) {
         let packet = self.flying.swap_remove(position);
         self.close(packet.from, packet.sender, Outcome::TimedOut);
@@ -172,7 +172,7 @@ impl State {
         while self.nodes[from].poll_event().is_some() {}
     }
 
-    /// What must hold in every state.
+    /// Checks the invariants that must hold in every state.
     fn check(&mut self) -> Result<(), invariants::Violation> {
         for (node, monitor) in self.nodes.iter().zip(&mut self.monitors) {
             invariants::check(node)?;
@@ -195,7 +195,7 @@ impl State {
     }
 }
 
-/// Looks at every state that can be reached from `start` in `depth` steps, and gives their number.
+/// Checks every state that is reachable from `start` in `depth` steps, and returns the number of states.
 fn search(start: State, depth: usize) -> usize {
     let mut seen = BTreeSet::from([start.fingerprint()]);
     let mut front = vec![(start, Vec::new())];

@@ -1,4 +1,4 @@
-//! Hosts of a world: certificates, second processes, strangers, and hosts that are taken away.
+//! The hosts of a `World`: certificates, clones, strangers, and retired hosts.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -52,7 +52,7 @@ fn a_second_process_with_one_id_is_reached_or_not_as_was_asked() {
         }
         world.run_until(Instant::from_secs(10));
         let before = world.node(1).map_or(0, |node| node.stats().exchanges_accepted);
-        let clone = world.add_clone(1, listens).expect("a valid config").expect("it runs");
+        let clone = world.add_clone(1, listens).expect("a valid config").expect("a running node");
         world.run_until(Instant::from_secs(40));
         let accepted = |index| world.node(index).map_or(0, |node| node.stats().exchanges_accepted);
         (accepted(1) - before > 5, accepted(clone) > 5)
@@ -72,14 +72,14 @@ fn a_stranger_without_lies_is_a_member_until_its_time_is_over() {
     let mut guest = Stranger::new(id.clone(), (0..3).map(address).collect());
     (guest.holding, guest.until) = (Holding::Taken, Instant::from_secs(30));
     let guest = world.add_stranger(guest);
-    world.set(0, "role", "first", tidings_core::Lifetime::Forever).expect("it runs").expect("a valid key");
+    world.set(0, "role", "first", tidings_core::Lifetime::Forever).expect("a running node").expect("a valid key");
     let liveness = |world: &World| {
-        let node = world.node(2).expect("it runs");
+        let node = world.node(2).expect("a running node");
         node.snapshot(world.local_now(2)).get(&id).map(|member| member.liveness)
     };
     world.run_until(Instant::from_secs(29));
     assert_eq!(liveness(&world), Some(Liveness::Live));
-    let owner = world.node(0).expect("it runs").id().clone();
+    let owner = world.node(0).expect("a running node").id().clone();
     assert_eq!((world.keys_taken(guest, &owner), world.lies_told(guest)), (1, 0));
     world.retire(guest);
     world.run_until(Instant::from_secs(60));
@@ -99,5 +99,5 @@ fn a_host_that_is_taken_away_leaves_an_index_and_nothing_else() {
     world.restart(1, 7).expect("a valid config");
     world.run_until(Instant::from_secs(10) + Duration::from_secs(60));
     assert_eq!([live(&world, 0), live(&world, 2)], [2, 2]);
-    assert!(world.node(1).is_none(), "nothing runs on it any more");
+    assert!(world.node(1).is_none(), "a retired host cannot be restarted");
 }

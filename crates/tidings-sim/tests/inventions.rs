@@ -1,4 +1,4 @@
-//! Crowds of nodes that nobody but a stranger has ever seen: those that live do not lose each other over them.
+//! A stranger invents many nodes, and the real nodes must not lose each other because of them.
 
 use std::time::Duration;
 
@@ -6,9 +6,9 @@ use crate::common::*;
 use tidings_core::{Config, NodeId};
 use tidings_sim::{Lie, LinkConfig, Stranger, World, address};
 
-/// Where the stranger answers.
+/// The index of the stranger's address.
 const STRANGER: usize = 900;
-/// A small table: what counts is how much of it the inventions could fill.
+/// A small member table suffices: only the fraction that invented nodes could fill matters.
 const MAX_NODES: usize = 400;
 
 fn small_tables(config: &mut Config) {
@@ -16,7 +16,7 @@ fn small_tables(config: &mut Config) {
     config.limits.max_forgotten_nodes = MAX_NODES;
 }
 
-/// A stranger that tells these nodes, twice a second, of so many nodes that are not there.
+/// Creates a stranger that reports `nodes` invented nodes twice a second, to one of the nodes in `tells`.
 fn inventor(nodes: u32, beat: bool, tells: &[usize]) -> Stranger {
     let id = NodeId::new("stranger", 1, address(STRANGER));
     let mut stranger = Stranger::new(id, tells.iter().map(|index| address(*index)).collect());
@@ -25,12 +25,12 @@ fn inventor(nodes: u32, beat: bool, tells: &[usize]) -> Stranger {
     stranger
 }
 
-/// Whether these nodes take each other for live, whoever else may be.
+/// Returns whether all of `nodes` consider each other live, regardless of other members.
 fn know_each_other(world: &World, nodes: &[usize]) -> bool {
     most_missing(world, nodes) == 0
 }
 
-/// Told dead or replaced, of the nodes that there are.
+/// Takes the events that report a real node as dead, left or restarted.
 fn wrong_obituaries(world: &mut World) -> Vec<String> {
     let told = obituaries(world).into_iter().map(|(index, kind)| format!("node {index}: {kind}"));
     told.filter(|text| !text.contains("invented") && !text.contains("stranger")).collect()
@@ -44,7 +44,7 @@ fn inventions_that_beat_leave_no_node_alone() {
     let end = world.now() + Duration::from_secs(40);
     let wrong = longest_wrong(&mut world, end, |world| know_each_other(world, &all));
     assert!(world.lies_told(stranger) > 40);
-    assert!(live(&world, 0).len() > 1_000, "the inventions are taken for live: {}", live(&world, 0).len());
+    assert!(live(&world, 0).len() > 1_000, "the invented nodes must be considered live: {}", live(&world, 0).len());
     assert_eq!((wrong, wrong_obituaries(&mut world)), (Duration::ZERO, Vec::new()));
 }
 
@@ -52,7 +52,7 @@ fn inventions_that_beat_leave_no_node_alone() {
 fn two_halves_find_each_other_among_the_invented_dead() {
     let mut world = cluster(5, 4, small_tables);
     let all = [0, 1, 2, 3];
-    // They were live, so they keep their places when they die.
+    // The invented nodes become live, so they stay in the table after their death.
     let stranger = world.add_stranger(inventor(350, true, &all));
     world.run_until(world.now() + Duration::from_secs(10));
     world.retire(stranger);
@@ -61,8 +61,8 @@ fn two_halves_find_each_other_among_the_invented_dead() {
         world.network().cut(b, a);
     }
     world.run_until(world.now() + Duration::from_secs(60));
-    assert!(world.node(0).expect("it runs").dead_nodes().len() > 300, "the invented dead are there");
-    assert_eq!(most_missing(&world, &all), 2, "each half has given the other up");
+    assert!(world.node(0).expect("a running node").dead_nodes().len() > 300, "dead invented nodes must remain");
+    assert_eq!(most_missing(&world, &all), 2, "each half must consider the other dead");
     world.heal(LinkConfig::default());
     let healed = time_until(&mut world, Duration::from_secs(60), |world| know_each_other(world, &all));
     assert!(healed.is_some_and(|healed| healed < Duration::from_secs(40)), "healed after {healed:?}");
@@ -89,9 +89,9 @@ fn a_rolling_restart_loses_nobody_where_inventions_fill_the_tables() {
     }
 }
 
-// ---- the tables as they are by default, and as many inventions as they could hold ----
+// ---- default table sizes, with enough invented nodes to fill them ----
 
-/// As many as a table holds.
+/// The default capacity of a member table.
 const FULL: u32 = 20_000;
 
 #[test]
@@ -99,11 +99,11 @@ fn as_many_inventions_as_a_table_holds_hide_no_member_that_starts_again() {
     for beat in [false, true] {
         let mut world = cluster(11, 4, |_| ());
         let all = [0, 1, 2, 3];
-        // Told to one of them.
+        // The stranger dials only node 0.
         let stranger = world.add_stranger(inventor(FULL, beat, &[0]));
         world.run_until(world.now() + Duration::from_secs(12));
         let known = known(&world, 0);
-        assert!((2_000..=5_100).contains(&known), "a quarter of the places at most: {known}");
+        assert!((2_000..=5_100).contains(&known), "invented nodes may fill at most a quarter of the table: {known}");
         for index in all {
             world.crash(index);
             world.run_until(world.now() + Duration::from_secs(2));
@@ -128,7 +128,7 @@ fn two_halves_find_each_other_among_as_many_inventions_as_a_table_holds() {
     }
     world.retire(stranger);
     world.run_until(world.now() + Duration::from_secs(40));
-    assert_eq!(most_missing(&world, &all), 2, "each half has given the other up");
+    assert_eq!(most_missing(&world, &all), 2, "each half must consider the other dead");
     assert!(known(&world, 0) > 1_000, "{} known", known(&world, 0));
     world.heal(LinkConfig::default());
     let healed = time_until(&mut world, Duration::from_secs(60), |world| know_each_other(world, &all));

@@ -1,4 +1,4 @@
-//! Who is cut off from most of its cluster says so, and says when that is over; nobody else does.
+//! A node that is cut off from most of its cluster reports that, and reports its reconnection. No other node does.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use crate::common::*;
 use tidings_core::{Dialect, EventKind};
 use tidings_sim::{LinkConfig, World};
 
-/// What each node has told of its own reach since the last call.
+/// Takes the `Isolated` and `Reconnected` events since the last call, each with the index of its node.
 fn told(world: &mut World) -> Vec<(usize, EventKind)> {
     let is_of_reach = |kind: &EventKind| matches!(kind, EventKind::Isolated { .. } | EventKind::Reconnected { .. });
     let news = world.take_events().into_iter().map(|(index, event)| (index, event.kind));
@@ -26,12 +26,12 @@ fn the_smaller_part_of_a_cluster_says_that_it_is_cut_off() {
         world.run_until(world.now() + Duration::from_secs(30));
         let mut isolated = told(&mut world);
         isolated.sort_by_key(|(index, _)| *index);
-        // When it is told, one more may not have died yet.
+        // At the time of the event, one more peer may still count as reachable.
         let is_right = |told: &(usize, EventKind), index| {
             told.0 == index && matches!(told.1, EventKind::Isolated { reachable: 1..=2, known: 6 })
         };
         let are_right = isolated.iter().zip([0, 1]).all(|(told, index)| is_right(told, index));
-        assert!(isolated.len() == 2 && are_right, "{dialect:?}: two of seven, and no other: {isolated:?}");
+        assert!(isolated.len() == 2 && are_right, "{dialect:?}: only nodes 0 and 1 are isolated: {isolated:?}");
         assert!(share(&world, 0) < 0.2 && (0.6..0.7).contains(&share(&world, 4)), "{dialect:?}");
         world.heal(LinkConfig::default());
         world.run_until(world.now() + Duration::from_secs(60));
@@ -95,7 +95,7 @@ fn add_new(world: &mut World, dialect: Dialect) -> usize {
 fn members_that_are_killed_and_replaced_under_new_names_cut_nobody_off() {
     for dialect in [Dialect::Aiocluster, Dialect::Tidings] {
         let mut world = cluster(5, 4, |config| config.dialect = Some(dialect));
-        // The last two once more, so that more have died than ever ran.
+        // Also kill two of the replacements, so that more nodes die than ever ran at once.
         for killed in [1, 2, 3, 4, 5, 6] {
             world.power_off(killed);
             world.run_until(world.now() + Duration::from_secs(30));

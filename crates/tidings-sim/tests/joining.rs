@@ -6,22 +6,22 @@ use crate::common::*;
 use tidings_core::{Address, Dialect};
 use tidings_sim::{LinkConfig, World, address};
 
-/// What is wrong with the seeds that do not answer.
+/// The way in which a seed fails to answer.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Dead {
     /// The process does not run, and its host refuses connections.
     Refuses,
     /// The host is gone, and connections hang.
     Hangs,
-    /// The process is stopped: its host accepts connections, and nobody answers.
+    /// The process is paused: its host accepts connections, but the node does not answer.
     Stopped,
-    /// A cluster of another id has taken the address over.
+    /// A node of another cluster has taken over the address.
     Other,
 }
 
 const DEAD: [Dead; 4] = [Dead::Refuses, Dead::Hangs, Dead::Stopped, Dead::Other];
 
-/// How long a node takes to find the only seed of `seeds` that runs.
+/// Returns how long a new node takes to find the only working one of its `seeds` seeds.
 fn join(dialect: Dialect, seed: u64, seeds: usize, dead: Dead) -> Duration {
     let mut world = World::new(seed, LinkConfig::default());
     for index in 0..seeds {
@@ -46,7 +46,7 @@ fn join(dialect: Dialect, seed: u64, seeds: usize, dead: Dead) -> Duration {
     newcomer.dialect = Some(dialect);
     newcomer.seeds = (0..seeds).map(address).collect();
     let newcomer = world.add(newcomer).expect("a valid config");
-    time_until(&mut world, Duration::from_secs(60), |world| known(world, newcomer) == 2).expect("it joins")
+    time_until(&mut world, Duration::from_secs(60), |world| known(world, newcomer) == 2).expect("the node joins")
 }
 
 #[test]
@@ -80,7 +80,7 @@ fn a_node_that_lost_everybody_is_back_soon_after_the_only_seed_that_is_left() {
     assert!(took.is_some_and(|took| took <= Duration::from_secs(3)), "{took:?}");
 }
 
-/// The most connections in a second that come to the only seed that runs, while many nodes start at once.
+/// Starts many nodes at once, and returns the peak connections per second at the only running seed.
 fn busiest_second(dead_seeds: usize) -> u64 {
     const NODES: usize = 300;
     let mut world = World::new(1, LinkConfig::default());
@@ -93,7 +93,7 @@ fn busiest_second(dead_seeds: usize) -> u64 {
     let (mut before, mut busiest) = (0, 0);
     for second in 1..=10 {
         world.run_until(secs(second));
-        let stats = world.node(0).expect("it runs").stats();
+        let stats = world.node(0).expect("a running node").stats();
         let all = stats.exchanges_accepted + stats.exchanges_refused;
         busiest = busiest.max(all - before);
         before = all;

@@ -1,4 +1,4 @@
-//! Without datagrams, nodes keep a few connections and use them again, whatever proxies and NATs do to those.
+//! Without datagrams, nodes keep and reuse a few connections, even if proxies and NATs end them.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use tidings_sim::{Checks, HostReport, Hosts, LinkConfig, Middlebox, Quota, Scena
 
 const VICTIM: usize = 1;
 
-/// A quiet cluster over TCP alone. `change` may alter the world before each node starts.
+/// Creates a quiet cluster that uses only TCP. `change` may alter the world and the config before each node starts.
 fn settled(seed: u64, nodes: usize, change: impl Fn(usize, &mut World, &mut Config)) -> World {
     let mut world = World::new(seed, LinkConfig::default());
     world.use_realistic_hosts(false);
@@ -30,7 +30,7 @@ fn without_reuse(_: usize, world: &mut World, _: &mut Config) {
     world.reuse_connections(false);
 }
 
-/// Runs for so many seconds, and returns after how long each event with this code came.
+/// Runs for `seconds`, and returns the elapsed seconds at each event with this code.
 fn times(world: &mut World, seconds: u64, code: &str) -> Vec<f64> {
     let (from, mut times) = (world.now(), Vec::new());
     while world.step(from + Duration::from_secs(seconds)).is_some() {
@@ -79,7 +79,7 @@ fn a_node_keeps_six_connections_and_none_only_to_watch() {
     let mut world = settled(1, 20, plain);
     for _ in 0..50 {
         times(&mut world, 10, "");
-        // A few are being replaced.
+        // The range allows for a few connections that are being replaced.
         assert!((20 * 5..20 * 7).contains(&world.connections()), "{} at {:?}", world.connections(), world.now());
     }
 }
@@ -88,7 +88,7 @@ fn a_node_keeps_six_connections_and_none_only_to_watch() {
 fn partners_change_so_that_every_member_is_dialled_in_the_end() {
     let mut world = settled(2, 12, plain);
     let undialled = |world: &World| {
-        let snapshot = world.node(3).expect("it runs").snapshot(world.local_now(3));
+        let snapshot = world.node(3).expect("a running node").snapshot(world.local_now(3));
         snapshot.members.iter().filter(|member| member.contact.round_trip.is_none()).count()
     };
     assert!(undialled(&world) > 1);
@@ -119,7 +119,7 @@ fn a_lone_write_spreads_as_soon_as_with_a_connection_for_each_exchange() {
     let mean_last = |change: fn(usize, &mut World, &mut Config)| {
         let mut world = settled(3, 40, change);
         let last = |writer| {
-            world.set(writer, "key", "value", Lifetime::Forever).expect("it runs").expect("a short key");
+            world.set(writer, "key", "value", Lifetime::Forever).expect("a running node").expect("a short key");
             let arrived = times(&mut world, 8, "key-changed");
             assert!(arrived.len() >= 39, "{} readers of {writer}", arrived.len());
             arrived[arrived.len() - 1]
@@ -141,7 +141,7 @@ fn connections_that_proxies_cut_or_nats_forget_are_no_evidence() {
         let (opened, probes) = counts(&world);
         assert_eq!(times(&mut world, 120, "member-suspected"), [0.0; 0], "{middlebox:?}");
         assert!(counts(&world).0 > opened + 200, "{middlebox:?} ends no connections");
-        // A watcher's own idle connection, which fills the gaps, begins a case when a proxy cuts it.
+        // With the short timeout, the proxy also cuts a watcher's idle connection, which triggers probes.
         if middlebox != (Middlebox::Proxy { idle: short }) {
             assert_eq!(counts(&world).1, probes, "{middlebox:?}");
         }
@@ -176,7 +176,7 @@ fn a_packet_that_tcp_delivers_after_its_sender_has_ended_revives_nobody() {
 fn nodes_with_and_without_reuse_work_together() {
     let mut world = settled(7, 12, |index, world, _| world.reuse_connections(index % 2 == 0));
     assert_eq!(times(&mut world, 60, "member-suspected"), [0.0; 0]);
-    let reused = |index| world.node(index).expect("it runs").stats().connections_reused;
+    let reused = |index| world.node(index).expect("a running node").stats().connections_reused;
     assert!((0..12).all(|index| (reused(index) > 0) == (index % 2 == 0)));
     for victim in 0..12 {
         world.crash(victim);
@@ -191,9 +191,9 @@ fn kept_connections_take_at_most_a_quarter_of_the_places() {
     let mut world = settled(8, 12, |_, _, config| config.limits.max_accepted_exchanges = 8);
     let until = world.now() + Duration::from_secs(30);
     while let Some(index) = world.step(until) {
-        invariants::check(world.node(index).expect("it runs")).expect("the limits hold");
+        invariants::check(world.node(index).expect("a running node")).expect("the limits hold");
     }
-    // Besides, a watcher may need an idle connection.
+    // In addition to the kept connections, a watcher may need an idle one.
     assert!((12..=12 * 3 + 3).contains(&world.connections()), "{}", world.connections());
 }
 

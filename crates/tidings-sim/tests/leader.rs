@@ -1,20 +1,20 @@
-//! An application's own test: a leader, chosen as the oldest live member, on a simulated cluster.
+//! An example of an application's own test: the oldest live member is the leader, on a simulated cluster.
 //!
-//! The application is one function from what a node shows to its choice. The test asks of it what its users rely on: in
-//! the end everybody follows the same leader, and a leader that has crashed is not followed for long.
+//! The application is one function from a node's view to its leader. The tests check the guarantees that users rely on:
+//! all nodes eventually follow the same leader, and a crashed leader is soon replaced.
 
 use std::time::Duration;
 
 use tidings_core::{Config, Instant, Node, NodeId};
 use tidings_sim::{Latency, LinkConfig, World, address};
 
-/// The application: the live member with the lowest generation leads; of two, the one whose name comes first.
+/// The application: the live member with the lowest generation leads. Ties go to the name that sorts first.
 fn leader(node: &Node) -> NodeId {
     let live = node.live_nodes();
-    live.into_iter().min_by_key(|id| (id.generation_id(), id.name().to_string())).expect("at least itself")
+    live.into_iter().min_by_key(|id| (id.generation_id(), id.name().to_string())).expect("self is live")
 }
 
-/// Five nodes, the oldest first, on a network that loses every tenth packet.
+/// Creates five nodes, the oldest first, on a network with 10 % loss.
 fn cluster(seed: u64) -> World {
     let latency = Latency { min: Duration::from_millis(1), max: Duration::from_millis(50), tail: 0.05 };
     let mut world = World::new(seed, LinkConfig { latency, loss: 0.1, ..LinkConfig::default() });
@@ -44,7 +44,7 @@ fn everybody_follows_the_oldest_and_after_its_crash_the_next() {
 
         world.restart(0, 200).expect("a valid config");
         world.run_until(Instant::from_secs(100));
-        assert_eq!(leaders(&world), ["node1"; 5], "seed {seed}: who comes back is the youngest");
+        assert_eq!(leaders(&world), ["node1"; 5], "seed {seed}: a restarted node is the youngest");
     }
 }
 

@@ -1,4 +1,4 @@
-//! Many nodes leave at once: to those who stay they have left, and none has died.
+//! Many nodes leave at once. The remaining nodes must see them as left, and none as dead.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ const RUNS: u64 = 40;
 
 const START: Instant = Instant::from_secs(8);
 
-/// A cluster that has formed, at [`START`].
+/// Creates a cluster and runs it until [`START`], by which time it has formed.
 fn cluster(seed: u64, dialect: Dialect, nodes: usize, latency_ms: (u64, u64)) -> World {
     let (min, max) = latency_ms;
     let latency = Latency { min: Duration::from_millis(min), max: Duration::from_millis(max), tail: 0.0 };
@@ -24,8 +24,8 @@ fn cluster(seed: u64, dialect: Dialect, nodes: usize, latency_ms: (u64, u64)) ->
     world
 }
 
-/// Lets all nodes but the first few leave, in turn, over this time. Each is stopped at once when it has said goodbye.
-/// Gives the deaths that those who stay tell of, and how many leavers they do not show as left in the end.
+/// Makes all nodes but the first `stay` leave in turn over the time `spread`, and stops each as soon as it has left.
+/// Returns the deaths that the remaining nodes report, and how many leaves they have missed in total.
 fn leave(seed: u64, dialect: Dialect, (nodes, stay): (usize, usize), spread: Duration) -> (usize, usize) {
     let mut world = cluster(seed, dialect, nodes, (1, 20));
     let leavers = nodes - stay;
@@ -36,12 +36,13 @@ fn leave(seed: u64, dialect: Dialect, (nodes, stay): (usize, usize), spread: Dur
         world.leave(index);
     }
     died += died_until(&mut world, START + spread + Duration::from_secs(20), stay);
-    assert_eq!(world.running().count(), stay, "seed {seed}: every farewell ends");
+    assert_eq!(world.running().count(), stay, "seed {seed}: every leave must finish");
     let of_stayer = |index| world.node(index).map_or(0, |node| node.left_nodes().len());
     (died, leavers * stay - (0..stay).map(of_stayer).sum::<usize>())
 }
 
-/// Lets time pass, stops who has said goodbye, and counts the deaths that those who stay tell of.
+/// Runs until `until`, stops nodes that have finished leaving, and counts the deaths that the first `stay` nodes
+/// report.
 fn died_until(world: &mut World, until: Instant, stay: usize) -> usize {
     let mut died = 0;
     loop {
@@ -110,7 +111,8 @@ fn all_but_three_of_fifty_leave_in_our_dialect() {
     nobody_dies(Dialect::Tidings, (50, 3), &[0]);
 }
 
-/// Who leaves still answers those who have not heard of it, and they hear of it from others before the answer comes.
+/// A leaving node still answers peers that are unaware of its leave. They may learn of the leave before that answer
+/// arrives.
 #[test]
 fn who_leaves_over_slow_links_does_not_come_back_for_a_moment() {
     for dialect in [Dialect::Tidings, Dialect::Aiocluster] {

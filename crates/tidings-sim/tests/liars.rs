@@ -1,26 +1,27 @@
-//! A member lies about another one, in the dialect of tidings nodes. Nobody ends for anybody over it, and soon after the
-//! last lie all show what there is.
+//! One member lies about another, in the dialect of tidings nodes. No node may be reported as ended because of that,
+//! and all views must be correct soon after the last lie.
 
 use std::time::Duration;
 
 use crate::common::*;
 use tidings_sim::{FaultKind, ForgedStatus, Forgery, Scenario, Who, run};
 
-/// Versions and incarnation numbers that nobody reaches.
+/// A version or incarnation number that no real node reaches.
 const ABSURD: u64 = 1 << 62;
-/// At a version that its owner is about to use, nobody can tell a forged key-value from the owner's own.
+/// A version offset beyond the owner's own writes. A forgery at a version that the owner is about to use is
+/// undetectable.
 const BEYOND_WHAT_IS_WRITTEN: u64 = 5_000;
-/// What others believe of a version in a delta, and more than its owner moves at once.
+/// A version offset that peers still accept in a delta, but that exceeds what the owner catches up with in one step.
 const BELIEVED: u64 = (1 << 28) + (1 << 22);
-/// When the member tells the truth again, all is right after so long.
+/// The time after the last lie within which the cluster must recover.
 const SOON: Duration = Duration::from_secs(30);
 const NODES: usize = 8;
-/// Who lies, and about whom.
+/// The index of the member that lies about `VICTIM`.
 const LIAR: usize = 7;
 const VICTIM: usize = 1;
 
-/// Lets one member make a claim about another one each second for 20 s, while that one's user writes. Gives what was wrong
-/// meanwhile, and what is half a minute after the last lie.
+/// Makes the liar forge `claim` every second for 20 s, while the victim writes. Returns the problems seen during that
+/// time, and those that remain 30 s after the last lie.
 fn suffers(claim: &Forgery) -> Vec<String> {
     let mut world = cluster(1, NODES, |config| config.dialect = None);
     let all: Vec<usize> = (0..NODES).collect();
@@ -37,7 +38,7 @@ fn suffers(claim: &Forgery) -> Vec<String> {
         obituaries(&mut world).into_iter().map(|(index, kind)| format!("node {index}: {kind}")).collect();
     world.run_until(world.now() + SOON);
     if !agree(&world, &all) {
-        wrongs.push(format!("{} are not live at some node, or others are", most_missing(&world, &all)));
+        wrongs.push(format!("the live sets are wrong; a node lacks up to {} members", most_missing(&world, &all)));
     }
     wrongs.extend(wrong_values(&world, &all));
     set(&mut world, VICTIM, "role", "another");
@@ -54,10 +55,11 @@ fn nobody_has_ended_because_a_member_says_so() {
     }
 }
 
-/// Nobody asks a node that is said to leave, unless it was seen just now: all would ask at once, for each node that leaves.
+/// Nodes do not verify a leave with the member unless they have just seen it: otherwise all would dial every leaving
+/// node at once.
 #[test]
 fn a_farewell_that_a_member_forges_is_taken_back() {
-    // Its next version is one that the victim writes at the same time.
+    // With an offset of 1, the forged version is one that the victim writes at the same time.
     for version in [1, BEYOND_WHAT_IS_WRITTEN, BELIEVED, ABSURD] {
         let claim = Forgery::Delta { version, collected: 0, key: Some("tidings.left".to_string()) };
         let lasting: Vec<String> = suffers(&claim).into_iter().filter(|wrong| !wrong.ends_with(" left")).collect();
@@ -94,7 +96,8 @@ fn collected_tombstones_that_a_member_invents_take_no_key_values_away() {
     }
 }
 
-/// A member raises the incarnation number of another one, which is suspected after each of its pauses.
+/// A scenario in which one member raises the incarnation number of another, which is suspected after each of its
+/// pauses.
 const RAISED: &str = r#"
     nodes = 40
     formed = true

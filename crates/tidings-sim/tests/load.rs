@@ -23,12 +23,12 @@ fn measure(setup: &Setup) -> HostReport {
     report.hosts.expect("realistic hosts")
 }
 
-/// What the same nodes spend under and after the quota's time if there is no quota.
+/// Runs the setup without its quota. Returns the baselines for the usage under the quota and after it.
 fn without_quota(setup: &Setup) -> (Usage, Usage) {
     let mut free = setup.clone();
     let quota = free.hosts.as_mut().and_then(|hosts| hosts.quotas.pop()).expect("a quota");
     free.scenario.heal = false;
-    free.scenario.duration = quota.at + quota.duration.expect("it is lifted");
+    free.scenario.duration = quota.at + quota.duration.expect("a quota that ends");
     let HostReport { whole, before: quiet, .. } = measure(&free);
     let (whole, quiet) = (whole.expect("a run"), quiet.expect("a run"));
     (if quota.at.is_zero() { whole } else { quiet }, quiet)
@@ -126,7 +126,7 @@ fn a_node_that_runs_for_a_moment_every_ten_seconds_forgets_ended_members() {
             config.dialect = Some(Dialect::Tidings);
             config.failure_detector.dead_node_grace_period = GRACE;
         });
-        let ended = world.node(4).expect("it runs").id().clone();
+        let ended = world.node(4).expect("a running node").id().clone();
         world.pause(3);
         world.power_off(4);
         if restarts {

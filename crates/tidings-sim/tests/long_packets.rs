@@ -1,4 +1,4 @@
-//! A path that drops long packets: what is short arrives all the same, and it is shown that something is missing.
+//! On a path that drops long packets, short values still arrive, and the node reports that key-values are missing.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use crate::common::*;
 use tidings_core::{Dialect, Lifetime};
 use tidings_sim::{LinkConfig, World, address};
 
-/// Longer packets than this one do not get through: each is more than a segment of TCP.
+/// The longest packet that the path carries, about the size of one TCP segment.
 const LONGEST: usize = 1_400;
 
 fn add(world: &mut World, index: usize) {
@@ -27,7 +27,7 @@ fn shows(world: &World, index: usize, owner: usize, key: &str) -> Option<usize> 
     value(world, index, &id(owner, 1), key).map(|value| value.len())
 }
 
-/// The owner whose key-values are missing at a node, and for how many seconds.
+/// Returns the owner whose key-values the node `index` lacks, and for how many seconds.
 fn missing(world: &World, index: usize) -> Option<(String, u64)> {
     let (owner, missing_for) = world.node(index)?.missing_key_values(world.local_now(index))?;
     Some((owner.name().to_string(), missing_for.as_secs()))
@@ -42,7 +42,7 @@ fn a_value_that_does_not_pass_holds_back_no_later_ones_and_is_shown_as_missing()
     let took = time_until(&mut world, Duration::from_secs(60), |world| shows(world, 4, 0, "short").is_some());
     assert!(took.is_some_and(|took| took <= Duration::from_secs(8)), "{took:?}");
     assert_eq!((shows(&world, 3, 0, "long"), shows(&world, 4, 0, "long")), (Some(5_000), None));
-    // What changes later comes as well, and so does a deletion.
+    // Later changes and deletions arrive too.
     for round in 0..3 {
         set(&mut world, 0, "short", &format!("again {round}"));
         world.delete(0, &format!("key {}", round - 1));
@@ -101,5 +101,5 @@ fn what_a_member_behind_such_a_path_writes_comes_to_the_others() {
     assert!(matches!(is_set, Some(Ok(_))));
     let took =
         time_until(&mut world, Duration::from_secs(90), |world| wrong_values(world, &[0, 1, 2, 3, 4, 5]).is_none());
-    assert!(took.is_some(), "nothing is missing any more");
+    assert!(took.is_some(), "key-values are still missing");
 }

@@ -1,4 +1,4 @@
-//! Simulated clusters, each test a story of one. They are one program, since linking one for each file takes minutes.
+//! Tests of simulated clusters. They form one test binary, because linking one per file takes minutes.
 
 mod ages;
 mod arrival;

@@ -1,4 +1,4 @@
-//! Messages between members: what arrives, how often, and from whom, on networks that lose packets.
+//! Messages between members on lossy networks: delivery, order, duplicates and senders.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,7 +12,7 @@ fn id(index: usize) -> NodeId {
     NodeId::new(format!("node{index}"), 1, address(index))
 }
 
-/// Nodes that have known each other for a while.
+/// Creates a cluster and runs it for 20 s, so that the nodes know each other.
 fn cluster(seed: u64, nodes: usize, loss: f64) -> World {
     let mut world = World::new(seed, LinkConfig { loss, ..LinkConfig::default() });
     for index in 0..nodes {
@@ -28,7 +28,7 @@ fn pass(world: &mut World, time: Duration) {
     world.run_until(world.now() + time);
 }
 
-/// All that the nodes have to read, by reader.
+/// Empties the inboxes of all nodes, and returns the messages by reader.
 fn read(world: &mut World, nodes: usize) -> Vec<Vec<Message>> {
     (0..nodes).map(|index| std::iter::from_fn(|| world.receive(index)).collect()).collect()
 }
@@ -44,15 +44,15 @@ fn each_message_arrives_once_and_in_order_whatever_is_lost() {
         world.record(1);
         let mut sent = BTreeMap::new();
         for number in 0..30 {
-            let message = world.send(0, &id(1 + number % 7), format!("{number}").as_bytes()).expect("it runs");
-            sent.insert(message.expect("it is live"), number);
+            let message = world.send(0, &id(1 + number % 7), format!("{number}").as_bytes()).expect("a running node");
+            sent.insert(message.expect("a live recipient"), number);
             pass(&mut world, SECOND / 20);
         }
         pass(&mut world, 15 * SECOND);
         let mut arrived = vec![Vec::new(); 8];
         for (_, response) in world.take_responses() {
             let Response::Sent { message, result } = response else { panic!("{response}") };
-            let number = sent.remove(&message).expect("each is told of once");
+            let number = sent.remove(&message).expect("one result per message");
             match result {
                 Ok(()) => arrived[1 + number % 7].push(number.to_string()),
                 Err(error) => assert!(loss > 0.0 && error == MessageError::NoAnswer, "seed {seed}: {error}"),
@@ -66,7 +66,7 @@ fn each_message_arrives_once_and_in_order_whatever_is_lost() {
             assert_eq!(acknowledged, arrived.iter().collect::<Vec<_>>(), "seed {seed}: each once, and in order");
             assert!(received.iter().all(|text| received.iter().filter(|other| *other == text).count() == 1));
         }
-        let replayed = replay(world.recording(1).expect("it is recorded")).expect("it comes out the same");
+        let replayed = replay(world.recording(1).expect("a recording")).expect("an identical replay");
         assert_eq!(replayed.node.unread_messages(), 0);
     }
 }
@@ -75,14 +75,14 @@ fn each_message_arrives_once_and_in_order_whatever_is_lost() {
 fn a_message_arrives_once_if_its_sender_moves_between_two_attempts() {
     for seed in 1..=5 {
         let mut world = cluster(seed, 4, 0.0);
-        world.send(2, &id(1), b"once").expect("it runs").expect("it is live");
-        while world.node(1).expect("it runs").unread_messages() == 0 {
+        world.send(2, &id(1), b"once").expect("a running node").expect("a live recipient");
+        while world.node(1).expect("a running node").unread_messages() == 0 {
             world.step(Instant::from_secs(21)).expect("the first attempt arrives");
         }
-        // The acknowledgement is under way, and does not arrive in time.
+        // The acknowledgement is in flight. Keep it from arriving in time.
         world.stall(2, world.now() + 3 * SECOND);
         world.break_connections(2);
-        world.set_advertise_addr(2, address(500)).expect("it runs").expect("a valid address");
+        world.set_advertise_addr(2, address(500)).expect("a running node").expect("a valid address");
         pass(&mut world, 15 * SECOND);
         assert_eq!(texts(&read(&mut world, 4)[1]), ["once"], "seed {seed}");
     }
@@ -91,10 +91,12 @@ fn a_message_arrives_once_if_its_sender_moves_between_two_attempts() {
 #[test]
 fn the_longest_message_arrives_and_a_longer_one_is_refused() {
     let mut world = cluster(5, 3, 0.0);
-    let Some(Err(MessageError::TooLong { limit, .. })) = world.send(0, &id(1), &[0; 70_000]) else { panic!("taken") };
+    let Some(Err(MessageError::TooLong { limit, .. })) = world.send(0, &id(1), &[0; 70_000]) else {
+        panic!("an oversized message was accepted")
+    };
     assert!(limit > 65_000, "{limit}");
-    world.send(0, &id(1), &vec![7; limit]).expect("it runs").expect("it is not too long");
-    world.send(0, &id(0), b"to itself").expect("it runs").expect("it is live");
+    world.send(0, &id(1), &vec![7; limit]).expect("a running node").expect("a message within the limit");
+    world.send(0, &id(0), b"to itself").expect("a running node").expect("a live recipient");
     pass(&mut world, SECOND);
     let received = read(&mut world, 3);
     assert_eq!((received[0].len(), received[1].len()), (1, 1));
@@ -105,7 +107,7 @@ fn the_longest_message_arrives_and_a_longer_one_is_refused() {
 fn who_has_crashed_gets_nothing_and_the_sender_hears_of_it() {
     let mut world = cluster(6, 5, 0.0);
     world.power_off(4);
-    world.send(0, &id(4), b"hello").expect("it runs").expect("nobody knows yet");
+    world.send(0, &id(4), b"hello").expect("a running node").expect("the crash is not detected yet");
     pass(&mut world, 11 * SECOND);
     let responses = world.take_responses();
     let is_failed = |response: &Response| {
@@ -122,7 +124,10 @@ fn a_broadcast_reaches_nearly_all_and_nobody_twice() {
         let mut world = cluster(seed, nodes, loss);
         for number in 0..broadcasts {
             let sender = number * 7 % nodes;
-            world.broadcast(sender, format!("{number}").as_bytes()).expect("it runs").expect("few were sent");
+            world
+                .broadcast(sender, format!("{number}").as_bytes())
+                .expect("a running node")
+                .expect("within the rate limit");
             pass(&mut world, SECOND / 2);
         }
         pass(&mut world, 15 * SECOND);
@@ -132,7 +137,7 @@ fn a_broadcast_reaches_nearly_all_and_nobody_twice() {
             count += texts.len();
             texts.sort();
             texts.dedup();
-            assert_eq!(texts.len(), messages.len(), "seed {seed}: node {reader} reads none twice");
+            assert_eq!(texts.len(), messages.len(), "seed {seed}: node {reader} read a broadcast twice");
             assert!(
                 messages.iter().all(|message| message.from != id(reader) && message.kind == MessageKind::Broadcast)
             );
@@ -148,15 +153,18 @@ fn a_query_gathers_one_answer_of_each_until_its_time_is_over() {
     let nodes = 30;
     let mut world = cluster(9, nodes, 0.1);
     world.record(0);
-    let asked = world.query(0, b"who are you", 5 * SECOND).expect("it runs").expect("it is the first");
+    let asked = world.query(0, b"who are you", 5 * SECOND).expect("a running node").expect("within the rate limit");
     for _ in 0..40 {
         pass(&mut world, SECOND / 10);
         for index in 1..nodes {
             while let Some(message) = world.receive(index) {
                 assert!(matches!(message.kind, MessageKind::Query { .. }), "{message:?}");
-                // The second answer is one too many.
+                // The second answer must be ignored.
                 for answer in [format!("I am {index}"), String::from("I am nobody")] {
-                    world.answer(index, &message, answer.as_bytes()).expect("it runs").expect("it is in time");
+                    world
+                        .answer(index, &message, answer.as_bytes())
+                        .expect("a running node")
+                        .expect("the query is still open");
                 }
             }
         }
@@ -170,13 +178,14 @@ fn a_query_gathers_one_answer_of_each_until_its_time_is_over() {
         let Response::Answer { query, from, body } = response else { panic!("{response}") };
         assert_eq!(query, asked);
         assert_eq!(body, format!("I am {}", &from.name()["node".len()..]));
-        assert!(!answered.contains(&from), "{from} answers once");
+        assert!(!answered.contains(&from), "{from} answered twice");
         answered.push(from);
     }
-    replay(world.recording(0).expect("it is recorded")).expect("it comes out the same");
+    replay(world.recording(0).expect("a recording")).expect("an identical replay");
 }
 
-/// Who can only dial may be anybody, who has read the members' names: nothing of it is taken, or told on.
+/// A node that cannot be dialled is unverified, as anybody may know the members' names. Its messages are neither
+/// delivered nor relayed.
 #[test]
 fn a_stranger_that_nobody_can_dial_reaches_nobody() {
     let mut world = cluster(10, 10, 0.0);
@@ -188,9 +197,9 @@ fn a_stranger_that_nobody_can_dial_reaches_nobody() {
     let stranger = stranger.expect("a valid config");
     world.route(address(stranger), &[]);
     pass(&mut world, 3 * SECOND);
-    world.broadcast(stranger, b"obey").expect("it runs").expect("it does not know");
-    world.query(stranger, b"your secrets?", 5 * SECOND).expect("it runs").expect("it does not know");
-    let live = world.node(stranger).expect("it runs").live_nodes();
+    world.broadcast(stranger, b"obey").expect("a running node").expect("the sender notices nothing");
+    world.query(stranger, b"your secrets?", 5 * SECOND).expect("a running node").expect("the sender notices nothing");
+    let live = world.node(stranger).expect("a running node").live_nodes();
     let sent = live.iter().filter(|node| **node != id(stranger)).filter(|node| {
         let sent = world.send(stranger, node, b"obey me");
         sent.is_some_and(|sent| sent.is_ok())
@@ -213,10 +222,10 @@ fn a_full_inbox_is_told_and_loses_nothing() {
     }
     pass(&mut world, 10 * SECOND);
     for _ in 0..4 {
-        world.send(0, &id(1), &[0; 6_000]).expect("it runs").expect("it is live");
+        world.send(0, &id(1), &[0; 6_000]).expect("a running node").expect("a live recipient");
     }
     pass(&mut world, 5 * SECOND);
-    assert_eq!(world.take_responses().len(), 1, "the others wait for room");
+    assert_eq!(world.take_responses().len(), 1, "the other messages wait for room in the inbox");
     assert_eq!(read(&mut world, 2)[1].len(), 1);
     pass(&mut world, 3 * SECOND);
     assert_eq!(read(&mut world, 2)[1].len(), 1);

@@ -1,4 +1,4 @@
-//! Nodes whose address changes while they run, as by DHCP: nobody takes them for dead, and their key-values go on.
+//! Nodes whose address changes while they run, as with DHCP: they are not declared dead, and keep their key-values.
 
 use std::time::Duration;
 
@@ -7,14 +7,14 @@ use tidings_core::{EventKind, Liveness, NodeId};
 use tidings_sim::{World, address};
 
 fn id_of(world: &World, index: usize) -> NodeId {
-    world.node(index).expect("it runs").id().clone()
+    world.node(index).expect("a running node").id().clone()
 }
 
 fn move_to(world: &mut World, index: usize, place: usize) {
-    world.set_advertise_addr(index, address(place)).expect("it runs").expect("a valid address");
+    world.set_advertise_addr(index, address(place)).expect("a running node").expect("a valid address");
 }
 
-/// Whether all of `nodes` see each other under their present ids, and the value of each.
+/// Returns whether all nodes see each other under their current ids, each with `value_of` as its role.
 fn all_is_right(world: &World, nodes: usize, value_of: &str) -> bool {
     let all: Vec<usize> = (0..nodes).collect();
     let has_values = |observer: usize| {
@@ -34,7 +34,7 @@ fn with_roles(seed: u64, nodes: usize) -> World {
     world
 }
 
-/// Whether anybody was told dead or forgotten, or lost a key.
+/// Takes the events that report a node as dead, restarted, forgotten or in conflict.
 fn losses(world: &mut World) -> Vec<(usize, EventKind)> {
     let is_loss = |kind: &EventKind| {
         let is_gone = matches!(kind, EventKind::NodeForgotten { .. } | EventKind::NodeConflict { .. });
@@ -55,7 +55,7 @@ fn a_node_that_moves_is_no_death_and_keeps_its_values() {
             let mut world = with_roles(seed, nodes);
             move_to(&mut world, 2, 500);
             let took = time_until(&mut world, Duration::from_secs(60), |world| all_is_right(world, nodes, "member"));
-            let took = took.unwrap_or_else(|| panic!("{nodes} nodes, seed {seed}: it has not moved everywhere"));
+            let took = took.unwrap_or_else(|| panic!("{nodes} nodes, seed {seed}: some nodes missed the move"));
             assert!(took <= Duration::from_secs(20), "{nodes} nodes, seed {seed}: {took:?}");
             set(&mut world, 2, "role", "member");
             world.run_until(world.now() + Duration::from_secs(60));
@@ -87,7 +87,7 @@ fn failed_dials_to_the_old_address_are_not_shown_for_the_new_one() {
     move_to(&mut world, 2, 500);
     let (moved, until) = (id_of(&world, 2), world.now() + Duration::from_secs(20));
     while let Some(index) = world.step(until) {
-        let snapshot = world.node(index).expect("it runs").snapshot(world.local_now(index));
+        let snapshot = world.node(index).expect("a running node").snapshot(world.local_now(index));
         assert_eq!(snapshot.get(&moved).and_then(|member| member.contact.failure), None, "node {index}");
     }
     assert!(agree(&world, &[0, 1, 2, 3, 4, 5]));
@@ -145,7 +145,7 @@ fn between_nodes_of_ours_alone_a_move_is_no_death_either() {
     }
 }
 
-/// As where the addresses of ended containers are given out again: whoever answers there is no sign of life of the former one.
+/// Container addresses get reused. An answer from the new holder of an address is no sign of life of the former one.
 #[test]
 fn a_node_that_crashes_is_seen_dead_though_another_member_answers_at_its_address() {
     for seed in 1..=10 {
@@ -165,7 +165,8 @@ fn a_node_that_crashes_is_seen_dead_though_another_member_answers_at_its_address
     }
 }
 
-/// Nobody else knows the old id any more, so nobody accuses it. Random draws take longer to find it the larger the cluster is.
+/// No other node knows the old id any more, so none accuses it. Picking peers at random would find it slowly in a large
+/// cluster.
 #[test]
 fn a_node_that_missed_a_move_and_a_crash_sees_the_death_within_seconds() {
     for (seed, gossip_count) in [(1, 1), (2, 1), (3, 3), (4, 3)] {

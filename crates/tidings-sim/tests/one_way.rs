@@ -1,4 +1,4 @@
-//! Members that can dial and not be dialled, and one that can be dialled and dials in vain.
+//! One-way reachability: members that can dial but cannot be dialled, and the reverse.
 
 use std::time::Duration;
 
@@ -6,16 +6,16 @@ use crate::common::*;
 use tidings_core::{Dialect, EventKind, Outcome};
 use tidings_sim::{LinkConfig, World, address};
 
-/// What becomes of a connection to a member that cannot be dialled.
+/// How a connection to an undialable member fails.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Dials {
-    /// Nobody listens at the port that it advertises.
+    /// Nothing listens at the member's advertised port.
     Refused,
-    /// A firewall drops what comes in.
+    /// A firewall drops incoming packets.
     Dropped,
 }
 
-/// A cluster whose last `walled` nodes can only dial, once everybody has found that out.
+/// Creates a cluster whose last `walled` nodes cannot be dialled, and runs it for a minute so that the others find out.
 fn cluster_with(seed: u64, nodes: usize, walled: usize, dials: Dials) -> World {
     let mut world = walled_cluster(seed, nodes, walled, dials);
     world.run_until(secs(60));
@@ -23,7 +23,7 @@ fn cluster_with(seed: u64, nodes: usize, walled: usize, dials: Dials) -> World {
     world
 }
 
-/// The same at its start.
+/// Creates a cluster whose last `walled` nodes cannot be dialled, without running it.
 fn walled_cluster(seed: u64, nodes: usize, walled: usize, dials: Dials) -> World {
     let mut world = World::new(seed, LinkConfig::default());
     for index in 0..nodes {
@@ -57,7 +57,8 @@ fn alarms(world: &mut World) -> Vec<String> {
     news.map(|(index, event)| format!("node {index}: {}", event.kind)).collect()
 }
 
-/// Whether this node shows that one as live, with a lasting reason why it does not reach it, once it has tried often enough.
+/// Returns whether the node `index` shows `walled` as live but out of reach because of `outcome`. In a large cluster,
+/// the reason is required only after three failed dials.
 fn shows_reason(world: &World, index: usize, walled: usize, outcome: Outcome) -> bool {
     let id = id(walled, 1);
     let snapshot = world.node(index).map(|node| node.snapshot(world.local_now(index)));
@@ -74,7 +75,7 @@ fn members_that_cannot_be_dialled_are_live_and_calm_with_one_lasting_reason() {
     for (nodes, walled) in [(2, 1), (3, 1), (3, 2), (5, 1), (10, 2), (40, 4)] {
         for dials in [Dials::Refused, Dials::Dropped] {
             let mut world = cluster_with(1, nodes, walled, dials);
-            // In a larger cluster, it takes longer until those that cannot be dialled are known.
+            // A larger cluster takes longer to find out which members cannot be dialled.
             world.run_until(secs(if nodes > 10 { 600 } else { 90 }));
             let tried = world.node(0).map_or(0, |node| node.stats().exchanges_failed);
             assert!(tried > 2, "{nodes} nodes, {walled} {dials:?}: {tried}");
@@ -115,7 +116,7 @@ fn the_crash_of_one_that_cannot_be_dialled_is_seen_in_time() {
     assert!(took.iter().all(|(took, ..)| took.is_some_and(|took| took <= Duration::from_secs(10))), "{took:?}");
 }
 
-/// Before others have learnt how regularly it calls.
+/// The member crashes before the others have learned how regularly it dials them.
 #[test]
 fn the_early_crash_of_one_that_cannot_be_dialled_is_seen_in_time_too() {
     let mut took = Vec::new();
@@ -135,7 +136,7 @@ fn the_early_crash_of_one_that_cannot_be_dialled_is_seen_in_time_too() {
     assert!(within(12) >= took.len() - 2 && within(17) == took.len(), "{took:?}");
 }
 
-/// What it writes reaches everybody as soon as if it could be dialled, and the other way round.
+/// Writes from and to an undialable member spread as fast as if it could be dialled.
 #[test]
 fn a_member_that_cannot_be_dialled_tells_and_hears_news_soon() {
     let mut world = cluster_with(4, 10, 1, Dials::Dropped);
@@ -148,7 +149,7 @@ fn a_member_that_cannot_be_dialled_tells_and_hears_news_soon() {
     assert!(took.is_some_and(|took| took <= Duration::from_secs(2)), "{took:?}");
 }
 
-/// A firewall lets it answer, and drops whatever it opens itself.
+/// A firewall lets the node answer incoming connections, and drops its outgoing ones.
 #[test]
 fn a_node_that_can_dial_nobody_lives_by_its_callers() {
     for nodes in [2, 3, 10] {
@@ -176,7 +177,7 @@ fn a_node_that_can_dial_nobody_lives_by_its_callers() {
     }
 }
 
-/// Otherwise a node that has given up on all members during an outage stays silent for rounds after it.
+/// Otherwise, a node that has given up on all members during an outage would stay silent for rounds afterwards.
 #[test]
 fn a_node_that_can_dial_nobody_tries_in_every_round() {
     let mut world = cluster_with(3, 5, 0, Dials::Dropped);

@@ -1,11 +1,12 @@
-//! What the presets mean in seconds while an aiocluster node is live: docs/settings.md has the ranges, `--nocapture` the rest.
+//! The detection times of the presets in aiocluster's dialect. docs/settings.md has the ranges; `--nocapture` prints
+//! the measurements.
 
 use std::time::Duration;
 
 use tidings_core::{Config, Dialect, EventKind, Instant, NodeId};
 use tidings_sim::{LinkConfig, World, address};
 
-/// A preset, the links that it is for, and after how many seconds its documentation says that a crash is usually seen.
+/// A preset, the links that it is meant for, and its documented range of detection times in seconds.
 struct Preset {
     name: &'static str,
     apply: fn(Config) -> Config,
@@ -20,10 +21,10 @@ const PRESETS: [Preset; 3] = [
     Preset { name: "wan", apply: Config::wan, latency: "30ms..150ms", loss: 0.01, seconds: (9.0, 15.0) },
 ];
 
-/// In rounds: how long the cluster has run when one of it crashes.
+/// The ages of the cluster at the time of the crash, in rounds.
 const AGES: [(&str, u32); 2] = [("young", 10), ("settled", 60)];
 
-/// After how many seconds each survivor has seen the last of `nodes` crash, the soonest first.
+/// Crashes the last of `nodes`, and returns each survivor's detection time in seconds, in ascending order.
 fn detection(preset: &Preset, dialect: Dialect, nodes: usize, rounds: u32, seed: u64) -> Vec<f64> {
     let links =
         LinkConfig { latency: preset.latency.parse().expect("a range"), loss: preset.loss, ..LinkConfig::default() };

@@ -1,4 +1,5 @@
-//! A killed process is found sooner than a silent host, and a member that lives is not killed by refusals.
+//! A killed process is detected sooner than a silent host, and refused connections never get a live member declared
+//! dead.
 
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ fn settled(seed: u64, nodes: usize, loss: f64) -> World {
 
 fn settled_with(seed: u64, nodes: usize, loss: f64, change: impl Fn(usize, &mut World, &mut Config)) -> World {
     let mut world = World::new(seed, LinkConfig { loss, ..LinkConfig::default() });
-    // The others have only connections, as with TLS.
+    // One seed in four uses only connections, as with TLS.
     world.set_max_datagram_bytes(if seed % 4 == 3 { 0 } else { 1_160 });
     for index in 0..nodes {
         let mut config = Config { dialect: Some(Dialect::Tidings), seeds: vec![address(0)], ..config(index, 1) };
@@ -29,7 +30,7 @@ fn settled_with(seed: u64, nodes: usize, loss: f64, change: impl Fn(usize, &mut 
     world
 }
 
-/// What the nodes tell for so many seconds: after how long, who, and what.
+/// Runs for `seconds`, and returns each event with the elapsed seconds and the index of its node.
 fn told(world: &mut World, seconds: f64) -> Vec<(f64, usize, EventKind)> {
     let (from, mut told) = (world.now(), Vec::new());
     while world.step(from + Duration::from_secs_f64(seconds)).is_some() {
@@ -39,7 +40,7 @@ fn told(world: &mut World, seconds: f64) -> Vec<(f64, usize, EventKind)> {
     told
 }
 
-/// When events of this kind were told, in order.
+/// Returns the times of the events with this code, in order.
 fn times(told: &[(f64, usize, EventKind)], code: &str) -> Vec<f64> {
     told.iter().filter(|(.., kind)| kind.code() == code).map(|(after, ..)| *after).collect()
 }
@@ -68,7 +69,7 @@ fn a_paused_process_a_vanished_host_and_a_cluster_without_the_setting_have_the_u
         end(&mut world, VICTIM);
         let told = told(&mut world, 7.0);
         let died = times(&told, "member-dead");
-        // Its silence began up to a round before.
+        // The victim's silence may have begun up to a round before it stopped.
         assert!(died.len() == 9 && died[0] >= 3.0, "{died:.1?}");
         assert!(!told.iter().any(|(.., kind)| kind.to_string().contains("refuses")), "{told:?}");
     }
@@ -133,7 +134,7 @@ fn each_node_keeps_one_connection_and_gets_it_back_after_a_reset() {
 #[test]
 fn one_liar_cannot_kill_by_saying_refused() {
     const LIAR: usize = 2;
-    // Field 111, with eight bytes.
+    // The protobuf header of field 111 with a length of eight bytes, followed by the victim's hash.
     let refusing = [&[0xfa, 0x06, 8][..], &hash_of(&config(0, 1).cluster_id, &id(VICTIM, 1)).0.to_le_bytes()].concat();
     for (seed, nodes) in [(0, 3), (1, 10), (3, 10), (2, 150)] {
         let mut world = settled(seed, nodes, 0.0);
@@ -162,7 +163,7 @@ fn a_host_that_vanishes_after_it_was_refused_for_a_while_is_found() {
     }
 }
 
-/// Its new id has another place in the order of hashes, so its regular calls go elsewhere.
+/// The member's new id has another position in the order of hashes, so its regular dials go to another watcher.
 #[test]
 fn a_member_that_moves_to_another_port_tells_its_former_watcher_at_once() {
     let hash = |index| hash_of(&config(0, 1).cluster_id, &id(index, 1)).0;
@@ -170,7 +171,7 @@ fn a_member_that_moves_to_another_port_tells_its_former_watcher_at_once() {
     let watcher = others.min_by_key(|index| hash(*index).wrapping_sub(hash(VICTIM))).expect("there are others");
     for seed in 0..3 {
         let mut world = settled(seed, 40, 0.0);
-        // The watcher can learn it from nobody else.
+        // Pause all others, so that the watcher can learn of the move only from the member itself.
         (0..40).filter(|index| ![VICTIM, watcher].contains(index)).for_each(|index| world.pause(index));
         world.set_advertise_addr(VICTIM, Address::new(address(VICTIM).host(), 7_001));
         let accepted = |world: &World| world.node(watcher).map(|node| node.stats().exchanges_accepted);
@@ -180,7 +181,7 @@ fn a_member_that_moves_to_another_port_tells_its_former_watcher_at_once() {
     }
 }
 
-/// `REFUSALS=300,20,600` runs it with 300 nodes, 20 seeds and for 600 s.
+/// `REFUSALS=300,20,600` runs this test with 300 nodes and 20 seeds, for 600 s.
 #[test]
 fn a_member_that_lives_behind_refusals_is_never_dead_and_suspect_once_at_most() {
     let sizes = std::env::var("REFUSALS").unwrap_or_else(|_| "10,4,240".to_owned());
@@ -192,7 +193,7 @@ fn a_member_that_lives_behind_refusals_is_never_dead_and_suspect_once_at_most() 
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
-/// One member after the other loses its connections and is refused in another way. Returns what went wrong.
+/// Breaks and blocks the connections of one member after another, each in a different way. Returns the problems found.
 fn refuse_in_turn(seed: u64, nodes: usize, loss: f64, seconds: f64) -> Vec<String> {
     let firewall =
         |rejects: fn(usize) -> bool| Some(Refuser::Firewall((0..nodes).filter(|host| rejects(*host)).collect()));
@@ -217,7 +218,7 @@ fn refuse_in_turn(seed: u64, nodes: usize, loss: f64, seconds: f64) -> Vec<Strin
         let news = told(&mut world, each);
         world.set_refuser(victim, None);
         let (mut suspected, died) = (times(&news, "member-suspected"), times(&news, "member-dead"));
-        // One accusation takes this long to reach all, and may cross its refutation on the way.
+        // Merge suspicions within 2 s: an accusation needs that long to spread, and may cross its refutation.
         suspected.dedup_by(|later, first| *later < *first + 2.0);
         if suspected.len() > 1 || !died.is_empty() {
             wrong.push(format!("seed {seed}, loss {loss}, {way}: suspect at {suspected:.1?}, dead at {died:.1?}"));

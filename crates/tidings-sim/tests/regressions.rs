@@ -3,8 +3,8 @@
 use tidings_core::Dialect;
 use tidings_sim::{Checks, Setup, run, swarm};
 
-/// Each of these failed once. The number is the seed, the rest says what it found; `tidings` before it: in that dialect.
-/// `edition 2` or `edition 3` before both: in that edition of the swarm.
+/// Seeds that once failed, one per line: the seed, then the bug that it found. The optional prefixes `edition 2` or
+/// `edition 3`, and then `tidings`, select the edition of the swarm and the dialect.
 const REGRESSIONS: &str = include_str!("regressions.txt");
 
 #[test]
@@ -26,7 +26,7 @@ fn what_was_once_found_stays_mended() {
         let report = setup(seed).speaking(dialect).run().expect("a valid scenario");
         assert_eq!(
             report.violations, [""; 0],
-            "seed {seed} is back ({what}): tidings-sim run --swarm-seed {seed}{edition}{flag} --trace"
+            "seed {seed} fails again ({what}): tidings-sim run --swarm-seed {seed}{edition}{flag} --trace"
         );
         count += 1;
     }

@@ -1,4 +1,4 @@
-//! Files that the first released version wrote are read whole.
+//! Files written by the first released version are still read completely.
 
 use std::process::{Command, Output};
 use std::{env, fs, process};
@@ -11,7 +11,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 const RECORDING: &[u8] = include_bytes!("released/node.tidings");
 const SCENARIO: &str = include_str!("released/scenario.toml");
 
-/// Whether all that is in `old` is in `new` as well.
+/// Returns whether `new` contains all the values of `old`.
 fn holds(new: &Value, old: &Value) -> bool {
     match (new, old) {
         (Value::Table(new), Value::Table(old)) => {
@@ -26,8 +26,8 @@ fn holds(new: &Value, old: &Value) -> bool {
 
 #[test]
 fn a_scenario_with_every_setting_and_fault_means_what_it_meant() {
-    let scenario: Scenario = toml::from_str(SCENARIO).expect("it was valid");
-    scenario.validate().expect("it was valid");
+    let scenario: Scenario = toml::from_str(SCENARIO).expect("a released scenario parses");
+    scenario.validate().expect("a released scenario is valid");
     let (old, new) = (SCENARIO.parse::<Table>(), Table::try_from(&scenario));
     let (old, new) = (Value::Table(old.expect("TOML")), Value::Table(new.expect("TOML")));
     assert!(holds(&new, &old), "something is lost or has another value:\n{new}");
@@ -45,13 +45,13 @@ fn the_steps_of_a_recording_can_be_read() {
     assert_eq!((count, events, steps.end()), (390, 18, End::Complete));
 }
 
-/// The recording, with a state that no version of this format can read.
+/// Replaces the recording's initial state with one that no version can decode.
 fn with_another_state(recording: &[u8]) -> Vec<u8> {
     let (preamble, rest) = recording.split_at(12);
     let (header, rest) = rest.split_at(16);
     let len = u32::from_le_bytes(header[..4].try_into().expect("four bytes"));
     let state = b"another state";
-    let new_len = u32::try_from(state.len()).expect("it is short");
+    let new_len = u32::try_from(state.len()).expect("a short state");
     let lengths = [new_len, !new_len].map(u32::to_le_bytes).concat();
     let sum = xxh3_64_with_seed(state, 0).to_le_bytes();
     [preamble, &lengths, &sum, state, &rest[len as usize..]].concat()
@@ -62,7 +62,7 @@ fn replay(recording: &[u8], name: &str, flags: &[&str]) -> (Output, String) {
     fs::write(&file, recording).expect("a file");
     let mut command = Command::new(env!("CARGO_BIN_EXE_tidings-sim"));
     let output = command.arg("replay").arg(&file).args(flags).output().expect("the command runs");
-    fs::remove_file(file).expect("it is there");
+    fs::remove_file(file).expect("the file exists");
     let text = String::from_utf8(output.stdout.clone()).expect("text");
     (output, text)
 }
@@ -71,7 +71,7 @@ fn replay(recording: &[u8], name: &str, flags: &[&str]) -> (Output, String) {
 fn a_recording_that_only_another_version_replays_is_shown_with_the_commit_that_does() {
     let recording = with_another_state(RECORDING);
     let (output, text) = replay(&recording, "short", &[]);
-    assert_eq!(output.status.code(), Some(1), "it was not replayed");
+    assert_eq!(output.status.code(), Some(1), "the replay must fail");
     assert!(text.contains("commit 3cc0002") && text.contains("git checkout 3cc0002"), "{text}");
     assert!(text.contains("--verbose") && text.lines().count() < 6, "{text}");
 

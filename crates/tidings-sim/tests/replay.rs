@@ -1,4 +1,4 @@
-//! What is recorded of a simulated node can be played by itself, and comes out the same.
+//! The recording of a simulated node replays in isolation, with the same result.
 
 use std::time::Duration;
 
@@ -22,11 +22,11 @@ fn live_through(world: &mut World) {
     for second in 1..60 {
         world
             .set(0, "second", &second.to_string(), Lifetime::For(Duration::from_secs(3)))
-            .expect("it runs")
+            .expect("a running node")
             .expect("short");
         match second {
             10 => world.crash(3),
-            20 => world.delete(2, "second").map(drop).expect("it runs"),
+            20 => world.delete(2, "second").map(drop).expect("a running node"),
             30 => world.restart(3, 2).expect("a valid config"),
             40 => world.pause(1),
             45 => world.resume(1),
@@ -48,12 +48,12 @@ fn recorded_nodes_come_out_the_same_by_themselves() {
     let mut world = cluster();
     (0..4).for_each(|index| world.record(index));
     live_through(&mut world);
-    assert_eq!(world.trace_hash(), unrecorded.trace_hash(), "to be recorded changes nothing");
+    assert_eq!(world.trace_hash(), unrecorded.trace_hash(), "recording must not affect the run");
 
     for index in 0..4 {
-        let (now, real) = (world.local_now(index), view(world.node(index).expect("it runs"), world.local_now(index)));
-        let replayed =
-            replay(world.recording(index).expect("it is recorded")).unwrap_or_else(|error| panic!("{error}"));
+        let (now, real) =
+            (world.local_now(index), view(world.node(index).expect("a running node"), world.local_now(index)));
+        let replayed = replay(world.recording(index).expect("a recording")).unwrap_or_else(|error| panic!("{error}"));
         assert_eq!(view(&replayed.node, now), real);
         assert!(replayed.steps > 100 && replayed.unchecked == 0 && replayed.end == End::Complete, "{}", replayed.steps);
         let generation = if index == 3 { 2 } else { 1 };
@@ -86,6 +86,6 @@ fn a_recording_that_begins_late_comes_out_the_same_when_nobody_answers() {
     world.record(1);
     world.network().separate(&[1], 1);
     world.run_until(Instant::from_secs(100));
-    let replayed = replay(world.recording(1).expect("it is recorded")).unwrap_or_else(|error| panic!("{error}"));
+    let replayed = replay(world.recording(1).expect("a recording")).unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(replayed.end, End::Complete);
 }

@@ -1,4 +1,5 @@
-//! Key-values at any rate and size, on realistic hosts with a key. Each test prints what it has measured.
+//! Replication of key-values at various rates and sizes, on realistic hosts with a key. The tests print their
+//! measurements.
 #![allow(clippy::print_stdout, reason = "docs/benchmarks.md quotes these figures")]
 
 use std::collections::BTreeMap;
@@ -28,7 +29,7 @@ fn add(world: &mut World, keys: usize, bytes: usize) -> usize {
     index
 }
 
-/// A cluster whose nodes have ten keys of 16 bytes, and have become quiet.
+/// Creates a cluster whose nodes have ten keys of 16 bytes each, and runs it until it is quiet.
 fn settled(seed: u64, nodes: usize, links: LinkConfig) -> World {
     let mut world = empty(seed, LinkConfig { loss: 0.0, bandwidth: 0, ..links });
     for _ in 0..nodes {
@@ -75,7 +76,7 @@ fn time_of(world: &mut World, is_done: impl Fn(&World) -> bool) -> Duration {
     world.now().saturating_duration_since(began)
 }
 
-/// Random nodes rewrite some of their keys in one step.
+/// A workload in which random nodes rewrite `keys` of their keys at once, `per_s` times a second.
 #[derive(Clone, Copy, Debug)]
 struct Load {
     nodes: usize,
@@ -91,7 +92,7 @@ struct Load {
 const LOAD: Load =
     Load { nodes: 100, per_s: 100.0, keys: 1, value_bytes: 13, loss: 0.0, seconds: 10, has_churn: false };
 
-/// The time within which 99 % of the writes are at a member, in seconds, and the bytes per second of a node on the wire.
+/// Runs the load. Returns the 99th percentile of the writes' delay in seconds, and the wire bytes per node and second.
 fn measure(load: Load) -> (f64, f64) {
     let mut world = settled(1, load.nodes, LinkConfig { loss: load.loss, ..LinkConfig::default() });
     let mut writes = Writes::default();
@@ -127,7 +128,7 @@ fn measure(load: Load) -> (f64, f64) {
     (delay, bytes)
 }
 
-/// The writes of `key0` that are followed, and how long each took to each reader.
+/// The tracked writes of `key0`, and the delay of each to each reader.
 #[derive(Default)]
 struct Writes {
     written: BTreeMap<(NodeId, u64), Instant>,
@@ -136,11 +137,12 @@ struct Writes {
 
 impl Writes {
     fn note(&mut self, world: &World, writer: usize) {
-        let node = world.node(writer).expect("it runs");
+        let node = world.node(writer).expect("a running node");
         self.written.insert((node.id().clone(), node.version()), world.now());
     }
 
-    /// Reads the events of the first `readers`. A write has also arrived if a later value of its key has.
+    /// Records the delays from the events of the first `readers` nodes. A write also counts as arrived if a later one
+    /// has.
     fn follow(&mut self, world: &mut World, readers: usize) {
         for (reader, event) in world.take_events() {
             let EventKind::KeyChanged { node, key, old: Some(old), new } = event.kind else { continue };
@@ -151,7 +153,7 @@ impl Writes {
         }
     }
 
-    /// The seconds within which this share of the writes had reached the readers. Infinite if it never did.
+    /// Returns the seconds within which this share of the writes reached the readers, or infinity if fewer arrived.
     fn within(&mut self, share: f64, readers: usize) -> f64 {
         self.delays.sort_unstable();
         let due = (self.written.len() * (readers - 1)) as f64;
@@ -240,9 +242,9 @@ fn ten_that_start_with_8_mb_have_them_within_5_s_and_a_joiner_within_2_s_for_lit
     assert_nobody_suspected(&mut world);
 
     let (before, joiner) = (wire_bytes(&world), add(&mut world, 0, 0));
-    assert!(!world.node(joiner).expect("it runs").is_synced());
-    let joined = time_of(&mut world, |world| world.node(joiner).expect("it runs").is_synced());
-    assert!(has_all(&world), "it is synced too early");
+    assert!(!world.node(joiner).expect("a running node").is_synced());
+    let joined = time_of(&mut world, |world| world.node(joiner).expect("a running node").is_synced());
+    assert!(has_all(&world), "the joiner reports being synced too early");
     world.run_until(world.now() + 3 * SECOND);
     let copies = (wire_bytes(&world) - before) as f64 / BYTES;
     println!("together {together:?}, a joiner {joined:?}, {copies:.2} times the bytes");
@@ -260,8 +262,8 @@ fn a_joiner_has_the_small_states_before_the_bulk_of_a_large_one() {
     time_of(&mut world, has_all);
     let joiner = add(&mut world, 0, 0);
     let held = |world: &World, owner: usize| {
-        let id = world.node(owner).expect("it runs").id();
-        world.node(joiner).expect("it runs").node_state(id).map_or(0, |state| state.max_version())
+        let id = world.node(owner).expect("a running node").id();
+        world.node(joiner).expect("a running node").node_state(id).map_or(0, |state| state.max_version())
     };
     time_of(&mut world, |world| (1..20).all(|owner| held(world, owner) == 2));
     assert!(held(&world, 0) < 500, "{} of the large state's keys came first", held(&world, 0));
@@ -297,7 +299,7 @@ fn a_large_state_of_a_member_that_cannot_be_dialled_arrives_while_others_write()
     world.network().set_walled_in(5, true);
     world.run_until(world.now() + 20 * SECOND);
     (0..20).for_each(|key| set(&mut world, 5, &format!("large{key}"), &"x".repeat(5_000)));
-    let (owner, began) = (world.node(5).expect("it runs").id().clone(), world.now());
+    let (owner, began) = (world.node(5).expect("a running node").id().clone(), world.now());
     while (0..5).any(|reader| value(&world, reader, &owner, "large19").is_none()) {
         assert!(world.now() < began + 20 * SECOND);
         let now = world.now().as_nanos().to_string();
@@ -315,8 +317,9 @@ fn a_transfer_that_breaks_keeps_what_it_brought_and_goes_on_elsewhere() {
     time_of(&mut world, has_all);
     world.run_until(world.now() + 10 * SECOND);
     let (before, joiner) = (wire_bytes(&world), add(&mut world, 0, 0));
-    let owner = world.node(0).expect("it runs").id().clone();
-    let held = |world: &World| world.node(joiner).expect("it runs").node_state(&owner).map_or(0, |it| it.max_version());
+    let owner = world.node(0).expect("a running node").id().clone();
+    let held =
+        |world: &World| world.node(joiner).expect("a running node").node_state(&owner).map_or(0, |it| it.max_version());
     time_of(&mut world, |world| held(world) >= 1_000);
     world.crash(0);
     time_of(&mut world, |world| held(world) == 2_000);
@@ -328,9 +331,9 @@ fn a_version_is_replicated_only_once_three_others_hold_it_and_soon_after() {
     for (nodes, bytes) in [(2, 10), (3, 30_000), (30, 10), (30, 30_000)] {
         let mut world = settled(1, nodes, LinkConfig::default());
         let version =
-            world.set(1, "key", &"x".repeat(bytes), Lifetime::Forever).expect("it runs").expect("a valid key");
-        let took = time_of(&mut world, |world| world.node(1).expect("it runs").replicated_version() >= version);
-        let owner = world.node(1).expect("it runs").id().clone();
+            world.set(1, "key", &"x".repeat(bytes), Lifetime::Forever).expect("a running node").expect("a valid key");
+        let took = time_of(&mut world, |world| world.node(1).expect("a running node").replicated_version() >= version);
+        let owner = world.node(1).expect("a running node").id().clone();
         let others =
             (0..nodes).filter(|reader| *reader != 1 && value(&world, *reader, &owner, "key").is_some()).count();
         assert!(others >= 3.min(nodes - 1) && took <= SECOND, "{nodes} nodes, {bytes} bytes: {others} after {took:?}");
@@ -341,9 +344,9 @@ fn a_version_is_replicated_only_once_three_others_hold_it_and_soon_after() {
 fn a_version_is_not_replicated_while_its_writer_is_cut_off() {
     let mut world = settled(1, 6, LinkConfig::default());
     world.network().separate(&[1, 2], 1);
-    let version = world.set(1, "key", "value", Lifetime::Forever).expect("it runs").expect("a valid key");
+    let version = world.set(1, "key", "value", Lifetime::Forever).expect("a running node").expect("a valid key");
     world.run_until(world.now() + 2 * SECOND);
-    assert_eq!(world.node(1).expect("it runs").replicated_version(), version - 1);
+    assert_eq!(world.node(1).expect("a running node").replicated_version(), version - 1);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Rivals for a name or a place, in aiocluster's dialect: one node among peers whose packets are written by hand.
+//! Competition for a name or a table entry, in aiocluster's dialect: one real node among peers with scripted packets.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
@@ -16,7 +16,7 @@ fn id(name: &str, generation: u64) -> NodeId {
     NodeId::new(name, generation, Address::new(format!("{name}-{generation}"), 7000))
 }
 
-/// A tidings process that the test speaks for.
+/// A fake tidings process, whose packets the test builds.
 #[derive(Clone)]
 struct Peer {
     id: NodeId,
@@ -30,7 +30,7 @@ impl Peer {
         Peer { id: id(name, generation), run: Run::new(run), lists: Vec::new() }
     }
 
-    /// Its heartbeat rises once a second.
+    /// Returns the peer's digest entry, with a heartbeat that rises once a second.
     fn entry(&self, now: Instant) -> NodeDigest {
         NodeDigest {
             node_id: self.id.clone(),
@@ -69,7 +69,7 @@ impl Observer {
         Observer { node: Node::new(config, now, [seed; 32]).expect("a valid config"), now }
     }
 
-    /// Hands the node a message, and ends the exchange.
+    /// Passes a message to the node, and ends the exchange.
     fn give(&mut self, via: Via, message: Message) {
         let (Via::Accepted(exchange) | Via::Dialled(exchange)) = via;
         let cluster_id = self.node.config().cluster_id.as_str().into();
@@ -84,7 +84,7 @@ impl Observer {
         self.give(Via::Accepted(exchange), Message::Syn { digest });
     }
 
-    /// The peer calls with enough rising heartbeats to be live before the node has dialled it.
+    /// Makes the peer dial in with enough rising heartbeats to be live before the node has dialled it.
     fn meet(&mut self, peer: &Peer) {
         for ago in [3, 2, 1] {
             self.hear(HOST, peer.digest(self.now - Duration::from_secs(ago)));
@@ -92,8 +92,8 @@ impl Observer {
         assert!(self.node.is_live(&peer.id), "{}", peer.id);
     }
 
-    /// A second passes, in which each of `running` calls once and answers when it is dialled. Returns the most
-    /// addresses that the node dialled at once.
+    /// Runs for a second, in which each of `running` dials in once and answers the node's dials. Returns the largest
+    /// number of addresses that the node dialled at once.
     fn second(&mut self, running: &[Peer]) -> usize {
         for peer in running {
             self.hear(HOST, peer.digest(self.now));
@@ -131,7 +131,7 @@ impl Observer {
     }
 }
 
-/// The observer votes for the holder that it knows.
+/// The observer itself votes for the holder that it already knows.
 #[test]
 fn the_majority_decides_between_two_running_processes_and_the_later_one_wins_a_tie() {
     let (earlier, later) = (4, 6);
@@ -168,7 +168,7 @@ fn a_later_process_that_was_voted_out_returns_only_with_a_majority() {
     }
 }
 
-/// Extra dials are for members about which there is doubt.
+/// Extra dials are reserved for members whose state is in doubt.
 #[test]
 fn new_members_cause_no_extra_dials() {
     for seed in 1..=5 {
@@ -187,7 +187,7 @@ fn a_member_that_has_moved_causes_no_extra_dials() {
         let mut observer = Observer::new(seed, |_| ());
         let mut members = peers("member", 8);
         observer.seconds(10, &members);
-        // The first member is away for a while, and then calls from its new address.
+        // The first member is away for a while, and then dials in from its new address.
         observer.seconds(15, &members[1..]);
         members[0].id = id(members[0].id.name(), 2);
         observer.meet(&members[0]);
@@ -209,7 +209,7 @@ fn each_report_of_an_unknown_node_that_ended_long_ago_is_ignored_and_counted() {
     assert_eq!(observer.node.stats().departed_ignored, 3);
 }
 
-/// If the odd place changed hands with each packet, its node would never stay long enough to become live.
+/// If the odd table entry changed hands with each packet, its node would never stay long enough to become live.
 #[test]
 fn two_hosts_share_the_places_for_newcomers_and_the_odd_one_stays_where_it_is() {
     let mut observer = Observer::new(1, |config| config.limits.max_nodes = 7);

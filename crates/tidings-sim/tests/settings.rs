@@ -1,4 +1,5 @@
-//! Nodes of one cluster whose settings differ four times: nobody is wrongly dead, deaths are seen, and it shows.
+//! Nodes whose settings differ by up to a factor of four: no false deaths, real deaths are detected, and the difference
+//! is reported.
 
 use std::time::Duration;
 
@@ -6,7 +7,7 @@ use crate::common::*;
 use tidings_core::{Config, Dialect, EventKind};
 use tidings_sim::{Latency, LinkConfig, World};
 
-/// Every other node has a quarter of these settings of the rest, by which of them are named.
+/// Creates a cluster in which `shrink` changes the config of every second node.
 fn differing(dialect: Dialect, nodes: usize, seed: u64, shrink: impl Fn(&mut Config)) -> World {
     let latency = Latency { min: Duration::from_millis(1), max: Duration::from_millis(20), tail: 0.0 };
     let mut world = World::new(seed, LinkConfig { latency, loss: 0.02, ..LinkConfig::default() });
@@ -29,7 +30,7 @@ fn quarter_grace(config: &mut Config) {
     config.failure_detector.dead_node_grace_period = Duration::from_secs(30);
 }
 
-/// The detector is twice as quick at some and twice as slow at the others.
+/// Lowers the phi threshold and the suspicion time, so that the node detects deaths sooner.
 fn quick_detector(config: &mut Config) {
     config.failure_detector.phi_threshold *= 0.6;
     config.detection.suspicion_time = Duration::from_secs(2);
@@ -52,19 +53,19 @@ fn nobody_dies_of_differing_settings_and_deaths_are_seen_everywhere() {
                 let mut world = differing(dialect, 9, seed, shrink);
                 world.run_until(secs(20));
                 let nodes: Vec<usize> = (0..9).collect();
-                assert!(agree(&world, &nodes), "{dialect:?}, {what}, seed {seed}: all see all");
+                assert!(agree(&world, &nodes), "{dialect:?}, {what}, seed {seed}: the cluster has not formed");
                 world.take_events();
                 set(&mut world, 3, "key", "value");
                 world.run_until(secs(140));
                 let told = obituaries(&mut world);
                 assert!(told.is_empty(), "{dialect:?}, {what}, seed {seed}: {told:?}");
-                let owner = world.node(3).expect("it runs").id().clone();
+                let owner = world.node(3).expect("a running node").id().clone();
                 let has_key = |index: usize| value(&world, index, &owner, "key").is_some();
                 assert!(nodes.iter().all(|index| has_key(*index)), "{dialect:?}, {what}, seed {seed}");
                 world.power_off(4);
                 let rest: Vec<usize> = nodes.iter().copied().filter(|index| *index != 4).collect();
                 let took = time_until(&mut world, Duration::from_secs(40), |world| agree(world, &rest));
-                assert!(took.is_some(), "{dialect:?}, {what}, seed {seed}: the dead one is live somewhere");
+                assert!(took.is_some(), "{dialect:?}, {what}, seed {seed}: the crashed node is still live somewhere");
                 let died = obituaries(&mut world);
                 let is_right =
                     |kind: &EventKind| matches!(kind, EventKind::NodeDied { node, .. } if node.name() == "node4");
@@ -83,8 +84,8 @@ fn each_node_shows_the_smallest_and_the_largest_that_it_has_heard_of() {
         let mut world = differing(dialect, 4, 1, all);
         world.run_until(secs(90));
         for index in 0..4 {
-            let snapshot = world.node(index).expect("it runs").snapshot(world.local_now(index));
-            let range = snapshot.settings_range().expect("its own at least");
+            let snapshot = world.node(index).expect("a running node").snapshot(world.local_now(index));
+            let range = snapshot.settings_range().expect("at least the node's own settings");
             let second = Duration::from_secs(1);
             assert_eq!(range.gossip_interval, (second / 4, second), "{dialect:?}");
             assert_eq!(range.dead_node_grace_period, (30 * second, 3_600 * second), "{dialect:?}");

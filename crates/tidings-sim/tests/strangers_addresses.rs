@@ -1,4 +1,4 @@
-//! One stranger tells of members at addresses of a third party: how often they are dialled.
+//! A stranger reports members at a third party's addresses. The cluster must dial those addresses only rarely.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use tidings_sim::{Lie, Stranger, World, address};
 const NODES: usize = 10;
 const STRANGER: usize = 900;
 
-/// How often all nodes together have dialled addresses that nothing but hearsay speaks for.
+/// Returns how often all nodes together have dialled addresses that are known only from hearsay.
 fn unproven_dials(world: &World) -> u64 {
     (0..NODES).filter_map(|index| world.node(index)).map(|node| node.stats().dials_unproven).sum()
 }
@@ -22,7 +22,7 @@ fn inventor(nodes: u32, most: u64) -> Stranger {
     stranger
 }
 
-/// Lets a stranger invent members for an hour. Gives how often they were dialled.
+/// Runs the stranger for an hour, and returns how often its invented members were dialled.
 fn dialled_in_an_hour(stranger: Stranger) -> u64 {
     let mut world = cluster(1, NODES, |_| ());
     let before = unproven_dials(&world);
@@ -46,7 +46,8 @@ fn one_packet_makes_a_cluster_dial_a_third_party_a_few_times() {
 #[test]
 #[ignore = "takes half a minute"]
 fn a_stranger_that_invents_members_for_an_hour_is_rationed() {
-    // Each of ten nodes: 16 dials, and one more in 16 rounds; and what is under way.
+    // Each of the ten nodes may dial 16 times, and once more every 16 rounds. The limit also allows for dials in
+    // progress.
     let dialled = dialled_in_an_hour(inventor(50, u64::MAX));
     assert!((100..=2_800).contains(&dialled), "{dialled} dials");
 }

@@ -1,4 +1,4 @@
-//! Datagrams that reach the wrong node, come back, or arrive minutes late mislead nobody.
+//! Datagrams that reach the wrong node, return to their sender, or arrive minutes late must not mislead any node.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use tidings_sim::{Detour, Latency, LinkConfig, World, address};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// A quiet cluster with a key, on links that take `one_way`.
+/// Creates a quiet cluster with a key, on links with a latency of `one_way`.
 fn settled(seed: u64, nodes: usize, one_way: Duration) -> World {
     let latency = Latency { min: one_way, max: one_way * 21 / 20, tail: 0.0 };
     let mut world = World::new(seed, LinkConfig { latency, ..LinkConfig::default() });
@@ -38,13 +38,14 @@ fn total(world: &World, counter: impl Fn(&Stats) -> u64) -> u64 {
     world.running().filter_map(|index| world.node(index)).map(|node| counter(node.stats())).sum()
 }
 
-/// The events since the last call, except those of keys.
+/// Takes the events since the last call, except key changes.
 fn news(world: &mut World) -> Vec<(usize, EventKind)> {
     let events = world.take_events().into_iter().map(|(index, event)| (index, event.kind));
     events.filter(|(_, kind)| !matches!(kind, EventKind::KeyChanged { .. })).collect()
 }
 
-/// For ten minutes nobody is suspected, no packet is rejected, few exchanges fail, and values of `bytes` arrive.
+/// Asserts that for ten minutes no node is suspected, no packet is rejected, few exchanges fail, and values of `bytes`
+/// arrive.
 fn assert_unharmed(world: &mut World, bytes: usize, story: &str) {
     let nodes: Vec<usize> = world.running().collect();
     let before = [total(world, |stats| stats.exchanges_failed), total(world, |stats| stats.rejected.total())];
@@ -68,7 +69,7 @@ fn connections_take_over_where_two_nodes_get_each_others_datagrams() {
     }
 }
 
-/// The wrong node answers with *connect*, which names no sender, and the right one knows nothing of that exchange.
+/// The wrong node answers with *connect*, which names no sender, and the intended node knows nothing of that exchange.
 #[test]
 fn a_long_answer_of_the_wrong_node_is_not_held_against_the_right_one() {
     let mut world = nearby(6, 5);
@@ -102,7 +103,8 @@ fn datagrams_are_used_again_once_they_reach_the_right_node() {
     assert!(total(&world, |stats| stats.connections_opened) - before <= 3);
 }
 
-/// Lets `ended` send last datagrams that no connection repeats, and that arrive after `delay`.
+/// Makes the node `ended` send a last datagram that arrives after `delay`, and crashes it before it can retry on a
+/// connection.
 fn lose_last_words(world: &mut World, ended: usize, delay: Duration) {
     world.network().delay_datagrams(1.0, delay..=delay);
     let sent = |world: &World| world.node(ended).map(|node| node.stats().exchanges_opened);
@@ -143,14 +145,14 @@ fn a_late_datagram_does_not_undo_a_restart() {
     }
 }
 
-/// What a late datagram says of third nodes is as old as the datagram.
+/// A late datagram's news about other nodes is as old as the datagram.
 #[test]
 fn late_news_of_a_newcomer_does_not_bring_it_back() {
     for seed in 0..6 {
         let mut world = nearby(seed, 4);
         let config = Config { dialect: Some(Dialect::Tidings), seeds: vec![address(0)], ..config(4, 1) };
         world.add(config).expect("a valid config");
-        time_until(&mut world, MINUTE, |world| live(world, 0).len() == 5).expect("the seed hears of it");
+        time_until(&mut world, MINUTE, |world| live(world, 0).len() == 5).expect("the seed learns of the newcomer");
         lose_last_words(&mut world, 0, MINUTE);
         run(&mut world, MINUTE / 4);
         world.crash(4);
@@ -169,7 +171,7 @@ fn clocks_that_drift_do_not_end_the_use_of_datagrams() {
     world.skew_clock(2, -100_000);
     run(&mut world, 5 * MINUTE);
     assert_eq!(news(&mut world), []);
-    // A question that the next one overtakes is repeated over a connection, whatever the clocks do.
+    // A request that is overtaken by the next one is repeated over a connection, even without drift.
     let unanswered = total(&world, |stats| stats.datagrams_unanswered);
     assert!(unanswered * 100 <= total(&world, |stats| stats.exchanges_opened), "{unanswered}");
 }

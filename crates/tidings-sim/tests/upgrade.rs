@@ -1,4 +1,4 @@
-//! A cluster is rolled to the next revision of the dialect and back, node by node, under a writer.
+//! A rolling upgrade to the next revision of the dialect and back, while nodes keep writing.
 
 use std::time::Duration;
 
@@ -6,14 +6,15 @@ use crate::common::*;
 use tidings_core::{EventKind, NodeId};
 use tidings_sim::World;
 
-/// What a node of the next revision adds to its messages: its revision, and a field that nobody knows yet.
+/// The bytes that a node of the next revision adds to its messages: its revision, and a field that is still unknown.
 const NEXT_REVISION: &[u8] = &[
     0xf2, 0x06, 10, // TidingsPacketPb.tidings, 10 bytes: a second piece is merged with the first
     0x10, 3, // revision
     0xc2, 0x3e, 5, b'l', b'a', b't', b'e', b'r', // field 1000
 ];
 
-/// Restarts all nodes, one a second, and writes to another one meanwhile. Gives what was written last.
+/// Restarts one node a second so that it appends `adds` to its packets, while other nodes write. Updates `written` with
+/// each node's latest value.
 fn roll(world: &mut World, written: &mut [u64], adds: &'static [u8]) {
     let nodes = written.len();
     for index in 0..nodes {
@@ -25,12 +26,12 @@ fn roll(world: &mut World, written: &mut [u64], adds: &'static [u8]) {
             set(world, writer, "count", &written[writer].to_string());
             world.run_until(world.now() + Duration::from_millis(500));
         }
-        // A restarted node is told by its program what to say.
+        // A restarted node has lost its keys, so its application sets them again.
         set(world, index, "count", &written[index].to_string());
     }
 }
 
-/// Who saw whom die since the last call.
+/// Takes the death events since the last call, as text with the observer's index.
 fn deaths(world: &mut World) -> Vec<String> {
     let events = world.take_events().into_iter().filter(|(_, event)| matches!(event.kind, EventKind::NodeDied { .. }));
     events.map(|(observer, event)| format!("node {observer}: {}", event.kind)).collect()
@@ -53,7 +54,7 @@ fn roll_to_the_next_revision_and_back(seed: u64, nodes: usize) {
     for adds in [NEXT_REVISION, &[]] {
         roll(&mut world, &mut written, adds);
         let within = Duration::from_secs(20);
-        assert!(time_until(&mut world, within, |world| is_right(world, &written)).is_some(), "all is everywhere");
+        assert!(time_until(&mut world, within, |world| is_right(world, &written)).is_some(), "no convergence");
     }
     assert_eq!(deaths(&mut world), Vec::<String>::new());
 }

@@ -1,4 +1,4 @@
-//! A seed that is one address for all nodes: whoever dials it may reach itself.
+//! All nodes share one virtual seed address, so a node that dials it may reach itself.
 
 use tidings_core::{Address, Config, Dialect, Instant, NodeId};
 use tidings_sim::{LinkConfig, World, address};

@@ -1,4 +1,5 @@
-//! One stranger lies, and the cluster stays right: what a node says of itself, on an exchange with it, is believed of it.
+//! A single lying stranger cannot corrupt the cluster, because nodes believe what a member reports about itself in a
+//! direct exchange.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,16 +8,16 @@ use crate::common::*;
 use tidings_core::{CertificateNames, Config, Dialect, NodeId, PeerIdentity};
 use tidings_sim::{ForgedAddress, ForgedGeneration, Holding, Lie, LinkConfig, Stranger, World, address};
 
-/// Where the stranger answers.
+/// The index of the stranger's address.
 const STRANGER: usize = 900;
-/// Of the others, so many may be taken for dead or unknown at a time while one stranger lies.
+/// The maximum number of members that a node may consider not live while one stranger lies.
 const MOST_SUSPECTS: usize = 3;
-/// When the stranger is silent, all is right again after so long.
+/// The time after the last lie within which the cluster must recover.
 const SOON: Duration = Duration::from_secs(30);
-/// More than anybody believes, and than an owner follows.
+/// An increase larger than any peer accepts or any owner catches up with.
 const BEYOND: u64 = 3 << 30;
 
-/// A stranger that lies about `about`, once, to the nodes `tells`.
+/// Creates a stranger that tells `lie` once, about a node from `about` and to a node from `tells`.
 fn liar(about: &[usize], lie: Lie, tells: &[usize]) -> Stranger {
     let id = NodeId::new("stranger", 1, address(STRANGER));
     let mut stranger = Stranger::new(id, tells.iter().map(|index| address(*index)).collect());
@@ -26,8 +27,8 @@ fn liar(about: &[usize], lie: Lie, tells: &[usize]) -> Stranger {
     stranger
 }
 
-/// Lets a stranger lie for a minute, and be gone then. Gives what was wrong meanwhile, and what is after
-/// half a minute.
+/// Runs the stranger for a minute, and removes it. Returns the problems seen during that time, and those that remain a
+/// minute later.
 fn suffers(world: &mut World, nodes: usize, stranger: Stranger) -> Vec<String> {
     let all: Vec<usize> = (0..nodes).collect();
     let mut wrongs = Vec::new();
@@ -38,21 +39,21 @@ fn suffers(world: &mut World, nodes: usize, stranger: Stranger) -> Vec<String> {
         world.run_until(world.now() + Duration::from_millis(100));
         most = most.max(most_missing(world, &all));
     }
-    assert!(world.lies_told(stranger) > 0, "it has had the occasion to lie");
+    assert!(world.lies_told(stranger) > 0, "the stranger never lied");
     world.retire(stranger);
     if most > MOST_SUSPECTS {
         wrongs.push(format!("up to {most} of {nodes} were not live at some node"));
     }
     let ended = obituaries(world);
     if let Some((index, first)) = ended.first() {
-        wrongs.push(format!("{} were told dead or replaced, the first by node {index}: {first}", ended.len()));
+        wrongs
+            .push(format!("{} nodes were reported dead or replaced, the first by node {index}: {first}", ended.len()));
     }
-    // Whether it stays right is seen a while later.
+    // Wait twice the recovery time, to check that the recovery lasts.
     world.run_until(world.now() + SOON * 2);
     if !agree(world, &all) {
         let missing = most_missing(world, &all);
-        wrongs
-            .push(format!("a minute after it is gone, {missing} of {nodes} are not live at some node, or others are"));
+        wrongs.push(format!("the live sets are wrong a minute after the lies; a node lacks {missing} of {nodes}"));
     }
     wrongs.extend(wrong_values(world, &all));
     wrongs
@@ -88,7 +89,7 @@ fn a_version_raised_beyond_what_its_owner_follows_freezes_nobody() {
 }
 
 fn id_of(world: &World, index: usize) -> NodeId {
-    world.node(index).expect("it runs").id().clone()
+    world.node(index).expect("a running node").id().clone()
 }
 
 #[test]
@@ -97,7 +98,7 @@ fn the_limit_cannot_be_walked_up_to_towards_the_owner() {
     let by = (1 << 31) - 5_000;
     let mut walker = liar(&[1], Lie::Raise { heartbeat: by, version: by }, &[1]);
     (walker.to_owner, walker.most) = (true, 3);
-    // Three packets, the next as soon as one is answered.
+    // Send the three packets in quick succession.
     walker.every = Duration::from_millis(100);
     let mut wrongs = suffers(&mut world, 5, walker);
     set(&mut world, 1, "role", "another");
@@ -142,7 +143,7 @@ fn who_dials_in_and_speaks_as_another_is_not_that_other() {
             let mut world = five();
             let what = format!("{lie:?}, marked: {is_marked}");
             let mut stranger = liar(&[1], lie, &[0, 2, 3, 4]);
-            // A digest in its name comes with each of these.
+            // Add a false heartbeat, so that each lie comes with a digest in the victim's name.
             stranger.lies.push(Lie::Beat {});
             (stranger.as_owner, stranger.is_marked, stranger.most) = (true, is_marked, 8);
             assert_eq!(suffers(&mut world, 5, stranger), [""; 0], "{what}");
@@ -159,7 +160,7 @@ fn one_packet_with_higher_generations_takes_nobody_down() {
     }
 }
 
-/// It speaks of all five nodes in turn, and tells all of them.
+/// Creates a stranger that tells `lie` five times, each time about a random node and to a random node.
 fn liar_about_all(lie: Lie) -> Stranger {
     let mut stranger = liar(&[0, 1, 2, 3, 4], lie, &[0, 1, 2, 3, 4]);
     (stranger.most, stranger.every) = (5, Duration::from_millis(100));
@@ -171,7 +172,7 @@ fn higher_generations_again_and_again_take_nobody_down() {
     for at in [ForgedAddress::Owner, ForgedAddress::Nobody, ForgedAddress::Stranger] {
         let mut world = five();
         let mut stranger = liar_about_all(Lie::Run { generation: ForgedGeneration::Newer, at });
-        // Of each of five nodes every eight seconds.
+        // On average, this lies about each of the five nodes every eight seconds.
         (stranger.most, stranger.every) = (u64::MAX, Duration::from_millis(1_600));
         assert_eq!(suffers(&mut world, 5, stranger), [""; 0], "{at:?}");
     }
@@ -230,11 +231,11 @@ fn a_certificate_of_another_name_does_not_take_a_bound_name() {
         let held: Vec<_> = (0..5).map(|index| name(index).and_then(|id| id.tls_name().map(String::from))).collect();
         held
     };
-    assert_eq!(wrongs, vec![Some("n1.example".to_string()); 5], "who is live as node1, as each node sees it");
+    assert_eq!(wrongs, vec![Some("n1.example".to_string()); 5], "the TLS name of the live node1 at each node");
     assert_eq!(obituaries(&mut world), []);
 }
 
-/// A peer of another make, as aiocluster is: unmarked, honest, live.
+/// Creates an honest, live peer of another implementation, which is unmarked like aiocluster.
 fn unmarked(name: &str, index: usize, holding: Holding) -> Stranger {
     let mut peer = Stranger::new(NodeId::new(name, 1, address(index)), (0..3).map(address).collect());
     (peer.is_marked, peer.holding) = (false, holding);
@@ -259,7 +260,7 @@ fn that_a_python_peer_is_marked_is_not_believed_of_hearsay() {
     assert!(world.lies_told(stranger) > 0);
     world.retire(stranger);
     world.run_until(secs(120));
-    assert!(bound(&world).is_some(), "it is still what protects the aiocluster peer");
+    assert!(bound(&world).is_some(), "the owner must keep pacing its news for the aiocluster peer");
 }
 
 #[test]
@@ -272,7 +273,7 @@ fn a_python_peer_that_takes_nothing_holds_up_no_other() {
     let python = world.add_stranger(unmarked("python", 800, Holding::Taken));
     let owner = id_of(&world, 0);
     world.run_until(secs(300));
-    assert_eq!(world.keys_taken(python, &owner), 900, "of 900 keys");
+    assert_eq!(world.keys_taken(python, &owner), 900, "the peer must get all keys");
 }
 
 #[test]
@@ -286,7 +287,7 @@ fn invented_nodes_are_gone_soon_after_the_last_that_was_heard_of_them() {
     world.retire(stranger);
     world.run_until(secs(40) + Duration::from_secs(120));
     let known: Vec<usize> = (0..5).map(|index| known(&world, index)).collect();
-    // The stranger itself was seen beating, and is dead for its grace period.
+    // The stranger itself was live, so it stays known as dead for its grace period.
     assert!(known.iter().all(|known| *known <= 6), "{known:?}");
 }
 

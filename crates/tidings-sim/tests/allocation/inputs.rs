@@ -1,10 +1,10 @@
-//! What the core allocates for a packet or a round follows from the bytes that come and go, and not from how much it knows.
+//! The core's allocations for a packet or a round depend on the bytes received and sent, not on the size of its state.
 
 use tidings_core::{Dialect, Lifetime, invariants};
 
 use crate::net::{Cost, Net};
 
-/// An input may allocate `factor` times the bytes that it receives and sends, and `constant` bytes.
+/// An input may allocate `factor` times the bytes that it receives and sends, plus `constant` bytes.
 #[derive(Clone, Copy, Debug)]
 struct Bound {
     factor: usize,
@@ -26,13 +26,13 @@ fn assert_within(bound: Bound, what: &str, costs: &[Cost]) {
     assert!(excess(worst) <= bound.constant, "{what}: {worst:?} exceeds {bound:?}");
 }
 
-/// One node writes so many values of this length, and all others learn them.
+/// Makes one node write `keys` values of `length` bytes, and returns the cost of each input while they spread.
 fn spread(net: &mut Net, keys: usize, length: usize) -> Vec<Cost> {
     for key in 0..keys {
         net.nodes[1].set(net.now, &format!("k{key}"), &"v".repeat(length), Lifetime::Forever).expect("it fits");
     }
     let costs = net.run(10);
-    invariants::convergence(&net.nodes.iter().collect::<Vec<_>>()).expect("all have the values");
+    invariants::convergence(&net.nodes.iter().collect::<Vec<_>>()).expect("all nodes have the values");
     costs
 }
 
@@ -43,7 +43,7 @@ fn assert_bounded(count: usize, dialect: Dialect) {
     check(QUIET, "quiet", net.run(20));
     check(NEWS, "a short value", spread(&mut net, 1, 50));
 
-    // A long answer to a datagram is made for one input and sent for the next, which would book it to the wrong one.
+    // A long answer to a datagram is built during one input and sent during the next, which would skew both costs.
     net.stop_datagrams();
     check(NEWS, "a long value", spread(&mut net, 1, 30_000));
     check(DENSE, "500 values of one byte", spread(&mut net, 500, 1));

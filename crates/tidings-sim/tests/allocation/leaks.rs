@@ -9,16 +9,16 @@ use tidings_driver::Transport;
 use tidings_sim::runtime::{Builder, Cluster, Sim};
 
 const SECOND: Duration = Duration::from_secs(1);
-/// Until all bounded tables are full.
+/// The number of exchanges after which all bounded tables are full.
 const WARM_UP: u64 = 5_000;
-/// More than the warm-up, so that a vector that keeps growing has to double.
+/// The number of measured exchanges. It exceeds the warm-up, so that a vector that keeps growing has to double.
 const EXCHANGES: u64 = 10_000;
 
 /// Three nodes that write and delete keys.
 struct Busy {
     nodes: Vec<Cluster>,
     sim: Sim,
-    /// Allocated since the nodes started, and not freed.
+    /// The bytes allocated since the nodes started, and not freed.
     bytes: i64,
 }
 
@@ -53,12 +53,12 @@ impl Busy {
         }
     }
 
-    /// The fewest bytes in a minute without writes: no exchange is open then, and no tombstone is left.
+    /// Returns the lowest memory use in a minute without writes, when no exchange is open and no tombstone is left.
     fn level(&mut self) -> i64 {
         (0..60).map(|_| self.second(|_| {})).min().expect("sixty readings")
     }
 
-    /// Each node acts, and a second passes.
+    /// Calls `act` on each node, runs for a second, and returns the bytes in use.
     fn second(&mut self, act: impl Fn(&Cluster)) -> i64 {
         let counted = measure(|| {
             self.nodes.iter().for_each(act);
@@ -80,7 +80,7 @@ fn assert_no_leak_beyond(slack: i64, what: &str, configure: impl Fn(Builder) -> 
     busy.work(EXCHANGES);
     let grown = busy.level() - before;
     println!("{what}: {grown} bytes more after {EXCHANGES} exchanges");
-    // A queue may reach a new greatest length at any time, and keeps that capacity.
+    // Allow some growth: a queue may reach a new peak length at any time, and keeps that capacity.
     assert!(grown < slack + EXCHANGES.cast_signed() / 2, "{what}: {grown} bytes more after {EXCHANGES} exchanges");
 }
 
@@ -97,7 +97,7 @@ fn exchanges_over_connections_leak_nothing() {
 
 #[test]
 fn exchanges_over_kept_connections_leak_nothing() {
-    // Between none and three of the connections to partners are open at a reading.
+    // At any reading, zero to three of the kept connections are open.
     assert_no_leak_beyond(56 << 10, "kept connections", |node| node.transport(Transport::Tcp));
 }
 

@@ -1,4 +1,5 @@
-//! What nodes allocate, counted by the allocator. Each test counts its own thread, and runs all of its nodes there.
+//! Measures the nodes' allocations with a counting allocator. Each test runs its nodes on one thread, and counts only
+//! there.
 //!
 //! `--nocapture` shows the figures.
 #![expect(clippy::print_stdout, reason = "the figures of docs/reliability.md")]

@@ -1,4 +1,4 @@
-//! Cores whose network is a function call, and what each of their inputs allocates.
+//! Connects core nodes by direct function calls, and measures the allocations of each input.
 
 use std::collections::VecDeque;
 use std::iter::from_fn;
@@ -12,10 +12,10 @@ use tidings_core::{
 
 const FIRST_PORT: u16 = 7_000;
 
-/// What one input cost, in bytes.
+/// The bytes that one input received, sent and allocated.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Cost {
-    /// 0: the input was a timeout.
+    /// 0 if the input was a timeout.
     pub(crate) received: usize,
     pub(crate) sent: usize,
     /// The sum of all allocations, including those that were freed again.
@@ -31,7 +31,7 @@ pub(crate) struct Net {
 }
 
 impl Net {
-    /// Nodes that have yet to meet.
+    /// Creates `count` nodes that do not know each other yet.
     pub(crate) fn new(count: usize, dialect: Dialect) -> Net {
         let node = |index: usize| {
             let mut config = Config::new(NodeId::new(format!("node-{index}"), 1, socket(index).into()));
@@ -47,7 +47,7 @@ impl Net {
         Net { now: Instant::ZERO, nodes, datagrams: VecDeque::new(), transmits: VecDeque::new(), costs: Vec::new() }
     }
 
-    /// From now on, all exchanges use connections.
+    /// Disables datagrams, so that all further exchanges use connections.
     pub(crate) fn stop_datagrams(&mut self) {
         self.nodes.iter_mut().for_each(|node| node.set_max_datagram_bytes(self.now, 0));
     }
@@ -72,7 +72,7 @@ impl Net {
         std::mem::take(&mut self.costs)
     }
 
-    /// `input` returns the length of its reply.
+    /// Runs one input at a node and records its cost. `input` returns the length of the node's reply.
     fn count(&mut self, index: usize, received: usize, input: impl FnOnce(&mut Node, Instant) -> usize) {
         let mut reply = 0;
         let counted = measure(|| reply = input(&mut self.nodes[index], self.now));
@@ -80,7 +80,7 @@ impl Net {
         self.costs.push(Cost { received, sent, allocated: counted.bytes_total.try_into().expect("it fits") });
     }
 
-    /// Returns how many bytes the node sends.
+    /// Queues a node's pending packets and datagrams, and returns their total size.
     fn drain(&mut self, index: usize) -> usize {
         let (node, mut sent) = (&mut self.nodes[index], 0);
         for datagram in from_fn(|| node.poll_datagram()) {

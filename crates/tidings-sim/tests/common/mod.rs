@@ -1,4 +1,4 @@
-//! Small clusters, and what their nodes make of each other, for the tests of long lives and of strangers.
+//! Helpers that build small clusters, and inspect the nodes' views of each other.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +11,7 @@ pub(crate) fn id(index: usize, generation: u64) -> NodeId {
     NodeId::new(format!("node{index}"), generation, address(index))
 }
 
-/// The config of a node's run, with the first two nodes for seeds.
+/// Returns a node's config, in aiocluster's dialect and with the first two nodes as seeds.
 pub(crate) fn config(index: usize, generation: u64) -> Config {
     let mut config = Config::new(id(index, generation));
     config.dialect = Some(Dialect::Aiocluster);
@@ -23,12 +23,12 @@ pub(crate) fn secs(seconds: u64) -> Instant {
     Instant::from_secs(seconds)
 }
 
-/// Generations as a wall clock gives them, in nanoseconds.
+/// Returns a simulated wall clock in nanoseconds, for use as a generation.
 pub(crate) fn wall_clock(world: &World) -> u64 {
     1_750_000_000_000_000_000 + world.now().as_nanos()
 }
 
-/// Nodes that know each other, with ten seconds behind them. `change` changes each node's config.
+/// Starts a cluster and runs it for ten seconds, until all nodes know each other. `change` adjusts each node's config.
 pub(crate) fn cluster(seed: u64, nodes: usize, change: impl Fn(&mut Config)) -> World {
     let mut world = World::new(seed, LinkConfig::default());
     for index in 0..nodes {
@@ -38,17 +38,17 @@ pub(crate) fn cluster(seed: u64, nodes: usize, change: impl Fn(&mut Config)) -> 
     }
     world.run_until(secs(10));
     for index in 0..nodes {
-        assert_eq!(live_names(&world, index).len(), nodes, "node {index} knows all");
+        assert_eq!(live_names(&world, index).len(), nodes, "node {index} must know all nodes");
     }
     world.take_events();
     world
 }
 
 pub(crate) fn set(world: &mut World, index: usize, key: &str, value: &str) {
-    world.set(index, key, value, Lifetime::Forever).expect("it runs").expect("a valid key");
+    world.set(index, key, value, Lifetime::Forever).expect("a running node").expect("a valid key");
 }
 
-/// The names of all live nodes as one node sees them, its own too.
+/// Returns the sorted names of the nodes that the node `index` considers live, including its own.
 pub(crate) fn live_names(world: &World, index: usize) -> Vec<String> {
     let mut names: Vec<String> = live(world, index).iter().map(|id| id.name().to_string()).collect();
     names.sort();
@@ -59,17 +59,17 @@ pub(crate) fn live(world: &World, index: usize) -> Vec<NodeId> {
     world.node(index).map(|node| node.live_nodes()).unwrap_or_default()
 }
 
-/// How many nodes one node knows, whatever it takes them for.
+/// Returns the number of members that the node `index` knows, in any state.
 pub(crate) fn known(world: &World, index: usize) -> usize {
     world.node(index).map_or(0, |node| node.snapshot(world.local_now(index)).members.len())
 }
 
-/// What one node shows of a key of another.
+/// Returns the value of `key` of the node `id`, as the node `index` sees it.
 pub(crate) fn value(world: &World, index: usize, id: &NodeId, key: &str) -> Option<String> {
     world.node(index)?.node_state(id)?.get(key).map(str::to_string)
 }
 
-/// Where a node shows other key-values of another than that one has.
+/// Describes the first replica among `nodes` that differs from its owner's key-values, if there is one.
 pub(crate) fn wrong_values(world: &World, nodes: &[usize]) -> Option<String> {
     for owner in nodes.iter().filter_map(|index| world.node(*index)) {
         let own: Vec<(&str, Arc<str>)> = values(owner, owner.id());
@@ -88,7 +88,7 @@ fn values<'a>(node: &'a Node, of: &NodeId) -> Vec<(&'a str, Arc<str>)> {
     state.map(|(key, value)| (key, value.value.clone())).collect()
 }
 
-/// Lets time pass, and gives the longest time that `is_right` did not hold, looked at ten times a second.
+/// Runs until `until`, and returns the longest period in which `is_right` was false, checked every 100 ms.
 pub(crate) fn longest_wrong(world: &mut World, until: Instant, is_right: impl Fn(&World) -> bool) -> Duration {
     let (mut longest, mut wrong) = (Duration::ZERO, Duration::ZERO);
     let step = Duration::from_millis(100);
@@ -100,7 +100,7 @@ pub(crate) fn longest_wrong(world: &mut World, until: Instant, is_right: impl Fn
     longest
 }
 
-/// Lets time pass until it is right; how long that took. `None`: it was not right in time.
+/// Runs until `is_right` holds, and returns the elapsed time, or `None` if that takes longer than `within`.
 pub(crate) fn time_until(world: &mut World, within: Duration, is_right: impl Fn(&World) -> bool) -> Option<Duration> {
     let began = world.now();
     while !is_right(world) {
@@ -112,7 +112,7 @@ pub(crate) fn time_until(world: &mut World, within: Duration, is_right: impl Fn(
     Some(world.now().saturating_duration_since(began))
 }
 
-/// Whether these nodes take exactly each other's present runs for live.
+/// Returns whether each of `nodes` considers exactly the current runs of `nodes` live.
 pub(crate) fn agree(world: &World, nodes: &[usize]) -> bool {
     let mut ids: Vec<NodeId> = nodes.iter().filter_map(|index| world.node(*index)).map(|n| n.id().clone()).collect();
     ids.sort();
@@ -123,7 +123,7 @@ pub(crate) fn agree(world: &World, nodes: &[usize]) -> bool {
     })
 }
 
-/// The most of `nodes` that any of them does not take for live now.
+/// Returns the largest number of `nodes` that any one of them does not consider live.
 pub(crate) fn most_missing(world: &World, nodes: &[usize]) -> usize {
     let missing = |observer: &usize| {
         let live = live(world, *observer);
@@ -133,7 +133,7 @@ pub(crate) fn most_missing(world: &World, nodes: &[usize]) -> usize {
     nodes.iter().map(missing).max().unwrap_or(0)
 }
 
-/// Who was told to be dead, to have left or to be replaced since the last call, each with the node that told it.
+/// Takes the events that report a death, leave or restart, each with the index of the reporting node.
 pub(crate) fn obituaries(world: &mut World) -> Vec<(usize, EventKind)> {
     let is_one = |kind: &EventKind| {
         matches!(kind, EventKind::NodeDied { .. } | EventKind::NodeLeft { .. } | EventKind::NodeRestarted { .. })

@@ -1,4 +1,4 @@
-//! The driver's own cluster on this runtime.
+//! The driver's `Cluster` on the simulated runtime.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -17,7 +17,7 @@ fn node(name: &str) -> Builder {
     Cluster::builder(name).listen(format!("{name}:7000")).seeds(["one:7000", "two:7000"])
 }
 
-/// Each node's handle, as it was started last, and all events of all nodes, in the order in which they were read.
+/// The handle of each node's latest run, and the events of all nodes in the order in which they were read.
 #[derive(Clone, Default)]
 struct Nodes {
     handles: Rc<RefCell<BTreeMap<&'static str, Cluster>>>,
@@ -53,7 +53,7 @@ impl Nodes {
     }
 }
 
-/// A cluster that forms, loses and regains a node, is cut in two and heals, all at 30 % loss.
+/// Takes a cluster through a crash, a restart and a partition, at 30 % loss. Returns its events and the fingerprint.
 fn troubled(seed: u64) -> (Vec<String>, u64) {
     let (mut sim, nodes) = (Sim::new(seed), Nodes::default());
     nodes.start(&mut sim);
@@ -103,10 +103,10 @@ fn who_leaves_is_told_and_its_shutdown_waits_for_nobody() {
     let report = sim.block_on(MINUTE, async move { leaving.leave().await });
     assert!(!report.timed_out && report.notified > 0, "{report:?}");
     sim.run_until(MINUTE, || nodes.handles.borrow()["one"].left_nodes().len() == 1);
-    assert!(!sim.is_running("three"), "its events have ended, and so has its software");
+    assert!(!sim.is_running("three"), "the end of the event stream must end the software");
 }
 
-/// An owner that was paused still believes in itself: what fencing tokens are for.
+/// A paused node still considers itself live, which is why applications need fencing tokens.
 #[test]
 fn who_is_paused_is_dead_to_others_and_goes_on_as_the_same_run() {
     let (mut sim, nodes) = (Sim::new(6), Nodes::default());
@@ -115,7 +115,7 @@ fn who_is_paused_is_dead_to_others_and_goes_on_as_the_same_run() {
     let run = nodes.handles.borrow()["three"].run();
     sim.pause("three");
     sim.run_until(MINUTE, || nodes.all_see(&["one", "two"], 2));
-    assert_eq!(nodes.live("three"), 3, "it has noticed nothing");
+    assert_eq!(nodes.live("three"), 3, "a paused node notices nothing");
     sim.resume("three");
     sim.run_until(MINUTE, || nodes.all_see(&NAMES, 3));
     assert_eq!(nodes.handles.borrow()["three"].run(), run);
@@ -124,7 +124,7 @@ fn who_is_paused_is_dead_to_others_and_goes_on_as_the_same_run() {
     sim.run_until(MINUTE, || nodes.all_see(&NAMES, 3) && nodes.handles.borrow()["three"].run() != run);
 }
 
-/// Whoever finds a member's `host` finds its `port` as well, though twenty others start at the same time.
+/// A node that sees a member's `host` also sees its `port`, even while twenty nodes start at the same time.
 #[test]
 fn what_was_written_in_one_step_arrives_in_one_step() {
     const NODES: usize = 20;
@@ -167,10 +167,10 @@ fn a_node_on_the_default_address_is_reached_on_its_own_host_only() {
         Ok::<(), StartError>(())
     });
     sim.run_for(MINUTE);
-    assert!(!sim.is_running("alone"), "they have found each other");
+    assert!(!sim.is_running("alone"), "the two nodes must have found each other");
 }
 
-/// The search for members goes through the file again after the file has become shorter.
+/// The search for members restarts on the members file after that file has become shorter.
 #[test]
 fn a_node_alone_again_dials_the_one_that_it_remembers() {
     let path = env::temp_dir().join(format!("tidings-remembered-{}", process::id()));
@@ -187,7 +187,7 @@ fn a_node_alone_again_dials_the_one_that_it_remembers() {
         }
     });
     let live = || remembering.borrow().as_ref().map_or(0, |node: &Cluster| node.live_nodes().len());
-    // It has dialled the first three.
+    // After 10 s, the node has dialled the first three addresses.
     sim.run_for(10 * SECOND);
     sim.host("two", || async {
         let _node = Cluster::builder("two").listen("two:7000").seed("one:7000").start().await?;

@@ -1,7 +1,7 @@
-//! Tasks that are delayed at random, and the driver's conformance suite among them.
+//! Random task delays, and the driver's conformance suite under such delays.
 //!
-//! A task then finds several things due at once, or finds that another has acted in the meantime. `DELAY_SEED=N` tries
-//! other delays.
+//! A delayed task finds several things due at once, or finds that another task has acted in the meantime.
+//! `DELAY_SEED=N` tries other delays.
 
 use std::env;
 use std::time::Duration;
@@ -44,7 +44,7 @@ mod often {
     tidings_conformance::simulated_tests!(Simulated, block_on);
 }
 
-/// Up to a whole gossip interval of the scenarios' nodes.
+/// Delays of up to a whole gossip interval of the scenarios' nodes.
 mod long {
     use super::{Duration, Simulated, delayed};
 

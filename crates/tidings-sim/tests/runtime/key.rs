@@ -11,7 +11,7 @@ use tidings_sim::runtime::{Cluster, Sim};
 
 use super::{MINUTE, SECOND};
 
-/// A node for each key file, each on a host of its own.
+/// Starts one node per key file, each on its own host.
 fn start(sim: &mut Sim, files: &[KeyFile]) -> Vec<Cluster> {
     let started = Rc::new(RefCell::new(BTreeMap::new()));
     for (index, file) in files.iter().enumerate() {
@@ -41,7 +41,7 @@ fn an_encrypted_connection_is_kept_and_tells_of_a_killed_process() {
     let mut sim = Sim::new(1);
     let files = [STEPS[STEPS.len() - 1]; 4].map(KeyFile::new);
     let nodes = start(&mut sim, &files);
-    // It is renewed twice meanwhile.
+    // The connection is renewed twice in this time.
     sim.run_for(8 * MINUTE);
     sim.crash("n3");
     sim.run_for(2 * SECOND);
@@ -62,7 +62,7 @@ fn the_key_changes_under_a_writer_while_a_tenth_of_all_packets_is_lost() {
         for step in &STEPS[1..] {
             sim.run_until(MINUTE, || agree_on(&nodes, "cluster.key"));
             for (node, file) in nodes.iter().zip(&files) {
-                // One value for a datagram and one for a connection are under way at each reload.
+                // At each reload, one value is in flight in a datagram and one on a connection.
                 for (writer, length) in [(node, 10), (&nodes[0], 2_000)] {
                     let key = format!("key-{}", written.len());
                     writer.set(&*key, "v".repeat(length)).expect("a value that fits a packet");
@@ -70,7 +70,7 @@ fn the_key_changes_under_a_writer_while_a_tenth_of_all_packets_is_lost() {
                 }
                 sim.run_for(SECOND / 10);
                 file.write(step);
-                node.reload_key().expect("all have made the step before");
+                node.reload_key().expect("all nodes have completed the previous step");
                 sim.run_for(2 * SECOND);
             }
         }

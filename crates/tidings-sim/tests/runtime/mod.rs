@@ -1,4 +1,4 @@
-//! The runtime for tests: its time, its network, its end, and the driver on it.
+//! Tests of the simulated runtime: its time, its network, its failure messages, and the driver on it.
 
 mod cluster;
 mod conformance;

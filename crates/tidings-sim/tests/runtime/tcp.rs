@@ -1,4 +1,4 @@
-//! Connections: made, refused, cut, reset; bytes in order whatever is lost.
+//! Simulated TCP: connections are established, refused, cut and reset, and bytes arrive in order despite loss.
 
 use std::cell::RefCell;
 use std::future::pending;
@@ -23,7 +23,7 @@ async fn connect(host: &str) -> io::Result<Stream> {
     Simulated::connect(address(host).await?).await
 }
 
-/// Sends back what it is sent, to one after the other.
+/// Runs an echo server that serves one connection at a time.
 async fn echo(host: &'static str) -> io::Result<()> {
     let listener = Simulated::bind(address(host).await?).await?;
     loop {
@@ -50,7 +50,7 @@ fn bytes_arrive_whole_and_in_order_through_loss_and_reordering() {
         let mut sim = with_echo(seed.into());
         let link = tidings_sim::LinkConfig { loss: 0.3, reorder: 0.2, duplicate: 0.2, ..Default::default() };
         sim.set_links(link);
-        // More than may be under way at once, so that the writer has to wait for the reader.
+        // Send more than the window holds, so that the writer has to wait for the reader.
         let sent: Vec<u8> = (0..300_000_u32).map(|number| number.to_le_bytes()[usize::from(seed % 3)]).collect();
         let expected = sent.clone();
         let received = sim.block_on(10 * MINUTE, async move {
@@ -90,7 +90,7 @@ fn a_connection_takes_a_round_trip_and_a_loss_delays_it() {
     sim.set_loss(0.0);
     sim.run_for(MINUTE);
     let took = connected.take().unwrap().unwrap();
-    assert_eq!(took, SECOND + 2 * latency, "its first packet is sent again after a second");
+    assert_eq!(took, SECOND + 2 * latency, "the SYN is sent again after a second");
 }
 
 #[test]
@@ -127,7 +127,7 @@ fn a_crash_resets_connections_and_a_cut_stalls_them() {
         stream.read_exact(&mut answer).await.unwrap();
         (stream, answer)
     });
-    assert_eq!(&answer, b"hello", "it is sent again when the cut is over");
+    assert_eq!(&answer, b"hello", "the data is sent again after the cut");
     sim.crash("echo");
     let read = sim.block_on(MINUTE, async move { stream.read(&mut [0; 5]).await });
     assert_eq!(read.unwrap_err().kind(), ErrorKind::ConnectionReset);

@@ -1,5 +1,5 @@
-# What alerts.yaml does, for `promtool test rules alerts-test.yaml`: each alert in a case that it is for, where it fires and
-# nothing else does, and in a case next to it, where nothing fires.
+# Tests for alerts.yaml: `promtool test rules alerts-test.yaml`. Each alert has a case in which only that alert fires,
+# and a similar case in which none does.
 rule_files: [alerts.yaml]
 evaluation_interval: 1m
 tests:

@@ -1,8 +1,8 @@
-# Rules for Prometheus. They take one scrape job for one cluster, named `tidings`. Each says why it matters and what to
-# do; docs/operations.md says more. alerts-test.yaml has a case for and a case against each.
+# Rules for Prometheus. They expect one scrape job per cluster, named `tidings`. Each says why it matters and what
+# to do; docs/operations.md has more. alerts-test.yaml tests each rule.
 #
-# Agents are scraped at different moments, and a restart takes a member away for a second. So rules that compare agents
-# look at two minutes of each: a rolling restart raises none of them.
+# Agents are scraped at different moments, and a restart removes a member for a second. So rules that compare agents
+# use a window of two minutes, and a rolling restart does not trigger them.
 groups:
   - name: tidings
     rules:
@@ -12,7 +12,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Prometheus knows no agent at all"
-          why: "Where targets are discovered, agents that are gone disappear from the list, and no other rule has anything to look at."
+          why: "Where targets are discovered, agents that are gone disappear from the list, so no other rule can fire."
           action: "See whether any agent runs. If they do, look at the discovery, and whether the scrape job is named tidings."
 
       - alert: TidingsAgentDown
@@ -20,7 +20,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "The agent {{ $labels.instance }} is not reached"
+          summary: "The agent {{ $labels.instance }} is unreachable"
           why: "It has ended, or its host or the network between it and Prometheus is down. Its programs see no cluster."
           action: "Look at its log. Ask another agent with `tidings members`: if it is live there, the trouble is between it and Prometheus, or the token is wrong."
 
@@ -30,7 +30,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} runs no gossip rounds"
-          why: "The agent answers, but hears and tells nothing: its view grows old, and the others take it for dead."
+          why: "The agent answers, but does not gossip: its view goes stale, and its peers declare it dead."
           action: "Restart it, and keep its log: the loop should not end while the process runs."
 
       - alert: TidingsViewsDiffer
@@ -41,7 +41,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Agents do not agree how many members are live: they are {{ $value }} apart"
-          why: "The cluster is split, or someone is heard by some only. News of one part does not reach the other."
+          why: "The cluster is split, or only some agents can reach a member. News from one part does not reach the other."
           action: "Compare `tidings members` of agents on both sides, then look at docs/operations.md, 'A split cluster'."
 
       - alert: TidingsMembersMissing
@@ -51,8 +51,8 @@ groups:
         for: 3m
         labels: {severity: critical}
         annotations:
-          summary: "An agent sees {{ $value }} live members, and more agents than that run"
-          why: "Agents run that are not in the cluster of the others: split, alone, or under another cluster id."
+          summary: "An agent sees {{ $value }} live members, but more agents are running"
+          why: "Some agents are outside the cluster: they are cut off, alone, or have another cluster id."
           action: "Look at tidings_rejected_packets_total by reason, at the seeds of the agent with the lowest count, and at who can reach whom on the gossip port."
 
       - alert: TidingsMemberDied
@@ -79,9 +79,9 @@ groups:
         expr: quantile(0.5, increase(tidings_events_total{job="tidings", kind="member-restarted"}[30m])) > 2
         labels: {severity: warning}
         annotations:
-          summary: "Members ended and started again at once, {{ printf \"%.0f\" $value }} times in 30 minutes, as half of the agents saw"
-          why: "A member that crashes soon after each start is back before anybody declares it dead, so no other alert tells. What was set at it is lost each time."
-          action: "`tidings watch` names it. Look at the end of its log, and at `systemctl status tidings` on its host. A rollout that starts many agents again within half a second raises this alert too."
+          summary: "Half of the agents saw {{ printf \"%.0f\" $value }} immediate restarts of members in 30 minutes"
+          why: "A member that crashes soon after each start is back before anybody declares it dead, so no other alert fires. Keys that were set at run time are lost each time."
+          action: "`tidings watch` names it. Look at the end of its log, and at `systemctl status tidings` on its host. A rollout that restarts many agents within half a second raises this alert too."
 
       - alert: TidingsPhiHigh
         expr: >
@@ -91,15 +91,15 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} suspects some member with phi {{ printf \"%.1f\" $value }} most of the time"
-          why: "Above its phi_threshold it declares the member dead: little is missing, and false alarms are near."
+          why: "The agent is close to declaring the member dead, so false alarms are likely."
           action: "tidings_member_phi names the member. Look at the load of its host and at loss on the way before you raise phi_threshold."
 
       - alert: TidingsSuspicions
         expr: increase(tidings_events_total{job="tidings", kind="member-recovered"}[30m]) > 5
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} saw members suspected that live, {{ printf \"%.0f\" $value }} times in 30 minutes"
-          why: "They did not answer anybody for a while, and came back just in time. A little more, and they are declared dead."
+          summary: "{{ $labels.instance }} saw live members suspected, {{ printf \"%.0f\" $value }} times in 30 minutes"
+          why: "The members stopped answering, and recovered shortly before they would have been declared dead."
           action: "`tidings watch` names them. Look at the load of their hosts, and at loss on the way to them."
 
       - alert: TidingsMembersUnreached
@@ -108,8 +108,8 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} hears of {{ $value }} live members through others alone"
-          why: "Its own connections to them fail: a firewall in one direction, or an advertised address that is wrong. When those others are gone, so are these members."
-          action: "`tidings members` of that agent names them, with the reason. Correct their advertise, or open the way."
+          why: "Its own connections to them fail: a firewall in one direction, or an advertised address that is wrong. Without those other members, the agent would declare these dead."
+          action: "`tidings members` of that agent names them, with the reason. Correct their advertise, or open the firewall."
 
       - alert: TidingsWritesUnconfirmed
         expr: >
@@ -118,16 +118,16 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "What {{ $labels.instance }} has written has reached nobody for {{ printf \"%.0f\" $value }} s"
-          why: "Others are live, and none was heard to have it: they work with old key-values."
-          action: "GET /v1/exchanges of that agent shows how its gossip goes. A value near max_payload_size travels only if all nodes take packets of that size."
+          summary: "No member has confirmed the writes of {{ $labels.instance }} for {{ printf \"%.0f\" $value }} s"
+          why: "Other members are live, but may be using stale key-values."
+          action: "GET /v1/exchanges of that agent shows how its gossip goes. A value near max_payload_size travels only if all nodes accept packets of that size."
 
       - alert: TidingsAgentPaused
         expr: increase(tidings_pauses_total{job="tidings"}[30m]) > 2
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} was stopped for a while, {{ printf \"%.0f\" $value }} times in 30 minutes"
-          why: "The process got no CPU: throttling, swapping, a host that is too full. It misses rounds meanwhile."
+          why: "The process got no CPU: throttling, swapping, or an overloaded host. It misses rounds meanwhile."
           action: "Look at what else runs on its host. Give it more memory or CPU, or move it."
 
       - alert: TidingsAgentBusy
@@ -148,8 +148,8 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ printf \"%.1f\" $value }} exchanges a second that {{ $labels.instance }} opens fail"
-          why: "Gossip still works on the rest, but slower. Beside members that died it means loss, a firewall, or a seed that is gone."
-          action: "GET /v1/exchanges of that agent names the peers. refused: no connection came about, since nobody listens there or a firewall drops or rejects it; timed-out: connected, then silence, as with loss or a small MTU; failed: the connection broke."
+          why: "Gossip still works, but more slowly. Unless members have died, the cause is packet loss, a firewall, or a seed that is gone."
+          action: "GET /v1/exchanges of that agent names the peers. refused: no connection was established, because nobody listens there or a firewall drops or rejects it; timed-out: connected, then silence, as with loss or a small MTU; failed: the connection broke."
 
       - alert: TidingsTlsRefused
         expr: >
@@ -157,8 +157,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "TLS ends exchanges of {{ $labels.instance }}"
-          why: "A certificate has run out, is of an authority that is not trusted, or lacks the name; or a peer speaks no TLS."
+          summary: "Exchanges of {{ $labels.instance }} fail in the TLS handshake"
+          why: "A certificate has expired, comes from an untrusted authority, or lacks the name; or a peer speaks no TLS."
           action: "The log at warn names the peer and the reason. Renew the files, then reload the agent that has them."
 
       - alert: TidingsKeyRefused
@@ -167,7 +167,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The cluster key ends exchanges of {{ $labels.instance }}"
+          summary: "Exchanges of {{ $labels.instance }} fail because of the cluster key"
           why: "A peer has another key or another cluster_id, or a change of keys has skipped a step."
           action: "The log at warn names the peer. Compare the key files and cluster_id, then reload the agent that is wrong."
 
@@ -178,8 +178,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "A certificate of {{ $labels.instance }} ends within a week, or has ended"
-          why: "From then on all peers refuse this node, and it is dead to them."
+          summary: "A certificate of {{ $labels.instance }} expires within a week, or has expired"
+          why: "After the expiry, all peers refuse this node and declare it dead."
           action: "Replace the certificate and its key, then reload the agent."
 
       - alert: TidingsPacketsRejected
@@ -189,7 +189,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} rejects packets: {{ $labels.reason }}"
-          why: "Someone sends what is not for this cluster. It changes nothing here, but that someone is not in it."
+          why: "A peer sends packets that are not valid in this cluster. They do no harm, but the peer cannot join."
           action: "other-cluster: compare cluster_id. malformed, frame: something else speaks to the gossip port, or TLS on one side only. wrong-name: certificates. The log names the peer."
 
       - alert: TidingsEntriesSkipped
@@ -197,16 +197,16 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} leaves out what members tell"
-          why: "Something is over a limit of this agent. A member's news stops there: nothing newer of it comes in."
-          action: "Compare the limits.* of the agents: those of the one that reads have to allow what the one that writes allows. Restart it with larger ones."
+          summary: "{{ $labels.instance }} skips entries that members send"
+          why: "An entry exceeds a limit of this agent, so that member's later key-values do not arrive."
+          action: "Compare the limits.* of the agents: the reader's must be at least as high as the writer's. Restart the reader with higher limits."
 
       - alert: TidingsNodesRefused
         expr: increase(tidings_nodes_refused_total{job="tidings"}[15m]) > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} does not take in members"
-          why: "limits.max_nodes is reached, dead members included. Further ones do not exist for it."
+          summary: "{{ $labels.instance }} refuses new members"
+          why: "limits.max_nodes is reached, dead members included. The agent ignores further members."
           action: "Raise limits.max_nodes on all agents. If names change at every start, give stable ones: each dead name counts for dead_node_grace_period."
 
       - alert: TidingsDigestsTruncated
@@ -215,7 +215,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The cluster does not fit a packet of {{ $labels.instance }}"
-          why: "Its digests are partial: all goes on, but news and deaths take longer, and aiocluster peers are sent too much."
+          why: "Its digests are partial: gossip continues, but news and deaths take longer, and aiocluster peers are sent too much."
           action: "Raise max_payload_size on every agent, and limits.decode.max_packet_bytes to twice that."
 
       - alert: TidingsDeltasTruncated

@@ -6,10 +6,10 @@ x-agent: &agent
     TIDINGS_KEY_FILE: /home/nonroot/key
   volumes: ["key:/home/nonroot:ro"]
   depends_on: {key: {condition: service_completed_successfully}}
-  # SIGTERM makes it leave: 11 s at most.
+  # On SIGTERM, the agent leaves the cluster within 11 s.
   stop_grace_period: 20s
-  # Docker takes exit code 3 for a failure, too: the agent left, but could not tell enough of the others. To end an agent for
-  # good, use `docker compose stop NAME` and not `tidings leave`.
+  # Docker also restarts after exit code 3: the agent left, but could not notify enough peers. To stop an agent for
+  # good, use `docker compose stop NAME`, not `tidings leave`.
   restart: on-failure
   read_only: true
   cap_drop: [ALL]
@@ -18,8 +18,8 @@ volumes:
   key:
 
 services:
-  # Makes the cluster's key at the first start. The folder is the image user's own, and so is a new volume there. Only this
-  # service builds the image that all use: two that export one tag at the same time would fail.
+  # Creates the cluster's key at the first start. The image's user owns this folder, and so owns a new volume there.
+  # Only this service builds the shared image, because two concurrent builds of one tag would fail.
   key:
     image: tidings
     build: {context: ../.., dockerfile: docs/operations/Dockerfile}

@@ -1,24 +1,24 @@
-# A cluster of agents: three pods that find each other by a headless service. Before it, the key and the token:
+# A cluster of agents: three pods that find each other through a headless service. First create the secrets:
 #
 #   kubectl create secret generic tidings-key --from-literal=key="$(openssl rand -hex 32)"
 #   kubectl create secret generic tidings-http-token --from-literal=token="$(openssl rand -hex 32)"
 #
-# There is no published image: `image` below is to be one of yours, with the binary at /usr/local/bin/tidings.
+# There is no published image: set `image` below to your own, with the binary at /usr/local/bin/tidings.
 apiVersion: v1
 kind: Service
 metadata:
   name: tidings
   labels: {app.kubernetes.io/name: tidings}
 spec:
-  # Headless: its name stands for all pods, so that one seed is enough.
+  # Headless: its name resolves to all pods, so one seed is enough.
   clusterIP: None
-  # A pod has to be found before it is ready, or the first ones never find each other.
+  # Pods must resolve before they are ready, or the first ones never find each other.
   publishNotReadyAddresses: true
   selector: {app.kubernetes.io/name: tidings}
   ports:
     - {name: gossip, port: 7000, targetPort: gossip}
 ---
-# Any one agent, for those who want to ask about the cluster.
+# The HTTP API of any one agent, for clients that query the cluster.
 apiVersion: v1
 kind: Service
 metadata:
@@ -45,11 +45,11 @@ data:
     resolve_interval = "30s"
 
     [limits]
-    # Of all other members' key-values together, in bytes: what the container's memory has room for.
+    # The limit for all other members' key-values, in bytes. It must fit in the container's memory.
     max_state_bytes = 67108864
 
     [http]
-    # The kubelet's probes come from outside of the pod.
+    # The kubelet's probes come from outside the pod.
     listen = "0.0.0.0:8000"
     token_file = "/etc/tidings-token/token"
     # `tidings views` shows how a cluster is split.
@@ -66,9 +66,9 @@ metadata:
 spec:
   replicas: 3
   serviceName: tidings
-  # They need not wait for each other.
+  # The pods can start in any order.
   podManagementPolicy: Parallel
-  # In a rollout a pod is replaced when the one before it has gossiped for this long.
+  # A rollout replaces the next pod once the previous one has been ready for this long.
   minReadySeconds: 15
   updateStrategy:
     type: RollingUpdate
@@ -78,10 +78,10 @@ spec:
     metadata:
       labels: {app.kubernetes.io/name: tidings}
     spec:
-      # SIGTERM makes it leave: 5 s for the goodbye, 5 s for open exchanges, 1 s for HTTP. No preStop hook is needed.
+      # On SIGTERM, the agent takes up to 5 s to leave, 5 s for open exchanges and 1 s for HTTP. It needs no preStop hook.
       terminationGracePeriodSeconds: 20
       automountServiceAccountToken: false
-      # Variables like TIDINGS_HTTP_PORT, which Kubernetes would set for the service above, are none of our settings.
+      # Otherwise Kubernetes sets variables like TIDINGS_HTTP_PORT, which look like misspelt settings to the agent.
       enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
@@ -104,7 +104,7 @@ spec:
           args:
             - agent
             - --config=/etc/tidings/agent.toml
-            # The same at every start, so that a pod that comes back is the same member in a new generation.
+            # The name is stable, so a restarted pod is the same member with a new generation.
             - --name=$(POD_NAME)
             # With IPv6 pods: --advertise=[$(POD_IP)]:7000, and [::] as the address to listen on.
             - --advertise=$(POD_IP):7000
@@ -117,8 +117,9 @@ spec:
             - {name: gossip, containerPort: 7000}
             - {name: gossip-udp, containerPort: 7000, protocol: UDP}
             - {name: http, containerPort: 8000}
-          # Both answer without a token. /healthz: 200 while the gossip loop runs, 503 from when the agent leaves. /readyz: 200
-          # once it has reached its cluster, so that a rollout with a wrong cluster_id or authority stops at its first pod.
+          # Neither path needs a token. /healthz returns 200 while the agent gossips, and 503 once it is leaving.
+          # /readyz returns 200 once the agent has reached its cluster, so a rollout with a wrong cluster_id or
+          # authority stops at its first pod.
           startupProbe:
             httpGet: {path: /healthz, port: http}
             periodSeconds: 1
@@ -146,7 +147,7 @@ spec:
       volumes:
         - name: config
           configMap: {name: tidings}
-        # 0440, which programs that read YAML take for different numbers.
+        # 288 is mode 0440. YAML parsers disagree about octal numbers.
         - name: key
           secret: {secretName: tidings-key, defaultMode: 288}
         - name: token
@@ -163,7 +164,7 @@ spec:
   selector:
     matchLabels: {app.kubernetes.io/name: tidings}
 ---
-# Only members need the gossip port. Programs that are members themselves belong in its `from`, and need the key.
+# Only members need the gossip port. Add programs that are members themselves to `from`, and give them the key.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -1,15 +1,15 @@
-# What Prometheus needs to know of a cluster of agents: /etc/prometheus/prometheus.yml, with alerts.yaml beside it.
+# Scrapes a cluster of agents. Install it as /etc/prometheus/prometheus.yml, with alerts.yaml beside it.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
 rule_files: [alerts.yaml]
 scrape_configs:
-  # The alerts and the dashboard take a job for a cluster; in the alerts its name is `tidings`.
+  # The alerts and the dashboard expect one job per cluster. The alerts expect the name `tidings`.
   - job_name: tidings
-    # The agents' token, for which Prometheus needs read permission. Without tokens this goes.
+    # The agents' token, which Prometheus must be able to read. Remove this line if the agents have no token.
     authorization: {credentials_file: /etc/prometheus/tidings-token}
     static_configs:
       - targets: ["node1.example:8000", "node2.example:8000", "node3.example:8000"]
-    # In Kubernetes, where the headless service stands for all pods, this instead of static_configs:
+    # In Kubernetes, where the headless service resolves to all pods, replace static_configs with:
     # dns_sd_configs:
     #   - {names: [tidings.default.svc.cluster.local], type: A, port: 8000}

@@ -9,7 +9,7 @@ PORTS = (7000, 7001, 7002)
 
 
 def node(number: int) -> Cluster:
-    """Each node knows the one before it."""
+    """Creates a node whose seed is the previous node."""
     config = Config(
         node_id=NodeId(name=f"simple{number + 1}", gossip_advertise_addr=("127.0.0.1", PORTS[number])),
         cluster_id="simple",

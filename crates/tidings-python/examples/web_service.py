@@ -3,8 +3,8 @@
     python web_service.py web-1 --port 8001
     python web_service.py web-2 --port 8002 --seed 127.0.0.1:7001
 
-Each gossips on its port minus 1000. `GET /` lists the live instances. `PUT /ready` has an instance say whether it is
-ready, as in `curl -X PUT -d false localhost:8001/ready`.
+Each instance gossips on its HTTP port minus 1000. `GET /` lists the live instances. `PUT /ready` publishes whether the
+instance is ready, as in `curl -X PUT -d false localhost:8001/ready`.
 """
 
 import argparse
@@ -32,7 +32,7 @@ async def set_ready(request: web.Request) -> web.Response:
 
 def service(name: str, port: int, seeds: list[str]) -> web.Application:
     async def membership(app: web.Application) -> AsyncIterator[None]:
-        """The instance joins before it serves, and says goodbye after its last request."""
+        """Joins the cluster before the server starts, and leaves it after the last request."""
         published = {"http": f"127.0.0.1:{port}", "ready": "true"}
         async with Cluster(name, listen=("127.0.0.1", port - 1000), seeds=seeds, key_values=published) as cluster:
             app[CLUSTER] = cluster

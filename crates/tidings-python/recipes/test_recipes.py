@@ -24,10 +24,10 @@ PAGE = (Path(__file__).parents[3] / "docs" / "python.md").read_text()
 FILES = {name: text for text, name in re.findall(r"```python\n(# (\S+\.py)\n.*?)```", PAGE, re.DOTALL)}
 COMMANDS = re.findall(r"^    ((?:uvicorn|gunicorn|flask|celery) .*)$", PAGE, re.MULTILINE)
 
-# Only a test that fails waits for so long.
+# The timeout of all waits. Only a failing test reaches it.
 PATIENCE = 90.0
 
-# A broker and a store for results that need no server.
+# A file-based broker and result store, which need no server.
 CELERY_CONFIG = """
 broker_url = "filesystem://"
 broker_transport_options = {"data_folder_in": "queue", "data_folder_out": "queue"}
@@ -54,7 +54,7 @@ def eventually(condition: Callable[[], object], what: str) -> None:
 
 
 class Host:
-    """A folder with the page's files, an agent, and one server."""
+    """A test environment: a folder with the files of docs/python.md, an agent, and one server."""
 
     def __init__(self, folder: Path, stack: ExitStack) -> None:
         self.folder, self._stack = folder, stack
@@ -70,7 +70,7 @@ class Host:
         [(seed, http)] = re.findall(r"^event=ready.* address=(\S+) .*http=(\S+)", self.log("agent"), re.MULTILINE)
         self._agent = f"http://{http}"
         self._environment |= {"SEEDS": seed, "CLUSTER_KEY": key.read_text(), "AGENT": self._agent}
-        # It keeps the port from others, and lets a server bind it.
+        # Reserve the port without listening. SO_REUSEADDR still lets the server bind it.
         reserved = stack.enter_context(socket.socket())
         reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         reserved.bind(("127.0.0.1", 0))
@@ -108,7 +108,7 @@ class Host:
         return subprocess.check_output(command, cwd=self.folder, env=self._environment, text=True, timeout=PATIENCE)
 
     def members(self, *states: str) -> set[str]:
-        """Those that the agent knows, but for itself."""
+        """Returns the names of the members that the agent sees in `states`, except the agent itself."""
         with urlopen(f"{self._agent}/v1/members", timeout=PATIENCE) as answer:
             return {member["name"] for member in json.load(answer)["members"] if member["state"] in states} - {"agent"}
 
@@ -126,7 +126,7 @@ class Host:
         self.server.send_signal(signal.SIGHUP)
 
     def edit(self, name: str) -> None:
-        """Changes a file until a worker has gone: a reloader misses changes before its first look."""
+        """Appends to a file until a worker exits. It repeats because a reloader misses edits before its first scan."""
         before = self.live()
 
         def has_reloaded() -> bool:
@@ -138,7 +138,7 @@ class Host:
         eventually(has_reloaded, "the reload")
 
     def workers(self, count: int, ask: Callable[[], set[str]], gone: set[str]) -> set[str]:
-        """Waits until those that are `gone` have left, and new workers know each other and the agent."""
+        """Waits until the workers in `gone` have left, and `count` new ones see each other and the agent."""
         eventually(lambda: gone <= self.members("left"), f"the goodbye of {gone}")
         eventually(lambda: len(self.live()) == count, f"the start of {count} workers")
         eventually(lambda: ask() == self.live() | {"agent"}, "an answer with all members")
@@ -151,7 +151,7 @@ class Host:
         assert not re.search("Traceback|without a goodbye", self.log("server"))
 
     def go_through(self, count: int, ask: Callable[[], set[str]], reload: Callable[[], None]) -> set[str]:
-        """A start, a reload and SIGTERM. Returns the workers that ran last."""
+        """Takes the server through a start, a reload and SIGTERM. Returns the workers that ran after the reload."""
         first = self.workers(count, ask, set())
         reload()
         second = self.workers(count, ask, first)
@@ -182,7 +182,7 @@ def test_every_command_of_the_page_is_run() -> None:
 
 def test_the_files_have_the_right_types(host: Host) -> None:
     flags = ["--strict", "--ignore-missing-imports", "--allow-untyped-decorators"]
-    # That name is no module's.
+    # mypy rejects a module name with a dot in it.
     (host.folder / "gunicorn.conf.py").rename(host.folder / "gunicorn_conf.py")
     assert f"no issues found in {len(FILES)} source files" in host.run("mypy", *flags, ".")
 
@@ -227,7 +227,7 @@ def test_celery(host: Host) -> None:
 
 
 def test_workers_beside_an_agent(host: Host) -> None:
-    # These workers are no members.
+    # Remove the gunicorn hooks, because these workers do not join the cluster.
     (host.folder / "gunicorn.conf.py").unlink()
     host.serve(BESIDE_AN_AGENT)
     host.workers(0, host.page, set())

@@ -1,7 +1,7 @@
-//! The threads of one member: one on which it gossips, and one that talks to Python for it.
+//! A node's two threads: one gossips, and the other calls into Python.
 //!
-//! Gossip never waits for the interpreter. What a program that computes for seconds delays is only what it is told.
-//! That, and that the threads end with their member, is why this is no existing bridge between tokio and asyncio.
+//! Gossip never waits for the GIL, so a CPU-bound program only delays its own notifications. Existing bridges between
+//! tokio and asyncio are not used because gossip must stay independent, and the threads must end with their node.
 
 use std::future::Future;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
@@ -22,7 +22,7 @@ use crate::owned::Owned;
 
 type Call = Box<dyn FnOnce(Python<'_>) + Send>;
 
-/// Both threads. They end with `stop`, or when this is dropped.
+/// Owns a node's gossip thread and messenger thread. Both end on `stop` or on drop.
 pub(crate) struct Background {
     runtime: Mutex<Option<Runtime>>,
     messenger: Arc<Messenger>,
@@ -30,7 +30,7 @@ pub(crate) struct Background {
 }
 
 impl Background {
-    /// Starts both threads. `level` is that of Python's logger.
+    /// Starts both threads. `level` is the level of the Python logger.
     pub(crate) fn start(level: u8) -> io::Result<Background> {
         let messenger = Arc::new(Messenger::start()?);
         let log = log::to_python(&messenger, level);
@@ -44,13 +44,13 @@ impl Background {
         Ok(Background { runtime: Mutex::new(Some(runtime)), messenger, log })
     }
 
-    /// Does something in the caller's thread, without the interpreter's lock.
+    /// Runs `act` on the calling thread with the GIL released and the node's logger installed.
     pub(crate) fn run<T: Send>(&self, py: Python<'_>, act: impl FnOnce() -> T + Send) -> T {
         py.detach(|| with_default(&self.log, act))
     }
 
-    /// Does `work` on the member's thread. Returns a `concurrent.futures.Future`, with what `convert` makes of the result. If
-    /// that is cancelled, so is the work.
+    /// Spawns `work` on the gossip thread, and returns a `concurrent.futures.Future` of its result, mapped by
+    /// `convert`. Cancelling the future aborts the work.
     pub(crate) fn future<'py, T: Send + 'static>(
         &self,
         py: Python<'py>,
@@ -59,7 +59,7 @@ impl Background {
     ) -> PyResult<Bound<'py, PyAny>> {
         static FUTURE: PyOnceLock<Py<PyType>> = PyOnceLock::new();
         let future = FUTURE.import(py, "concurrent.futures", "Future")?.call0()?;
-        // No lock is held while Python runs: it may switch to a thread that waits for that lock.
+        // Release the mutex before calling Python, which may switch to a thread that needs it.
         let runtime = locked(&self.runtime).as_ref().map(|runtime| runtime.handle().clone());
         let (Some(runtime), Some(calls)) = (runtime, self.messenger.calls()) else {
             future.call_method1("set_exception", (PyErr::from(Error::stopped()),))?;
@@ -74,7 +74,7 @@ impl Background {
         Ok(future)
     }
 
-    /// Ends both threads soon. What was waited for fails.
+    /// Signals both threads to end, without waiting. Pending futures fail with `StoppedError`.
     pub(crate) fn stop(&self) {
         if let Some(runtime) = locked(&self.runtime).take() {
             runtime.shutdown_background();
@@ -82,12 +82,12 @@ impl Background {
         drop(locked(&self.messenger.calls).take());
     }
 
-    /// The same, and waits until nothing here will use the interpreter again.
+    /// Stops both threads, and waits until the messenger thread no longer uses the interpreter.
     pub(crate) fn end(&self, py: Python<'_>) {
         self.stop();
         let thread = locked(&self.messenger.thread).take();
         if let Some(thread) = thread {
-            // It cannot panic: what it calls are no hooks of a user's.
+            // Ignore the result: exceptions from Python code do not panic this thread.
             let _ = py.detach(|| thread.join());
         }
     }
@@ -103,7 +103,7 @@ impl Drop for Background {
     }
 }
 
-/// The thread that waits for the interpreter, so that the one which gossips need not.
+/// The thread that acquires the GIL to call Python, so that the gossip thread never has to.
 pub(crate) struct Messenger {
     calls: Mutex<Option<mpsc::Sender<Call>>>,
     thread: Mutex<Option<JoinHandle<()>>>,
@@ -114,7 +114,7 @@ impl Messenger {
         let (sender, calls) = mpsc::channel::<Call>();
         let thread = thread::Builder::new().name("tidings-python".into()).spawn(move || {
             while let Ok(first) = calls.recv() {
-                // At the interpreter's end there is nobody left to tell.
+                // Attaching fails during interpreter shutdown, when the calls no longer matter.
                 let _ = Python::try_attach(|py| {
                     first(py);
                     calls.try_iter().take(100).for_each(|call| call(py));
@@ -128,7 +128,7 @@ impl Messenger {
         locked(&self.calls).clone()
     }
 
-    /// Calls Python soon, unless the member was stopped.
+    /// Queues `call` for the messenger thread. Does nothing if the node has stopped.
     pub(crate) fn call(&self, call: impl FnOnce(Python<'_>) + Send + 'static) {
         if let Some(calls) = self.calls() {
             let _ = calls.send(Box::new(call));
@@ -136,7 +136,7 @@ impl Messenger {
     }
 }
 
-/// Settles a future of Python's, even if the work for it is dropped.
+/// Completes a Python future, with `StoppedError` if the work is dropped first.
 struct Promise {
     calls: mpsc::Sender<Call>,
     future: Option<Py<PyAny>>,
@@ -146,7 +146,7 @@ impl Promise {
     fn keep(&mut self, result: impl FnOnce(Python<'_>) -> PyResult<Py<PyAny>> + Send + 'static) {
         let Some(future) = self.future.take() else { return };
         let call = move |py: Python<'_>| {
-            // A future that was cancelled meanwhile refuses both, and nobody waits for it.
+            // A cancelled future rejects both calls, which is harmless.
             let _ = match result(py) {
                 Ok(value) => future.call_method1(py, "set_result", (value,)),
                 Err(error) => future.call_method1(py, "set_exception", (error,)),
@@ -162,7 +162,7 @@ impl Drop for Promise {
     }
 }
 
-/// What a future calls when it is done, cancelled included.
+/// A Python future's done callback. It aborts the Rust task, which matters if the future was cancelled.
 #[pyclass(frozen)]
 struct Cancel(Owned<AbortHandle>);
 

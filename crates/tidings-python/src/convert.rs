@@ -1,4 +1,4 @@
-//! The library's types as those of `tidings._types`, and back.
+//! Converts between the library's types and those of `tidings._types`.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -12,12 +12,12 @@ use tidings_tokio::{
     RecentExchange, Snapshot, ValueStatus, VersionedValue,
 };
 
-/// The wall clock at the instant zero of a member's own.
+/// The wall-clock time at which a node's monotonic clock read zero.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Zero(SystemTime);
 
 impl Zero {
-    /// `now` is what the member's clock shows.
+    /// Derives the epoch from `now`, the current reading of the node's clock.
     pub(crate) fn new(now: Instant) -> Zero {
         Zero(SystemTime::now() - Duration::from_nanos(now.as_nanos()))
     }
@@ -27,13 +27,13 @@ impl Zero {
     }
 }
 
-/// A class of `tidings._types`.
+/// Looks up a class in `tidings._types`.
 fn class<'py>(py: Python<'py>, name: &str) -> PyResult<Bound<'py, PyAny>> {
     static TYPES: PyOnceLock<Py<PyModule>> = PyOnceLock::new();
     TYPES.get_or_try_init(py, || py.import("tidings._types").map(Bound::unbind))?.bind(py).getattr(name)
 }
 
-/// A member of an enumeration there.
+/// Looks up `member` of the enum `name` in `tidings._types`.
 fn one_of<'py>(py: Python<'py>, name: &str, member: &str) -> PyResult<Bound<'py, PyAny>> {
     class(py, name)?.getattr(member)
 }
@@ -47,7 +47,7 @@ pub(crate) fn node_ids<'py>(py: Python<'py>, ids: &[NodeId]) -> PyResult<Vec<Bou
     ids.iter().map(|id| node_id(py, id)).collect()
 }
 
-/// A `NodeId` that Python hands in.
+/// The fields of a `NodeId` argument from Python.
 #[derive(FromPyObject)]
 pub(crate) struct GivenId {
     name: String,
@@ -78,7 +78,7 @@ pub(crate) fn value<'py>(py: Python<'py>, zero: Zero, value: &VersionedValue) ->
     class(py, "VersionedValue")?.call1((&*value.value, value.version, status, changed))
 }
 
-/// A node's key-values. They become Python objects when they are read, since most never are.
+/// A node's key-values, converted to Python objects on access because most are never read.
 #[pyclass(frozen, module = "tidings._native")]
 pub(crate) struct Values {
     state: Arc<NodeState>,
@@ -193,7 +193,7 @@ pub(crate) fn event<'py>(py: Python<'py>, zero: Zero, event: &Event) -> PyResult
     ))
 }
 
-/// `received` is what answers it, if it is a query.
+/// Converts a message. `received` wraps the original, which is needed to answer a query.
 pub(crate) fn message<'py>(
     py: Python<'py>,
     message: &Message,

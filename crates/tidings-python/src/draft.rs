@@ -1,4 +1,4 @@
-//! A member before its start: it has key-values, and no network.
+//! A node that has not started yet: it holds key-values, but has no sockets.
 
 use std::sync::Mutex;
 use std::time;
@@ -14,7 +14,7 @@ use crate::convert::{self, Zero};
 use crate::error::Error;
 use crate::settings;
 
-/// The settings that are checked before the start.
+/// The subset of the settings that is validated before the start.
 #[derive(Deserialize)]
 struct Settings {
     name: String,
@@ -40,7 +40,7 @@ impl Draft {
 
 #[pymethods]
 impl Draft {
-    /// Fails if a setting of the protocol is invalid.
+    /// Creates the draft. Raises `SettingError` if a setting is invalid.
     #[new]
     fn new(
         py: Python<'_>,
@@ -49,12 +49,12 @@ impl Draft {
         protocol: &Bound<'_, PyDict>,
     ) -> PyResult<Draft> {
         let Settings { name, generation, listen, tls_name, .. } = settings::read(settings)?;
-        // A wildcard and port 0 stand for what only a socket can have.
+        // The core needs a concrete address, so use placeholders for a wildcard host and for port 0.
         let is_wildcard = listen.to_socket_addr().is_some_and(|address| address.ip().is_unspecified());
         let address = Address::new(if is_wildcard { "127.0.0.1" } else { listen.host() }, listen.port().max(1));
         let node_id = NodeId::with_tls_name(name, generation, address, tls_name);
         let config = Config { node_id, ..settings::protocol(py, preset, protocol)? };
-        // It never rolls dice: it meets nobody.
+        // A fixed random seed is fine, because a draft never gossips.
         let node = Node::new(config, Instant::ZERO, [0; 32]).map_err(Error::from)?;
         Ok(Draft { node: Mutex::new(node), zero: Zero::new(Instant::ZERO), created: time::Instant::now() })
     }
@@ -85,7 +85,7 @@ impl Draft {
         convert::snapshot(py, self.zero, &snapshot)
     }
 
-    /// The next event that nobody has taken yet.
+    /// Returns the next pending event, if any.
     fn take<'py>(&self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyAny>>> {
         let event = locked(&self.node).poll_event();
         event.map(|event| convert::event(py, self.zero, &event)).transpose()

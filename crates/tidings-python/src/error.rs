@@ -1,4 +1,4 @@
-//! Errors of the library as exceptions of the package, with the same texts.
+//! Converts the library's errors to the package's exceptions, keeping their messages.
 
 use std::fmt::Display;
 
@@ -8,13 +8,13 @@ use tidings_tokio::{
     WriteError,
 };
 
-/// An exception that is made once there is an interpreter to make it.
+/// A description of a Python exception, which can be built without holding the GIL.
 #[derive(Debug)]
 pub(crate) struct Error {
-    /// Its name in `tidings._errors`.
+    /// The name of the exception class in `tidings._errors`.
     class: &'static str,
     text: String,
-    /// A number that it has beside its text, and that number's name.
+    /// The name and value of an integer attribute to set on the exception, such as `errno`.
     number: Option<(&'static str, i64)>,
 }
 

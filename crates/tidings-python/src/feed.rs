@@ -1,4 +1,4 @@
-//! What arrives over time, for Python's iterators.
+//! Exposes Rust streams to Python's iterators.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -11,12 +11,12 @@ use pyo3::prelude::*;
 use crate::background::{Background, locked};
 use crate::owned::Owned;
 
-/// An item that becomes a Python object when it is taken.
+/// A stream item that is converted to a Python object when a reader takes it.
 pub(crate) type Item = Box<dyn for<'py> FnOnce(Python<'py>) -> PyResult<Bound<'py, PyAny>> + Send>;
 
-/// Python first takes what is there, and waits if that is nothing. So nothing is lost if it gives up waiting.
+/// A stream that Python reads with `take` and awaits with `ready`, so that an abandoned wait loses no item.
 ///
-/// Only readers poll the stream, on their own threads. Any number of them can wait at once.
+/// Readers poll the stream on their own threads. Any number of them can wait at once.
 #[pyclass(frozen, generic, module = "tidings._native")]
 pub(crate) struct Feed(Owned<Inner>);
 
@@ -27,7 +27,7 @@ struct Inner {
     background: Arc<Background>,
 }
 
-/// Tells waiting readers that the stream may have an item.
+/// The stream's waker. It notifies all waiting readers that an item may be available.
 #[derive(Default)]
 struct Bell {
     has_rung: AtomicBool,
@@ -67,7 +67,7 @@ impl Inner {
             Poll::Ready(item) => item,
         };
         self.has_ended.store(item.is_none(), Ordering::SeqCst);
-        // The stream rings only after it was pending, and other readers have to learn of a further item or the end.
+        // A stream wakes only after `Pending`, so wake the other readers here: more items or the end may follow.
         waker.wake();
         item
     }
@@ -75,23 +75,23 @@ impl Inner {
 
 #[pymethods]
 impl Feed {
-    /// The next item; `None` if there is none now.
+    /// Returns the next item, or `None` if none is available now.
     fn take<'py>(&self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyAny>>> {
         let inner = self.0.get()?;
         inner.background.run(py, || inner.take()).map(|item| item(py)).transpose()
     }
 
-    /// Whether `take` has found that there will be no more items.
+    /// Returns whether `take` has reached the end of the stream.
     fn has_ended(&self) -> PyResult<bool> {
         Ok(self.0.get()?.has_ended.load(Ordering::SeqCst))
     }
 
-    /// A future that is done when another `take` is worth a try.
+    /// Returns a future that completes when `take` may have a new result.
     fn ready<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
         let Inner { bell, background, .. } = self.0.get()?;
         let bell = Arc::clone(bell);
         let rung = async move {
-            // Listening begins before looking, so that no ring falls between.
+            // Register the listener before checking the flag, so that no wake-up is lost in between.
             let ring = bell.waiting.listen();
             if !bell.has_rung.load(Ordering::SeqCst) {
                 ring.await;
@@ -101,7 +101,7 @@ impl Feed {
         background.future(py, rung, |py, ()| Ok(py.None().into_bound(py)))
     }
 
-    /// Ends the current waits.
+    /// Wakes all readers that wait on `ready`.
     fn wake(&self) -> PyResult<()> {
         self.0.get()?.bell.wake_by_ref();
         Ok(())

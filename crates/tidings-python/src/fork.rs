@@ -1,8 +1,8 @@
 //! Closes the nodes' sockets in a forked child.
 //!
-//! A child that kept them would keep the gossip port: its parent could not start again, and peers would not see the parent's
-//! connections end when it is killed. The child only closes the descriptors. It shares the epoll set and the connections with
-//! its parent, so to deregister or shut down a socket would take it from the parent, too.
+//! Otherwise the child would hold the gossip port: the parent could not restart, and peers would not see its
+//! connections close when it is killed. The child only closes the descriptors. It shares the epoll set and the
+//! connections with its parent, so deregistering or shutting down a socket would affect the parent too.
 
 use std::cell::Cell;
 use std::future::poll_fn;
@@ -14,19 +14,19 @@ use std::sync::{Mutex, MutexGuard, OnceLock};
 
 use crate::background::locked;
 
-/// The descriptors of all nodes. It is locked while a socket is opened or closed, and during a fork, so that a child finds
-/// the list true. Whoever holds the lock never waits for the interpreter.
+/// The socket descriptors of all nodes. The lock is held while a socket opens or closes, and across a fork, so that the
+/// child sees an accurate list. Never wait for the GIL while holding it.
 static OPEN: Mutex<Vec<RawFd>> = Mutex::new(Vec::new());
 
 thread_local! {
-    /// The lock, in the thread that forks.
+    /// Holds the guard of `OPEN` in the forking thread, from before the fork until after it.
     static FORKING: Cell<Option<MutexGuard<'static, Vec<RawFd>>>> = const { Cell::new(None) };
 }
 
-/// A socket that a forked child closes. The child must neither use nor drop this; see [`Owned`](crate::owned::Owned).
+/// A socket that is closed in a forked child. The child must not use or drop it; see [`Owned`](crate::owned::Owned).
 pub(crate) struct Listed<T: AsFd>(Option<T>);
 
-/// Lists the socket that `opening` gives, together with whatever else it gives.
+/// Awaits `opening` and registers its socket in `OPEN`. The second value of the result passes through.
 pub(crate) async fn listed<T: AsFd, More>(
     opening: impl Future<Output = io::Result<(T, More)>>,
 ) -> io::Result<(Listed<T>, More)> {
@@ -65,8 +65,8 @@ impl<T: AsFd> DerefMut for Listed<T> {
     }
 }
 
-/// Installs the handlers, once. Those of `os.register_at_fork` would not do: other Python threads run between them and the
-/// fork, and servers that fork in C skip them.
+/// Installs the fork handlers once. `os.register_at_fork` is not enough: other Python threads can run between its
+/// handlers and the fork, and servers that fork in C bypass it.
 #[expect(unsafe_code, reason = "the standard library has no fork handlers")]
 fn watch_forks() -> io::Result<()> {
     static STATUS: OnceLock<i32> = OnceLock::new();

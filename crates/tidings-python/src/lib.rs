@@ -1,6 +1,6 @@
-//! The native half of the Python package `tidings`: the library's calls, with Python's types.
+//! The native module of the Python package `tidings`, which exposes the library with Python types.
 //!
-//! The other half, in `python/tidings`, gives them the form that Python programs expect.
+//! The Python code in `python/tidings` builds the public API on top of it.
 
 mod background;
 mod convert;
@@ -41,7 +41,7 @@ mod _native {
     #[pymodule_export]
     const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-    /// The names that own `key`, of those that have these weights.
+    /// Returns up to `count` owners of `key` among the weighted member names, primary owner first.
     #[pyo3::pyfunction]
     fn owners(key: &[u8], count: usize, weights: Vec<(String, u32)>) -> Vec<String> {
         let weights = weights.iter().map(|(name, weight)| (name.as_str(), *weight));

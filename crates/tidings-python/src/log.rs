@@ -1,4 +1,4 @@
-//! What the library logs, for Python's `logging`.
+//! Forwards the library's `tracing` output to Python's `logging`.
 
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -11,10 +11,10 @@ use tracing_subscriber::fmt::MakeWriter;
 
 use crate::background::Messenger;
 
-/// Lines that wait for Python. Further ones are lost until it has read some.
+/// Maximum number of log lines queued for Python. Further lines are dropped.
 const MOST_WAITING: usize = 10_000;
 
-/// Sends what is logged at `level` or above to the logger `tidings`. Levels are Python's.
+/// Returns a subscriber that forwards events at or above the Python log level `level` to the logger `tidings`.
 pub(crate) fn to_python(messenger: &Arc<Messenger>, level: u8) -> Dispatch {
     let filter = match level {
         0..10 => LevelFilter::TRACE,
@@ -88,7 +88,7 @@ impl Drop for Line<'_> {
         messenger.call(move |py| {
             waiting.fetch_sub(1, Ordering::Relaxed);
             let logger = py.import("logging").and_then(|logging| logging.call_method1("getLogger", ("tidings",)));
-            // A handler that fails says so itself.
+            // Python's `logging` reports handler failures itself.
             let _ = logger.and_then(|logger| logger.call_method1("log", (level, "%s", text)));
         });
     }

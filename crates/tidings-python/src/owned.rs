@@ -1,11 +1,11 @@
-//! Values that only the process which made them may use.
+//! Restricts a value to the process that created it.
 
 use std::{mem, process};
 
 use crate::error::Error;
 
-/// Something with threads, which a fork of the process does not have. There it is neither used nor dropped: a drop would take
-/// sockets out of the epoll set that the fork shares with its parent.
+/// Wraps a value that depends on threads, which a forked child lacks. In a child, access fails and the value is leaked,
+/// because dropping it would remove sockets from the epoll set shared with the parent.
 pub(crate) struct Owned<T> {
     process: u32,
     value: Option<T>,

@@ -1,4 +1,4 @@
-//! A member that runs.
+//! The native handle of a running node.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -19,7 +19,7 @@ use crate::feed::{Feed, Item};
 use crate::owned::Owned;
 use crate::settings::{self, duration};
 
-/// Its calls that take time return a `concurrent.futures.Future`.
+/// A running node. Methods that wait return a `concurrent.futures.Future`.
 #[pyclass(frozen, module = "tidings._native")]
 pub(crate) struct Running(Owned<Inner>);
 
@@ -29,18 +29,18 @@ struct Inner {
     background: Arc<Background>,
 }
 
-/// A message as the library gave it, with which a query is answered.
+/// An opaque wrapper of a received message, which Python passes back to answer a query.
 #[pyclass(frozen)]
 struct Received(Message);
 
 impl Running {
-    /// Does something that takes no time.
+    /// Runs a non-blocking operation on the cluster with the GIL released.
     fn with<T: Send>(&self, py: Python<'_>, act: impl FnOnce(&Cluster) -> T + Send) -> PyResult<T> {
         let Inner { cluster, background, .. } = self.0.get()?;
         Ok(background.run(py, || act(cluster)))
     }
 
-    /// The same for what may fail.
+    /// Like `with`, but converts the operation's error to a Python exception.
     fn attempt<T: Send, E: Send>(
         &self,
         py: Python<'_>,
@@ -52,7 +52,7 @@ impl Running {
         Ok(self.with(py, act)?.map_err(Error::from)?)
     }
 
-    /// Does something that takes time.
+    /// Spawns an async operation on the gossip thread, and returns a Python future of its converted result.
     fn later<'py, T: Send + 'static, F: Future<Output = Result<T, Error>> + Send + 'static>(
         &self,
         py: Python<'py>,
@@ -63,7 +63,7 @@ impl Running {
         background.future(py, work(cluster.clone()), convert)
     }
 
-    /// The snapshot with which a subscription begins, and its events.
+    /// Splits a subscription into its initial snapshot and a feed of the later events.
     fn events<'py>(&self, py: Python<'py>, events: Subscription) -> PyResult<(Bound<'py, PyAny>, Feed)> {
         let Inner { zero, background, .. } = self.0.get()?;
         let zero = *zero;
@@ -80,7 +80,7 @@ impl Running {
 
 #[pymethods]
 impl Running {
-    /// A future: a member with these settings, its first snapshot, and all its events.
+    /// Starts a node. Returns a future of the node, its first snapshot and a feed of all its events.
     #[staticmethod]
     fn start<'py>(
         py: Python<'py>,
@@ -114,7 +114,7 @@ impl Running {
         Ok((address.ip().to_string(), address.port()))
     }
 
-    /// In a fork, it is not.
+    /// Returns whether the node is running. Always false in a forked child.
     fn is_running(&self) -> bool {
         self.0.get().is_ok_and(|inner| inner.cluster.is_running() && !inner.background.is_stopped())
     }
@@ -132,7 +132,7 @@ impl Running {
         self.attempt(py, |cluster| cluster.set_with(key, value, Lifetime::GracePeriod))
     }
 
-    /// Sets and deletes (`None`) keys in one step, if others have the versions that are expected.
+    /// Atomically applies `changes`, where `None` deletes a key, if the keys in `expected` have the given versions.
     fn write(
         &self,
         py: Python<'_>,
@@ -234,7 +234,7 @@ impl Running {
         Ok(pythonize(py, &self.with(py, Cluster::stats)?)?)
     }
 
-    /// Each seed's address, its state in a word, and why it could not be reached.
+    /// Returns each seed's address, its state, and the reason if it is unreachable.
     fn seeds(&self, py: Python<'_>) -> PyResult<Vec<(String, &'static str, Option<String>)>> {
         let seeds = self.with(py, Cluster::seeds)?;
         let described = seeds.into_iter().map(|seed| {
@@ -269,12 +269,12 @@ impl Running {
         self.with(py, Cluster::certificate_expiry)
     }
 
-    /// A future, since files are read.
+    /// Reloads the certificates. Returns a future, because it reads files.
     fn reload_tls<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
         self.later(py, |cluster| async move { Ok(cluster.reload_tls()?) }, none)
     }
 
-    /// The names of the live members that are cut off.
+    /// Reloads the key file. Returns a future of the names of the live members that a forced reload cuts off.
     fn reload_key<'py>(&self, py: Python<'py>, force: bool) -> PyResult<Bound<'py, PyAny>> {
         let reload = |cluster: Cluster| async move {
             Ok(if force { cluster.force_reload_key() } else { cluster.reload_key().map(|()| Vec::new()) }?)
@@ -282,7 +282,7 @@ impl Running {
         self.later(py, reload, |py, names| names.into_pyobject(py))
     }
 
-    /// The same with the text of a key file.
+    /// Replaces the keys with the key-file text `keys`. Returns the names of the members that `force` cuts off.
     fn set_keys(&self, py: Python<'_>, keys: &str, force: bool) -> PyResult<Vec<String>> {
         self.attempt(py, |cluster| match force {
             true => cluster.force_set_keys(keys.parse()?),
@@ -290,7 +290,7 @@ impl Running {
         })
     }
 
-    /// The address of a member that answered.
+    /// Dials `addresses`, and returns a future of the id of a member that answered.
     fn join<'py>(&self, py: Python<'py>, addresses: Vec<String>) -> PyResult<Bound<'py, PyAny>> {
         let join = |cluster: Cluster| async move { Ok(cluster.join(addresses).await?) };
         self.later(py, join, |py, peer| convert::node_id(py, &peer))
@@ -342,8 +342,8 @@ impl Running {
         self.with(py, Cluster::versions_behind)
     }
 
-    /// One step of a wait for a condition that only Python can check: the first snapshot after the event `sequence`. Of the
-    /// wait's `timeout`, `waited` seconds have passed.
+    /// Returns a future of the first snapshot after the event `sequence`. Python's `wait_for` calls this in a loop,
+    /// with `waited` as the seconds of `timeout` already used.
     fn snapshot_after<'py>(
         &self,
         py: Python<'py>,
@@ -351,7 +351,7 @@ impl Running {
         timeout: f64,
         waited: f64,
     ) -> PyResult<Bound<'py, PyAny>> {
-        // A deadline that has passed gives a negative timeout.
+        // Clamp the timeout, which is negative if the caller computed it from a past deadline.
         let (zero, after) = (self.zero()?, duration("timeout", if timeout < 0.0 { 0.0 } else { timeout })?);
         let left = after.saturating_sub(duration("waited", waited)?);
         let is_newer = move |snapshot: &Snapshot| snapshot.sequence > sequence && !left.is_zero();
@@ -366,12 +366,12 @@ impl Running {
         self.later(py, wait, move |py, snapshot| convert::snapshot(py, zero, &snapshot))
     }
 
-    /// The state now, and the events after it.
+    /// Returns a snapshot and a feed of later events, with key changes filtered by `prefix`.
     fn subscribe<'py>(&self, py: Python<'py>, prefix: String) -> PyResult<(Bound<'py, PyAny>, Feed)> {
         self.events(py, self.with(py, |cluster| cluster.subscribe_prefix(prefix))?)
     }
 
-    /// The members that are added, updated and removed. If `condition` raises an exception, that is the last item.
+    /// Returns a feed of member additions, updates and removals. An exception from `condition` ends the feed.
     fn changes(
         &self,
         py: Python<'_>,
@@ -384,7 +384,7 @@ impl Running {
         let zero = *zero;
         let failure = Arc::new(Mutex::new(None));
         let failed = Arc::clone(&failure);
-        // A feed is polled by its reader, so this never runs on the thread that gossips.
+        // Readers poll the feed, so this closure never takes the GIL on the gossip thread.
         let holds = move |member: &Member| {
             if locked(&failed).is_some() {
                 return false;
@@ -412,7 +412,7 @@ impl Running {
         Ok(Feed::new(items, background))
     }
 
-    /// The live members with their key-values, whenever they change.
+    /// Returns a feed that yields the live members whenever they or their key-values change.
     fn watch_members(&self, py: Python<'_>) -> PyResult<Feed> {
         let Inner { zero, background, .. } = self.0.get()?;
         let zero = *zero;
@@ -422,7 +422,7 @@ impl Running {
         Ok(Feed::new(items, background))
     }
 
-    /// The values of a key at the live members, whenever they change.
+    /// Returns a feed that yields each live member's value for `key` whenever one changes.
     fn watch_key(&self, py: Python<'_>, key: String) -> PyResult<Feed> {
         let watch = self.with(py, |cluster| cluster.watch_key(key))?;
         let items = watch.map(|values: BTreeMap<NodeId, Arc<str>>| -> Item {
@@ -445,7 +445,7 @@ impl Running {
         self.attempt(py, |cluster| cluster.broadcast(body))
     }
 
-    /// The answers to a query.
+    /// Sends a query, and returns a feed of its answers.
     fn query(&self, py: Python<'_>, body: &[u8], timeout: f64) -> PyResult<Feed> {
         let timeout = duration("timeout", timeout)?;
         let answers = self.attempt(py, |cluster| cluster.query(body, timeout))?;
@@ -457,7 +457,7 @@ impl Running {
         Ok(Feed::new(items, &self.0.get()?.background))
     }
 
-    /// The messages to this member.
+    /// Returns a feed of the messages sent to this node.
     fn messages(&self) -> PyResult<Feed> {
         let Inner { cluster, background, .. } = self.0.get()?;
         let items = stream::unfold(cluster.clone(), |cluster| async {
@@ -476,7 +476,7 @@ impl Running {
         self.attempt(py, |cluster| cluster.answer(query, body))
     }
 
-    /// Says goodbye and stops. How many members were told, and whether it gave up on others.
+    /// Leaves the cluster. Returns a future of the number of members notified, and whether notifying timed out.
     fn leave<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
         let leave = |cluster: Cluster| async move { Ok(cluster.leave().await) };
         self.later(py, leave, |py, report| Ok((report.notified, report.timed_out).into_pyobject(py)?.into_any()))
@@ -490,14 +490,14 @@ impl Running {
         self.later(py, shutdown, none)
     }
 
-    /// Ends the threads soon. In a fork there are none.
+    /// Signals the node's threads to end, without waiting. Does nothing in a forked child.
     fn stop(&self) {
         if let Ok(inner) = self.0.get() {
             inner.background.stop();
         }
     }
 
-    /// The same, and waits for it: for the end of the interpreter.
+    /// Stops the node's threads, and waits until they no longer use the interpreter. Called at interpreter exit.
     fn end(&self, py: Python<'_>) {
         if let Ok(inner) = self.0.get() {
             inner.background.end(py);

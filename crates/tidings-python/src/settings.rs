@@ -1,4 +1,4 @@
-//! Settings as Python gives them: a dictionary, with times in seconds.
+//! Parses settings from a Python dictionary, with times in seconds.
 
 use std::mem;
 use std::path::PathBuf;
@@ -14,7 +14,7 @@ use tidings_tokio::{Address, Config, Tls, Transport};
 use crate::error::Error;
 use crate::{Builder, Cluster};
 
-/// All that a member is started with, named as the library's builder names it.
+/// A node's startup settings, named after the methods of the library's builder.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Settings {
@@ -56,7 +56,7 @@ struct TlsFiles {
     server_auth_only: bool,
 }
 
-/// Reads `given`. The error names what is wrong in it.
+/// Deserializes a Python object. Fails with a `SettingError` that names the invalid field.
 pub(crate) fn read<T: DeserializeOwned>(given: &Bound<'_, PyAny>) -> PyResult<T> {
     let mut reader = Depythonizer::from_object(given);
     serde_path_to_error::deserialize(&mut reader).map_err(|error| {
@@ -67,7 +67,7 @@ pub(crate) fn read<T: DeserializeOwned>(given: &Bound<'_, PyAny>) -> PyResult<T>
     })
 }
 
-/// The protocol's settings: those of a preset, and what is `given` instead.
+/// Builds the protocol configuration from `preset` and the overrides in `given`.
 pub(crate) fn protocol(py: Python<'_>, preset: &str, given: &Bound<'_, PyDict>) -> PyResult<Config> {
     let default: Config = depythonize(&PyDict::new(py))?;
     let preset = match preset {
@@ -86,7 +86,7 @@ pub(crate) fn protocol(py: Python<'_>, preset: &str, given: &Bound<'_, PyDict>) 
         }
     }
     let all = pythonize(py, &preset)?.cast_into::<PyDict>()?;
-    // It has none yet, and that cannot be read.
+    // The placeholder node id would not deserialize.
     all.del_item("node_id")?;
     merge(&all, given)?;
     read(&all)
@@ -102,12 +102,12 @@ fn merge(into: &Bound<'_, PyDict>, from: &Bound<'_, PyDict>) -> PyResult<()> {
     Ok(())
 }
 
-/// The builder of a member with these settings.
+/// Creates a node builder from the Python settings, the preset and the protocol overrides in `given`.
 pub(crate) fn builder(settings: &Bound<'_, PyDict>, preset: &str, given: &Bound<'_, PyDict>) -> PyResult<Builder> {
     Ok(read::<Settings>(settings)?.builder(protocol(settings.py(), preset, given)?)?)
 }
 
-/// Fails as the start of a member with these settings would.
+/// Validates the settings as a start would, without opening a socket.
 #[pyfunction]
 pub(crate) fn check(settings: &Bound<'_, PyDict>, preset: &str, protocol: &Bound<'_, PyDict>) -> PyResult<()> {
     let builder = builder(settings, preset, protocol)?;
@@ -150,7 +150,7 @@ fn transport(name: &str) -> Result<Transport, Error> {
     found.ok_or_else(|| Error::setting(format!("transport is {name:?}; allowed: \"auto\", \"tcp\", \"udp\"")))
 }
 
-/// Calls a setter if there is a value for it.
+/// Applies `setter` to the builder if `value` is set.
 fn set<T>(builder: Builder, value: Option<T>, setter: impl FnOnce(Builder, T) -> Builder) -> Builder {
     match value {
         Some(value) => setter(builder, value),
@@ -168,7 +168,7 @@ impl From<TlsFiles> for Tls {
     }
 }
 
-/// `seconds` as a duration; an infinite number of them is the longest there is.
+/// Converts the setting `name` from seconds to a duration. Infinity becomes `Duration::MAX`.
 pub(crate) fn duration(name: &str, seconds: f64) -> Result<Duration, Error> {
     if seconds == f64::INFINITY {
         return Ok(Duration::MAX);

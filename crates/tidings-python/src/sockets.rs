@@ -14,7 +14,8 @@ use tokio::net::{TcpListener, UdpSocket};
 
 use crate::fork::{Listed, listed};
 
-/// Forwards all that [`Tokio`] implements. A connection is listed once it is established; until then, it holds no gossip port.
+/// A runtime that delegates to [`Tokio`] and registers each socket to be closed in forked children. A connection is
+/// registered only once it is established, since it holds no gossip port before that.
 pub(crate) struct ClosedInForks;
 
 impl Runtime for ClosedInForks {
@@ -45,10 +46,10 @@ impl Runtime for ClosedInForks {
         Ok(listed(async { Ok((Tokio::connect_from(source, address).await?, ())) }).await?.0)
     }
 
-    /// The socket that `Tokio` binds does not show its descriptor.
+    /// Binds the socket directly, because the one that `Tokio` returns hides its descriptor.
     async fn bind_datagrams(address: SocketAddr) -> io::Result<Box<dyn DatagramSocket>> {
         let (socket, ()) = listed(async { Ok((UdpSocket::bind(address).await?, ())) }).await?;
-        // Until tokio has seen that the socket is ready, it sends nothing without waiting.
+        // `try_send_to` fails until tokio has seen the socket become writable.
         socket.writable().await?;
         Ok(Box::new(socket))
     }

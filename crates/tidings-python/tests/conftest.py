@@ -1,4 +1,4 @@
-"""Clusters on this machine, for all tests."""
+"""Fixtures and helpers shared by all tests."""
 
 import asyncio
 import itertools
@@ -21,7 +21,7 @@ from tidings import blocking
 
 P = ParamSpec("P")
 
-# Only a test that fails waits for so long.
+# The timeout of all waits. Only a failing test reaches it.
 PATIENCE = 60.0
 
 
@@ -46,7 +46,7 @@ async def until(condition: Callable[[], object], what: str = "") -> None:
 
 
 def eventually(condition: Callable[[], object], what: str) -> None:
-    """The same without asyncio."""
+    """Blocks until the condition holds."""
     end = time.monotonic() + PATIENCE
     while not condition():
         assert time.monotonic() < end, f"{what} did not happen"
@@ -57,16 +57,16 @@ async def patiently(awaitable: Awaitable[object]) -> None:
     await asyncio.wait_for(awaitable, PATIENCE)
 
 
-# Below those from which the system gives outgoing connections theirs.
+# Start below the ephemeral range, from which the system picks ports for outgoing connections.
 _ports = itertools.count(random.randrange(12_000, 30_000))
 
 
 def free_port() -> int:
-    """A port that nobody has, and that no connection will get."""
+    """Returns an unused port outside the ephemeral range."""
     for port in _ports:
         with suppress(OSError), socket.create_server(("127.0.0.1", port)):
             return port
-    raise AssertionError("there are no ports")
+    raise AssertionError("no free port found")
 
 
 def address_of(cluster: blocking.Cluster) -> str:
@@ -78,7 +78,7 @@ Program = Callable[[str], subprocess.Popen[str]]
 
 @pytest.fixture
 def program() -> Iterator[Program]:
-    """Starts Python programs. They and their children end with the test."""
+    """Yields a function that runs Python source in a subprocess. Kills each process group after the test."""
     started: list[subprocess.Popen[str]] = []
 
     def start(text: str) -> subprocess.Popen[str]:
@@ -102,7 +102,7 @@ class Authority:
         self._authority.cert_pem.write_to_path(self.certificate)
 
     def issue(self, name: str) -> tuple[Path, Path]:
-        """A certificate for this host name, and its key."""
+        """Issues a certificate for the host `name`, and returns the paths of the certificate and its key."""
         issued = self._authority.issue_cert(name)
         certificate, key = self._folder / f"{name}.pem", self._folder / f"{name}.key"
         certificate.write_bytes(b"".join(blob.bytes() for blob in issued.cert_chain_pems))

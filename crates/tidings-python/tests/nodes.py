@@ -1,4 +1,4 @@
-"""Nodes of aiocluster, and of this package in its place."""
+"""Helpers that create nodes with either aiocluster or `tidings.aiocluster`."""
 
 import importlib
 from typing import Any
@@ -9,7 +9,7 @@ LIBRARIES = ["aiocluster", "tidings.aiocluster"]
 
 
 class Library:
-    """One of the two, with nodes that find each other quickly, and miss each other only after seconds."""
+    """Creates fast-gossiping nodes with one of the two libraries."""
 
     def __init__(self, name: str) -> None:
         self.module: Any = importlib.import_module(name)
@@ -28,7 +28,7 @@ class Library:
 
 
 class Heard:
-    """Hooks that remember what they were told."""
+    """Registers hooks on a cluster and records their calls."""
 
     def __init__(self, cluster: Any) -> None:
         self.joined: list[str] = []

@@ -1,4 +1,4 @@
-"""What programs for aiocluster rely on. Each test runs with the real library, and with this one in its place."""
+"""Compatibility tests. Each runs against both the real aiocluster and `tidings.aiocluster`."""
 
 import asyncio
 import copy
@@ -27,12 +27,12 @@ def library(request: pytest.FixtureRequest) -> Library:
 
 @pytest.fixture(params=LIBRARIES)
 def other(request: pytest.FixtureRequest) -> Library:
-    """That of a second node."""
+    """The library of a test's second node."""
     return Library(request.param)
 
 
 def knows_all(cluster: Any, names: list[str]) -> bool:
-    """Whether all are live, and their keys `is` have come."""
+    """Returns whether `cluster` sees exactly `names` as live, and has received each one's key `is`."""
     live = sorted(node.name for node in cluster.live_nodes())
     return live == names and all(value_at(cluster, name, "is") == name for name in names)
 
@@ -256,7 +256,7 @@ async def test_nodes_of_both_libraries_meet_and_miss_each_other(library: Library
     def quick(each: Library) -> dict[str, Any]:
         return {"failure_detector": each.module.FailureDetectorConfig(initial_interval=timedelta(seconds=0.3))}
 
-    # A busy machine may keep one silent for so long that it is missed before its end, too.
+    # On a busy machine a node may be declared dead early, so the assertions tolerate extra joins and leaves.
     first = library.cluster("first", **quick(library))
     second = other.cluster("second", first, **quick(other))
     heard, heard_there = Heard(first), Heard(second)
@@ -277,7 +277,7 @@ async def test_nodes_of_both_libraries_meet_and_miss_each_other(library: Library
         assert [node.name for node in first.dead_nodes()] == ["second"]
     assert ("second", "colour", None, "green") in heard.changed
     own = [change[1:] for change in heard.changed if change[0] == "first"]
-    # The real library forgets to tell of deletions.
+    # The real library does not call hooks for deletions.
     assert own == [("size", None, "1"), ("size", "1", "2")] + ([] if library.is_real else [("size", "2", "")])
     assert ("first", "size", "2") in [(node, key, new) for node, key, _, new in heard_there.changed]
 

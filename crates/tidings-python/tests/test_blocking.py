@@ -1,4 +1,4 @@
-"""The handle for programs without asyncio."""
+"""Tests of `tidings.blocking.Cluster`."""
 
 import gc
 import signal

@@ -1,4 +1,4 @@
-"""The package's own interface."""
+"""Tests of the async `tidings.Cluster`."""
 
 import asyncio
 import importlib.metadata
@@ -181,7 +181,7 @@ async def test_messages() -> None:
         seen: set[tuple[str, str, str]] = set()
         service = asyncio.create_task(serve())
         await patiently(one.send(two.id, "to you"))
-        # These may get lost, above all where the machine is busy.
+        # Retry, because broadcasts and queries can be lost, especially on a busy machine.
         async with asyncio.timeout(PATIENCE):
             while ("broadcast", "one", "to all") not in seen:
                 one.broadcast(b"to all")
@@ -238,7 +238,7 @@ async def test_values_of_members() -> None:
         assert one.snapshot().with_value("port", 8081) == ()
         assert one.snapshot().get(two.id) is not None
         assert (member.get_json("shards"), two.get_json("shards"), two.get_json("none")) == ([1, 2], [1, 2], None)
-        with pytest.raises(ValueError, match="'role' at 'two' is no JSON"):
+        with pytest.raises(ValueError, match="'role' at 'two' is not valid JSON"):
             member.get_json("role")
         change = await anext(one.changes(lambda member: "role" in member))
         assert (change.kind, change.member.id) == ("added", two.id)
@@ -278,7 +278,7 @@ async def test_seeds_as_programs_have_them() -> None:
             assert len(two.seeds()) == 2
     async with Cluster("three", listen="0.0.0.0:0", advertise="network:127.0.0.0/8") as three:
         assert three.id.gossip_advertise_addr[0] == "127.0.0.1"
-    # Without the feature for SRV records, this is refused.
+    # This check fails if the wheel was built without the feature `dnssrv`.
     Cluster("four", seeds=["dnssrv+_gossip._tcp.nodes.test"]).check()
 
 
@@ -325,7 +325,7 @@ async def test_keys_from_memory_can_be_changed() -> None:
 
 
 def takes(node: Cluster, keys: list[str | bytes]) -> bool:
-    """A node refuses a step until it has heard that the others have taken the one before."""
+    """Tries a key rotation step. The node refuses it until it knows that its peers have taken the previous step."""
     with suppress(SettingError):
         return node.set_keys(keys) == []
     return False

@@ -1,4 +1,4 @@
-"""Where this package differs from aiocluster on purpose: it loses nothing, and says what is wrong."""
+"""Tests of the deliberate differences from aiocluster, such as complete replication and stricter validation."""
 
 import asyncio
 import dataclasses
@@ -66,7 +66,7 @@ async def test_no_key_is_lost_however_many_there_are() -> None:
         await until(lambda: len(heard.changed) == len(pairs), "the keys' arrival")
         [state] = [state for node, state in second.snapshot().node_states.items() if node.name == "first"]
         assert {key: held.value for key, held in state.key_values.items()} == pairs
-        # A snapshot stays as it is.
+        # A later deletion does not change the snapshot.
         first.delete("key-0")
         await until(lambda: value_at(second, "first", "key-0") is None)
         assert state.get("key-0").value == "x" * 50
@@ -96,7 +96,7 @@ async def test_hooks_know_who_is_there_after_a_blocked_event_loop() -> None:
     async with first, second:
         await until(lambda: heard.joined == ["second"], "joining")
         before = told()
-        # The event loop is blocked while a node joins, and until more has happened than is kept.
+        # Block the event loop while a node joins, and until the event buffer overflows.
         second.set("first", "")
         block(lambda: value_at(first, "second", "first") is not None)
         thread = threading.Thread(target=asyncio.run, args=(run_third(),))
@@ -106,7 +106,7 @@ async def test_hooks_know_who_is_there_after_a_blocked_event_loop() -> None:
             second.set(str(key), "")
         block(lambda: value_at(first, "second", "1099") is not None)
         try:
-            # All is called or counted. The joining was lost and found out, so it counts twice.
+            # Each event is queued or dropped. The join counts twice: it was dropped, then recovered from a snapshot.
             await until(lambda: told() - before == 1_103, "the rest")
             assert heard.joined == ["second", "third"]
             assert first.hook_stats().dropped > 0

@@ -1,4 +1,4 @@
-"""The examples, as their users run them."""
+"""Runs the example programs."""
 
 import asyncio
 import runpy

@@ -1,4 +1,4 @@
-"""A forked child gives up its parent's sockets, and disturbs nothing."""
+"""Tests that a forked child closes its parent's sockets without disturbing the parent."""
 
 import errno
 import socket
@@ -48,7 +48,7 @@ with tidings.blocking.Cluster("two", preset="local", listen="127.0.0.1:{port}", 
 
 @pytest.mark.parametrize("transport", ["tcp", "udp"])
 def test_the_parent_goes_on_gossiping(transport: str, program: Program) -> None:
-    """The children end as programs do, with every destructor and exit handler."""
+    """The children exit normally, so all their destructors and exit handlers run."""
     parent = program(f"""
 import gc, os, sys
 from tidings.blocking import Cluster

@@ -1,4 +1,4 @@
-"""The Python that the package's pages show."""
+"""Type-checks and runs the Python code in the README and docs/python.md."""
 
 import re
 import subprocess
@@ -23,7 +23,7 @@ def test_the_programs_of_pages(tmp_path: Path) -> None:
     programs = []
     for page in PAGES:
         for number, text in enumerate(re.findall("```python\n(.*?)```", page.read_text(), re.DOTALL)):
-            # A block that names its file is a recipe, for which `recipes` has the servers and the tests.
+            # A block that starts with a file name is a recipe, which `recipes/test_recipes.py` tests.
             if re.match(r"# \S+\.py\n", text):
                 continue
             programs.append(tmp_path / f"{page.stem.lower()}_{number}.py")

@@ -1,4 +1,4 @@
-"""What Rust has and Python lacks, each with the reason. The crates' `api.txt` files say what Rust has."""
+"""Compares the Python API with the crates' `api.txt` files. Each Rust item that Python lacks needs a reason."""
 
 import dataclasses
 import inspect

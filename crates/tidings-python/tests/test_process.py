@@ -1,4 +1,4 @@
-"""What a member does to the process that it lives in."""
+"""Tests how a node interacts with its process: threads, the GIL, forks, signals and exit."""
 
 import asyncio
 import ctypes
@@ -17,7 +17,7 @@ from tidings import Cluster, aiocluster
 
 
 def threads() -> list[str]:
-    """The names of this package's threads."""
+    """Returns the names of this package's threads."""
     names = []
     for thread in Path("/proc/self/task").iterdir():
         with suppress(FileNotFoundError, ProcessLookupError):
@@ -71,15 +71,15 @@ async def test_gossip_goes_on_while_python_is_busy() -> None:
         for seconds in (0.8, 1.6, 3.2, 6.4, 12.8):
             one.set("brief", "", lifetime=0.1)
             assert (await anext(events)).kind == "key-changed"
-            # Python is to hear of its end, too.
+            # Keep a reader waiting, so that the key's expiry has to notify Python during the sleep.
             reader = asyncio.ensure_future(anext(events))
             await asyncio.sleep(0)
             before = one.stats()["core"]["rounds"]
-            # This keeps the interpreter's lock.
+            # A call through `PyDLL` holds the GIL.
             ctypes.PyDLL(None).usleep(int(seconds * 1e6))
             rounds = one.stats()["core"]["rounds"] - before
             assert (await reader).kind == "key-deleted"
-            # It takes more than one try only where others leave too little of the processor.
+            # Longer sleeps are needed only on a busy machine.
             if rounds >= 3:
                 return
         raise AssertionError("no gossip while Python is busy")
@@ -155,7 +155,7 @@ def test_ctrl_c_says_goodbye() -> None:
     program = """
 import asyncio, signal, sys, tidings
 
-# Whoever is started in the background ignores it.
+# Background processes inherit an ignored SIGINT, so restore the handler.
 signal.signal(signal.SIGINT, signal.default_int_handler)
 
 async def main():

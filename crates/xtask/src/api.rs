@@ -1,11 +1,11 @@
-//! Lists a crate's public API, as its `api.txt` holds it.
+//! Lists a crate's public API in the format of its `api.txt`.
 
 use std::io::Write as _;
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
 
-/// Prints the items in `json`, which rustdoc has written, without the implementations that the compiler adds.
+/// Prints the public items in rustdoc's JSON file `json`, without blanket, auto-trait and derived implementations.
 ///
 /// # Errors
 /// Returns an error if the file is missing, or has a format that the crate public-api does not know.

@@ -8,7 +8,7 @@ use clap::Parser;
 #[derive(Parser)]
 #[command(about, bin_name = "cargo xtask")]
 enum Tool {
-    /// List the public API in a JSON file of rustdoc; `.ci/run api` does that for each library
+    /// List the public API in a rustdoc JSON file; `.ci/run api` does this for each library
     Api { json: PathBuf },
     /// Write the core's protobuf types from proto/tidings.proto
     #[cfg(feature = "codegen")]
@@ -16,7 +16,7 @@ enum Tool {
     /// Plant bugs in the core, and list those that the tests miss
     #[cfg(unix)]
     Mutants(xtask::mutants::Args),
-    /// Unpack or build what was released
+    /// Unpack or build the released versions
     #[command(subcommand)]
     Released(xtask::released::Command),
     /// Build the documentation's site, and check links and commands

@@ -1,4 +1,4 @@
-//! Prints where the released versions are, for scripts that compare with them.
+//! Unpacks or builds the released versions and prints their paths, for compatibility scripts.
 
 use std::io::Write as _;
 
@@ -6,16 +6,16 @@ use anyhow::Result;
 use clap::Subcommand;
 use tidings_harness::Release;
 
-/// Which part of the releases is wanted.
+/// The part of each release to prepare.
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Write the files of each released commit to the build folder, and print the paths
     Source,
-    /// Build the programs of each there, and print the paths of the agents
+    /// Build each released commit in the build folder, and print the paths of the agent binaries
     Program,
 }
 
-/// Runs the command. Fails if the clone lacks a released commit, or if that does not build.
+/// Runs the command. Fails if a released commit is missing from the clone or does not build.
 pub fn run(command: &Command) -> Result<()> {
     for release in Release::all() {
         let path = match command {

@@ -67,7 +67,7 @@ async fn client() -> Result<(), BoxError> {
     Ok(())
 }
 
-/// Makes calls until a hundred in a row succeed, and are answered by exactly the `expected` servers.
+/// Makes calls until a hundred in a row succeed and are answered by exactly the `expected` servers.
 async fn follow(
     what: &str,
     expected: &[&str],
@@ -91,7 +91,7 @@ async fn follow(
     Err(format!("{what}: the calls do not go to {expected:?}").into())
 }
 
-/// Answers with its name.
+/// A greeter that replies with its server's name.
 struct Named(String);
 
 #[tonic::async_trait]
@@ -101,7 +101,7 @@ impl Greeter for Named {
     }
 }
 
-/// Serves until its standard input closes.
+/// Runs a server until its standard input closes, then drains it and leaves the cluster.
 async fn server(name: &str, seed: &str) -> Result<(), BoxError> {
     let incoming = TcpIncoming::bind(([127, 0, 0, 1], 0).into())?.with_nodelay(Some(true));
     let builder = Cluster::builder(name).cluster_id("balanced").seed(seed);

@@ -53,7 +53,7 @@ async fn client(seeds: &[String]) -> Result<(), BoxError> {
     Ok(())
 }
 
-/// Completes at Ctrl-C or SIGTERM.
+/// Returns a future that completes on Ctrl-C or SIGTERM.
 fn asked_to_stop() -> io::Result<impl Future<Output = ()>> {
     #[cfg(unix)]
     let mut terminate = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())?;

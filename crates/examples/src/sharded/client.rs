@@ -17,17 +17,17 @@ use super::{ADDRESS, DRAINING};
 const REPLICAS: usize = 2;
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Makes a channel without waiting: `Endpoint::connect_lazy`, or its equal on a simulated network.
+/// Creates a channel lazily: `Endpoint::connect_lazy`, or its equivalent on a simulated network.
 pub type Connect = fn(&Endpoint) -> Channel;
 
-/// The servers at one moment.
+/// A snapshot of the cluster, with a gRPC client for each server that accepts calls.
 pub(super) struct Servers {
     snapshot: Snapshot,
     pub(super) by_name: BTreeMap<String, StoreClient<Channel>>,
 }
 
 impl Servers {
-    /// Follows the cluster until its node stops.
+    /// Spawns a task that publishes the current servers on every change, until the node stops.
     pub(super) fn watch<R: Runtime>(cluster: &Cluster<R>, connect: Connect) -> watch::Receiver<Arc<Servers>> {
         let (cluster, mut by_name) = (cluster.clone(), BTreeMap::new());
         let (sender, servers) =
@@ -75,7 +75,7 @@ async fn in_time<T>(call: impl Future<Output = tonic::Result<tonic::Response<T>>
     Ok(answer?.into_inner())
 }
 
-/// A client of the store. It does not repeat calls that fail.
+/// A client of the store. It does not retry failed calls.
 #[derive(Clone)]
 pub struct Client {
     servers: watch::Receiver<Arc<Servers>>,
@@ -83,17 +83,17 @@ pub struct Client {
 }
 
 impl Client {
-    /// A client for the servers in this cluster.
+    /// Creates a client for the servers in `cluster`.
     pub fn new<R: Runtime>(cluster: &Cluster<R>, connect: Connect) -> Client {
         Client { servers: Servers::watch(cluster, connect), clock: R::wall_clock }
     }
 
-    /// Waits until exactly this many servers take calls, or the node has stopped.
+    /// Waits until exactly `count` servers accept calls, or the node has stopped.
     pub async fn wait_for_servers(&self, count: usize) {
         let _ = self.servers.clone().wait_for(|servers| servers.by_name.len() == count).await;
     }
 
-    /// Stores a value on all owners of its key. After an error, some of them may have it.
+    /// Stores a value on all owners of its key. After an error, some owners may still have stored it.
     pub async fn put(&self, key: &str, value: &str) -> Result<(), Status> {
         let micros = (self.clock)().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros();
         let entry = Entry { key: key.into(), version: micros.try_into().unwrap_or(u64::MAX), value: value.into() };
@@ -102,7 +102,7 @@ impl Client {
         try_join_all(calls).await.map(drop)
     }
 
-    /// Reads from all owners, since a new one may not have the key yet.
+    /// Returns the newest value among all owners, since a new owner may not have the key yet.
     pub async fn get(&self, key: &str) -> Result<Option<String>, Status> {
         let servers = Arc::clone(&self.servers.borrow());
         let entries = try_join_all(servers.owners(key)?.into_iter().map(|owner| servers.get(owner, key))).await?;

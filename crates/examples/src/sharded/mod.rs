@@ -14,7 +14,7 @@ pub use server::serve;
 
 /// The key in which a server publishes the address of its gRPC port.
 const ADDRESS: &str = "grpc";
-/// The key that a server sets when it wants no more calls.
+/// The key that a draining server sets, so that it gets no more calls.
 const DRAINING: &str = "draining";
 
 #[allow(unreachable_pub, missing_docs, unused_qualifications, clippy::all, reason = "generated")]

@@ -1,4 +1,4 @@
-//! Stores keys, passes them on to their owners, and drains before it leaves.
+//! The store's server. It holds keys, copies them to their owners, and drains before it leaves.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -25,7 +25,7 @@ const BATCH: usize = 500;
 const PAUSE: Duration = Duration::from_millis(100);
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Serves the `incoming` connections, which others make to `address`. When `stop` completes, drains and leaves.
+/// Serves `incoming` and publishes `address` for clients. When `stop` completes, drains and leaves the cluster.
 pub async fn serve<R: Runtime>(
     cluster: Cluster<R>,
     address: String,
@@ -67,7 +67,7 @@ struct Shard(Arc<Mutex<Keys>>);
 #[derive(Default)]
 struct Keys {
     entries: BTreeMap<String, Entry>,
-    /// The keys that an owner may lack.
+    /// The keys that still have to be copied to their owners.
     unsent: BTreeSet<String>,
 }
 
@@ -85,7 +85,7 @@ impl Shard {
 
 #[tonic::async_trait]
 impl Store for Shard {
-    /// Accepts any key: the caller may know of a change before this server does, or after it.
+    /// Accepts keys that this server does not own, because the caller's view of the cluster may be newer or older.
     async fn put(&self, request: Request<Entries>) -> Result<Response<()>, Status> {
         let mut keys = self.lock();
         for entry in request.into_inner().entries {

@@ -26,7 +26,7 @@ async fn get(host: &str, path: &str) -> turmoil::Result<Value> {
     Ok(serde_json::from_str(response.split_once("\r\n\r\n").ok_or("no body")?.1)?)
 }
 
-/// One field of each object in a list.
+/// Collects `field` from each object of a JSON array.
 fn column(list: &Value, field: &str) -> Value {
     list.as_array().unwrap().iter().map(|row| row[field].clone()).collect()
 }

@@ -1,4 +1,4 @@
-//! Calls that keep the sharded store busy, and a record of what it has promised.
+//! A load generator for the sharded store, which records acknowledged writes and failed calls.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -10,14 +10,14 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
-/// Written once, before any fault, so that no later write can hide a loss.
+/// The number of keys that are written only once, before any fault, so that a later write cannot hide their loss.
 const OLD_KEYS: usize = 400;
 const WORKERS: usize = 4;
 
 #[derive(Default)]
 pub(crate) struct Record {
     pub(crate) calls: usize,
-    /// When each failed call ended, and why. A stale read counts too.
+    /// The end time and error of each failed call. A stale read counts as a failure.
     pub(crate) failures: Vec<(Instant, String)>,
     stored: BTreeMap<String, String>,
 }
@@ -51,7 +51,7 @@ impl Load {
         Load { client: client.clone(), record, running, workers }
     }
 
-    /// Stops the calls, and fails unless the store has the last value of every key.
+    /// Stops the load, and asserts that the store holds the last acknowledged value of every key.
     pub(crate) async fn finish(self) -> Record {
         drop(self.running);
         join_all(self.workers).await.into_iter().for_each(Result::unwrap);

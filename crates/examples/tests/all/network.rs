@@ -12,7 +12,7 @@ use tonic::transport::server::Connected;
 use tonic::transport::{Channel, Endpoint, Uri};
 use turmoil::net::{TcpListener, TcpStream};
 
-/// A channel of tonic.
+/// Creates a lazy tonic channel that connects through turmoil.
 pub(crate) fn connect(endpoint: &Endpoint) -> Channel {
     endpoint.connect_with_connector_lazy(tower::service_fn(|uri: Uri| async move {
         let address = uri.authority().map(ToString::to_string).unwrap_or_default();
@@ -27,7 +27,7 @@ impl Listener {
         TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await.map(Listener)
     }
 
-    /// The connections for a server of tonic.
+    /// Converts the listener to the stream of connections that a tonic server takes.
     pub(crate) fn incoming(self) -> impl Stream<Item = io::Result<Accepted>> {
         stream::unfold(self.0, async |listener| {
             Some((listener.accept().await.map(|(stream, _)| Accepted(stream)), listener))

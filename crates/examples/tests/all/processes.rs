@@ -15,9 +15,9 @@ use crate::load::Load;
 
 const SERVERS: [&str; 4] = ["a", "b", "c", "d"];
 const PATIENCE: Duration = Duration::from_secs(60);
-/// Enough for the servers to pass on their keys.
+/// Time allowed for the servers to copy their keys to new owners.
 const SETTLE: Duration = Duration::from_secs(2);
-/// A kill is detected quickly only once a member's watcher has connected to it, which takes some rounds after a start.
+/// Time allowed for a peer to open its watch connection to a new member. Only then is a kill detected quickly.
 const UNTIL_WATCHED: Duration = Duration::from_secs(8);
 const RECOVERY: Duration = Duration::from_secs(3);
 
@@ -46,7 +46,7 @@ async fn the_store_survives_a_rolling_restart_without_a_failed_call_and_kills_wi
     let mut servers = SERVERS.map(|name| start(name, &cluster));
     serving(4).await;
 
-    // A busy machine needs several rounds for this many calls.
+    // On a busy machine, it takes several rolling restarts to reach 1,000 calls.
     let mut calls = 0;
     while calls <= 1_000 {
         let load = Load::start(&client).await;

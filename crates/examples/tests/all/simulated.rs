@@ -15,15 +15,15 @@ use crate::network::{Listener, connect};
 
 const SERVERS: [&str; 4] = ["a", "b", "c", "d"];
 const SEEDS: [&str; 2] = ["a:7000", "b:7000"];
-/// Enough for the servers to pass on their keys.
+/// Time allowed for the servers to copy their keys to new owners.
 const SETTLE: Duration = Duration::from_secs(2);
 
-/// Lets the test's client do what turmoil allows only between steps.
+/// Lets the test's client request drains, crashes and restarts. turmoil allows the latter two only between steps.
 #[derive(Clone, Default)]
 struct Control {
     stops: Rc<RefCell<BTreeMap<&'static str, oneshot::Sender<()>>>>,
     crashes: Rc<RefCell<Vec<&'static str>>>,
-    /// These hosts start again once their server has ended.
+    /// The hosts to restart once their server has exited.
     restarts: Rc<RefCell<Vec<&'static str>>>,
 }
 
@@ -39,7 +39,7 @@ async fn server(name: &'static str, stop: oneshot::Receiver<()>) -> turmoil::Res
     sharded::serve(cluster, format!("{name}:50051"), incoming, connect, stop).await.map_err(|error| error as _)
 }
 
-/// Runs the servers, and `test` on a client that has found them.
+/// Starts the servers, then runs `test` with a client that has discovered all of them.
 fn run(test: impl AsyncFnOnce(Client, Control) + 'static) {
     let seed = std::env::var("SEED").map_or(1, |seed| seed.parse().expect("SEED is a number"));
     let mut builder = tidings_turmoil::simulation(seed);
@@ -97,7 +97,7 @@ fn no_key_is_lost_when_both_of_its_owners_drain_at_once() {
 
 #[test]
 fn calls_recover_from_each_crash_and_the_keys_get_a_second_copy_again() {
-    // A crashed host of turmoil is silent, so its death takes longer to detect than that of a killed process.
+    // A crashed turmoil host drops packets instead of refusing them, so detection is slower than for a killed process.
     const RECOVERY: Duration = Duration::from_secs(8);
     run(async |client, control| {
         let (load, mut crashes) = (Load::start(&client).await, Vec::new());

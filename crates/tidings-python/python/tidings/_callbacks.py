@@ -1,4 +1,4 @@
-"""Finds out which callbacks each event is for."""
+"""Maps events to the callbacks that handle them."""
 
 import asyncio
 import logging
@@ -26,10 +26,10 @@ class Callback:
 
 
 class Calls(Derived[Event]):
-    """The calls that are due, event by event. It has no queue of its own, so the node knows how far it has read."""
+    """Yields the callback calls for each event. It does not buffer, so the node can see how far behind it is."""
 
     def __init__(self, callbacks: list[Callback], running: Running, snapshot: Snapshot, events: Feed[Event]) -> None:
-        """`callbacks` may grow. Call `wake` then."""
+        """The caller may append to `callbacks` later, and must then call `wake`."""
         super().__init__(events)
         self._given = callbacks
         self._callbacks: list[Callback] = []
@@ -37,7 +37,7 @@ class Calls(Derived[Event]):
         self._presence = Presence()
         self._presence.compare(snapshot)
         self.caller: object = None
-        """The thread or task that makes the calls."""
+        """The thread or task that runs the callbacks."""
 
     def wake(self) -> None:
         self._feed.wake()
@@ -48,7 +48,7 @@ class Calls(Derived[Event]):
         except LaggedError as error:
             _logger.warning("callbacks are too slow, and %d events were lost; raise event_buffer", error.lost)
             return self._adopt() + self._of_steps(self._presence.compare(self._running.snapshot()))
-        # Only now, so that a callback gets every event that happened after it was added.
+        # Adopt new callbacks after taking the event, so that none misses an event that followed its registration.
         calls = self._adopt()
         if event is None:
             return calls or None
@@ -59,7 +59,7 @@ class Calls(Derived[Event]):
         return calls + [(each.function, (event.node, event.key, old, event.value)) for each in wanting]
 
     def _adopt(self) -> list[Call]:
-        """Takes on the new callbacks. Those for joins hear of the nodes that are there."""
+        """Activates newly registered callbacks. Each join callback gets a call for every node that is already live."""
         new = self._given[len(self._callbacks) :]
         self._callbacks += new
         return [(each.function, (node,)) for each in new if each.kind == "join" for node in self._presence.live]
@@ -70,7 +70,7 @@ class Calls(Derived[Event]):
 
 @contextmanager
 def logged(function: object, task: "asyncio.Task[None] | None" = None) -> Iterator[None]:
-    """Logs what a callback raises. A cancellation is passed on only if it is that of `task`."""
+    """Logs and swallows a callback's exception. A cancellation propagates only if `task` itself is cancelled."""
     try:
         yield
     except (Exception, asyncio.CancelledError) as error:

@@ -28,7 +28,7 @@ class Cluster(Handle):
         await cluster.wait_for_members(3, timeout=30)
     ```
 
-    It gossips on a thread of its own, which the program's work does not delay. Calls that are not async read and write
+    The node gossips on its own thread, so a busy program does not delay it. Calls that are not async read and write
     this node's memory, and return at once. Times are seconds or `timedelta`s, addresses `"host:port"` or pairs.
     Callbacks run in a task of the event loop that started the node, and may be async.
     """
@@ -40,7 +40,7 @@ class Cluster(Handle):
         self._caller: Future[None] | None = None
 
     async def start(self) -> Self:
-        """Starts the node, also after it has left. `async with` does the same, and leaves at the end."""
+        """Starts the node, or restarts it after it has left. `async with` calls this on entry, and `leave` on exit."""
         async with self._starting:
             if not self.is_running:
                 running, snapshot, events = await awaited(self._start())
@@ -57,16 +57,16 @@ class Cluster(Handle):
         await self.leave()
 
     async def leave(self) -> LeaveReport:
-        """Tells the others, and stops. They see at once that this node has left."""
+        """Notifies the other members and stops the node. They see it as left, not as dead."""
         left = await self._end(Running.leave)
         return LeaveReport(0, timed_out=False) if left is None else LeaveReport(*left)
 
     async def shutdown(self) -> None:
-        """Stops without a word, as a crash would. The others notice it some seconds later."""
+        """Stops the node without notifying peers, as in a crash. They declare it dead a few seconds later."""
         await self._end(Running.shutdown)
 
     async def _end(self, how: Callable[[Running], Future[T]]) -> T | None:
-        """Ends the node, and gives the callbacks time for the remaining events."""
+        """Stops the node, then waits a limited time for the callbacks to handle the remaining events."""
         calls, caller = self._current.calls, self._caller if self.is_running else None
         result = await end(self._running, how)
         if (
@@ -82,10 +82,10 @@ class Cluster(Handle):
     def _call_back(self, calls: Calls) -> None:
         self._caller = asyncio.run_coroutine_threadsafe(_call(calls), self._loop)
 
-    # Iterators. They end when the node does.
+    # Iterators. They end when the node stops.
 
     def events(self, prefix: str = "") -> Events:
-        """The state now, and all events after it. Of key changes, only those whose key begins with `prefix`."""
+        """Returns a snapshot and an iterator over all later events. Key changes are filtered by `prefix`."""
         return Events(*self._running.subscribe(prefix))
 
     def changes(
@@ -96,32 +96,32 @@ class Cluster(Handle):
         key_prefix: str | None = None,
         ignore_other_keys: bool = False,
     ) -> AsyncIterator[Change]:
-        """The live members that are added, updated and removed, of those for which `condition` is true.
+        """Yields additions, updates and removals among the live members that satisfy `condition`.
 
-        It begins with those that are there, this node included, and cannot lag. With `keys` or `key_prefix`, only these
-        keys cause updates. If `condition` reads no others, set `ignore_other_keys`, and they do not even cause a call
-        of it. An exception of `condition` is passed on, and ends the iterator.
+        The iterator starts with the current members, including this node, and cannot lag. With `keys` or `key_prefix`,
+        only the matching keys cause updates. If `condition` reads no other keys, set `ignore_other_keys` to skip
+        calling it when they change. An exception from `condition` propagates and ends the iterator.
         """
         return Items(self._changes(condition, keys, key_prefix, ignore_other_keys))
 
     def watch_live_nodes(self) -> AsyncIterator[tuple[NodeId, ...]]:
-        """The ids of the live members, now and whenever they change."""
+        """Yields the ids of the live members, first at once and then on every change."""
         return Items(self._watch_live_nodes())
 
     def watch_members(self, wanted: Callable[[Member], bool] = lambda _: True) -> AsyncIterator[tuple[Member, ...]]:
-        """The live members that are wanted, with their keys, now and whenever they change."""
+        """Yields the live members that satisfy `wanted`, first at once and then when they or their keys change."""
         return Items(self._watch_members(wanted))
 
     def watch_key(self, key: str) -> AsyncIterator[dict[NodeId, str]]:
-        """The values of a key at the live members that have it, now and whenever they change."""
+        """Yields each live member's value for `key`, first at once and then on every change."""
         return Items(self._running.watch_key(key))
 
     def query(self, body: str | bytes, timeout: Seconds = 2.0) -> AsyncIterator[Answer]:
-        """Asks all other live members, and yields their answers until the time is over."""
+        """Sends a query to all other live members, and yields their answers until `timeout`."""
         return Items(self._query(body, timeout))
 
     def messages(self) -> AsyncIterator[Message]:
-        """The messages to this node. Each goes to one reader."""
+        """Yields the messages sent to this node. Each message is delivered to only one reader."""
         return Items(self._current.messages)
 
     # Waiting.
@@ -131,17 +131,17 @@ class Cluster(Handle):
         return await awaited(self._running.join([address("addresses", given) for given in addresses]))
 
     async def wait_for_members(self, count: int, timeout: Seconds = float("inf")) -> list[NodeId]:
-        """Waits until so many members are live, this one included."""
+        """Waits until at least `count` members are live, including this node, and returns their ids."""
         return await awaited(self._running.wait_for_members(count, seconds(timeout)))
 
     async def wait_for_key(
         self, key: str, name: str | None = None, timeout: Seconds = float("inf")
     ) -> tuple[NodeId, str]:
-        """Waits until a live member, or the one with this name, has the key."""
+        """Waits until any live member, or the member `name`, has `key`. Returns its id and the value."""
         return await awaited(self._running.wait_for_key(key, name, seconds(timeout)))
 
     async def wait_for(self, condition: Callable[[Snapshot], bool], timeout: Seconds = float("inf")) -> Snapshot:
-        """Waits until the condition holds. It is checked again after events, and not because time passes."""
+        """Waits for a snapshot that satisfies `condition`, which is checked after events, not on a timer."""
         running, began = self._running, time.monotonic()
         snapshot = running.snapshot()
         while not condition(snapshot):
@@ -151,7 +151,10 @@ class Cluster(Handle):
         return snapshot
 
     async def wait_until_synced(self, timeout: Seconds = float("inf")) -> None:
-        """Waits until this node holds the keys that the live members had when it joined. Without seeds, it does."""
+        """Waits until this node holds the keys that the live members had when it joined.
+
+        A node without seeds counts as synced.
+        """
         await awaited(self._running.wait_until_synced(seconds(timeout)))
 
     async def wait_until_replicated(self, version: int, timeout: Seconds = float("inf")) -> None:
@@ -159,19 +162,19 @@ class Cluster(Handle):
         await awaited(self._wait_until_replicated(version, timeout))
 
     async def send(self, to: AnyNode, body: str | bytes) -> None:
-        """Sends a message to one live member, and waits until it is there. `to` is a name, a member or its id."""
+        """Sends a message to one live member and waits for its acknowledgement. `to` is a name, member or id."""
         await awaited(self._send(to, body))
 
     async def reload_tls(self) -> None:
-        """Reads the certificates again. If they are invalid, the node keeps those it has."""
+        """Reloads the certificate files. If they are invalid, the node keeps its current certificates."""
         await awaited(self._running.reload_tls())
 
     async def reload_key(self) -> None:
-        """Reads `key_file` again. It refuses a step that cuts this node off from live members."""
+        """Reloads `key_file`. Rejects keys that would cut this node off from live members."""
         await awaited(self._running.reload_key(False))
 
     async def force_reload_key(self) -> list[str]:
-        """Takes such a step too, and returns the names of those members."""
+        """Reloads `key_file` even if that cuts off live members, and returns their names."""
         return await awaited(self._running.reload_key(True))
 
 

@@ -1,4 +1,4 @@
-"""Exceptions. Their texts are the library's: they name what is wrong, and the way out."""
+"""The package's exceptions. Their messages come from the Rust library, and name the problem and its remedy."""
 
 
 class TidingsError(Exception):
@@ -10,7 +10,7 @@ class StartError(TidingsError):
 
 
 class ListenError(StartError, OSError):
-    """The address to listen on does not resolve, or is taken. `errno` is the system's."""
+    """The listen address does not resolve or is in use. `errno` holds the operating system's error code."""
 
 
 class SettingError(StartError, ValueError):
@@ -26,7 +26,7 @@ class WriteError(TidingsError, ValueError):
 
 
 class VersionError(WriteError):
-    """A key has another version than was expected. Nothing has changed."""
+    """A key does not have the expected version. Nothing has changed."""
 
 
 class JoinError(TidingsError, ConnectionError):
@@ -34,7 +34,7 @@ class JoinError(TidingsError, ConnectionError):
 
 
 class WaitError(TidingsError, TimeoutError):
-    """What was waited for did not happen in time."""
+    """The awaited condition was not met before the timeout."""
 
 
 class MessageError(TidingsError):
@@ -42,11 +42,11 @@ class MessageError(TidingsError):
 
 
 class ForgetError(TidingsError, ValueError):
-    """The node is live, or unknown."""
+    """The node cannot be forgotten, because it is live or unknown."""
 
 
 class LaggedError(TidingsError):
-    """Events were lost, because they were read too slowly. The iterator goes on with the oldest that is left."""
+    """Events were lost because the reader was too slow. Iteration resumes at the oldest remaining event."""
 
     lost: int
-    """How many."""
+    """The number of lost events."""

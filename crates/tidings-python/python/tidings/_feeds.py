@@ -1,4 +1,4 @@
-"""Waiting in asyncio: for the native half's futures, and for what a node hears."""
+"""Adapts the native module's futures and feeds to asyncio."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -16,7 +16,7 @@ _MOST_AT_ONCE = 100
 
 
 async def awaited(future: Future[T]) -> T:
-    """Waits for a future, and cancels it if the wait is. Unlike `wrap_future`, it is silent if the loop was closed."""
+    """Awaits `future`, and cancels it if the wait is cancelled. Unlike `wrap_future`, it tolerates a closed loop."""
     loop, done = asyncio.get_running_loop(), asyncio.Event()
 
     def wake(_: object) -> None:
@@ -32,13 +32,13 @@ async def awaited(future: Future[T]) -> T:
 
 
 async def ready(source: Source[T]) -> None:
-    """Waits until there may be something to take, or the node has stopped."""
+    """Waits until `source` may have an item, or the node has stopped."""
     with suppress(StoppedError):
         await awaited(source.ready())
 
 
 class Items(AsyncIterator[T], Generic[T]):
-    """Ends when the node does. Nothing is lost if you stop waiting for an item: the next call returns it."""
+    """An async iterator that ends when the node stops. Cancelling a wait loses no item."""
 
     def __init__(self, feed: Source[T]) -> None:
         self._feed = feed
@@ -49,7 +49,7 @@ class Items(AsyncIterator[T], Generic[T]):
 
     async def __anext__(self) -> T:
         if self._at_once >= _MOST_AT_ONCE:
-            # Others have their turn, however much there is to read.
+            # Yield to the event loop, so that a backlog does not starve other tasks.
             self._at_once = 0
             await asyncio.sleep(0)
         while (item := self._feed.take()) is None:
@@ -62,9 +62,9 @@ class Items(AsyncIterator[T], Generic[T]):
 
 
 class Events(Items[Event]):
-    """All events after `snapshot`, without a gap.
+    """An iterator over all events after `snapshot`.
 
-    A slow reader loses the oldest, and gets a `LaggedError` that says how many. After it, the iterator goes on.
+    A slow reader loses the oldest events and gets a `LaggedError` with their number. Iteration can then continue.
     """
 
     def __init__(self, snapshot: Snapshot, feed: Source[Event]) -> None:

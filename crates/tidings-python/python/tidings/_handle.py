@@ -1,4 +1,4 @@
-"""What the handles with and without asyncio share: the settings, and all calls that return at once."""
+"""The common base of the async and blocking handles: the settings, and all methods that do not wait."""
 
 import json
 import threading
@@ -53,7 +53,7 @@ OnNode = TypeVar("OnNode", bound=Callable[[NodeId], object])
 OnDeath = TypeVar("OnDeath", bound=Callable[[Death], object])
 OnKey = TypeVar("OnKey", bound=Callable[[NodeId, str, str | None, str | None], object])
 
-# As the library's `shutdown_timeout`.
+# Matches the library's default `shutdown_timeout`.
 _CALLBACK_TIMEOUT = 5.0
 
 _adding = threading.Lock()
@@ -61,7 +61,7 @@ _adding = threading.Lock()
 
 @dataclass(slots=True)
 class Run:
-    """What a handle holds from one start to the next."""
+    """The state of one run of the node, replaced at each start."""
 
     lease: Lease
     messages: Feed[Message]
@@ -69,7 +69,7 @@ class Run:
 
 
 class Handle(ABC):
-    """A member of a cluster, without the calls that wait."""
+    """The base class of both `Cluster` types, with the methods that do not wait."""
 
     _HOW_TO_START: str
 
@@ -105,18 +105,18 @@ class Handle(ABC):
         event_buffer: int | None = None,
         protocol: Mapping[str, Any] | None = None,
     ) -> None:
-        """Only `name` is needed, and it has to be unique in the cluster. What is `None` keeps the library's default.
+        """Configures a node. Only `name` is required, and it must be unique in the cluster.
 
-        If `name` is a function, each start calls it again, so that forks of one process can have names of their own.
-        `keys` takes the place of `key_file`: the text of such a file, the 32 bytes of a key, or a list of keys.
-        `protocol` takes any other setting of the library's `Config` by its name, such as
-        `{"gossip_count": 5, "detection": {"suspicion_time": 8}}`.
+        Arguments that are `None` keep the library's defaults. If `name` is a function, it is called at each start, so
+        that forked processes can have distinct names. `keys` replaces `key_file`, and takes the text of a key file, the
+        32 bytes of a key, or a list of keys. `protocol` takes any other field of the library's `Config` by name, such
+        as `{"gossip_count": 5, "detection": {"suspicion_time": 8}}`.
         """
         if keys is not None and key_file is not None:
             raise SettingError("keys and key_file are both set; leave out one of them")
         self._name = name
         self.name = self._next_name()
-        """The node's name. If a function gives it, the name at the latest start."""
+        """The node's name. If `name` is a function, this is its result at the latest start."""
         self._settings = plain(
             {
                 "listen": address("listen", listen),
@@ -152,11 +152,11 @@ class Handle(ABC):
 
     @abstractmethod
     def _prepare(self) -> None:
-        """Completes the constructor."""
+        """Initializes the subclass's own state, at the end of `__init__`."""
 
     @abstractmethod
     def _call_back(self, calls: Calls) -> None:
-        """Begins to make these calls in the background."""
+        """Starts the thread or task that runs the callbacks in `calls`."""
 
     def _start_settings(self) -> tuple[dict[str, Any], str, dict[str, Any]]:
         return {**self._settings, "name": self._next_name()}, self._preset, self._protocol
@@ -165,7 +165,7 @@ class Handle(ABC):
         return self._name() if callable(self._name) else self._name
 
     def check(self) -> None:
-        """Raises the `SettingError` that a start would. It reads keys and certificates, and opens no port."""
+        """Validates the settings, keys and certificates without opening a port. Raises `SettingError` on failure."""
         check(*self._start_settings())
 
     def _start(self) -> Future[tuple[Running, Snapshot, Feed[Event]]]:
@@ -195,7 +195,7 @@ class Handle(ABC):
 
     @property
     def is_running(self) -> bool:
-        """Whether the node gossips in this process. A node that has stopped answers from its last state."""
+        """Whether the node is running in this process. After it stops, reads return its last state."""
         return self._run is not None and self._running.is_running()
 
     @property
@@ -204,42 +204,42 @@ class Handle(ABC):
 
     @property
     def address(self) -> tuple[str, int]:
-        """Where the node listens, with the actual port."""
+        """The host and actual port on which the node listens."""
         return self._running.local_addr()
 
     # This node's keys.
 
     def set(self, key: str, value: Value, lifetime: Seconds | None = None) -> int:
-        """Publishes a key, and returns its version. With a lifetime, the key is deleted when that is over."""
+        """Publishes a key and returns its version. If `lifetime` is given, the key is deleted after that time."""
         if lifetime is None:
             return self._running.set(key, text(key, value))
         return self._running.set_for(key, text(key, value), seconds(lifetime))
 
     def set_json(self, key: str, value: object, lifetime: Seconds | None = None) -> int:
-        """The same for anything that `json.dumps` takes."""
+        """Like `set`, but encodes `value` with `json.dumps`."""
         return self.set(key, json.dumps(value, ensure_ascii=False, separators=(",", ":")), lifetime)
 
     def write(self, changes: Mapping[str, Value | None], expected: Mapping[str, int | None] | None = None) -> int:
-        """Makes all changes in one step, or none. `None` deletes a key.
+        """Applies all changes atomically. A value of `None` deletes the key.
 
-        With `expected`, keys must still have these versions (`None`: be missing), or a `VersionError` is raised.
+        Raises `VersionError` unless each key in `expected` has the given version, where `None` means absent.
         """
         texts = [(key, None if value is None else text(key, value)) for key, value in changes.items()]
         return self._running.write(texts, list((expected or {}).items()))
 
     def compare_and_set(self, key: str, expected: int | None, value: Value) -> int:
-        """Sets a key if it has this version (`None`: is missing), and raises a `VersionError` otherwise."""
+        """Sets `key` if its version is `expected` (`None` means absent), and raises `VersionError` otherwise."""
         return self.write({key: text(key, value)}, {key: expected})
 
     def delete(self, key: str) -> int | None:
-        """Deletes a key. `None` if there is none."""
+        """Deletes a key and returns the version of the deletion, or `None` if the key is not set."""
         return self._running.delete(key)
 
     def get(self, key: str) -> str | None:
         return self._running.get(key)
 
     def get_json(self, key: str) -> Any:
-        """The key's value, decoded from JSON. `None` if it is not set, and a `ValueError` if it is no JSON."""
+        """Returns the key's value decoded from JSON, or `None` if unset. Raises `ValueError` for invalid JSON."""
         value = self.get(key)
         return None if value is None else decoded(self.name, key, value)
 
@@ -247,7 +247,7 @@ class Handle(ABC):
         return self._running.get_versioned(key)
 
     def republish(self) -> int:
-        """Sends all keys again, for aiocluster nodes that joined late. Nobody sees a change."""
+        """Sends all keys again, for aiocluster nodes that joined late. The values do not change."""
         return self._running.republish()
 
     # Replication.
@@ -258,15 +258,15 @@ class Handle(ABC):
         return self._running.is_synced()
 
     def version(self) -> int:
-        """The version of the latest change of this node's keys."""
+        """Returns the version of the latest change to this node's keys."""
         return self._running.version()
 
     def replicated_version(self) -> int:
-        """The highest version for which `wait_until_replicated` would return at once."""
+        """Returns the highest version for which `wait_until_replicated` would return at once."""
         return self._running.replicated_version()
 
     def versions_behind(self) -> int:
-        """How many versions live members have reportedly written that this node does not hold yet."""
+        """Returns the number of versions that live members have reportedly written but this node lacks."""
         return self._running.versions_behind()
 
     def _wait_until_replicated(self, version: int, timeout: Seconds) -> Future[None]:
@@ -280,41 +280,41 @@ class Handle(ABC):
         return self._running.snapshot()
 
     def member(self, name: str) -> Member | None:
-        """What is known of one member."""
+        """Returns the member with this name, or `None` if it is unknown."""
         return self._running.member(name)
 
     def live_nodes(self) -> list[NodeId]:
-        """The live members, this one first."""
+        """Returns the ids of the live members, starting with this node."""
         return self._running.live_nodes()
 
     def dead_nodes(self) -> list[NodeId]:
         return self._running.dead_nodes()
 
     def left_nodes(self) -> list[NodeId]:
-        """Those that said goodbye."""
+        """Returns the ids of the members that left the cluster gracefully."""
         return self._running.left_nodes()
 
     @property
     def dialect(self) -> str:
-        """What the nodes speak: `tidings`, or `aiocluster` while a node of aiocluster is live."""
+        """The protocol dialect in use: `tidings`, or `aiocluster` while an aiocluster node is live."""
         return self._running.dialect()
 
     def reachable_ratio(self) -> float:
-        """The part of the known members that is live. Below 0.5, this node is probably cut off."""
+        """Returns the fraction of known members that are live. Below 0.5, this node is probably cut off."""
         return self._running.reachable_ratio()
 
     def busy_for(self) -> timedelta | None:
-        """For how long this node has been short of processor time. `None` if it is not."""
+        """Returns how long this node has been short of processor time, or `None` if it is not."""
         return self._running.busy_for()
 
     def is_live(self, node: AnyNode) -> bool:
-        """Whether the member with this name is live. An id or a `Member` stands for one run of it."""
+        """Returns whether a member is live. A name matches its current run; an id or `Member` matches only that run."""
         if isinstance(node, str):
             return (member := self.member(node)) is not None and member.is_live
         return self._running.is_live(self._id_of(node, TidingsError))
 
     def forget(self, node: AnyNode) -> None:
-        """Removes a dead node here before its time."""
+        """Removes a dead node from this node's view before its grace period ends."""
         self._running.forget(self._id_of(node, ForgetError))
 
     def _id_of(self, node: AnyNode, unknown: type[TidingsError]) -> NodeId:
@@ -328,7 +328,7 @@ class Handle(ABC):
             raise unknown(f"no member has the name {node!r}; snapshot() lists those that are known")
         return member.id
 
-    # What the iterators read.
+    # Sources for the iterators.
 
     def _changes(
         self,
@@ -350,28 +350,28 @@ class Handle(ABC):
     # Callbacks.
 
     def on_join(self, callback: OnNode) -> OnNode:
-        """Has `callback(node)` called for each other node that is live or becomes so. Its keys often arrive later.
+        """Registers `callback(node)` for each other node that is or becomes live. Its keys often arrive later.
 
-        Callbacks are called one at a time, in the order of events. An exception is logged and stops nothing. Each join
-        is followed by a leave or a death before the node joins again. All four methods can be used as decorators.
+        Callbacks run one at a time, in event order. An exception is logged and does not stop later calls. Each join is
+        followed by a leave or a death before the node joins again. All four `on_*` methods work as decorators.
         """
         self._add(Callback("join", callback))
         return callback
 
     def on_leave(self, callback: OnNode) -> OnNode:
-        """Has `callback(node)` called when a node says goodbye. One that moves also leaves, and joins at once."""
+        """Registers `callback(node)` for graceful departures. An address change counts as a leave and a join."""
         self._add(Callback("leave", callback))
         return callback
 
     def on_died(self, callback: OnDeath) -> OnDeath:
-        """Has `callback(death)` called when a node falls silent or restarts."""
+        """Registers `callback(death)` for nodes that are declared dead or restart."""
         self._add(Callback("death", callback))
         return callback
 
     def on_key_change(self, callback: OnKey, prefix: str = "") -> OnKey:
-        """Has `callback(node, key, old, new)` called when any node changes a key that begins with `prefix`.
+        """Registers `callback(node, key, old, new)` for changes to keys that start with `prefix`, on any node.
 
-        `None` stands for a key that is not set. To hear of all keys of the others, call this before the start.
+        `None` means that the key is not set. To receive the other nodes' existing keys too, register before `start`.
         """
         self._add(Callback("key", callback, prefix))
         return callback
@@ -385,14 +385,14 @@ class Handle(ABC):
         run = self._current
         if run.calls is None:
             calls = Calls(self._callbacks, run.lease.running, *run.lease.running.subscribe(""))
-            # Another thread may have been quicker.
+            # Another thread may have created the `Calls` in the meantime.
             with _adding:
                 run.calls = run.calls or calls
             if run.calls is calls:
                 self._call_back(calls)
         run.calls.wake()
 
-    # Messages. While a node of aiocluster is live, they are refused.
+    # Messages. They are refused while an aiocluster node is live.
 
     def _send(self, to: AnyNode, body: str | bytes) -> Future[None]:
         return self._running.send(self._id_of(to, MessageError), _encoded(body))
@@ -401,7 +401,7 @@ class Handle(ABC):
         return self._running.query(_encoded(body), seconds(timeout))
 
     def broadcast(self, body: str | bytes) -> None:
-        """Sends a short message, of 1,200 bytes at most, to all other live members. Some may miss it."""
+        """Sends a message of at most 1,200 bytes to all other live members. Delivery is not guaranteed."""
         self._running.broadcast(_encoded(body))
 
     def answer(self, query: Message, body: str | bytes) -> None:
@@ -413,7 +413,7 @@ class Handle(ABC):
     # Operation.
 
     def stats(self) -> dict[str, Any]:
-        """All counters since the start, as `GET /v1/stats` of an agent has them."""
+        """Returns all counters since the start, as in an agent's `GET /v1/stats`."""
         return self._running.stats()
 
     def seeds(self) -> list[Seed]:
@@ -423,17 +423,17 @@ class Handle(ABC):
         self._running.set_seeds(addresses("seeds", seeds))
 
     def set_advertise_addr(self, advertise: AnyAddress) -> NodeId:
-        """Changes where others dial this node, and returns its new id."""
+        """Changes the address at which peers dial this node, and returns the node's new id."""
         return self._running.set_advertise_addr(address("advertise", advertise))
 
     @property
     def encryption(self) -> str:
-        """What encrypts the connections: `tls`, `key` or `none`."""
+        """The encryption of connections: `tls`, `key` or `none`."""
         return self._running.encryption()
 
     @property
     def certificate_expiry(self) -> datetime | None:
-        """When the others will refuse this node's certificate."""
+        """The time at which this node's certificate expires, or `None` without TLS."""
         return self._running.certificate_expiry()
 
     @property
@@ -442,30 +442,30 @@ class Handle(ABC):
         return self._running.is_open()
 
     def set_keys(self, keys: AnyKeys, *, force: bool = False) -> list[str]:
-        """Changes the cluster's keys at this node. It refuses a step that cuts it off from live members.
+        """Replaces this node's cluster keys. Rejects keys that would cut it off from live members.
 
-        With `force`, it takes that step too, and returns the names of those members.
+        With `force`, it accepts such keys and returns the names of the members that are cut off.
         """
         return self._running.set_keys(key_text(keys), force)
 
     def config(self) -> dict[str, Any]:
-        """The protocol's settings that are in effect, with times in seconds."""
+        """Returns the effective protocol settings, with times in seconds."""
         return self._running.config()
 
     def conflicts(self) -> list[Conflict]:
-        """The names that two running processes use."""
+        """Returns the conflicts in which two running processes use the same name."""
         return self._running.conflicts()
 
     def recent_exchanges(self) -> list[Exchange]:
-        """The last exchanges that have ended, up to 256, the oldest first."""
+        """Returns up to 256 of the most recently finished exchanges, oldest first."""
         return self._running.recent_exchanges()
 
     def unconfirmed_for(self) -> timedelta | None:
-        """For how long this node's oldest write has waited for another node to confirm it. `None` if none waits."""
+        """Returns the age of this node's oldest write that no peer has confirmed, or `None` if there is none."""
         return self._running.unconfirmed_for()
 
     def missing_key_values(self) -> tuple[NodeId, timedelta] | None:
-        """The live member whose newer keys have been missing here for longest, and for how long."""
+        """Returns the live member whose newer keys this node has lacked the longest, and for how long."""
         return self._running.missing_key_values()
 
     def __repr__(self) -> str:
@@ -483,5 +483,5 @@ def _encoded(body: str | bytes) -> bytes:
 
 
 def _look(members: tuple[Member, ...]) -> object:
-    """What of members is a change to their user."""
+    """Returns a comparison key that changes with the members' ids, liveness or key versions."""
     return [(member.id, member.liveness, member.state.max_version) for member in members]

@@ -1,4 +1,4 @@
-"""Ends the threads of nodes whose handle, event loop or interpreter ends."""
+"""Stops a node's threads when its handle is dropped, its event loop ends or the interpreter exits."""
 
 import atexit
 import logging
@@ -18,7 +18,7 @@ _logger = logging.getLogger("tidings")
 
 
 class Lease:
-    """Keeps a node running. Only its handle refers to this, so that iterators and callbacks keep no node alive."""
+    """Keeps a node running. Only the handle holds the lease, so iterators and callbacks do not keep a node alive."""
 
     def __init__(self, running: Running) -> None:
         self.running = running
@@ -30,7 +30,7 @@ class Lease:
         return self
 
     def __del__(self) -> None:
-        # At the interpreter's end the node has stopped, and this module may be gone.
+        # At interpreter exit the node has already stopped, and this module's globals may be gone.
         if self.running.is_running():
             _abandon(self.running, "its last reference was dropped; keep the cluster in a variable until it has left")
 
@@ -45,7 +45,7 @@ def _end_all() -> None:
 
 
 async def _stop_with_loop(running: Running) -> AsyncGenerator[None]:
-    """A loop that ends closes the generators which it has begun."""
+    """Stops the node when the event loop shuts down, which closes all started async generators."""
     try:
         yield
     finally:
@@ -61,7 +61,7 @@ def _abandon(running: Running, why: str) -> None:
 
 
 async def end(running: Running, how: Callable[[Running], Future[T]]) -> T | None:
-    """Ends a node and then its threads, even if nobody waits for that any more. `None` if it had ended before."""
+    """Stops a node with `how`, then its threads, even if cancelled. Returns `None` if the node had already stopped."""
     try:
         return await awaited(how(running))
     except StoppedError:

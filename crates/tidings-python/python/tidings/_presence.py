@@ -9,7 +9,7 @@ Step: TypeAlias = tuple[Literal["join", "leave"], NodeId] | tuple[Literal["death
 
 
 class Presence:
-    """The other nodes that have joined and not gone."""
+    """Tracks the other nodes that are currently live."""
 
     def __init__(self) -> None:
         self.live: set[NodeId] = set()
@@ -32,7 +32,7 @@ class Presence:
         return []
 
     def compare(self, snapshot: Snapshot) -> list[Step]:
-        """Finds out who came and went from the members themselves."""
+        """Resynchronizes with `snapshot`, and returns the departures and arrivals that the difference implies."""
         self._known_until = snapshot.sequence
         live = [member.id for member in snapshot.live() if member.id != snapshot.self_id]
         steps: list[Step] = []
@@ -54,7 +54,7 @@ class Presence:
 
 
 def _death(node: NodeId, snapshot: Snapshot) -> Death | None:
-    """How a node that is no longer live has died. `None` if it has left."""
+    """Returns the `Death` of a node that is no longer live, or `None` if it left gracefully."""
     member = snapshot.member(node.name)
     if member is None:
         return Death(node)

@@ -1,4 +1,4 @@
-"""Settings in the form that the native half reads: addresses as text, and times in seconds."""
+"""Converts settings for the native module: addresses to text, and times to seconds."""
 
 import logging
 import os
@@ -28,15 +28,15 @@ class Tls:
     """
 
     certificates: AnyPath
-    """This node's certificate, and then those between it and the authority."""
+    """This node's certificate, followed by any intermediate certificates."""
     key: AnyPath
-    """Its private key."""
+    """The private key of this node's certificate."""
     authorities: AnyPath
-    """The authorities that are trusted."""
+    """The certificates of the trusted authorities."""
     default_server_name: str | None = None
-    """Expected of a node whose `tls_name` is not known yet, such as a seed. Default: the host that is dialled."""
+    """The certificate name expected of a node whose `tls_name` is unknown, such as a seed. Default: its host."""
     server_auth_only: bool = False
-    """Ask only the side that is dialled for a certificate. Anybody can then claim to be a member."""
+    """Requires a certificate only from the side that is dialled. Anybody can then claim to be a member."""
 
 
 def tls_files(tls: Tls) -> dict[str, object]:
@@ -50,7 +50,7 @@ def tls_files(tls: Tls) -> dict[str, object]:
 
 
 def address(field: str, given: AnyAddress) -> str:
-    """`"host:port"`, with an IPv6 address in brackets."""
+    """Formats an address as `"host:port"`, with an IPv6 host in brackets."""
     if isinstance(given, str):
         return given.strip()
     match given:
@@ -61,19 +61,19 @@ def address(field: str, given: AnyAddress) -> str:
 
 
 def addresses(field: str, given: Iterable[AnyAddress] | None) -> list[str]:
-    """Leaves out empty texts, as `"".split(",")` gives one."""
+    """Formats a list of addresses. Skips empty strings, such as the one that `"".split(",")` returns."""
     return [text for each in several(field, given or ()) if (text := address(field, each))]
 
 
 def several(field: str, given: Iterable[T]) -> list[T]:
-    """Refuses a text, which would count as a list of its letters."""
+    """Converts `given` to a list. Rejects a string, which would be split into characters."""
     if isinstance(given, str):
         raise SettingError(f"{field} is {given!r}; allowed: a list, such as {given.split(',')!r}")
     return list(given)
 
 
 def key_text(keys: AnyKeys) -> str:
-    """Keys as a key file has them. No error shows them."""
+    """Converts keys to the text of a key file. Error messages never include the keys."""
     if isinstance(keys, str):
         return keys
     if isinstance(keys, bytes):
@@ -84,7 +84,7 @@ def key_text(keys: AnyKeys) -> str:
 
 
 def text(key: str, value: object) -> str:
-    """The value of a key, as the cluster carries it."""
+    """Converts a value to the string that is published for `key`."""
     if isinstance(value, str):
         return value
     if isinstance(value, bool):
@@ -106,7 +106,7 @@ def seconds(time: Seconds) -> float:
 
 
 def plain(settings: Mapping[str, Any]) -> dict[str, Any]:
-    """Leaves out what is `None`, at every level, and makes times numbers."""
+    """Recursively drops `None` values, and converts durations to seconds and paths to strings."""
     return {name: _plain(value) for name, value in settings.items() if value is not None}
 
 
@@ -122,5 +122,5 @@ def _plain(value: object) -> object:
 
 
 def log_level() -> int:
-    """What the logger `tidings` lets through."""
+    """Returns the effective level of the `tidings` logger, capped to fit a byte."""
     return min(logging.getLogger("tidings").getEffectiveLevel(), 255)

@@ -1,4 +1,4 @@
-"""What iterators read, with or without asyncio."""
+"""The sources from which both the async and the blocking iterators read."""
 
 import threading
 import weakref
@@ -15,20 +15,20 @@ T_co = TypeVar("T_co", covariant=True)
 
 
 class Source(Protocol[T_co]):
-    """A reader takes what is there, and waits if that is nothing. So a wait that is given up loses nothing."""
+    """A source of items. Taking and waiting are separate steps, so an abandoned wait loses no item."""
 
     def take(self) -> T_co | None:
-        """The next item; `None` if there is none now."""
+        """Returns the next item, or `None` if none is available now."""
 
     def has_ended(self) -> bool:
-        """Whether `take` has found that there will be no more items."""
+        """Returns whether `take` has reached the end of the items."""
 
     def ready(self) -> Future[None]:
-        """Done when another `take` is worth a try."""
+        """Returns a future that completes when `take` may have a new result."""
 
 
 class Derived(Generic[T]):
-    """A source whose `take` makes its items of those of a feed."""
+    """The base of sources that transform the items of a native feed."""
 
     def __init__(self, feed: Feed[T]) -> None:
         self._feed = feed
@@ -41,7 +41,7 @@ class Derived(Generic[T]):
 
 
 class Distinct(Derived[T], Generic[T, U]):
-    """What `convert` makes of each value of a watch, unless it looks like the one before."""
+    """Applies `convert` to each item, and skips a result whose `look` equals that of the previous one."""
 
     def __init__(self, feed: Feed[T], convert: Callable[[T], U], look: Callable[[U], object] = lambda it: it) -> None:
         super().__init__(feed)
@@ -60,7 +60,7 @@ class Distinct(Derived[T], Generic[T, U]):
 
 
 class Conditioned(Derived[Change]):
-    """Owns the condition of its feed: the garbage collector finds no cycle that leads through the native half."""
+    """Owns the feed's condition, because the garbage collector cannot see cycles through the native module."""
 
     def __init__(
         self, condition: Callable[[Member], object] | None, make: Callable[[Callable[[Member], object]], Feed[Change]]

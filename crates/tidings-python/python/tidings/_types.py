@@ -1,4 +1,4 @@
-"""What the cluster knows, as values that never change."""
+"""Immutable types that describe the cluster's state and events."""
 
 import json
 import time
@@ -20,9 +20,9 @@ class ValueStatus(IntEnum):
 
     SET = 0
     DELETED = 1
-    """Deleted; kept for a while, so that every node learns of it."""
+    """A tombstone, kept for a grace period so that every node learns of the deletion."""
     DELETE_AFTER_TTL = 2
-    """Set until the grace period is over."""
+    """Set, and deleted when the grace period ends."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,7 +35,7 @@ class VersionedValue:
     status_change_ts: datetime
 
     def is_deleted(self) -> bool:
-        """Whether the key is gone. A value with a lifetime is there until that is over."""
+        """Returns whether the key is deleted. A value with a lifetime is not deleted until it expires."""
         return self.status is ValueStatus.DELETED
 
 
@@ -49,13 +49,13 @@ class NodeId:
     tls_name: str | None = None
 
     def long_name(self) -> str:
-        """Name, generation and address."""
+        """Returns the id as `name-generation-host:port`."""
         host, port = self.gossip_advertise_addr
         return f"{self.name}-{self.generation_id}-{host}:{port}"
 
 
 class KeyValues(Mapping[str, VersionedValue]):
-    """A node's keys, of which each is read only when it is asked for. A copy of it is a `dict`."""
+    """A node's keys, converted lazily on access. Copying or pickling it gives a `dict`."""
 
     __slots__ = ("_values",)
 
@@ -83,7 +83,7 @@ class KeyValues(Mapping[str, VersionedValue]):
 
 @dataclass(frozen=True, slots=True)
 class NodeState:
-    """What a node has published, with versions. Deleted keys are in it until all nodes have heard of that."""
+    """A node's key-values with their versions, including the tombstones of recently deleted keys."""
 
     node: NodeId
     heartbeat: int = 0
@@ -92,16 +92,16 @@ class NodeState:
     last_gc_version: int = 0
 
     def get(self, key: str) -> VersionedValue | None:
-        """The key's value, or `None` if it is not set."""
+        """Returns the key's value, or `None` if it is not set."""
         value = self.key_values.get(key)
         return None if value is None or value.is_deleted() else value
 
     def get_versioned(self, key: str) -> VersionedValue | None:
-        """The same, and deleted keys too."""
+        """Like `get`, but also returns the tombstone of a deleted key."""
         return self.key_values.get(key)
 
     def get_json(self, key: str) -> Any:
-        """The key's value, decoded from JSON. `None` if it is not set, and a `ValueError` if it is no JSON."""
+        """Returns the key's value decoded from JSON, or `None` if unset. Raises `ValueError` for invalid JSON."""
         held = self.get(key)
         return None if held is None else decoded(self.node.name, key, held.value)
 
@@ -110,25 +110,25 @@ def decoded(name: str, key: str, value: str) -> Any:
     try:
         return json.loads(value)
     except ValueError as error:
-        raise ValueError(f"the value of {key!r} at {name!r} is no JSON: {error}; read it with get") from None
+        raise ValueError(f"the value of {key!r} at {name!r} is not valid JSON: {error}; read it with get") from None
 
 
 _RESERVED = "tidings."
 
 
 class Liveness(StrEnum):
-    """What a node thinks of a member."""
+    """A member's state as the local node sees it."""
 
     LIVE = "live"
     SUSPECT = "suspect"
-    """Does not answer at the moment. It counts as live until it is declared dead."""
+    """The member is not answering. It counts as live until it is declared dead."""
     DEAD = "dead"
     LEFT = "left"
 
 
 @dataclass(frozen=True, slots=True)
 class Evidence:
-    """Why a member is suspected or dead. `str()` says it in a few words."""
+    """The reason why a member is suspected or dead. `str()` gives a short summary."""
 
     text: str
     silent_for: timedelta
@@ -148,18 +148,18 @@ class Member:
     liveness: Liveness
     state: NodeState
     unchanged_for: timedelta
-    """For how long its liveness has been what it is."""
+    """The time since the member's liveness last changed."""
     silent_for: timedelta | None
-    """For how long nobody has heard of it. `None` for this node itself."""
+    """The time since any node last heard from the member. `None` for the local node."""
     phi: float | None
-    """How strongly it is suspected of being dead."""
+    """The failure detector's suspicion level for the member."""
     evidence: Evidence | None
     failure: str | None
-    """Why this node's last attempt to reach it failed."""
+    """The reason why the local node's last dial of the member failed."""
     busy_for: timedelta | None = None
-    """For how long it has been short of processor time, by its own word. `None` if it is not."""
+    """How long the member has been short of processor time, as it reports. `None` if it is not."""
     is_out_of_reach: bool = False
-    """Whether it is live, but this node's last three dials of it have failed."""
+    """Whether the member is live although the local node's last three dials to it failed."""
 
     @property
     def name(self) -> str:
@@ -167,7 +167,7 @@ class Member:
 
     @property
     def address(self) -> Address:
-        """Where it gossips."""
+        """The member's advertised gossip address."""
         return self.id.gossip_advertise_addr
 
     @property
@@ -175,7 +175,7 @@ class Member:
         return self.liveness in (Liveness.LIVE, Liveness.SUSPECT)
 
     def key_values(self) -> dict[str, str]:
-        """All its keys with their values, without those that the library reserves for itself."""
+        """Returns the member's keys and values, except those that the library reserves."""
         held = self.state.key_values.items()
         return {key: at.value for key, at in held if not (at.is_deleted() or key.startswith(_RESERVED))}
 
@@ -184,7 +184,7 @@ class Member:
         return None if held is None else held.value
 
     def get_json(self, key: str) -> Any:
-        """The key's value, decoded from JSON. `None` if it is not set, and a `ValueError` if it is no JSON."""
+        """Returns the key's value decoded from JSON, or `None` if unset. Raises `ValueError` for invalid JSON."""
         return self.state.get_json(key)
 
     def __getitem__(self, key: str) -> str:
@@ -208,24 +208,24 @@ class Snapshot:
     self_id: NodeId
     members: tuple[Member, ...]
     sequence: int
-    """The number of the last event that has an effect here."""
+    """The sequence number of the last event that this snapshot reflects."""
 
     def member(self, name: str) -> Member | None:
         return next((member for member in self.members if member.name == name), None)
 
     def get(self, node: NodeId) -> Member | None:
-        """The member with exactly this id."""
+        """Returns the member with exactly this id, or `None`."""
         return next((member for member in self.members if member.id == node), None)
 
     def live(self) -> tuple[Member, ...]:
         return tuple(member for member in self.members if member.is_live)
 
     def with_key(self, key: str) -> tuple[Member, ...]:
-        """The live members that have the key."""
+        """Returns the live members that have `key`."""
         return tuple(member for member in self.live() if key in member)
 
     def with_value(self, key: str, value: Value) -> tuple[Member, ...]:
-        """The live members at which the key has this value."""
+        """Returns the live members whose `key` has this value."""
         wanted = text(key, value)
         return tuple(member for member in self.live() if member.get(key) == wanted)
 
@@ -237,9 +237,10 @@ class Snapshot:
         where: Callable[[Member], object] | None = None,
         weight: Callable[[Member], int] | None = None,
     ) -> tuple[Member, ...]:
-        """The `count` live members that own a key of yours, the primary owner first. Rust and agents find the same.
+        """Returns the `count` live members that own an application key, primary owner first.
 
-        Only members for which `where` is true count. With `weight`, each owns a share in proportion to it.
+        The Rust library and the agent compute the same placement. Only members that satisfy `where` are considered.
+        With `weight`, each member owns a share of the keys in proportion to its weight.
         """
         if not isinstance(key, str | bytes):
             raise TypeError(f"key is {key!r}; allowed: text or bytes")
@@ -260,14 +261,14 @@ class Change:
 
     kind: Literal["added", "updated", "removed"]
     member: Member
-    """The member now, or the last state of one that was removed."""
+    """The member's current state, or its last state if it was removed."""
     old: Member | None
     """The member before an update."""
 
 
 @dataclass(frozen=True, slots=True)
 class Death:
-    """A member that fell silent or restarted. `str()` says why."""
+    """A member that was declared dead or restarted. `str()` gives the reason."""
 
     node: NodeId
     evidence: Evidence | None = None
@@ -308,9 +309,9 @@ class Event:
     kind: EventKind
     text: str
     node: NodeId | None
-    """Whom it is about."""
+    """The node that the event concerns."""
     other: NodeId | None
-    """The former run of a node that was restarted or has moved; the other one of a conflict."""
+    """The previous id of a node that restarted or moved, or the other party of a name conflict."""
     evidence: Evidence | None
     key: str | None
     old: VersionedValue | None
@@ -318,7 +319,7 @@ class Event:
 
     @property
     def value(self) -> str | None:
-        """What the key is now. `None` if it was deleted, or if the event is about no key."""
+        """The key's new value. `None` if the key was deleted, or if this is not a key event."""
         return None if self.new is None or self.new.is_deleted() else self.new.value
 
     def __str__(self) -> str:
@@ -353,7 +354,7 @@ class Answer:
 
 @dataclass(frozen=True, slots=True)
 class Seed:
-    """A seed, and what came of the last attempt to reach it."""
+    """A seed, with the result of the last attempt to reach it."""
 
     address: str
     state: Literal["untried", "reachable", "this-node", "unreachable"]
@@ -362,7 +363,7 @@ class Seed:
 
 @dataclass(frozen=True, slots=True)
 class LeaveReport:
-    """How many members were told that this node leaves, and whether it gave up on others."""
+    """The number of members that were notified of the departure, and whether notifying the rest timed out."""
 
     notified: int
     timed_out: bool
@@ -379,13 +380,13 @@ class Conflict:
 
 @dataclass(frozen=True, slots=True)
 class Exchange:
-    """An exchange with another node that has ended."""
+    """A finished exchange with another node."""
 
     direction: Literal["dialled", "accepted"]
     address: Address
     peer: NodeId | None
     outcome: str
-    """Such as `completed` or `timed-out`."""
+    """How the exchange ended, such as `completed` or `timed-out`."""
     failure: str | None
     duration: timedelta
     bytes_sent: int

@@ -25,12 +25,12 @@ __all__ = ["Cluster", "Events", "Items"]
 
 T = TypeVar("T")
 
-# On Windows, Ctrl-C does not end the wait for a lock.
+# On Windows, Ctrl-C does not interrupt a wait for a lock, so wait in short slices.
 _LONGEST_WAIT = 0.2 if sys.platform == "win32" else 3600.0
 
 
 def _result(future: Future[T], deadline: float = float("inf")) -> T:
-    """Waits for a future. If the wait ends early, by the deadline or by Ctrl-C, so does the work."""
+    """Waits for a future. If the deadline or Ctrl-C ends the wait, the future is cancelled."""
     try:
         while not future.done() and (left := deadline - time.monotonic()) > 0:
             wait([future], min(left, _LONGEST_WAIT))
@@ -40,7 +40,7 @@ def _result(future: Future[T], deadline: float = float("inf")) -> T:
 
 
 class Items(Iterator[T], Generic[T]):
-    """Waits for each item, and ends when the node does. Several threads may read it; each item goes to one."""
+    """A blocking iterator that ends when the node stops. Threads may share it; each item goes to one of them."""
 
     def __init__(self, source: Source[T]) -> None:
         self._source = source
@@ -49,7 +49,7 @@ class Items(Iterator[T], Generic[T]):
         return self.next()
 
     def next(self, timeout: Seconds = float("inf")) -> T:
-        """The same as `next(items)`, with a `WaitError` after `timeout`. That loses no item."""
+        """Returns the next item, or raises `WaitError` after `timeout`. A timeout loses no item."""
         deadline = time.monotonic() + seconds(timeout)
         while (item := self._source.take()) is None:
             if self._source.has_ended():
@@ -62,9 +62,9 @@ class Items(Iterator[T], Generic[T]):
 
 
 class Events(Items[Event]):
-    """All events after `snapshot`, without a gap.
+    """An iterator over all events after `snapshot`.
 
-    A slow reader loses the oldest, and gets a `LaggedError` that says how many. After it, the iterator goes on.
+    A slow reader loses the oldest events and gets a `LaggedError` with their number. Iteration can then continue.
     """
 
     def __init__(self, snapshot: Snapshot, source: Source[Event]) -> None:
@@ -91,7 +91,7 @@ class Cluster(Handle):
         self._caller: threading.Thread | None = None
 
     def start(self) -> Self:
-        """Starts the node, also after it has left, and in a fork. `with` does the same, and leaves at the end."""
+        """Starts or restarts the node, in a forked child too. `with` calls this on entry, and `leave` on exit."""
         with self._starting:
             if not self.is_running:
                 running, snapshot, events = _result(self._start())
@@ -108,16 +108,16 @@ class Cluster(Handle):
         self.leave()
 
     def leave(self) -> LeaveReport:
-        """Tells the others, and stops. They see at once that this node has left."""
+        """Notifies the other members and stops the node. They see it as left, not as dead."""
         left = self._end(Running.leave)
         return LeaveReport(0, timed_out=False) if left is None else LeaveReport(*left)
 
     def shutdown(self) -> None:
-        """Stops without a word, as a crash would. The others notice it some seconds later."""
+        """Stops the node without notifying peers, as in a crash. They declare it dead a few seconds later."""
         self._end(Running.shutdown)
 
     def _end(self, how: Callable[[Running], Future[T]]) -> T | None:
-        """Ends the node, and gives the callbacks time for the remaining events."""
+        """Stops the node, then waits a limited time for the callbacks to handle the remaining events."""
         running, calls, caller = self._running, self._current.calls, self._caller
         try:
             result = _result(how(running))
@@ -139,10 +139,10 @@ class Cluster(Handle):
         caller.start()
         self._caller = caller
 
-    # Iterators. They end when the node does.
+    # Iterators. They end when the node stops.
 
     def events(self, prefix: str = "") -> Events:
-        """The state now, and all events after it. Of key changes, only those whose key begins with `prefix`."""
+        """Returns a snapshot and an iterator over all later events. Key changes are filtered by `prefix`."""
         return Events(*self._running.subscribe(prefix))
 
     def changes(
@@ -153,32 +153,32 @@ class Cluster(Handle):
         key_prefix: str | None = None,
         ignore_other_keys: bool = False,
     ) -> Items[Change]:
-        """The live members that are added, updated and removed, of those for which `condition` is true.
+        """Yields additions, updates and removals among the live members that satisfy `condition`.
 
-        It begins with those that are there, this node included, and cannot lag. With `keys` or `key_prefix`, only these
-        keys cause updates. If `condition` reads no others, set `ignore_other_keys`, and they do not even cause a call
-        of it. An exception of `condition` is passed on, and ends the iterator.
+        The iterator starts with the current members, including this node, and cannot lag. With `keys` or `key_prefix`,
+        only the matching keys cause updates. If `condition` reads no other keys, set `ignore_other_keys` to skip
+        calling it when they change. An exception from `condition` propagates and ends the iterator.
         """
         return Items(self._changes(condition, keys, key_prefix, ignore_other_keys))
 
     def watch_live_nodes(self) -> Items[tuple[NodeId, ...]]:
-        """The ids of the live members, now and whenever they change."""
+        """Yields the ids of the live members, first at once and then on every change."""
         return Items(self._watch_live_nodes())
 
     def watch_members(self, wanted: Callable[[Member], bool] = lambda _: True) -> Items[tuple[Member, ...]]:
-        """The live members that are wanted, with their keys, now and whenever they change."""
+        """Yields the live members that satisfy `wanted`, first at once and then when they or their keys change."""
         return Items(self._watch_members(wanted))
 
     def watch_key(self, key: str) -> Items[dict[NodeId, str]]:
-        """The values of a key at the live members that have it, now and whenever they change."""
+        """Yields each live member's value for `key`, first at once and then on every change."""
         return Items(self._running.watch_key(key))
 
     def query(self, body: str | bytes, timeout: Seconds = 2.0) -> Items[Answer]:
-        """Asks all other live members, and yields their answers until the time is over."""
+        """Sends a query to all other live members, and yields their answers until `timeout`."""
         return Items(self._query(body, timeout))
 
     def messages(self) -> Items[Message]:
-        """The messages to this node. Each goes to one reader."""
+        """Yields the messages sent to this node. Each message is delivered to only one reader."""
         return Items(self._current.messages)
 
     # Waiting.
@@ -188,15 +188,15 @@ class Cluster(Handle):
         return _result(self._running.join([address("addresses", given) for given in addresses]))
 
     def wait_for_members(self, count: int, timeout: Seconds = float("inf")) -> list[NodeId]:
-        """Waits until so many members are live, this one included."""
+        """Waits until at least `count` members are live, including this node, and returns their ids."""
         return _result(self._running.wait_for_members(count, seconds(timeout)))
 
     def wait_for_key(self, key: str, name: str | None = None, timeout: Seconds = float("inf")) -> tuple[NodeId, str]:
-        """Waits until a live member, or the one with this name, has the key."""
+        """Waits until any live member, or the member `name`, has `key`. Returns its id and the value."""
         return _result(self._running.wait_for_key(key, name, seconds(timeout)))
 
     def wait_for(self, condition: Callable[[Snapshot], bool], timeout: Seconds = float("inf")) -> Snapshot:
-        """Waits until the condition holds. It is checked again after events, and not because time passes."""
+        """Waits for a snapshot that satisfies `condition`, which is checked after events, not on a timer."""
         running, began = self._running, time.monotonic()
         snapshot = running.snapshot()
         while not condition(snapshot):
@@ -204,7 +204,10 @@ class Cluster(Handle):
         return snapshot
 
     def wait_until_synced(self, timeout: Seconds = float("inf")) -> None:
-        """Waits until this node holds the keys that the live members had when it joined. Without seeds, it does."""
+        """Waits until this node holds the keys that the live members had when it joined.
+
+        A node without seeds counts as synced.
+        """
         _result(self._running.wait_until_synced(seconds(timeout)))
 
     def wait_until_replicated(self, version: int, timeout: Seconds = float("inf")) -> None:
@@ -212,19 +215,19 @@ class Cluster(Handle):
         _result(self._wait_until_replicated(version, timeout))
 
     def send(self, to: AnyNode, body: str | bytes) -> None:
-        """Sends a message to one live member, and waits until it is there. `to` is a name, a member or its id."""
+        """Sends a message to one live member and waits for its acknowledgement. `to` is a name, member or id."""
         _result(self._send(to, body))
 
     def reload_tls(self) -> None:
-        """Reads the certificates again. If they are invalid, the node keeps those it has."""
+        """Reloads the certificate files. If they are invalid, the node keeps its current certificates."""
         _result(self._running.reload_tls())
 
     def reload_key(self) -> None:
-        """Reads `key_file` again. It refuses a step that cuts this node off from live members."""
+        """Reloads `key_file`. Rejects keys that would cut this node off from live members."""
         _result(self._running.reload_key(False))
 
     def force_reload_key(self) -> list[str]:
-        """Takes such a step too, and returns the names of those members."""
+        """Reloads `key_file` even if that cuts off live members, and returns their names."""
         return _result(self._running.reload_key(True))
 
 

@@ -23,8 +23,8 @@ pub(super) async fn reload(cluster: Cluster, is_forced: bool) -> Result<(), Stri
                 .into())
         }
         Err(error) => {
-            error!("{error}; the node goes on with what it had");
-            Err(format!("the node goes on with what it had: {error}"))
+            error!("{error}; the node keeps its current credentials");
+            Err(format!("the node keeps its current credentials: {error}"))
         }
     }
 }

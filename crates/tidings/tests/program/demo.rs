@@ -107,7 +107,7 @@ fn a_bad_gossip_interval_is_named() {
     assert!(err.contains("--nodes"), "{err}");
 }
 
-/// The status and the body.
+/// Sends a GET request, and returns the status and the body.
 fn get(url: &str) -> (u16, String) {
     let mut response = crate::support::http_client().get(url).call().unwrap();
     (response.status().as_u16(), response.body_mut().read_to_string().unwrap())

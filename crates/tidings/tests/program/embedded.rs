@@ -1,4 +1,4 @@
-//! A service that mounts the router of tidings-http, as the commands and other callers see it.
+//! Tests a service that mounts the tidings-http router, through the commands and plain HTTP.
 
 use std::collections::BTreeSet;
 use std::sync::mpsc;
@@ -28,7 +28,7 @@ struct Service {
 }
 
 impl Service {
-    /// A service with a route and a fallback of its own, and the API under `/cluster`.
+    /// Starts a service with its own route and fallback, and the API nested at `/cluster`.
     fn start(configure: impl FnOnce(ApiBuilder) -> ApiBuilder) -> Service {
         Service::mounting(configure, |own, api| own.nest("/cluster", api.router()))
     }
@@ -58,7 +58,7 @@ impl Service {
         run(&[words, &["--api", &format!("{}/cluster", self.http)]].concat())
     }
 
-    /// An agent that joins the service's cluster, and the address of its API.
+    /// Starts an agent that joins the service's cluster, and returns it with the address of its API.
     fn agent(&self) -> (Running, String) {
         let seed = self.cluster.local_addr().to_string();
         let flags = ["--name", "agent", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--seed", &seed];

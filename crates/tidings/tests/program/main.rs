@@ -1,4 +1,4 @@
-//! The program `tidings`: the real binary on real sockets. One test binary for all, so that tests that wait run at once.
+//! Tests of the real `tidings` binary on real sockets. They share one test binary, so that their waits overlap.
 #![cfg(unix)]
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 

@@ -1,4 +1,4 @@
-//! What `docs/operations` says of agents is so: its settings are taken, and its metrics exist.
+//! Checks the files in `docs/operations`: the agent accepts their settings, and the metrics that they name exist.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -13,16 +13,16 @@ fn read(name: &str) -> String {
     std::fs::read_to_string(folder().join(name)).unwrap()
 }
 
-/// What an agent serves at `/metrics`.
+/// Fetches `/metrics` from the agent that printed the line `ready`.
 fn metrics_of(ready: &str) -> String {
     let url = format!("http://{}/metrics", field(ready, "http"));
     ureq::get(url).call().unwrap().body_mut().read_to_string().unwrap()
 }
 
-/// A label, an operator, a value.
+/// A PromQL label matcher: name, operator and value.
 type Matcher = (String, String, String);
 
-/// Metrics that are named somewhere, each with the labels that are asked of it.
+/// Extracts the metric names in `text`, each with its label matchers.
 fn named(text: &str) -> Vec<(String, Vec<Matcher>)> {
     let is_part = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_';
     let starts = text.match_indices("tidings_").map(|(at, _)| at);
@@ -56,7 +56,7 @@ fn every_metric_and_label_that_is_named_exists() {
     };
     let (_one, ready) = start("one", &[]);
     let (_two, _) = start("two", &["--seed", field(&ready, "address")]);
-    // By then each has a phi of the other.
+    // Wait until the per-member phi series exists.
     let served = eventually("a phi", || Some(metrics_of(&ready)).filter(|text| text.contains("tidings_member_phi{")));
 
     let samples: BTreeSet<&str> = served.lines().filter(|line| !line.starts_with('#')).collect();
@@ -68,7 +68,7 @@ fn every_metric_and_label_that_is_named_exists() {
                 .filter(|line| line.strip_prefix(name.as_str()).is_some_and(|rest| rest.starts_with(['{', ' '])))
                 .collect();
             assert!(!of_name.is_empty(), "{file} names {name}, which no agent has:\n{served}");
-            // The two that Prometheus adds.
+            // Prometheus adds the labels `job` and `instance` itself.
             for (label, operator, value) in labels.iter().filter(|(name, ..)| name != "job" && name != "instance") {
                 let pattern = operator.ends_with('~') && value.contains(['.', '*', '+']);
                 for value in value.split('|').filter(|_| !pattern) {
@@ -93,7 +93,7 @@ fn names_and_labels_are_read_from_expressions() {
     assert_eq!(named(text), [("tidings_a_total".to_string(), labels), ("tidings_c".to_string(), Vec::new())]);
 }
 
-/// The agent takes the file: it prints what it makes of it.
+/// Asserts that the agent accepts the settings `file`, and returns the output of `--print-config`.
 fn printed(file: &Path, more: &[&str]) -> String {
     let (code, out, err) = run(&[&["agent", "--print-config", "--config", file.to_str().unwrap()], more].concat());
     assert_eq!(code, Some(0), "{err}");
@@ -142,7 +142,7 @@ fn the_commands_for_compose_are_taken() {
     let commands: Vec<Vec<String>> = commands.map(|command| serde_json::from_str(command).unwrap()).collect();
     let (agents, others): (Vec<_>, Vec<_>) = commands.into_iter().partition(|command| command[0] == "agent");
     assert_eq!((agents.len(), others.len()), (3, 1));
-    // Its folder is that of the key that the agents have.
+    // The keygen command must write the file that the agents read as their key.
     let made = &others[0][2];
     assert!(others[0][0] == "keygen" && compose.contains(&format!("TIDINGS_KEY_FILE: {made}\n")), "{others:?}");
     for command in agents {
@@ -154,7 +154,7 @@ fn the_commands_for_compose_are_taken() {
         assert!(status.success(), "{}", running.log());
         let out = out.join("\n");
         let service = words[1].strip_prefix("--name=").unwrap();
-        // Others dial it by the name of its service.
+        // Each agent must advertise the name of its Compose service.
         assert!(compose.contains(&format!("\n  {service}:\n")), "{service}");
         assert!(out.contains(&format!("advertise = \"{service}:7000\"")), "{out}");
     }

@@ -8,21 +8,21 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-/// Generous, since a shared machine may be slow; a test that passes never waits for it.
+/// The timeout of all waits. It is generous for slow machines, and a passing test never reaches it.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 const BETWEEN_TRIES: Duration = Duration::from_millis(50);
 
-/// Answers of any status are answers. Its buffers are filled with zeros for each request, which takes long if they are as
-/// large as by default.
+/// Returns an HTTP client that does not treat error statuses as errors. It uses small buffers, because zeroing the
+/// default ones for each request is slow.
 pub(crate) fn http_client() -> ureq::Agent {
     let config = ureq::Agent::config_builder().http_status_as_error(false).timeout_global(Some(DEADLINE));
     config.input_buffer_size(16 << 10).output_buffer_size(16 << 10).build().into()
 }
 
-/// The program, its output piped to here.
+/// Builds a `tidings` command with piped output and the extra variables `env`.
 pub(crate) fn command(args: &[&str], env: &[(&str, &str)]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_tidings"));
-    // What the user of the tests has set is not for what they test.
+    // Keep the developer's own environment from affecting the tests.
     for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("TIDINGS_")) {
         command.env_remove(name);
     }
@@ -31,7 +31,7 @@ pub(crate) fn command(args: &[&str], env: &[(&str, &str)]) -> Command {
     command
 }
 
-/// Runs to the end and gives the exit code and all output.
+/// Runs `tidings` to completion, and returns its exit code, stdout and stderr.
 pub(crate) fn run(args: &[&str]) -> (Option<i32>, String, String) {
     let mut running = Running::start(args);
     let (status, lines) = running.wait();
@@ -50,12 +50,12 @@ impl Running {
         Running::start_with(args, &[])
     }
 
-    /// With these variables in its environment.
+    /// Starts `tidings` with the extra environment variables `env`.
     pub(crate) fn start_with(args: &[&str], env: &[(&str, &str)]) -> Running {
         Running::spawn(command(args, env))
     }
 
-    /// With what of its output the command pipes to here.
+    /// Spawns `command`, and captures whichever of its stdout and stderr are piped.
     pub(crate) fn spawn(mut command: Command) -> Running {
         let mut child = command.spawn().unwrap();
         let (sender, lines) = channel();
@@ -72,7 +72,7 @@ impl Running {
         Running { child, lines, log }
     }
 
-    /// The next line on its output that `wanted` takes.
+    /// Waits for the next line on stdout that satisfies `wanted`. `what` names it in a failure message.
     pub(crate) fn line(&mut self, what: &str, wanted: impl Fn(&str) -> bool) -> String {
         let deadline = Instant::now() + DEADLINE;
         loop {
@@ -89,20 +89,20 @@ impl Running {
         kill_process(Pid::from_child(&self.child), signal).unwrap();
     }
 
-    /// Stops the process for long enough to make its node busy.
+    /// Suspends the process long enough for its node to report itself busy.
     pub(crate) fn stall(&self) {
         self.signal(Signal::STOP);
         thread::sleep(Duration::from_millis(1_500));
         self.signal(Signal::CONT);
     }
 
-    /// Waits for the end by itself; gives the rest of its output too.
+    /// Waits for the process to exit, and returns its status and its remaining stdout lines.
     pub(crate) fn wait(&mut self) -> (ExitStatus, Vec<String>) {
         let status = eventually("end of the process", || self.child.try_wait().unwrap());
         (status, self.lines.iter().collect())
     }
 
-    /// Ends it and gives what it wrote to stderr.
+    /// Kills the process if it still runs, and returns its stderr.
     pub(crate) fn log(&mut self) -> String {
         let _ = self.child.kill();
         self.log.take().map(|log| log.join().unwrap()).unwrap_or_default()
@@ -116,7 +116,7 @@ impl Drop for Running {
     }
 }
 
-/// Asks again and again until there is an answer.
+/// Polls `ask` until it returns a value. Panics after `DEADLINE`.
 pub(crate) fn eventually<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + DEADLINE;
     loop {
@@ -128,7 +128,7 @@ pub(crate) fn eventually<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T
     }
 }
 
-/// A field of a line of `key=value` pairs whose values need no quotes.
+/// Returns the value of `key` in a line of unquoted `key=value` pairs.
 pub(crate) fn field<'a>(line: &'a str, key: &str) -> &'a str {
     let found = line.split(' ').find_map(|pair| pair.strip_prefix(key)?.strip_prefix('='));
     found.unwrap_or_else(|| panic!("no {key} in {line:?}"))

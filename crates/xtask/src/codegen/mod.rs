@@ -1,7 +1,7 @@
-//! Turns `proto/tidings.proto` into the Rust of `tidings-core`'s `wire/aiocluster/generated.rs`, without `protoc`.
+//! Generates `tidings-core`'s `wire/aiocluster/generated.rs` from `proto/tidings.proto`, without `protoc`.
 //!
-//! The output is checked in, so that nobody who uses tidings pays for a build script. This module's tests compare it
-//! with what the schema gives, and the schema with the wire that aiocluster speaks.
+//! The output is checked in, so that users of tidings need no build script. The tests check that it is up to date, and
+//! that the schema is compatible with aiocluster's.
 
 use std::fs;
 use std::path::PathBuf;
@@ -10,15 +10,15 @@ use anyhow::{Context, Result};
 use protox::prost_reflect::prost_types::FileDescriptorSet;
 use tidings_harness::repository;
 
-/// The command that writes [`generated_path`] anew; test failures name it.
+/// The command that regenerates the file at [`generated_path`]. Test failures name it.
 const COMMAND: &str = "cargo xtask codegen";
 
-/// Writes the generated code. Fails if the schema does not parse, or the generator does not take it.
+/// Writes the generated code. Fails if the schema does not parse or prost rejects it.
 pub fn run() -> Result<()> {
     Ok(fs::write(generated_path(), generate()?)?)
 }
 
-/// The checked-in file that [`generate`] gives the content of.
+/// Returns the path of the checked-in output of [`generate`].
 fn generated_path() -> PathBuf {
     repository().join("crates/tidings-core/src/wire/aiocluster/generated.rs")
 }
@@ -31,7 +31,7 @@ fn schema() -> Result<FileDescriptorSet> {
     Ok(compiler.file_descriptor_set())
 }
 
-/// The Rust for the whole schema.
+/// Returns the Rust code for the whole schema.
 fn generate() -> Result<String> {
     let module = prost_build::Module::from_protobuf_package_name("");
     let files = schema()?.file.into_iter().map(|file| (module.clone(), file)).collect();

@@ -1,5 +1,5 @@
-//! The checked-in code is what the schema gives, and the schema without our own fields is the wire that Python
-//! aiocluster 1.1.0 speaks.
+//! Checks that the generated code is up to date, and that the schema without the tidings extensions equals that of
+//! Python aiocluster 1.1.0.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use protox::prost_reflect::prost_types::{DescriptorProto, FieldDescriptorProto, 
 
 use super::{COMMAND, generate, generated_path};
 
-/// Message, field number, field name, type.
+/// aiocluster's fields, as message name, field number, field name and type.
 const WIRE: &[(&str, i32, &str, &str)] = &[
     ("PacketPb", 1, "cluster_id", "string"),
     ("PacketPb", 2, "syn", "SynPb in msg"),
@@ -42,10 +42,10 @@ const WIRE: &[(&str, i32, &str, &str)] = &[
     ("DeltaPb", 1, "node_deltas", "repeated NodeDeltaPb"),
 ];
 
-/// Messages without fields have no row above.
+/// aiocluster's messages without fields, which have no row in `WIRE`.
 const EMPTY_MESSAGES: &[&str] = &["BadClusterPb"];
 
-/// What aiocluster has nothing like.
+/// The types of the tidings dialect, which aiocluster lacks.
 const OWN_TYPES: &[&str] = &[
     "TidingsPacketPb",
     "TidingsPb",
@@ -62,7 +62,7 @@ const OWN_TYPES: &[&str] = &[
 
 const STATUSES: &[(i32, &str)] = &[(0, "SET"), (1, "DELETED"), (2, "DELETE_AFTER_TTL")];
 
-/// Numbers from here on are ours.
+/// The first field number of the tidings extensions.
 const FIRST_OWN_NUMBER: i32 = 100;
 
 #[test]
@@ -104,7 +104,7 @@ fn the_checked_in_code_is_up_to_date() {
     let differing = generated.lines().zip(checked_in.lines()).position(|(now, then)| now != then);
     assert!(
         generated == checked_in,
-        "{} is not what proto/tidings.proto gives (first difference in line {}); run `{COMMAND}` and commit the result",
+        "{} is out of date with proto/tidings.proto (first difference in line {}); run `{COMMAND}` and commit the result",
         path.display(),
         differing.unwrap_or_else(|| generated.lines().count().min(checked_in.lines().count())) + 1,
     );
@@ -116,7 +116,7 @@ fn the_schema_is_proto3_and_has_no_package() {
     assert_eq!((file.syntax(), file.package.as_deref()), ("proto3", None));
 }
 
-/// What is left of the schema without the dialect between nodes of ours.
+/// Returns the schema without the types of the tidings dialect.
 fn schema() -> FileDescriptorProto {
     let mut files = super::schema().expect("the schema parses").file;
     assert_eq!(files.len(), 1, "the schema imports nothing");
@@ -126,7 +126,7 @@ fn schema() -> FileDescriptorProto {
     file
 }
 
-/// The type as a row of the table has it: its label, its name, and the oneof it stands in.
+/// Formats a field's type as in `WIRE`: its label, its type name and its oneof, if any.
 fn type_of(message: &DescriptorProto, field: &FieldDescriptorProto) -> String {
     let name = match field.r#type() {
         Type::Message | Type::Enum => field.type_name().trim_start_matches('.').to_owned(),

@@ -1,7 +1,7 @@
-//! Plants bugs in the core, and counts how many of them the tests find that speak to it only as its users do.
+//! Mutation testing: plants bugs in the core, and counts how many the tests of its public API catch.
 //!
-//! All mutants are in one build, and a variable of the environment says which one is alive. Each is tried with the tests
-//! that reach it, the quickest first.
+//! All mutants are compiled into one build, and an environment variable activates one at a time. Each is tried against
+//! the tests that reach it, fastest first.
 
 mod places;
 mod plant;
@@ -22,32 +22,32 @@ use self::places::{Place, places};
 use self::plant::Tree;
 use self::suite::build;
 
-/// What is mutated, in the core's `src`.
+/// The folders in the core's `src` that are mutated.
 const FOLDERS: [&str; 5] = ["dialect", "members", "reconcile", "state", "suspicion"];
 
-/// Mutants that deserve no test: their [key](Place::key), and the reason. They still count as survivors.
+/// Accepted survivors, each with its [key](Place::key) and the reason why it needs no test. They are still reported.
 const SURVIVORS: &str = include_str!("survivors.txt");
 
-/// Plants bugs in the core, and counts how many the tests of its public API and the simulator's find.
+/// Plants bugs in the core, and counts how many the public API tests and the simulator's tests catch.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// Number of mutants.
     #[arg(long, default_value_t = 150)]
     mutants: usize,
 
-    /// Which mutants are drawn. The same seed draws the same ones again, except where the code has changed.
+    /// Seed for choosing the mutants. The same seed chooses the same ones, except where the code has changed.
     #[arg(long, default_value_t = 1)]
     seed: u64,
 
-    /// Only these of them, by their numbers.
+    /// Run only the mutants with these numbers.
     #[arg(long, value_delimiter = ',')]
     only: Vec<usize>,
 
-    /// Only tests whose target and name begin like this, as in "clusters detection".
+    /// Run only the tests whose target and name start with this text, such as "clusters detection".
     #[arg(long, default_value = "")]
     tests: String,
 
-    /// Leave out tests that take more seconds of processor time than this. A survivor has to pass all others.
+    /// Skip tests that take more than this many seconds of processor time. A survivor passes all remaining tests.
     #[arg(long, default_value_t = 1)]
     longest: u64,
 
@@ -97,12 +97,12 @@ pub fn run(args: &Args) -> Result<()> {
     Ok(())
 }
 
-/// All places where something could be changed, shuffled.
+/// Returns all possible mutations, in an order determined by `seed`.
 fn draw(repository: &Path, seed: u64) -> Result<Vec<Place>> {
     let mut files = Vec::new();
     for folder in FOLDERS {
         let folder = repository.join("crates/tidings-core/src").join(folder);
-        ensure!(folder.is_dir(), "{} is no folder; FOLDERS in {} says what is mutated", folder.display(), file!());
+        ensure!(folder.is_dir(), "{} is not a folder; update FOLDERS in {}", folder.display(), file!());
         sources(&folder, &mut files)?;
     }
     files.sort();
@@ -114,7 +114,7 @@ fn draw(repository: &Path, seed: u64) -> Result<Vec<Place>> {
     Ok(all)
 }
 
-/// The files of this folder that are no tests.
+/// Recursively appends the source files in `folder` to `files`, skipping tests.
 fn sources(folder: &Path, files: &mut Vec<PathBuf>) -> Result<()> {
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();
@@ -129,7 +129,7 @@ fn sources(folder: &Path, files: &mut Vec<PathBuf>) -> Result<()> {
     Ok(())
 }
 
-/// Does this with each of them, so many at once; what comes of it is in no order.
+/// Applies `work` to each item on `jobs` threads. The results are unordered.
 fn in_parallel<T: Send, R: Send>(
     jobs: usize,
     items: impl Iterator<Item = T> + Send,
@@ -143,7 +143,7 @@ fn in_parallel<T: Send, R: Send>(
             .collect();
         let mut all = Vec::new();
         for thread in threads {
-            all.extend(thread.join().ok().context("a thread has failed")??);
+            all.extend(thread.join().ok().context("a worker thread panicked")??);
         }
         Ok(all)
     })

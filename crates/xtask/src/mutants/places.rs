@@ -1,4 +1,4 @@
-//! Where a mutant can be planted in a source file, and what it changes there.
+//! Finds the possible mutations in a source file.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -9,21 +9,21 @@ use syn::spanned::Spanned;
 use syn::visit::{self, Visit};
 use syn::{Attribute, BinOp, Block, Expr, Pat, ReturnType, Signature, Stmt, Type};
 
-/// One change that could be made.
+/// A possible mutation and its location.
 #[derive(Debug)]
 pub(crate) struct Place {
-    /// From the repository's folder.
+    /// The source file, relative to the repository's root.
     pub(crate) file: PathBuf,
     pub(crate) line: usize,
-    /// What it takes the place of.
+    /// The byte range of the code that the mutation replaces.
     pub(crate) bytes: Range<usize>,
     pub(crate) change: Change,
-    /// The line as it stands in the file.
+    /// The trimmed text of the original line.
     pub(crate) source: String,
 }
 
 impl Place {
-    /// What it is, also where lines before it come and go.
+    /// Returns an identifier without a line number, so that it survives edits elsewhere in the file.
     pub(crate) fn key(&self) -> String {
         format!("{} | {} | {}", self.file.display(), self.source, self.change)
     }
@@ -31,11 +31,11 @@ impl Place {
 
 #[derive(Debug)]
 pub(crate) enum Change {
-    /// Another expression.
+    /// Replaces an expression.
     Expression { from: String, to: String },
-    /// A statement is left out.
+    /// Removes a statement.
     Without { statement: String },
-    /// A function returns this before it does anything.
+    /// Makes a function return `value` immediately.
     Returns { function: String, value: String },
 }
 
@@ -50,9 +50,9 @@ impl std::fmt::Display for Change {
     }
 }
 
-/// All places in a file, in order.
+/// Returns all possible mutations in a file, in source order.
 pub(crate) fn places(file: &Path, text: &str) -> Result<Vec<Place>> {
-    let syntax = syn::parse_file(text).with_context(|| format!("{} is no Rust", file.display()))?;
+    let syntax = syn::parse_file(text).with_context(|| format!("{} is not valid Rust", file.display()))?;
     let mut finder = Finder { file, text, found: Vec::new() };
     finder.visit_file(&syntax);
     Ok(finder.found)
@@ -80,7 +80,8 @@ impl Finder<'_> {
         self.add(span.byte_range(), Change::Expression { from, to });
     }
 
-    /// Each part of a condition that may stand beside a `let`.
+    /// Adds a mutation that negates `condition`. In a let chain, each operand that is not a `let` is negated
+    /// separately.
     fn negate(&mut self, condition: &Expr) {
         match condition {
             Expr::Let(_) => {}
@@ -88,7 +89,7 @@ impl Finder<'_> {
                 self.negate(&binary.left);
                 self.negate(&binary.right);
             }
-            // Another operator is the same.
+            // The operator swap already negates `==` and `!=`.
             Expr::Binary(binary) if matches!(binary.op, BinOp::Eq(_) | BinOp::Ne(_)) => {}
             _ => self.replace(condition.span(), format!("!({})", self.text(condition.span()))),
         }
@@ -106,7 +107,7 @@ impl Finder<'_> {
     }
 }
 
-/// What a function can return that has done nothing.
+/// Returns the values to try as an immediate return for the return type `output`.
 fn early(output: &ReturnType) -> &'static [&'static str] {
     let ReturnType::Type(_, output) = output else { return &["()"] };
     let Type::Path(path) = &**output else { return &[] };
@@ -133,7 +134,7 @@ fn is_for_tests(attributes: &[Attribute]) -> bool {
     })
 }
 
-/// What stands in its place.
+/// Returns the operator that replaces `operator` in a mutant.
 fn other(operator: &BinOp) -> &'static str {
     match operator {
         BinOp::Lt(_) => "<=",
@@ -160,7 +161,7 @@ fn other(operator: &BinOp) -> &'static str {
 }
 
 impl<'ast> Visit<'ast> for Finder<'_> {
-    // What is computed when it is compiled cannot be switched.
+    // Skip compile-time code, where a mutant cannot be switched on at run time.
     fn visit_item_const(&mut self, _: &'ast syn::ItemConst) {}
     fn visit_item_static(&mut self, _: &'ast syn::ItemStatic) {}
     fn visit_item_enum(&mut self, _: &'ast syn::ItemEnum) {}
@@ -183,7 +184,7 @@ impl<'ast> Visit<'ast> for Finder<'_> {
 
     fn visit_item_impl(&mut self, item: &'ast syn::ItemImpl) {
         let of = item.trait_.as_ref().and_then(|(path, _)| path.segments.last());
-        // Text for people.
+        // Skip formatting code and tests.
         if !of.is_some_and(|of| of.ident == "Debug" || of.ident == "Display") && !is_for_tests(&item.attrs) {
             visit::visit_item_impl(self, item);
         }

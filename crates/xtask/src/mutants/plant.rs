@@ -1,4 +1,4 @@
-//! A copy of the repository, with mutants in it that compile.
+//! Plants mutants in a copy of the repository, keeping only those that compile.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::env;
@@ -14,26 +14,26 @@ use serde_json::Value;
 
 use super::places::{Change, Place};
 
-/// The repository's copy. Mutants are known by their number, which is where they stand in the draw.
+/// The mutated copy of the repository. A mutant's number is its index in the shuffled list of places.
 pub(crate) struct Tree {
     folder: PathBuf,
-    /// What cargo builds of it.
+    /// Cargo's target directory for the copy.
     pub(crate) target: PathBuf,
-    /// The [keys](Place::key) of mutants that do not compile, found by this run and former ones.
+    /// A file that caches the [keys](Place::key) of mutants that do not compile, across runs.
     broken: PathBuf,
 }
 
 impl Tree {
-    /// Copies all that git knows or would take in, and plants the first `count` mutants that compile, none inside another.
-    /// Gives their numbers, and how many were drawn that do not compile.
+    /// Copies all files that git does not ignore, and plants the first `count` mutants that compile and do not overlap.
+    /// Returns the tree, the mutants' numbers, and how many were skipped because they do not compile.
     ///
-    /// Files that are the same already are left alone, so that cargo builds only what has changed.
+    /// Unchanged files are not rewritten, so that cargo rebuilds only what has changed.
     pub(crate) fn plant(from: &Path, to: &Path, drawn: &[Place], count: usize) -> Result<(Tree, Vec<usize>, usize)> {
         let tree = Tree { folder: to.join("tree"), target: to.join("build"), broken: to.join("broken") };
         let listed = Command::new("git").args(["ls-files", "-coz", "--exclude-standard"]).current_dir(from).output()?;
-        ensure!(listed.status.success(), "git does not list the files: {}", String::from_utf8_lossy(&listed.stderr));
+        ensure!(listed.status.success(), "git ls-files failed: {}", String::from_utf8_lossy(&listed.stderr));
         let names = listed.stdout.split(|byte| *byte == 0).map(|name| Path::new(OsStr::from_bytes(name)));
-        // Those that are deleted and not committed are listed still.
+        // git still lists deleted files until the deletion is staged.
         let mut files: BTreeSet<&Path> = names.filter(|name| from.join(name).is_file()).collect();
         let mutated: BTreeSet<&Path> = drawn.iter().map(|place| place.file.as_path()).collect();
         let root = Path::new("crates/tidings-core/src/lib.rs");
@@ -69,7 +69,7 @@ impl Tree {
         }
     }
 
-    /// Writes a file, unless it is the same already.
+    /// Writes a file in the copy, unless it already has this content.
     fn write(&self, file: &Path, content: &[u8]) -> Result<()> {
         let path = self.folder.join(file);
         if !fs::read(&path).is_ok_and(|held| held == content) {
@@ -79,7 +79,7 @@ impl Tree {
         Ok(())
     }
 
-    /// Removes what the repository has no more.
+    /// Recursively removes the copy's files that are not in `files`.
     fn remove_others(&self, folder: &Path, files: &BTreeSet<&Path>) -> Result<()> {
         for entry in fs::read_dir(self.folder.join(folder))? {
             let (entry, name) = entry.map(|entry| (entry.path(), folder.join(entry.file_name())))?;
@@ -92,7 +92,7 @@ impl Tree {
         Ok(())
     }
 
-    /// Cargo, for this copy.
+    /// Returns a cargo command that runs in the copy.
     pub(crate) fn cargo(&self, command: &str) -> Command {
         let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
         cargo.args([command, "--locked", "--profile", "simulation", "--quiet"]);
@@ -100,7 +100,7 @@ impl Tree {
         cargo
     }
 
-    /// The mutants that the compiler rejects.
+    /// Runs `cargo check`, and returns the numbers of the mutants that cause errors.
     fn check(&self, planted: &BTreeMap<&Path, Vec<(usize, Range<usize>)>>) -> Result<BTreeSet<usize>> {
         let mut cargo = self.cargo("check");
         cargo.args(["--message-format", "json", "-p", "tidings-core", "--features", "record"]);
@@ -112,18 +112,18 @@ impl Tree {
             let spans = message["spans"].as_array().map_or(&[][..], Vec::as_slice);
             if message["level"] == "error" && !spans.is_empty() {
                 let found = culprits(spans, planted);
-                ensure!(!found.is_empty(), "no mutant is to blame for this: {}", message["rendered"]);
+                ensure!(!found.is_empty(), "a compile error matches no mutant: {}", message["rendered"]);
                 guilty.extend(found);
             }
         }
         if !output.status.success() && guilty.is_empty() {
-            bail!("the core does not compile, nor does it say why");
+            bail!("cargo check failed on the core without a diagnostic");
         }
         Ok(guilty)
     }
 }
 
-/// The first ones that are not broken, and do not stand within each other.
+/// Returns the indices of the first `count` places that are not in `broken` and do not overlap.
 fn choose(drawn: &[Place], broken: &BTreeSet<&str>, count: usize) -> Vec<usize> {
     let mut chosen: Vec<usize> = Vec::new();
     for (number, place) in drawn.iter().enumerate() {
@@ -138,7 +138,7 @@ fn choose(drawn: &[Place], broken: &BTreeSet<&str>, count: usize) -> Vec<usize> 
     chosen
 }
 
-/// The text with these mutants in it, and where each is now. No line gets another number.
+/// Inserts the mutants `numbers` into `text`, and returns the new text with each mutant's byte range.
 fn with_mutants(text: &str, drawn: &[Place], mut numbers: Vec<usize>) -> (String, Vec<(usize, Range<usize>)>) {
     numbers.sort_by_key(|number| drawn[*number].bytes.start);
     let (mut new, mut done, mut at) = (String::new(), 0, Vec::new());
@@ -159,7 +159,7 @@ fn with_mutants(text: &str, drawn: &[Place], mut numbers: Vec<usize>) -> (String
     (new, at)
 }
 
-/// Whom the compiler points at; if at nobody, the last one before that.
+/// Returns the mutants that overlap a compiler error's spans, or else the last mutant before a span.
 fn culprits(spans: &[Value], planted: &BTreeMap<&Path, Vec<(usize, Range<usize>)>>) -> Vec<usize> {
     let places = |is_wanted: &dyn Fn(&Value) -> bool| {
         let place = |span: &Value| {
@@ -213,6 +213,6 @@ mod tests {
         let planted = BTreeMap::from([(Path::new("a.rs"), at)]);
         assert_eq!(culprits(&span("a - 1"), &planted), [others[1]]);
         assert_eq!(culprits(&span("h(2)"), &planted), [others[2]]);
-        assert_eq!(culprits(&span("g("), &planted), [others[0]], "the last one before that");
+        assert_eq!(culprits(&span("g("), &planted), [others[0]], "the last mutant before the span");
     }
 }

@@ -1,7 +1,7 @@
-//! Stands in the mutated core, as its module `mutant`: says which of the planted mutants is alive.
+//! The module `mutant` of the mutated core. It decides which planted mutant is active.
 //!
-//! The variable `MUTANT` has its number. Where `MUTANTS_REACHED` names a file, the numbers of those that a run comes by
-//! are written there.
+//! The variable `MUTANT` holds that mutant's number. If `MUTANTS_REACHED` names a file, the number of each mutant that
+//! the run reaches is appended to it.
 
 extern crate std;
 
@@ -16,13 +16,13 @@ static LOG: LazyLock<Option<File>> =
     LazyLock::new(|| File::options().append(true).create(true).open(env::var_os("MUTANTS_REACHED")?).ok());
 static REACHED: [AtomicBool; PLACES] = [const { AtomicBool::new(false) }; PLACES];
 
-/// Whether the mutant with this number is alive.
+/// Returns whether the mutant `number` is active, and records that it was reached.
 pub(crate) fn on(number: usize) -> bool {
     if let Some(mut log) = LOG.as_ref()
         && !REACHED[number].swap(true, Ordering::Relaxed)
     {
-        // In one piece, since several processes may write.
-        log.write_all(format!("{number}\n").as_bytes()).expect("the file of those reached can be written");
+        // Use a single write, since several processes may append to the file.
+        log.write_all(format!("{number}\n").as_bytes()).expect("MUTANTS_REACHED should be writable");
     }
     *ALIVE == Some(number)
 }

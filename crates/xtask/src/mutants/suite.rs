@@ -1,4 +1,4 @@
-//! The tests that speak to the core only as its users do, each run by itself.
+//! Builds the integration tests of the core and the simulator, and runs each in its own process.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -11,38 +11,38 @@ use serde_json::Value;
 
 use super::plant::Tree;
 
-/// These read the sources, where the mutants are, or count what large clusters cost, which takes long.
+/// Test targets to skip. They either inspect the mutated sources, or measure large clusters and are slow.
 const LEFT_OUT: [&str; 5] = ["allocation", "arrows", "memory", "no_std", "work"];
 
-/// A mutant is caught when a test takes so many times as long as without it, and this long more. All times are those of the
-/// processor, so it does not matter what else the machine does.
+/// A mutant also counts as caught if a test exceeds `TIMES` its normal duration plus `MORE`. Durations are processor
+/// time, so other load on the machine does not matter.
 const TIMES: u32 = 10;
 const MORE: Duration = Duration::from_secs(2);
 
 const MOST_MEMORY_KIB: &str = "8000000";
 
-/// Runs a test within so many seconds and so much memory, and says how long it took. Who only waits takes no time of the
-/// processor, and is stopped after an hour.
+/// A shell script that runs a test with limits on processor time and memory, and prints the time used. A blocked test
+/// uses no processor time, so a one-hour timeout stops it.
 const RUN: &str =
     r#"ulimit -t "$1"; ulimit -v "$2"; shift 2; timeout 3600 "$@" >/dev/null 2>&1; code=$?; times; exit $code"#;
 
 pub(crate) struct Test {
-    /// The target's name, and the test's.
+    /// The target's name and the test's name, separated by a space.
     pub(crate) name: String,
     program: PathBuf,
-    /// Where cargo would run it.
+    /// The package directory, in which cargo would run the test.
     folder: PathBuf,
 }
 
-/// A test that passes where no mutant is alive.
+/// A test that passes without mutants, with its duration and coverage.
 pub(crate) struct Measured<'a> {
     pub(crate) test: &'a Test,
     pub(crate) took: Duration,
-    /// The mutants that it comes by.
+    /// The numbers of the mutants whose code the test executes.
     pub(crate) reaches: BTreeSet<usize>,
 }
 
-/// Builds all tests.
+/// Builds the integration tests, and lists those to run.
 pub(crate) fn build(tree: &Tree) -> Result<Vec<Test>> {
     let mut cargo = tree.cargo("test");
     cargo.args(["--message-format", "json-render-diagnostics", "--no-run", "--test", "*"]);
@@ -84,32 +84,32 @@ impl Test {
         Ok(Some(Measured { test: self, took, reaches }))
     }
 
-    /// Whether it passes with this variable, and how long it takes.
+    /// Runs the test with one extra environment variable. Returns whether it passed, and its processor time.
     fn run(&self, (name, value): (&str, &std::ffi::OsStr), limit: Duration) -> Result<(bool, Duration)> {
         let (_, test) = self.name.split_once(' ').context("a test has a target")?;
         let mut command = Command::new("sh");
         command.args(["-c", RUN, "sh", &limit.as_secs().to_string(), MOST_MEMORY_KIB]);
         command.arg(&self.program).args(["--exact", test, "--test-threads", "1"]);
         command.current_dir(&self.folder).env("CARGO_MANIFEST_DIR", &self.folder).env(name, value);
-        // The same cases each time, and none added for the next mutant.
+        // Use the same proptest cases in every run, and do not persist failures between mutants.
         command.envs([("PROPTEST_RNG_SEED", "1"), ("PROPTEST_CASES", "4"), ("PROPTEST_MAX_SHRINK_ITERS", "0")]);
         command.env("PROPTEST_DISABLE_FAILURE_PERSISTENCE", "true");
         let output = command.stdin(Stdio::null()).output()?;
         let times = String::from_utf8(output.stdout)?;
         let took = times.lines().last().and_then(|line| line.split(' ').map(duration).sum());
-        Ok((output.status.success(), took.with_context(|| format!("{times:?} are no times"))?))
+        Ok((output.status.success(), took.with_context(|| format!("cannot parse the times {times:?}"))?))
     }
 }
 
 impl Measured<'_> {
-    /// Whether it fails with this mutant.
+    /// Returns whether the test fails or runs out of time with `mutant` active.
     pub(crate) fn catches(&self, mutant: usize) -> Result<bool> {
         let (passes, _) = self.test.run(("MUTANT", mutant.to_string().as_ref()), self.took * TIMES + MORE)?;
         Ok(!passes)
     }
 }
 
-/// Reads one of the shell's times, such as `1m2.30s`.
+/// Parses a duration from the shell's `times`, such as `1m2.30s`.
 fn duration(text: &str) -> Option<Duration> {
     let (minutes, seconds) = text.strip_suffix('s')?.split_once('m')?;
     Some(

@@ -1,4 +1,4 @@
-//! All pages of the repository, and where their links lead.
+//! Loads the repository's Markdown pages and resolves their links.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -8,29 +8,29 @@ use anyhow::{Context, Result, ensure};
 
 use super::markdown::Page;
 
-/// Folders that hold no pages of ours.
+/// Folders that are not searched for pages.
 const SKIPPED: [&str; 4] = ["target", "corpus", "node_modules", ".git"];
 
-/// The pages of a repository, by their paths in it.
+/// All Markdown pages of a repository, keyed by relative path.
 #[derive(Debug)]
 pub struct Book {
     root: PathBuf,
     pages: BTreeMap<PathBuf, Page>,
 }
 
-/// Where a link leads.
+/// The destination of a link.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Target {
-    /// Another site.
+    /// An external URL.
     Elsewhere,
-    /// A page, by its path in the repository, and a heading of it.
+    /// A page's path in the repository, with an optional heading anchor.
     Page(PathBuf, Option<String>),
     /// Any other file or folder of the repository.
     File(PathBuf),
 }
 
 impl Book {
-    /// Reads every Markdown file below `root`. An error where one cannot be read, or there is none.
+    /// Reads every Markdown file below `root`. Fails if a file is unreadable or there are none.
     pub fn read(root: &Path) -> Result<Book> {
         let mut pages = BTreeMap::new();
         let mut folders = vec![root.to_path_buf()];
@@ -38,7 +38,7 @@ impl Book {
             for entry in fs::read_dir(&folder).with_context(|| format!("cannot read {}", folder.display()))? {
                 let entry = entry?;
                 let (path, kind) = (entry.path(), entry.file_type()?);
-                // A link to a page shows the same page twice.
+                // Symbolic links are skipped, because they would duplicate a page.
                 if kind.is_dir() && !SKIPPED.iter().any(|name| entry.file_name() == *name) {
                     folders.push(path);
                 } else if kind.is_file() && path.extension().is_some_and(|extension| extension == "md") {
@@ -52,7 +52,7 @@ impl Book {
         Ok(Book { root: root.to_path_buf(), pages })
     }
 
-    /// The blocks of Rust that stand in no file of `sources`, by page and line. Indentation does not count.
+    /// Returns `PAGE:LINE` for each Rust block that appears in none of `sources`, ignoring indentation.
     #[must_use]
     pub fn rust_of_nobody(&self, sources: &[String]) -> Vec<String> {
         let trimmed = |text: &str| text.lines().map(str::trim).collect::<Vec<_>>().join("\n");
@@ -69,18 +69,18 @@ impl Book {
         missing
     }
 
-    /// The pages, in order of their paths.
+    /// Returns the pages, ordered by path.
     pub fn pages(&self) -> impl Iterator<Item = (&Path, &Page)> {
         self.pages.iter().map(|(path, page)| (path.as_path(), page))
     }
 
-    /// The page at `path`.
+    /// Returns the page at `path`, relative to the repository's root.
     #[must_use]
     pub fn page(&self, path: &Path) -> Option<&Page> {
         self.pages.get(path)
     }
 
-    /// Where the page at `from` leads with `link`. The error says why it leads nowhere.
+    /// Resolves `link` on the page `from`. The error explains why the link is broken.
     pub fn target(&self, from: &Path, link: &str) -> Result<Target, String> {
         if link.contains("://") || link.starts_with("mailto:") {
             return Ok(Target::Elsewhere);
@@ -93,7 +93,7 @@ impl Book {
         let Some(page) = self.pages.get(&path) else {
             return match (self.root.join(&path).exists(), anchor) {
                 (false, _) => Err(format!("there is no {}", path.display())),
-                (true, Some(_)) => Err(format!("{} is no page, and has no anchors", path.display())),
+                (true, Some(_)) => Err(format!("{} is not a page, so it has no anchors", path.display())),
                 (true, None) => Ok(Target::File(path)),
             };
         };
@@ -105,7 +105,7 @@ impl Book {
         }
     }
 
-    /// Every link that leads nowhere, as `PAGE:LINE: LINK: why`.
+    /// Returns every broken link, as `PAGE:LINE: LINK: reason`.
     #[must_use]
     pub fn dead_links(&self) -> Vec<String> {
         let links = self.pages().flat_map(|(path, page)| page.links.iter().map(move |link| (path, link)));
@@ -114,7 +114,7 @@ impl Book {
     }
 }
 
-/// The file that a page at `from` calls `link`, both as paths in the repository. `None`: it is not in there.
+/// Resolves the relative path `link` against the page `from`. Returns `None` if it leaves the repository.
 fn joined(from: &Path, link: &str) -> Option<PathBuf> {
     let mut path = from.parent()?.to_path_buf();
     for part in Path::new(link).components() {

@@ -1,4 +1,4 @@
-//! `cargo xtask site` makes the documentation's site, and checks what readers do with the documentation. See this crate's README.md.
+//! `cargo xtask site`: builds the documentation site, and checks its links and commands. See this crate's README.md.
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -9,27 +9,27 @@ use tidings_harness::{Program, repository};
 
 use super::{Book, dead_links, play, steps, write};
 
-/// The page whose commands are run.
+/// The page whose commands `play` runs.
 const FIRST_STEPS: &str = "docs/getting-started.md";
-/// What rustdoc writes beside the documentation.
+/// rustdoc's own pages and source listings, whose links are not checked.
 const RUSTDOCS_OWN: [&str; 3] = ["help.html", "settings.html", "src"];
 
-/// Makes the documentation's site, and checks the documentation.
+/// Builds the documentation site, and checks the documentation.
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Write the site, and check every link in it.
     Build {
-        /// Where to write it.
+        /// The output directory.
         #[arg(long, value_name = "DIRECTORY", default_value = "target/site")]
         to: PathBuf,
     },
     /// Check every link in the API reference that 'cargo doc' has written.
     Reference {
-        /// Where it is.
+        /// The directory that holds the API reference.
         #[arg(long, value_name = "DIRECTORY", default_value = "target/doc")]
         at: PathBuf,
     },
-    /// Run the commands of docs/getting-started.md, and compare what they print. It uses the ports that the page names.
+    /// Run the commands of docs/getting-started.md and check their output. This uses the ports that the page names.
     Play {
         /// The tidings binary; without it, cargo builds one.
         #[arg(long, value_name = "FILE")]
@@ -37,7 +37,7 @@ pub enum Command {
     },
 }
 
-/// Runs the command. Fails on a dead link, or a command that does not print what its page shows.
+/// Runs the command. Fails on a broken link, or on output that differs from its page.
 pub fn run(command: Command) -> Result<()> {
     let root = repository();
     let book = Book::read(&root)?;

@@ -1,4 +1,4 @@
-//! Links between the documents of a folder of HTML: the site's, and those that rustdoc writes.
+//! Checks the links in a folder of HTML, such as the site or rustdoc's output.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -6,14 +6,14 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 
-/// What rustdoc leaves of a link to an item that it does not find.
+/// The markup that starts an intra-doc link which rustdoc could not resolve.
 const UNRESOLVED: &str = "[<code>";
 
-/// From here on rustdoc repeats what others wrote about their traits, whose links fit other places.
+/// Markers of the sections in which rustdoc copies the docs of foreign traits. Links after them are not checked.
 const OTHERS: [&str; 2] = ["id=\"trait-implementations\"", "id=\"blanket-implementations\""];
 
-/// Every link that leads nowhere, as `DOCUMENT: LINK: why`, but for those in the documents and folders named by `skipped`.
-/// Links to other sites are not followed. An error where a document cannot be read, or there is none.
+/// Returns every broken link as `DOCUMENT: LINK: reason`, except in the `skipped` documents and folders. External links
+/// are not followed. Fails if a document is unreadable or there are none.
 pub fn dead_links(folder: &Path, skipped: &[&str]) -> Result<Vec<String>> {
     let mut documents = BTreeMap::new();
     let mut folders = vec![folder.to_path_buf()];
@@ -46,7 +46,7 @@ pub fn dead_links(folder: &Path, skipped: &[&str]) -> Result<Vec<String>> {
     Ok(dead.into_iter().collect())
 }
 
-/// What implements a trait in other crates. rustdoc refers to that even if there is nothing.
+/// The path of rustdoc's lists of trait implementors. rustdoc refers to them even if they do not exist.
 const IMPLEMENTORS: &str = "/trait.impl/";
 
 #[derive(Debug, Default)]
@@ -54,7 +54,7 @@ struct Document {
     ids: BTreeSet<String>,
     links: BTreeSet<String>,
     unresolved: BTreeSet<String>,
-    /// Where a document leads that rustdoc left at an item's former place.
+    /// The redirect target, if the document is one of rustdoc's redirect pages.
     moved_to: Option<String>,
 }
 
@@ -78,7 +78,7 @@ impl Document {
     }
 }
 
-/// What stands between each `before` and the next quote.
+/// Returns the text between each occurrence of `before` and the next double quote.
 fn values<'a>(text: &'a str, before: &'a str) -> impl Iterator<Item = &'a str> {
     text.split(before).skip(1).filter_map(|rest| rest.split('"').next())
 }
@@ -106,9 +106,9 @@ fn follow(documents: &BTreeMap<PathBuf, Document>, from: &Path, link: &str) -> R
     if let Some(moved_to) = &document.moved_to {
         return follow(documents, &path, &format!("{moved_to}#{anchor}"));
     }
-    // Lines of sources are found by a script, as are ranges of them.
+    // A script resolves anchors for source lines and line ranges, so those have no id.
     let is_line = anchor.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-');
-    if is_line || document.ids.contains(anchor) { Ok(()) } else { Err("there is no such place in it") }
+    if is_line || document.ids.contains(anchor) { Ok(()) } else { Err("there is no such anchor") }
 }
 
 #[cfg(test)]
@@ -129,9 +129,9 @@ mod tests {
         assert_eq!(
             dead_links(folder.path(), &["skipped.html"])?,
             [
-                "b.html: moved.html#low: there is no such place in it",
+                "b.html: moved.html#low: there is no such anchor",
                 "page.html: [Node]: it leads to no item",
-                "page.html: a/index.html#low: there is no such place in it",
+                "page.html: a/index.html#low: there is no such anchor",
                 "page.html: core::Node: there is no such file",
             ]
         );

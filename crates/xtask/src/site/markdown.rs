@@ -1,40 +1,40 @@
-//! One page of Markdown: its headings, links and commands.
+//! Extracts the headings, links and code from a Markdown page.
 
 use std::collections::BTreeMap;
 
 use pulldown_cmark::{CodeBlockKind, Event, Options, Parser, Tag, TagEnd};
 
-/// What forges read beyond plain Markdown.
+/// The Markdown extensions that the pages use.
 pub(crate) const OPTIONS: Options = Options::ENABLE_TABLES;
 
-/// Something in a page, and the line where it stands.
+/// A piece of text from a page, with its location.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Found {
-    /// Its text.
+    /// The extracted text.
     pub text: String,
-    /// Counted from 1.
+    /// The line on which the text starts, counted from 1.
     pub line: usize,
 }
 
-/// A page, read once.
+/// A parsed Markdown page.
 #[derive(Clone, Debug, Default)]
 pub struct Page {
-    /// The Markdown.
+    /// The page's Markdown source.
     pub source: String,
     /// The first heading.
     pub title: String,
     /// The anchor of each heading, in order.
     pub anchors: Vec<String>,
-    /// Where links and images lead, as written.
+    /// The destinations of links and images, as written.
     pub links: Vec<Found>,
-    /// Blocks of code with their language, which is empty for indented ones.
+    /// The code blocks, each with its language. Indented blocks have an empty language.
     pub code: Vec<(String, Found)>,
-    /// Code within sentences and tables.
+    /// The inline code spans.
     pub inline: Vec<Found>,
 }
 
 impl Page {
-    /// Reads a page.
+    /// Parses a page from its Markdown source.
     #[must_use]
     pub fn new(source: String) -> Page {
         let mut page = Page::default();
@@ -85,7 +85,7 @@ impl Page {
     }
 }
 
-/// Names headings as forges do: in lower case, without punctuation, and numbered where one comes again.
+/// Generates heading anchors as GitHub does: lower case, without punctuation, and with a number for duplicates.
 #[derive(Debug, Default)]
 struct Anchors {
     taken: BTreeMap<String, usize>,

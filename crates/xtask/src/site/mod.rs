@@ -1,4 +1,4 @@
-//! The documentation as readers meet it: pages in the repository, a site made of them, and the API reference.
+//! Builds and checks the documentation: the Markdown pages, the site generated from them, and the API reference.
 
 mod book;
 mod command;

@@ -1,4 +1,4 @@
-//! Runs the commands that a page shows with their output, in one shell, as a reader would.
+//! Runs a page's commands in one shell, and compares their output with the page.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::Path;
@@ -11,25 +11,25 @@ use tidings_harness::{Program, repository};
 
 use super::markdown::{Found, Page};
 
-/// The language of blocks whose commands are run.
+/// The language tag of the code blocks whose commands are run.
 pub(crate) const PLAYED: &str = "console";
-/// How long a cluster may take until a command shows what the page shows.
+/// How long a command is retried until its output matches the page.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// Between two tries.
+/// Delay between two attempts of a command.
 const PAUSE: Duration = Duration::from_millis(500);
-/// What the shell says when a command is done.
+/// The marker that the shell prints after each command.
 const DONE: &str = "-- done --";
 
-/// A command of a page, and what the page shows below it.
+/// A command from a page, with its expected output.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step {
-    /// The command, and its line.
+    /// The command and its line number.
     pub command: Found,
-    /// Its output; empty where the page shows none.
+    /// The expected output. It is empty, and not checked, if the page shows none.
     pub output: Vec<String>,
 }
 
-/// The steps of a page: in its blocks of the language `console`, lines that begin with `$ `.
+/// Extracts a page's steps: the lines of `console` blocks that begin with `$ `, each with the output below it.
 #[must_use]
 pub fn steps(page: &Page) -> Vec<Step> {
     let mut steps: Vec<Step> = Vec::new();
@@ -47,10 +47,10 @@ pub fn steps(page: &Page) -> Vec<Step> {
     steps
 }
 
-/// Runs the steps one after the other in a folder of their own, with `program` as `tidings`. A command is repeated until it
-/// shows what the page does; times, and the numbers of runs, may differ. All that it started is killed in the end.
+/// Runs the steps in order in a temporary folder, with `program` as `tidings`. Each command is retried until its output
+/// matches the page, ignoring durations and run ids. All background jobs are killed at the end.
 ///
-/// The error names the command, and what it showed last.
+/// An error names the command and its last output.
 pub fn play(steps: &[Step], program: &Program) -> Result<()> {
     let folder = tempfile::tempdir()?;
     let mut path = program.path().parent().unwrap_or(Path::new("/")).as_os_str().to_owned();
@@ -66,9 +66,9 @@ pub fn play(steps: &[Step], program: &Program) -> Result<()> {
         .context("cannot start bash")?;
     let mut input = shell.stdin.take().context("bash has no input")?;
     let mut output = BufReader::new(shell.stdout.take().context("bash has no output")?).lines();
-    // With jobs, as in a terminal. The end of its input ends the shell, and all that it started.
+    // Enable job control, as in a terminal. When its input closes, the shell exits and kills its jobs.
     writeln!(input, "exec 2>&1; set -m; trap 'kill -9 $(jobs -p) 2>/dev/null' EXIT")?;
-    // A reader works in the checkout.
+    // Run cargo in the checkout, as a reader would.
     writeln!(input, r#"cargo() {{ (cd "$CHECKOUT" && command cargo "$@" </dev/null); }}"#)?;
 
     let mut run = |command: &str| -> Result<Vec<String>> {
@@ -92,7 +92,7 @@ pub fn play(steps: &[Step], program: &Program) -> Result<()> {
             }
             if Instant::now() > end {
                 let (line, shown) = (step.command.line, shown.join("\n"));
-                bail!("line {line}: {:?} does not show what the page shows, but:\n{shown}", step.command.text);
+                bail!("line {line}: {:?} does not match the page; it printed:\n{shown}", step.command.text);
             }
             thread::sleep(PAUSE);
         }
@@ -103,7 +103,7 @@ pub fn play(steps: &[Step], program: &Program) -> Result<()> {
     all_are_ignored(folder.path())
 }
 
-/// Fails if git would offer to commit one of the files in `folder`, were they in the checkout.
+/// Fails if `folder` holds a file that the repository's `.gitignore` does not cover.
 fn all_are_ignored(folder: &Path) -> Result<()> {
     for file in folder.read_dir()? {
         let name = file?.file_name();
@@ -124,7 +124,7 @@ fn alike(page: &[String], shown: &[String]) -> bool {
     words(page) == words(shown)
 }
 
-/// Whether a word is a time, as `4s`, or the number of a run, as `90da541`.
+/// Returns whether a word varies between runs: a duration such as `4s`, or a run id such as `90da541`.
 fn varies(word: &str) -> bool {
     let is_time = word.strip_suffix(['s', 'm', 'h']).is_some_and(|count| count.parse::<u32>().is_ok());
     is_time || word.len() == 7 && word.bytes().all(|byte| byte.is_ascii_hexdigit())

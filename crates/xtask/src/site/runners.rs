@@ -1,4 +1,4 @@
-//! The commands that pages show, and what runs each.
+//! Checks that every command in the documentation is run by a test or a CI step, or has a reason not to be.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -9,7 +9,7 @@ use anyhow::{Context, Result, bail, ensure};
 use super::book::Book;
 use super::markdown::{Found, Page};
 
-/// A line of code that begins with one of these is a command.
+/// A line of code counts as a command if it starts with one of these programs.
 const PROGRAMS: [&str; 18] = [
     "cargo",
     "celery",
@@ -31,15 +31,16 @@ const PROGRAMS: [&str; 18] = [
     "uvicorn",
 ];
 
-/// What runs the commands of the pages: a table of their beginnings.
+/// The table of command prefixes that have a runner or an exemption.
 #[derive(Debug)]
 pub struct Runners {
     rows: Vec<String>,
 }
 
 impl Runners {
-    /// Reads a table whose lines are `BEGINNING | RUNNER`; `#` begins a comment. The runner is `ci STEP`, a step of `.ci/run`;
-    /// `test FILE`, by its path in the repository at `root`; or `nothing: REASON`. An error names the first line that is wrong.
+    /// Parses a table with lines of the form `PREFIX | RUNNER`, where `#` starts a comment. A runner is `ci STEP` for a
+    /// step of `.ci/run`, `test FILE` with a path relative to `root`, or `nothing: REASON`. Fails at the first invalid
+    /// line.
     pub fn read(table: &str, root: &Path) -> Result<Runners> {
         let steps = fs::read_to_string(root.join(".ci/run")).context("cannot read .ci/run")?;
         let mut rows = Vec::new();
@@ -58,8 +59,7 @@ impl Runners {
         Ok(Runners { rows })
     }
 
-    /// What is wrong with the pages or the table: each command that no row begins, as `PAGE:LINE: COMMAND`, and each row that
-    /// begins no command.
+    /// Returns each command that matches no row, as `PAGE:LINE: COMMAND`, and each row that matches no command.
     #[must_use]
     pub fn missing(&self, book: &Book) -> Vec<String> {
         let mut used = BTreeSet::new();
@@ -79,7 +79,7 @@ impl Runners {
     }
 }
 
-/// The commands of a page, but for those that [`play`](super::play()) runs.
+/// Returns a page's commands, except those that [`play`](super::play()) runs.
 fn commands(page: &Page) -> impl Iterator<Item = Found> {
     let shell = page.code.iter().filter(|(language, _)| matches!(language.as_str(), "" | "sh"));
     let lines = shell.flat_map(|(_, block)| {

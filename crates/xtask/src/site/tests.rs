@@ -1,4 +1,4 @@
-//! What a reader of the repository does: follows links, and runs commands.
+//! Checks the links, commands and Rust code in the repository's pages.
 
 use std::path::Path;
 use std::{fs, io};

@@ -1,4 +1,4 @@
-//! The site: every page as HTML, at its own path.
+//! Renders every page as HTML, keeping the repository's folder structure.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -11,9 +11,9 @@ use super::book::{Book, Target};
 use super::markdown::{OPTIONS, Page};
 
 const TEMPLATE: &str = include_str!("template.html");
-/// What it lists is the site's menu.
+/// The page whose links become the site's menu.
 const INDEX: &str = "docs/README.md";
-/// Where files are that are no pages.
+/// The repository's URL, for links to files that are not pages.
 const REPOSITORY: &str = env!("CARGO_PKG_REPOSITORY");
 
 /// Writes the site of the repository at `root` into `folder`, with the images that its pages show.
@@ -32,7 +32,7 @@ pub fn write(book: &Book, root: &Path, folder: &Path) -> Result<()> {
     Ok(())
 }
 
-/// A page as a whole document. `keep` is called with each image that it shows.
+/// Renders a page as a complete HTML document, and calls `keep` with each local image that it shows.
 fn rendered(book: &Book, path: &Path, page: &Page, mut keep: impl FnMut(&Path) -> Result<()>) -> Result<String> {
     let mut anchors = page.anchors.iter();
     let mut events = Vec::new();
@@ -59,7 +59,7 @@ fn rendered(book: &Book, path: &Path, page: &Page, mut keep: impl FnMut(&Path) -
     Ok(document.replace("{{text}}", &text))
 }
 
-/// Where a link of a page leads on the site; `None`: where it says.
+/// Rewrites a page's link for the site. Returns `None` to leave the link unchanged.
 fn link(book: &Book, from: &Path, link: &str) -> Option<String> {
     match book.target(from, link).ok()? {
         Target::Elsewhere => None,
@@ -71,7 +71,7 @@ fn link(book: &Book, from: &Path, link: &str) -> Option<String> {
     }
 }
 
-/// A link to each page that the index lists, once.
+/// Renders the menu: the README, the index, and each page that the index links to.
 fn menu(book: &Book, from: &Path) -> String {
     let index = Path::new(INDEX);
     let mut pages = vec![PathBuf::from("README.md"), index.to_path_buf()];
@@ -91,7 +91,7 @@ fn menu(book: &Book, from: &Path) -> String {
     menu
 }
 
-/// The document that a page becomes.
+/// Returns the path of a page's HTML file.
 fn document(page: &Path) -> PathBuf {
     if page.file_name().is_some_and(|name| name == "README.md") {
         page.with_file_name("index.html")
@@ -100,7 +100,7 @@ fn document(page: &Path) -> PathBuf {
     }
 }
 
-/// The way from one path in the repository to another.
+/// Returns a relative link from the file `from` to `to`, both given relative to the repository's root.
 fn relative(from: &Path, to: &Path) -> String {
     let up = from.components().count().saturating_sub(1);
     format!("{}{}", "../".repeat(up), to.display())

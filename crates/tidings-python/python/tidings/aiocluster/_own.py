@@ -1,4 +1,4 @@
-"""The state of a cluster's own node, through which a program can write."""
+"""A writable view of the local node's state."""
 
 from collections.abc import Callable
 from typing import Any, NoReturn
@@ -8,13 +8,13 @@ from tidings.aiocluster.state import NodeState, has
 
 
 class OwnState(NodeState):
-    """Reads what `look` gives, and hands writes to `write`, by the name of their method."""
+    """A `NodeState` that reads from `look()`, and forwards writes to `write` with the method's name."""
 
     _look: Callable[[], NodeState]
     _publish: Callable[..., None]
 
     def __new__(cls, *values: Any, **named: Any) -> Any:
-        """What `dataclasses.replace` makes of this is a plain state."""
+        """Creates a plain `NodeState`, so that `dataclasses.replace` returns a detached copy."""
         return NodeState(*values, **named)
 
     @classmethod

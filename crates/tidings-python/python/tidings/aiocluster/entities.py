@@ -1,4 +1,4 @@
-"""The configuration, and what is known of nodes."""
+"""aiocluster's configuration and value types, and their translation to tidings settings."""
 
 import re
 import ssl
@@ -25,7 +25,7 @@ class VersionedValue:
     status_change_ts: datetime
 
     def is_deleted(self) -> bool:
-        """Whether the key is deleted, or will be after the grace period. `get` finds it in neither case."""
+        """Returns whether the key is deleted or scheduled for deletion. `get` hides it in both cases."""
         return self.status != VersionStatusEnum.SET
 
 
@@ -39,7 +39,7 @@ def versioned(held: _types.VersionedValue | None) -> VersionedValue | None:
 
 @dataclass(frozen=True, slots=True)
 class NodeDigest:
-    """How far a node's state has come."""
+    """A summary of a node's state: its heartbeat and versions."""
 
     node_id: NodeId
     heartbeat: int
@@ -49,7 +49,7 @@ class NodeDigest:
 
 @dataclass(frozen=True, slots=True)
 class FailureDetectorConfig:
-    """When a silent node counts as dead, and when it is forgotten."""
+    """Settings that decide when a silent node is declared dead, and when it is forgotten."""
 
     phi_threshhold: float = 8.0
     sampling_window_size: int = 1_000
@@ -62,7 +62,7 @@ class FailureDetectorConfig:
 class Config:
     """A node's settings. Times without a unit are seconds.
 
-    `tls` is not aiocluster's. It stands for both SSL contexts, whose certificates and keys nobody can read back.
+    `tls` is a tidings extension. It replaces both SSL contexts, whose certificates and keys cannot be read back.
     """
 
     node_id: NodeId
@@ -86,7 +86,7 @@ class Config:
     tls: Tls | None = None
 
 
-# The library's names of settings that have others here.
+# Maps tidings setting names to their names in `Config`, for error messages.
 _NAMES = {
     "event_buffer": "hook_queue_maxsize",
     "exchange_timeouts.connect": "connect_timeout",
@@ -97,12 +97,12 @@ _NAMES = {
     "seeds": "seed_nodes",
 }
 
-# The shortest time that the library has for what aiocluster does after 0 seconds.
+# The library's shortest grace period, used where aiocluster would accept 0 seconds.
 _AT_ONCE = 0.001
 
 
 def rename(error: BaseException) -> None:
-    """Has a start's error begin with the setting's name in `Config`."""
+    """Rewrites a startup error in place to use the setting's name in `Config`."""
     text = str(error)
     for name, ours in _NAMES.items():
         if isinstance(error, StartError) and text.startswith(name):
@@ -110,7 +110,7 @@ def rename(error: BaseException) -> None:
 
 
 def member_settings(config: Config, key_values: dict[str, str] | None) -> dict[str, Any]:
-    """What a node is started with, in the library's terms."""
+    """Translates `config` to the settings of the native builder."""
     for context in ("tls_server_context", "tls_client_context"):
         if getattr(config, context) is not None:
             raise SettingError(
@@ -119,7 +119,7 @@ def member_settings(config: Config, key_values: dict[str, str] | None) -> dict[s
             )
     node = config.node_id
     advertised = address("node_id.gossip_advertise_addr", node.gossip_advertise_addr)
-    # Where "localhost" has an IPv6 address, a node would listen on that one alone. No host means all interfaces.
+    # Map "localhost" to IPv4, or the node might listen on IPv6 only. An empty host means all interfaces.
     listen = re.sub("^:", "0.0.0.0:", re.sub("^localhost:", "127.0.0.1:", advertised))
     tls = None if config.tls is None else tls_files(config.tls)
     if tls is not None and config.tls_server_hostname is not None:
@@ -140,7 +140,7 @@ def member_settings(config: Config, key_values: dict[str, str] | None) -> dict[s
 
 
 def protocol_settings(config: Config) -> dict[str, Any]:
-    """The protocol's, which always is aiocluster's: so are the other nodes."""
+    """Translates `config` to protocol settings, with the dialect fixed to aiocluster."""
     detector = config.failure_detector
     packet_timeout = max(config.read_timeout, config.write_timeout)
     return plain(
@@ -155,7 +155,7 @@ def protocol_settings(config: Config) -> dict[str, Any]:
             "exchange_timeouts": {
                 "connect": config.connect_timeout,
                 "packet": packet_timeout,
-                # No step is cut short.
+                # Long enough for every step to use its full timeout.
                 "total": config.connect_timeout + 3 * packet_timeout,
             },
             "failure_detector": {

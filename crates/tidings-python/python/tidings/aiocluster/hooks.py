@@ -1,4 +1,4 @@
-"""Calls a program's hooks, one at a time and in order, without holding up anything else."""
+"""Runs a program's hooks in a background task, one at a time and in order."""
 
 import asyncio
 import logging
@@ -19,19 +19,19 @@ _logger = logging.getLogger("tidings")
 
 @dataclass(frozen=True, slots=True)
 class HookStats:
-    """What became of the events for which there were hooks."""
+    """Counters for the events that had hooks registered."""
 
     enqueued: int
     processed: int
     dropped: int
-    """Those that did not fit the queue, or came while the event loop was blocked for long, or were left at the end."""
+    """Events dropped because the queue was full, the event loop was blocked too long, or the cluster closed."""
     errors: int
-    """Exceptions that hooks have raised."""
+    """The number of exceptions that hooks raised."""
     queue_size: int
 
 
 class HookQueue:
-    """Events that wait for hooks. When it is full, new ones are dropped."""
+    """A bounded queue of events for hooks. New events are dropped when it is full."""
 
     def __init__(self, maxsize: int) -> None:
         self._maxsize = maxsize
@@ -46,7 +46,7 @@ class HookQueue:
         return HookStats(self._enqueued, self._processed, self._dropped, self._errors, len(self._waiting))
 
     def put(self, hooks: tuple[Callable[..., Awaitable[None]], ...], *arguments: object) -> None:
-        """Has `hooks` called, if there are any."""
+        """Queues a call of each hook with `arguments`. Does nothing if `hooks` is empty."""
         if not hooks:
             return
         if len(self._waiting) >= self._maxsize:
@@ -58,7 +58,7 @@ class HookQueue:
         self._idle.clear()
 
     def lost(self, events: int) -> None:
-        """Counts events that did not get here."""
+        """Counts events that were lost before they reached this queue."""
         self._dropped += events
 
     def start(self) -> None:
@@ -83,7 +83,7 @@ class HookQueue:
         except Exception:
             self._failed(hook)
         except asyncio.CancelledError:
-            # Something that the hook awaited was cancelled, unless it was this task.
+            # Propagate only the worker's own cancellation. Any other one counts as a failure of the hook.
             task = asyncio.current_task()
             if task is None or task.cancelling():
                 raise
@@ -94,7 +94,7 @@ class HookQueue:
         _logger.exception("the hook %s failed; it is called again for the next event", hook)
 
     async def stop(self, drain: bool, timeout: float) -> None:
-        """Waits until all hooks were called, if `drain` says so and it takes no longer; cancels what is left."""
+        """Stops the worker and drops pending events. With `drain`, first waits up to `timeout` for the hooks."""
         if self._worker is None:
             return
         if drain:

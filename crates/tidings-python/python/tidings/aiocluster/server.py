@@ -1,4 +1,4 @@
-"""A node that other aiocluster nodes take for one of theirs."""
+"""A drop-in replacement for aiocluster's `Cluster` that interoperates with real aiocluster nodes."""
 
 import asyncio
 import logging
@@ -35,7 +35,7 @@ _logger = logging.getLogger("tidings")
 
 @dataclass(frozen=True, slots=True)
 class ClusterSnapshot:
-    """What a node knows of the cluster at one moment. `live_nodes` are the others."""
+    """A node's view of the cluster at one moment. `live_nodes` excludes the node itself."""
 
     cluster_id: str
     self_node_id: NodeId
@@ -45,9 +45,9 @@ class ClusterSnapshot:
 
 
 class Cluster:
-    """A node of a cluster, from `start` to `close`. It can be read and written before, too.
+    """A cluster node that runs from `start` to `close`. Its keys can be read and written before `start` too.
 
-    `rng` is accepted and not used: the node draws its own random numbers.
+    `rng` is accepted but ignored: the node generates its own random numbers.
     """
 
     def __init__(
@@ -95,7 +95,7 @@ class Cluster:
         return None
 
     async def start(self) -> None:
-        """Listens, and begins to gossip."""
+        """Opens the gossip port and starts gossiping."""
         if self._started:
             return
         self._started = True
@@ -120,13 +120,13 @@ class Cluster:
         except SettingError as error:
             if self._settings["advertise"] != "auto" or not str(error).startswith("advertise"):
                 raise
-            # aiocluster advertises the wildcard itself, which leads only to the same host.
+            # aiocluster would advertise the wildcard, which only reaches the same host, so loopback is equivalent.
             _logger.warning("%s; this node advertises 127.0.0.1", error)
         settings = {**self._settings, "advertise": "127.0.0.1:0"}
         return await awaited(Running.start(settings, "lan", self._protocol, log_level()))
 
     async def close(self) -> None:
-        """Stops gossiping, and ends the hooks as configured. The others notice some seconds later."""
+        """Stops gossiping and ends the hooks as configured. Peers declare the node dead a few seconds later."""
         if self._closing or not isinstance(self._member, Running):
             return
         self._closing = True
@@ -140,21 +140,21 @@ class Cluster:
             await self._hooks.stop(self._config.drain_hooks_on_shutdown, self._config.hook_shutdown_timeout)
 
     async def shutdown(self) -> None:
-        """The same as `close`."""
+        """An alias of `close`."""
         await self.close()
 
     # Hooks.
 
     def on_node_join(self, callback: NodeEventCallback) -> None:
-        """Has `callback` called when another node is live."""
+        """Registers `callback` for when another node becomes live."""
         self._join_hooks.append(callback)
 
     def on_node_leave(self, callback: NodeEventCallback) -> None:
-        """Has `callback` called when a live node no longer is."""
+        """Registers `callback` for when a live node dies or leaves."""
         self._leave_hooks.append(callback)
 
     def on_key_change(self, callback: KeyChangeCallback) -> None:
-        """Has `callback` called when any node sets or deletes a key, this one included."""
+        """Registers `callback` for when any node, including this one, sets or deletes a key."""
         self._key_hooks.append(callback)
 
     def hook_stats(self) -> HookStats:
@@ -162,14 +162,14 @@ class Cluster:
 
     async def _listen(self, feed: Feed[Event]) -> None:
         while not feed.has_ended():
-            # Others have their turn, however much has happened.
+            # Work in batches, so that a backlog does not starve other tasks.
             if self._hear(most=100):
                 await ready(feed)
             else:
                 await asyncio.sleep(0)
 
     def _hear(self, most: int = sys.maxsize, own_keys: bool = True) -> bool:
-        """Passes on the events that are there. Returns whether that was all."""
+        """Queues up to `most` pending events for the hooks. Returns whether no events remain."""
         for _ in range(most):
             try:
                 event = self._events.take()
@@ -205,9 +205,9 @@ class Cluster:
         self._write("set", key, value)
 
     def set_with_ttl(self, key: str, value: str) -> None:
-        """Sets a key until `marked_for_deletion_grace_period` is over. Setting it again starts that anew.
+        """Sets a key that expires after `marked_for_deletion_grace_period`. Setting it again restarts the period.
 
-        As in aiocluster, only `get_versioned` finds it: other nodes cannot tell this from `delete_after_ttl`.
+        As in aiocluster, only `get_versioned` returns it, because on the wire it looks like `delete_after_ttl`.
         """
         self._write("set_with_ttl", key, value)
 
@@ -241,16 +241,16 @@ class Cluster:
 
     @property
     def self_node_id(self) -> NodeId:
-        """The id in the settings, or with port 0, the one that the node has got."""
+        """The configured node id or, if its port is 0, the id with the assigned port."""
         has_chosen_port = isinstance(self._member, Running) and self._settings["listen"].endswith(":0")
         return self._actual_id if has_chosen_port else self._config.node_id
 
     def _shown(self, node: NodeId) -> NodeId:
-        """A program knows its node by the id that it gave, even if that has a wildcard or a port as text."""
+        """Maps the local node's actual id to the configured one, which may have a wildcard host or a string port."""
         return self.self_node_id if node == self._actual_id else node
 
     def self_node_state(self) -> NodeState:
-        """This node's keys, now and later. As in aiocluster, hooks do not hear of writes through it."""
+        """Returns a live view of this node's state. As in aiocluster, writes through it do not trigger hooks."""
         return OwnState.of(self._own_copy, partial(self._write, is_heard=False))
 
     def _own_copy(self) -> NodeState:
@@ -260,7 +260,7 @@ class Cluster:
         return copy_of(self.self_node_id, own.state)
 
     def snapshot(self) -> ClusterSnapshot:
-        """All nodes with their keys. It stays as it is, but for writes through this node's own state in it."""
+        """Returns a copy of all nodes' states. Only the local node's entry changes, when you write through it."""
         snapshot = self._member.snapshot()
         others = [member for member in snapshot.members if member.id != snapshot.self_id]
         own = next(copy_of(self.self_node_id, each.state) for each in snapshot.members if each.id == snapshot.self_id)
@@ -280,11 +280,11 @@ class Cluster:
         )
 
     def live_nodes(self) -> list[NodeId]:
-        """The live nodes, this one first."""
+        """Returns the ids of the live nodes, starting with this one."""
         return [self.self_node_id, *(self._member.live_nodes()[1:] if isinstance(self._member, Running) else [])]
 
     def dead_nodes(self) -> list[NodeId]:
-        """The nodes that are silent, and those of which too little was heard."""
+        """Returns the ids of the nodes that are dead, have left, or are not yet confirmed as live."""
         return self._member.dead_nodes() + self._member.left_nodes() if isinstance(self._member, Running) else []
 
 

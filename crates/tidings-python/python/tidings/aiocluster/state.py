@@ -1,4 +1,4 @@
-"""What a node has published."""
+"""aiocluster's `NodeState`: the key-values that a node has published."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field, fields
@@ -24,7 +24,7 @@ class NodeState:
     if not TYPE_CHECKING:
 
         def __getattr__(self, name: str) -> Any:
-            # A copy converts its keys when they are first asked for, since most never are.
+            # Convert a copy's keys on first access, because most copies are never read.
             if name == "key_values" and "_held" in vars(self):
                 self.key_values = converted(vars(self).pop("_held"))
             return object.__getattribute__(self, name)
@@ -37,12 +37,12 @@ class NodeState:
     __hash__ = None  # type: ignore[assignment]
 
     def get(self, key: str) -> VersionedValue | None:
-        """The key's value, or `None` if it is not set or is to be deleted."""
+        """Returns the key's value, or `None` if it is unset or scheduled for deletion."""
         held = self.get_versioned(key)
         return None if held is None or held.is_deleted() else held
 
     def get_versioned(self, key: str) -> VersionedValue | None:
-        """The same, and deleted keys too."""
+        """Like `get`, but also returns deleted keys."""
         if "key_values" not in vars(self):
             state: _types.NodeState = vars(self)["_held"]
             held = state.get_versioned(key)
@@ -50,7 +50,7 @@ class NodeState:
         return self.key_values.get(key)
 
     def stale_key_values(self, floor_version: int) -> Iterator[tuple[str, VersionedValue]]:
-        """The keys that are newer than this version."""
+        """Yields the key-values whose version is above `floor_version`."""
         return ((key, held) for key, held in self.key_values.items() if held.version > floor_version)
 
     def digest(self) -> NodeDigest:
@@ -79,7 +79,7 @@ class NodeState:
         self.set_versioned(key, VersionedValue(value, version, VersionStatusEnum.SET, datetime.now(UTC)))
 
     def set_versioned(self, key: str, versioned_value: VersionedValue) -> None:
-        """Takes a value, unless the key has that version or a later one."""
+        """Stores a value, unless the key already has the same or a later version."""
         self.max_version = max(self.max_version, versioned_value.version)
         held = self.key_values.get(key)
         if held is None or held.version < versioned_value.version:
@@ -97,7 +97,7 @@ class NodeState:
         return self.heartbeat
 
     def apply_heartbeat(self, value: int) -> bool:
-        """Takes a higher heartbeat. Returns whether it has risen; the first one does not count."""
+        """Stores a higher heartbeat. Returns whether it increased, which is false for the first heartbeat."""
         before, self.heartbeat = self.heartbeat, max(self.heartbeat, value)
         return 0 < before < value
 
@@ -107,7 +107,7 @@ def has(held: VersionedValue | None, value: str, status: VersionStatusEnum) -> b
 
 
 def converted(state: _types.NodeState) -> dict[str, VersionedValue]:
-    """The keys of a state, in the order of their versions."""
+    """Converts a state's key-values to aiocluster's type, ordered by version."""
     held = sorted(state.key_values.items(), key=lambda pair: pair[1].version)
     return {key: versioned(value) for key, value in held}
 

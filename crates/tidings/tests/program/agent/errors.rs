@@ -1,4 +1,4 @@
-//! What is wrong is told, with what to do.
+//! Tests that the API rejects bad requests with an explanation and a remedy.
 
 use std::io::Read;
 
@@ -59,7 +59,7 @@ fn a_key_over_the_limit_is_refused() {
 fn no_other_site_gets_anything_through_a_browser() {
     let agent = Agent::start("one", &["--set", "k=v"]);
     let own = format!("http://{}", agent.http());
-    // Its name may resolve to this machine, but it is not this machine's.
+    // DNS rebinding: a foreign name that resolves to this machine is rejected.
     agent.call_with("GET", "/v1/members", b"", &[("host", "evil.example")]).is_problem(
         421,
         "foreign-host",
@@ -70,12 +70,12 @@ fn no_other_site_gets_anything_through_a_browser() {
         agent.call_with("PUT", "/v1/keys/k", b"w", &headers).is_problem(403, "foreign-origin", "change nothing");
         agent.call_with("DELETE", "/v1/keys/k", b"", &headers).is_problem(403, "foreign-origin", "change nothing");
         agent.call_with("POST", "/v1/leave", b"", &headers).is_problem(403, "foreign-origin", "change nothing");
-        // What it reads it is not shown: no answer allows another origin.
+        // Reads succeed, but without CORS headers a browser hides the response from the foreign page.
         assert_eq!(agent.call_with("GET", "/v1/members", b"", &headers).status, 200);
     }
     assert_eq!(agent.get("/v1/nodes/one/keys/k")["value"], "v");
     let answer = agent.call_with("PUT", "/v1/keys/k", b"w", &[("origin", &own)]);
-    assert_eq!(answer.json["k"]["value"], "w", "its own page may");
+    assert_eq!(answer.json["k"]["value"], "w", "the agent's own origin may write");
 }
 
 #[test]
@@ -139,7 +139,7 @@ fn the_document_is_served_and_lists_every_path() {
     assert_eq!(page, json!({"nodes": [{"name": "one", "api": ""}]}));
     for (path, operations) in specification::document()["paths"].as_object().unwrap() {
         let path = path.replace("{name}", "one").replace("{key}", "k");
-        // A method that no path has tells which the path has.
+        // An unsupported method makes the `Allow` header list the path's methods.
         let mut stream = agent.send(&format!("PATCH {path} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n"));
         let (status, head) = head(&mut stream);
         assert_eq!(status, 405, "{path}");

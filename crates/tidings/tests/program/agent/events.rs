@@ -1,4 +1,4 @@
-//! `GET /v1/events`: what happens, with nothing left out unnoticed.
+//! Tests that `GET /v1/events` delivers events in order and reports every gap.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -47,7 +47,7 @@ fn a_members_life_is_told_in_order() {
     events.waits_for("member-left", |_| true);
 }
 
-/// Its former run has more to tell than a packet holds, its role at the very end; the new one has a role alone.
+/// The old run's state exceeds a packet, with `role` written last. The new run has only `role`.
 #[test]
 fn of_a_restarted_node_nothing_old_is_told_after_the_new() {
     let one = Agent::start("one", &[]);
@@ -70,13 +70,13 @@ fn of_a_restarted_node_nothing_old_is_told_after_the_new() {
     let streams: Vec<Stream> =
         joiners.iter().map(|joiner| Stream::open(joiner, "?key_prefix=role&after=0", "")).collect();
     for joiner in &joiners {
-        // One that joined just now may not know b at all yet.
+        // A node that has just joined may not know b yet.
         eventually("the new role", || {
             let keys = joiner.call("GET", "/v1/nodes/b/keys", b"");
             (keys.status == 200 && keys.json.get("role")?["value"] == "new").then_some(())
         });
     }
-    // Whatever is still under way arrives.
+    // Wait ten rounds, so that any delayed updates arrive.
     let rounds = |joiner: &Agent| joiner.get("/v1/stats")["core"]["rounds"].as_u64().unwrap();
     let then: Vec<u64> = joiners.iter().map(rounds).collect();
     for (joiner, then) in joiners.iter().zip(then) {
@@ -93,14 +93,14 @@ fn of_a_restarted_node_nothing_old_is_told_after_the_new() {
             if event.data["name"] == "b" && event.event.as_deref() == Some("key-changed") {
                 let is_new = event.data["value"] == "new";
                 assert_eq!(is_new, event.data["generation_id"] == generation, "{event:?}");
-                assert!(is_new || !is_restarted, "told after the restart: {event:?}");
+                assert!(is_new || !is_restarted, "an old value arrived after the restart: {event:?}");
                 roles.push(is_new);
             }
             if event.data["key"] == "role.end" {
                 break;
             }
         }
-        // A joiner may hear of `b` before its log of events begins. The stream says so.
+        // A joiner may learn of `b` before its event log starts. The stream then reports `lagged`.
         let is_told = roles.last() == Some(&true) || (roles.is_empty() && is_lagged);
         assert!(roles.is_sorted() && is_told, "{roles:?}");
     }
@@ -113,7 +113,7 @@ fn a_death_is_told_and_in_time_forgotten() {
     let mut events = Stream::open(&one, "", "");
     let two = Agent::joining("two", &one, &[]);
     events.waits_for("member-live", |data| data["name"] == "two");
-    // By then the mean interval is short enough for a death within seconds.
+    // After 60 heartbeats, the mean interval is short enough to detect a death within seconds.
     one.waits_for_member("two", |two| two["heartbeat"].as_u64() >= Some(60));
     drop(two);
     events.waits_for("member-dead", |data| data["name"] == "two");
@@ -132,7 +132,7 @@ fn a_stream_goes_on_where_another_ended() {
     assert_eq!(third.data["value"], "2");
     drop(first);
 
-    // By the header, as a browser does with the old address; and by the parameter, as an id and as a number.
+    // Resume by header (a browser keeps the old URL), by event id and by sequence number.
     let id = third.id.clone().unwrap();
     for (query, headers) in [
         ("?after=0".to_string(), format!("last-event-id: {id}\r\n")),
@@ -143,7 +143,7 @@ fn a_stream_goes_on_where_another_ended() {
         let values: Vec<Value> = (3..10).map(|_| rest.event().unwrap().data["value"].clone()).collect();
         assert_eq!(values, (3..10).map(|number| json!(number.to_string())).collect::<Vec<_>>(), "{query} {headers}");
     }
-    // Without either: what comes.
+    // Without a header or a parameter, the stream has only new events.
     let mut new = Stream::open(&one, "", "");
     new.frame().unwrap();
     one.set("k", "new");
@@ -193,7 +193,7 @@ fn filters_leave_out_what_is_not_wanted_and_ids_go_on() {
     assert_eq!(events.event().unwrap().data["key"], "a/3");
 }
 
-/// Sets a key so many times. The requests are sent at once, so that none waits for the answer to the one before.
+/// Sets the key `k` the given number of times, with pipelined requests.
 fn set_without_waiting(agent: &Agent, times: usize) {
     let mut requests = String::new();
     for number in 1..=times {
@@ -218,11 +218,11 @@ fn what_is_gone_is_told_as_lagged() {
     let mut begin = Stream::open(&one, "", "");
     let before = begin.frame().unwrap();
     drop(begin);
-    // More than are kept.
+    // Write more events than the log's 4,096.
     set_without_waiting(&one, 4_100);
     let state = one.get("/v1/state");
     let last = state["sequence"].as_u64().unwrap();
-    // The log follows the node: the last event comes when it has all.
+    // The log trails the node, so wait until it has the last event.
     let mut newest = Stream::open(&one, &format!("?after={}", last - 1), "");
     newest.frame().unwrap();
     assert_eq!(newest.event().unwrap().sequence(), last);
@@ -237,7 +237,7 @@ fn what_is_gone_is_told_as_lagged() {
     let next = late.event().unwrap();
     assert_eq!((next.sequence(), next.event.as_deref()), (sequence + 1, Some("key-changed")));
 
-    // An id of another run, or one that is yet to come, is none of this run's.
+    // An id from another run, or from the future, yields `lagged` without a count.
     let foreign = ["1-5".to_string(), format!("{generation}-{}", last + 1_000), (last + 1_000).to_string()];
     for (id, last) in foreign.into_iter().zip(last..) {
         let mut stream = Stream::open(&one, &format!("?after={id}"), "");
@@ -254,7 +254,7 @@ fn what_is_gone_is_told_as_lagged() {
     assert!(metrics.as_str().unwrap().contains(&line), "{metrics}");
 }
 
-/// The page asks for the latest fifty, however few there are.
+/// The web page requests the last fifty events, even if the log has fewer.
 #[test]
 fn what_was_before_the_log_is_not_counted_as_lost() {
     let one = Agent::start("one", &["--set", "k=v"]);

@@ -10,7 +10,7 @@ use rustix::process::Signal;
 use super::Agent;
 use crate::support::{eventually, run};
 
-/// A folder for one test's key files.
+/// A temporary folder for one test's key files.
 struct Folder(PathBuf);
 
 impl Folder {
@@ -20,7 +20,7 @@ impl Folder {
         Folder(folder)
     }
 
-    /// A new key, and its path.
+    /// Generates a key file and returns its path.
     fn key(&self, name: &str) -> String {
         let path = self.0.join(name).to_str().unwrap().to_owned();
         let (code, out, err) = run(&["keygen", &path]);
@@ -65,7 +65,7 @@ fn agents_with_one_key_are_one_cluster_and_a_hangup_changes_it() {
     eventually("the refusal", || (one.get("/v1/stats")["driver"]["key_refused"].as_u64()? >= 2).then_some(()));
     assert_eq!(stranger.get("/v1/members")["members"].as_array().unwrap().len(), 1);
 
-    // The one key in both files is replaced at once, which would part the two.
+    // First replace the only key, which would cut off the peer. Then add the new key after the old one.
     let old = fs::read_to_string(&key).unwrap();
     let new = run(&["keygen"]).1;
     let published = |agent: &Agent| agent.get("/v1/nodes/one/keys/cluster.key")["value"].clone();
@@ -127,7 +127,7 @@ fn a_secret_in_the_wrong_place_is_never_printed() {
     }
 }
 
-/// With the steps of docs/operations.md.
+/// Follows the steps in docs/operations.md.
 #[test]
 fn a_forced_reload_shuts_a_member_out() {
     let folder = Folder::new("force");
@@ -161,7 +161,7 @@ fn a_forced_reload_shuts_a_member_out() {
     assert!(log.lines().any(|line| line.contains("forced change") && line.contains("out")), "{log}");
 }
 
-/// A core dump or swap would have it. The test reads the memory of the agent that it has started.
+/// A key left in memory could leak through a core dump or swap. The test scans its own agent's memory.
 #[cfg(target_os = "linux")]
 #[test]
 fn the_text_of_a_key_does_not_stay_in_memory() {
@@ -170,7 +170,7 @@ fn the_text_of_a_key_does_not_stay_in_memory() {
     let folder = Folder::new("wiped");
     let key = folder.key("key");
     let secret = fs::read_to_string(&key).unwrap();
-    // A freed block is soon used again from its beginning, so the key stands far behind that.
+    // The allocator soon overwrites the start of a freed block, so put the key far into the file.
     fs::write(&key, format!("#{}\n{secret}", " ".repeat(60_000))).unwrap();
     let agent = Agent::start("one", &["--key-file", &key]);
     assert_eq!(agent.call("POST", "/v1/reload", b"").status, 200);
@@ -181,17 +181,17 @@ fn the_text_of_a_key_does_not_stay_in_memory() {
         let mut bounds = line.split(['-', ' ']).map(|bound| u64::from_str_radix(bound, 16).unwrap());
         let (start, end) = (bounds.next().unwrap(), bounds.next().unwrap());
         let mut bytes = vec![0; usize::try_from(end - start).unwrap()];
-        // A thread's stack may be gone by now.
+        // The read can fail, because a thread's stack may have been unmapped since.
         if memory.read_exact_at(&mut bytes, start).is_ok() {
             let text = String::from_utf8_lossy(&bytes);
             assert!(!text.contains(secret.trim()), "the key is in {line}");
             has_path |= text.contains(&key);
         }
     }
-    assert!(has_path, "the search finds what the agent does hold");
+    assert!(has_path, "the scan should find the key file's path");
 }
 
-/// In the log, in `tidings members` and on the page, which both read the warnings.
+/// Checks the log, and the notices that `tidings members` and the web page show.
 #[test]
 fn who_lets_everybody_join_is_warned_once() {
     let folder = Folder::new("open");

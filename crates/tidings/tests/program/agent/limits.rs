@@ -1,4 +1,4 @@
-//! What many callers, and slow ones, can do: nothing to the others, and nothing without an end.
+//! Tests that numerous or slow clients use bounded resources and do not affect other clients.
 
 use std::io::Read;
 use std::net::{TcpListener, TcpStream};
@@ -15,7 +15,7 @@ use super::{Agent, head};
 use crate::support::Running;
 use crate::support::eventually;
 
-/// Resident memory of the agent, in kB.
+/// Returns the agent's resident memory in kB.
 #[cfg(target_os = "linux")]
 fn memory_kb(agent: &Agent) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{}/status", agent.process.child.id())).unwrap();
@@ -76,7 +76,7 @@ fn a_reader_that_takes_nothing_is_bounded_and_cut_off_and_hinders_nobody() {
     #[cfg(target_os = "linux")]
     let before = memory_kb(&agent);
 
-    // 24 MB of events, which the others read none of.
+    // Generate 24 MB of events, which the stuck readers never read.
     let begin = Instant::now();
     let value = "x".repeat(60_000);
     for number in 0..200 {
@@ -86,13 +86,13 @@ fn a_reader_that_takes_nothing_is_bounded_and_cut_off_and_hinders_nobody() {
     #[cfg(target_os = "linux")]
     {
         let grown = memory_kb(&agent).saturating_sub(before);
-        // 16 MiB are kept for all streams, and each has a buffer.
+        // The shared event log holds 16 MiB, and each stream has a buffer.
         assert!(grown < 45_000, "{grown} kB for 20 readers that read nothing");
     }
-    eventually("the end of those that take nothing", || (open_streams(&agent) == 1.0).then_some(()));
+    eventually("the end of the stuck streams", || (open_streams(&agent) == 1.0).then_some(()));
     assert!(begin.elapsed() >= Duration::from_secs(2));
     for stream in &mut stuck {
-        // What was under way comes, and then the end.
+        // Drain the buffered data up to the end of the connection.
         let _ = stream.read_to_end(&mut Vec::new());
     }
     agent.set("k", "after");
@@ -116,11 +116,11 @@ fn a_slow_reader_that_reads_on_is_told_what_it_missed() {
             missed += event.data["missed"].as_u64().unwrap();
             assert_eq!(event.sequence() + 1, expected + event.data["missed"].as_u64().unwrap());
         } else {
-            assert_eq!(event.sequence(), expected, "no event is left out without a word");
+            assert_eq!(event.sequence(), expected, "an event was skipped without `lagged`");
         }
         expected = event.sequence() + 1;
     }
-    assert!(missed > 0, "36 MB fit nowhere");
+    assert!(missed > 0, "36 MB of events should overflow the log");
 }
 
 #[test]
@@ -136,7 +136,7 @@ fn a_request_that_is_never_whole_ends_in_time() {
         let _ = stream.read_to_end(&mut Vec::new());
     }
     assert!(begin.elapsed() < Duration::from_secs(30), "{:?}", begin.elapsed());
-    // One that is kept after an answer ends, too; a stream does not.
+    // An idle keep-alive connection is closed too, but an event stream is not.
     let mut events = Stream::open(&agent, "", "");
     let mut kept = agent.send("GET /healthz HTTP/1.1\r\nhost: localhost\r\n\r\n");
     assert_eq!(head(&mut kept).0, 200);
@@ -158,14 +158,14 @@ fn an_answer_may_take_longer_than_its_request() {
 
 #[test]
 fn past_the_limit_a_caller_is_told_so_and_health_is_answered() {
-    // Half of the places are for one caller, and all call from here.
+    // One client may use half of the connections, and all requests here come from one address.
     let agent = Agent::start("one", &["--http-max-connections", "4"]);
     let request = |path: &str| format!("GET {path} HTTP/1.1\r\nhost: localhost\r\n\r\n");
     let mut held: Vec<_> = (0..2).map(|_| agent.send(&request("/healthz"))).collect();
     for stream in &mut held {
         assert_eq!(head(stream).0, 200);
     }
-    // More than may wait: the oldest of them make room.
+    // Overfill the waiting room, so that its oldest connections are closed.
     let _silent: Vec<_> = (0..100).map(|_| agent.send("")).collect();
     for (path, status) in [("/healthz", 200), ("/readyz", 200), ("/v1/members", 503)] {
         let mut stream = agent.send(&request(path));
@@ -199,7 +199,7 @@ fn callers_of_a_large_state_take_little_memory_together() {
     assert_eq!(answers.iter().filter(|status| **status == 200).count(), 4, "{answers:?}");
     assert!(answers.iter().all(|status| [200, 503].contains(status)), "{answers:?}");
     let served = callers.into_iter().zip(answers).filter(|(_, status)| *status == 200);
-    // All are read at once, and looked at only then: who takes an answer slowly is cut off.
+    // Read all responses concurrently and parse them afterwards, because a slow reader is disconnected.
     let readers: Vec<_> = served
         .map(|(mut caller, _)| {
             std::thread::spawn(move || {
@@ -215,10 +215,11 @@ fn callers_of_a_large_state_take_little_memory_together() {
         assert_eq!(state["members"][0]["keys"].as_object().unwrap().len(), 100);
     }
     let mut after = agent.send(request);
-    assert_eq!(head(&mut after).0, 200, "their places are free again");
+    assert_eq!(head(&mut after).0, 200, "the slots should be free again");
 }
 
-/// As a process that may have so many files open. It has one thread, so that what waits its turn stays open for longest.
+/// Returns a launcher that limits the agent to `count` open files. It uses one worker thread, so that connections
+/// waiting to be closed stay open as long as possible.
 #[cfg(target_os = "linux")]
 fn with_files(count: u32) -> impl FnOnce(&[&str]) -> Running {
     move |args| {
@@ -230,12 +231,12 @@ fn with_files(count: u32) -> impl FnOnce(&[&str]) -> Running {
     }
 }
 
-/// All that a stranger can hold open by HTTP, where a process may have few files.
+/// With a low limit on open files, idle HTTP connections must not use up the descriptors for gossip.
 #[test]
 #[cfg(target_os = "linux")]
 fn idle_callers_leave_files_for_gossip() {
     let mut agent = Agent::start_by("one", &[], with_files(136));
-    // As many as the system lets wait: they call while it is stopped, so that it finds them at once.
+    // Fill the listen backlog while the agent is stopped, so that it accepts all connections in one burst.
     agent.process.signal(Signal::STOP);
     let idle: Vec<_> = (0..128).filter_map(|_| TcpStream::connect(agent.http()).ok()).collect();
     agent.process.signal(Signal::CONT);
@@ -243,16 +244,16 @@ fn idle_callers_leave_files_for_gossip() {
     peer.waits_for("one", "live");
     let rounds = || peer.waits_for_member("one", |_| true)["heartbeat"].as_u64().unwrap();
     let before = rounds();
-    eventually("ten more of its rounds", || (rounds() >= before + 10).then_some(()));
+    eventually("ten more rounds", || (rounds() >= before + 10).then_some(()));
     assert_eq!(agent.call("GET", "/healthz", b"").status, 200);
     drop(idle);
-    eventually("a place for more than that", || (agent.call("GET", "/v1/stats", b"").status == 200).then_some(()));
+    eventually("free connection slot", || (agent.call("GET", "/v1/stats", b"").status == 200).then_some(()));
     assert_eq!(agent.metric("tidings_accept_errors_total"), 0.0);
     let log = agent.process.log();
     assert!(log.contains("limit of 136 open files") && !log.contains("cannot accept"), "{log}");
 }
 
-/// Four hosts hold all that they can get of the places for gossip; an honest one gets in all the same.
+/// Four hosts hold as many gossip connections as they can, and an honest node still joins.
 #[test]
 #[cfg(target_os = "linux")]
 fn a_few_hosts_cannot_take_all_places_for_gossip() {
@@ -281,7 +282,7 @@ fn a_few_hosts_cannot_take_all_places_for_gossip() {
     drop(held);
 }
 
-/// Of the exchanges that an agent opens over the next rounds: how many a round, and the share that goes all the way.
+/// Observes the agent for `rounds` rounds. Returns its dialled exchanges per round, and the fraction that completed.
 #[cfg(target_os = "linux")]
 fn exchanges_over(agent: &Agent, rounds: u64) -> (f64, f64) {
     let count = || {
@@ -297,8 +298,8 @@ fn exchanges_over(agent: &Agent, rounds: u64) -> (f64, f64) {
     (all / rounds, completed / all)
 }
 
-/// One floods with exchanges, a thousand rounds a second, while four addresses hold all the places that they can get: of what
-/// an honest member opens, at least half as much goes all the way as before.
+/// One node gossips at 1,000 rounds per second while four addresses hold as many idle connections as they can. An
+/// honest member must still complete exchanges at half its previous rate or better.
 #[test]
 #[cfg(target_os = "linux")]
 fn a_flood_and_a_siege_leave_honest_exchanges_their_pace() {
@@ -311,7 +312,7 @@ fn a_flood_and_a_siege_leave_honest_exchanges_their_pace() {
     let honest = Agent::joining("honest", &one, &[]);
     honest.waits_for("one", "live");
     let (pace, completed) = exchanges_over(&honest, ROUNDS);
-    assert!(pace > 0.5 && completed > 0.5, "{pace} a round, {completed} of them whole");
+    assert!(pace > 0.5 && completed > 0.5, "{pace} a round, {completed} of them completed");
 
     let gossip: SocketAddr = crate::support::field(&one.ready, "address").parse().unwrap();
     let (end, ended) = tokio::sync::oneshot::channel::<()>();
@@ -324,7 +325,7 @@ fn a_flood_and_a_siege_leave_honest_exchanges_their_pace() {
                     let socket = TcpSocket::new_v4().unwrap();
                     socket.bind(from).unwrap();
                     if let Ok(mut held) = socket.connect(gossip).await {
-                        // It says nothing, until it is sent away.
+                        // Stay silent until the agent closes the connection.
                         let _ = held.read(&mut [0; 64]).await;
                     }
                     tokio::time::sleep(Duration::from_millis(500)).await;
@@ -340,11 +341,11 @@ fn a_flood_and_a_siege_leave_honest_exchanges_their_pace() {
     honest.waits_for("flood", "live");
     let before = accepted();
     let (besieged_pace, besieged) = exchanges_over(&honest, ROUNDS);
-    assert!(accepted() - before > 10 * ROUNDS, "that was no flood");
+    assert!(accepted() - before > 10 * ROUNDS, "too few connections for a flood");
     drop((end, flood));
     siege.join().unwrap();
     assert!(
         besieged_pace * besieged >= pace * completed / 2.0,
-        "{pace} a round, {completed} of them whole; then {besieged_pace}, {besieged}"
+        "{pace} a round, {completed} of them completed; then {besieged_pace}, {besieged}"
     );
 }

@@ -1,4 +1,4 @@
-//! The log: nothing that reads it, or does not, can hold up the node; and what it looks like.
+//! Tests the log's format, and that a blocked or broken log never stalls the node.
 
 use std::fs::File;
 use std::io::{Write as _, pipe};
@@ -19,7 +19,7 @@ fn logging_to(stderr: impl Into<Stdio>) -> impl FnOnce(&[&str]) -> Running {
     }
 }
 
-/// It gossips and answers, counts what it could not log, and ends as it should.
+/// Asserts that the agent gossips, answers and exits cleanly. With `loses`, it must also count lost log lines.
 fn goes_on(mut agent: Agent, loses: bool) {
     let peer = Agent::joining("peer", &agent, &[]);
     peer.waits_for("one", "live");
@@ -43,7 +43,7 @@ fn a_full_disk_under_the_log_never_hurts() {
         let (status, out) = agent.wait();
         (status.code(), out)
     };
-    assert_eq!(code, Some(2), "the reason cannot be told, but the exit code can");
+    assert_eq!(code, Some(2), "the exit code should be set although stderr is full");
 }
 
 #[test]
@@ -56,7 +56,7 @@ fn a_reader_of_the_log_that_is_gone_never_hurts() {
 #[test]
 fn a_log_that_nobody_reads_never_hurts() {
     let (_reader, mut writer) = pipe().unwrap();
-    // The pipe is full already, so that the first line has to wait for ever.
+    // Fill the pipe, so that the agent's first log line blocks forever.
     ioctl_fionbio(&writer, true).unwrap();
     while writer.write(&[b'\n'; 4_096]).is_ok() {}
     ioctl_fionbio(&writer, false).unwrap();
@@ -65,7 +65,7 @@ fn a_log_that_nobody_reads_never_hurts() {
 
 #[test]
 fn an_output_that_cannot_take_the_ready_line_never_hurts() {
-    // Nobody can be told its ports, so that they are given.
+    // Without the ready line the agent's ports are unknown, so observe it through its seed.
     let (reader, writer) = pipe().unwrap();
     drop(reader);
     let peer = Agent::start("peer", &[]);
@@ -88,7 +88,7 @@ fn what_a_stranger_repeats_is_summed_up() {
     agent.process.wait();
     let log = agent.process.log();
     let told = log.lines().filter(|line| line.contains(" connection refused: ")).count();
-    // 20 at once, one a second, and a line or two that sum up the others.
+    // Expect a burst of 20 lines, then one per second, and summaries of the rest.
     let more =
         log.lines().filter_map(|line| line.split_once(" and ")?.1.split_once(" more like: ")?.0.parse::<usize>().ok());
     let more: usize = more.sum();

@@ -1,14 +1,14 @@
-//! `/metrics`, read as OpenMetrics.
+//! Tests of `/metrics`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Agent, head};
 use crate::support::eventually;
 
-/// A sample's labels, and its value.
+/// The samples of one metric, each as labels and a value.
 type Samples = Vec<(BTreeMap<String, String>, f64)>;
 
-/// The samples by name; fails where the text is not OpenMetrics, or does not explain a metric: it is their only reference.
+/// Parses samples by name. Panics on invalid OpenMetrics, or on a metric without HELP, its only documentation.
 fn parse(text: &str) -> BTreeMap<String, Samples> {
     let mut samples: BTreeMap<String, Samples> = BTreeMap::new();
     let mut types: BTreeMap<&str, &str> = BTreeMap::new();
@@ -21,14 +21,14 @@ fn parse(text: &str) -> BTreeMap<String, Samples> {
             let [keyword, family, text] = rest.splitn(3, ' ').collect::<Vec<_>>()[..] else { panic!("{line:?}") };
             match keyword {
                 "HELP" => assert!(!text.is_empty() && explained.insert(family), "{line:?}"),
-                "TYPE" => assert!(types.insert(family, text).is_none(), "a family comes once: {line:?}"),
+                "TYPE" => assert!(types.insert(family, text).is_none(), "duplicate family: {line:?}"),
                 "UNIT" => assert!(family.ends_with(&format!("_{text}")), "{line:?}"),
                 _ => panic!("{line:?}"),
             }
             current = family;
             continue;
         }
-        assert!(seen.insert(line.rsplit_once(' ').unwrap().0), "a sample comes once: {line:?}");
+        assert!(seen.insert(line.rsplit_once(' ').unwrap().0), "duplicate sample: {line:?}");
         let (series, value) = line.rsplit_once(' ').unwrap();
         let (name, labels) = series.split_once('{').unwrap_or((series, "}"));
         let suffix = name.strip_prefix(current).unwrap_or_else(|| panic!("{line:?} is not under its family"));
@@ -47,7 +47,7 @@ fn parse(text: &str) -> BTreeMap<String, Samples> {
     samples
 }
 
-/// `a="x",b="y"}`; the values may hold escaped quotes, backslashes and line ends.
+/// Parses labels of the form `a="x",b="y"}`. Values may hold escaped quotes, backslashes and newlines.
 fn labels_of(text: &str) -> BTreeMap<String, String> {
     let mut labels = BTreeMap::new();
     let mut rest = text;
@@ -78,7 +78,7 @@ fn value(samples: &BTreeMap<String, Samples>, name: &str, labels: &[(&str, &str)
     let mut matching =
         found.filter(|(held, _)| labels.iter().all(|(label, value)| held.get(*label).is_some_and(|it| it == value)));
     let value = matching.next().unwrap_or_else(|| panic!("no {name} with {labels:?}")).1;
-    assert!(matching.next().is_none(), "{name} with {labels:?} is not one");
+    assert!(matching.next().is_none(), "{name} with {labels:?} is not unique");
     value
 }
 
@@ -92,7 +92,7 @@ fn scrape(agent: &Agent) -> BTreeMap<String, Samples> {
     parse(&open_metrics(agent))
 }
 
-/// As older scrapers read it, which know no OpenMetrics: the samples are the same, and each is under a family of its name.
+/// Scrapers without OpenMetrics support get the same samples, each in a family with the sample's name.
 #[test]
 fn who_does_not_ask_for_openmetrics_gets_the_older_format() {
     let agent = Agent::start("one", &[]);

@@ -1,4 +1,4 @@
-//! `tidings agent`, by hand: the real binary, real sockets, its HTTP API.
+//! Tests of `tidings agent`, through the real binary and its HTTP API.
 
 mod errors;
 mod events;
@@ -42,7 +42,7 @@ fn a_key_set_at_one_agent_is_read_at_the_other() {
     assert_eq!(keys["role"]["value"], "web");
     assert_eq!(keys["zone"]["value"], "a=b");
     assert_eq!(two.get("/v1/nodes/one/keys/a/b%20c"), set.json["a/b c"]);
-    // Its own keys a program reads without knowing the agent's name.
+    // A client can read the agent's own keys without knowing its name.
     assert_eq!(one.get("/v1/keys/a/b%20c"), set.json["a/b c"]);
     assert_eq!(one.get("/v1/keys"), keys);
     two.call("GET", "/v1/keys/a/b%20c", b"").is_problem(404, "unknown-key", "this node has no key");
@@ -156,7 +156,7 @@ fn an_agent_that_is_told_to_stop_has_left_and_comes_back_as_a_new_generation() {
 fn a_killed_agent_is_dead_and_not_left() {
     let stays = Agent::start("stays", &[]);
     let goes = Agent::joining("goes", &stays, &[]);
-    // By then the mean interval is short enough for a death within seconds.
+    // After 60 heartbeats, the mean interval is short enough to detect a death within seconds.
     stays.waits_for_member("goes", |goes| goes["state"] == "live" && goes["heartbeat"].as_u64() >= Some(60));
     drop(goes);
     stays.waits_for("goes", "dead");
@@ -218,7 +218,7 @@ fn exchanges_and_counters_tell_who_gossips_with_whom() {
     assert_eq!((&stats["gossip_interval_ms"], &stats["phi_threshold"]), (&json!(100), &json!(6.0)));
     assert!(stats["driver"]["dialled_outcomes"]["completed"].as_u64() >= Some(1), "{stats}");
 
-    // Whom it does not reach any more is told by the address that is known.
+    // A refused exchange still names the peer, which is looked up by its address.
     drop(one);
     eventually("a refused exchange", || {
         let exchanges = two.get("/v1/exchanges");
@@ -243,7 +243,7 @@ fn a_leave_over_http_ends_the_agent_as_a_signal_does() {
 #[test]
 fn who_is_leaving_is_not_healthy_and_takes_no_writes() {
     let stays = Agent::start("stays", &[]);
-    // Its only peer hangs before it can be told, so that leaving takes its time.
+    // The only peer is suspended before it can be notified, so that leaving takes a while.
     let goes = Agent::joining("goes", &stays, &["--leave-timeout", "30s", "--gossip-interval", "5s"]);
     goes.waits_for("stays", "live");
     stays.process.signal(Signal::STOP);
@@ -272,7 +272,7 @@ fn a_joiner_is_ready_as_synced_only_once_it_holds_the_clusters_key_values() {
 #[test]
 fn who_has_reached_nobody_is_not_ready_and_who_has_lost_all_others_still_is() {
     let one = Agent::start("one", &["--cluster-id", "ready"]);
-    assert_eq!(one.get("/readyz"), "ok", "it has no seeds: it is the first");
+    assert_eq!(one.get("/readyz"), "ok", "a node without seeds is ready");
     let first = Agent::start("first", &["--advertise", "localhost:1", "--seed", "localhost:1"]);
     assert_eq!(first.get("/readyz"), "ok", "its only seed is itself");
     let lonely = Agent::start("lonely", &["--cluster-id", "ready", "--seed", "127.0.0.1:1"]);
@@ -294,5 +294,9 @@ fn who_has_reached_nobody_is_not_ready_and_who_has_lost_all_others_still_is() {
     two.process.wait();
     let told = stream.waits_for("isolated", |data| data["reachable"] == 0 && data["known"] == 1);
     assert_eq!(told.data["name"], "one");
-    assert_eq!((one.get("/readyz"), one.get("/healthz")), (json!("ok"), json!("ok")), "it may be the only one left");
+    assert_eq!(
+        (one.get("/readyz"), one.get("/healthz")),
+        (json!("ok"), json!("ok")),
+        "the last remaining node stays ready"
+    );
 }

@@ -1,4 +1,4 @@
-//! The page as it is served; what it shows and does in a browser is the crate tidings-browser's.
+//! Tests how the web page is served. The crate tidings-browser tests its behaviour in a browser.
 
 use serde_json::{Value, json};
 
@@ -30,7 +30,7 @@ fn the_page_is_one_document_whose_policy_lets_its_own_script_run_and_no_other() 
             with_nonce.map(|rest| rest.split('>').next().unwrap().contains(&format!("nonce=\"{nonce}\""))).collect();
         assert_eq!(with_nonce, [true], "{tag}");
     }
-    assert_ne!(load().0, policy, "a nonce is for one answer alone");
+    assert_ne!(load().0, policy, "each response needs a fresh nonce");
 }
 
 #[test]

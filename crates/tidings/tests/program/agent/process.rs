@@ -1,4 +1,4 @@
-//! A real agent, and calls to its API; each answer is checked against the OpenAPI document.
+//! Starts real agents and calls their API, checking each response against the OpenAPI document.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::specification;
 use crate::support::{DEADLINE, Running, eventually, field};
 
-/// An agent and where its API is.
+/// A running agent, with its `ready` line and the token for its API.
 pub(crate) struct Agent {
     pub(crate) process: Running,
     pub(crate) ready: String,
@@ -20,12 +20,12 @@ impl Agent {
         Agent::start_with(name, more, &[])
     }
 
-    /// With these variables in its environment.
+    /// Starts an agent with extra flags and environment variables.
     pub(crate) fn start_with(name: &str, more: &[&str], env: &[(&str, &str)]) -> Agent {
         Agent::start_by(name, more, |args| Running::start_with(args, env))
     }
 
-    /// As `run` starts it.
+    /// Starts an agent through the launcher `run`, and waits for its `ready` line.
     pub(crate) fn start_by(name: &str, more: &[&str], run: impl FnOnce(&[&str]) -> Running) -> Agent {
         let mut args = vec!["agent", "--name", name];
         if !more.contains(&"--listen") {
@@ -47,7 +47,7 @@ impl Agent {
         Agent::start(name, &[&["--seed", field(&other.ready, "address")], more].concat())
     }
 
-    /// Where the API is, from this machine.
+    /// Returns the API's address, with a wildcard host replaced by loopback.
     pub(crate) fn http(&self) -> String {
         field(&self.ready, "http").replace("0.0.0.0", "127.0.0.1")
     }
@@ -85,12 +85,13 @@ impl Agent {
         answer.json
     }
 
-    /// Waits until no exchange is under way: its last packet could still tell a peer that has hung since that this node leaves.
+    /// Waits until no exchange is open. An open one could still deliver a goodbye to a peer that the test has
+    /// suspended.
     pub(crate) fn ends_exchanges(&self) {
         eventually("the end of all exchanges", || (self.metric("tidings_exchanges_open") == 0.0).then_some(()));
     }
 
-    /// The value of a metric without labels.
+    /// Returns the value of a metric that has no labels.
     pub(crate) fn metric(&self, name: &str) -> f64 {
         let metrics = self.get("/metrics");
         let mut lines = metrics.as_str().unwrap().lines();
@@ -98,13 +99,13 @@ impl Agent {
         value.unwrap_or_else(|| panic!("no {name} in {metrics}")).parse().unwrap()
     }
 
-    /// Sets one of its keys.
+    /// Sets one of the agent's keys through the API.
     pub(crate) fn set(&self, key: &str, value: &str) {
         let answer = self.call("PUT", &format!("/v1/keys/{key}"), value.as_bytes());
         assert_eq!(answer.status, 200, "{key}: {}", answer.json);
     }
 
-    /// The member of this name that is as `wanted`, as this agent sees it.
+    /// Waits until the agent lists a member `name` that satisfies `wanted`, and returns that member.
     pub(crate) fn waits_for_member(&self, name: &str, wanted: impl Fn(&Value) -> bool) -> Value {
         eventually(&format!("such a member {name}"), || {
             let members = self.get("/v1/members")["members"].as_array().unwrap().clone();
@@ -116,7 +117,7 @@ impl Agent {
         self.waits_for_member(name, |member| member["state"] == state)
     }
 
-    /// A connection on which this was sent.
+    /// Opens a connection to the API, sends `text`, and returns the connection.
     pub(crate) fn send(&self, text: &str) -> BufReader<TcpStream> {
         let mut stream = TcpStream::connect(self.http()).unwrap();
         stream.set_read_timeout(Some(DEADLINE)).unwrap();
@@ -125,7 +126,7 @@ impl Agent {
     }
 }
 
-/// The status of an answer that is read from a connection as it comes, and its headers in lower case.
+/// Reads a response head, and returns its status and its text in lower case.
 pub(crate) fn head(stream: &mut BufReader<TcpStream>) -> (u16, String) {
     let mut head = String::new();
     while !head.ends_with("\r\n\r\n") {
@@ -145,7 +146,7 @@ pub(crate) struct Answer {
 }
 
 impl Answer {
-    /// A problem with this status and code whose detail tells `hint`.
+    /// Asserts that the response is a problem document with `status` and `code`, and a detail that contains `hint`.
     #[track_caller]
     pub(crate) fn is_problem(&self, status: u16, code: &str, hint: &str) {
         assert_eq!((self.status, self.content_type.as_str()), (status, "application/problem+json"), "{}", self.json);

@@ -1,4 +1,4 @@
-//! What a service manager hears, and what a second signal does.
+//! Tests of systemd notifications and of stop signals.
 
 use std::os::unix::net::UnixDatagram;
 use std::thread;
@@ -9,7 +9,7 @@ use rustix::process::Signal;
 use super::Agent;
 use crate::support::{DEADLINE, Running, eventually};
 
-/// Stands for systemd.
+/// A fake systemd notification socket.
 struct Manager {
     socket: UnixDatagram,
     path: std::path::PathBuf,
@@ -52,7 +52,7 @@ fn the_service_manager_hears_of_start_life_and_end() {
     assert!(agent.process.wait().0.success());
 }
 
-/// Service managers in containers have names without a file, which begin with a zero byte, written as `@`.
+/// In containers, `NOTIFY_SOCKET` may be an abstract socket name, whose leading zero byte is written as `@`.
 #[cfg(target_os = "linux")]
 #[test]
 fn a_service_manager_may_have_a_name_without_a_file() {
@@ -81,15 +81,15 @@ fn an_agent_that_does_not_start_is_not_ready() {
 
 #[test]
 fn a_second_signal_ends_it_without_a_goodbye_unless_it_is_the_echo_of_the_first() {
-    // A farewell lasts for four rounds, unless whoever should be told is dead by then, which takes more than one. The first round
-    // may be a minute away, so the other agent has to be the one that dials.
+    // Leaving lasts four rounds, or until the peer is declared dead, which takes more than one round. The first round
+    // may be a minute away, so the other agent has to dial.
     let mut goes = Agent::start("goes", &["--leave-timeout", "10m", "--gossip-interval", "60s"]);
     let stays = Agent::joining("stays", &goes, &[]);
     goes.waits_for("stays", "live");
-    // Who should be told hangs.
+    // Suspend the peer, so that it cannot be notified.
     stays.process.signal(Signal::STOP);
     goes.ends_exchanges();
-    // Both are there when it goes on, however busy the machine is.
+    // Send both signals while the agent is stopped, so that they arrive together even on a busy machine.
     goes.process.signal(Signal::STOP);
     goes.process.signal(Signal::TERM);
     goes.process.signal(Signal::INT);

@@ -1,4 +1,4 @@
-//! Flags, environment and file, as the program takes them.
+//! Tests how the agent reads flags, environment variables and its settings file.
 
 use std::fs;
 
@@ -55,7 +55,7 @@ fn settings_that_are_of_no_use_end_it_with_the_way_out() {
             &["tidings: --failure-detector-phi-threshold is 0.0: allowed: more than 0, up to 1000"],
         ),
         (given(&["--set", "tidings.left=1"]), 2, &["tidings: --set: key \"tidings.left\" begins with"]),
-        // Not the setting is wrong, but the machine is another one.
+        // These settings are valid but do not fit this machine, so the exit code is 1.
         (
             vec!["agent", "--name", "a", "--listen", "192.0.2.1:0"],
             1,
@@ -94,7 +94,7 @@ fn settings_are_checked_without_a_start() {
     let authority = tidings_conformance::certificates::Authority::new("agents");
     let files = tidings_conformance::certificates::Files::new(&authority.certify(&["node1.example"]), &[&authority]);
     let [certificates, key] = ["certificates.pem", "key.pem"].map(|name| files.path(name).display().to_string());
-    // This port is taken, which only a start finds out.
+    // This port is in use, which `--print-config` does not check.
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let taken = taken.local_addr().unwrap().to_string();
     let good = ["agent", "--name", "a", "--listen", &taken];
@@ -115,15 +115,15 @@ fn settings_are_checked_without_a_start() {
         let (code, out, err) = run(&[&good[..], words, &["--print-config"]].concat());
         assert_eq!(code, Some(2), "{words:?}: {err}");
         assert!(told.iter().all(|word| err.contains(word)), "{words:?}: {err}");
-        assert!(out.contains("name = \"a\"  # from --name\n"), "it is printed all the same: {out}");
+        assert!(out.contains("name = \"a\"  # from --name\n"), "invalid settings should still be printed: {out}");
     }
     let (code, _, err) = run(&[&good[..], &["--http", &taken, "--print-config"]].concat());
     assert_eq!((code, err.as_str()), (Some(0), ""));
-    // The settings may be those of another machine.
+    // A missing file only causes a warning, because the settings may be for another machine.
     let elsewhere = ["--http", "0.0.0.0:8000", "--http-token-file", "/none/token", "--print-config"];
     let (code, _, err) = run(&[&good[..], &elsewhere].concat());
     assert!(code == Some(0) && err.contains("there is no /none/token on this machine"), "{err}");
-    // What is to be the file of many nodes has no name yet.
+    // A settings file that many nodes share has no name.
     let (code, _, err) = run(&["agent", "--print-config"]);
     assert_eq!((code, err.as_str()), (Some(0), ""));
 }
@@ -165,7 +165,7 @@ fn a_file_of_the_first_released_version_means_what_it_meant() {
     use tidings_conformance::certificates::{Authority, Files};
     use toml::{Table, Value};
 
-    // Each setting has a value that is not its default.
+    // Every setting in this file differs from its default.
     const SETTINGS: &str = include_str!("../../released/agent.toml");
     fn check(place: &str, old: &Value, new: Option<&Value>) {
         match old {

@@ -1,4 +1,4 @@
-//! The OpenAPI document, as a judge of every answer.
+//! Validates API responses and events against the OpenAPI document.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, LazyLock, Mutex};
@@ -6,11 +6,11 @@ use std::sync::{Arc, LazyLock, Mutex};
 use boon::{Compiler, SchemaIndex, Schemas};
 use serde_json::{Value, json};
 
-/// Today's document.
+/// The current OpenAPI document.
 static TODAY: LazyLock<Document> = LazyLock::new(|| {
     Document::of(serde_json::from_str(include_str!("../../../../tidings-http/openapi.json")).unwrap())
 });
-/// That of the first released version, as its agent served it. What has been added since is no fault.
+/// The first release's OpenAPI document, relaxed to allow fields that were added since.
 static RELEASED: LazyLock<Document> = LazyLock::new(|| {
     let mut document = serde_json::from_str(include_str!("../../released/openapi.json")).unwrap();
     allow_more(&mut document);
@@ -32,8 +32,7 @@ fn allow_more(schema: &mut Value) {
     }
 }
 
-/// Fails unless today's document says that this request may be answered so, and the released one, where it knows of such
-/// an answer, says so too.
+/// Asserts that the current document allows this response, and the released one too if it covers the response.
 pub(crate) fn check(method: &str, path: &str, status: u16, content_type: &str, body: &Value) {
     let path = path.split('?').next().unwrap_or_default();
     let schema = TODAY.schema(method, path, status, content_type);
@@ -45,12 +44,12 @@ pub(crate) fn check(method: &str, path: &str, status: u16, content_type: &str, b
     }
 }
 
-/// Fails unless `value` is as the schema of this name says.
+/// Asserts that `value` matches the current schema `name`.
 pub(crate) fn is_a(name: &str, value: &Value) {
     TODAY.matches(&json!({"$ref": format!("#/components/schemas/{name}")}), value);
 }
 
-/// Fails unless the data of an event of this kind is as both documents say.
+/// Asserts that an event's data matches the current document, and the released one if it has that `kind`.
 pub(crate) fn is_event(kind: &str, data: &Value) {
     let schema = |document: &Document| {
         let name = document.events().get(kind)?.clone();
@@ -62,12 +61,12 @@ pub(crate) fn is_event(kind: &str, data: &Value) {
     }
 }
 
-/// A schema, and those that it refers to.
+/// A compiled schema: the schemas that it refers to, and its own index among them.
 type Compiled = (Schemas, SchemaIndex);
 
 struct Document {
     json: Value,
-    /// Each schema is compiled once: that takes longer than to look at an answer.
+    /// A cache of compiled schemas, because compiling takes longer than validating.
     compiled: Mutex<HashMap<String, Arc<Compiled>>>,
 }
 
@@ -76,7 +75,7 @@ impl Document {
         Document { json, compiled: Mutex::default() }
     }
 
-    /// What an answer has to be like. A path that is not there may be answered in any of the usual ways.
+    /// Returns the schema for a response, if documented. Unknown paths and methods share a generic error schema.
     fn schema(&self, method: &str, path: &str, status: u16, content_type: &str) -> Option<&Value> {
         let responses = self.template(path).map(|it| &self.json["paths"][it][method.to_lowercase()]["responses"]);
         let response = match responses {
@@ -88,7 +87,7 @@ impl Document {
         response["content"].get(content_type).map(|media| &media["schema"])
     }
 
-    /// The path in the document that a path is one of.
+    /// Returns the document's path template that matches `path`.
     fn template(&self, path: &str) -> Option<&str> {
         let is_one_of = |template: &str| {
             let (mut wanted, mut given) = (template.split('/'), path.split('/'));
@@ -111,7 +110,7 @@ impl Document {
         }
     }
 
-    /// The kinds of events, each with the name of its schema, from the text that lists them: "`a`, `b` (SchemaOfBoth)".
+    /// Maps event kinds to schema names, parsed from the route's description: "`a`, `b` (SchemaOfBoth)".
     fn events(&self) -> BTreeMap<&str, String> {
         let text = self.json["paths"]["/v1/events"]["get"]["responses"]["200"]["description"].as_str().unwrap();
         let mut events = BTreeMap::new();

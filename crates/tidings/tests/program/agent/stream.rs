@@ -1,4 +1,4 @@
-//! An event stream, read as it comes.
+//! A minimal client for the agent's event stream.
 
 use std::io::{BufRead, BufReader};
 use std::net::TcpStream;
@@ -10,7 +10,7 @@ use super::{Agent, head};
 
 pub(crate) struct Stream(BufReader<TcpStream>);
 
-/// What stands between two empty lines.
+/// One block of the event stream, ended by an empty line.
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct Frame {
     pub(crate) comment: Option<String>,
@@ -20,16 +20,16 @@ pub(crate) struct Frame {
 }
 
 impl Frame {
-    /// The number of its event.
+    /// Returns the sequence number in the frame's id.
     pub(crate) fn sequence(&self) -> u64 {
         self.id.as_ref().unwrap().split_once('-').unwrap().1.parse().unwrap()
     }
 }
 
 impl Stream {
-    /// Opens a stream with this query and these headers, each with its line end.
+    /// Opens a stream with `query` and extra `headers`, each of which must end in CRLF.
     pub(crate) fn open(agent: &Agent, query: &str, headers: &str) -> Stream {
-        // Without chunks: the answer is as long as the connection.
+        // HTTP/1.0 avoids chunked encoding.
         let mut stream = agent.send(&format!("GET /v1/events{query} HTTP/1.0\r\nhost: localhost\r\n{headers}\r\n"));
         let (status, head) = head(&mut stream);
         assert_eq!(status, 200, "{head}");
@@ -38,7 +38,7 @@ impl Stream {
         Stream(stream)
     }
 
-    /// The next frame; `None`: the stream is over.
+    /// Reads the next frame, or returns `None` at the end of the stream.
     pub(crate) fn frame(&mut self) -> Option<Frame> {
         let mut frame = Frame::default();
         loop {
@@ -58,7 +58,7 @@ impl Stream {
         }
     }
 
-    /// The next event, checked against the document.
+    /// Reads the next event, skipping comments, and validates it against the OpenAPI document.
     pub(crate) fn event(&mut self) -> Option<Frame> {
         loop {
             let frame = self.frame()?;
@@ -69,7 +69,7 @@ impl Stream {
         }
     }
 
-    /// The next event that is `wanted`.
+    /// Reads until an event of kind `event` satisfies `wanted`, and returns it.
     pub(crate) fn waits_for(&mut self, event: &str, wanted: impl Fn(&Value) -> bool) -> Frame {
         loop {
             let frame = self.event().unwrap_or_else(|| panic!("the stream ended without {event}"));

@@ -70,7 +70,7 @@ fn who_takes_the_name_of_another_is_refused_and_told_of_until_that_is_forgotten(
 
     two.process.signal(Signal::TERM);
     two.process.wait();
-    // It is forgotten once it has left, or is dead: on a busy machine, a goodbye may come too late.
+    // Retry until the node has left or is dead. On a busy machine, its goodbye may come too late.
     eventually("end of two", || (one.call("POST", "/v1/nodes/two/forget", b"").status == 200).then_some(()));
     let taken = one.waits_for("two", "live");
     assert_eq!(taken["generation_id"].to_string(), field(&evil.ready, "generation_id"));
@@ -102,7 +102,7 @@ fn a_hangup_reads_the_files_again_and_bad_ones_change_nothing() {
     fs::write(&own[0], "no certificate").unwrap();
     one.process.signal(Signal::HUP);
     let two = Agent::joining("two", &one, &flags(&other, "node2.example"));
-    eventually("that the two do not know each other", || {
+    eventually("TLS refusals between the two", || {
         (two.get("/v1/stats")["driver"]["tls_refused"].as_u64()? >= 2).then_some(())
     });
     let renewed = new.certify(&["node1.example", "127.0.0.1"]);
@@ -156,7 +156,7 @@ fn a_certificate_that_no_peer_would_take_is_refused_at_the_start() {
     }
 }
 
-/// A renewal that went wrong must not take a node out of its cluster, and whoever asked for it must learn of it.
+/// A failed renewal must leave the node in its cluster, and must be reported to the caller.
 #[test]
 fn a_bad_renewal_fails_and_the_node_stays_in_its_cluster() {
     let (authority, other) = (Authority::new("agents"), Authority::new("others"));
@@ -181,13 +181,13 @@ fn a_bad_renewal_fails_and_the_node_stays_in_its_cluster() {
         renew(&identity);
         let (code, out, err) = reload();
         assert_eq!((code, &*out), (Some(1), ""), "{err}");
-        assert!(err.contains(reason) && err.contains("goes on with what it had"), "{err}");
+        assert!(err.contains(reason) && err.contains("keeps its current credentials"), "{err}");
         one.call("POST", "/v1/reload", b"").is_problem(409, "not-reloaded", reason);
         one.process.signal(Signal::HUP);
     }
-    // News needs new connections, which show the certificate in use.
+    // Make a write replicate, to check that peers still accept the certificate in use.
     one.set("after", "all");
-    eventually("news from it", || (two.get("/v1/nodes/one/keys")["after"]["value"] == "all").then_some(()));
+    eventually("the key at the peer", || (two.get("/v1/nodes/one/keys")["after"]["value"] == "all").then_some(()));
     assert_eq!(two.get("/v1/stats")["driver"]["tls_refused"], 0);
 
     renew(&authority.certify(&names));
@@ -197,7 +197,7 @@ fn a_bad_renewal_fails_and_the_node_stays_in_its_cluster() {
     one.process.signal(Signal::TERM);
     assert!(one.process.wait().0.success());
     let log = one.process.log();
-    assert!(log.matches("the node goes on with what it had").count() >= 4, "{log}");
+    assert!(log.matches("the node keeps its current credentials").count() >= 4, "{log}");
 }
 
 #[test]
@@ -216,7 +216,7 @@ fn the_end_of_a_certificate_is_told_and_who_speaks_tls_to_whom() {
     let mut plain = Agent::start("plain", &[]);
     assert_eq!(plain.metric("tidings_certificate_expiry_timestamp_seconds"), 0.0);
     let mut secure = Agent::joining("secure", &plain, &flags(&paths(&files), "node1.example"));
-    // The first day of 4096.
+    // The test certificate expires on 1 January 4096.
     assert_eq!(secure.metric("tidings_certificate_expiry_timestamp_seconds"), 67_090_118_400.0);
     eventually("both refusals", || {
         let refused = |agent: &Agent, count: &str| agent.get("/v1/stats")["driver"][count].as_u64();

@@ -1,4 +1,4 @@
-//! Whom a token lets in.
+//! Tests of the API's token authentication.
 
 use std::fs;
 
@@ -7,7 +7,7 @@ use crate::support::run;
 
 const TOKEN: &str = "correct-horse-battery";
 
-/// A file with a token; removed at the end.
+/// A temporary token file, removed on drop.
 struct TokenFile(std::path::PathBuf);
 
 impl TokenFile {
@@ -62,7 +62,7 @@ fn with_a_token_nothing_of_the_cluster_is_told_without_it() {
 
     agent.token = Some(TOKEN.to_string());
     assert_eq!(agent.get("/v1/nodes/one/keys/k")["value"], "v", "nothing was changed");
-    // With a token any name of the host will do.
+    // With a token, any `Host` is accepted.
     assert_eq!(agent.call_with("GET", "/v1/members", b"", &[("host", "one.example:80")]).status, 200);
     let foreign = [("origin", "http://evil.example")];
     agent.call_with("PUT", "/v1/keys/k", b"w", &foreign).is_problem(403, "foreign-origin", "change nothing");

@@ -1,4 +1,4 @@
-//! Whom the agents see, side by side.
+//! Tests of `GET /v1/views`, which compares the agents' views of the members.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -11,12 +11,12 @@ use crate::support::{eventually, field};
 
 const ANNOUNCE: [&str; 1] = ["--http-announce"];
 
-/// Asks until the answer is as wanted.
+/// Polls `/v1/views` until the response satisfies `wanted`.
 fn views(agent: &Agent, what: &str, wanted: impl Fn(&Value) -> bool) -> Value {
     eventually(what, || Some(agent.get("/v1/views")).filter(&wanted))
 }
 
-/// What stands in place of an agent's API; every caller is given the same. It ends with the test's process.
+/// Starts a fake agent API that handles every request with `answer`. It runs until the test process exits.
 fn api(answer: impl Fn(&mut TcpStream) + Send + 'static) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
@@ -57,7 +57,7 @@ fn agents_with_one_token_compare_whom_they_see_and_it_is_not_sent() {
     assert!(found["asked"][0]["problem"].as_str().unwrap().contains("a different token"), "{found}");
     assert_eq!((&found["differences"], &found["left_out"]), (&json!([]), &json!(0)));
 
-    // Who poses as another's API is shown no token, and what it is shown opens nothing else.
+    // A fake API receives only a proof, never the token, and the proof grants no access to this agent.
     let (shown, seen) = std::sync::mpsc::channel();
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     silent.set("agent.http", &listener.local_addr().unwrap().port().to_string());
@@ -68,7 +68,7 @@ fn agents_with_one_token_compare_whom_they_see_and_it_is_not_sent() {
             }
         }
     });
-    let proof = eventually("a question to it", || {
+    let proof = eventually("request to the fake API", || {
         one.get("/v1/views");
         seen.try_iter().find_map(|line| line.to_lowercase().strip_prefix("authorization: ").map(str::to_owned))
     });
@@ -88,7 +88,7 @@ fn who_sees_the_cluster_otherwise_is_another_side() {
     let member = |name: &str, state: &str| json!({"name": name, "state": state, "since": 100.0});
     let seen = json!({"self": "two", "members": [member("one", "dead"), member("two", "live"), member("x", "live")]});
     two.set("agent.http", &api(move |stream| json_answer(stream, &seen)).port().to_string());
-    // What has only just changed is left out at first.
+    // Recent state changes are ignored, so the differences appear only after a while.
     let found = views(&one, "two sides", |views| views["differences"].as_array().is_some_and(|rows| rows.len() == 2));
     assert_eq!(found["sides"], json!([["one"], ["two"]]));
     let expected = json!([
@@ -105,7 +105,7 @@ fn what_is_no_agent_is_told_so_and_holds_nobody_up() {
         (1, "connection refused"),
         (api(move |stream| json_answer(stream, &other)).port(), "a different agent answered"),
         (api(|stream| json_answer(stream, &json!({"a": 1}))).port(), "not from an agent"),
-        // It would go on for ever.
+        // An endless response.
         (
             api(|stream| {
                 let _ = write!(stream, "HTTP/1.1 200 OK\r\ncontent-length: 99999999999\r\n\r\n");
@@ -146,5 +146,5 @@ fn where_dial_allowed_does_not_hold_the_api_nobody_asks_there() {
         views["asked"][0]["problem"].as_str().is_some_and(|it| it.contains("dial_allowed excludes"))
     });
     listener.set_nonblocking(true).unwrap();
-    assert!(listener.accept().is_err(), "it was dialled");
+    assert!(listener.accept().is_err(), "the excluded API was dialled");
 }

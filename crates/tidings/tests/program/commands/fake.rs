@@ -1,4 +1,4 @@
-//! A server that answers each connection with the next of some texts, and remembers what it was asked.
+//! A fake server that answers each connection with the next scripted response, and records the requests.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use crate::support::DEADLINE;
 
-/// What becomes of a connection after its answer.
+/// The fate of a connection after its response.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Then {
     Close,
-    /// It stays open, and nothing more is said.
+    /// Keep the connection open, and send nothing more.
     Hold,
 }
 
@@ -40,7 +40,7 @@ impl Fake {
                     return;
                 }
             }
-            // Whoever holds a connection that is to stay open has to be told of the test's end.
+            // Keep the held connections open until their clients close them.
             for mut stream in held {
                 let _ = stream.read(&mut [0]);
             }
@@ -52,7 +52,7 @@ impl Fake {
         format!("http://{}", self.address)
     }
 
-    /// The head and body of the next request.
+    /// Waits for the next recorded request, and returns its head and body.
     pub(crate) fn request(&self) -> String {
         self.requests.recv_timeout(DEADLINE).unwrap()
     }
@@ -86,12 +86,12 @@ pub(crate) fn answer(status: &str, content_type: &str, body: &str) -> String {
     format!("HTTP/1.1 {status}\r\ncontent-type: {content_type}\r\ncontent-length: {length}\r\n\r\n{body}")
 }
 
-/// The first part of a stream of events, whose end is the connection's.
+/// Builds an event stream response that starts with `text` and ends when the connection closes.
 pub(crate) fn events(text: &str) -> String {
     format!("HTTP/1.1 200 OK\r\ncontent-type: text/event-stream\r\nconnection: close\r\n\r\n{text}")
 }
 
-/// The members that an agent `one` of generation 7 shows after event `sequence`.
+/// Builds the `/v1/members` response of a lone agent `one`, of generation 7, at event `sequence`.
 pub(crate) fn members(sequence: u64) -> String {
     let body = format!(
         r#"{{"cluster_id":"c","self":"one","sequence":{sequence},"warnings":[],"seeds":[],"members":[{{"name":"one","generation_id":7,

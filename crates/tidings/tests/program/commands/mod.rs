@@ -1,4 +1,4 @@
-//! The commands that talk to an agent: against real agents, and against what only looks like one.
+//! Tests of the client commands, against real agents and against fake servers.
 
 mod fake;
 mod owners;

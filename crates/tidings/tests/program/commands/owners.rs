@@ -1,4 +1,4 @@
-//! `tidings owners` and its route, against the test vectors that the library also meets.
+//! Tests `tidings owners` and its route against the library's placement test vectors.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,4 @@
-//! What shells and `man` are given.
+//! Tests of shell completions and manual pages.
 
 use super::tidings::tidings;
 

@@ -1,4 +1,4 @@
-//! One run of `tidings`, with what a shell would give it.
+//! Runs a `tidings` command to completion and captures its output.
 
 use std::io::Write;
 use std::process::{Command, Stdio};
@@ -9,7 +9,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::support::DEADLINE;
 
-/// What it printed, and how it ended.
+/// The exit code and output of a finished command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Ended {
     pub(crate) code: Option<i32>,
@@ -17,7 +17,7 @@ pub(crate) struct Ended {
     pub(crate) err: String,
 }
 
-/// A command that knows of no agent but those it is told of.
+/// Builds a `tidings` command that ignores the caller's `TIDINGS_API` and `TIDINGS_HTTP_TOKEN`.
 pub(crate) fn command(args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_tidings"));
     command.args(args).env_remove("TIDINGS_API").env_remove("TIDINGS_HTTP_TOKEN");
@@ -28,17 +28,17 @@ pub(crate) fn tidings(args: &[&str]) -> Ended {
     with_input(command(args), b"")
 }
 
-/// Runs it to its end, with `input` on its standard input.
+/// Runs `command` to completion with `input` on its standard input.
 pub(crate) fn with_input(mut command: Command, input: &[u8]) -> Ended {
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    // Who reads no input may have ended already.
+    // The write can fail if the command exits without reading its input.
     let _ = child.stdin.take().unwrap().write_all(input);
     let pid = Pid::from_child(&child);
     let (sender, ended) = channel();
     thread::spawn(move || sender.send(child.wait_with_output()));
     let Ok(output) = ended.recv_timeout(DEADLINE) else {
         let _ = kill_process(pid, Signal::KILL);
-        panic!("it did not end within {DEADLINE:?}: {command:?}");
+        panic!("the command did not end within {DEADLINE:?}: {command:?}");
     };
     let output = output.unwrap();
     let [out, err] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
@@ -46,13 +46,13 @@ pub(crate) fn with_input(mut command: Command, input: &[u8]) -> Ended {
 }
 
 impl Ended {
-    /// It did what it was asked to, without a word on stderr. Gives the output.
+    /// Asserts that the command succeeded with an empty stderr, and returns its stdout.
     pub(crate) fn done(self) -> String {
         assert_eq!((self.code, self.err.as_str()), (Some(0), ""), "{self:?}");
         self.out
     }
 
-    /// It ended with this code, printed nothing, and told all of `words`.
+    /// Asserts that the command exited with `code`, an empty stdout, and all `words` on stderr.
     pub(crate) fn failed(self, code: i32, words: &[&str]) {
         assert_eq!((self.code, self.out.as_str()), (Some(code), ""), "{self:?}");
         for word in words {

@@ -1,5 +1,5 @@
-//! What docs/operations.md says that one sees at night, seen: each trouble is made, and `tidings members` has to say what
-//! the document quotes.
+//! Reproduces each problem in docs/operations.md, and checks that `tidings members` prints the text that the page
+//! quotes.
 
 use rustix::process::Signal;
 
@@ -8,7 +8,7 @@ use crate::support::{eventually, field};
 
 const DOCUMENT: &str = include_str!("../../../../../docs/operations.md");
 
-/// Waits until `agent` shows a line with all of `words`. The last ones are what the document quotes.
+/// Waits for a line of `tidings members` with all `words` and `quoted`. The manual must quote each of `quoted`.
 fn shows(agent: &Agent, words: &[&str], quoted: &[&str]) -> String {
     for quote in quoted {
         assert!(DOCUMENT.contains(&format!("`{quote}`")), "the document does not quote {quote:?}");
@@ -126,7 +126,7 @@ fn one_name_of_two_processes_is_told_by_both_and_by_a_third() {
     shows(&other, &["! ", here], &["another process runs under this node's name"]);
     shows(&third, &["! ", here, there], &["two processes run under the name"]);
 
-    // Each goes on as itself.
+    // Both processes keep running with their own state.
     assert_eq!(one.run(&["get", "role"]).done(), "web\n");
     assert_eq!(one.run(&["set", "after", "1"]).code, Some(0));
     assert_eq!(one.run(&["get", "one", "after"]).done(), "1\n");

@@ -1,9 +1,9 @@
-//! No agent, or none that answers as one.
+//! Tests the commands when no agent listens, or when another kind of server answers.
 
 use super::fake::{Fake, Then, answer};
 use super::tidings::{command, tidings, with_input};
 
-/// Where no agent listens.
+/// An address at which no agent listens.
 const NOBODY: &str = "http://127.0.0.1:1";
 
 #[test]
@@ -160,5 +160,5 @@ fn an_output_that_cannot_be_written_exits_with_5() {
 
     let full = std::fs::OpenOptions::new().write(true).open("/dev/full").unwrap();
     let status = command(&["members", "--api", NOBODY]).stderr(full).status().unwrap();
-    assert_eq!(status.code(), Some(3), "the code says enough where the error cannot be written");
+    assert_eq!(status.code(), Some(3), "the exit code should be set although stderr is full");
 }

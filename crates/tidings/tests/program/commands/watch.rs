@@ -1,4 +1,4 @@
-//! `tidings watch` when connections do not last.
+//! Tests how `tidings watch` handles broken connections.
 
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, Stdio};
@@ -11,14 +11,14 @@ use super::fake::{Fake, Then, answer, events};
 use super::tidings::{command, tidings};
 use crate::support::DEADLINE;
 
-/// A running `tidings watch`, killed in the end.
+/// A running `tidings watch`, killed on drop.
 pub(crate) struct Watch {
     child: Child,
     lines: Receiver<String>,
 }
 
 impl Watch {
-    /// With `--json`.
+    /// Starts `tidings watch --json` with the extra arguments `more`.
     pub(crate) fn start(api: &str, more: &[&str]) -> Watch {
         let mut command = command(&[&["watch", "--json", "--api", api], more].concat());
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -44,7 +44,7 @@ impl Watch {
         self.lines.try_recv().ok()
     }
 
-    /// Ends it, and gives what it said on stderr.
+    /// Kills the process and returns its stderr.
     pub(crate) fn end(mut self) -> String {
         self.child.kill().unwrap();
         let mut err = String::new();
@@ -73,9 +73,9 @@ fn asks_for(request: &str, path: &str, last_id: &str) {
 fn a_lost_connection_is_made_again_and_goes_on_where_it_was() {
     let problem = r#"{"status":503,"code":"too-many-streams","detail":"later"}"#;
     let fake = Fake::start(vec![
-        // Nothing came before the end but where it began: from there again.
+        // Only the starting id arrives, so the client resumes from that id.
         (events("id: 7-41\n: hello\n\n"), Then::Close),
-        // The second event was cut off: it comes again.
+        // The second event is truncated, so the client resumes after the first.
         (events(&format!("{}id: 7-43\nevent: member-live\ndata: {{\"na", event("7-42", "two"))), Then::Close),
         (answer("503 Service Unavailable", "application/problem+json", problem), Then::Close),
         (events(&format!("id: 7-50\n\n{}", event("7-51", "three"))), Then::Close),
@@ -101,7 +101,7 @@ fn what_another_try_would_not_mend_ends_it() {
     let refused =
         |status: u16| (answer(&format!("{status} X"), "application/problem+json", &problem(status)), Then::Close);
 
-    // At its start even what may pass.
+    // On the first connection, even a temporary error is fatal.
     let fake = Fake::start(vec![refused(503)]);
     tidings(&["watch", "--api", &fake.url()]).failed(1, &["503 a-code", "why"]);
 

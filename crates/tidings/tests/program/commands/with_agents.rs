@@ -1,4 +1,4 @@
-//! Against real agents.
+//! Tests of the client commands against real agents.
 
 use std::process::Stdio;
 
@@ -34,7 +34,7 @@ impl Agent {
         tidings(&[args, &["--api", &self.api]].concat())
     }
 
-    /// The output of `members`, without the two lines that an agent adds whenever the machine is loaded.
+    /// Returns the output of `members`, without the two-line notice that an agent adds on a loaded machine.
     fn members(&self) -> String {
         let out = self.run(&["members"]).done();
         let mut lines: Vec<&str> = out.split_inclusive('\n').collect();
@@ -50,7 +50,7 @@ impl Agent {
         serde_json::from_str(&out).unwrap()
     }
 
-    /// Waits until this agent shows a member so.
+    /// Waits until this agent shows the member `name` in `state`.
     pub(crate) fn waits_for(&self, name: &str, state: &str) {
         eventually(&format!("{name} {state}"), || {
             let members = self.json(&["members"])["members"].as_array().unwrap().clone();
@@ -112,7 +112,7 @@ fn the_ports_of_gossip_and_http_are_told_apart() {
     one.run(&["join", &http]).failed(1, &[&http, "it speaks HTTP"]);
     one.run(&["leave"]).done();
     one.process.wait();
-    // Once for the call of the gossip port, and once for the answer of the other.
+    // One line for the HTTP request to the gossip port, and one for the HTTP response to the join.
     let log = one.process.log();
     assert!(log.matches("it speaks HTTP, and this is gossip").count() >= 2, "{log}");
 }
@@ -270,7 +270,7 @@ fn an_agent_with_a_token_is_asked_with_it() {
 fn watch_prints_what_happens_and_nothing_else() {
     let one = Agent::start("one", &["--set", "before=1"]);
     let mut watch = Watch::start(&one.api, &["--key-prefix", "a/", "--member", "one"]);
-    // Events are told from when it has connected.
+    // `watch` prints only events after it has connected, so write until one arrives.
     let first = eventually("an event", || {
         one.run(&["set", "a/ready", &format!("{:?}", std::time::Instant::now())]).done();
         watch.line_if_any()
@@ -305,7 +305,7 @@ fn watch_outlives_the_agent_and_tells_of_the_gap() {
     drop(one);
 
     let again = Agent::serving("one", &http, &[]);
-    let lagged = eventually("word of the gap", || watch.line_if_any().filter(|line| line["event"] == "lagged"));
+    let lagged = eventually("`lagged` event", || watch.line_if_any().filter(|line| line["event"] == "lagged"));
     assert_eq!(lagged["missed"], Value::Null);
     again.run(&["set", "after", "1"]).done();
     assert_eq!(watch.line()["key"], "after");

@@ -1,4 +1,4 @@
-//! Times single operations: `cargo bench`, here. See `docs/benchmarks.md` for what stands beside what.
+//! Times single operations. Run `cargo bench` in this folder; `docs/benchmarks.md` explains which ones are comparable.
 
 use std::cell::RefCell;
 
@@ -16,7 +16,7 @@ fn time(bencher: Bencher<'_, '_>, operation: Operation, nodes: usize) {
         .bench_local_values(|()| subject.borrow_mut().perform().expect("the operation can be done"));
 }
 
-// One time a sample: the preparation belongs to the time after it.
+// One iteration per sample, because each iteration needs its own preparation.
 
 #[divan::bench(args = [100, 1000], sample_count = 200, sample_size = 1)]
 fn tidings_answer(bencher: Bencher<'_, '_>, nodes: usize) {

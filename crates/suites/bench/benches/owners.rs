@@ -1,4 +1,4 @@
-//! Times the placement of one key on three members: `cargo bench --bench owners`, here.
+//! Times choosing three owners for one key. Run `cargo bench --bench owners` in this folder.
 
 use divan::Bencher;
 use tidings_core::{Address, Config, Instant, Member, Node, NodeId, Snapshot};

@@ -1,4 +1,4 @@
-//! The command line, `run` and `count`.
+//! The command line, and the `run` and `count` subcommands.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use tidings_sim::{Fault, FaultKind, Latency, Scenario, Share, Who};
 use crate::processes::WireArgs;
 use crate::timetables::{CostsArgs, QuotaArgs, WritesArgs};
 
-/// tidings, chitchat, foca and kinship over the same simulated links.
+/// Compares tidings, chitchat, foca and kinship over the same simulated links.
 #[derive(Debug, Parser)]
 #[command(name = "tidings-bench", version, about)]
 pub(crate) struct Cli {
@@ -26,53 +26,54 @@ pub(crate) enum Command {
     Run(RunArgs),
     /// Run clusters of several systems, sizes and losses, and print one table.
     Compare(CompareArgs),
-    /// Run real processes of several systems on loopback, and print one table. Takes Linux and root.
+    /// Run real processes of several systems on loopback, and print one table. Needs Linux and root.
     Wire(WireArgs),
-    /// Run real processes under CPU quotas, and fail if tidings misses a criterion. Takes Linux, root and cgroups.
+    /// Run real processes under CPU quotas, and fail if tidings misses a criterion. Needs Linux, root and cgroups.
     Quota(QuotaArgs),
-    /// Run real processes that write steadily, write much or hold much, and print one table. Takes Linux, root and cgroups.
+    /// Run real processes with steady writes, heavy writes or large states, and print one table. Needs Linux, root and
+    /// cgroups.
     Writes(WritesArgs),
-    /// Measure the processor time of datagrams, connections and handshakes. Takes Linux, root and cgroups.
+    /// Measure the CPU time of datagrams, connections and handshakes. Needs Linux, root and cgroups.
     Costs(CostsArgs),
     /// Remove the control groups and files of a run once standard input ends.
     #[command(hide = true, name = JANITOR)]
     WireJanitor {
-        /// The name of its topmost group.
+        /// The name of the run's top-level control group.
         name: String,
     },
-    /// Run one of these clusters, in this network namespace.
+    /// Run one cluster of processes in the current network namespace.
     #[command(hide = true, name = CLUSTER)]
     WireCluster {
-        /// As JSON.
+        /// The job to run, as JSON.
         inside: String,
     },
-    /// Run one of its nodes.
+    /// Run one node of such a cluster.
     #[command(hide = true, name = MEMBER)]
     WireMember {
-        /// As JSON.
+        /// The node's settings, as JSON.
         member: String,
     },
     /// Count the instructions of single operations, with valgrind.
     Count(CountArgs),
-    /// Do an operation, for valgrind to count.
+    /// Perform an operation so that valgrind can count its instructions.
     #[command(hide = true)]
     Perform {
-        /// Which.
+        /// The operation to perform.
         operation: Operation,
-        /// In a cluster of so many nodes.
+        /// The size of the cluster.
         nodes: usize,
-        /// So often.
+        /// How many times to perform the operation.
         times: usize,
     },
 }
 
 #[derive(Args, Debug)]
 pub(crate) struct RunArgs {
-    /// Of what the cluster is.
+    /// The membership system to run.
     #[arg(long)]
     pub(crate) system: Kind,
 
-    /// How many nodes.
+    /// The number of nodes.
     #[arg(long, default_value_t = 10)]
     pub(crate) nodes: usize,
 
@@ -90,30 +91,30 @@ pub(crate) struct RunArgs {
 
 #[derive(Args, Debug)]
 pub(crate) struct CompareArgs {
-    /// Which systems.
+    /// The systems to compare.
     #[arg(long, value_delimiter = ',', default_value = "tidings,chitchat,foca,kinship")]
     pub(crate) systems: Vec<Kind>,
 
-    /// How many nodes, each of these.
+    /// The cluster sizes to run.
     #[arg(long, value_delimiter = ',', default_value = "10,100,300")]
     pub(crate) nodes: Vec<usize>,
 
-    /// The probability that a packet is lost, each of these.
+    /// The packet loss probabilities to run.
     #[arg(long, value_delimiter = ',', default_value = "0,0.1,0.3,0.5")]
     pub(crate) loss: Vec<f64>,
 
     #[command(flatten)]
     pub(crate) shared: SharedArgs,
 
-    /// Print a JSON object a line after the table.
+    /// Print each outcome as a line of JSON after the table.
     #[arg(long)]
     pub(crate) json: bool,
 }
 
-/// What `run` and `compare` have in common, with the names that `tidings-sim run` has for it.
+/// The options shared by `run` and `compare`, named as in `tidings-sim run`.
 #[derive(Args, Debug)]
 pub(crate) struct SharedArgs {
-    /// Where the chance of the links and of all nodes but chitchat's comes from.
+    /// The random seed for the links and for all nodes except chitchat's.
     #[arg(long, default_value_t = 1)]
     seed: u64,
 
@@ -121,7 +122,7 @@ pub(crate) struct SharedArgs {
     #[arg(long, default_value = "1ms..20ms")]
     latency: Latency,
 
-    /// Keys of each node.
+    /// The number of keys per node.
     #[arg(long, default_value_t = 10)]
     keys: usize,
 
@@ -129,7 +130,7 @@ pub(crate) struct SharedArgs {
     #[arg(long, default_value = "1s", value_parser = humantime::parse_duration)]
     interval: Duration,
 
-    /// How long it lasts, in virtual time.
+    /// How long the run lasts, in virtual time.
     #[arg(long = "for", value_name = "TIME", default_value = "120s", value_parser = humantime::parse_duration)]
     duration: Duration,
 
@@ -137,22 +138,22 @@ pub(crate) struct SharedArgs {
     #[arg(long, value_name = "NUMBER", default_value = "0")]
     crash: Share,
 
-    /// When they vanish.
+    /// When those hosts vanish.
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = humantime::parse_duration)]
     crash_at: Duration,
 }
 
 #[derive(Args, Debug)]
 pub(crate) struct CountArgs {
-    /// Sizes of the cluster; for the operations beside many key-values, how many there are.
+    /// The cluster sizes; for the operations on large states, the numbers of key-values.
     #[arg(long, value_delimiter = ',', default_value = "100,1000")]
     nodes: Vec<usize>,
 
-    /// Which operations; without it, all.
+    /// The operations to count [default: all].
     #[arg(long, value_delimiter = ',')]
     only: Vec<Operation>,
 
-    /// Where valgrind is.
+    /// The path of the valgrind program.
     #[arg(long, value_name = "FILE", default_value = "valgrind")]
     valgrind: PathBuf,
 }
@@ -163,7 +164,7 @@ impl SharedArgs {
         scenario.link.loss = loss;
         scenario.link.latency = self.latency;
         scenario.protocol.interval = self.interval;
-        // chitchat and foca would else do everything in step, at whole seconds, as no real cluster does.
+        // Stagger the starts, or chitchat and foca would run in lockstep at whole seconds, as no real cluster does.
         scenario.boot_over = self.interval;
         scenario.workload.keys = self.keys;
         if self.crash != Share::Count(0) {
@@ -187,7 +188,7 @@ pub(crate) fn run(args: &RunArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Counts instructions, or says why that is not possible.
+/// Prints the instruction count of each operation at each cluster size.
 pub(crate) fn count(args: &CountArgs) -> anyhow::Result<()> {
     let operations = if args.only.is_empty() { Operation::all() } else { &args.only[..] };
     let this = std::env::current_exe()?;
@@ -229,5 +230,5 @@ fn print(outcome: &Outcome) {
         "  simulated        {:.2} node-hours per CPU second ({cpu:.1} us of a node a second)",
         outcome.node_hours_per_cpu_s
     );
-    println!("  trace            {}", outcome.trace_hash.as_deref().unwrap_or("another one each time"));
+    println!("  trace            {}", outcome.trace_hash.as_deref().unwrap_or("differs in each run"));
 }

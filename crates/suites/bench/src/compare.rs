@@ -5,7 +5,7 @@ use tidings_bench::Outcome;
 
 use crate::cli::CompareArgs;
 
-/// Runs all of them, and prints the table as they come. One that fails does not keep the others from running.
+/// Runs every combination and prints each table row as it finishes. A failed run does not stop the others.
 pub(crate) fn run(args: &CompareArgs) -> anyhow::Result<()> {
     let (mut outcomes, mut failures) = (Vec::new(), Vec::new());
     println!("{HEADER}");

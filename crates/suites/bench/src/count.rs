@@ -1,4 +1,4 @@
-//! Instructions, counted by valgrind's callgrind. The counts repeat where times do not.
+//! Counts instructions with valgrind's callgrind. Unlike timings, the counts are repeatable.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -8,27 +8,27 @@ use anyhow::{Context as _, bail};
 
 use crate::operations::Operation;
 
-/// What one operation takes.
+/// The cost of one operation.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Counted {
-    /// Instructions of one time, on average; those of the system's kernel are not among them.
+    /// The mean number of instructions per call, excluding the kernel's.
     pub instructions: f64,
     /// Bytes that the node sent.
     pub bytes: usize,
 }
 
-/// Does something; callgrind counts what happens in here, and nothing else.
+/// Calls `act`. Callgrind counts only the instructions inside this function.
 #[inline(never)]
 pub fn counted_by_valgrind<T>(act: impl FnOnce() -> T) -> T {
     act()
 }
 
-/// Has the program `this` (the command `tidings-bench`) do the operation under valgrind, and counts its instructions.
+/// Runs `operation` in the `tidings-bench` binary at `this` under valgrind, and counts its instructions.
 ///
 /// # Errors
-/// valgrind is not there or does not run, or the operation fails.
+/// Fails if valgrind is missing or does not run, or if the operation fails.
 pub fn count(valgrind: &Path, this: &Path, operation: Operation, nodes: usize) -> anyhow::Result<Counted> {
-    // What only the first times take (buffers that grow, say) is in both, and so in neither.
+    // Subtracting a short run from a long one cancels warm-up costs, such as growing buffers.
     const FEW: u32 = 3;
     const MANY: u32 = 13;
     let (few, _) = collect(valgrind, this, operation, nodes, FEW)?;
@@ -67,10 +67,10 @@ fn collect(
     let collected = log.lines().find_map(|line| line.split_once("Collected : ")?.1.trim().parse().ok());
     let collected = collected.filter(|collected| *collected > 0);
     let collected = collected.with_context(|| format!("valgrind has counted nothing: {log}"))?;
-    Ok((collected, printed.trim().parse().with_context(|| format!("{printed:?} is no number of bytes"))?))
+    Ok((collected, printed.trim().parse().with_context(|| format!("{printed:?} is not a byte count"))?))
 }
 
-/// The file that callgrind writes and nobody reads.
+/// Callgrind's output file, which is never read and is deleted on drop.
 struct Profile(PathBuf);
 
 impl Profile {
@@ -81,7 +81,7 @@ impl Profile {
 
 impl Drop for Profile {
     fn drop(&mut self) {
-        // It may not have been written.
+        // Callgrind may not have written the file.
         let _ = std::fs::remove_file(&self.0);
     }
 }

@@ -1,4 +1,4 @@
-//! Runs a cluster of any system through a scenario, and measures it: the same way for each.
+//! Runs a cluster of any system through a scenario, and measures every system the same way.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,15 +10,15 @@ use tidings_sim::{FaultKind, Measure, Random, Scenario, address};
 use crate::outcome::Outcome;
 use crate::system::{Change, Kind, System};
 
-/// Runs the scenario with this system, as [`tidings_sim::run`] does with tidings: the same nodes crash at the same time.
-/// Of the faults a scenario may have only crashes of whole hosts are known here, and nothing is checked.
+/// Runs the scenario with the system `kind`, as [`tidings_sim::run`] does with tidings: the same nodes crash at the
+/// same times. The only supported fault is a crash of a whole host, and no invariants are checked.
 ///
 /// # Errors
-/// The scenario is not valid or has other faults than crashes, or a node of the system failed of itself.
+/// Fails if the scenario is invalid or has other faults, or if a node fails on its own.
 pub fn run(kind: Kind, scenario: &Scenario) -> anyhow::Result<Outcome> {
     scenario.validate()?;
     let system = kind.build(scenario, Random::from_seed(scenario.seed))?;
-    // The draws come in the simulator's order, so that the same seed means the same links and the same victims.
+    // Draw in the simulator's order, so that the same seed gives the same links and the same victims.
     let mut random = Random::from_seed(scenario.seed);
     random.below(u64::MAX);
     let _of_checkers = random.fork();
@@ -37,15 +37,12 @@ pub fn run(kind: Kind, scenario: &Scenario) -> anyhow::Result<Outcome> {
     .run(kind, crashes)
 }
 
-/// Who crashes when, soonest first.
+/// Returns the time and node index of each crash, earliest first.
 fn crashes(scenario: &Scenario, random: &mut Random) -> anyhow::Result<Vec<(Instant, usize)>> {
     let mut crashes = Vec::new();
     for fault in &scenario.faults {
         let (FaultKind::Crash { power: true }, 0 | 1) = (&fault.kind, fault.times) else {
-            anyhow::bail!(
-                "the fault {:?} is known to tidings-sim alone; allowed here: crash with power, once",
-                fault.kind
-            );
+            anyhow::bail!("only tidings-sim supports the fault {:?}; allowed here: crash with power, once", fault.kind);
         };
         let mut at = Instant::ZERO + fault.at;
         for node in fault.who.among(scenario.nodes, random) {
@@ -62,7 +59,7 @@ struct Run<'a> {
     system: Box<dyn System>,
     measure: Measure,
     running: BTreeSet<usize>,
-    /// All nodes were started.
+    /// Whether all nodes have been started.
     is_booted: bool,
     now: Instant,
     converged_at: Option<Instant>,
@@ -70,7 +67,7 @@ struct Run<'a> {
     cpu_time: Duration,
 }
 
-/// A node by the name the measuring knows it by; no node here has a second run.
+/// Returns the id under which the measurements track a node. Nodes never restart here, so the generation is fixed.
 fn id(index: usize) -> NodeId {
     NodeId::new(format!("node{index}"), 1, address(index))
 }

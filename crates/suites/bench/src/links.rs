@@ -5,7 +5,7 @@ use std::time::Duration;
 use tidings_core::Instant;
 use tidings_sim::{Delivery, LinkConfig, Network, Random, Traffic};
 
-/// The simulator's links, with a count of what passes.
+/// The simulator's links, with traffic counters.
 #[derive(Debug)]
 pub struct Links {
     network: Network,
@@ -13,29 +13,29 @@ pub struct Links {
     deliveries: Deliveries,
 }
 
-/// What became of the datagrams so far.
+/// Delivery statistics for the datagrams sent so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Deliveries {
-    /// How many were sent.
+    /// The number of datagrams sent.
     pub sent: u64,
-    /// How many were lost.
+    /// The number of datagrams lost.
     pub lost: u64,
-    /// How many a running node has received, repetitions included.
+    /// The number of datagrams that running nodes received, including duplicates.
     pub arrived: u64,
-    /// The shortest time one was on the way.
+    /// The shortest transit time of a datagram.
     pub shortest: Option<Duration>,
-    /// The longest time one was on the way.
+    /// The longest transit time of a datagram.
     pub longest: Option<Duration>,
 }
 
 impl Links {
-    /// Links that behave as `config` says.
+    /// Creates links that behave as `config` specifies.
     #[must_use]
     pub fn new(config: LinkConfig, random: Random) -> Links {
         Links { network: Network::new(config, random), traffic: Traffic::default(), deliveries: Deliveries::default() }
     }
 
-    /// Sends a datagram, and gives the times at which it arrives: none, one, or two.
+    /// Sends a datagram and returns its arrival times: none if it is lost, two if it is duplicated.
     pub fn send(&mut self, now: Instant, from: usize, to: usize, bytes: usize) -> [Option<Instant>; 2] {
         self.traffic.packets += 1;
         self.traffic.bytes += bytes as u64;
@@ -50,12 +50,12 @@ impl Links {
         }
     }
 
-    /// The time that something small takes that is never lost: what opens or closes a TCP connection.
+    /// Draws the latency of a small packet that is never lost, such as one that opens or closes a TCP connection.
     pub fn latency(&mut self) -> Duration {
         self.network.latency()
     }
 
-    /// A datagram that was sent at `sent` arrives.
+    /// Records the arrival of a datagram that was sent at `sent`.
     pub fn arrived(&mut self, sent: Instant, now: Instant) {
         let took = now.saturating_duration_since(sent);
         let Deliveries { arrived, shortest, longest, .. } = &mut self.deliveries;
@@ -64,13 +64,13 @@ impl Links {
         *longest = Some(longest.map_or(took, |longest| longest.max(took)));
     }
 
-    /// What was sent so far.
+    /// Returns the traffic sent over the links so far.
     #[must_use]
     pub fn traffic(&self) -> Traffic {
         self.traffic
     }
 
-    /// What became of it.
+    /// Returns the delivery statistics so far.
     #[must_use]
     pub fn deliveries(&self) -> Deliveries {
         self.deliveries

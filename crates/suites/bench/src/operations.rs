@@ -1,8 +1,9 @@
-//! Single operations of a node, ours and chitchat's: what `cargo bench` times and `tidings-bench count` counts.
+//! Single operations of a tidings or chitchat node, which `cargo bench` times and `tidings-bench count` counts.
 //!
-//! Both are given the same cluster: names, addresses, generations and key-values of the same lengths, and the same
-//! largest packet, 65,507 bytes. Both take bytes and give bytes, so that decoding and encoding are in it. chitchat's come and go through its own UDP transport on the
-//! loopback interface, the only public way to it; [`Operation::ChitchatFloor`] is what that costs by itself.
+//! Both get the same cluster: names, addresses, generations and key-values of the same lengths, and the same largest
+//! packet, 65,507 bytes. Both take and return bytes, so decoding and encoding are included. chitchat's packets pass
+//! through its own UDP transport on loopback, its only public entry point; [`Operation::ChitchatFloor`] measures that
+//! overhead alone.
 
 mod chitchat;
 mod large;
@@ -18,66 +19,67 @@ use tidings_sim::Random;
 /// One operation of one implementation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Operation {
-    /// tidings lives through a second of a quiet cluster in the dialect of its own: a round, and a call from another node.
+    /// tidings runs one second of a quiet cluster in its native dialect: one round and one inbound exchange.
     TidingsQuiet,
     /// tidings answers a Syn that has a new heartbeat of every node.
     TidingsAnswer,
-    /// chitchat does.
+    /// chitchat answers a Syn that has a new heartbeat of every node.
     ChitchatAnswer,
-    /// chitchat answers a Syn of another cluster without any entry: what its UDP and its tasks cost.
+    /// chitchat answers an empty Syn from another cluster, which measures the overhead of its UDP socket and tasks.
     ChitchatFloor,
     /// chitchat makes and sends a Syn.
     ChitchatSyn,
-    /// tidings looks at every node's liveness and chooses its peers, and has no exchange left to open.
+    /// tidings checks every node's liveness and chooses peers, but has no free slot to open an exchange.
     TidingsLiveness,
-    /// tidings runs a whole round: liveness, choice, three Syns.
+    /// tidings runs a whole round: it checks liveness, chooses peers and sends three Syns.
     TidingsRound,
-    /// chitchat does.
+    /// chitchat runs a whole round.
     ChitchatRound,
     /// tidings answers the Syn of a node that knows nothing, with ten key-values of every node.
     TidingsJoin,
-    /// chitchat does.
+    /// chitchat answers the Syn of a node that knows nothing, with ten key-values of every node.
     ChitchatJoin,
-    /// tidings, knowing nothing, takes that answer, and answers.
+    /// A new tidings node applies the answer to its first Syn, and replies.
     TidingsApply,
-    /// chitchat does.
+    /// A new chitchat node applies the answer to its first Syn, and replies.
     ChitchatApply,
-    /// tidings sets one of its keys, of which somebody holds a snapshot.
+    /// tidings sets one of its keys while a snapshot of its state is held.
     TidingsSet,
-    /// tidings takes a delta that does not follow on what it holds of the owner, of which somebody holds a snapshot.
+    /// tidings ignores a delta with a version gap while a snapshot of the owner's state is held.
     TidingsIgnored,
-    /// tidings answers the Syn of a node that knows nothing, and has far more than fits its packet.
+    /// tidings answers the Syn of a node that knows nothing, from a state far larger than one packet.
     TidingsKnown,
     /// tidings runs a round in which it collects one tombstone of its own.
     TidingsCollect,
 }
 
-/// An operation, made ready.
+/// An operation that is set up and can be performed repeatedly.
 pub trait Subject {
-    /// Gets ready for the next time; not measured.
+    /// Prepares the next iteration. This step is not measured.
     ///
     /// # Errors
-    /// The node does not do what it should.
+    /// Fails if the node behaves unexpectedly.
     fn prepare(&mut self) -> anyhow::Result<()>;
 
-    /// Does it once, and gives the bytes of what the node has sent.
+    /// Performs the operation once and returns how many bytes the node sent.
     ///
     /// # Errors
-    /// The node does not do what it should.
+    /// Fails if the node behaves unexpectedly.
     fn perform(&mut self) -> anyhow::Result<usize>;
 }
 
 impl Operation {
-    /// All of them.
+    /// Returns every operation.
     #[must_use]
     pub fn all() -> &'static [Operation] {
         Operation::value_variants()
     }
 
-    /// The operation in a cluster of so many nodes, this one included; the last four: beside so many key-values.
+    /// Sets up the operation in a cluster of `nodes` nodes, including the measured one. For the last four operations,
+    /// `nodes` is the number of key-values instead.
     ///
     /// # Errors
-    /// There are too few nodes, or the node cannot be set up.
+    /// Fails if `nodes` is out of range or the node cannot be set up.
     pub fn subject(self, nodes: usize) -> anyhow::Result<Box<dyn Subject>> {
         anyhow::ensure!((2..=100_000).contains(&nodes), "nodes is {nodes}, allowed: 2 to 100000");
         Ok(match self {
@@ -100,18 +102,18 @@ impl Operation {
         })
     }
 
-    /// Does it so often, each time in [`counted_by_valgrind`](crate::count::counted_by_valgrind), and gives the bytes
-    /// sent the last time.
+    /// Performs the operation `times` times, each inside [`counted_by_valgrind`](crate::count::counted_by_valgrind),
+    /// and returns the bytes sent in the last iteration.
     ///
     /// # Errors
-    /// As [`Operation::subject`] and [`Subject`].
+    /// See [`Operation::subject`] and [`Subject`].
     pub fn perform(self, nodes: usize, times: usize) -> anyhow::Result<usize> {
         let mut subject = self.subject(nodes)?;
         let mut bytes = 0;
         for time in 0..times {
             subject.prepare()?;
             let outcome = crate::count::counted_by_valgrind(|| subject.perform());
-            bytes = outcome.with_context(|| format!("the {time}th time"))?;
+            bytes = outcome.with_context(|| format!("iteration {time}"))?;
         }
         Ok(bytes)
     }
@@ -124,7 +126,7 @@ impl std::fmt::Display for Operation {
     }
 }
 
-// ---- the cluster, the same for both ----
+// ---- the cluster data, shared by both systems ----
 
 const KEYS: usize = 10;
 
@@ -134,7 +136,7 @@ fn name(index: usize) -> String {
     format!("node-{index:05}")
 }
 
-/// Addresses on the loopback interface (of Linux, where it has all of 127.0.0.0/8): what is sent to them goes nowhere else.
+/// Returns a node's address. Linux routes all of 127.0.0.0/8 to loopback, so no packet leaves the machine.
 fn ip(index: usize) -> Ipv4Addr {
     let [.., high, low] = (index as u64).to_be_bytes();
     Ipv4Addr::new(127, 1, high, low)
@@ -162,7 +164,7 @@ mod tests {
                 subject.prepare().unwrap();
                 sent.push(subject.perform().unwrap());
             }
-            // 29 entries of a digest; or as many nodes' key-values, 36 bytes each before any compression.
+            // The size of 29 digest entries, and of 29 nodes' key-values (36 bytes each before compression).
             let (digest, state) = (29 * 40, 29 * KEYS * 20);
             let expected = match operation {
                 Operation::TidingsAnswer | Operation::ChitchatAnswer | Operation::ChitchatSyn => {

@@ -1,4 +1,4 @@
-//! What came of a run.
+//! The result of a simulated run.
 
 use serde::Serialize;
 use tidings_core::Dialect;
@@ -7,74 +7,73 @@ use tidings_sim::{Percentiles, Sample};
 use crate::links::Deliveries;
 use crate::system::Kind;
 
-/// What came of a run. As JSON it has the fields of [`tidings_sim::Report`], and `system`; what a system does not have,
-/// or what is not looked at here, is `null`.
+/// The result of a simulated run. Its JSON has the fields of [`tidings_sim::Report`] plus `system`; a field that the
+/// system lacks or that is not measured here is `null`.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct Outcome {
-    /// Of what the cluster was.
+    /// The membership system that the cluster runs.
     pub system: Kind,
     /// The scenario's name.
     pub name: String,
-    /// Its seed.
+    /// The scenario's random seed.
     pub seed: u64,
-    /// What they said to each other; `null`: the system has one dialect.
+    /// The wire dialect, or `null` if the system has only one.
     pub dialect: Option<Dialect>,
-    /// How many nodes there were.
+    /// The number of nodes.
     pub nodes: usize,
-    /// How long it lasted, in virtual seconds.
+    /// The length of the run, in virtual seconds.
     pub virtual_s: f64,
-    /// Rounds from the start until every running node took exactly the running ones for live and had all their
-    /// key-values (foca and kinship have none: members alone); `null`: never before the end.
+    /// The rounds from the start until every running node saw exactly the running nodes as live and had all their
+    /// key-values (foca and kinship have none), or `null` if that never happened.
     pub rounds_to_converge: Option<f64>,
-    /// `null`: no faults are healed here.
+    /// Always `null`, since no fault is healed here.
     pub rounds_to_heal: Option<f64>,
     /// How long after a host vanished each of the others declared it dead.
     pub detection_s: Percentiles,
     /// How often a running node declared a running node dead.
     pub false_positives: u64,
-    /// The same: here nothing is done to nodes while they run.
+    /// Equal to `false_positives`, since every running node is healthy here.
     pub false_positives_about_healthy: u64,
-    /// The same.
+    /// Equal to `false_positives`, since every running node is healthy here.
     pub false_positives_among_healthy: u64,
-    /// Bytes of packets, on average, in a second of virtual time.
+    /// The mean packet bytes that a node sent per virtual second.
     pub bytes_per_node_per_s: f64,
-    /// Packets, likewise.
+    /// The mean number of packets that a node sent per virtual second.
     pub messages_per_node_per_s: f64,
-    /// Bytes that a node sent in a second in the 20 s before the first fault, or the last 20 where there was none.
+    /// The bytes that a node sent per second in the 20 s before the first fault, or in the last 20 s if there was none.
     pub quiet_bytes_per_node_per_s: f64,
-    /// The most that nodes sent in a second since then, on average over them.
+    /// The highest mean of bytes per node in any one second from the quiet period on.
     pub peak_bytes_per_node_per_s: f64,
-    /// Of no samples: nobody changes a key here.
+    /// Always empty, since no key changes here.
     pub key_propagation_s: Percentiles,
-    /// How often a node that had ended became live again somewhere.
+    /// How often an observer saw a crashed node become live again.
     pub revived: u64,
-    /// How often a running node that was declared dead became live again there.
+    /// How often an observer saw a running node become live again after declaring it dead.
     pub flaps: u64,
-    /// The largest packet.
+    /// The size of the largest packet, in bytes.
     pub max_packet_bytes: u64,
-    /// `null`: nothing is checked here; `tidings-sim run` does.
+    /// Always `null`: only `tidings-sim run` checks invariants.
     pub violations: Option<Vec<String>>,
-    /// `null`, likewise.
+    /// Always `null`: only `tidings-sim run` checks invariants.
     pub violated: Option<String>,
-    /// A hash of everything that happened, in hexadecimal digits; `null`: the same seed does not give the same run.
+    /// A hexadecimal hash of the whole run, or `null` if the system is not deterministic.
     pub trace_hash: Option<String>,
-    /// Hours of nodes' lives in a second of this thread's processor time. What measuring takes is left out; what the
-    /// links take is not.
+    /// Simulated node-hours per second of this thread's CPU time, including the links but not the measuring.
     pub node_hours_per_cpu_s: f64,
-    /// The loss that the links were asked for, for tables.
+    /// The configured packet loss, for tables.
     #[serde(skip)]
     pub loss: f64,
-    /// What the links did, where they carry datagrams.
+    /// The links' delivery statistics, if the system counts them.
     #[serde(skip)]
     pub deliveries: Option<Deliveries>,
-    /// The cluster over time.
+    /// Samples of the cluster's state, one per gossip interval.
     #[serde(skip)]
     pub samples: Vec<Sample>,
 }
 
 impl Outcome {
-    /// Processor time of a node in a virtual second, in microseconds.
+    /// Returns a node's CPU time per virtual second, in microseconds.
     #[must_use]
     pub fn cpu_us_per_node_per_s(&self) -> f64 {
         1e6 / (self.node_hours_per_cpu_s * 3600.0)

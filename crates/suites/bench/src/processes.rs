@@ -8,7 +8,7 @@ use tidings_bench::wire::{HEADER, Inside, Member, Plan, Setup, check_machine};
 
 #[derive(Args, Debug)]
 pub(crate) struct WireArgs {
-    /// Which systems.
+    /// The systems to compare.
     #[arg(
         long,
         value_delimiter = ',',
@@ -16,24 +16,24 @@ pub(crate) struct WireArgs {
     )]
     systems: Vec<Setup>,
 
-    /// How many nodes, each of these.
+    /// The cluster sizes to run.
     #[arg(long, value_delimiter = ',', default_value = "10,40", value_parser = clap::value_parser!(u16).range(2..=1000))]
     nodes: Vec<u16>,
 
-    /// How long a cluster lives before it is measured.
+    /// How long a cluster runs before it is measured.
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = humantime::parse_duration)]
     warm_up: Duration,
 
-    /// For how long it is measured while nothing happens.
+    /// How long the idle cluster is measured.
     #[arg(long = "for", value_name = "TIME", default_value = "30s", value_parser = humantime::parse_duration)]
     quiet: Duration,
 
-    /// So many nodes are then killed, one after the other.
+    /// How many nodes are killed afterwards, one after another.
     #[arg(long, value_name = "NUMBER", default_value_t = 3)]
     kills: u16,
 }
 
-/// Runs all of them, and prints the table as they come. One that fails does not keep the others from running.
+/// Runs every cluster and prints each table row as it finishes. A failed cluster does not stop the others.
 pub(crate) fn run(args: &WireArgs) -> anyhow::Result<()> {
     let plans = plans(args)?;
     check_machine()?;
@@ -57,10 +57,10 @@ pub(crate) fn run(args: &WireArgs) -> anyhow::Result<()> {
 
 fn plans(args: &WireArgs) -> anyhow::Result<Vec<Plan>> {
     let WireArgs { warm_up, quiet, kills, .. } = *args;
-    ensure!(!quiet.is_zero(), "--for is 0s; allowed: more");
+    ensure!(!quiet.is_zero(), "--for is 0s; it must be longer");
     let mut plans = Vec::new();
     for &nodes in &args.nodes {
-        // Somebody has to be left to see the last death.
+        // At least one node must survive to see the last death.
         ensure!(kills < nodes, "--kills is {kills}, allowed for {nodes} nodes: up to {}", nodes - 1);
         let (nodes, kills) = (nodes.into(), kills.into());
         plans.extend(args.systems.iter().map(|&setup| Plan { setup, nodes, warm_up, quiet, kills }));
@@ -68,15 +68,15 @@ fn plans(args: &WireArgs) -> anyhow::Result<Vec<Plan>> {
     Ok(plans)
 }
 
-/// Runs one cluster in this network namespace, and prints the result for the process that started this one.
+/// Runs one cluster in the current network namespace, and prints the result for the parent process.
 pub(crate) fn cluster(inside: &str) -> anyhow::Result<()> {
-    let inside: Inside = serde_json::from_str(inside).context("this is no command for users; see `wire`")?;
+    let inside: Inside = serde_json::from_str(inside).context("this command is internal; use `wire`")?;
     println!("{}", inside.run()?);
     Ok(())
 }
 
 /// Runs one node.
 pub(crate) fn member(member: &str) -> anyhow::Result<()> {
-    let member: Member = serde_json::from_str(member).context("this is no command for users; see `wire`")?;
+    let member: Member = serde_json::from_str(member).context("this command is internal; use `wire`")?;
     match member.run()? {}
 }

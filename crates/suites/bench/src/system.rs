@@ -18,67 +18,68 @@ use crate::links::Deliveries;
 /// A cluster of one membership system, its clock and its links. Nodes are named by their index, in the order in which
 /// they were started.
 pub trait System {
-    /// Starts the next node. The first one is the seed of all.
+    /// Starts the next node. The first node is the seed of all others.
     ///
     /// # Errors
-    /// The system does not take the settings.
+    /// Fails if the system rejects the settings.
     fn spawn(&mut self) -> anyhow::Result<()>;
 
-    /// Lets virtual time pass up to `until`, with all that happens in it.
+    /// Advances virtual time to `until`, processing every event on the way.
     ///
     /// # Errors
-    /// A node failed of itself: not by [`System::crash`], nor because of what the links do.
+    /// Fails if a node fails on its own, rather than through [`System::crash`] or the links.
     fn run_until(&mut self, until: Instant) -> anyhow::Result<()>;
 
-    /// The node's host vanishes at once, for good: nobody there refuses a connection.
+    /// Makes the node's host vanish permanently. Connections to it are not even refused.
     fn crash(&mut self, index: usize);
 
-    /// Takes what nodes found out about each other since the last call, in the order in which they did.
+    /// Returns the membership changes that nodes observed since the last call, in order.
     fn take_events(&mut self) -> Vec<News>;
 
-    /// Whom the node takes for live, itself left out, in order.
+    /// Returns the sorted indexes of the other nodes that `observer` sees as live.
     fn live(&self, observer: usize) -> Vec<usize>;
 
-    /// Whether each of these nodes has all key-values of all of them. Of a system without key-values: yes.
+    /// Returns whether each node in `running` has the key-values of all of them. Always true for a system without
+    /// key-values.
     fn has_all_key_values(&self, running: &[usize]) -> bool;
 
-    /// What has passed over the links.
+    /// Returns the traffic sent over the links so far.
     fn traffic(&self) -> Traffic;
 
-    /// What the links did with it; `None`: that is not counted apart.
+    /// Returns the links' delivery statistics, or `None` if the system does not count them.
     fn deliveries(&self) -> Option<Deliveries>;
 
-    /// A hash of all that has happened; `None`: the same seed does not give the same run.
+    /// Returns a hash of the run so far, or `None` if the system is not deterministic.
     fn trace_hash(&self) -> Option<u64>;
 }
 
-/// Something that one node found out about another.
+/// A membership change that one node observed in another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct News {
-    /// When.
+    /// When the change was observed.
     pub at: Instant,
-    /// Who found it out.
+    /// The index of the node that observed the change.
     pub observer: usize,
-    /// About whom.
+    /// The index of the node that joined or died.
     pub subject: usize,
-    /// What.
+    /// Whether the subject joined or died.
     pub change: Change,
 }
 
-/// What a node may find out about another.
+/// A change in a node's liveness, as another node observes it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// It is live.
+    /// The node became live.
     Joined,
-    /// It is dead.
+    /// The node was declared dead.
     Died,
 }
 
-/// The systems there are.
+/// The membership systems that can be simulated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub enum Kind {
-    /// tidings, through `tidings-sim`, in the dialect of tidings nodes, which is the default.
+    /// tidings, through `tidings-sim`, in its native dialect, which is the default.
     Tidings,
     /// tidings in aiocluster's dialect.
     TidingsAiocluster,
@@ -93,7 +94,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// What the nodes say to each other; `None`: the system has one dialect.
+    /// Returns the wire dialect, or `None` if the system has only one.
     #[must_use]
     pub fn dialect(self) -> Option<Dialect> {
         match self {
@@ -103,10 +104,10 @@ impl Kind {
         }
     }
 
-    /// An empty cluster of this system. `random` decides what the links do and, where the system lets it, the nodes.
+    /// Creates an empty cluster of this system. `random` drives the links and, if the system allows it, the nodes.
     ///
     /// # Errors
-    /// The system cannot be set up.
+    /// Fails if the system cannot be set up.
     pub fn build(self, scenario: &Scenario, random: Random) -> anyhow::Result<Box<dyn System>> {
         let mut scenario = scenario.clone();
         if let Some(dialect) = self.dialect() {
@@ -135,38 +136,38 @@ impl fmt::Display for Kind {
     }
 }
 
-/// Every node's generation, or what of one is shared: nanoseconds since 1970, as long on the wire as in real life.
+/// The base of every node's generation: nanoseconds since 1970, so that it has a realistic size on the wire.
 const GENERATION: u64 = 1_750_000_000_000_000_000;
 
-/// The address 10.0.0.1, of the node 0.
+/// The address of node 0: 10.0.0.1.
 const FIRST_IP: u32 = 0x0a00_0001;
 
-/// The address of a node: that of `tidings_sim::address`.
+/// Returns a node's address, the same as `tidings_sim::address` gives.
 pub(crate) fn socket_address(index: usize) -> SocketAddr {
     // Scenarios have at most 100,000 nodes.
     let offset = u32::try_from(index).unwrap_or(u32::MAX - FIRST_IP);
     SocketAddr::new(IpAddr::V4(Ipv4Addr::from(FIRST_IP + offset)), 7000)
 }
 
-/// The node at this address.
+/// Returns the index of the node at `address`.
 pub(crate) fn index_of(address: SocketAddr) -> Option<usize> {
     let IpAddr::V4(ip) = address.ip() else { return None };
     usize::try_from(u32::from(ip).checked_sub(FIRST_IP)?).ok()
 }
 
-/// The tidings node of this id: its name has its index.
+/// Parses a tidings node's index from its name.
 pub(crate) fn index_of_id(id: &NodeId) -> Option<usize> {
     id.name().strip_prefix("node")?.parse().ok()
 }
 
-/// The values that a node's user sets, as `tidings-sim` writes them: each another one, all of the same length.
+/// Generates values as `tidings-sim` does: all distinct, and all of the same length.
 #[derive(Debug, Default)]
 pub(crate) struct Values {
     writes: u64,
 }
 
 impl Values {
-    /// Those that a node has from its start, and their keys.
+    /// Returns a node's initial key-values.
     pub(crate) fn key_values(&mut self, keys: usize, value_bytes: usize) -> Vec<(String, String)> {
         (0..keys).map(|key| (format!("key{key}"), self.next(value_bytes))).collect()
     }

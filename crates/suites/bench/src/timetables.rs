@@ -8,16 +8,16 @@ use clap::Args;
 use tidings_bench::wire::quota::{Case, HEADER, Plan, QUIET_NODE, WRITERS, judge};
 use tidings_bench::wire::{Setup, costs, writes};
 
-/// If nodes take more than this part of the machine, they often wait for each other.
+/// The fraction of the machine's cores above which the nodes often wait for each other.
 const CROWDED: f64 = 0.7;
 
 #[derive(Args, Debug)]
 pub(crate) struct QuotaArgs {
-    /// Which cases. Each is compared with the same cluster without a quota, which is added.
+    /// The cases to run. Each is compared with the same cluster without a quota, which is added automatically.
     #[arg(long, value_delimiter = ',', default_value = "shared,eight,crawl,kill,tls")]
     cases: Vec<Case>,
 
-    /// Which systems. All their cases run side by side, so choose fewer on a small machine.
+    /// The systems to compare. All their cases run side by side, so choose fewer on a small machine.
     #[arg(long, value_delimiter = ',', default_value = "tidings-key,chitchat-v1,kinship")]
     systems: Vec<Setup>,
 
@@ -29,22 +29,23 @@ pub(crate) struct QuotaArgs {
     #[arg(long = "for", value_name = "TIME", default_value = "60s", value_parser = span)]
     length: Duration,
 
-    /// How long the clusters live before that.
+    /// How long the clusters run before the quotas begin.
     #[arg(long, value_name = "TIME", default_value = "45s", value_parser = span)]
     warm_up: Duration,
 
-    /// How many writing nodes. The other numbers of nodes, and the quotas, change in proportion.
+    /// The number of writing nodes. The other node counts and the quotas scale with it.
     #[arg(long, default_value_t = WRITERS, value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(10..=300))]
     nodes: usize,
 
-    /// Multiply the quotas by this, instead of by what a quiet node with a key takes here, divided by 0.06 % of a core.
+    /// Multiply the quotas by this factor [default: the CPU usage of a quiet node with a key on this machine, divided
+    /// by 0.06 % of a core].
     #[arg(long, value_name = "FACTOR")]
     scale: Option<f64>,
 }
 
 #[derive(Args, Debug)]
 pub(crate) struct WritesArgs {
-    /// Which cases. The light ones run side by side, and the others one after the other.
+    /// The cases to run. The light ones run side by side, and the others one after another.
     #[arg(
         long,
         value_delimiter = ',',
@@ -52,30 +53,30 @@ pub(crate) struct WritesArgs {
     )]
     cases: Vec<writes::Case>,
 
-    /// Which systems. They run side by side.
+    /// The systems to compare. They run side by side.
     #[arg(long, value_delimiter = ',', default_value = "tidings-key,chitchat-v1")]
     systems: Vec<Setup>,
 
-    /// For how long each case is measured.
+    /// How long each case is measured.
     #[arg(long = "for", value_name = "TIME", default_value = "25s", value_parser = span)]
     length: Duration,
 
-    /// How long the clusters live before that.
+    /// How long the clusters run before they are measured.
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = span)]
     warm_up: Duration,
 }
 
 #[derive(Args, Debug)]
 pub(crate) struct CostsArgs {
-    /// How many nodes the whole clusters have.
+    /// The number of nodes in each full cluster.
     #[arg(long, default_value_t = 40, value_parser = clap::value_parser!(u16).range(2..=300))]
     nodes: u16,
 
-    /// How long the nodes live before they are measured.
+    /// How long the clusters run before they are measured.
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = span)]
     warm_up: Duration,
 
-    /// For how long they are measured.
+    /// How long the clusters are measured.
     #[arg(long = "for", value_name = "TIME", default_value = "20s", value_parser = span)]
     length: Duration,
 }

@@ -1,11 +1,11 @@
-//! Real processes side by side on a real wire: a process for each node, all in one network namespace without a way out.
+//! Benchmarks with real processes and real sockets: one process per node, in a network namespace with no route out.
 //!
-//! Each cluster has a namespace of its own, so nothing but its nodes counts on the loopback interface there, and no
-//! connection of an earlier cluster is left over. The loopback interface counts the headers of IP, UDP and TCP, and no
-//! Ethernet ones. Nodes have the addresses of the simulated ones.
+//! Each cluster has its own namespace, so only its nodes count on that loopback interface, and no connection of an
+//! earlier cluster lingers. The loopback interface counts IP, UDP and TCP headers, but no Ethernet headers. Nodes have
+//! the same addresses as simulated ones.
 //!
-//! The command starts itself again for each cluster ([`Plan::run`]), and that process does so for each node
-//! ([`Member::run`]). Each of them dies with the one that started it, however that one ends.
+//! The command re-executes itself for each cluster ([`Plan::run`]), and that process does so for each node
+//! ([`Member::run`]). Each process dies with its parent, however the parent ends.
 //!
 //! [`quota`], [`costs`] and [`writes`] run many such clusters side by side, on one timetable.
 
@@ -31,13 +31,13 @@ pub use groups::{JANITOR, clean_up};
 pub use member::{MEMBER, Member};
 pub use namespace::{CLUSTER, Inside, check_machine};
 
-/// A system, and how it is set up. Apart from what is said here, all have their own settings for a local network, which
-/// make each of them do something once a second.
+/// A system and its configuration. Unless stated otherwise, each uses its own LAN defaults, which run one round per
+/// second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
 pub enum Setup {
     /// tidings on tokio
     Tidings,
-    /// The same with a key that encrypts its connections
+    /// tidings with a key that encrypts its traffic
     TidingsKey,
     /// tidings without datagrams
     TidingsTcp,
@@ -45,7 +45,7 @@ pub enum Setup {
     TidingsTcpKey,
     /// tidings with TLS, and certificates for P-256 keys
     TidingsTls,
-    /// The same without resuming sessions
+    /// tidings with TLS, without session resumption
     TidingsTlsFull,
     /// chitchat 0.13, in its default protocol version, 0
     Chitchat,
@@ -60,47 +60,47 @@ pub enum Setup {
 /// One cluster, and how it is measured.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Plan {
-    /// Of what it is.
+    /// The membership system that the cluster runs.
     pub setup: Setup,
-    /// How many nodes it has.
+    /// The number of nodes.
     pub nodes: usize,
-    /// How long it lives before it is measured.
+    /// How long a cluster runs before it is measured.
     pub warm_up: Duration,
-    /// For how long it is measured while nothing happens.
+    /// How long the idle cluster is measured.
     pub quiet: Duration,
-    /// So many nodes are then killed, one after the other.
+    /// How many nodes are killed afterwards, one after another.
     pub kills: usize,
 }
 
-/// What came of a [`Plan`].
+/// The measurements from running a [`Plan`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Measured {
-    /// Bytes of IP packets that a node sent in a second, on average over all.
+    /// The mean bytes of IP packets that a node sent per second.
     pub bytes: f64,
-    /// IP packets, likewise.
+    /// The mean number of IP packets that a node sent per second.
     pub packets: f64,
-    /// Processor time of a node's process in a second, the median over all.
+    /// The median CPU time of a node's process per second.
     pub cpu: Duration,
-    /// Resident memory of a node's process in bytes, likewise.
+    /// The median resident memory of a node's process, in bytes.
     pub memory: f64,
-    /// Sockets in TIME_WAIT at the end, for each node.
+    /// The sockets in TIME_WAIT at the end, per node.
     pub time_wait: f64,
-    /// How long after a kill each of the others reported that death, in order.
+    /// The time from each kill until each surviving node reported the death, sorted.
     pub detection: Vec<Duration>,
-    /// How many have not reported a death in time.
+    /// How many times a surviving node failed to report a kill in time.
     pub unseen: usize,
-    /// How often a node reported the death of one that ran.
+    /// How often a node reported a running node as dead.
     pub mistakes: usize,
 }
 
 impl Setup {
-    /// Whether the system is tidings.
+    /// Returns whether the system is tidings.
     #[must_use]
     pub fn is_tidings(self) -> bool {
         !matches!(self, Setup::Chitchat | Setup::ChitchatV1 | Setup::Foca | Setup::Kinship)
     }
 
-    /// How many key-values a node has. `None`: the system has none.
+    /// Returns how many key-values each node has, or `None` if the system has no key-values.
     #[must_use]
     pub fn key_values(self) -> Option<usize> {
         match self {
@@ -110,20 +110,20 @@ impl Setup {
     }
 }
 
-/// The name on the command line.
+/// Prints the name used on the command line.
 impl fmt::Display for Setup {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(self.to_possible_value().map_or_else(String::new, |value| value.get_name().to_owned()).as_str())
     }
 }
 
-/// The first two lines of a table in Markdown, whose rows are [`Measured::row`].
+/// The header of the Markdown table whose rows come from [`Measured::row`].
 pub const HEADER: &str = "\
 | nodes | system | key-values | bytes/s | packets/s | CPU, % of a core | memory, MB | in TIME_WAIT | `kill -9` known, median / last |
 |---|---|---|---|---|---|---|---|---|";
 
 impl Measured {
-    /// A line of the table; all figures are those of one node.
+    /// Formats a table row. All figures are per node.
     #[must_use]
     pub fn row(&self, plan: &Plan) -> String {
         let Measured { bytes, packets, cpu, memory, time_wait, .. } = self;
@@ -148,7 +148,7 @@ impl Measured {
     }
 }
 
-/// Of values in order. `None`: there are none.
+/// Returns the lower median of a sorted slice, or `None` if it is empty.
 fn median<T: Copy>(ordered: &[T]) -> Option<T> {
     ordered.get(ordered.len().checked_sub(1)? / 2).copied()
 }

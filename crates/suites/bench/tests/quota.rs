@@ -1,4 +1,4 @@
-//! `quota`, as its users run it: real processes in control groups, which takes root on Linux.
+//! End-to-end tests of `quota`, with real processes in control groups. They need root on Linux.
 #![cfg(target_os = "linux")]
 
 use std::process::{Command, Output, Stdio};
@@ -20,14 +20,15 @@ fn complaint(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
-/// Without root, checks that the command says so.
+/// Returns whether the test runs as root. If not, first checks that the command asks for root.
 fn is_root() -> bool {
     let is_root = rustix::process::geteuid().is_root();
     assert!(is_root || complaint(&quota("").output().expect("the command")).contains("takes root"));
     is_root
 }
 
-/// Returns the topmost group of this process's run, and whether the group or the run's files exist.
+/// Returns the top-level control group of the run with this process id, and a closure that checks whether the group or
+/// the run's files still exist.
 fn group_of(process: u32) -> (CpuGroup, impl Fn() -> bool) {
     let name = format!("tidings-bench-{process}");
     let group = CpuGroup::root().expect("control groups").child(&name);
@@ -78,7 +79,7 @@ fn it_fails_without_control_groups() {
     if !is_root() {
         return;
     }
-    // Only this command sees the empty folder.
+    // A private mount namespace hides the control groups from this command only.
     let script = r#"mount -t tmpfs none /sys/fs/cgroup && exec "$0" quota"#;
     let output = Command::new("unshare").args(["--mount", "sh", "-c", script, BENCH]).output().unwrap();
     assert!(complaint(&output).contains("this machine cannot limit a CPU"), "{output:?}");
@@ -99,7 +100,7 @@ fn what_cannot_be_measured_is_refused() {
 fn wait_until(mut is_so: impl FnMut() -> bool) {
     let end = Instant::now() + Duration::from_secs(60);
     while !is_so() {
-        assert!(Instant::now() < end, "it does not come to that");
+        assert!(Instant::now() < end, "the condition did not hold within 60 s");
         thread::sleep(Duration::from_millis(20));
     }
 }

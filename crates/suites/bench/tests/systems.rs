@@ -1,4 +1,5 @@
-//! Every system over the same links: what the links promise is kept, crashes are found, and a seed means one run.
+//! Checks every system over the same links: loss and latency match the settings, crashes are detected, and a seed
+//! determines the run.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -40,7 +41,7 @@ fn links_lose_as_many_packets_as_asked_and_take_as_long() {
         let links = system.deliveries().unwrap();
         let lost = links.lost as f64 / links.sent as f64;
         assert!(links.sent > 2_000 && (0.27..0.33).contains(&lost), "{kind}: {links:?}");
-        // What neither was lost nor has arrived is still on its way.
+        // Packets that were neither lost nor delivered are still in flight.
         assert!((links.sent - links.lost - links.arrived) < 50, "{kind}: {links:?}");
         let [shortest, longest] = [links.shortest, links.longest].map(Option::unwrap);
         // tokio's timers round up to a millisecond.
@@ -89,7 +90,7 @@ fn what_the_nodes_told_adds_up_to_what_they_show() {
     }
 }
 
-/// chitchat draws from the process's own generator, and says so.
+/// chitchat is the exception: it uses the process's random generator, so it reports no trace hash.
 #[test]
 fn the_same_seed_is_the_same_run_where_a_system_allows_it() {
     let json = |outcome: Outcome| {
@@ -117,7 +118,7 @@ fn tidings_is_measured_as_tidings_sim_measures_it() {
         let theirs = tidings_sim::run(&scenario.speaking(kind.dialect().unwrap())).unwrap();
         let [mut theirs, mut ours] = [serde_json::to_value(theirs).unwrap(), serde_json::to_value(ours).unwrap()];
         assert_eq!(ours.as_object_mut().unwrap().remove("system"), Some(name.into()));
-        // The other systems have no suspects, nor nodes that say that they are cut off.
+        // Only the simulator reports these fields: the other systems have no notion of suspects or isolation.
         for field in ["busiest_node_bytes_per_s", "suspected_among_healthy", "most_suspects", "isolated"] {
             assert!(theirs.as_object_mut().unwrap().remove(field).is_some(), "{field}");
         }
@@ -125,7 +126,8 @@ fn tidings_is_measured_as_tidings_sim_measures_it() {
         assert_eq!(fields(&ours), fields(&theirs));
         for (field, value) in ours.as_object().unwrap() {
             match (field.as_str(), value.as_f64(), theirs[field].as_f64()) {
-                // The simulator's trace has what its nodes show, too.
+                // Not comparable: CPU time varies, nothing is checked here, and the simulator's trace also covers node
+                // state.
                 ("node_hours_per_cpu_s" | "violations" | "violated" | "trace_hash", ..) => {}
                 (_, Some(ours), Some(theirs)) => assert!((ours - theirs).abs() <= 1e-9 * theirs, "{name}: {field}"),
                 _ => assert_eq!(*value, theirs[field], "{name}: {field}"),

@@ -1,4 +1,4 @@
-//! `wire`, as its users run it: real processes in network namespaces, which takes root on Linux.
+//! End-to-end tests of `wire`, with real processes in network namespaces. They need root on Linux.
 #![cfg(target_os = "linux")]
 
 use std::process::{Command, Output, Stdio};
@@ -31,10 +31,10 @@ fn each_system_is_measured_and_sees_a_death() {
             assert!(figure.parse::<f64>().unwrap() > 0.0, "{table}");
         }
         assert!(cpu.parse::<f64>().is_ok(), "{table}");
-        // On a busy machine one of the two may have taken the victim for dead before.
+        // On a busy machine, one survivor may have declared the victim dead before the kill.
         assert!(!known.starts_with('-'), "{table}");
     };
-    // Each waits most of the time.
+    // Run the systems in parallel, since each mostly waits.
     thread::scope(|scope| {
         for system in
             ["tidings", "tidings-key", "tidings-tcp", "tidings-tls", "chitchat", "chitchat-v1", "foca", "kinship"]
@@ -73,7 +73,7 @@ fn its_processes_die_with_it() {
         nodes = clusters.iter().copied().flat_map(started_by).collect();
         nodes.len() == 3
     });
-    // SIGKILL: it can clean up nothing.
+    // SIGKILL gives the command no chance to clean up.
     command.kill().unwrap();
     command.wait().unwrap();
     wait_until(|| clusters.iter().chain(&nodes).all(|process| call(*process).is_empty()));
@@ -82,12 +82,12 @@ fn its_processes_die_with_it() {
 fn wait_until(mut is_so: impl FnMut() -> bool) {
     let end = Instant::now() + Duration::from_secs(60);
     while !is_so() {
-        assert!(Instant::now() < end, "it does not come to that");
+        assert!(Instant::now() < end, "the condition did not hold within 60 s");
         thread::sleep(Duration::from_millis(20));
     }
 }
 
-/// The processes of clusters and nodes that were started by this one: it is told to them.
+/// Returns the cluster and node processes started by `process`, which their arguments name as parent.
 fn started_by(process: u32) -> Vec<u32> {
     let processes = fs::read_dir("/proc")
         .expect("a list of processes")
@@ -95,7 +95,7 @@ fn started_by(process: u32) -> Vec<u32> {
     processes.filter(|child| call(*child).contains(&format!("\"parent\":{process}}}"))).collect()
 }
 
-/// With what arguments it was called; nothing: it has ended.
+/// Returns a process's command line, or an empty string if the process has ended.
 fn call(process: u32) -> String {
     fs::read_to_string(format!("/proc/{process}/cmdline")).unwrap_or_default()
 }

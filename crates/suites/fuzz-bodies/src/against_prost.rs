@@ -1,4 +1,4 @@
-//! Our reader against the one that prost derives from the schema.
+//! Differential fuzzing of the handwritten decoder against the one that prost derives from the schema.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -16,12 +16,12 @@ use crate::soup::soup;
 
 const WIDE: fn() -> DecodeLimits = || DecodeLimits { max_packet_bytes: usize::MAX, ..DecodeLimits::default() };
 
-/// What we take from these bytes is what prost takes from them, and what is no protobuf for us is none for prost. So it is
-/// with a valid message that goes on with the fields that the bytes describe.
+/// Checks that our decoder and prost read the same packet from `data`, and that prost rejects whatever we reject as
+/// invalid protobuf. Repeats the check on a valid message followed by fields generated from `data`.
 ///
 /// # Panics
 ///
-/// When that does not hold.
+/// Panics if the decoders disagree.
 pub fn against_prost(data: &[u8]) {
     for data in [data, &[valid(), soup(data)].concat()] {
         let ours = aiocluster::decode(data, &WIDE());
@@ -33,7 +33,7 @@ pub fn against_prost(data: &[u8]) {
     }
 }
 
-/// A packet of both dialects. Protobuf merges what follows into it.
+/// Encodes a packet that is valid in both dialects. Protobuf merges any appended fields into it.
 fn valid() -> Vec<u8> {
     let run = Run::new(7).expect("a run");
     let node_id = NodeId::new("a", 1, Address::new("h", 1));
@@ -60,8 +60,8 @@ fn valid() -> Vec<u8> {
     [aiocluster::encode(&packet), tidings::encode(&message)].concat()
 }
 
-/// `ours`: what we have read, written again, and how many parts we left out. `plain` writes what prost has read as we would
-/// write the same.
+/// Compares our decoding of `data` with prost's. `ours` is our result, re-encoded, with the number of skipped entries.
+/// `plain` normalises prost's result to the form that we would write.
 fn compare<T: Message + Default + PartialEq + Debug>(
     data: &[u8],
     ours: Result<(&[u8], usize), &DecodeError>,
@@ -72,7 +72,7 @@ fn compare<T: Message + Default + PartialEq + Debug>(
         Ok((bytes, skipped)) => {
             let ours = T::decode(bytes).expect("prost reads what we write");
             match prosts {
-                // Prost also reads what we leave out.
+                // Nothing to compare: prost also reads the entries that we skipped.
                 _ if skipped > 0 => {}
                 Ok(mut prosts) => {
                     plain(&mut prosts);
@@ -99,7 +99,7 @@ fn is_stricter(error: &str) -> bool {
 }
 
 fn plain_packet(packet: &mut PacketPb) {
-    // Only who speaks both dialects says how long ago it heard of a node that does not.
+    // `aiocluster_heard_ms` is kept only if the sender speaks both dialects.
     packet.aiocluster_heard_ms = packet.aiocluster_heard_ms.filter(|_| packet.dialect_changes.is_some());
     let (digest, delta) = match &mut packet.msg {
         Some(Msg::Syn(SynPb { digest })) => (digest.as_mut(), None),
@@ -117,12 +117,12 @@ fn plain_packet(packet: &mut PacketPb) {
 }
 
 fn plain_tidings(packet: &mut TidingsPacketPb) {
-    // A node reads this from the bytes, and any are valid.
+    // A node reads this field straight from the bytes, and any value is valid.
     packet.refusing.clear();
     let Some(message) = &mut packet.tidings else { return };
     let ranges = message.ranges.iter_mut().flat_map(|range| &mut range.entries);
     message.own.iter_mut().chain(&mut message.rumours).chain(ranges).for_each(plain_entry);
-    // And here an empty one is left out.
+    // In this dialect we omit an empty delta.
     message.delta.iter_mut().for_each(plain_delta);
     message.delta.take_if(|delta| delta.node_deltas.is_empty());
     if let Some(receipt) = &mut message.receipt
@@ -135,7 +135,7 @@ fn plain_tidings(packet: &mut TidingsPacketPb) {
 fn plain_entry(entry: &mut EntryPb) {
     entry.node_id.take_if(|id| *id == Default::default());
     if entry.node_id.is_some() {
-        // It follows from the id.
+        // The hash is derived from the id, so we do not write it.
         entry.hash = 0;
     }
     if !matches!(entry.status(), StatusPb::Suspect | StatusPb::Dead) {
@@ -154,7 +154,7 @@ fn plain_delta(delta: &mut DeltaPb) {
     }
 }
 
-/// A number that no run has says nothing.
+/// Normalises an invalid run number to 0, which means absent.
 fn plain_run(run: &mut u32) {
     *run = Run::new(*run).map_or(0, Run::number);
 }

@@ -1,6 +1,6 @@
-//! What an agent reads: its settings, requests, and the events of another agent.
+//! Fuzzes the agent's inputs: its settings, HTTP requests, and another agent's event stream.
 //!
-//! The modules below are the agent's own sources. Its crate is a program, so it has no library that others could call.
+//! The modules below are the agent's own sources, included by path because its crate has no library target.
 
 #[path = "../../../tidings/src/agent/config/mod.rs"]
 pub(crate) mod config;
@@ -33,18 +33,18 @@ use tokio::runtime::{self, Runtime};
 use self::config::{Loaded, Settings, print};
 use self::reload::reload;
 
-/// In place of the agent's log. There is none here, nor a variable `RUST_LOG`.
+/// A stub for the agent's `log` module: there is no log here, and no `RUST_LOG`.
 mod log {
     pub(super) fn own_part(_: &str) -> String {
         String::new()
     }
 }
 
-/// Settings that are taken are printed as a file that gives the same settings.
+/// Checks that an accepted settings file, printed and read again, gives the same settings.
 ///
 /// # Panics
 ///
-/// When that does not hold.
+/// Panics if the round trip changes the settings.
 pub fn agent_settings(data: &[u8]) {
     let Ok(text) = str::from_utf8(data) else { return };
     let path = Path::new("agent.toml");
@@ -59,13 +59,13 @@ pub fn agent_settings(data: &[u8]) {
     assert_eq!(format!("{:?}", again.settings), format!("{:?}", loaded.settings), "{printed}");
 }
 
-/// However a stream of events is cut, it gives the same events, and then the same place to go on from.
+/// Checks that an event stream parses to the same events and last event id however it is split.
 ///
-/// The first byte says into how long pieces it is cut.
+/// The first byte is the chunk length.
 ///
 /// # Panics
 ///
-/// When that does not hold.
+/// Panics if the splits give different results.
 pub fn agent_events(data: &[u8]) {
     let Some((piece, stream)) = data.split_first() else { return };
     let read = |piece: usize| {
@@ -74,7 +74,7 @@ pub fn agent_events(data: &[u8]) {
         for piece in stream.chunks(piece) {
             match parser.take(piece) {
                 Ok(some) => events.extend(some),
-                // What came before in the same piece is lost with it.
+                // An error also discards the earlier events of its chunk, so compare only the failure.
                 Err(sse::NotEvents) => return None,
             }
         }
@@ -106,23 +106,23 @@ impl Agent {
         Agent { app, cluster, runtime }
     }
 
-    /// Returns the version of its own key-values, which rises with each write.
+    /// Returns the version of the agent's own key-values, which rises with each write.
     fn version(&self) -> Option<u64> {
         let snapshot = self.cluster.snapshot();
         snapshot.get(&snapshot.self_id).map(|own| own.state.max_version())
     }
 }
 
-/// An agent that no input has written to. Starting one takes longer than most requests.
+/// A cached agent that no input has written to. Starting one takes longer than most requests.
 static UNCHANGED: Mutex<Option<Agent>> = Mutex::new(None);
 
-/// Whatever a caller sends, the agent answers without an error of its own, and goes on.
+/// Sends `data` to the agent as the bytes of one HTTP connection.
 ///
-/// The bytes are those of a connection. Of the routes only `/v1/join` is left out, which would dial any address.
+/// Only `/v1/join` is stubbed out, since it would dial any address.
 ///
 /// # Panics
 ///
-/// When that does not hold.
+/// Panics if the agent's first response has status 500.
 pub fn agent_http(data: &[u8]) {
     let mut unchanged = UNCHANGED.lock().unwrap_or_else(PoisonError::into_inner);
     let agent = unchanged.take().unwrap_or_else(Agent::start);
@@ -151,7 +151,7 @@ async fn without_waiting(response: Response) -> Response {
     })
 }
 
-/// What a server answers to these bytes, after which the caller says no more.
+/// Sends `data` to the server, closes the write side, and returns the bytes of the response.
 async fn converse(app: Router, data: &[u8]) -> Vec<u8> {
     let (caller, server) = duplex(64 << 10);
     let (mut answers, mut requests) = tokio::io::split(caller);

@@ -1,5 +1,5 @@
-//! Two to four nodes of both dialects, to which anything may happen: calls of their users, packets that are delivered,
-//! lost, repeated, altered or made up, and time.
+//! Fuzzes a cluster of two to four nodes of both dialects with user calls, elapsed time, and packets that are
+//! delivered, lost, repeated, altered or forged.
 
 use std::time::Duration;
 
@@ -7,18 +7,19 @@ use tidings_core::{Address, Dialect, Lifetime, Node, NodeId};
 
 use crate::world::{self, World};
 
-/// A longer input takes longer and finds no more.
+/// The most steps read from one input. Longer inputs are slower and find nothing more.
 const MOST_STEPS: usize = 200;
 
-/// What is in an input: a byte that says which nodes there are, then steps of four bytes each: what happens, at which node,
-/// and two numbers. `INJECT` is followed by as many bytes as its second number says.
+/// The step that injects a packet, whose length is the step's second argument and whose bytes follow.
+///
+/// An input is one byte that selects the nodes, then steps of four bytes: the action, the node, and two arguments.
 pub(crate) const INJECT: u8 = 31;
 
-/// Whatever happens, no node breaks an invariant, and no step costs more than its bytes allow.
+/// Runs the steps encoded in `data` on a small cluster.
 ///
 /// # Panics
 ///
-/// When that does not hold.
+/// Panics if a node breaks an invariant, or a step costs more work than its bytes allow.
 pub fn cluster(data: &[u8]) {
     let Some((&kind, mut steps)) = data.split_first() else { return };
     let mut run = Run::new(kind);
@@ -39,14 +40,15 @@ struct Run {
 }
 
 impl Run {
-    /// Of `kind`, two bits say how many nodes there are, and four which of them speak aiocluster's dialect alone.
+    /// Creates the cluster. Two bits of `kind` give the number of nodes, and four select those that speak only
+    /// aiocluster's dialect.
     fn new(kind: u8) -> Run {
         let count = 2 + usize::from(kind % 4).min(2);
         let world = World::new(count, 1, move |index, generation| {
             let mut config = world::config(index, generation, count);
             let speaks_one = (kind >> 2) & (1 << index) != 0;
             config.dialect = speaks_one.then_some(Dialect::Aiocluster);
-            // Little, so that short inputs come to the limits.
+            // Small limits, so that short inputs reach them.
             config.max_payload_size = if kind & 0x40 == 0 { 65_507 } else { 4_096 };
             config.marked_for_deletion_grace_period = Duration::from_secs(20);
             config.failure_detector.dead_node_grace_period = Duration::from_secs(60);
@@ -92,7 +94,7 @@ fn holds(result: Result<(), tidings_core::invariants::Violation>) {
     result.unwrap_or_else(|violation| panic!("{violation}"));
 }
 
-/// A call of the node's user. What it refuses is refused.
+/// Makes the API call that `what` selects on `node`, ignoring any error.
 fn command(node: &mut Node, now: tidings_core::Instant, what: u8, other: &NodeId, (a, b): (u8, u8)) {
     let key = format!("key{}", a % 8);
     let body = vec![a; usize::from(b) * 16];
@@ -127,7 +129,7 @@ fn command(node: &mut Node, now: tidings_core::Instant, what: u8, other: &NodeId
     }
 }
 
-/// Seeds: clusters of each make, and what is to happen in them.
+/// Returns seed inputs for native, aiocluster and mixed clusters.
 #[must_use]
 pub(crate) fn seeds() -> Vec<(&'static str, Vec<u8>)> {
     let input = |kind: u8, steps: &[[u8; 4]]| [&[kind][..], &steps.concat()].concat();

@@ -11,20 +11,20 @@ use tidings_core::{
 
 const HOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
-/// A recording with messages of every kind, sent and received.
+/// Returns a recording in which messages of every kind are sent and received.
 pub(crate) fn recording() -> Vec<u8> {
     let mut nodes = ["a", "b"].map(node);
     let mut now = run(&mut nodes, Instant::ZERO, 6);
     let mut recording = nodes[0].begin(usize::MAX).encode().expect("a small state");
     let ids = [nodes[0].id().clone(), nodes[1].id().clone()];
     for (sender, other) in [(0, 1), (1, 0)] {
-        nodes[sender].send(now, &ids[other], b"to you").expect("it is live");
-        nodes[sender].broadcast(now, b"to all").expect("it is the first");
-        nodes[sender].query(now, b"who?", Duration::from_secs(3)).expect("it is the first");
+        nodes[sender].send(now, &ids[other], b"to you").expect("the recipient is live");
+        nodes[sender].broadcast(now, b"to all").expect("no earlier broadcast is pending");
+        nodes[sender].query(now, b"who?", Duration::from_secs(3)).expect("no earlier query is pending");
         now = run(&mut nodes, now, 2);
         while let Some(message) = nodes[other].receive(now) {
             if let MessageKind::Query { .. } = message.kind {
-                nodes[other].answer(now, &message, b"me").expect("it is in time");
+                nodes[other].answer(now, &message, b"me").expect("the query is still open");
             }
         }
         now = run(&mut nodes, now, 2);
@@ -65,7 +65,7 @@ pub(crate) fn refusals() -> Vec<u8> {
         let _ = a.write(now, &batch);
     }
     for key in ["1", "2", "3", "4", "5"] {
-        b.set(now, key, "more than the other node holds", Lifetime::Forever).expect("it is within the limits");
+        b.set(now, key, "more than the other node holds", Lifetime::Forever).expect("the key is within the limits");
     }
     for host in ["10.0.0.1", "10.0.0.1", "192.0.2.1", "fd00::1", "10.0.0.2", "10.0.0.3"] {
         let _ = a.dial(now, &Address::new(host, 7_000));
@@ -101,7 +101,7 @@ fn node_with(name: &str, change: impl FnOnce(&mut Config)) -> Recorder {
     Recorder::new(Node::new(config, Instant::ZERO, [name.as_bytes()[0]; 32]).expect("a valid config"))
 }
 
-/// Lets so many seconds pass.
+/// Runs both nodes for `seconds` of virtual time and returns the end time.
 fn run(nodes: &mut [Recorder; 2], from: Instant, seconds: u64) -> Instant {
     let end = from + Duration::from_secs(seconds);
     let mut now = from;

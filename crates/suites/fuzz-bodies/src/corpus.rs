@@ -1,6 +1,6 @@
-//! The inputs of each target: its [seeds], and what fuzzing has found, in `fuzz/corpus/TARGET.tar`.
+//! The inputs of each fuzz target: its [seeds], and the fuzzer's findings in `fuzz/corpus/TARGET.tar`.
 //!
-//! A fuzzer wants a file for each input, so [`unpack`] writes the folder `fuzz/corpus/TARGET`, which git ignores.
+//! A fuzzer needs one file per input, so [`unpack`] writes the folder `fuzz/corpus/TARGET`, which git ignores.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -25,7 +25,7 @@ pub fn inputs(target: &str) -> io::Result<Inputs> {
     Ok(inputs)
 }
 
-/// Writes all inputs of a target to its folder, beside those that are there.
+/// Writes all inputs of a target to its corpus folder, keeping any other files there.
 pub fn unpack(target: &str) -> io::Result<()> {
     let folder = folder(target);
     fs::create_dir_all(&folder)?;
@@ -45,7 +45,7 @@ pub fn pack(target: &str) -> io::Result<()> {
     fs::write(archive(target), packed.into_inner()?)
 }
 
-/// The files of a folder.
+/// Reads every file in `folder`, keyed by name.
 pub fn files(folder: &Path) -> io::Result<Inputs> {
     let read = |path: PathBuf| Ok((file_name(&path), fs::read(&path)?));
     fs::read_dir(folder)?.map(|entry| read(entry?.path())).collect()

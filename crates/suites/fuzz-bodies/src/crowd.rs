@@ -1,4 +1,4 @@
-//! A node that knows a crowd, and the dearest packet that anybody can hand it.
+//! Searches for the most expensive packet that can be sent to a node with thousands of members.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::LazyLock;
@@ -11,7 +11,7 @@ use tidings_core::{
     Run, Settings, ValueStatus, Via, Work, invariants,
 };
 
-/// So many nodes are known: one visit to each is more than any packet may cost beside its bytes.
+/// The number of known members, large enough that visiting each one exceeds the fixed work budget of a packet.
 const NODES: usize = 6_000;
 
 const _: () = assert!(NODES as u64 * Work::VISIT_WEIGHT > Work::MAX_PER_INPUT);
@@ -20,18 +20,18 @@ const PEER: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 9));
 
 const CLUSTER_ID: &str = "c";
 
-/// One of the crowd.
+/// Returns the id of the member with this `number`.
 #[must_use]
 pub fn member(number: usize) -> NodeId {
     NodeId::new(format!("n{number}"), 1, Address::new("h", 7_000))
 }
 
-/// The id of the node under test, which has generation 1.
+/// Returns the id of the node under test with `generation`. The running node has generation 1.
 fn own_id(generation: u64) -> NodeId {
     NodeId::new("me", generation, Address::new("me", 7_000))
 }
 
-/// The node, and when it is.
+/// The node under test, with all members live, and its current time.
 static NODE: LazyLock<(Node, Instant)> = LazyLock::new(|| {
     let mut config = Config::new(own_id(1));
     config.dialect = Some(Dialect::Aiocluster);
@@ -71,7 +71,7 @@ fn entry(node_id: NodeId, heartbeat: u64) -> NodeDigest {
     }
 }
 
-/// A key of its own.
+/// Returns a delta with one key of the member with this `number`.
 fn news(number: usize) -> NodeDelta {
     let update = KeyValueUpdate { key: "k".into(), value: "v".into(), version: 1, status: ValueStatus::Set };
     NodeDelta {
@@ -85,13 +85,13 @@ fn news(number: usize) -> NodeDelta {
     }
 }
 
-/// A packet of the crowd's cluster.
+/// Encodes `message` as a packet of the test cluster.
 #[must_use]
 pub fn packet(message: Message) -> Vec<u8> {
     packet_of_revision(1, message)
 }
 
-/// Revision 0 is that of Python's aiocluster.
+/// Encodes `message` with the given protocol revision. Python's aiocluster uses revision 0.
 fn packet_of_revision(protocol_revision: u32, message: Message) -> Vec<u8> {
     encode(&Packet {
         cluster_id: CLUSTER_ID.into(),
@@ -103,7 +103,7 @@ fn packet_of_revision(protocol_revision: u32, message: Message) -> Vec<u8> {
     .to_vec()
 }
 
-/// Seeds: what once cost a look at everybody, and packets that reach the rules for unusual entries and deltas.
+/// Returns seed inputs: packets that once caused a scan of all members, and packets with unusual entries and deltas.
 #[must_use]
 pub fn seeds() -> Vec<(&'static str, Vec<u8>)> {
     let digest = |entries, partial| Digest { entries, partial };
@@ -143,7 +143,7 @@ pub fn seeds() -> Vec<(&'static str, Vec<u8>)> {
     ]
 }
 
-/// The sender under a later generation than the known one, followed by still later ones.
+/// Returns digest entries for the sender under successive generations later than the known one.
 fn successors(heartbeat: u64, run: Option<Run>) -> Vec<NodeDigest> {
     let id = |generation| NodeId::new("n0", generation, Address::new("h", 7_000));
     (2..5)
@@ -216,14 +216,13 @@ fn odd_delta() -> Delta {
     Delta { node_deltas }
 }
 
-/// Whatever a peer sends to a node that knows a crowd, it costs no more than its bytes and those of the answer allow.
+/// Feeds a packet to a node with thousands of members, and returns the work that it cost, to guide a search.
 ///
-/// The first byte says what the node waits for: a Syn, a SynAck or an Ack. The rest is the packet. How dear it was, for a
-/// search.
+/// The first byte selects whether the node expects a Syn, a SynAck or an Ack. The rest is the packet.
 ///
 /// # Panics
 ///
-/// When it costs more.
+/// Panics if the packet costs more work than its bytes and those of the answer allow.
 pub fn dearest_packet(data: &[u8]) -> Option<Work> {
     let (kind, bytes) = data.split_first()?;
     let (node, now) = &*NODE;
@@ -247,7 +246,7 @@ pub fn dearest_packet(data: &[u8]) -> Option<Work> {
     Some(node.stats().work - before)
 }
 
-/// An exchange that the node has opened.
+/// Advances time until the node dials a peer, and returns that exchange, connected.
 fn dialled(node: &mut Node, now: &mut Instant) -> Option<ExchangeId> {
     for _ in 0..10 {
         if let Some(transmit) = node.poll_transmit() {

@@ -1,5 +1,5 @@
-//! Three nodes whose datagrams are delivered, lost, repeated, misdirected, altered or made up. That is what anybody can do
-//! to a cluster without a key, and a holder of the key to one that has it.
+//! Fuzzes three nodes whose datagrams are delivered, lost, repeated, misdirected, altered or forged. Anybody can do
+//! that to a cluster without a key, and a holder of the key can do it to a cluster with one.
 
 use std::iter::from_fn;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -12,16 +12,16 @@ use tidings_core::{
 };
 
 const NODES: u8 = 3;
-/// Little, so that short inputs make exchanges move to connections.
+/// A small datagram limit, so that short inputs make exchanges fall back to connections.
 const MAX_BYTES: usize = 300;
-/// A longer input takes longer and finds no more.
+/// The most steps read from one input. Longer inputs are slower and find nothing more.
 const MOST_STEPS: usize = 100;
-/// Nodes that send more while no time passes answer each other for ever.
+/// The most deliveries without time passing. More means that the nodes answer each other endlessly.
 const MOST_AT_ONCE: usize = 10_000;
-/// The kind of a datagram, and the number of its exchange.
+/// The length of a datagram's header: its kind and its exchange number.
 const HEADER: usize = 5;
 
-// What happens in a step. Three numbers follow, of which the first chooses a node or a datagram under way.
+// The actions of a step. Three arguments follow, of which the first selects a node or a datagram in flight.
 const WRITE: u8 = 0;
 const WAIT: u8 = 1;
 const SETTLE: u8 = 2;
@@ -32,7 +32,7 @@ const MISDIRECT: u8 = 6;
 const FORGE_SOURCE: u8 = 7;
 const FLIP: u8 = 8;
 const RESTART: u8 = 9;
-// These two are followed by as many bytes as their last number says.
+// These two actions are followed by a payload, whose length is their last argument.
 const REPLACE_END: u8 = 10;
 const RESUME: u8 = 11;
 const KINDS: u8 = 12;
@@ -49,11 +49,12 @@ static FORMED: LazyLock<Net> = LazyLock::new(|| {
     net
 });
 
-/// No node breaks an invariant, sends too long a datagram, or sends a forged source more bytes than came in its name.
+/// Runs the steps encoded in `data` on three nodes that gossip by datagram.
 ///
 /// # Panics
 ///
-/// When that does not hold.
+/// Panics if a node breaks an invariant, sends an oversized datagram, or sends a forged source more bytes than it
+/// received from that source.
 pub fn datagrams(mut data: &[u8]) {
     let mut net = FORMED.clone();
     for _ in 0..MOST_STEPS {
@@ -73,11 +74,11 @@ struct Net {
     now: Instant,
     nodes: Vec<Node>,
     flights: Vec<Flight>,
-    /// Connections to open, and who dials.
+    /// The pending dials, each with the number of the dialling node.
     transmits: Vec<(u8, Transmit)>,
 }
 
-/// A datagram under way.
+/// A datagram in flight.
 #[derive(Clone)]
 struct Flight {
     from: u8,
@@ -114,14 +115,14 @@ impl Net {
         }
     }
 
-    /// Checks the invariants of all nodes. After each input, this would take more time than the inputs do.
+    /// Checks the invariants of all nodes. Doing so after every node input would cost more than the inputs themselves.
     fn check(&self) {
         for node in &self.nodes {
             invariants::check(node).unwrap_or_else(|violation| panic!("{violation}"));
         }
     }
 
-    /// Gives a node an input, and takes what it sends.
+    /// Applies `input` to a node, and queues the datagrams and dials that result.
     fn input<T>(&mut self, number: u8, input: impl FnOnce(&mut Node, Instant) -> T) -> T {
         let node = &mut self.nodes[usize::from(number)];
         let output = input(node, self.now);
@@ -143,7 +144,7 @@ impl Net {
         (0..NODES).for_each(|number| self.input(number, Node::handle_timeout));
     }
 
-    /// Carries all that is under way, and all that follows from it.
+    /// Delivers all pending datagrams and dials, and everything that they trigger.
     fn settle(&mut self) {
         for _ in 0..MOST_AT_ONCE {
             if !self.flights.is_empty() {
@@ -162,7 +163,8 @@ impl Net {
         self.input(to, |node, now| node.handle_datagram(now, socket(from), &payload));
     }
 
-    /// A copy arrives from an address that never answers. What the node sends to others because of it is lost.
+    /// Delivers a copy of a datagram from a forged address, and checks that the reply is no larger. Datagrams to other
+    /// nodes are dropped.
     fn forge_source(&mut self, Flight { to, payload, .. }: &Flight) {
         let forged = socket(NODES);
         self.input(*to, |node, now| {
@@ -173,7 +175,7 @@ impl Net {
         });
     }
 
-    /// The recipient of a datagram dials its sender, and says anything about their exchange.
+    /// Makes a datagram's recipient dial its sender and continue their exchange with arbitrary bytes.
     fn resume(&mut self, flight: &Flight, kind: u8, bytes: &[u8]) {
         let packet = [&[kind], flight.payload.get(1..HEADER).unwrap_or_default(), bytes].concat();
         self.input(flight.from, |node, now| {

@@ -1,4 +1,4 @@
-//! A node that starts with any bytes as its key file.
+//! Fuzzes the key file that a node starts with.
 
 use std::time::Duration;
 
@@ -7,14 +7,15 @@ use tidings_sim::runtime::{Cluster, Sim};
 
 use crate::secret_file::{KEY, OTHER_KEY, SecretFile};
 
-/// A longer text may be too long a file in UTF-16.
+/// The longest text that is also tried as UTF-16. A longer one might exceed the file size limit.
 const MOST_BYTES: usize = 8_000;
 
-/// A file is refused without showing a key, or each of its words counts. It means the same as Windows would save it.
+/// Starts a node with `data` as its key file. A refusal must not reveal a key, an accepted file must have no ignored
+/// word, and the text must mean the same in UTF-16 with CRLF line ends.
 ///
 /// # Panics
 ///
-/// When that does not hold.
+/// Panics if one of these checks fails.
 pub fn key_file(data: &[u8]) {
     let ids = published_ids(data);
     let Ok(text) = str::from_utf8(data) else { return };
@@ -23,7 +24,7 @@ pub fn key_file(data: &[u8]) {
         assert_eq!(published_ids(&as_on_windows(text)), ids);
     }
     let Some(ids) = ids else { return };
-    // What is left without comments, quotes, brackets and commas.
+    // Split the text into words, without comments, quotes, brackets and commas.
     let is_of_key = |letter: char| letter.is_ascii_alphanumeric() || "+/=-_".contains(letter);
     let lines = text.lines().filter_map(|line| line.split('#').next());
     let words: Vec<_> =
@@ -38,7 +39,7 @@ pub fn key_file(data: &[u8]) {
     }
 }
 
-/// The ids of the keys that a node accepts with this file; `None`: it does not start.
+/// Returns the key ids that a node publishes with this key file, or `None` if the file is refused.
 fn published_ids(content: &[u8]) -> Option<Vec<String>> {
     let file = SecretFile::new(content);
     let mut sim = Sim::new(1);

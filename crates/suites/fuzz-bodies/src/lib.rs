@@ -1,7 +1,6 @@
-//! What the fuzz targets check, as functions: `fuzz/` only calls them, and this crate's tests replay the corpus.
+//! The bodies of the fuzz targets. `fuzz/` only calls them, and this crate's tests replay the corpus.
 //!
-//! Every function takes the bytes that a peer could send, or that could stand in a file, and panics where a promise is
-//! broken.
+//! Every function takes bytes that a peer could send or a file could hold, and panics if a guarantee is broken.
 //!
 //! The corpus runs all handwritten lines of the core's `wire` and `protobuf` modules. In the generated code, it misses
 //! only `as_str_name` and `from_str_name`, which prost writes for every enum and which nothing calls.
@@ -48,11 +47,11 @@ pub use key_file::key_file;
 pub use scenario::scenario;
 pub use sealed_datagrams::sealed_datagrams;
 
-/// What a fuzz target checks of any bytes.
+/// The body of a fuzz target: a function that checks arbitrary bytes.
 #[cfg(not(test))]
 pub type Body = fn(&[u8]);
 
-/// Each fuzz target, and what it checks.
+/// The name and body of each fuzz target.
 #[cfg(not(test))]
 pub const TARGETS: [(&str, Body); 14] = [
     ("against_prost", against_prost),
@@ -73,11 +72,11 @@ pub const TARGETS: [(&str, Body); 14] = [
     ("sealed_datagrams", sealed_datagrams),
 ];
 
-/// Whatever decodes is within its limits, and is written as bytes that decode to the same, with the length foretold.
+/// Decodes `data` as an aiocluster packet.
 ///
 /// # Panics
 ///
-/// When that does not hold.
+/// Panics if a decoded packet exceeds the limits, changes in a round trip, or differs from its predicted length.
 pub fn packet_decode(data: &[u8]) {
     let small = DecodeLimits {
         max_packet_bytes: data.len(),
@@ -93,17 +92,17 @@ pub fn packet_decode(data: &[u8]) {
         check_limits(&packet, &limits);
         let bytes = encode(&packet);
         assert_eq!(bytes.len(), packet.encoded_len());
-        // What was left out on the way in may leave out less than empty parts add on the way out.
+        // Lift the size limit: re-encoding may add empty parts that the input omitted.
         let limits = DecodeLimits { max_packet_bytes: usize::MAX, ..limits };
         assert_eq!(decode(&bytes, &limits), Ok(Decoded { packet, skipped_entries: 0 }));
     }
 }
 
-/// The same for the messages of the tidings dialect, and for its lists of versions.
+/// Decodes `data` as a message of the tidings dialect, and as a list of versions.
 ///
 /// # Panics
 ///
-/// When that does not hold.
+/// Panics if a decoded message exceeds the limits or changes in a round trip.
 pub fn message_decode(data: &[u8]) {
     use tidings_core::wire::tidings::{BUCKETS, Decoded, decode, encode};
     let small = DecodeLimits {
@@ -160,14 +159,13 @@ fn check_limits(packet: &Packet, limits: &DecodeLimits) {
     }
 }
 
-/// However a stream is cut, it gives the same packets and then the same error, and the packets are those in it.
+/// Checks that a stream yields its own packets, and the same error, however it is split.
 ///
-/// The first two bytes say the longest packet, the third into how long pieces the stream is cut; the rest is the
-/// stream.
+/// The first two bytes are the packet size limit, the third is the chunk length, and the rest is the stream.
 ///
 /// # Panics
 ///
-/// When that does not hold.
+/// Panics if the splits give different results, or the packets differ from those in the stream.
 pub fn frame_decode(data: &[u8]) {
     let [high, low, piece, stream @ ..] = data else { return };
     let max_len = usize::from(u16::from_be_bytes([*high, *low]));
@@ -183,7 +181,8 @@ pub fn frame_decode(data: &[u8]) {
     assert_eq!(frame::encode(stream).err(), stream.is_empty().then_some(FrameError::Empty));
 }
 
-/// The packets, the error that ended them, and whether the stream ends between two packets.
+/// Decodes `stream` in chunks of `piece` bytes. Returns the packets, any error, and whether the stream ends between two
+/// packets.
 fn read_frames(mut stream: &[u8], max_len: usize, piece: usize) -> (Vec<Bytes>, Option<FrameError>, bool) {
     let mut decoder = FrameDecoder::new(max_len);
     let mut packets = Vec::new();
@@ -206,12 +205,12 @@ fn read_frames(mut stream: &[u8], max_len: usize, piece: usize) -> (Vec<Bytes>, 
     (packets, None, decoder.is_between_packets())
 }
 
-/// Whatever stands in a file, it is read, and played as far as it can be, without a panic: as it is, and with all lengths
-/// and checksums put right, so that the search gets behind them.
+/// Replays `data` as a recording as far as possible: once as it is, and once with all lengths and checksums repaired,
+/// so that the fuzzer gets past them.
 ///
 /// # Panics
 ///
-/// When that does not hold.
+/// Panics if the replay panics, or a step prints far more text than the input has bytes.
 pub fn recording(data: &[u8]) {
     play(data);
     play(&recordings::repaired(data));
@@ -223,7 +222,7 @@ fn play(data: &[u8]) {
     while let Ok(Some(step)) = recording.next_step() {
         let fed = step.feed(&mut node);
         for text in [step.input.to_string(), step.difference(&fed).map_or_else(String::new, |it| it.to_string())] {
-            // An input of so many bytes is not shown as so many times more.
+            // Printing a step must not blow up its size.
             assert!(text.len() <= 16 * data.len() + 4_096, "{} bytes of text", text.len());
         }
     }

@@ -1,4 +1,4 @@
-//! The Python environment: an interpreter that is found, and a virtual environment with aiocluster that is made.
+//! Finds a Python interpreter and creates a virtual environment with aiocluster.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -8,7 +8,7 @@ use std::{env, fs};
 use anyhow::{Context, Result, bail};
 use tidings_harness::build_folder;
 
-/// What aiocluster 1.1.0 asks for in its metadata, and needs: its logging does not run on 3.12.
+/// The oldest Python that aiocluster 1.1.0 supports. Its logging fails on 3.12.
 const OLDEST_PYTHON: (u32, u32) = (3, 13);
 
 /// The exact versions of aiocluster and of what it depends on.
@@ -22,7 +22,7 @@ pub(crate) struct Environment {
 }
 
 impl Environment {
-    /// Finds the environment of an earlier run, or makes it: some seconds, and the package index is needed.
+    /// Reuses the virtual environment of an earlier run, or creates one, which needs a package index.
     pub(crate) fn prepare() -> Result<Environment> {
         let directory = build_folder().join("tidings-interop").join("venv");
         let stamp = directory.join("complete");
@@ -93,7 +93,7 @@ fn make_environment(interpreter: &Path, directory: &Path) -> Result<()> {
     Ok(())
 }
 
-/// The first candidate that runs and is new enough. A candidate may exist and yet not run: pyenv's shims do.
+/// Returns the first interpreter that runs and is new enough. One may exist yet fail to run, as pyenv's shims do.
 fn find_interpreter() -> Result<PathBuf> {
     if let Some(chosen) = env::var_os("TIDINGS_PYTHON") {
         let chosen = PathBuf::from(chosen);
@@ -135,7 +135,7 @@ fn candidates() -> Vec<PathBuf> {
     candidates
 }
 
-/// Major and minor version of this interpreter, or why it has none.
+/// Returns the interpreter's major and minor version, or the reason why it cannot be read.
 fn version_of(interpreter: &Path) -> Result<(u32, u32), String> {
     let output = Command::new(interpreter)
         .args(["-c", "import sys; print(sys.version_info[0], sys.version_info[1])"])
@@ -148,7 +148,7 @@ fn version_of(interpreter: &Path) -> Result<(u32, u32), String> {
     let mut numbers = text.split_whitespace().map(str::parse);
     match (numbers.next(), numbers.next()) {
         (Some(Ok(major)), Some(Ok(minor))) => Ok((major, minor)),
-        _ => Err(format!("tells no version, but {text:?}")),
+        _ => Err(format!("printed {text:?} instead of a version")),
     }
 }
 
@@ -156,7 +156,7 @@ fn too_old((major, minor): (u32, u32)) -> String {
     format!("{major}.{minor}, older than {}.{}", OLDEST_PYTHON.0, OLDEST_PYTHON.1)
 }
 
-/// How a command failed: its exit status and the end of what it wrote to standard error, or else standard output.
+/// Describes a failed command: its exit status and the end of its standard error, or else of its standard output.
 fn complaint(output: &Output) -> String {
     let stderr = String::from_utf8_lossy(&output.stderr);
     let stdout = String::from_utf8_lossy(&output.stdout);

@@ -1,7 +1,7 @@
-//! tidings and the real Python aiocluster in one cluster.
+//! Tests tidings and the real Python aiocluster in one cluster.
 //!
-//! `env` makes the Python environment, `record` records golden packets from real aiocluster nodes, `run` plays the
-//! scenarios: clusters of processes and nodes on loopback, each of which says at the end what was held where.
+//! `env` creates the Python environment, `record` records golden packets from real aiocluster nodes, and `run` runs the
+//! scenarios: mixed clusters on loopback, each of which ends with a report of every member's view.
 
 mod environment;
 mod member;
@@ -33,11 +33,11 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Make the Python environment, if it is not there yet, and say where it is
+    /// Create the Python environment if it is missing, and print the path of its interpreter
     Env,
-    /// Play the scenarios and say what was held where
+    /// Run the scenarios and report each member's final view
     Run {
-        /// Play this one; may be given several times [default: all]
+        /// Run only this scenario; may be repeated [default: all]
         #[arg(long = "scenario", value_name = "NAME", value_parser = scenario_names())]
         scenarios: Vec<String>,
     },

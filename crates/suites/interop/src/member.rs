@@ -1,4 +1,4 @@
-//! A member of a mixed cluster: the same verbs for an aiocluster node and for one of ours.
+//! A member of a mixed cluster: one interface for aiocluster nodes and tidings nodes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::python_peer::{PythonConfig, PythonPeer};
 use crate::security::Security;
 use crate::view::{Detail, View};
 
-/// Whose implementation a member runs.
+/// The implementation that a member runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     /// Python aiocluster, in a process of its own.
@@ -21,7 +21,7 @@ pub(crate) enum Kind {
     Ours,
 }
 
-/// What a member is started with.
+/// The settings that a member starts with.
 #[derive(Clone, Debug)]
 pub(crate) struct Spec {
     pub(crate) kind: Kind,
@@ -33,25 +33,26 @@ pub(crate) struct Spec {
     pub(crate) gossip_interval: Duration,
     /// How long a tombstone, or a key that is set for the grace period, is kept.
     pub(crate) grace_period: Duration,
-    /// The most bytes in a packet it sends; an aiocluster node refuses packets above it, too.
+    /// The size limit for packets that the member sends. An aiocluster node also refuses larger incoming packets.
     pub(crate) max_payload_bytes: u32,
-    /// `None`: traffic is in the clear.
+    /// The member's TLS settings, or `None` for plaintext.
     pub(crate) security: Option<Security>,
 }
 
 impl Spec {
-    /// The identity of the member started with this.
+    /// Returns the id of the member that these settings describe.
     pub(crate) fn node_id(&self) -> NodeId {
         let tls_name = self.security.as_ref().and_then(|security| security.tls_name.clone());
         NodeId::with_tls_name(&self.name, self.generation_id, self.address.clone(), tls_name)
     }
 
-    /// The longest interval that is a sample: ten rounds, as by the defaults of both.
+    /// Returns the longest heartbeat interval that the failure detector samples: ten rounds, the default of both
+    /// implementations.
     pub(crate) fn max_interval(&self) -> Duration {
         self.gossip_interval * 10
     }
 
-    /// The same for Python.
+    /// Converts the settings to an aiocluster configuration.
     pub(crate) fn python_config(&self) -> PythonConfig {
         let mut config = PythonConfig::new(&self.name, self.generation_id, &self.address);
         config.seeds = self.seeds.iter().map(|seed| (seed.host().to_owned(), seed.port())).collect();
@@ -59,7 +60,7 @@ impl Spec {
         config.gossip_interval = self.gossip_interval.as_secs_f64();
         config.marked_for_deletion_grace_period = self.grace_period.as_secs_f64();
         config.max_payload_size = self.max_payload_bytes;
-        // Five rounds, as by its defaults.
+        // Five rounds, as in aiocluster's defaults.
         config.failure_detector.initial_interval = (self.gossip_interval * 5).as_secs_f64();
         config.failure_detector.max_interval = self.max_interval().as_secs_f64();
         if let Some(security) = &self.security {
@@ -70,7 +71,7 @@ impl Spec {
     }
 }
 
-/// A running member. Dropping it is a crash.
+/// A running member. Dropping it simulates a crash.
 #[derive(Debug)]
 pub(crate) enum Member {
     /// Python aiocluster.
@@ -88,7 +89,7 @@ impl Member {
         })
     }
 
-    /// Sets a key of the member's own.
+    /// Sets one of the member's own keys.
     pub(crate) async fn set(&self, key: &str, value: &str) -> Result<()> {
         match self {
             Member::Python(peer) => peer.set(key, value).await,
@@ -96,7 +97,7 @@ impl Member {
         }
     }
 
-    /// Sets a key for the grace period.
+    /// Sets a key that expires after the grace period.
     pub(crate) async fn set_with_ttl(&self, key: &str, value: &str) -> Result<()> {
         match self {
             Member::Python(peer) => peer.set_with_ttl(key, value).await,
@@ -120,7 +121,7 @@ impl Member {
         }
     }
 
-    /// Lets a key end with the grace period.
+    /// Marks an existing key to expire after the grace period.
     pub(crate) async fn delete_after_ttl(&self, key: &str) -> Result<()> {
         match self {
             Member::Python(peer) => peer.delete_after_ttl(key).await,
@@ -128,7 +129,7 @@ impl Member {
         }
     }
 
-    /// All that the member holds.
+    /// Returns the member's view of the cluster.
     pub(crate) async fn view(&self, detail: Detail) -> Result<View> {
         match self {
             Member::Python(peer) => peer.view(detail).await,
@@ -136,7 +137,7 @@ impl Member {
         }
     }
 
-    /// Ends it without a word: SIGKILL for a process, the handle dropped for one of ours. Its port is free afterwards.
+    /// Crashes the member and waits until its port is free: kills an aiocluster process, or drops a tidings node.
     pub(crate) async fn crash(self) -> Result<()> {
         match self {
             Member::Python(peer) => peer.kill().await,

@@ -1,4 +1,4 @@
-//! A cluster of aiocluster nodes and of ours on loopback, and the waiting for what should come about in it.
+//! A cluster of aiocluster and tidings nodes on loopback, with helpers that wait for expected states.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -18,19 +18,19 @@ use crate::python_peer::PythonPeer;
 use crate::security::{Demand, Security};
 use crate::view::{Detail, View};
 
-/// How often the members are asked while something is waited for.
+/// How often members are polled while waiting for a condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// What a mixed cluster is started with.
+/// The settings that a mixed cluster starts with.
 #[derive(Clone, Debug)]
 pub(crate) struct Setup {
-    /// How many aiocluster nodes, named py-1, py-2, ...
+    /// The number of aiocluster nodes, named py-1, py-2, ...
     pub(crate) python: usize,
-    /// How many of ours, named ours-1, ours-2, ...
+    /// The number of tidings nodes, named ours-1, ours-2, ...
     pub(crate) ours: usize,
     /// See [`Spec::grace_period`].
     pub(crate) grace_period: Duration,
-    /// Which sides show certificates; `None`: traffic is in the clear.
+    /// Which sides present certificates, or `None` for plaintext.
     pub(crate) tls: Option<Demand>,
 }
 
@@ -49,7 +49,8 @@ pub(crate) struct MixedCluster {
 }
 
 impl MixedCluster {
-    /// Starts all members. The first of each kind are everyone's seeds, their own too, as one list serves all in practice.
+    /// Starts all members. The first node of each kind is a seed for all, including itself, as with one shared seed
+    /// list.
     pub(crate) async fn start(environment: &Environment, setup: &Setup) -> Result<MixedCluster> {
         let mut cluster = MixedCluster {
             environment: environment.clone(),
@@ -79,7 +80,7 @@ impl MixedCluster {
         MixedCluster::start(&self.environment, setup).await
     }
 
-    /// What a further member of this cluster would be started with.
+    /// Returns the settings for an additional member of this cluster.
     pub(crate) fn new_spec(&self, kind: Kind, name: &str) -> Result<Spec> {
         let mut spec = new_spec(kind, name)?;
         if let Some((pattern, _)) = self.members.values().next() {
@@ -89,19 +90,19 @@ impl MixedCluster {
         Ok(spec)
     }
 
-    /// Who signs the members' certificates.
+    /// Returns the authority that signs the members' certificates.
     pub(crate) const fn authority(&self) -> &Authority {
         &self.authority
     }
 
-    /// Starts a further member.
+    /// Starts an additional member.
     pub(crate) async fn join(&mut self, spec: Spec) -> Result<()> {
         let member = Member::start(&self.environment, &spec).await?;
         self.members.insert(spec.name.clone(), (spec, member));
         Ok(())
     }
 
-    /// Ends a member without a word and says what it was started with.
+    /// Crashes the member `name` and returns its settings, for a restart.
     pub(crate) async fn crash(&mut self, name: &str) -> Result<Spec> {
         let (spec, member) = self.members.remove(name).with_context(|| format!("{name} is not a member"))?;
         self.tell(format_args!("{name} crashes"));
@@ -109,13 +110,12 @@ impl MixedCluster {
         Ok(spec)
     }
 
-    /// The member of this name.
     pub(crate) fn member(&self, name: &str) -> Result<&Member> {
         let (_, member) = self.members.get(name).with_context(|| format!("{name} is not a member"))?;
         Ok(member)
     }
 
-    /// The aiocluster node of this name.
+    /// Returns the member `name`, which must be an aiocluster node.
     pub(crate) fn python(&self, name: &str) -> Result<&PythonPeer> {
         match self.member(name)? {
             Member::Python(peer) => Ok(peer),
@@ -123,7 +123,7 @@ impl MixedCluster {
         }
     }
 
-    /// Our node of this name.
+    /// Returns the member `name`, which must be a tidings node.
     pub(crate) fn ours(&self, name: &str) -> Result<&OurPeer> {
         match self.member(name)? {
             Member::Ours(peer) => Ok(peer),
@@ -131,7 +131,6 @@ impl MixedCluster {
         }
     }
 
-    /// All aiocluster nodes.
     pub(crate) fn python_peers(&self) -> impl Iterator<Item = &PythonPeer> {
         self.members().filter_map(|member| match member {
             Member::Python(peer) => Some(&**peer),
@@ -139,17 +138,15 @@ impl MixedCluster {
         })
     }
 
-    /// All members.
     pub(crate) fn members(&self) -> impl Iterator<Item = &Member> {
         self.members.values().map(|(_, member)| member)
     }
 
-    /// The identities of all members.
     pub(crate) fn node_ids(&self) -> BTreeSet<NodeId> {
         self.members.values().map(|(spec, _)| spec.node_id()).collect()
     }
 
-    /// What every member holds.
+    /// Returns every member's view.
     pub(crate) async fn views(&self) -> Result<Vec<View>> {
         self.views_of(None, Detail::KeyValues).await
     }
@@ -164,10 +161,10 @@ impl MixedCluster {
         Ok(views)
     }
 
-    /// Waits until every member is live at every member, and nobody else is.
+    /// Waits until every member sees exactly the running members as live.
     pub(crate) async fn everyone_is_live(&self) -> Result<()> {
         let everyone = self.node_ids();
-        self.until("everyone is live at everyone", Duration::from_secs(30), |view| view.live == everyone).await
+        self.until("all members see each other as live", Duration::from_secs(30), |view| view.live == everyone).await
     }
 
     /// Waits until the condition holds of every member's view.
@@ -175,12 +172,12 @@ impl MixedCluster {
         self.wait(what, within).until(condition).await
     }
 
-    /// Begins to wait for something; see [`Wait`].
+    /// Returns a [`Wait`] with the description `what` and the timeout `within`.
     pub(crate) fn wait(&self, what: impl Into<String>, within: Duration) -> Wait<'_> {
         Wait { cluster: self, what: what.into(), within, among: None, detail: Detail::KeyValues }
     }
 
-    /// Ends an aiocluster node as its owner would, and says what it was started with.
+    /// Stops an aiocluster node gracefully and returns its settings.
     pub(crate) async fn stop_python(&mut self, name: &str) -> Result<Spec> {
         let (spec, member) = self.members.remove(name).with_context(|| format!("{name} is not a member"))?;
         match member {
@@ -190,15 +187,15 @@ impl MixedCluster {
         Ok(spec)
     }
 
-    /// Takes a node of ours out of the cluster, so that it can leave.
+    /// Removes a tidings node from the member list and returns it, still running, so that it can leave.
     pub(crate) fn take_ours(&mut self, name: &str) -> Result<OurPeer> {
         match self.members.remove(name) {
             Some((_, Member::Ours(peer))) => Ok(peer),
-            _ => bail!("{name} is not a node of ours"),
+            _ => bail!("{name} is not a tidings node"),
         }
     }
 
-    /// Prints a step of the story.
+    /// Prints a step of the scenario.
     pub(crate) fn tell(&self, step: impl std::fmt::Display) {
         let _ = writeln!(std::io::stdout(), "    {step}");
     }
@@ -215,19 +212,19 @@ pub(crate) struct Wait<'a> {
 }
 
 impl Wait<'_> {
-    /// Asks the members of this kind alone.
+    /// Checks only the members of this kind.
     pub(crate) const fn among(mut self, kind: Kind) -> Self {
         self.among = Some(kind);
         self
     }
 
-    /// Asks for the number of keys and not for the keys, which spares an aiocluster node with thousands of them.
+    /// Fetches key counts instead of keys, which is far cheaper for an aiocluster node with thousands of them.
     pub(crate) const fn counting_keys(mut self) -> Self {
         self.detail = Detail::KeyCounts;
         self
     }
 
-    /// Waits, and tells how long it took. Where the time runs out, the error says who holds what.
+    /// Waits until `condition` holds, and prints how long that took. On timeout, the error shows each member's view.
     pub(crate) async fn until(self, condition: impl Fn(&View) -> bool) -> Result<()> {
         let start = Instant::now();
         loop {
@@ -239,7 +236,7 @@ impl Wait<'_> {
             if start.elapsed() > self.within {
                 let mut held = String::new();
                 for view in &views {
-                    let verdict = if condition(view) { "so it is at" } else { "NOT SO AT" };
+                    let verdict = if condition(view) { "holds at" } else { "FAILS AT" };
                     let _ = write!(held, "\n  {verdict} {view}");
                 }
                 bail!("not within {:?}: {}{held}", self.within, self.what);

@@ -1,4 +1,4 @@
-//! A node of ours in this process, on tokio.
+//! A tidings node in this process, on tokio.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::view::{Held, Replica, View};
 /// How long the port of a dropped node may stay taken.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A running node. Dropping it stops the node without a word, as a crash would.
+/// A running tidings node. Dropping it stops the node without a farewell, like a crash.
 #[derive(Debug)]
 pub(crate) struct OurPeer {
     cluster: Cluster,
@@ -49,22 +49,22 @@ impl OurPeer {
         Ok(OurPeer { cluster })
     }
 
-    /// The node itself, for what only it has.
+    /// Returns the node's handle, for operations that aiocluster lacks.
     pub(crate) const fn cluster(&self) -> &Cluster {
         &self.cluster
     }
 
-    /// Sets a key for good.
+    /// Sets a key that never expires.
     pub(crate) fn set(&self, key: &str, value: &str) -> Result<()> {
         self.set_with(key, value, Lifetime::Forever)
     }
 
-    /// Sets a key for the grace period.
+    /// Sets a key that expires after the grace period.
     pub(crate) fn set_with_ttl(&self, key: &str, value: &str) -> Result<()> {
         self.set_with(key, value, Lifetime::GracePeriod)
     }
 
-    /// Sets a key for a time of its own.
+    /// Sets a key that expires after `lifetime`.
     pub(crate) fn set_for(&self, key: &str, value: &str, lifetime: Duration) -> Result<()> {
         self.set_with(key, value, Lifetime::For(lifetime))
     }
@@ -75,37 +75,36 @@ impl OurPeer {
         Ok(())
     }
 
-    /// Lets a key end with the grace period.
+    /// Marks an existing key to expire after the grace period.
     pub(crate) fn delete_after_ttl(&self, key: &str) -> Result<()> {
         self.cluster.delete_after_ttl(key)?;
         Ok(())
     }
 
-    /// How many packets of other clusters it refused, or was refused by.
+    /// Returns how many packets the node rejected because of a different cluster id, in either direction.
     pub(crate) fn other_clusters_heard(&self) -> u64 {
         self.cluster.stats().core.rejected.other_cluster
     }
 
-    /// How many exchanges, of either direction, did not come about for what TLS proved or did not prove: those that TLS
-    /// ended, and those with a peer that spoke as another.
+    /// Returns how many exchanges were refused by TLS, and how many because the peer claimed another node's name.
     pub(crate) fn tls_refusals(&self) -> (u64, u64) {
         let stats = self.cluster.stats();
         (stats.driver.tls_refused, stats.core.rejected.wrong_name)
     }
 
-    /// How many of its exchanges, of either direction, ended because nothing came in time.
+    /// Returns how many of the node's exchanges timed out, in either direction.
     pub(crate) fn exchanges_timed_out(&self) -> u64 {
         self.cluster.stats().driver.timed_out
     }
 
-    /// Says that it leaves, waits until that is told, and stops. Gives the number of nodes told.
+    /// Leaves the cluster gracefully and returns the number of nodes notified.
     pub(crate) async fn leave(self) -> Result<usize> {
         let report = self.cluster.leave().await;
-        ensure!(!report.timed_out, "our node {} could not tell that it leaves", self.cluster.id());
+        ensure!(!report.timed_out, "our node {} timed out while announcing its leave", self.cluster.id());
         Ok(report.notified)
     }
 
-    /// All that the node holds.
+    /// Returns the node's view of the cluster.
     pub(crate) fn view(&self) -> View {
         let snapshot = self.cluster.snapshot();
         let with = |liveness: Liveness| {

@@ -1,4 +1,4 @@
-//! A real aiocluster node in a process of its own, and the conversation with it.
+//! Runs a real aiocluster node in a child process and controls it over pipes.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::path::PathBuf;
@@ -27,7 +27,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 /// How many of the last lines of standard error are kept to be shown upon a failure.
 const STDERR_LINES: usize = 40;
 
-/// The configuration of one node; what each field means and its unit is aiocluster's (times in seconds).
+/// The configuration of an aiocluster node. Fields and units are aiocluster's, with times in seconds.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct PythonConfig {
     pub(crate) name: String,
@@ -52,19 +52,19 @@ pub(crate) struct PythonDetectorConfig {
     pub(crate) max_interval: f64,
 }
 
-/// The part of [`PythonConfig`] from which both SSL contexts are made; all but the names are paths of PEM files.
+/// The settings for an aiocluster node's client and server SSL contexts. The paths name PEM files.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct PythonTls {
     pub(crate) certificates: PathBuf,
     pub(crate) key: PathBuf,
     pub(crate) authorities: PathBuf,
     pub(crate) server_auth_only: bool,
-    /// What is expected of a node whose `tls_name` is not known.
+    /// The server name to expect from a node whose `tls_name` is unknown.
     pub(crate) server_hostname: String,
 }
 
 impl PythonConfig {
-    /// aiocluster's defaults, all intervals a fifth of them.
+    /// Returns aiocluster's defaults, with the gossip and failure detector intervals cut to a fifth.
     pub(crate) fn new(name: &str, generation_id: u64, address: &Address) -> PythonConfig {
         PythonConfig {
             name: name.to_owned(),
@@ -90,7 +90,7 @@ impl PythonConfig {
     }
 }
 
-/// What a node counted, by kind of packet (`syn`, `synack`, `ack`, `bad_cluster`) where that matters.
+/// An aiocluster node's counters. The maps are keyed by packet kind: `syn`, `synack`, `ack` or `bad_cluster`.
 #[derive(Clone, Debug, Default, Deserialize)]
 pub(crate) struct PythonStats {
     pub(crate) sent: BTreeMap<String, u64>,
@@ -98,19 +98,19 @@ pub(crate) struct PythonStats {
     pub(crate) bytes_sent: u64,
     pub(crate) bytes_received: u64,
     pub(crate) largest_sent: u64,
-    /// Packets it did not read because of their length.
+    /// The number of packets refused for their length.
     pub(crate) refused: u64,
     /// Errors logged: each is an exception that aiocluster did not expect.
     pub(crate) errors: u64,
 }
 
 impl PythonStats {
-    /// How many packets of this kind it sent.
+    /// Returns how many packets of this kind the node sent.
     pub(crate) fn sent_of(&self, kind: &str) -> u64 {
         self.sent.get(kind).copied().unwrap_or_default()
     }
 
-    /// How many packets of this kind it received.
+    /// Returns how many packets of this kind the node received.
     pub(crate) fn received_of(&self, kind: &str) -> u64 {
         self.received.get(kind).copied().unwrap_or_default()
     }
@@ -146,7 +146,7 @@ impl PythonPeer {
         let mut process = Command::new(&environment.python)
             .arg(script("peer.py"))
             .arg(serde_json::to_string(config)?)
-            // Sets and dictionaries keep their order from run to run, so that what is recorded can be recorded again.
+            // Fix the iteration order of sets and dictionaries, so that recordings are reproducible.
             .env("PYTHONHASHSEED", "0")
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -168,17 +168,16 @@ impl PythonPeer {
         let peer = PythonPeer { node_id: config.node_id(), process, conversation, stderr };
         match timeout(START_TIMEOUT, peer.ready()).await {
             Ok(Ok(())) => Ok(peer),
-            Ok(Err(error)) => Err(peer.explain(error.context("it did not start"))),
-            Err(_) => Err(peer.explain(anyhow::anyhow!("it did not listen within {START_TIMEOUT:?}"))),
+            Ok(Err(error)) => Err(peer.explain(error.context("the node did not start"))),
+            Err(_) => Err(peer.explain(anyhow::anyhow!("the node did not listen within {START_TIMEOUT:?}"))),
         }
     }
 
-    /// The node's identity.
     pub(crate) const fn node_id(&self) -> &NodeId {
         &self.node_id
     }
 
-    /// Sets a key of the node's own.
+    /// Sets one of the node's own keys.
     pub(crate) async fn set(&self, key: &str, value: &str) -> Result<()> {
         self.request("set", json!({"key": key, "value": value})).await
     }
@@ -188,17 +187,17 @@ impl PythonPeer {
         self.request("set_many", json!({"pairs": pairs})).await
     }
 
-    /// What aiocluster's own `get` gives.
+    /// Returns the result of aiocluster's own `get`.
     pub(crate) async fn get(&self, key: &str) -> Result<Option<String>> {
         self.request("get", json!({"key": key})).await
     }
 
-    /// From now on waits this long before it sends a packet of this kind, with the connection open.
+    /// Makes the node delay each later packet of this kind by `time`, with the connection open.
     pub(crate) async fn hold_back(&self, kind: &str, time: Duration) -> Result<()> {
         self.request("hold_back", json!({"kind": kind, "seconds": time.as_secs_f64()})).await
     }
 
-    /// Sets a key for the grace period: aiocluster's `set_with_ttl`.
+    /// Sets a key that expires after the grace period, with aiocluster's `set_with_ttl`.
     pub(crate) async fn set_with_ttl(&self, key: &str, value: &str) -> Result<()> {
         self.request("set_with_ttl", json!({"key": key, "value": value})).await
     }
@@ -208,40 +207,42 @@ impl PythonPeer {
         self.request("delete", json!({"key": key})).await
     }
 
-    /// Lets a key end with the grace period: aiocluster's `delete_after_ttl`.
+    /// Marks a key to expire after the grace period, with aiocluster's `delete_after_ttl`.
     pub(crate) async fn delete_after_ttl(&self, key: &str) -> Result<()> {
         self.request("delete_after_ttl", json!({"key": key})).await
     }
 
-    /// All that the node holds.
+    /// Returns the node's view of the cluster.
     pub(crate) async fn view(&self, detail: Detail) -> Result<View> {
         let arguments = json!({"keys": detail == Detail::KeyValues});
         let snapshot: PythonSnapshot = self.request("snapshot", arguments).await?;
         Ok(snapshot.into())
     }
 
-    /// What the node counted since it started.
+    /// Returns the node's counters since it started.
     pub(crate) async fn stats(&self) -> Result<PythonStats> {
         self.request("stats", json!({})).await
     }
 
-    /// Makes one gossip round now, garbage collection included, beside those the node makes on its own.
+    /// Runs one extra gossip round now, including garbage collection.
     pub(crate) async fn round(&self) -> Result<()> {
         self.request("round", json!({})).await
     }
 
-    /// Makes one exchange now with whoever listens at this address.
+    /// Runs one exchange with the node at `address` now.
     pub(crate) async fn gossip_with(&self, address: &Address) -> Result<()> {
         self.request("gossip_with", json!({"host": address.host(), "port": address.port()})).await
     }
 
-    /// Ends the node as its owner would.
+    /// Stops the node gracefully and waits for its process to exit.
     pub(crate) async fn stop(mut self) -> Result<()> {
         self.request::<()>("stop", json!({})).await?;
         match timeout(ANSWER_TIMEOUT, self.process.wait()).await {
             Ok(status) if status.as_ref().is_ok_and(std::process::ExitStatus::success) => Ok(()),
-            Ok(status) => Err(self.explain(anyhow::anyhow!("it ended with {status:?} after it was stopped"))),
-            Err(_) => Err(self.explain(anyhow::anyhow!("it did not end within {ANSWER_TIMEOUT:?}"))),
+            Ok(status) => {
+                Err(self.explain(anyhow::anyhow!("the process exited with {status:?} after the stop command")))
+            }
+            Err(_) => Err(self.explain(anyhow::anyhow!("the process did not exit within {ANSWER_TIMEOUT:?}"))),
         }
     }
 
@@ -254,15 +255,15 @@ impl PythonPeer {
         let line = self.conversation.lock().await.answers.next_line().await?;
         match line.as_deref().map(serde_json::from_str::<Value>) {
             Some(Ok(value)) if value["ready"] == json!(true) => Ok(()),
-            Some(_) => bail!("it said {line:?} where it should say that it is ready"),
-            None => bail!("it ended before it was ready"),
+            Some(_) => bail!("the node printed {line:?} instead of its ready line"),
+            None => bail!("the process exited before the node was ready"),
         }
     }
 
     async fn request<T: DeserializeOwned>(&self, command: &str, arguments: Value) -> Result<T> {
         let result = match timeout(ANSWER_TIMEOUT, self.converse(command, arguments)).await {
             Ok(result) => result,
-            Err(_) => Err(anyhow::anyhow!("it did not answer within {ANSWER_TIMEOUT:?}")),
+            Err(_) => Err(anyhow::anyhow!("the node did not answer within {ANSWER_TIMEOUT:?}")),
         };
         let answer = result.and_then(|value| Ok(serde_json::from_value(value)?));
         answer.map_err(|error| self.explain(error.context(format!("the command {command} failed"))))
@@ -275,25 +276,25 @@ impl PythonPeer {
         request["id"] = json!(id);
         request["command"] = json!(command);
         conversation.requests.write_all(format!("{request}\n").as_bytes()).await?;
-        // An answer to an earlier request that nobody waits for any more may come first.
+        // Skip late answers to earlier requests that were abandoned.
         while let Some(line) = conversation.answers.next_line().await? {
-            let answer: Answer = serde_json::from_str(&line).with_context(|| format!("it answered {line:?}"))?;
+            let answer: Answer = serde_json::from_str(&line).with_context(|| format!("the node answered {line:?}"))?;
             match answer.error {
                 _ if answer.id != id => continue,
-                Some(error) => bail!("it answered {error}"),
+                Some(error) => bail!("the node answered {error}"),
                 None => return Ok(answer.result),
             }
         }
-        bail!("it ended")
+        bail!("the process exited")
     }
 
-    /// Adds which node it was and what it last wrote to standard error.
+    /// Adds the node's id and the end of its standard error to `error`.
     pub(crate) fn explain(&self, error: anyhow::Error) -> anyhow::Error {
         let stderr = self.last_words().unwrap_or_else(|| "nothing".to_owned());
         error.context(format!("the aiocluster node {}; its standard error: {stderr}\nwhat went wrong", self.node_id))
     }
 
-    /// What the node last wrote to standard error, if anything.
+    /// Returns the last lines of the node's standard error, if there are any.
     pub(crate) fn last_words(&self) -> Option<String> {
         let lines = self.stderr.lock().ok()?;
         let text: String = lines.iter().map(|line| format!("\n      {line}")).collect();

@@ -1,7 +1,7 @@
-//! Golden packets: what real aiocluster nodes say to each other, recorded by a relay between them.
+//! Records golden packets between real aiocluster nodes, through a relay.
 //!
-//! Nobody gossips on its own here: intervals are a day long and each exchange is asked for, ports and generations are
-//! fixed. So the same packets come out of every recording, byte for byte.
+//! No node gossips on its own: the interval is a day, and the recorder triggers each exchange. Ports and generations
+//! are fixed, so every recording yields the same packets, byte for byte.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -18,13 +18,13 @@ use crate::environment::{Environment, script, workspace_root};
 use crate::python_peer::{PythonConfig, PythonPeer};
 use crate::relay::Relay;
 
-/// A generation that needs all of its 64 bits but one, and no round number.
+/// A generation that needs 63 bits and is not a round number.
 const GENERATION: u64 = 8_767_225_600_123_456_789;
 
-/// The first of the ports that the recorded nodes listen on. They are part of the packets.
+/// The first port of the recorded nodes. Ports are fixed because they appear in the packets.
 const FIRST_PORT: u16 = 17_301;
 
-/// The packets of an exchange that runs to its end, and of one between two clusters.
+/// The packet kinds of a complete exchange. `REFUSED` has those of an exchange between two clusters.
 const COMPLETE: [&str; 3] = ["syn", "synack", "ack"];
 const REFUSED: [&str; 2] = ["syn", "bad_cluster"];
 
@@ -47,14 +47,14 @@ struct Decoded {
 /// Packets by file name.
 type Packets = BTreeMap<String, Vec<u8>>;
 
-/// Records all packets anew into proto/vectors and says how many there are.
+/// Records all packets into proto/vectors and returns their number.
 pub(crate) async fn record(environment: &Environment) -> Result<usize> {
     let packets = play_all(environment).await?;
     write_vectors(environment, &vectors_directory(), &packets)?;
     Ok(packets.len())
 }
 
-/// Records all packets and compares them with those in proto/vectors, which it leaves alone.
+/// Records all packets and compares them with those in proto/vectors, without changing those.
 pub(crate) async fn check(environment: &Environment) -> Result<usize> {
     let packets = play_all(environment).await?;
     let directory = build_folder().join("tidings-interop").join("vectors");
@@ -75,13 +75,13 @@ fn vectors_directory() -> PathBuf {
     workspace_root().join("proto").join("vectors")
 }
 
-/// The exchanges that are recorded so far, and the nodes that make them.
+/// Starts aiocluster nodes and collects the packets of their exchanges.
 struct Stage<'a> {
     environment: &'a Environment,
     packets: Packets,
 }
 
-/// Plays every exchange once.
+/// Runs every recorded exchange once and returns the packets.
 async fn play_all(environment: &Environment) -> Result<Packets> {
     let mut stage = Stage { environment, packets: Packets::new() };
     let ann = stage.node("ann", 0, |config| {
@@ -101,7 +101,7 @@ async fn play_all(environment: &Environment) -> Result<Packets> {
     two_keys_and_a_collected_one(&dot).await?;
     stage.exchange("after_gc", &ann, &dot).await?;
 
-    // Too small for its keys, and for what others know of more than a few nodes.
+    // A payload limit too small for this node's keys, or for the state of more than a few nodes.
     let eve = stage.node("eve", 4, |config| config.max_payload_size = 400).await?;
     more_than_fits(&eve).await?;
     let fay = stage.node("fay", 5, |_| ()).await?;
@@ -160,7 +160,7 @@ async fn every_kind_of_value(node: &PythonPeer) -> Result<()> {
     node.delete_after_ttl("deleted after ttl").await
 }
 
-/// The tombstone is collected in the round, at version 3: `last_gc_version` in the digest and in the delta.
+/// Writes keys and collects a tombstone of version 3, so that the digest and the delta carry a `last_gc_version`.
 async fn two_keys_and_a_collected_one(node: &PythonPeer) -> Result<()> {
     node.set("first", "1").await?;
     node.set("collected", "2").await?;
@@ -189,7 +189,7 @@ fn write_vectors(environment: &Environment, directory: &Path, packets: &Packets)
     fs::write(directory.join("index.json"), text).context("cannot write index.json")
 }
 
-/// The index's entries, one for each file, each of the kind that its name says.
+/// Decodes the packets with Python into index entries, and checks that each has the kind in its file name.
 fn decode_all(environment: &Environment, directory: &Path, packets: &Packets) -> Result<Vec<Entry>> {
     let output = Command::new(&environment.python)
         .arg(script("decode.py"))
@@ -210,7 +210,7 @@ fn decode_all(environment: &Environment, directory: &Path, packets: &Packets) ->
     Ok(entries)
 }
 
-/// The files that a recording makes: packets and the index, not the README.
+/// Reads the packets and the index in `directory`, skipping the README.
 fn read_vectors(directory: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
     let mut files = BTreeMap::new();
     for entry in fs::read_dir(directory).with_context(|| format!("cannot read {}", directory.display()))? {

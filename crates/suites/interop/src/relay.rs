@@ -1,4 +1,4 @@
-//! A relay that stands between two nodes and keeps what they say to each other.
+//! A TCP relay that records the packets between two nodes.
 
 use std::io;
 use std::sync::Mutex;
@@ -16,7 +16,7 @@ use tokio::time::timeout;
 /// How long one exchange may take from its connection to its end on both sides.
 const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The packets of one exchange in the order in which they were sent, without the lengths before them.
+/// The packets of one exchange in send order, without their length prefixes.
 pub(crate) type Exchange = Vec<Vec<u8>>;
 
 /// Listens on a port of its own and passes every connection on to one node. Dropping it closes the port.
@@ -37,12 +37,11 @@ impl Relay {
         Ok(Relay { address, exchanges, task })
     }
 
-    /// Where the relay listens.
     pub(crate) const fn address(&self) -> &Address {
         &self.address
     }
 
-    /// The next exchange that both sides have closed.
+    /// Waits for the next exchange that both sides have closed, and returns its packets.
     pub(crate) async fn exchange(&mut self) -> Result<Exchange> {
         match timeout(EXCHANGE_TIMEOUT, self.exchanges.recv()).await {
             Ok(Some(exchange)) => exchange.context("an exchange through the relay broke off"),
@@ -79,7 +78,7 @@ async fn relay_one(initiator: TcpStream, target: &Address) -> io::Result<Exchang
     exchange.into_inner().map_err(|_| io::Error::other("the relay's record is poisoned"))
 }
 
-/// Keeps each packet before it is passed on, so that an answer never comes before what it answers.
+/// Forwards packets in one direction. Each is recorded first, so that an answer never precedes its request.
 async fn pass_on(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, exchange: &Mutex<Exchange>) -> io::Result<()> {
     while let Some(packet) = read_packet(&mut from).await? {
         let length = u32::try_from(packet.len()).map_err(io::Error::other)?;
@@ -96,7 +95,7 @@ async fn pass_on(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, exchange: &Mut
     }
 }
 
-/// The next packet, or `None` where the connection ends before one begins.
+/// Reads the next packet, or returns `None` if the connection ends between packets.
 async fn read_packet(from: &mut OwnedReadHalf) -> io::Result<Option<Vec<u8>>> {
     let length = match from.read_u32().await {
         Ok(length) => length,

@@ -1,4 +1,4 @@
-//! What was held where at the end of each scenario, as a table.
+//! The final report: a table of each member's view at the end of each scenario.
 
 use std::fmt;
 
@@ -6,22 +6,22 @@ use tidings_core::ValueStatus;
 
 use crate::view::View;
 
-/// How all scenarios went.
+/// The results of all scenarios.
 #[derive(Debug, Default)]
 pub(crate) struct Report {
-    /// One entry a scenario, in the order of playing.
+    /// One row per scenario, in the order in which they ran.
     pub(crate) rows: Vec<Row>,
 }
 
-/// How one scenario went.
+/// The result of one scenario.
 #[derive(Debug)]
 pub(crate) struct Row {
     pub(crate) scenario: &'static str,
     pub(crate) runs: u32,
     pub(crate) passed_runs: u32,
-    /// All runs together.
+    /// The total duration of all runs.
     pub(crate) seconds: f64,
-    /// What each member held at the end of the last run.
+    /// Each member's view at the end of the last run.
     pub(crate) views: Vec<View>,
 }
 
@@ -33,12 +33,12 @@ impl Report {
 }
 
 impl Row {
-    /// Whether it passed in every run.
+    /// Returns whether the scenario passed in every run.
     pub(crate) const fn has_passed(&self) -> bool {
         self.runs > 0 && self.passed_runs == self.runs
     }
 
-    /// The result in a word, or in how many runs it passed.
+    /// Formats the result, with the number of passed runs if there were several.
     pub(crate) fn result(&self) -> String {
         match (self.has_passed(), self.runs) {
             (true, 1) => "passed".to_owned(),
@@ -98,7 +98,7 @@ mod tests {
         assert!(!Report::default().is_success(), "nothing was played");
         assert!(Report { rows: vec![row(1, 1), row(20, 20)] }.is_success());
         assert!(!Report { rows: vec![row(1, 1), row(20, 19)] }.is_success());
-        assert!(!Report { rows: vec![row(0, 0)] }.is_success(), "played no time");
+        assert!(!Report { rows: vec![row(0, 0)] }.is_success(), "the scenario never ran");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! TLS for a mixed cluster: certificates made on the spot, and what either kind of member makes of them.
+//! TLS for a mixed cluster: generated certificates, and the settings for both kinds of member.
 
 use std::sync::Arc;
 
@@ -7,19 +7,19 @@ use tidings_tokio::Tls;
 
 use crate::python_peer::PythonTls;
 
-/// Every certificate of a cluster is good for this name, by which seeds are dialled.
+/// The name that every certificate of a cluster covers, and by which seeds are verified.
 const CLUSTER_NAME: &str = "cluster.interop.example";
 
-/// Which sides show certificates.
+/// Which sides of a connection present certificates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Demand {
-    /// Both.
+    /// Both the dialler and the dialled node.
     Mutual,
-    /// The dialled one.
+    /// Only the dialled node.
     ServerOnly,
 }
 
-/// One member's part in TLS.
+/// One member's certificate and TLS settings.
 #[derive(Clone, Debug)]
 pub(crate) struct Security {
     pub(crate) tls_name: Option<String>,
@@ -28,13 +28,13 @@ pub(crate) struct Security {
 }
 
 impl Security {
-    /// Of the member with this name: a certificate of `authority`'s, who is trusted, too. Where only servers show
-    /// certificates, members have no `tls_name`, as in aiocluster clusters that share a certificate.
+    /// Issues the member `name` a certificate from `authority`, which it also trusts. With server-only authentication,
+    /// members have no `tls_name`, as in aiocluster clusters that share a certificate.
     pub(crate) fn new(name: &str, authority: &Authority, demand: Demand) -> Security {
         Security::trusting(name, authority, &[authority], demand)
     }
 
-    /// The same with others that are trusted.
+    /// Issues the member `name` a certificate from `authority`, and makes it trust the authorities in `trusted`.
     pub(crate) fn trusting(name: &str, authority: &Authority, trusted: &[&Authority], demand: Demand) -> Security {
         let own_name = tls_name(name);
         let names: &[&str] = match demand {
@@ -46,12 +46,12 @@ impl Security {
         Security { tls_name, demand, files }
     }
 
-    /// With the name of another member, which the certificate does not hold.
+    /// Makes the member claim another member's `tls_name`, which its certificate does not cover.
     pub(crate) fn pretending_to_be(self, name: &str) -> Security {
         Security { tls_name: Some(tls_name(name)), ..self }
     }
 
-    /// For a node of ours.
+    /// Returns the TLS settings for a tidings node.
     pub(crate) fn of_ours(&self) -> Tls {
         let tls = self.files.tls().default_server_name(CLUSTER_NAME);
         match self.demand {
@@ -60,7 +60,7 @@ impl Security {
         }
     }
 
-    /// For an aiocluster node.
+    /// Returns the TLS settings for an aiocluster node.
     pub(crate) fn of_python(&self) -> PythonTls {
         PythonTls {
             certificates: self.files.path("certificates.pem"),

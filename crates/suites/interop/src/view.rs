@@ -1,4 +1,4 @@
-//! What one member holds of the whole cluster, the same shape for both kinds of member.
+//! One member's view of the whole cluster, in the same shape for aiocluster and tidings.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -11,20 +11,20 @@ use tidings_core::{Address, NodeId, ValueStatus};
 pub(crate) enum Detail {
     /// All key-values.
     KeyValues,
-    /// How many keys there are.
+    /// Only the number of keys.
     KeyCounts,
 }
 
 /// All that one member knows at one moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct View {
-    /// Whose view this is.
+    /// The member whose view this is.
     pub(crate) node_id: NodeId,
-    /// The nodes it holds for live, itself among them.
+    /// The nodes that the member sees as live, including itself.
     pub(crate) live: BTreeSet<NodeId>,
-    /// The nodes that it knows to have left, which only tidings tells from dead ones.
+    /// The nodes that the member knows to have left. Only tidings distinguishes them from dead ones.
     pub(crate) left: BTreeSet<NodeId>,
-    /// Its copy of every node's state, its own among them.
+    /// The member's copy of every node's state, including its own.
     pub(crate) replicas: BTreeMap<NodeId, Replica>,
 }
 
@@ -37,7 +37,7 @@ pub(crate) struct Replica {
     pub(crate) max_version: u64,
     /// Tombstones at or below this version are gone.
     pub(crate) last_gc_version: u64,
-    /// How many keys there are, tombstones among them, also where `keys` was not asked for.
+    /// The number of keys, including tombstones. Set even if `keys` was not requested.
     pub(crate) key_count: usize,
     /// The key-values, tombstones among them.
     pub(crate) keys: BTreeMap<String, Held>,
@@ -50,32 +50,32 @@ pub(crate) struct Held {
     pub(crate) value: String,
     /// The owner's version.
     pub(crate) version: u64,
-    /// Whether it is set, deleted, or set for the grace period.
+    /// Whether the key is set, deleted, or expires after the grace period.
     pub(crate) status: ValueStatus,
 }
 
 impl View {
-    /// The copy of the newest generation of the node of this name.
+    /// Returns the state of the newest generation of the node `name`.
     pub(crate) fn replica(&self, name: &str) -> Option<&Replica> {
         self.replicas.iter().rev().find(|(node_id, _)| node_id.name() == name).map(|(_, replica)| replica)
     }
 
-    /// What is held at a key of the newest generation of the node of this name.
+    /// Returns the entry for `key` in the newest generation of the node `name`.
     pub(crate) fn held(&self, name: &str, key: &str) -> Option<&Held> {
         self.replica(name)?.keys.get(key)
     }
 
-    /// Whether a key of that node has this value and can be read.
+    /// Returns whether `key` of the node `name` is readable and has `value`.
     pub(crate) fn reads(&self, name: &str, key: &str, value: &str) -> bool {
         self.held(name, key).is_some_and(|held| held.status != ValueStatus::Deleted && held.value == value)
     }
 
-    /// Whether a key of that node is there with this status.
+    /// Returns whether `key` of the node `name` exists with this `status`.
     pub(crate) fn has_status(&self, name: &str, key: &str, status: ValueStatus) -> bool {
         self.held(name, key).is_some_and(|held| held.status == status)
     }
 
-    /// Whether a key of that node cannot be read: it is a tombstone, collected, or was never there.
+    /// Returns whether `key` of the node `name` is unreadable: a tombstone, collected, or never set.
     pub(crate) fn lacks(&self, name: &str, key: &str) -> bool {
         self.held(name, key).is_none_or(|held| held.status == ValueStatus::Deleted)
     }

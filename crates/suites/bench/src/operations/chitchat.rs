@@ -17,10 +17,10 @@ use super::{GENERATION, KEYS, Subject, ip, key_values, name};
 
 pub(super) const CLUSTER: &str = "default-cluster";
 
-/// No round comes in between.
+/// A gossip interval so long that no round interrupts a measurement.
 const NEVER: Duration = Duration::from_secs(24 * 3600);
 
-/// A node of chitchat, the node 0 of its cluster, and a socket that speaks for all others.
+/// The measured chitchat node (node 0), and a socket that plays all other nodes.
 struct Observer {
     runtime: Runtime,
     handle: ChitchatHandle,
@@ -54,14 +54,14 @@ impl Observer {
         let datagram = vec![0; 65_536].into();
         let address = SocketAddr::from(([127, 0, 0, 1], 0));
         let mut observer = Observer { runtime, handle, address, peer, peer_port, nodes, heartbeat: 1, datagram };
-        // It bound a port of the system's choice; a Syn tells which.
+        // The node bound an ephemeral port. Make it send a Syn to learn which.
         observer.handle.gossip(SocketAddr::from(([127, 0, 0, 1], peer_port)))?;
         (_, observer.address) = observer.receive()?;
         observer.await_first_round()?;
         Ok(observer)
     }
 
-    /// The first round comes at once; it must be over before the node knows anybody to gossip with.
+    /// Waits for the node's immediate first round, which must end before the node knows any peer.
     fn await_first_round(&mut self) -> anyhow::Result<()> {
         for _ in 0..MOST_TRIES {
             self.runtime.block_on(tokio::task::yield_now());
@@ -73,7 +73,7 @@ impl Observer {
         bail!("chitchat has run no round")
     }
 
-    /// Waits for what the node sends, while the node runs.
+    /// Runs the node until it sends a datagram, and returns the datagram's length and source.
     fn receive(&mut self) -> anyhow::Result<(usize, SocketAddr)> {
         for _ in 0..MOST_TRIES {
             self.runtime.block_on(tokio::task::yield_now());
@@ -96,10 +96,10 @@ impl Observer {
         Ok(self.receive()?.0)
     }
 
-    /// A Syn of this digest in protocol version 0: magic number, version, kind, and then the digest and the cluster id.
+    /// Encodes a Syn for the nodes in `indexes` in protocol version 0: magic number, version, kind, digest, cluster id.
     fn syn_of(&self, cluster: &str, indexes: std::ops::Range<usize>) -> Vec<u8> {
         let mut packet = vec![0x53, 0xb0, 0, 0];
-        // Datagrams hold fewer than that.
+        // The limit is never reached: a datagram holds fewer entries.
         u16::try_from(indexes.len()).unwrap_or(u16::MAX).serialize(&mut packet);
         for index in indexes {
             id(index, self.peer_port).serialize(&mut packet);
@@ -117,7 +117,7 @@ impl Observer {
         self.syn_of(CLUSTER, 1..self.nodes)
     }
 
-    /// Learns ten key-values of every other node.
+    /// Gives the node ten key-values of every other node.
     fn learn_key_values(&mut self) -> anyhow::Result<()> {
         let syn = self.syn();
         self.exchange(&syn)?;
@@ -132,12 +132,12 @@ impl Observer {
             (1..nodes)
                 .all(|index| node.node_state(&id(index, port)).is_some_and(|state| state.num_key_values() == KEYS))
         });
-        ensure!(self.runtime.block_on(knows_all), "not all key-values were taken");
+        ensure!(self.runtime.block_on(knows_all), "not all key-values were applied");
         Ok(())
     }
 }
 
-/// Polls of the node before it counts as hung; the system needs a moment to deliver.
+/// How often to poll the node before it counts as hung. The kernel needs a moment to deliver a datagram.
 const MOST_TRIES: usize = 10_000_000;
 
 fn id(index: usize, port: u16) -> ChitchatId {
@@ -192,8 +192,8 @@ impl Subject for Syn {
     }
 }
 
-/// Rounds come with tokio's paused clock: each preparation takes a fifth of an interval, and the rest, with the one tick
-/// in it, is measured.
+/// Measures a chitchat round under tokio's paused clock. Preparation takes a fifth of each interval; the rest, which
+/// contains the tick, is measured.
 pub(super) struct Round {
     observer: Observer,
 }
@@ -203,7 +203,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 impl Round {
     pub(super) fn new(nodes: usize) -> anyhow::Result<Round> {
         let mut round = Round { observer: Observer::new(nodes, INTERVAL, true)? };
-        // Into the midst of an interval: the clock stood still but for the first tick.
+        // Move past the first tick, so that each later tick falls in the measured part.
         round.pass(INTERVAL / 10);
         for _ in 0..4 {
             round.prepare()?;
@@ -218,7 +218,7 @@ impl Round {
         self.observer.runtime.block_on(async { time::sleep(time).await });
     }
 
-    /// Takes what has been sent, and gives its packets and their bytes.
+    /// Drains the socket and returns the number of packets and bytes that the node sent.
     fn drain(&mut self) -> anyhow::Result<(usize, usize)> {
         let (mut packets, mut bytes) = (0, 0);
         loop {
@@ -294,7 +294,7 @@ impl Subject for Apply {
     }
 
     fn perform(&mut self) -> anyhow::Result<usize> {
-        self.next.as_mut().context("it is not prepared")?.exchange(&self.syn_ack)
+        self.next.as_mut().context("the operation is not prepared")?.exchange(&self.syn_ack)
     }
 }
 

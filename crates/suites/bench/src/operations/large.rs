@@ -1,4 +1,4 @@
-//! Our node with many key-values: what one change, one packet or one round costs beside them.
+//! Operations on a tidings node with a large state: the cost of one change, one packet or one round.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use super::tidings::{Observer, encode, entry, id, node};
 /// How long a tombstone is kept.
 const GRACE: Duration = Duration::from_secs(5);
 
-/// The nodes whose key-values fill what [`Known`] knows.
+/// The number of nodes that own the key-values in [`Known`].
 const OWNERS: usize = 100;
 
 /// The length of each value in [`Known`]: with 100,000 keys, 35 MB.
@@ -23,7 +23,7 @@ fn key(number: usize) -> String {
     format!("key-{number:08}")
 }
 
-/// A node with so many keys of its own, at an instant when no round is due.
+/// Returns a node with `keys` keys of its own, and an instant at which no round is due.
 fn owner(keys: usize) -> anyhow::Result<(Node, Instant)> {
     let mut owner = node(0, |config| config.marked_for_deletion_grace_period = GRACE)?;
     let now = Instant::ZERO + Duration::from_millis(1);
@@ -34,7 +34,7 @@ fn owner(keys: usize) -> anyhow::Result<(Node, Instant)> {
     Ok((owner, now))
 }
 
-/// Sets one of many keys, of which somebody holds a snapshot.
+/// Sets one of many keys while a snapshot is held.
 pub(super) struct Set {
     node: Node,
     now: Instant,
@@ -65,8 +65,8 @@ impl Subject for Set {
     }
 }
 
-/// Runs a round in which one tombstone is collected; as many others as the grace period has seconds wait. Nobody is
-/// there to be gossiped with.
+/// Runs a round that collects one tombstone, on a node without peers. One more tombstone is pending for each second of
+/// the grace period.
 pub(super) struct Collect {
     node: Node,
     now: Instant,
@@ -106,12 +106,12 @@ impl Subject for Collect {
         let before = self.entries();
         self.node.handle_timeout(self.now);
         let is_steady = self.round > usize::try_from(GRACE.as_secs())? + 2;
-        ensure!(!is_steady || self.entries() == before - 1, "not one tombstone was collected");
+        ensure!(!is_steady || self.entries() == before - 1, "the round did not collect exactly one tombstone");
         Ok(0)
     }
 }
 
-/// So many keys of one owner, as this node's peers send them.
+/// Builds updates for `keys` keys of one owner, as a peer would send them.
 fn key_values(keys: usize, value: &str) -> Vec<KeyValueUpdate> {
     let update = |number: usize| KeyValueUpdate {
         key: key(number).into(),
@@ -140,7 +140,7 @@ fn no_limits(config: &mut Config) {
     config.limits.decode.max_packet_bytes = 64 << 20;
 }
 
-/// Takes a delta that does not follow on what is held of its owner, of which somebody has a snapshot.
+/// Receives a delta with a version gap, which the node ignores, while a snapshot is held.
 pub(super) struct Ignored {
     observer: Observer,
     ack: Vec<u8>,
@@ -167,13 +167,13 @@ impl Subject for Ignored {
 
     fn perform(&mut self) -> anyhow::Result<usize> {
         self.observer.take_ack(&self.ack)?;
-        let state = self.observer.node.node_state(&id(1)).context("it is not known")?;
+        let state = self.observer.node.node_state(&id(1)).context("the owner is unknown")?;
         ensure!(state.max_version() == self.keys as u64, "the delta was not ignored");
         Ok(0)
     }
 }
 
-/// Answers a Syn of a node that knows nothing, where much more is known than fits a packet.
+/// Answers a new node's Syn from a state far larger than one packet.
 pub(super) struct Known {
     observer: Observer,
     syn: Vec<u8>,

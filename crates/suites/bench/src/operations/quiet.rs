@@ -1,4 +1,4 @@
-//! Our node in a quiet cluster, in the dialect of our own: what a second costs when nothing happens.
+//! The cost of one second of a tidings node in a quiet cluster, in the native dialect.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -15,23 +15,23 @@ use super::{Subject, ip};
 /// One gossip interval.
 const SECOND: Duration = Duration::from_secs(1);
 
-/// A node that knows all others, and knows the same of them as they do.
+/// A node that knows all the others and agrees with them about everything.
 pub(super) struct Quiet {
     node: Node,
     nodes: usize,
     now: Instant,
-    /// What the node said last of all that it knows.
+    /// The fingerprint that the node last sent.
     fingerprint: u64,
-    /// Which node is at an address.
+    /// The index of the node at each address.
     at: HashMap<Address, usize>,
     hashes: Vec<NodeHash>,
-    /// What each node would answer in the next second, and what the caller will say.
+    /// Each node's encoded answer for the next second.
     answers: Vec<Bytes>,
     opening: Bytes,
     counter: u64,
-    /// Who dials the node next.
+    /// The index of the peer that dials the node next.
     caller: usize,
-    /// The node has all that there is to know.
+    /// Whether the node has learned the whole cluster.
     is_loaded: bool,
 }
 
@@ -41,7 +41,7 @@ impl Quiet {
         let node = node(0, |config| {
             config.dialect = Some(Dialect::Tidings);
             config.seeds = vec![seed];
-            // All that there is to know comes in one piece.
+            // Allow the whole member table in one packet.
             config.limits.decode.max_packet_bytes = 64 << 20;
         })?;
         let at = (1..nodes).map(|index| (id(index).gossip_advertise_addr().clone(), index)).collect();
@@ -68,7 +68,7 @@ impl Quiet {
         Ok(quiet)
     }
 
-    /// What the node with this index says in a quiet exchange.
+    /// Builds the message that the node at `index` sends in a quiet exchange.
     fn message(&mut self, index: usize, kind: Kind) -> Message {
         self.counter += 1;
         Message {
@@ -79,7 +79,7 @@ impl Quiet {
         }
     }
 
-    /// Answers what the node has opened, with all that there is to know as long as it asks for that.
+    /// Answers an exchange that the node opened, with the whole member table if the node asks for it.
     fn answer(&mut self, via: Via, index: usize, opening: &[u8]) -> anyhow::Result<usize> {
         if self.is_loaded {
             return self.give(via, &self.answers[index].clone());
@@ -129,7 +129,7 @@ impl Subject for Quiet {
         Ok(())
     }
 
-    /// A second: the node's own round, answered, and one exchange that another node opens.
+    /// Simulates one second: the node's own round with its answers, and one inbound exchange.
     fn perform(&mut self) -> anyhow::Result<usize> {
         let end = self.now + SECOND;
         let mut bytes = 0;
@@ -138,7 +138,7 @@ impl Subject for Quiet {
             self.node.handle_timeout(self.now);
             while let Some(transmit) = self.node.poll_transmit() {
                 bytes += transmit.packet.len();
-                let index = *self.at.get(&transmit.to).context("an address was dialled that is no node's")?;
+                let index = *self.at.get(&transmit.to).context("the node dialled an unknown address")?;
                 bytes += self.answer(Via::Dialled(transmit.exchange), index, &transmit.packet)?;
                 self.node.handle_closed(self.now, transmit.exchange, Outcome::Done);
             }

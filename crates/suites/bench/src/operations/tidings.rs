@@ -1,4 +1,4 @@
-//! Our node's operations.
+//! The benchmarked operations of a tidings node.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -14,10 +14,10 @@ use tidings_sim::Random;
 
 use super::{GENERATION, KEYS, Subject, ip, key_values, name};
 
-/// Room for all key-values in the one packet that a node learns them from.
+/// A packet limit large enough to give a node all key-values in one packet.
 const LARGEST_PACKET: usize = 4 << 20;
 
-/// What our packets are marked with.
+/// The protocol revision that the generated packets carry.
 const PROTOCOL_REVISION: u32 = 1;
 
 pub(super) const CLUSTER: &str = "default-cluster";
@@ -61,7 +61,7 @@ pub(super) fn entry(index: usize, heartbeat: u64, max_version: u64) -> NodeDiges
     }
 }
 
-/// The node 0 of a cluster, and the node 1, which tells it of all others.
+/// The measured node (node 0), which learns of all others from node 1.
 pub(super) struct Observer {
     pub(super) node: Node,
     nodes: usize,
@@ -81,14 +81,14 @@ impl Observer {
         Ok(observer)
     }
 
-    /// The next second, when every node's heartbeat is a new one.
+    /// Advances the clock by one second, and every node's heartbeat by one.
     pub(super) fn pass_second(&mut self) {
         self.heartbeat += 1;
         self.now += Duration::from_secs(1);
         while self.node.poll_event().is_some() {}
     }
 
-    /// A Syn of the node 1, which knows every other node's newest heartbeat.
+    /// Encodes a Syn from node 1 with every other node's newest heartbeat.
     fn syn(&self) -> Vec<u8> {
         let entries = (1..self.nodes).map(|index| entry(index, self.heartbeat, 0)).collect();
         encode(Message::Syn { digest: Digest { entries, partial: false } })
@@ -121,7 +121,7 @@ impl Observer {
         Ok(reply.packet.map(|packet| packet.to_vec()))
     }
 
-    /// Every node has dialled this one from its own address: none of them is an invention.
+    /// Lets every peer dial the node from its own address, which proves that the peer exists.
     fn meet_all(&mut self) -> anyhow::Result<()> {
         for index in 1..self.nodes {
             let digest = Digest { entries: vec![entry(index, self.heartbeat, 0)], partial: false };
@@ -130,17 +130,17 @@ impl Observer {
         Ok(())
     }
 
-    /// The node with this address answers what was sent to it.
+    /// Feeds the node the SynAck of the peer that it dialled at `address`.
     fn hear_answer(&mut self, exchange: ExchangeId, address: &Address) -> anyhow::Result<()> {
         let index = (1..self.nodes).find(|index| id(*index).gossip_advertise_addr() == address);
-        let index = index.with_context(|| format!("{address} was dialled, and is no node's"))?;
+        let index = index.with_context(|| format!("the node dialled the unknown address {address}"))?;
         let digest = Digest { entries: vec![entry(index, self.heartbeat, 0)], partial: false };
         self.take_via(Via::Dialled(exchange), &encode(Message::SynAck { digest, delta: Delta::default() }))?;
         self.node.handle_closed(self.now, exchange, Outcome::Done);
         Ok(())
     }
 
-    /// An exchange with the node 1 that ends with this Ack.
+    /// Runs an exchange from node 1 that ends with `ack`.
     pub(super) fn take_ack(&mut self, ack: &[u8]) -> anyhow::Result<()> {
         let exchange = self.accept(1)?;
         self.take(exchange, &self.syn())?;
@@ -149,7 +149,7 @@ impl Observer {
         Ok(())
     }
 
-    /// Learns ten key-values of every other node.
+    /// Gives the node ten key-values of every other node.
     fn learn_key_values(&mut self) -> anyhow::Result<()> {
         let updates = |index| {
             let update = |((key, value), version): ((String, String), u64)| KeyValueUpdate {
@@ -172,7 +172,7 @@ impl Observer {
         self.take_ack(&encode(Message::Ack { delta: Delta { node_deltas: (1..self.nodes).map(of).collect() } }))?;
         let knows_all =
             |index| self.node.node_state(&id(index)).map(|state| NodeState::max_version(state)) == Some(KEYS as u64);
-        ensure!((1..self.nodes).all(knows_all), "not all key-values were taken");
+        ensure!((1..self.nodes).all(knows_all), "not all key-values were applied");
         Ok(())
     }
 }
@@ -200,7 +200,7 @@ impl Subject for Answer {
     }
 }
 
-/// The longest that an exchange may take: one that stays open does so for all rounds that are measured.
+/// The longest exchange timeout allowed, so that an unanswered exchange stays open through all measured rounds.
 const A_DAY: Duration = Duration::from_secs(86_400);
 
 pub(super) struct Round {
@@ -210,7 +210,8 @@ pub(super) struct Round {
 }
 
 impl Round {
-    /// The node may have so many exchanges open; at one, that one stays open, and rounds open no other.
+    /// Sets up a node that may have `may_open` exchanges open. With 1, that exchange stays open and rounds open no
+    /// other.
     pub(super) fn new(nodes: usize, may_open: usize) -> anyhow::Result<Round> {
         let mut observer = Observer::new(nodes, |config| {
             config.max_concurrent_gossip = may_open;
@@ -278,7 +279,7 @@ impl Subject for Join {
 }
 
 pub(super) struct Apply {
-    /// A node that knows nobody and has dialled one that knows all.
+    /// A new node that has dialled a node that knows the whole cluster.
     joiner: Node,
     exchange: ExchangeId,
     now: Instant,
@@ -306,12 +307,12 @@ impl Subject for Apply {
     }
 
     fn perform(&mut self) -> anyhow::Result<usize> {
-        let joiner = self.next.as_mut().context("it is not prepared")?;
+        let joiner = self.next.as_mut().context("the operation is not prepared")?;
         let via = Via::Dialled(self.exchange);
         let reply = joiner.handle_packet(self.now, via, &self.syn_ack, &PeerIdentity::default());
         let bytes = reply.packet.context("a SynAck was not answered")?.len();
         let last = self.syn_ack.len();
-        ensure!(joiner.stats().entries_skipped == 0 && last > 0, "not all of the SynAck was taken");
+        ensure!(joiner.stats().entries_skipped == 0 && last > 0, "part of the SynAck was skipped");
         Ok(bytes)
     }
 }

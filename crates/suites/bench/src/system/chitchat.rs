@@ -45,7 +45,7 @@ impl Clock {
     }
 }
 
-/// Nothing that is shared is left half done by a panic.
+/// Locks `mutex` and ignores poisoning, since a panic leaves no shared state half updated.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -71,10 +71,10 @@ impl Cluster {
         })
     }
 
-    /// Tells of every change of whom the node takes for live, when it happens.
+    /// Spawns a task that records each change of the node's live set as it happens.
     fn watch(&self, observer: usize, node: &ChitchatHandle) -> anyhow::Result<()> {
         let mut watcher =
-            node.chitchat().try_lock().context("a node that does nothing yet is locked")?.live_nodes_watcher();
+            node.chitchat().try_lock().context("a node that has not run yet is locked")?.live_nodes_watcher();
         let (clock, news) = (self.clock, self.news.clone());
         self.runtime.spawn(async move {
             let mut before = BTreeSet::new();
@@ -95,7 +95,7 @@ impl Cluster {
     }
 }
 
-/// The settings of a node; all but these are chitchat's own.
+/// Returns a chitchat node's configuration, with the default failure detector.
 pub(crate) fn config(index: usize, interval: Duration, version: ProtocolVersion) -> ChitchatConfig {
     ChitchatConfig {
         chitchat_id: ChitchatId::new(format!("node{index}"), GENERATION, socket_address(index)),
@@ -141,7 +141,7 @@ impl System for Cluster {
                 }
             });
             if let Some(outcome) = ended {
-                let reason = outcome.err().unwrap_or_else(|| anyhow!("nobody asked for that"));
+                let reason = outcome.err().unwrap_or_else(|| anyhow!("the node stopped without an error"));
                 return Err(reason.context(format!("chitchat: node {index} has stopped before {until:?}")));
             }
         }

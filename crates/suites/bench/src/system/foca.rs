@@ -17,8 +17,8 @@ use xxhash_rust::xxh3::Xxh3;
 use super::{Change, GENERATION, News, System, index_of, socket_address};
 use crate::links::{Deliveries, Links};
 
-/// What foca's own example uses: an address, and a number that grows each time the node has to come back under a new
-/// identity because the others have declared the old one dead.
+/// A node's identity, as in foca's own example: an address, and a number that grows each time the node rejoins after
+/// being declared dead.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Id {
     pub(crate) address: SocketAddr,
@@ -59,7 +59,7 @@ enum SimEvent {
         sent: Instant,
         data: Vec<u8>,
     },
-    /// The node asks the seed to let it in, if it knows of nobody.
+    /// The node announces itself to the seed, if it knows no members.
     Announce {
         node: usize,
     },
@@ -125,7 +125,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Does what the node `index` has asked for.
+    /// Processes the packets, timers and events that the node at `index` has produced.
     fn drain(&mut self, index: usize) {
         while let Some((after, timer)) = self.runtime.to_schedule() {
             self.queue.push(self.now + after, SimEvent::Timer { node: index, timer });
@@ -144,9 +144,9 @@ impl Cluster {
     }
 }
 
-/// What a notification says about whom.
+/// Converts a foca notification into a node index and a change, if it is a join or a death.
 pub(crate) fn news(notification: &OwnedNotification<Id>) -> Option<(usize, Change)> {
-    // That a member came back under a new identity (`Rename`) is told of only when it was down or will be.
+    // `Rename` is skipped: a member gets a new identity only when it was, or will be, reported down.
     let (id, change) = match notification {
         OwnedNotification::MemberUp(id) => (id, Change::Joined),
         OwnedNotification::MemberDown(id) => (id, Change::Died),
@@ -155,8 +155,8 @@ pub(crate) fn news(notification: &OwnedNotification<Id>) -> Option<(usize, Chang
     Some((index_of(id.address)?, change))
 }
 
-/// foca's settings for a LAN of this size, all times in proportion to the interval, which is that of its probes. (At a
-/// second they are as they come.)
+/// Returns foca's LAN settings for this cluster size, with all times scaled so that it probes once per `interval`. An
+/// interval of one second leaves the defaults.
 pub(crate) fn config(nodes: NonZeroU32, interval: Duration) -> foca::Config {
     let mut config = foca::Config::new_lan(nodes);
     let factor = interval.as_secs_f64() / config.probe_period.as_secs_f64();

@@ -13,13 +13,13 @@ use super::{Change, GENERATION, News, System, index_of, socket_address};
 use crate::links::{Deliveries, Links};
 
 enum SimEvent {
-    /// The node's deadline, unless it has another one by now.
+    /// The node's timer fires. Ignored if its deadline has changed since.
     Timer,
     Datagram {
         sent: Instant,
         data: Vec<u8>,
     },
-    /// A frame on a TCP connection, without the length before it.
+    /// A frame on a TCP connection, without its length prefix.
     Frame {
         connection: StreamId,
         sent: Instant,
@@ -34,9 +34,9 @@ enum SimEvent {
 
 /// One end of a TCP connection.
 struct End {
-    /// The node at the other end, and its name for the connection.
+    /// The index of the node at the other end, and that node's id for the connection.
     peer: (usize, StreamId),
-    /// When the handshake is over, and what was sent has arrived.
+    /// When the handshake is complete and everything sent so far has arrived.
     free_at: Instant,
 }
 
@@ -54,7 +54,7 @@ pub(super) struct Cluster {
     links: Links,
     /// Both ends of every connection that neither side has closed and that has lost nothing.
     connections: BTreeMap<(usize, StreamId), End>,
-    /// How many connections there have been.
+    /// The number of connections opened so far.
     dialled: u64,
     news: Vec<News>,
     hash: Xxh3,
@@ -94,7 +94,7 @@ impl Cluster {
             }
             SimEvent::Datagram { sent, data } => {
                 self.links.arrived(sent, self.now);
-                // The core does not look at where a datagram comes from.
+                // kinship's core ignores a datagram's source address.
                 node.handle_datagram(now, socket_address(index), &data);
             }
             SimEvent::Frame { connection, sent, data } => {
@@ -113,7 +113,7 @@ impl Cluster {
         self.drain(index);
     }
 
-    /// Does what the node `index` has asked for.
+    /// Processes the packets, timers and events that the node at `index` has produced.
     fn drain(&mut self, index: usize) {
         while let Some(transmit) = self.host(index).and_then(|host| host.node.poll_transmit()) {
             self.transmit(index, transmit);
@@ -169,8 +169,8 @@ impl Cluster {
         }
     }
 
-    /// Sends a frame as one packet of the links. If it is lost, the connection stalls for good: neither side hears
-    /// anything more on it, until a deadline of kinship's ends it.
+    /// Sends a frame as one packet. If the packet is lost, the connection stalls in both directions until kinship's own
+    /// deadline ends it.
     fn send_frame(&mut self, from: (usize, StreamId), frame: &[u8]) {
         const LENGTH: usize = 4;
         let Some(end) = self.connections.get_mut(&from) else { return };
@@ -185,7 +185,7 @@ impl Cluster {
         self.queue.push(at, (to, SimEvent::Frame { connection, sent, data }));
     }
 
-    /// Removes both ends of a connection, and gives the one asked for.
+    /// Removes both ends of a connection and returns the given `end`.
     fn forget(&mut self, end: (usize, StreamId)) -> Option<End> {
         let end = self.connections.remove(&end)?;
         self.connections.remove(&end.peer);
@@ -193,8 +193,8 @@ impl Cluster {
     }
 }
 
-/// kinship's settings for a LAN, without encryption, all times in proportion to the interval, which is that of its
-/// probes. (At a second they are as they come.)
+/// Returns kinship's LAN settings without encryption, with all times scaled so that it probes once per `interval`. An
+/// interval of one second leaves the defaults.
 fn config(interval: Duration) -> Config {
     let mut config = Config::lan(Security::InsecurePlaintext);
     let factor = interval.as_secs_f64() / config.probe_interval.as_secs_f64();

@@ -7,7 +7,7 @@ use tidings_sim::{Random, Scenario, Traffic, Workload, World};
 use super::{Change, GENERATION, News, System, Values, index_of_id};
 use crate::links::Deliveries;
 
-/// As in the simulator: what fits 1,200 bytes when it is encrypted.
+/// The largest payload that fits 1,200 bytes once encrypted, as in the simulator.
 const MAX_DATAGRAM_BYTES: usize = 1_160;
 
 #[derive(Debug)]

@@ -1,4 +1,4 @@
-//! A cluster of processes in this process's own network namespace: started, left alone, and killed one by one.
+//! Starts a cluster of processes in the current network namespace, measures it while idle, and kills nodes one by one.
 
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
@@ -13,12 +13,12 @@ use super::{Measured, Plan, median};
 
 /// How long the nodes may take to find each other.
 const FORMING: Duration = Duration::from_secs(120);
-/// How long they may take to find out that one is dead.
+/// How long the nodes may take to detect a death.
 const DYING: Duration = Duration::from_secs(90);
-/// What a node's silence did to the others' probes has died away after this.
+/// The pause between two kills, so that the first no longer affects the others' probes.
 const BETWEEN_KILLS: Duration = Duration::from_secs(5);
 
-/// The processes that run, by the index of their nodes.
+/// The running node processes, by node index.
 struct Cluster {
     members: Vec<Running>,
     mistakes: usize,
@@ -29,7 +29,7 @@ pub(super) fn run(plan: &Plan) -> Result<Measured> {
     let members = (0..plan.nodes).map(|index| start.member(index, Role::default())).collect::<Result<_>>()?;
     let mut cluster = Cluster { members, mistakes: 0 };
     cluster.form()?;
-    // Whatever files they needed, they have read.
+    // The nodes have read their key and certificate files, so these can be deleted.
     drop(start);
 
     thread::sleep(plan.warm_up);
@@ -72,7 +72,7 @@ pub(super) fn run(plan: &Plan) -> Result<Measured> {
 }
 
 impl Cluster {
-    /// Waits until each takes all others for live.
+    /// Waits until each node sees all the others as live.
     fn form(&self) -> Result<()> {
         let (whole, end) = (knows(self.members.len() - 1), Instant::now() + FORMING);
         for (index, member) in self.members.iter().enumerate() {
@@ -88,7 +88,7 @@ impl Cluster {
         self.members.iter().map(read).collect()
     }
 
-    /// Reads what deaths they have told of so far. Nobody has been killed since the last look.
+    /// Counts the deaths reported since the last read as mistakes. No node may have been killed in that time.
     fn count_mistakes(&mut self) {
         for member in &self.members {
             while member.line_with(DIED, Duration::ZERO).is_ok() {
@@ -97,12 +97,12 @@ impl Cluster {
         }
     }
 
-    /// Kills the last one. Gives how long each of the others took to find out; `None`: it did not.
+    /// Kills the last node. Returns how long each other node took to report the death, or `None` if it did not.
     fn kill_last(&mut self) -> Result<Vec<Option<Duration>>> {
         self.count_mistakes();
-        let victim = self.members.pop().context("nobody is left to be killed")?;
+        let victim = self.members.pop().context("no node is left to kill")?;
         let (killed, end) = (SystemTime::now(), Instant::now() + DYING);
-        // SIGKILL.
+        // Dropping the process sends SIGKILL.
         drop(victim);
         let subject = self.members.len();
         let mut seen = Vec::new();

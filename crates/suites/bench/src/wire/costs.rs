@@ -1,8 +1,8 @@
-//! What wake-ups, datagrams, connections and bytes cost a process of tidings, in processor time of user and system.
+//! Measures the user and system CPU time that wake-ups, datagrams, connections and bytes cost a tidings process.
 //!
-//! Exchanges are measured in pairs of nodes, of which one has ten rounds a second and the other one. So each process
+//! Exchanges are measured in pairs of nodes: one runs ten rounds a second, the other one round. Each process thus
 //! sleeps between two exchanges and finds its caches cold, as in a real cluster. On loopback, the kernel's work to
-//! deliver a packet counts for the sender.
+//! deliver a packet is charged to the sender.
 
 use std::fmt::Write as _;
 use std::time::{Duration, SystemTime};
@@ -15,7 +15,7 @@ use super::member::Role;
 use super::trial::{Trial, Usage, Window};
 
 const PAIRS: usize = 3;
-/// The rounds of a pair's first node in a second.
+/// The rounds per second of a pair's first node.
 const ROUNDS: u32 = 10;
 /// The cost of a byte is the difference between messages of these lengths.
 const MESSAGE_BYTES: [usize; 2] = [1, 50_000];
@@ -33,7 +33,7 @@ const PAYLOADS: [(&str, Setup); 3] = [
     ("the same with a key", Setup::TidingsTcpKey),
     ("the same with TLS", Setup::TidingsTls),
 ];
-/// Whole clusters, and whether their nodes write.
+/// The full clusters to measure: each one's setup, and whether its nodes write.
 const CLUSTERS: [(Setup, bool); 7] = [
     (Setup::Tidings, false),
     (Setup::TidingsKey, false),
@@ -44,7 +44,7 @@ const CLUSTERS: [(Setup, bool); 7] = [
     (Setup::TidingsTls, true),
 ];
 
-/// Runs all measurements side by side, and returns two tables in Markdown. Whole clusters have so many nodes.
+/// Runs all measurements side by side and returns two Markdown tables. Each full cluster has `nodes` nodes.
 ///
 /// # Errors
 /// Returns an error if the machine lacks namespaces or control groups, or if a cluster fails.
@@ -98,19 +98,19 @@ fn dialler(seed: usize, message_bytes: Option<usize>) -> Role {
     Role { seed: Some(seed), interval: Duration::from_secs(1) / ROUNDS, message_bytes, ..Role::default() }
 }
 
-/// Clusters of two nodes each, which open a connection for each exchange.
+/// Returns the roles for `PAIRS` two-node clusters that open a new connection for each exchange.
 fn pairs(message_bytes: Option<usize>) -> Vec<Role> {
     let pair = |pair| [dialler(2 * pair + 1, message_bytes), Role { seed: None, ..Role::default() }];
     (0..PAIRS).flat_map(pair).map(|role| Role { reuses_connections: false, ..role }).collect()
 }
 
-/// Returns the part of a core that the first nodes of the pairs took on average, and the second ones.
+/// Returns the mean CPU usage, in cores, of the pairs' first nodes and of their second nodes.
 fn sides(usage: &Usage) -> [f64; 2] {
     [0, 1].map(|side| usage.cores.iter().skip(side).step_by(2).sum::<f64>() / PAIRS as f64)
 }
 
-/// Returns the seconds that dialling and accepting take, from what the nodes of a pair took for so many exchanges.
-/// The first node has dialled [`ROUNDS`] times as often as the second.
+/// Solves for the CPU seconds of dialling and of accepting one exchange, given each side's usage for `exchanges`
+/// exchanges. The first node dials [`ROUNDS`] times as often as the second.
 fn of_one_exchange([first, second]: [f64; 2], exchanges: f64) -> [f64; 2] {
     let rounds = f64::from(ROUNDS);
     let sum = (first + second) / exchanges;

@@ -1,4 +1,4 @@
-//! What the kernel counts in this process's network namespace.
+//! Reads the kernel's counters for the current network namespace.
 
 use std::fs;
 
@@ -7,7 +7,7 @@ use tidings_harness::network_counter;
 
 const PROTOCOLS: &str = "/proc/self/net/snmp";
 
-/// What has gone over the loopback interface.
+/// The bytes and packets sent on the loopback interface.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Traffic {
     pub(super) bytes: u64,
@@ -15,15 +15,15 @@ pub(super) struct Traffic {
 }
 
 impl Traffic {
-    /// So far.
+    /// Reads the totals so far.
     pub(super) fn read() -> Result<Traffic> {
         let path = "/proc/self/net/dev";
         let text = fs::read_to_string(path).with_context(|| format!("cannot read {path}"))?;
         Traffic::parse(&text).with_context(|| format!("no loopback interface in {path}:\n{text}"))
     }
 
-    /// Two lines of headings, then one for each interface: its name, eight numbers of what was received, eight of what was
-    /// sent. Each begins with bytes and packets.
+    /// Parses the loopback line of `/proc/net/dev`: the name, eight receive counters, then eight transmit counters.
+    /// Each group begins with bytes and packets.
     fn parse(text: &str) -> Option<Traffic> {
         let numbers = text.lines().find_map(|line| line.trim().strip_prefix("lo:"))?;
         let mut sent = numbers.split_whitespace().skip(8).map(str::parse);

@@ -1,7 +1,7 @@
 //! The control groups of clusters that run side by side.
 //!
-//! All are below one group of the highest weight, so other work on the machine hardly delays the nodes. A process of
-//! its own, the janitor, removes the groups once this process has ended, even if it was killed.
+//! All are below one group of the highest weight, so other work on the machine hardly delays the nodes. A separate
+//! process, the janitor, removes the groups once this process has ended, even if it was killed.
 
 use std::path::PathBuf;
 use std::process::{self, Child, Command, Stdio};
@@ -13,12 +13,12 @@ use tidings_harness::CpuGroup;
 use super::namespace::{Job, Started, check_machine};
 use super::trial::{CLOCK, FREE, Record, STARVED, Trial};
 
-/// The command that runs [`clean_up`], with a name.
+/// The hidden subcommand that runs [`clean_up`] with its argument.
 pub const JANITOR: &str = "wire-janitor";
-/// The name of the topmost group begins with this, and ends with the id of the process.
+/// The name prefix of the top-level control group. The process id follows.
 const PREFIX: &str = "tidings-bench-";
 
-/// Dropping this removes the groups, and the files of their clusters.
+/// The control groups of one run. Dropping this removes them and their clusters' files.
 #[derive(Debug)]
 pub(super) struct Groups {
     name: String,
@@ -26,12 +26,12 @@ pub(super) struct Groups {
     janitor: Child,
 }
 
-/// A trial that runs.
+/// A running trial.
 #[derive(Debug)]
 pub(super) struct Ongoing {
     name: String,
     process: Started,
-    /// The group of its starved nodes. It has no quota at first.
+    /// The control group of the trial's starved nodes, initially without a quota.
     pub(super) starved: CpuGroup,
 }
 
@@ -41,7 +41,7 @@ impl Groups {
         let (root, name) = (CpuGroup::root()?, format!("{PREFIX}{}", process::id()));
         let mut janitor = Command::new(env::current_exe()?);
         janitor.args([JANITOR, &name]).stdin(Stdio::piped()).stdout(Stdio::null());
-        // Ctrl-C goes to a whole process group.
+        // Give the janitor its own process group, so that Ctrl-C does not kill it.
         #[cfg(unix)]
         std::os::unix::process::CommandExt::process_group(&mut janitor, 0);
         let groups = Groups { top: root.child(&name), janitor: janitor.spawn()?, name };
@@ -72,7 +72,7 @@ impl Ongoing {
 
 impl Drop for Groups {
     fn drop(&mut self) {
-        // This closes its standard input first.
+        // `wait` first closes the janitor's standard input, which starts the clean-up.
         let _ = self.janitor.wait();
     }
 }
@@ -83,7 +83,7 @@ impl Drop for Groups {
 /// Returns an error if something cannot be removed.
 pub fn clean_up(name: &str) -> Result<()> {
     let is_ours = name.strip_prefix(PREFIX).is_some_and(|process| process.parse::<u32>().is_ok());
-    ensure!(is_ours, "this is no command for users; see `quota`");
+    ensure!(is_ours, "this command is internal; use `quota`");
     io::copy(&mut io::stdin(), &mut io::sink())?;
     let removed = CpuGroup::root()?.child(name).remove();
     match fs::remove_dir_all(folder(name)) {

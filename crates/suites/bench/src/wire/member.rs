@@ -32,15 +32,15 @@ use super::report::{Note, READY};
 use super::trial::{Window, time_until};
 use crate::system::{Values, socket_address};
 
-/// So many key-values has each node of a system that has them.
+/// The number of key-values per node, in systems that have them.
 pub(super) const KEYS: usize = 10;
-/// So long is each of their values.
+/// The length of each value, in bytes.
 const VALUE_BYTES: usize = 45;
 
-/// The command that runs a node, with a [`Member`] as JSON.
+/// The hidden subcommand that runs a node, given a [`Member`] as JSON.
 pub const MEMBER: &str = "wire-member";
 
-/// What the process of a node is told.
+/// The settings passed to a node's process.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Member {
     setup: Setup,
@@ -48,33 +48,33 @@ pub struct Member {
     /// How many nodes the cluster has.
     nodes: usize,
     role: Role,
-    /// When it counts its connections and looks at the age of values.
+    /// The period in which the node counts its connections and samples the age of values.
     window: Option<Window>,
     /// The folder of [`Secrets`].
     secrets: PathBuf,
     parent: Parent,
 }
 
-/// What a node does besides being a member. By default, nothing.
+/// A node's workload, on top of membership. The default is none.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct Role {
-    /// Its process is ready at once, but the node starts only then.
+    /// When the node starts, if not at once. Its process reports ready immediately either way.
     pub(super) starts_at: Option<SystemTime>,
-    /// Whether it overwrites a key once in each `period`, if its system has key-values.
+    /// Whether the node overwrites a key once per `period`, if its system has key-values.
     pub(super) writes: bool,
     pub(super) period: Duration,
-    /// The bytes of the large state that it starts with.
+    /// The size of the node's initial large state, in bytes.
     pub(super) bulk_bytes: usize,
-    /// It tells when it has the large states of so many other members.
+    /// The node reports when it has the large states of this many other members.
     pub(super) awaited_states: usize,
     pub(super) greed: Option<Greed>,
-    /// Only for tidings: the index of its seed.
+    /// The index of the node's seed (tidings only).
     pub(super) seed: Option<usize>,
-    /// Only for tidings: the time between two rounds.
+    /// The gossip interval (tidings only).
     pub(super) interval: Duration,
-    /// Only for tidings: it sends each other member a message of this length in each round.
+    /// The length of a message that the node sends to every other member in each round (tidings only).
     pub(super) message_bytes: Option<usize>,
-    /// Only for tidings: whether a connection carries many exchanges.
+    /// Whether a connection carries many exchanges (tidings only).
     pub(super) reuses_connections: bool,
 }
 
@@ -121,15 +121,15 @@ impl Start {
 }
 
 impl Member {
-    /// Runs the node. What it finds out about the others goes to standard output.
+    /// Runs the node and prints the membership changes that it observes to standard output.
     ///
     /// # Errors
-    /// It could not start, or has ended by itself.
+    /// Fails if the node cannot start, or stops on its own.
     pub fn run(self) -> Result<Infallible> {
         self.parent.die_with()?;
-        // What `#[tokio::main]` makes.
+        // The same runtime as `#[tokio::main]` builds.
         let runtime = Runtime::new()?;
-        // On the main thread, reading an event would cost a wake-up of that thread.
+        // Run on a worker: on the main thread, each event would cost an extra wake-up.
         runtime.block_on(runtime.spawn(self.live()))?
     }
 

@@ -11,13 +11,13 @@ use super::parent::Parent;
 use super::trial::Trial;
 use super::{Measured, Plan, cluster};
 
-/// The command that runs a cluster inside, with an [`Inside`] as JSON.
+/// The hidden subcommand that runs a cluster inside its namespace, given an [`Inside`] as JSON.
 pub const CLUSTER: &str = "wire-cluster";
 
-/// Makes all addresses of nodes this namespace's own, and runs what follows in it.
+/// A shell script that assigns all node addresses to the namespace's loopback, then executes its arguments.
 const PREPARE: &str = r#"ip link set lo up && ip address add 10.0.0.1/8 dev lo && exec "$0" "$@""#;
 
-/// What the process inside is told.
+/// The job passed to the process inside the namespace.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Inside {
     job: Job,
@@ -27,7 +27,7 @@ pub struct Inside {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum Job {
     Plan(Plan),
-    /// With the names of the topmost control group, and of its own.
+    /// A trial, with the names of the top-level control group and of the trial's own group.
     Trial(Trial, String, String),
 }
 
@@ -56,10 +56,11 @@ pub fn check_machine() -> Result<()> {
 }
 
 impl Plan {
-    /// Runs the cluster in a namespace of its own. Takes a program that hands what follows [`CLUSTER`] to [`Inside::run`].
+    /// Runs the cluster in its own namespace. The current program must pass the argument of its [`CLUSTER`] subcommand
+    /// to [`Inside::run`].
     ///
     /// # Errors
-    /// A node ended by itself, or did not find the others.
+    /// Fails if a node exits on its own or does not find the others.
     pub fn run(&self) -> Result<Measured> {
         Started::by(&mut Job::Plan(*self).command()?)?.result()
     }
@@ -83,10 +84,10 @@ impl Started {
 
     /// Waits for the end of the job.
     pub(super) fn result<T: DeserializeOwned>(mut self) -> Result<T> {
-        let output = io::read_to_string(self.0.stdout.take().context("its process has no output")?)?;
+        let output = io::read_to_string(self.0.stdout.take().context("the cluster's process has no output")?)?;
         let status = self.0.wait()?;
-        ensure!(status.success(), "its process ended with {status}");
-        serde_json::from_str(&output).context("its process gave no result")
+        ensure!(status.success(), "the cluster's process ended with {status}");
+        serde_json::from_str(&output).context("the cluster's process gave no result")
     }
 }
 
@@ -98,7 +99,7 @@ impl Drop for Started {
 }
 
 impl Inside {
-    /// Runs the cluster, and returns what came of it as JSON.
+    /// Runs the cluster and returns its measurements as JSON.
     ///
     /// # Errors
     /// See [`Plan::run`].

@@ -20,73 +20,73 @@ use super::groups::Groups;
 use super::member::Role;
 use super::trial::{Trial, Watcher, Window, time_until};
 
-/// The quotas are meant for so many writing nodes, of which so many starve, and for so many quiet ones.
+/// The number of writing nodes that the quotas are designed for. `STARVED` and `QUIET` scale with it.
 pub const WRITERS: usize = 30;
 const STARVED: usize = 8;
 const QUIET: usize = 40;
-/// The quotas are meant for a machine on which a quiet node with a key takes this part of a core.
+/// The CPU usage, in cores, of a quiet node with a key on the machine that the quotas are designed for.
 pub const QUIET_NODE: f64 = 0.0006;
 
-/// Traffic is measured again so long after the quota is lifted, and for so long.
+/// The delay between lifting the quota and measuring traffic again for `AFTERWARDS`.
 const RECOVERY: Duration = Duration::from_secs(10);
 const AFTERWARDS: Duration = Duration::from_secs(15);
-/// The quiet cluster ends so long before the quotas begin.
+/// How long before the quotas begin the calibrating quiet cluster ends.
 const MARGIN: Duration = Duration::from_secs(2);
 
-/// Who is short of processor time.
+/// Which nodes are short of CPU time, and by how much.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub enum Case {
     /// 30 nodes, each writing once a second, without a quota
     Free,
-    /// Those 30 share 8 % of a core
+    /// The 30 writing nodes share 8 % of a core
     Shared,
-    /// 8 of them share 1 %
+    /// 8 of the 30 nodes share 1 % of a core
     Eight,
-    /// 8 of them share 1 ms in 300, whatever the scale
+    /// 8 of the 30 nodes share 1 ms in every 300, whatever the scale
     Crawl,
-    /// 8 of them share 1 %, and two healthy ones are killed: one with a healthy watcher, one with a starved one
+    /// 8 of the 30 nodes share 1 %, and two healthy ones are killed: one with a healthy watcher, one with a starved one
     Kill,
     /// 40 quiet nodes of tidings with TLS start together, without a quota
     TlsFree,
-    /// Those 40 start with 25 % of a core
+    /// The 40 TLS nodes start together with 25 % of a core
     Tls,
 }
 
-/// What is run.
+/// The cases, systems and timetable of a quota benchmark.
 #[derive(Clone, Debug)]
 pub struct Plan {
     /// The cases. Their twins without a quota are added.
     pub cases: Vec<Case>,
-    /// The systems. The cases with TLS run once, if one of these is tidings.
+    /// The systems to run. The TLS cases run once, if any of these is tidings.
     pub setups: Vec<Setup>,
-    /// The number of writing nodes. The other numbers of nodes, and the quotas, are in proportion.
+    /// The number of writing nodes. The other node counts and the quotas scale with it.
     pub nodes: usize,
-    /// How long the clusters live before their quotas begin.
+    /// How long the clusters run before the quotas begin.
     pub warm_up: Duration,
     /// How long the quotas last.
     pub length: Duration,
-    /// The factor for the quotas. `None`: it is measured.
+    /// The factor that scales the quotas, or `None` to measure it.
     pub scale: Option<f64>,
 }
 
-/// What came of one run of a [`Plan`].
+/// The results of one run of a [`Plan`].
 #[derive(Clone, Debug)]
 pub struct Run {
-    /// The factor for the quotas.
+    /// The factor by which the quotas were scaled.
     pub scale: f64,
     /// How many cores the nodes of all clusters took together while the quotas lasted.
     pub cores: f64,
-    /// One for each cluster.
+    /// The figures of each cluster.
     pub figures: Vec<Figures>,
 }
 
 impl Case {
-    /// Returns the same cluster without a quota.
+    /// Returns the case with the same cluster but no quota.
     fn twin(self) -> Case {
         if matches!(self, Case::Tls | Case::TlsFree) { Case::TlsFree } else { Case::Free }
     }
 
-    /// Returns the part of a core that its starved nodes share.
+    /// Returns the fraction of a core that the case's starved nodes share.
     fn quota(self, scale: f64) -> Option<f64> {
         match self {
             Case::Free | Case::TlsFree => None,
@@ -98,7 +98,7 @@ impl Case {
     }
 }
 
-/// The name on the command line.
+/// Prints the name used on the command line.
 impl fmt::Display for Case {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(self.to_possible_value().map_or_else(String::new, |value| value.get_name().to_owned()).as_str())
@@ -106,7 +106,7 @@ impl fmt::Display for Case {
 }
 
 impl Plan {
-    /// Runs all its clusters once.
+    /// Runs all the plan's clusters once.
     ///
     /// # Errors
     /// Returns an error if the machine lacks namespaces or control groups, or if a cluster fails.
@@ -178,7 +178,8 @@ impl Plan {
         Trial { setup, roles, starved, window, kills, afterwards }
     }
 
-    /// Runs quiet nodes with a key until `end`, and measures them for a third of the warm-up.
+    /// Returns the factor for the quotas, from the CPU usage of quiet nodes with a key. They are measured for a third
+    /// of the warm-up, until `end`.
     fn measure_scale(&self, groups: &Groups, end: SystemTime) -> Result<f64> {
         let window = Window { begin: end - self.warm_up / 3, end };
         let quiet = Trial::new(Setup::TidingsKey, vec![Role::default(); self.in_proportion(QUIET)], window);

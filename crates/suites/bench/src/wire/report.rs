@@ -1,4 +1,4 @@
-//! What a node's process tells the one that started it: a line on its standard output for each change.
+//! The lines that a node's process prints to report changes to its parent.
 
 use std::collections::BTreeSet;
 use std::io::{self, Write as _};
@@ -10,54 +10,54 @@ use tidings_harness::field_of;
 
 use crate::system::Change;
 
-/// The word of the first line, from when on the node runs.
+/// Marks the line that a node prints once it runs.
 pub(super) const READY: &str = "event=ready";
-/// The word of a line that tells of a death.
+/// Marks a line that reports a death.
 pub(super) const DIED: &str = "event=died";
 const JOINED: &str = "event=joined";
-/// What precedes a [`Note`] as JSON.
+/// The prefix of a line that holds a [`Note`] as JSON.
 const NOTE: &str = "note=";
 
-/// Whom the node takes for live, itself left out, with a line for each change.
+/// Tracks the other members that a node sees as live, and prints a line for each change.
 #[derive(Debug)]
 pub(super) struct Report {
     own: usize,
     live: BTreeSet<usize>,
 }
 
-/// A line that tells of a death, or that a member is live.
+/// A node's report that a member is dead or live.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Verdict {
-    /// About whom.
+    /// The index of the member.
     pub(super) subject: usize,
     pub(super) is_dead: bool,
-    /// When the node found it out.
+    /// When the node observed the change.
     pub(super) at: SystemTime,
 }
 
-/// Anything else that a node tells.
+/// A report from a node, other than a [`Verdict`].
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Note {
-    /// Its place in the ring in which each member is watched by the next.
+    /// The node's position in the ring in which each member is watched by the next.
     Place(u64),
-    /// How many connections it dialled in its window.
+    /// How many connections the node dialled during the window.
     Connections(u64),
-    /// How old the others' values were each time that it looked in its window, in milliseconds.
+    /// The age of other members' values at each sample during the window, in milliseconds.
     Ages(Vec<u64>),
-    /// The same for the last chunk of a greedy writer.
+    /// The age of the greedy writer's latest chunk at each sample, in milliseconds.
     Lags(Vec<u64>),
-    /// It has written a chunk in its window.
+    /// The node wrote a chunk during the window.
     Chunk,
-    /// It has suspected a member.
+    /// The node suspected a member.
     Suspicion,
-    /// When it had all the large states that it awaited.
+    /// When the node had received all the large states that it awaited.
     Complete(SystemTime),
 }
 
-/// All that a node has told.
+/// Everything that one node has reported.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Told {
-    /// In order.
+    /// The node's verdicts, oldest first.
     pub(super) verdicts: Vec<Verdict>,
     pub(super) place: Option<u64>,
     pub(super) connections: Option<u64>,
@@ -68,7 +68,7 @@ pub(super) struct Told {
     pub(super) complete: Option<SystemTime>,
 }
 
-/// Returns the median and the 99th percentile of the ages that the nodes have told, if they have told any.
+/// Returns the median and the 99th percentile of the ages that the nodes reported, if there are any.
 pub(super) fn percentiles(told: &[Told]) -> Option<[Duration; 2]> {
     let mut ages: Vec<u64> = told.iter().flat_map(|told| &told.ages).copied().collect();
     ages.sort_unstable();
@@ -76,7 +76,7 @@ pub(super) fn percentiles(told: &[Told]) -> Option<[Duration; 2]> {
 }
 
 impl Report {
-    /// Says that the node `own` runs, and who is live already.
+    /// Prints that the node `own` is running, and which members are already live.
     pub(super) fn ready(own: usize, live: impl IntoIterator<Item = usize>) -> Result<Report> {
         writeln!(io::stdout(), "{READY}")?;
         let mut report = Report { own, live: BTreeSet::new() };
@@ -84,7 +84,7 @@ impl Report {
         Ok(report)
     }
 
-    /// Tells of a change, unless it is known already.
+    /// Prints a change, unless it was already reported.
     pub(super) fn tell(&mut self, subject: usize, change: Change) -> Result<()> {
         if let Some(line) = self.line(subject, change, SystemTime::now()) {
             writeln!(io::stdout(), "{line}")?;
@@ -92,7 +92,7 @@ impl Report {
         Ok(())
     }
 
-    /// Tells of all that has changed since: these are live now.
+    /// Prints the changes between the last reported live set and `live`.
     pub(super) fn tell_live(&mut self, live: &BTreeSet<usize>) -> Result<()> {
         let gone: Vec<usize> = self.live.difference(live).copied().collect();
         gone.into_iter().try_for_each(|subject| self.tell(subject, Change::Died))?;
@@ -109,13 +109,13 @@ impl Report {
     }
 }
 
-/// The word of a line after which the node takes so many others for live.
+/// Returns the field that a line carries when the node sees `others` other members as live.
 pub(super) fn knows(others: usize) -> String {
     format!("live={others}")
 }
 
 impl Verdict {
-    /// Reads a line with the word [`DIED`] or [`JOINED`].
+    /// Parses a [`DIED`] or [`JOINED`] line.
     pub(super) fn parse(line: &str) -> Result<Verdict> {
         let number = |name| field_of(line, name)?.parse::<u64>().ok();
         let read = || {
@@ -133,7 +133,7 @@ impl Note {
 }
 
 impl Told {
-    /// Adds a line of the node's output.
+    /// Parses a line of the node's output and records its content.
     pub(super) fn read(&mut self, line: &str) -> Result<()> {
         match line.strip_prefix(NOTE).map(serde_json::from_str).transpose()? {
             Some(Note::Place(place)) => self.place = Some(place),

@@ -14,10 +14,10 @@ use super::member::{Role, Start};
 use super::report::Told;
 use super::{Setup, median};
 
-/// The groups below a trial's own: that of the nodes that get a quota, and that of the other nodes.
+/// The names of a trial's subgroups: `STARVED` for the nodes that get a quota, and `FREE` for the rest.
 pub(super) const STARVED: &str = "starved";
 pub(super) const FREE: &str = "free";
-/// The group beside those of the trials. It has the processes that keep the timetable, so that nodes cannot delay them.
+/// The control group of the processes that keep the timetable, separate so that nodes cannot delay them.
 pub(super) const CLOCK: &str = "clock";
 
 /// A span of the timetable.
@@ -31,15 +31,15 @@ pub(super) struct Window {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Trial {
     pub(super) setup: Setup,
-    /// One for each node.
+    /// The role of each node.
     pub(super) roles: Vec<Role>,
-    /// So many nodes, the last ones, are in the group [`STARVED`].
+    /// How many nodes, counted from the end, are in the group [`STARVED`].
     pub(super) starved: usize,
-    /// When it is measured.
+    /// The period in which the cluster is measured.
     pub(super) window: Window,
-    /// When to kill a healthy node within the window, in order, and what its watcher is to be.
+    /// The times at which to kill a healthy node, in order, each with the state that the victim's watcher must be in.
     pub(super) kills: Vec<(SystemTime, Watcher)>,
-    /// When it is measured again. What the nodes measure themselves needs this time to arrive.
+    /// A second measurement period, which also gives the nodes' own reports time to arrive.
     pub(super) afterwards: Option<Window>,
 }
 
@@ -50,13 +50,13 @@ pub(super) enum Watcher {
     Starved,
 }
 
-/// What came of a [`Trial`].
+/// The results of a [`Trial`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Record {
     pub(super) trial: Trial,
     pub(super) during: Usage,
     pub(super) afterwards: Option<Usage>,
-    /// One for each node.
+    /// Each node's reports.
     pub(super) told: Vec<Told>,
     pub(super) kills: Vec<Kill>,
 }
@@ -68,16 +68,16 @@ pub(super) struct Kill {
     pub(super) watcher: Watcher,
 }
 
-/// What the kernel has counted for a second of a window.
+/// The kernel's counts over a window, as rates per second.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Usage {
-    /// Bytes of IP packets, for the mean node.
+    /// The mean bytes of IP packets per node.
     pub(super) bytes: f64,
-    /// Connections dialled, likewise.
+    /// The mean number of connections dialled per node.
     pub(super) connections: f64,
-    /// Datagrams sent, likewise.
+    /// The mean number of datagrams sent per node.
     pub(super) datagrams: f64,
-    /// The part of a core that each node took; 0 for one that was killed.
+    /// Each node's CPU usage as a fraction of a core, or 0 if it was killed.
     pub(super) cores: Vec<f64>,
     /// The resident memory of each running node at the end, in bytes.
     pub(super) memory: Vec<f64>,
@@ -93,13 +93,13 @@ struct Reading {
     memory: Vec<f64>,
 }
 
-/// The nodes' processes, `None` for a killed one, and what they have told.
+/// The nodes' processes (`None` once killed) and their reports.
 struct Nodes {
     processes: Vec<Option<Running>>,
     told: Vec<Told>,
 }
 
-/// Returns zero if the time has passed.
+/// Returns the time until `at`, or zero if it has passed.
 pub(super) fn time_until(at: SystemTime) -> Duration {
     at.duration_since(SystemTime::now()).unwrap_or_default()
 }
@@ -115,7 +115,7 @@ impl Window {
 }
 
 impl Trial {
-    /// A cluster without starved nodes and kills.
+    /// Creates a trial with no starved nodes and no kills.
     pub(super) fn new(setup: Setup, roles: Vec<Role>, window: Window) -> Trial {
         Trial { setup, roles, starved: 0, window, kills: Vec::new(), afterwards: None }
     }
@@ -124,7 +124,7 @@ impl Trial {
         node + self.starved >= self.roles.len()
     }
 
-    /// Runs it in this process's network namespace, and in the control group `name` below `top`.
+    /// Runs the trial in the current network namespace, in the control group `name` below `top`.
     pub(super) fn run(&self, top: &str, name: &str) -> Result<Record> {
         let top = CpuGroup::root()?.child(top);
         let group = top.child(name);
@@ -148,7 +148,7 @@ impl Trial {
             nodes.listen()?;
             let victim = self.victim(&nodes.ring(), watcher).context("no healthy node has such a watcher")?;
             kills.push(Kill { victim, at: SystemTime::now(), watcher });
-            // SIGKILL.
+            // Dropping the process sends SIGKILL.
             nodes.processes[victim] = None;
         }
         let during = nodes.read_at(self.window.end)?.since(&before);
@@ -157,7 +157,7 @@ impl Trial {
         Ok(Record { trial: self.clone(), during, afterwards, told: mem::take(&mut nodes.told), kills })
     }
 
-    /// Picks a healthy node with such a watcher, and the seed only if there is no other.
+    /// Picks a healthy node whose watcher is in the given state, and the seed only if there is no other.
     fn victim(&self, ring: &[usize], watcher: Watcher) -> Option<usize> {
         let pairs = ring.iter().zip(ring.iter().cycle().skip(1));
         let fits = |node, next| !self.is_starved(node) && self.is_starved(next) == (watcher == Watcher::Starved);
@@ -166,7 +166,7 @@ impl Trial {
 }
 
 impl Nodes {
-    /// Reads what they have told, and fails if one has ended by itself.
+    /// Reads the nodes' new reports, and fails if a node has exited on its own.
     fn listen(&mut self) -> Result<()> {
         for (index, (process, told)) in self.processes.iter_mut().zip(&mut self.told).enumerate() {
             let Some(process) = process else { continue };
@@ -200,7 +200,7 @@ impl Nodes {
 }
 
 impl Drop for Nodes {
-    /// Kills all at once. Otherwise, the survivors would be busy with each death.
+    /// Kills all nodes at once, so that no survivor is kept busy by the others' deaths.
     fn drop(&mut self) {
         self.processes.iter_mut().flatten().for_each(Running::kill);
     }
@@ -222,7 +222,7 @@ impl Reading {
 }
 
 impl Usage {
-    /// Returns the part of a core that the median node took.
+    /// Returns the median node's CPU usage, as a fraction of a core.
     pub(super) fn median_cores(&self) -> f64 {
         let mut cores = self.cores.clone();
         cores.sort_by(f64::total_cmp);

@@ -1,4 +1,4 @@
-//! Clusters whose members write steadily, write much, or hold much, each system beside the others.
+//! Compares systems side by side under steady writes, heavy writes and large states.
 
 use std::fmt;
 use std::time::{Duration, SystemTime};
@@ -12,22 +12,22 @@ use super::report::percentiles;
 use super::trial::{Record, Trial, Window};
 use super::{Setup, median};
 
-/// The number of nodes that hold the large states, or have a greedy writer among them.
+/// The number of nodes that hold the large states, and the cluster size in the cases with a greedy writer.
 const OWNERS: usize = 10;
 
-/// The first two lines of a table in Markdown, whose rows are [`Figures`].
+/// The header of the Markdown table whose rows are [`Figures`].
 pub const HEADER: &str = "\
 | case | system | bytes/s | CPU, % of a core | memory, MB | age, median / 99 % | suspicions / deaths | |
 |---|---|---|---|---|---|---|---|";
 
-/// What the nodes write and hold.
+/// A workload: how much the nodes write and how much state they hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub enum Case {
     /// 40 nodes that write nothing
     Quiet,
     /// 10 nodes, each writing once a second
     Ten,
-    /// 40 nodes, the same
+    /// 40 nodes, each writing once a second
     Forty,
     /// 100 nodes, each writing every 10 s
     Seldom,
@@ -35,28 +35,28 @@ pub enum Case {
     Hundred,
     /// 10 nodes that write once a second, and one of them also 300 kB a second
     Greedy,
-    /// The same, but that one waits until each 100 kB are replicated (only tidings)
+    /// Like `greedy`, but the heavy writer waits until each 100 kB is replicated (tidings only)
     Patient,
     /// A node joins 10 that hold 8 MB
     Join,
-    /// Those 10 start together
+    /// 10 nodes that hold 8 MB start together
     Together,
     /// A node joins 10 that hold 80 MB (only tidings)
     JoinLarge,
 }
 
-/// What is run.
+/// The systems and timetable of a write benchmark.
 #[derive(Clone, Debug)]
 pub struct Plan {
     /// The systems, which run side by side.
     pub setups: Vec<Setup>,
-    /// How long the clusters live before they are measured.
+    /// How long the clusters run before they are measured.
     pub warm_up: Duration,
-    /// For how long they are measured.
+    /// How long the clusters are measured.
     pub length: Duration,
 }
 
-/// What came of one cluster. Rates are those of one node.
+/// The results of one cluster. Rates are per node.
 #[derive(Clone, Debug)]
 pub struct Figures {
     case: Case,
@@ -70,7 +70,7 @@ impl Case {
         self <= Case::Seldom && other <= Case::Seldom
     }
 
-    /// Returns the bytes that the large states have together.
+    /// Returns the total size of the case's large states, in bytes.
     fn bulk(self) -> usize {
         match self {
             Case::Join | Case::Together => 8_000_000,
@@ -102,7 +102,7 @@ impl Case {
     }
 }
 
-/// The name on the command line.
+/// Prints the name used on the command line.
 impl fmt::Display for Case {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(self.to_possible_value().map_or_else(String::new, |value| value.get_name().to_owned()).as_str())
@@ -135,7 +135,7 @@ impl Plan {
 }
 
 impl Figures {
-    /// Returns what only some cases measure.
+    /// Formats the measurements that only some cases have: transfer time, or the greedy writer's rate and lag.
     fn remarks(&self) -> String {
         let Record { trial, during, told, .. } = &self.record;
         let waiting = || told.iter().zip(&trial.roles).filter(|(_, role)| role.awaited_states > 0);
@@ -158,7 +158,7 @@ impl Figures {
     }
 }
 
-/// Its line of the table.
+/// Formats the cluster's table row.
 impl fmt::Display for Figures {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Record { trial, during, told, .. } = &self.record;

@@ -1,5 +1,5 @@
-//! Tombstones collected: aiocluster's replicas collect other owners' tombstones on their own clock, and forget live keys
-//! below the highest one collected.
+//! Scenarios of tombstone collection. An aiocluster replica collects other owners' tombstones on its own clock, and
+//! forgets live keys below the highest collected version.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,43 +13,43 @@ use crate::view::View;
 
 const NEWS: Duration = Duration::from_secs(10);
 
-/// Long enough for news to come round before a tombstone is collected.
+/// Long enough for a deletion to reach every member before its tombstone is collected.
 const GRACE_PERIOD: Duration = Duration::from_secs(4);
 
-/// The grace period, counted from when each heard of the tombstone, and some rounds.
+/// The deadline for collection: the grace period, which starts when a member learns of the tombstone, plus some rounds.
 const COLLECTION: Duration = Duration::from_secs(4 + 15);
 
 pub(super) fn setup() -> Setup {
     Setup { python: 3, ours: 2, grace_period: GRACE_PERIOD, ..Setup::default() }
 }
 
-/// What aiocluster nodes lose of each other's keys is theirs; ours hold all that the owner set and did not delete.
+/// tidings nodes must keep every live key of an aiocluster owner. Keys that aiocluster nodes lose are only reported.
 pub(super) async fn of_python(cluster: &mut MixedCluster) -> Result<()> {
     let keys = collected_under_a_writer(cluster, "py-2").await?;
     tell_what_is_lost(cluster, "py-2", &keys).await?;
     cluster
-        .wait("no live key of it is lost at ours", NEWS)
+        .wait("tidings nodes have lost none of the owner's live keys", NEWS)
         .among(Kind::Ours)
         .until(|view| keys.missing_in(view, "py-2") == 0)
         .await?;
     cluster.member("py-2")?.set("next", "news").await?;
     cluster
-        .wait("its next key comes, and none is lost then", NEWS)
+        .wait("the owner's next key arrives, and still none is lost", NEWS)
         .among(Kind::Ours)
         .until(|view| view.reads("py-2", "next", "news") && keys.missing_in(view, "py-2") == 0)
         .await
 }
 
-/// Once our owner has noticed that a replica collected, it publishes anew what that replica may have lost.
+/// A tidings owner that notices a replica's collection republishes the keys that the replica may have lost.
 pub(super) async fn of_ours(cluster: &mut MixedCluster) -> Result<()> {
     let keys = collected_under_a_writer(cluster, "ours-2").await?;
     tell_what_is_lost(cluster, "ours-2", &keys).await?;
     cluster
-        .until("no live key of it is lost anywhere", COLLECTION, |view| keys.missing_in(view, "ours-2") == 0)
+        .until("no member has lost a live key of the owner", COLLECTION, |view| keys.missing_in(view, "ours-2") == 0)
         .await?;
     cluster.member("ours-2")?.set("next", "news").await?;
     cluster
-        .until("its next key comes, and none is lost then", NEWS, |view| {
+        .until("the owner's next key arrives, and still none is lost", NEWS, |view| {
             view.reads("ours-2", "next", "news") && keys.missing_in(view, "ours-2") == 0
         })
         .await
@@ -67,8 +67,8 @@ impl Keys {
     }
 }
 
-/// Tombstones with higher versions than the live keys are collected while the owner goes on writing. So there are deltas
-/// between those who have collected already and those who have not, which is when aiocluster forgets live keys.
+/// Has `owner` keep writing while tombstones newer than its live keys are collected. Deltas then pass between members
+/// that have collected and members that have not, which is when aiocluster forgets live keys.
 async fn collected_under_a_writer(cluster: &MixedCluster, owner: &str) -> Result<Keys> {
     cluster.everyone_is_live().await?;
     let node = cluster.member(owner)?;
@@ -117,7 +117,7 @@ async fn tell_what_is_lost(cluster: &MixedCluster, owner: &str, keys: &Keys) -> 
     Ok(())
 }
 
-/// The one of ours who comes later can hear of it from aiocluster nodes alone.
+/// Returns a setup with only aiocluster nodes, so that a tidings node that joins later learns everything from them.
 pub(super) fn python_nodes() -> Setup {
     Setup { python: 3, ours: 0, grace_period: GRACE_PERIOD, ..Setup::default() }
 }
@@ -130,7 +130,7 @@ pub(super) async fn newest_of_ours(cluster: &mut MixedCluster) -> Result<()> {
     newest_version_collected(cluster, "ours-2").await
 }
 
-/// The owner's highest version is that of a collected tombstone: nothing can be sent that has it.
+/// Checks joins when the owner's highest version belongs to a collected tombstone, so no update can carry that version.
 async fn newest_version_collected(cluster: &mut MixedCluster, owner: &str) -> Result<()> {
     cluster.everyone_is_live().await?;
     let node = cluster.member(owner)?;
@@ -139,7 +139,7 @@ async fn newest_version_collected(cluster: &mut MixedCluster, owner: &str) -> Re
     node.set("third", "3").await?;
     node.delete("third").await?;
     cluster
-        .until("its newest version is collected everywhere", NEWS + COLLECTION, |view| {
+        .until("the owner's newest version is collected everywhere", NEWS + COLLECTION, |view| {
             view.replica(owner).is_some_and(|replica| replica.last_gc_version >= 4)
         })
         .await?;
@@ -150,7 +150,7 @@ async fn newest_version_collected(cluster: &mut MixedCluster, owner: &str) -> Re
     }
     cluster.everyone_is_live().await?;
     cluster
-        .until("its keys are everywhere, and what was collected is known, also by those who came later", NEWS, |view| {
+        .until("all members, including the late ones, have the owner's keys and its last_gc_version", NEWS, |view| {
             view.reads(owner, "first", "1")
                 && view.reads(owner, "second", "2")
                 && view.replica(owner).is_some_and(|replica| replica.last_gc_version >= 4)
@@ -163,12 +163,12 @@ async fn newest_version_collected(cluster: &mut MixedCluster, owner: &str) -> Re
     let after = late.stats().core;
     ensure!(
         after.resets == before.resets && after.key_values_applied == before.key_values_applied,
-        "nothing is new, and yet ours-late starts again with an owner's keys: {before:?}, a second later {after:?}"
+        "nothing has changed, yet ours-late fetches an owner's keys again: {before:?}, a second later {after:?}"
     );
-    cluster.tell("ours-late is not sent them again and again");
+    cluster.tell("ours-late is not sent the same keys repeatedly");
 
     cluster.member(owner)?.set("last", "5").await?;
-    cluster.until("its next key comes to everyone", NEWS, |view| view.reads(owner, "last", "5")).await?;
+    cluster.until("the owner's next key reaches everyone", NEWS, |view| view.reads(owner, "last", "5")).await?;
     for view in cluster.views().await? {
         ensure!(view.lacks(owner, "third"), "a deleted key came back: {view}");
     }

@@ -1,4 +1,5 @@
-//! What our presence costs the aiocluster nodes: bytes and exchanges, in steady state and with a dead owner.
+//! Measures the extra bytes and exchanges that tidings nodes cause aiocluster nodes, in steady state and with a dead
+//! owner.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,24 +17,24 @@ use super::large;
 const NEWS: Duration = Duration::from_secs(10);
 const DEATH: Duration = Duration::from_secs(40);
 
-/// What is still under way when all are live comes in this time.
+/// How long to wait for in-flight updates once all members are live.
 const SETTLING: Duration = Duration::from_secs(5);
 
 /// Long enough that chance evens out: some hundred exchanges at each node.
 const MEASUREMENT: Duration = Duration::from_secs(12);
 
-/// Our digest entries carry some fields more than aiocluster's.
+/// The allowed factor in bytes, since tidings' digest entries have more fields than aiocluster's.
 const BYTES_ALLOWED: f64 = 1.25;
 const EXCHANGES_ALLOWED: f64 = 1.15;
 
-/// What the average aiocluster node sent and received in one round. Not in a second: how many rounds that has depends on how busy
-/// the machine is.
+/// The mean traffic of an aiocluster node per round. It is not per second, because a busy machine runs fewer rounds.
 struct Cost {
     bytes: f64,
     exchanges: f64,
 }
 
-/// Five aiocluster nodes, whom five of ours join, and then five more of their own kind instead.
+/// Returns a setup of five aiocluster nodes, which five tidings nodes join, or five more aiocluster nodes for
+/// comparison.
 pub(super) fn setup() -> Setup {
     Setup { python: 5, ours: 0, ..Setup::default() }
 }
@@ -65,7 +66,11 @@ async fn with_five_more(cluster: &mut MixedCluster, kind: Kind) -> Result<Cost> 
         member.set_many(&keys).await?;
     }
     let members = cluster.node_ids();
-    cluster.wait("everyone is live at everyone", DEATH).counting_keys().until(|view| view.live == members).await?;
+    cluster
+        .wait("all members see each other as live", DEATH)
+        .counting_keys()
+        .until(|view| view.live == members)
+        .await?;
     // A Python newcomer keeps a hole for good if a dead owner's keys fill the packet that brings these (defect 1).
     let has_all = |key_count, max_version| match kind {
         Kind::Ours => key_count == 20,
@@ -87,7 +92,7 @@ async fn with_five_more(cluster: &mut MixedCluster, kind: Kind) -> Result<Cost> 
     Ok(cost)
 }
 
-/// Of the five aiocluster nodes that were there from the start.
+/// Measures the mean cost per round of the five original aiocluster nodes.
 async fn average(cluster: &MixedCluster) -> Result<Cost> {
     let (before, rounds_before) = (totals(cluster).await?, rounds(cluster).await?);
     sleep(MEASUREMENT).await;
@@ -96,7 +101,7 @@ async fn average(cluster: &MixedCluster) -> Result<Cost> {
     Ok(Cost { bytes: each(before.0, after.0), exchanges: each(before.1, after.1) })
 }
 
-/// Bytes and exchanges, both directions.
+/// Returns the total bytes and exchanges of the five original aiocluster nodes, in both directions.
 async fn totals(cluster: &MixedCluster) -> Result<(u64, u64)> {
     let mut totals = (0, 0);
     for number in 1..=5 {
@@ -107,8 +112,8 @@ async fn totals(cluster: &MixedCluster) -> Result<(u64, u64)> {
     Ok(totals)
 }
 
-/// The rounds of the average member. One of ours raises its heartbeat once a round, an aiocluster node also for each exchange that it
-/// accepts.
+/// Returns the mean number of rounds per member, from the heartbeats. A tidings node raises its heartbeat once per
+/// round; an aiocluster node also does so for each exchange that it accepts.
 async fn rounds(cluster: &MixedCluster) -> Result<f64> {
     let (mut rounds, mut members) = (0, 0.0);
     for member in cluster.members() {

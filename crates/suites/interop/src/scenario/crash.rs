@@ -1,4 +1,4 @@
-//! A member ends without a word, and comes back as a new generation.
+//! Scenarios in which a member crashes and comes back as a new generation.
 
 use std::time::Duration;
 
@@ -8,7 +8,8 @@ use crate::mixed_cluster::MixedCluster;
 
 const NEWS: Duration = Duration::from_secs(10);
 
-/// With rounds of 200 ms the mean interval is a second at most, and phi reaches its threshold of 8 within 8 of them.
+/// The deadline for a death. With 200 ms rounds the mean interval is at most a second, and phi reaches its threshold of
+/// 8 within eight intervals.
 const DEATH: Duration = Duration::from_secs(30);
 
 pub(super) async fn of_python(cluster: &mut MixedCluster) -> Result<()> {
@@ -29,8 +30,12 @@ async fn crash_and_restart(cluster: &mut MixedCluster, name: &str) -> Result<()>
 
     let mut spec = cluster.crash(name).await?;
     let survivors = cluster.node_ids();
-    cluster.until("it is dead at all others, and they are live", DEATH, |view| view.live == survivors).await?;
-    cluster.until("its last keys can still be read", NEWS, |view| view.reads(name, "of the first run", "yes")).await?;
+    cluster
+        .until("all others see the crashed node as dead, and each other as live", DEATH, |view| view.live == survivors)
+        .await?;
+    cluster
+        .until("the crashed node's keys can still be read", NEWS, |view| view.reads(name, "of the first run", "yes"))
+        .await?;
 
     let first_run = spec.node_id();
     spec.generation_id += 1;

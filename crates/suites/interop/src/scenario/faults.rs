@@ -1,4 +1,4 @@
-//! aiocluster peers that are hard to live with: packets over the limit, a clock that went back, silence in mid-exchange.
+//! Scenarios with misbehaving aiocluster peers: oversized packets, a clock that went back, silence in mid-exchange.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -12,11 +12,12 @@ use crate::mixed_cluster::MixedCluster;
 const NEWS: Duration = Duration::from_secs(10);
 const DEATH: Duration = Duration::from_secs(30);
 
-/// Each value waits for the next round: 4 s in all. aiocluster, whose rounds wait for their slowest exchange, needs 10 s.
+/// The deadline for twenty values in sequence, which take 4 s at one round each. aiocluster, whose rounds wait for
+/// their slowest exchange, needs 10 s.
 const TWENTY_STEPS: Duration = Duration::from_secs(8);
 
-/// aiocluster budgets the delta alone: with digest and envelope the packet passes the limit, and other aiocluster nodes
-/// refuse it for ever. One with a higher limit sends such packets from the start.
+/// tidings nodes must accept oversized packets. aiocluster budgets only the delta, so with digest and envelope a packet
+/// can exceed the limit, and other aiocluster nodes always refuse it. A node with a higher limit provokes this.
 pub(super) async fn oversized_packets(cluster: &mut MixedCluster) -> Result<()> {
     let mut spec = cluster.new_spec(Kind::Python, "py-large")?;
     spec.max_payload_bytes = 100_000;
@@ -38,7 +39,7 @@ pub(super) async fn oversized_packets(cluster: &mut MixedCluster) -> Result<()> 
     Ok(())
 }
 
-/// aiocluster's generations come from a clock that starts again at every boot.
+/// A restarted aiocluster node may have a lower generation, since generations come from a clock that resets at boot.
 pub(super) async fn lower_generation(cluster: &mut MixedCluster) -> Result<()> {
     let mut spec = cluster.new_spec(Kind::Python, "py-booted")?;
     spec.generation_id = 9_000_000_000;
@@ -54,25 +55,27 @@ pub(super) async fn lower_generation(cluster: &mut MixedCluster) -> Result<()> {
     cluster.join(spec).await?;
     cluster.member("py-booted")?.set("boot", "second").await?;
     cluster
-        .until("back with a lower generation it is live everywhere, and its first run is not", DEATH, |view| {
-            view.live.contains(&second_run) && !view.live.contains(&first_run)
-        })
+        .until(
+            "the restarted node is live everywhere despite its lower generation, and its first run is not",
+            DEATH,
+            |view| view.live.contains(&second_run) && !view.live.contains(&first_run),
+        )
         .await?;
     cluster
-        .until("and what it says now is everywhere", NEWS, |view| {
+        .until("the restarted node's new value is everywhere", NEWS, |view| {
             let replica = view.replicas.get(&second_run);
             replica.and_then(|replica| replica.keys.get("boot")).is_some_and(|held| held.value == "second")
         })
         .await
 }
 
-/// The exchange stays open and nothing comes: no round of ours may wait for it.
+/// An aiocluster peer that stalls an open exchange must not delay the rounds of tidings nodes.
 pub(super) async fn silence_in_mid_exchange(cluster: &mut MixedCluster) -> Result<()> {
     cluster.everyone_is_live().await?;
     for kind in ["synack", "ack"] {
         cluster.python("py-1")?.hold_back(kind, Duration::from_secs(600)).await?;
     }
-    cluster.tell("py-1 answers no Syn any more, and ends no exchange of its own");
+    cluster.tell("py-1 stops answering Syns and finishing its own exchanges");
 
     let ours = ["ours-1", "ours-2"];
     let begin = Instant::now();
@@ -97,6 +100,8 @@ pub(super) async fn silence_in_mid_exchange(cluster: &mut MixedCluster) -> Resul
     }
     cluster.tell("py-1 talks again");
     cluster.member("py-1")?.set("back", "yes").await?;
-    cluster.until("its news are everywhere", Duration::from_secs(60), |view| view.reads("py-1", "back", "yes")).await?;
+    cluster
+        .until("py-1's update is everywhere", Duration::from_secs(60), |view| view.reads("py-1", "back", "yes"))
+        .await?;
     cluster.everyone_is_live().await
 }

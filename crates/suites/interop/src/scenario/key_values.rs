@@ -1,4 +1,4 @@
-//! Set, change and delete, seen from the other side.
+//! Scenarios in which one implementation sets, changes and deletes keys and the other observes them.
 
 use std::time::Duration;
 
@@ -8,10 +8,10 @@ use tidings_core::ValueStatus;
 use crate::mixed_cluster::MixedCluster;
 use crate::view::Detail;
 
-/// Ten times what news need in a cluster of four at rounds of 200 ms.
+/// The deadline for an update: ten times what it needs in a cluster of four with 200 ms rounds.
 const NEWS: Duration = Duration::from_secs(10);
 
-/// Empty ones, many alphabets, what combines, runs from right to left, controls, and the last character of all.
+/// Unusual keys and values: empty, non-Latin, combining, right-to-left, control characters, and the highest code point.
 const UNUSUAL: [(&str, &str); 8] = [
     ("", "the empty key"),
     ("empty value", ""),
@@ -31,11 +31,11 @@ pub(super) async fn of_ours(cluster: &mut MixedCluster) -> Result<()> {
     set_change_delete(cluster, "ours-1").await
 }
 
-/// The same story whoever the owner is: every member, of either kind, follows it.
+/// Sets, changes and deletes keys on `owner`, and checks that members of both kinds see each step.
 async fn set_change_delete(cluster: &MixedCluster, owner: &str) -> Result<()> {
     let node = cluster.member(owner)?;
 
-    // Set while the cluster forms: it comes with the first news of its owner.
+    // Set this key while the cluster forms, so that it arrives with the first update about its owner.
     node.set("role", "api").await?;
     cluster.everyone_is_live().await?;
     cluster.until("a key set at the start is everywhere", NEWS, |view| view.reads(owner, "role", "api")).await?;

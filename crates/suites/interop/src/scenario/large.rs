@@ -1,5 +1,5 @@
-//! More news than a packet holds. aiocluster truncates a delta and yet says that it is whole, so that other aiocluster nodes
-//! stop asking, and hand on copies with holes.
+//! Scenarios with more updates than fit in a packet. aiocluster truncates a delta but claims that it is complete, so
+//! other aiocluster nodes stop asking and relay copies with holes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,24 +13,26 @@ use crate::view::{Detail, Replica};
 
 const NEWS: Duration = Duration::from_secs(20);
 
-/// What was under way when the last one was waited for is over in this time.
+/// How long to wait for in-flight exchanges to finish.
 const SETTLING: Duration = Duration::from_secs(2);
 
 const KEYS: usize = 5_000;
 
-/// An owner of ours paces itself towards Python, a few hundred versions in a round.
+/// The deadline for all keys to arrive. A tidings owner sends aiocluster nodes only a few hundred versions per round.
 const ALL_NEWS: Duration = Duration::from_secs(60);
 
 pub(super) fn ten_members() -> Setup {
     Setup { python: 5, ours: 5, ..Setup::default() }
 }
 
-/// Four aiocluster nodes, an owner beside them, and two of ours from the start; two more of ours come later.
+/// Returns a setup of four aiocluster nodes and two tidings nodes. The scenario adds the owner and two more tidings
+/// nodes.
 pub(super) fn relays() -> Setup {
     Setup { python: 4, ours: 2, ..Setup::default() }
 }
 
-/// Those of ours who come later know but a relay at first, and hear of the owner's keys from it, with holes.
+/// Checks that tidings nodes get all keys of an aiocluster owner, even late ones that first learn them, with holes,
+/// from a relay.
 pub(super) async fn python_owner(cluster: &mut MixedCluster) -> Result<()> {
     let mut truth = holes_at_the_relays(cluster).await?;
     for name in ["ours-late-1", "ours-late-2"] {
@@ -47,7 +49,7 @@ pub(super) async fn python_owner(cluster: &mut MixedCluster) -> Result<()> {
         sleep(Duration::from_millis(50)).await;
     }
     let result = cluster
-        .wait("every key of it is at each of ours", ALL_NEWS)
+        .wait("every tidings node has all the owner's keys", ALL_NEWS)
         .among(Kind::Ours)
         .until(|view| view.replica("py-owner").is_some_and(|replica| missing(&truth, replica) == 0))
         .await;
@@ -55,24 +57,24 @@ pub(super) async fn python_owner(cluster: &mut MixedCluster) -> Result<()> {
     result
 }
 
-/// What it leaves is incomplete at everyone, and can be completed by nobody.
+/// Crashes an aiocluster owner whose keys the other members hold with holes, which nobody can then fill.
 pub(super) async fn an_owner_dies_and_leaves_holes(cluster: &mut MixedCluster) -> Result<()> {
     let truth = holes_at_the_relays(cluster).await?;
     tell_what_is_missing(cluster, "py-owner", &truth).await?;
     cluster.crash("py-owner").await?;
     let survivors = cluster.node_ids();
     cluster
-        .wait("it is dead at all others", Duration::from_secs(40))
+        .wait("all others see the owner as dead", Duration::from_secs(40))
         .counting_keys()
         .until(|view| view.live == survivors)
         .await
 }
 
-/// An owner sets 5,000 keys and, once every aiocluster node believes that it has them, 300 more, which reach them all.
-/// Gives all of them.
+/// Has an aiocluster owner set 5,000 keys and, once every aiocluster node believes that it has them, 300 more that
+/// reach them all. Returns all the keys.
 async fn holes_at_the_relays(cluster: &mut MixedCluster) -> Result<BTreeMap<String, String>> {
     let mut spec = cluster.new_spec(Kind::Python, "py-owner")?;
-    // aiocluster nodes refuse its packets otherwise: with its delta at the limit a packet is over it.
+    // Lower the owner's limit: a delta at the usual one makes the packet too large for other aiocluster nodes.
     spec.max_payload_bytes = 60_000;
     cluster.join(spec).await?;
     cluster.everyone_is_live().await?;
@@ -87,7 +89,7 @@ async fn holes_at_the_relays(cluster: &mut MixedCluster) -> Result<BTreeMap<Stri
         .counting_keys()
         .until(|view| view.replica("py-owner").is_some_and(|replica| replica.max_version >= KEYS as u64))
         .await?;
-    // An exchange still under way would carry the first keys with the version of those to come, and hide them.
+    // An exchange still in flight would carry the first keys with the version of the next ones, and so hide those.
     sleep(SETTLING).await;
 
     let further = pairs("further item", 300);
@@ -108,7 +110,7 @@ pub(super) async fn our_owner(cluster: &mut MixedCluster) -> Result<()> {
     cluster.tell(format_args!("ours-2 sets {KEYS} keys, {} bytes", bytes_of(&truth)));
 
     let counted = cluster
-        .wait(format!("{KEYS} keys of it are everywhere"), ALL_NEWS)
+        .wait(format!("{KEYS} keys of ours-2 are everywhere"), ALL_NEWS)
         .counting_keys()
         .until(|view| view.replica("ours-2").is_some_and(|replica| replica.key_count >= KEYS))
         .await;
@@ -121,7 +123,7 @@ pub(super) async fn our_owner(cluster: &mut MixedCluster) -> Result<()> {
         .await
 }
 
-/// Keys of about 80 bytes each with its value.
+/// Returns `count` key-values of about 80 bytes each.
 fn pairs(name: &str, count: usize) -> BTreeMap<String, String> {
     (0..count).map(|number| (format!("{name}/{number:05}"), format!("{number:064}"))).collect()
 }
@@ -135,7 +137,8 @@ pub(super) fn missing(truth: &BTreeMap<String, String>, replica: &Replica) -> us
     truth.iter().filter(|(key, value)| !is_held(key, value)).count()
 }
 
-/// aiocluster nodes may miss some for ever, which is no failure of ours: it is told.
+/// Prints how many of the owner's keys each member lacks. aiocluster nodes may lack some for good, which is not a
+/// failure.
 pub(super) async fn tell_what_is_missing(
     cluster: &MixedCluster,
     owner: &str,

@@ -1,5 +1,5 @@
-//! An aiocluster node that joins late. Another aiocluster node hands it an owner's keys cut short, as if they were all: what then
-//! is missing comes from nobody, for it asks nobody, until the owner publishes its keys again.
+//! A scenario in which an aiocluster node joins late. Another aiocluster node sends it a truncated copy of an owner's
+//! keys as if it were complete. The newcomer never asks for the rest, so it lacks them until the owner republishes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,12 +13,12 @@ use super::large::{missing, tell_what_is_missing};
 
 const NEWS: Duration = Duration::from_secs(30);
 
-/// About 30 rounds of everybody's, in which whatever can come has come.
+/// About 30 rounds, enough for everything that will arrive to do so.
 const A_WHILE: Duration = Duration::from_secs(6);
 
 const KEYS: usize = 200;
 
-/// Large, so that what is cut short leaves room for the digest beside it: otherwise the packet passes the limit, and an
+/// Large values, so that a truncated delta leaves room for the digest. Otherwise the packet exceeds the limit, and an
 /// aiocluster node refuses it.
 const VALUE_BYTES: usize = 2_000;
 
@@ -42,8 +42,9 @@ pub(super) async fn python(cluster: &mut MixedCluster) -> Result<()> {
     for view in cluster.views().await? {
         let missing = view.replica("ours-2").map_or(KEYS, |replica| missing(&truth, replica));
         let is_late = view.node_id.name() == "py-late";
-        ensure!(is_late || missing == 0, "only who comes late may miss keys: {view}");
-        // The story is of a loss. Should there be none, the documentation promises too little, and the rest proves nothing.
+        ensure!(is_late || missing == 0, "only the late node may miss keys: {view}");
+        // The scenario depends on this loss. Without it, the docs understate the guarantees and the rest proves
+        // nothing.
         ensure!(!is_late || missing > 0, "py-late was expected to miss keys that its seed had no room for: {view}");
     }
 

@@ -1,4 +1,5 @@
-//! Values that end: for the grace period, which Python knows, and for a time of their own, which it does not.
+//! Scenarios with values that expire: after the grace period, which aiocluster supports, or after their own lifetime,
+//! which it does not.
 
 use std::time::Duration;
 
@@ -9,13 +10,14 @@ use crate::mixed_cluster::{MixedCluster, Setup};
 
 const NEWS: Duration = Duration::from_secs(10);
 
-/// Long enough that news of a value come round before the value ends.
+/// Long enough for a value to reach every member before it expires.
 const GRACE_PERIOD: Duration = Duration::from_secs(12);
 
-/// The time of one value of ours.
+/// The lifetime of the tidings value that has one of its own.
 const LIFETIME: Duration = Duration::from_secs(5);
 
-/// Every member's grace period counts from when it heard of the value, and a collection waits for a round.
+/// The deadline for expiry: each member's grace period starts when it learns of the value, and collection waits for a
+/// round.
 const END: Duration = Duration::from_secs(12 + 10);
 
 pub(super) fn setup() -> Setup {
@@ -41,12 +43,12 @@ pub(super) async fn of_ours(cluster: &mut MixedCluster) -> Result<()> {
 
     owner.set_for("token", "valid", LIFETIME)?;
     cluster
-        .until("a value with a time of its own is everywhere, as set", Duration::from_secs(4), |view| {
+        .until("a value with its own lifetime is everywhere, with status set", Duration::from_secs(4), |view| {
             view.reads("ours-1", "token", "valid") && view.has_status("ours-1", "token", Set)
         })
         .await?;
     cluster
-        .until("its time over, it is a tombstone everywhere", LIFETIME + NEWS, |view| {
+        .until("after its lifetime, the value is a tombstone everywhere", LIFETIME + NEWS, |view| {
             view.has_status("ours-1", "token", Deleted)
         })
         .await?;
@@ -70,7 +72,7 @@ async fn grace_period(cluster: &MixedCluster, owner: &str) -> Result<()> {
         .await?;
 
     cluster
-        .until("the grace period over, both are gone everywhere", END, |view| {
+        .until("after the grace period, both are gone everywhere", END, |view| {
             view.lacks(owner, "lease") && view.lacks(owner, "job")
         })
         .await?;
@@ -78,7 +80,7 @@ async fn grace_period(cluster: &MixedCluster, owner: &str) -> Result<()> {
     node.set("next", "news").await?;
     cluster.until("and the owner's next key is everywhere", NEWS, |view| view.reads(owner, "next", "news")).await?;
     for view in cluster.views().await? {
-        ensure!(view.lacks(owner, "lease") && view.lacks(owner, "job"), "an ended value came back: {view}");
+        ensure!(view.lacks(owner, "lease") && view.lacks(owner, "job"), "an expired value came back: {view}");
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Who is here: forming a cluster, and staying out of another.
+//! Membership scenarios: forming a cluster, and staying out of another.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use tokio::time::sleep;
 use crate::member::Kind;
 use crate::mixed_cluster::MixedCluster;
 
-/// Long enough for 25 rounds, in which a detector that is wrong about someone would say so.
+/// 25 rounds, long enough for a mistaken failure detector to declare a death.
 const A_WHILE: Duration = Duration::from_secs(5);
 
 pub(super) async fn everyone_live(cluster: &mut MixedCluster) -> Result<()> {
@@ -20,7 +20,7 @@ pub(super) async fn everyone_live(cluster: &mut MixedCluster) -> Result<()> {
     }
     cluster.everyone_is_live().await?;
     cluster
-        .until("a key of everyone's own is everywhere", Duration::from_secs(10), |view| {
+        .until("every member's key is everywhere", Duration::from_secs(10), |view| {
             everyone.iter().all(|node_id| view.reads(node_id.name(), "who", node_id.name()))
         })
         .await?;
@@ -28,7 +28,7 @@ pub(super) async fn everyone_live(cluster: &mut MixedCluster) -> Result<()> {
     let end = tokio::time::Instant::now() + A_WHILE;
     while tokio::time::Instant::now() < end {
         for view in cluster.views().await? {
-            ensure!(view.live == everyone, "without a fault somebody was held for dead: {view}");
+            ensure!(view.live == everyone, "a member was declared dead without a fault: {view}");
         }
         sleep(Duration::from_millis(100)).await;
     }
@@ -55,7 +55,7 @@ pub(super) async fn other_cluster(cluster: &mut MixedCluster) -> Result<()> {
     }
     cluster.tell("two strangers with another cluster id dial everyone's seeds");
 
-    // Each side of both clusters has met the other kind's stranger a few times before anybody is asked.
+    // Wait until the seeds and the strangers have each met the other cluster several times before checking views.
     let met_often = 5;
     loop {
         let python_seed = cluster.python("py-1")?.stats().await?;
@@ -76,7 +76,7 @@ pub(super) async fn other_cluster(cluster: &mut MixedCluster) -> Result<()> {
 
     for view in cluster.views().await? {
         let own: &BTreeSet<NodeId> = if strangers.contains(&view.node_id) { &strangers } else { &insiders };
-        ensure!(view.replicas.keys().all(|node_id| own.contains(node_id)), "news crossed to another cluster: {view}");
+        ensure!(view.replicas.keys().all(|node_id| own.contains(node_id)), "state leaked to another cluster: {view}");
         let is_insider = insiders.contains(&view.node_id);
         ensure!(!is_insider || view.live == insiders, "the strangers disturbed the cluster: {view}");
     }

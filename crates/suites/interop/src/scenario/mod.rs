@@ -1,4 +1,4 @@
-//! The scenarios: each one a story of a mixed cluster, told by a function of its own.
+//! The interop scenarios. Each is a function that drives a mixed cluster.
 
 mod collection;
 mod cost;
@@ -29,13 +29,12 @@ const SCENARIO_TIMEOUT: Duration = Duration::from_secs(180);
 
 type Story<'a> = Pin<Box<dyn Future<Output = Result<()>> + Send + 'a>>;
 
-/// One scenario.
 pub(crate) struct Scenario {
-    /// What it is called on the command line.
+    /// The scenario's name on the command line.
     pub(crate) name: &'static str,
-    /// What it shows, in a line.
+    /// A one-line description of what the scenario checks.
     pub(crate) about: &'static str,
-    /// How often it is played, each time in a new cluster.
+    /// How many times the scenario runs, each time in a new cluster.
     runs: u32,
     setup: fn() -> Setup,
     play: for<'a> fn(&'a mut MixedCluster) -> Story<'a>,
@@ -45,7 +44,7 @@ pub(crate) struct Scenario {
 pub(crate) const ALL: &[Scenario] = &[
     Scenario {
         name: "everyone-live",
-        about: "2 aiocluster nodes and 2 of ours: everyone is live at everyone, and stays so",
+        about: "2 aiocluster nodes and 2 of ours: all see each other as live, and keep doing so",
         runs: 1,
         setup: Setup::default,
         play: |cluster| Box::pin(membership::everyone_live(cluster)),
@@ -101,7 +100,7 @@ pub(crate) const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "five-and-five",
-        about: "5 aiocluster nodes and 5 of ours: everyone is live at everyone, with everyone's key",
+        about: "5 aiocluster nodes and 5 of ours: all see each other as live, with each other's key",
         runs: 1,
         setup: large::ten_members,
         play: |cluster| Box::pin(membership::everyone_live(cluster)),
@@ -199,7 +198,7 @@ pub(crate) const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "mtls",
-        about: "2 aiocluster nodes and 2 of ours over TLS, all with certificates: everyone is live at everyone",
+        about: "2 aiocluster nodes and 2 of ours over mutual TLS: all see each other as live",
         runs: 1,
         setup: tls::mutual,
         play: |cluster| Box::pin(tls::everyone_live(cluster)),
@@ -220,7 +219,7 @@ pub(crate) const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "cost",
-        about: "what 5 aiocluster nodes have to do beside 5 of ours, against beside 5 more of their own kind",
+        about: "the load on 5 aiocluster nodes beside 5 of ours, compared with 5 more aiocluster nodes",
         runs: 1,
         setup: cost::setup,
         play: |cluster| Box::pin(cost::steady(cluster)),
@@ -234,7 +233,8 @@ pub(crate) const ALL: &[Scenario] = &[
     },
 ];
 
-/// Plays the scenarios of these names, or all where there are none, and reports. A failed one is no error here.
+/// Runs the scenarios in `names`, or all if `names` is empty. A failed scenario appears in the report and is not an
+/// error.
 pub(crate) async fn run(environment: &Environment, names: &[String]) -> Result<Report> {
     let chosen = |scenario: &&Scenario| names.is_empty() || names.iter().any(|name| name == scenario.name);
     let mut report = Report::default();
@@ -273,7 +273,7 @@ impl Scenario {
         };
         let played = match tokio::time::timeout(SCENARIO_TIMEOUT, (self.play)(&mut cluster)).await {
             Ok(result) => result,
-            Err(_) => Err(anyhow::anyhow!("it took longer than {SCENARIO_TIMEOUT:?}")),
+            Err(_) => Err(anyhow::anyhow!("the scenario took longer than {SCENARIO_TIMEOUT:?}")),
         };
         let views = cluster.views().await;
         let result = match (&views, played) {
@@ -288,7 +288,7 @@ impl Scenario {
     }
 }
 
-/// What aiocluster nodes complained of, beside a failure.
+/// Prints the standard error of each aiocluster node, to help explain a failure.
 fn tell_last_words(cluster: &MixedCluster) {
     for peer in cluster.python_peers() {
         if let Some(text) = peer.last_words() {
@@ -297,11 +297,11 @@ fn tell_last_words(cluster: &MixedCluster) {
     }
 }
 
-/// Whatever aiocluster does not expect it logs as an error: none of ours may bring it to that.
+/// Fails if an aiocluster node logged an unexpected error, which no tidings node may cause.
 async fn no_python_node_is_at_a_loss(cluster: &MixedCluster) -> Result<()> {
     for peer in cluster.python_peers() {
         let errors = peer.stats().await?.errors;
-        ensure!(errors == 0, "{}", peer.explain(anyhow::anyhow!("it logged {errors} unexpected errors")));
+        ensure!(errors == 0, "{}", peer.explain(anyhow::anyhow!("the node logged {errors} unexpected errors")));
     }
     Ok(())
 }

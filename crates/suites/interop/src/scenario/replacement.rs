@@ -1,4 +1,4 @@
-//! A Python cluster becomes one of ours, node by node, under a writer.
+//! A scenario that replaces an aiocluster cluster with tidings nodes one by one, while keys are written.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -12,14 +12,15 @@ use crate::mixed_cluster::{MixedCluster, Setup};
 const NEWS: Duration = Duration::from_secs(15);
 const NODES: usize = 5;
 
-/// After so long without an aiocluster node a cluster changes over.
+/// How long after the last aiocluster node a cluster switches to the native dialect.
 const QUIET: Duration = Duration::from_secs(60);
 
 pub(super) fn setup() -> Setup {
     Setup { python: NODES, ours: 0, ..Setup::default() }
 }
 
-/// Each node's application writes a counter of its own every 50 ms, and after a restart the keys it had.
+/// Replaces each aiocluster node in turn. Every node writes a counter each 50 ms, and sets its keys again after its
+/// restart.
 pub(super) async fn rolling(cluster: &mut MixedCluster) -> Result<()> {
     let names: Vec<String> = (1..=NODES).map(|number| format!("py-{number}")).collect();
     let mut truth: BTreeMap<String, BTreeMap<String, String>> = BTreeMap::new();
@@ -50,7 +51,7 @@ pub(super) async fn rolling(cluster: &mut MixedCluster) -> Result<()> {
     change_over(cluster, &mut truth, count, &names).await
 }
 
-/// Nobody needs aiocluster's dialect any more: all change over, in the midst of writing, and nobody dies of it.
+/// Checks that all nodes switch to the native dialect during writes, and that none is declared dead.
 async fn change_over(
     cluster: &MixedCluster,
     truth: &mut BTreeMap<String, BTreeMap<String, String>>,
@@ -64,14 +65,14 @@ async fn change_over(
     };
     let died =
         || -> Result<u64> { names.iter().map(|name| Ok(cluster.ours(name)?.cluster().stats().events.died)).sum() };
-    ensure!(all(Dialect::Aiocluster)?, "they changed over while an aiocluster node had just been there");
+    ensure!(all(Dialect::Aiocluster)?, "the nodes switched dialect too soon after the last aiocluster node");
     while !all(Dialect::Tidings)? {
         count = write_for_a_while(cluster, truth, count).await?;
         // By then the last aiocluster node has been found dead.
         if began.elapsed() > QUIET / 2 {
             deaths.get_or_insert(died()?);
         }
-        ensure!(began.elapsed() < 2 * QUIET, "some speak aiocluster's dialect still");
+        ensure!(began.elapsed() < 2 * QUIET, "some nodes still speak aiocluster's dialect");
     }
     cluster.tell(format_args!(
         "all speak tidings' dialect ({:.0} s after the last aiocluster node)",
@@ -83,7 +84,7 @@ async fn change_over(
             truth.iter().all(|(owner, keys)| keys.iter().all(|(key, value)| view.reads(owner, key, value)))
         })
         .await?;
-    ensure!(deaths == Some(died()?), "somebody was taken for dead");
+    ensure!(deaths == Some(died()?), "a node was declared dead during the switch");
     cluster.everyone_is_live().await
 }
 

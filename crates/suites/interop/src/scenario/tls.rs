@@ -1,4 +1,4 @@
-//! TLS: who belongs is in, and whoever does not is out.
+//! TLS scenarios: members with valid certificates join, and strangers stay out.
 
 use std::time::Duration;
 
@@ -53,13 +53,13 @@ pub(super) async fn strangers(cluster: &mut MixedCluster) -> Result<()> {
         cluster.tell(format_args!("{name} is out; ours-1 refused it {met_often} times and more"));
         cluster.stop_python(name).await?;
     }
-    // Of the three, TLS itself has nothing against the last one.
+    // The first two strangers fail the handshake. The third passes it and is refused for its name.
     let (by_tls, by_name) = cluster.ours("ours-1")?.tls_refusals();
     ensure!(by_tls >= 2 * met_often && by_name >= met_often, "refused by TLS: {by_tls}, by name: {by_name}");
     Ok(())
 }
 
-/// All that ours-1 refused, for whatever reason.
+/// Returns how many exchanges ours-1 has refused, by TLS or by name.
 fn refusals(cluster: &MixedCluster) -> Result<u64> {
     let (by_tls, by_name) = cluster.ours("ours-1")?.tls_refusals();
     Ok(by_tls + by_name)

@@ -19,7 +19,7 @@ use crate::links::Links;
 /// The most that a UDP datagram holds.
 const MAX_DATAGRAM_BYTES: usize = 65_507;
 
-/// What all sockets share: the links, and who listens.
+/// The state that all sockets share: the links, and each listening node's inbox.
 pub(super) struct Air {
     pub(super) links: Links,
     inboxes: BTreeMap<usize, UnboundedSender<OnTheWay>>,
@@ -31,7 +31,7 @@ impl Air {
     }
 }
 
-/// A datagram that will arrive. The soonest is the greatest, for a heap.
+/// A datagram in flight. The earliest arrival compares greatest, for use in a max-heap.
 struct OnTheWay {
     due: Reverse<Instant>,
     sent: Instant,
@@ -113,7 +113,7 @@ impl Socket for AirSocket {
         let Some(to) = index_of(to) else { return Ok(SendOutcome { num_bytes_sent }) };
         let sent = self.clock.now();
         let mut air = lock(&self.air);
-        // Links that repeat packets were refused.
+        // There is never a second copy: `Cluster::new` rejects links that duplicate packets.
         let [due, _] = air.links.send(sent, self.index, to, num_bytes_sent);
         if let (Some(due), Some(inbox)) = (due, air.inboxes.get(&to)) {
             // The socket of a node that has crashed is closed.
@@ -122,7 +122,7 @@ impl Socket for AirSocket {
         Ok(SendOutcome { num_bytes_sent })
     }
 
-    /// May be dropped at any await: what has come stays in the heap.
+    /// Receives the next datagram. Cancel-safe: datagrams in flight stay in the heap.
     async fn recv(&mut self) -> anyhow::Result<RecvOutcome> {
         loop {
             let next = self.on_the_way.peek().map(|next| self.clock.at(next.due.0));
@@ -146,8 +146,8 @@ async fn sleep_until(instant: Option<time::Instant>) {
     }
 }
 
-/// Encodes an envelope and decodes it again. chitchat does not hand out its encoder; its in-memory transport is the way
-/// to it. (That one also compares what comes out with what went in, which real transports do not.)
+/// Encodes an envelope and decodes it again, through chitchat's in-memory transport, because its encoder is private.
+/// Unlike a real transport, that one also compares the decoded envelope with the original.
 struct Codec {
     sender: Box<dyn Socket>,
     receiver: Box<dyn Socket>,

@@ -7,28 +7,28 @@ use serde::{Deserialize, Serialize};
 
 use crate::wire::report::Note;
 
-/// The last key of a large state. Both systems deliver an owner's keys in the order in which they were written.
+/// The last key of a large state. tidings and chitchat both deliver an owner's keys in write order.
 pub(super) const LAST_KEY: &str = "last";
 /// The key to which a greedy writer writes the time after each chunk.
 pub(super) const CHUNK_KEY: &str = "chunk";
 
-/// The bytes of one key of a large state with its value, about as in quickwit.
+/// The size of one key and value of a large state, in bytes: about the same as in quickwit.
 const ENTRY_BYTES: usize = 400;
-/// A greedy writer writes so many bytes at once, and overwrites them so many chunks later.
+/// The bytes that a greedy writer writes at once. It overwrites the same keys `CHUNKS` chunks later.
 const CHUNK_BYTES: usize = 100_000;
 const CHUNKS: usize = 30;
-/// The time between its chunks, for 300 kB a second.
+/// The time between a greedy writer's chunks, which gives 300 kB a second.
 pub(super) const CHUNK_PERIOD: Duration = Duration::from_micros(333_333);
 
-/// How often a node looks whether the states have arrived.
+/// How often a node checks whether the large states have arrived.
 const LOOKS: Duration = Duration::from_millis(20);
 
 /// How a greedy writer paces itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::wire) enum Greed {
-    /// It writes 300 kB a second.
+    /// The writer writes 300 kB a second.
     Steady,
-    /// Only for tidings: it writes the next 100 kB as soon as the last ones are replicated.
+    /// The writer writes the next 100 kB as soon as the previous chunk is replicated (tidings only).
     Patient,
 }
 

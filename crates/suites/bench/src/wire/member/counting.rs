@@ -1,4 +1,4 @@
-//! tokio, with a count of the connections that tidings dials. The kernel counts them only for a whole namespace.
+//! A tokio runtime that counts the connections that tidings dials. The kernel counts them only per namespace.
 
 use std::io;
 use std::net::SocketAddr;
@@ -16,7 +16,7 @@ static DIALLED: AtomicU64 = AtomicU64::new(0);
 
 pub(super) struct Counting;
 
-/// Tells how many connections this process dials in the window.
+/// Reports how many connections this process dials during `window`.
 pub(super) async fn tell_connections(window: Window) -> Result<()> {
     tokio::time::sleep(time_until(window.begin)).await;
     let before = DIALLED.load(Ordering::Relaxed);

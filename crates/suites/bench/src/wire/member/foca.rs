@@ -17,7 +17,7 @@ use super::Member;
 use crate::system::foca::{Id, config, news};
 use crate::wire::report::Report;
 
-/// What foca asked to be reminded of, the soonest first.
+/// The timers that foca has scheduled, earliest first.
 #[derive(Default)]
 struct Timers {
     waiting: BTreeMap<(Instant, u64), Timer<Id>>,

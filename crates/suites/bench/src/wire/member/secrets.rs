@@ -1,4 +1,4 @@
-//! What encrypts the connections of the nodes of a cluster. It protects test values in a namespace that nobody reaches.
+//! The key and certificates of a benchmark cluster. They protect only test values in an isolated namespace.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,12 +12,12 @@ use tidings_tokio::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tidings_tokio::rustls::server::WebPkiClientVerifier;
 use tidings_tokio::rustls::{ClientConfig, RootCertStore, ServerConfig};
 
-/// What all nodes of kinship share; those of tidings have it in a file.
+/// The shared key. kinship nodes get it directly, and tidings nodes from a file.
 pub(super) const KEY: [u8; 32] = *b"wire: this key protects nothing!";
-/// All nodes have the same certificate, for all of their names.
+/// The domain of the wildcard certificate that all nodes share.
 const DOMAIN: &str = "nodes.example";
 
-/// Files that nodes need while they start. Dropping this removes them.
+/// The key and certificate files that nodes read at start-up. Deleted on drop.
 #[derive(Debug)]
 pub(super) struct Secrets(Files);
 
@@ -33,7 +33,7 @@ impl Secrets {
         Ok(Secrets(files))
     }
 
-    /// Where they are.
+    /// Returns the folder that holds the files.
     pub(super) fn folder(&self) -> PathBuf {
         self.0.path("")
     }
@@ -43,7 +43,7 @@ pub(super) fn key_file(folder: &Path) -> PathBuf {
     folder.join("cluster.key")
 }
 
-/// The certificate, and the name by which others know the node `name`.
+/// Returns the TLS settings and the TLS name of the node `name`.
 pub(super) fn tls(folder: &Path, name: &str, resumes: bool) -> Result<(Tls, String)> {
     let [certificates, key, authorities] =
         ["certificates.pem", "key.pem", "authorities.pem"].map(|name| folder.join(name));
@@ -52,11 +52,11 @@ pub(super) fn tls(folder: &Path, name: &str, resumes: bool) -> Result<(Tls, Stri
     } else {
         without_sessions(&certificates, &key, &authorities)?
     };
-    // Seeds are known by their addresses alone, which the certificate does not have.
+    // Seeds are given by IP address, which the certificate does not cover, so set a default server name.
     Ok((tls.default_server_name(format!("seed.{DOMAIN}")), format!("{name}.{DOMAIN}")))
 }
 
-/// Mutual TLS in which each connection is like the first between two nodes.
+/// Builds mutual TLS settings without session resumption, so that every connection needs a full handshake.
 fn without_sessions(certificates: &Path, key: &Path, authorities: &Path) -> Result<Tls> {
     let chain = vec![CertificateDer::from_pem_file(certificates)?];
     let key = PrivateKeyDer::from_pem_file(key)?;

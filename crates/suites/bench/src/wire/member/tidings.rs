@@ -85,7 +85,7 @@ async fn write(cluster: Cluster, mut writer: Writer) -> Result<()> {
     let (own, mut others) = (cluster.id(), Vec::new());
     loop {
         cluster.set(KEY, writer.next().await?)?;
-        // The list is kept, so that it still has those who are later taken for dead.
+        // Cache the list, so that it still includes members that are later declared dead.
         if others.len() < writer.others() {
             others = cluster.live_nodes().into_iter().filter(|id| *id != own).collect();
         }

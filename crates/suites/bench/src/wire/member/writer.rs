@@ -11,10 +11,11 @@ use super::bulk::CHUNK_KEY;
 use crate::wire::report::Note;
 use crate::wire::trial::{Window, time_until};
 
-/// With its value, it has 17 bytes.
+/// The key that holds the timestamp. Key and value take 17 bytes together.
 pub(super) const KEY: &str = "t";
 
-/// It looks right after writing and tells only after the window, so that measuring adds no wake-up under a quota.
+/// Writes timestamps and samples the age of other members' values. It samples right after each write and reports only
+/// after the window, so that measuring adds no wake-up under a quota.
 pub(super) struct Writer {
     ticks: Interval,
     window: Window,
@@ -29,7 +30,7 @@ impl Writer {
     /// Returns `None` if the member does not write.
     pub(super) fn of(member: &Member) -> Option<Writer> {
         let window = member.window.filter(|_| member.role.writes)?;
-        // The members' writes are spread evenly over the period, and so are their looks at each other's values.
+        // Spread the members' writes, and thus their samples, evenly over the period.
         let period = member.role.period;
         let phase = member.index as f64 / member.nodes as f64;
         let first = (time_until(window.begin).div_duration_f64(period) + phase).fract();

@@ -7,12 +7,12 @@ use super::figures::{Figures, seconds};
 use super::{Case, Run};
 use crate::wire::trial::Watcher;
 
-/// A node may dial so many times as many connections as without the quota, or so many in a second.
+/// Under a quota, a node may dial this many times as often as without one, or `CONNECTIONS_ALLOWED` times a second.
 const CONNECTIONS_FACTOR: f64 = 2.0;
 const CONNECTIONS_ALLOWED: f64 = 1.0;
-/// After the quota, traffic may differ from the twin's by this part.
+/// The fraction by which traffic after the quota may differ from that of the same cluster without a quota.
 const TRAFFIC_TOLERANCE: f64 = 0.25;
-/// All healthy nodes must know of a kill within this time, if the victim's watcher is healthy, and if it is starved.
+/// How soon all healthy nodes must know of a kill: first if the victim's watcher is healthy, then if it is starved.
 const KNOWN_WITHIN: [Duration; 2] = [Duration::from_secs(3), Duration::from_secs(8)];
 
 /// One requirement on one cluster, over all runs.
@@ -21,11 +21,11 @@ pub struct Criterion {
     what: String,
     /// The figure of each run.
     found: Vec<String>,
-    /// Whether every run has met it.
+    /// Whether every run met the requirement.
     pub is_met: bool,
 }
 
-/// Judges the clusters of tidings. Those of other systems are only there to compare with.
+/// Checks the tidings clusters against the criteria. Other systems run only for comparison.
 #[must_use]
 pub fn judge(runs: &[Run]) -> Vec<Criterion> {
     let mut all: Vec<Criterion> = Vec::new();
@@ -96,7 +96,7 @@ mod tests {
     use crate::wire::Setup;
     use crate::wire::quota::figures::tests::calm;
 
-    /// Judges three runs, of which the second is changed, and returns what is missed.
+    /// Judges three runs, with `change` applied to the second, and returns the missed criteria.
     fn missed(case: Case, change: impl FnOnce(&mut Figures, &mut Figures)) -> String {
         let run = |figures, twin| Run { scale: 1.0, cores: 1.0, figures: vec![twin, figures] };
         let (mut figures, mut twin) = (calm(case), calm(case.twin()));

@@ -10,37 +10,37 @@ use crate::wire::Setup;
 use crate::wire::report::{Told, percentiles};
 use crate::wire::trial::{Kill, Record, Watcher};
 
-/// The first two lines of a table in Markdown, whose rows are [`Figures::row`].
+/// The header of the Markdown table whose rows come from [`Figures::row`].
 pub const HEADER: &str = "\
 | case | system | CPU used / quota, % | periods throttled | false deaths of starved / healthy nodes | connections/s, mean / worst node | age, median / 99 % | bytes/s, during / afterwards | |
 |---|---|---|---|---|---|---|---|---|";
 
-/// What came of one cluster. Rates are those of one node.
+/// The results of one cluster. Rates are per node.
 #[derive(Clone, Debug)]
 pub struct Figures {
     pub(super) case: Case,
     pub(super) setup: Setup,
-    /// The part of a core that the starved nodes were allowed together.
+    /// The fraction of a core that the starved nodes were allowed in total.
     quota: Option<f64>,
-    /// The part that they took; without a quota, the part that all took.
+    /// The cores that the starved nodes used in total, or that all nodes used if there was no quota.
     used: f64,
     throttled: u64,
-    /// How often a running node was declared dead, from the beginning of the quota to the end of the run.
+    /// How often a running starved node was declared dead, from the start of the quota to the end of the run.
     pub(super) deaths_of_starved: usize,
     pub(super) deaths_of_healthy: usize,
-    /// How many of the latter were declared by healthy nodes.
+    /// How many of `deaths_of_healthy` were declared by healthy nodes.
     deaths_among_healthy: usize,
     /// Connections dialled in a second, as the kernel counts them.
     connections: f64,
-    /// The same for each node, if the system counts them.
+    /// The connections that each node dialled per second, if the system counts them.
     pub(super) connections_of_each: Vec<f64>,
-    /// The median and the 99th percentile, if the system has key-values.
+    /// The median and 99th percentile of the age of values, if the system has key-values.
     age: Option<[Duration; 2]>,
     bytes: f64,
     pub(super) bytes_afterwards: f64,
-    /// How long after the beginning of the quota every node had met all others. `None`: not before its end.
+    /// The time from the start of the quota until every node had met all others, or `None` if the quota ended first.
     pub(super) formed: Option<Duration>,
-    /// For each kill, how long it took until all healthy nodes knew. `None`: some never did.
+    /// For each kill, the time until all healthy nodes knew of it, or `None` if some never did.
     pub(super) known: Vec<(Watcher, Option<Duration>)>,
 }
 
@@ -59,7 +59,7 @@ impl Figures {
         let connections_of_each: Vec<f64> = counted.map(|count| count as f64 / trial.window.seconds()).collect();
         ensure!(
             !trial.setup.is_tidings() || connections_of_each.len() + kills.len() == told.len(),
-            "only {} nodes have told how many connections they dialled",
+            "only {} nodes reported how many connections they dialled",
             connections_of_each.len()
         );
         Ok(Figures {
@@ -75,13 +75,13 @@ impl Figures {
             connections_of_each,
             age: percentiles(told),
             bytes: during.bytes,
-            bytes_afterwards: record.afterwards.as_ref().context("it was not measured after the quota")?.bytes,
+            bytes_afterwards: record.afterwards.as_ref().context("the cluster was not measured after the quota")?.bytes,
             formed,
             known: kills.iter().map(|kill| (kill.watcher, known(record, kill))).collect(),
         })
     }
 
-    /// Returns its line of the table.
+    /// Formats the cluster's table row.
     #[must_use]
     pub fn row(&self) -> String {
         let Figures { case, setup, throttled, deaths_of_starved, deaths_of_healthy, connections, .. } = self;
@@ -119,7 +119,7 @@ pub(super) fn seconds(time: Option<Duration>) -> String {
     time.map_or_else(|| "never".to_owned(), |time| format!("{:.1} s", time.as_secs_f64()))
 }
 
-/// Returns who has declared whom dead by mistake.
+/// Returns the observer and the subject of each false death since the quota began.
 fn false_deaths(record: &Record) -> Vec<(usize, usize)> {
     let is_killed = |node, at| record.kills.iter().any(|kill| kill.victim == node && kill.at <= at);
     let mut deaths = Vec::new();
@@ -141,7 +141,8 @@ fn formed(record: &Record) -> Option<Duration> {
     (last <= window.end).then(|| after(window.begin, last))
 }
 
-/// Returns how long after a kill the last healthy node came to its final verdict, if all these verdicts are death.
+/// Returns the time from `kill` to the last healthy node's final verdict on the victim, or `None` unless all those
+/// verdicts are deaths.
 fn known(record: &Record, kill: &Kill) -> Option<Duration> {
     let is_healthy = |node| !record.trial.is_starved(node) && record.kills.iter().all(|kill| kill.victim != node);
     let mut healthy = record.told.iter().enumerate().filter(|(node, _)| is_healthy(*node));
@@ -166,7 +167,7 @@ pub(super) mod tests {
         SystemTime::UNIX_EPOCH + Duration::from_secs(second)
     }
 
-    /// Four nodes that have met at second 1. The last one has a quota from second 10 to 20.
+    /// Returns the record of four nodes that met at second 1. The last one has a quota from second 10 to 20.
     fn record() -> Record {
         let window = Window { begin: at(10), end: at(20) };
         let trial = Trial { starved: 1, ..Trial::new(Setup::TidingsKey, vec![Role::default(); 4], window) };

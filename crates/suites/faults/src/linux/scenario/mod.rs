@@ -93,7 +93,7 @@ pub(crate) const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "partition",
-        about: "2 hosts are partitioned from 3: each side keeps working; after healing, all hosts have both sides' writes",
+        about: "2 hosts are cut off from 3: each side keeps working; once healed, all have both sides' writes",
         setup: Setup::default,
         play: cuts::partition,
     },

@@ -7,41 +7,40 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use tidings_harness::{Program, Running};
 
-/// How long an answer may take.
+/// The timeout of an HTTP request to an agent.
 pub(crate) const HTTP_TIMEOUT: Duration = Duration::from_secs(5);
-/// A screenshot of a large page is the longest.
+/// The size limit of a response, enough for the screenshot of a large page.
 const MOST_BYTES: u64 = 64 << 20;
-/// What the agents run with.
 const GOSSIP_INTERVAL: &str = "100ms";
 
-/// A running agent. Dropping it kills it, without a farewell.
+/// A running agent, killed on drop without a farewell.
 #[derive(Debug)]
 pub(crate) struct Agent {
     process: Running,
 }
 
-/// How an agent is started. `0` as a port lets the system choose.
+/// The settings that an agent starts with. Port `0` lets the system choose.
 #[derive(Clone, Debug)]
 pub(crate) struct Launch {
     pub(crate) name: String,
     pub(crate) listen: String,
     pub(crate) http: String,
-    /// The gossip address of another one.
+    /// The gossip address of another agent.
     pub(crate) seed: Option<String>,
-    /// What each request has to bear.
+    /// The token that the agent requires on HTTP requests.
     pub(crate) token: Option<String>,
-    /// What it publishes in its key `role` from the start.
+    /// The initial value of the agent's key `role`.
     pub(crate) role: Option<String>,
 }
 
 impl Launch {
-    /// On ports that the system chooses, knowing nobody.
+    /// Returns settings for an agent with no seed, on ports that the system chooses.
     pub(crate) fn named(name: &str) -> Launch {
         let any = "127.0.0.1:0".to_owned();
         Launch { name: name.to_owned(), listen: any.clone(), http: any, seed: None, token: None, role: None }
     }
 
-    /// With this one as its seed.
+    /// Returns settings for an agent with `other` as its seed.
     pub(crate) fn joining(name: &str, other: &Agent) -> Result<Launch> {
         Ok(Launch { seed: Some(other.address()?.to_owned()), ..Launch::named(name) })
     }
@@ -63,22 +62,22 @@ impl Launch {
 }
 
 impl Agent {
-    /// Where others gossip with it.
+    /// Returns the agent's gossip address.
     pub(crate) fn address(&self) -> Result<&str> {
         self.process.field("address")
     }
 
-    /// Where its API is, as `host:port`.
+    /// Returns the address of the agent's HTTP API, as `host:port`.
     pub(crate) fn http(&self) -> Result<&str> {
         self.process.field("http")
     }
 
-    /// The page's address.
+    /// Returns the URL of the agent's web page.
     pub(crate) fn page(&self) -> Result<String> {
         Ok(format!("http://{}/", self.http()?))
     }
 
-    /// Sets one of its keys, whatever characters that has.
+    /// Sets one of the agent's keys, which may contain any character.
     pub(crate) fn set(&self, key: &str, value: &str) -> Result<()> {
         let encoded: String = key.bytes().map(|byte| format!("%{byte:02X}")).collect();
         let (status, answer) = call("PUT", &format!("{}v1/keys/{encoded}", self.page()?), value, HTTP_TIMEOUT)?;
@@ -86,7 +85,7 @@ impl Agent {
         Ok(())
     }
 
-    /// The member of this name as it sees it, the key-values included.
+    /// Returns the member `name` as this agent sees it, including its key-values.
     pub(crate) fn member(&self, name: &str) -> Result<Value> {
         let (status, answer) = call("GET", &format!("{}v1/state", self.page()?), "", HTTP_TIMEOUT)?;
         ensure!(status == 200, "the state was answered with {status}: {answer}");
@@ -96,7 +95,7 @@ impl Agent {
     }
 }
 
-/// The status and the body of the answer to a request.
+/// Sends an HTTP request and returns the response's status and body.
 pub(crate) fn call(method: &str, url: &str, body: &str, timeout: Duration) -> Result<(u16, String)> {
     let client = ureq::Agent::config_builder().http_status_as_error(false).timeout_global(Some(timeout)).build();
     let request = ureq::http::Request::builder().method(method).uri(url).body(body.to_owned())?;

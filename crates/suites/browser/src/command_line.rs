@@ -22,11 +22,11 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Say where Chromium and its driver are, or what is missing and how to get it
+    /// Print the paths of Chromium and its driver, or what is missing and how to install it
     Env,
-    /// Play the scenarios and say how each went
+    /// Run the scenarios and report the results
     Run {
-        /// Play this one; may be given several times [default: all]
+        /// Run only this scenario; may be repeated [default: all]
         #[arg(long = "scenario", value_name = "NAME", value_parser = scenario_names())]
         scenarios: Vec<String>,
         /// Run this `tidings` binary instead of building one
@@ -43,7 +43,7 @@ fn scenario_names() -> PossibleValuesParser {
     PossibleValuesParser::new(names)
 }
 
-/// Does what the command line says.
+/// Parses the command line and runs the subcommand.
 pub(crate) fn obey() -> ExitCode {
     let done = match Arguments::parse().command {
         Command::Env => tell_environment(),

@@ -1,6 +1,6 @@
-//! A made-up agent: as many members as one likes, by whatever names, seen through the page of a real agent.
+//! A fake agent with any number of members under any names, which serves the web page of a real agent.
 //!
-//! What it answers follows from the time since its start alone: who is live, how high phi is, who gossiped with whom.
+//! Its answers depend only on the time since it started: who is live, how high phi is, who gossiped with whom.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -19,22 +19,22 @@ use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
 
-/// More than agents have of themselves: some rounds' worth.
+/// The rate of fake exchanges, several times that of a real agent.
 const EXCHANGES_A_SECOND: u64 = 8;
-/// Beyond what a JavaScript number holds.
+/// A generation too large for a JavaScript number to hold exactly.
 pub(crate) const GENERATION: u64 = 1_763_769_600_123_456_789;
 
-/// The running server.
+/// A running fake agent.
 pub(crate) struct Fake {
     address: SocketAddr,
     server: JoinHandle<()>,
 }
 
-/// What a made-up cluster is made of.
+/// The members and key-values of a fake cluster.
 pub(crate) struct Names {
-    /// Of the members; the first one is the observed node.
+    /// The members' names. The first is the observed node.
     pub(crate) members: Vec<String>,
-    /// The key-values that each one has.
+    /// The key-values that every member has.
     pub(crate) key_values: Vec<(String, String)>,
 }
 
@@ -45,14 +45,14 @@ struct World {
     page: Page,
 }
 
-/// The document as an agent serves it.
+/// A real agent's web page and its content security policy.
 struct Page {
     policy: String,
     document: String,
 }
 
 impl Fake {
-    /// Serves a cluster of these through the page that is at `url`.
+    /// Serves a fake cluster of `names`, with a copy of the page at `url`.
     pub(crate) fn serve(runtime: &Runtime, names: Names, url: &str) -> Result<Fake> {
         let world = Arc::new(World {
             names: names.members,
@@ -73,7 +73,7 @@ impl Fake {
             .route("/v1/liveness", get(liveness))
             .route("/v1/nodes/{name}/keys", get(keys))
             .with_state(world);
-        // Without a listener there is nothing to serve; a scenario that needs it says so by itself.
+        // Ignore a server error: any scenario that needs the server then fails by itself.
         let server = runtime.spawn(async { axum::serve(listener, router).await.unwrap_or_default() });
         Ok(Fake { address, server })
     }
@@ -109,7 +109,7 @@ impl World {
         self.started.elapsed().as_secs_f64()
     }
 
-    /// Every 41st is dead, every 53rd has left.
+    /// Returns the state of member `i`: every 41st is dead, and every 53rd has left.
     fn state(i: usize) -> &'static str {
         match i {
             _ if i % 41 == 7 => "dead",
@@ -159,7 +159,7 @@ async fn members(State(world): State<Arc<World>>) -> Json<Value> {
         "advice": "give all agents the same settings",
     });
     let seed = json!({"address": "seeds.internal.example:7000", "state": "reachable", "answered": 3.5, "reason": null});
-    // Three members have nothing wrong, so that this can be looked at, too.
+    // A cluster of three has no warning, so that the healthy page can be checked too.
     let warnings = if members.len() > 3 { vec![warning] } else { Vec::new() };
     Json(json!({
         "cluster_id": "production-eu", "self": world.names[0], "sequence": 0, "members": members, "warnings": warnings, "notices": [],
@@ -182,14 +182,14 @@ async fn stats(State(world): State<Arc<World>>) -> Json<Value> {
     }))
 }
 
-/// Whom it sees, for an agent that compares.
+/// Serves `/v1/liveness`: each member's state, for an agent that compares views.
 async fn liveness(State(world): State<Arc<World>>) -> Json<Value> {
     let members = world.names.iter().enumerate();
     let members = members.map(|(i, name)| json!({"name": name, "state": World::state(i), "since": 90 + i}));
     Json(json!({"self": world.names[0], "members": members.collect::<Vec<_>>()}))
 }
 
-/// A cluster in halves. Three members agree, so that this can be looked at, too.
+/// Serves `/v1/views` for a cluster split in halves. A cluster of three agrees, so that this case can be checked too.
 async fn views(State(world): State<Arc<World>>) -> Json<Value> {
     let names = &world.names;
     if names.len() <= 3 {
@@ -227,7 +227,7 @@ async fn exchanges(State(world): State<Arc<World>>, Query(After { after }): Quer
     Json(json!({"exchanges": (first..=newest).map(one).collect::<Vec<_>>()}))
 }
 
-/// One event of each kind, and then only signs of life.
+/// Serves `/v1/events`: one event of each kind, then only keep-alives.
 async fn events(State(world): State<Arc<World>>) -> Response {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let at_ms = u64::try_from(since.as_millis()).unwrap_or_default();
@@ -259,7 +259,7 @@ async fn keys(State(world): State<Arc<World>>) -> Json<Value> {
     Json(Value::Object(held.collect()))
 }
 
-/// Texts that want to be markup, script, or another text than they are.
+/// Strings that try to inject markup or script, or to spoof other text.
 pub(crate) const HOSTILE: [&str; 5] = [
     "<img src=x onerror=\"watched.ran += 1\">",
     "<script>watched.ran += 1</script>",

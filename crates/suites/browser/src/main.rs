@@ -1,7 +1,7 @@
-//! The page in a real browser.
+//! Tests the agent's web page in a real browser.
 //!
-//! `env` says whether this machine can run the suite, and what it lacks. `run` builds the `tidings` binary, starts
-//! agents, opens their page in headless Chromium and plays the scenarios. See this crate's README.md.
+//! `env` checks whether this machine can run the suite. `run` builds the `tidings` binary, starts agents, opens their
+//! page in headless Chromium and runs the scenarios. See this crate's README.md.
 
 mod agent;
 mod command_line;

@@ -1,14 +1,14 @@
-//! How the scenarios went.
+//! The final report of the scenarios.
 
 use std::fmt;
 
-/// How all scenarios went, in the order of playing.
+/// The results of all scenarios, in the order in which they ran.
 #[derive(Debug, Default)]
 pub(crate) struct Report {
     pub(crate) rows: Vec<Row>,
 }
 
-/// How one scenario went.
+/// The result of one scenario.
 #[derive(Debug)]
 pub(crate) struct Row {
     pub(crate) scenario: &'static str,

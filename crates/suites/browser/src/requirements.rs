@@ -1,11 +1,11 @@
-//! What this machine must have: Chromium, and the driver that belongs to it.
+//! Locates Chromium and its WebDriver server.
 
 use std::env;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail};
 
-/// A program that is needed: what names it outright, what it is usually called, and how to get it.
+/// A required program: the variable that overrides its path, its usual names, and the package that provides it.
 struct Tool {
     variable: &'static str,
     names: &'static [&'static str],
@@ -19,7 +19,7 @@ const BROWSER: Tool = Tool {
 };
 const DRIVER: Tool = Tool { variable: "TIDINGS_CHROMEDRIVER", names: &["chromedriver"], package: "chromium-driver" };
 
-/// Where both are.
+/// The paths of Chromium and its driver.
 #[derive(Clone, Debug)]
 pub(crate) struct Chromium {
     pub(crate) browser: PathBuf,
@@ -27,7 +27,7 @@ pub(crate) struct Chromium {
 }
 
 impl Chromium {
-    /// Fails with a list of what is missing and how to get it.
+    /// Locates both programs, or fails with a list of those missing and how to install them.
     pub(crate) fn find() -> Result<Chromium> {
         Chromium::find_with(|variable| env::var_os(variable).map(PathBuf::from), on_path)
     }

@@ -1,4 +1,4 @@
-//! What the scenarios are played on.
+//! The environment that the scenarios run in.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -15,7 +15,7 @@ use crate::requirements::Chromium;
 use crate::tab::{Look, SOON, Tab};
 use crate::webdriver::Driver;
 
-/// The binary, the browser, and where pictures go.
+/// The `tidings` binary, the browser driver, and the folder for screenshots.
 pub(crate) struct Stage {
     program: Program,
     driver: Driver,
@@ -38,7 +38,7 @@ impl Stage {
         launch.start(&self.program)
     }
 
-    /// A cluster of agents, the first being the seed of the others.
+    /// Starts a cluster of agents, with the first as the seed of the others.
     pub(crate) fn cluster(&self, names: &[&str]) -> Result<Vec<Agent>> {
         let mut agents: Vec<Agent> = Vec::new();
         for name in names {
@@ -51,32 +51,32 @@ impl Stage {
         Ok(agents)
     }
 
-    /// `tidings demo` with its page. The line that says that it runs names the page's address.
+    /// Starts `tidings demo` with its web page. The start line has the page's URL in the field `page`.
     pub(crate) fn demo(&self) -> Result<Running> {
         let mut command = Command::new(self.program.path());
         Running::start(command.args(["demo", "--plain", "--http", "127.0.0.1:0"]), "event=start")
     }
 
-    /// A made-up agent, seen through the page of a real one.
+    /// Starts a fake agent that serves the web page of a real one.
     pub(crate) fn fake(&self, names: Names) -> Result<Fake> {
         let agent = self.start(&Launch::named("page"))?;
         Fake::serve(&self.runtime, names, &agent.page()?)
     }
 
-    /// A tab at this address.
+    /// Opens `url` in a new tab.
     pub(crate) fn open(&self, url: &str, look: Look) -> Result<Tab> {
         let tab = Tab::new(&self.driver, look)?;
         tab.go(url)?;
         Ok(tab)
     }
 
-    /// Keeps a picture under this name.
+    /// Saves a screenshot of `tab` as `name.png`.
     pub(crate) fn picture(&self, tab: &Tab, name: &str) -> Result<()> {
         tab.screenshot(&self.screenshots.join(format!("{name}.png")))
     }
 }
 
-/// Asks until the answer is yes.
+/// Polls `holds` until it returns true, and fails after `SOON`.
 pub(crate) fn until(what: &str, mut holds: impl FnMut() -> Result<bool>) -> Result<()> {
     let end = Instant::now() + SOON;
     while !holds()? {
@@ -86,7 +86,7 @@ pub(crate) fn until(what: &str, mut holds: impl FnMut() -> Result<bool>) -> Resu
     Ok(())
 }
 
-/// A cluster of so many members, as they are usually called.
+/// Returns a fake cluster of `count` members with realistic names and key-values.
 pub(crate) fn many_names(count: usize) -> Names {
     const ROLES: [&str; 5] = ["web", "db", "cache", "queue", "edge"];
     const KEY_VALUES: [(&str, &str); 5] = [

@@ -1,4 +1,4 @@
-//! One page in Chromium, looked at and worked with.
+//! Inspects and operates one page in Chromium.
 
 use std::path::Path;
 use std::thread;
@@ -10,32 +10,32 @@ use serde_json::{Value, json};
 use crate::watch::WATCH;
 use crate::webdriver::{Driver, Session};
 
-/// For what the page shows within a second or two. Generous, since the machine may be busy; who succeeds never waits
-/// for it.
+/// The deadline for changes that the page shows within a second or two. It is generous for busy machines; a passing run
+/// never waits it out.
 pub(crate) const SOON: Duration = Duration::from_secs(30);
 const BETWEEN_LOOKS: Duration = Duration::from_millis(50);
 
-/// How a tab is looked at.
+/// A tab's emulated viewport and user preferences.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Look {
-    /// In CSS pixels.
+    /// The viewport's width in CSS pixels.
     pub(crate) width: u32,
     pub(crate) height: u32,
     pub(crate) is_dark: bool,
-    /// Whether the user asked for less motion.
+    /// Whether the user prefers reduced motion.
     pub(crate) is_still: bool,
 }
 
 pub(crate) const DESKTOP: Look = Look { width: 1440, height: 1100, is_dark: false, is_still: false };
 pub(crate) const PHONE: Look = Look { width: 390, height: 844, is_dark: false, is_still: false };
 
-/// A browser with one page. Dropping it closes it.
+/// A browser with one page, closed on drop.
 pub(crate) struct Tab {
     session: Session,
 }
 
 impl Tab {
-    /// A new one that has not gone anywhere yet.
+    /// Opens a blank tab.
     pub(crate) fn new(driver: &Driver, look: Look) -> Result<Tab> {
         let tab = Tab { session: driver.session(&[format!("--window-size={},{}", look.width, look.height)])? };
         tab.devtools("Page.addScriptToEvaluateOnNewDocument", &json!({"source": WATCH}))?;
@@ -43,7 +43,7 @@ impl Tab {
         Ok(tab)
     }
 
-    /// Shows itself so from now on.
+    /// Applies the viewport and preferences in `look`.
     pub(crate) fn look(&self, look: Look) -> Result<()> {
         let Look { width, height, is_dark, is_still } = look;
         let metrics = json!({"width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 600});
@@ -59,7 +59,7 @@ impl Tab {
         self.session.go(url).with_context(|| format!("cannot open {url}"))
     }
 
-    /// What the body of a function gives, run in the page.
+    /// Runs `script` in the page as a function body and returns its result.
     pub(crate) fn ask(&self, script: &str) -> Result<Value> {
         self.session.execute(script).with_context(|| format!("the page cannot do {script}"))
     }
@@ -70,7 +70,7 @@ impl Tab {
         text.as_str().map(str::to_owned).with_context(|| format!("{selector} has no text"))
     }
 
-    /// Waits until the expression holds (is neither false nor null nor empty), and gives its value.
+    /// Waits until the JavaScript `expression` is truthy, and returns its value.
     pub(crate) fn until(&self, what: &str, expression: &str) -> Result<Value> {
         self.until_within(SOON, what, expression)
     }
@@ -84,7 +84,7 @@ impl Tab {
             }
             ensure!(
                 Instant::now() < end,
-                "after {within:?} not yet: {what} ({expression}); the page says:\n{}",
+                "not within {within:?}: {what} ({expression}); the page says:\n{}",
                 self.told()
             );
             thread::sleep(BETWEEN_LOOKS);
@@ -94,11 +94,11 @@ impl Tab {
     /// Checks that the expression holds now.
     pub(crate) fn holds(&self, what: &str, expression: &str) -> Result<()> {
         let value = self.ask(&format!("return ({expression})"))?;
-        ensure!(value == true, "not so: {what} ({expression} is {value})");
+        ensure!(value == true, "does not hold: {what} ({expression} is {value})");
         Ok(())
     }
 
-    /// A click with the pointer.
+    /// Clicks the first element that matches `selector`.
     pub(crate) fn click(&self, selector: &str) -> Result<()> {
         self.session.click(selector).with_context(|| format!("cannot click {selector}"))
     }
@@ -114,7 +114,7 @@ impl Tab {
         self.press(text.chars())
     }
 
-    /// Keeps a picture of what can be seen.
+    /// Saves a screenshot of the viewport to `file`.
     pub(crate) fn screenshot(&self, file: &Path) -> Result<()> {
         let picture = self.session.screenshot().context("no picture")?;
         std::fs::write(file, picture).with_context(|| format!("cannot write {}", file.display()))
@@ -127,8 +127,8 @@ impl Tab {
         Ok(())
     }
 
-    /// One of the browser's own counters. Durations are in seconds of the page's thread on a processor, so that a busy
-    /// machine adds nothing.
+    /// Reads one of Chromium's performance metrics. Durations are CPU seconds of the page's thread, so a busy machine
+    /// does not inflate them.
     pub(crate) fn metric(&self, name: &str) -> Result<f64> {
         self.devtools("Performance.enable", &json!({"timeDomain": "threadTicks"}))?;
         let answer = self.devtools("Performance.getMetrics", &json!({}))?;

@@ -1,4 +1,4 @@
-//! What is put into each page before its own script: it notes what goes wrong, and what frames cost.
+//! A script injected into each page before the page's own, which records errors and the cost of frames.
 
 pub(crate) const WATCH: &str = r#"
 window.watched = { wrong: [], frames: [], ran: 0 };
@@ -13,7 +13,7 @@ window.requestAnimationFrame = (draw) => next((now) => {
 });
 "#;
 
-/// Gives the texts whose contrast with what is behind them is below what WCAG asks for at level AA.
+/// A script that returns the texts whose contrast with their background is below WCAG level AA.
 pub(crate) const POOR_CONTRAST: &str = r#"
 const probe = document.createElement("canvas").getContext("2d", { willReadFrequently: true });
 const channels = (colour, behind) => {

@@ -1,4 +1,4 @@
-//! The WebDriver protocol, as far as it is needed: JSON over HTTP (W3C WebDriver, and the driver's way to DevTools).
+//! A minimal WebDriver client: JSON over HTTP, with chromedriver's extension for DevTools.
 
 use std::process::Command;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::requirements::Chromium;
 
 /// How long one command may take, a browser's start included.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
-/// The name of an element's reference, fixed by the standard.
+/// The JSON key of an element reference, fixed by the WebDriver standard.
 const ELEMENT: &str = "element-6066-11e4-a52e-4f735466cecf";
 
 /// The running driver.
@@ -29,11 +29,11 @@ impl Driver {
         let process = Running::start(Command::new(&chromium.driver).arg("--port=0"), "successfully")
             .with_context(|| format!("{} does not run", chromium.driver.display()))?;
         let port = process.ready().rsplit(' ').next().map(|word| word.trim_end_matches('.'));
-        let url = format!("http://127.0.0.1:{}", port.context("the driver tells no port")?);
+        let url = format!("http://127.0.0.1:{}", port.context("the driver printed no port")?);
         Ok(Driver { url, program: chromium.browser.display().to_string(), _process: process })
     }
 
-    /// A browser of its own, with an empty profile and these arguments more.
+    /// Starts a browser with an empty profile and the extra command-line `arguments`.
     pub(crate) fn session(&self, arguments: &[String]) -> Result<Session> {
         const USUAL: [&str; 9] = [
             "--headless",
@@ -51,12 +51,12 @@ impl Driver {
         let url = format!("{}/session", self.url);
         let started = command("POST", &url, &json!({"capabilities": {"alwaysMatch": options}}));
         let started = started.context("Chromium does not start")?;
-        let id = started["sessionId"].as_str().context("the driver tells no session")?;
+        let id = started["sessionId"].as_str().context("the driver returned no session id")?;
         Ok(Session { url: format!("{url}/{id}") })
     }
 }
 
-/// A running browser. Dropping it ends it.
+/// A running browser, closed on drop.
 pub(crate) struct Session {
     url: String,
 }
@@ -66,7 +66,7 @@ impl Session {
         self.post("url", &json!({"url": url})).map(drop)
     }
 
-    /// Runs the body of a function in the page, and gives what it returns.
+    /// Runs `script` in the page as a function body and returns its result.
     pub(crate) fn execute(&self, script: &str) -> Result<Value> {
         self.post("execute/sync", &json!({"script": script, "args": []}))
     }
@@ -74,11 +74,11 @@ impl Session {
     /// Clicks the middle of the first element that this selector names, if nothing covers it.
     pub(crate) fn click(&self, selector: &str) -> Result<()> {
         let found = self.post("element", &json!({"using": "css selector", "value": selector}))?;
-        let element = found[ELEMENT].as_str().context("the driver tells no element")?;
+        let element = found[ELEMENT].as_str().context("the driver returned no element")?;
         self.post(&format!("element/{element}/click"), &json!({})).map(drop)
     }
 
-    /// Presses and releases these keys; those without a character have one of their own in the standard.
+    /// Presses and releases each key. WebDriver assigns private-use characters to keys such as Tab.
     pub(crate) fn press(&self, keys: impl IntoIterator<Item = char>) -> Result<()> {
         let actions =
             keys.into_iter().flat_map(|key| ["keyDown", "keyUp"].map(|kind| json!({"type": kind, "value": key})));
@@ -86,13 +86,13 @@ impl Session {
         self.post("actions", &json!({"actions": [keyboard]})).map(drop)
     }
 
-    /// What can be seen, as PNG.
+    /// Returns a PNG screenshot of the viewport.
     pub(crate) fn screenshot(&self) -> Result<Vec<u8>> {
         let picture = command("GET", &format!("{}/screenshot", self.url), &Value::Null)?;
         BASE64_STANDARD.decode(picture.as_str().context("no picture")?).context("no base64")
     }
 
-    /// A call of the DevTools protocol.
+    /// Sends a DevTools protocol command.
     pub(crate) fn devtools(&self, name: &str, parameters: &Value) -> Result<Value> {
         self.post("goog/cdp/execute", &json!({"cmd": name, "params": parameters}))
     }
@@ -104,7 +104,7 @@ impl Session {
 
 impl Drop for Session {
     fn drop(&mut self) {
-        // Where this fails the browser ends with its driver.
+        // If this request fails, the browser still ends with its driver.
         let _ = command("DELETE", &self.url, &Value::Null);
     }
 }

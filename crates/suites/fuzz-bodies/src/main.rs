@@ -1,4 +1,4 @@
-//! Unpacks the archives of `fuzz/corpus` for a fuzzer, and packs what it has found.
+//! Unpacks the archives in `fuzz/corpus` for a fuzzer, and packs the fuzzer's findings.
 
 use std::env;
 use std::process::ExitCode;

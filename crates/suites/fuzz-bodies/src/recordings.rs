@@ -1,4 +1,4 @@
-//! Recordings to begin with, and the second opinion on how they are framed.
+//! Seed recordings, and an independent implementation of the recording file's framing.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
@@ -18,19 +18,19 @@ use crate::conversation;
 const MAGIC: &[u8] = b"TIDINGS\n";
 const HEADER_LEN: usize = 16;
 
-/// The records in `data` with the beginning, lengths and checksums that they would have to have.
+/// Returns the records in `data` with a correct file header, lengths and checksums.
 #[must_use]
 pub fn repaired(data: &[u8]) -> Vec<u8> {
     framed(payloads(data))
 }
 
-/// The node's state that a recording begins with.
+/// Returns the encoded node state that a recording begins with.
 #[must_use]
 pub fn state(data: &[u8]) -> &[u8] {
     payloads(data).next().unwrap_or_default()
 }
 
-/// The recording with another state at its beginning.
+/// Returns the recording with its initial state replaced by `state`.
 #[must_use]
 pub fn with_state(data: &[u8], state: &[u8]) -> Vec<u8> {
     framed(std::iter::once(state).chain(payloads(data).skip(1)))
@@ -66,7 +66,7 @@ fn records(data: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// A name and a recording each.
+/// Returns the named seed recordings.
 pub(crate) fn seeds() -> Vec<(&'static str, Vec<u8>)> {
     let mut recorder = node();
     let mut begun = begin(&mut recorder);
@@ -106,7 +106,7 @@ fn id(name: &str) -> NodeId {
     NodeId::new(name, 1, Address::new(name, 7_000))
 }
 
-/// Hands the node some of everything: two peers, of which one falls silent, connections that time out, and its user's
+/// Feeds the recorded node every kind of input: peers that answer or fall silent, connections that time out, and user
 /// commands.
 fn live(recorder: &mut Recorder) {
     let from = IpAddr::V4(Ipv4Addr::LOCALHOST);
@@ -134,7 +134,7 @@ fn live(recorder: &mut Recorder) {
             recorder.handle_packet(now, via, &packet(Message::Ack { delta: delta("b", second + 2) }), peer);
             recorder.handle_closed(now, exchange, Outcome::Done);
         }
-        // Another peer connects and says nothing, until it is cut off.
+        // Another peer connects and sends nothing until it times out.
         recorder.accept(now, from);
         command(recorder, second, now);
     }

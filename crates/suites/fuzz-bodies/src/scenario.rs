@@ -1,16 +1,16 @@
-//! The simulator's scenarios.
+//! Fuzzes the simulator's scenario files.
 
 use tidings_core::{Dialect, Instant, Node};
 use tidings_sim::{Scenario, swarm};
 
-/// So many configs of a scenario are tried.
+/// How many of a scenario's node configurations are checked.
 const NODES: usize = 4;
 
-/// A scenario reads back as it is written, and its nodes can start if it is valid.
+/// Parses `data` as a scenario in TOML.
 ///
 /// # Panics
 ///
-/// When that does not hold.
+/// Panics if a valid scenario changes in a round trip, or its nodes cannot start.
 pub fn scenario(data: &[u8]) {
     let Ok(text) = str::from_utf8(data) else { return };
     let Ok(scenario) = toml::from_str::<Scenario>(text) else { return };
@@ -25,7 +25,7 @@ pub fn scenario(data: &[u8]) {
     }
 }
 
-/// Seeds: scenarios of the swarm, which have every kind of fault between them.
+/// Returns seed inputs: swarm scenarios that together have every kind of fault.
 pub(crate) fn seeds() -> Vec<(&'static str, Vec<u8>)> {
     let seeds = [("swarm_0", 0), ("swarm_1", 1), ("swarm_3", 3), ("swarm_5", 5), ("swarm_6", 6), ("swarm_24", 24)];
     let text = |seed| {

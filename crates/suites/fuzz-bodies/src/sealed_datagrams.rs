@@ -1,6 +1,6 @@
-//! A running node with a key, and datagrams from somebody who has only recorded its traffic.
+//! Fuzzes a running node that has a key, with datagrams from an attacker who has only recorded its traffic.
 //!
-//! What a holder of the key can send is the subject of the target `datagrams`.
+//! The target `datagrams` covers what a holder of the key can send.
 
 use std::future::poll_fn;
 use std::net::SocketAddr;
@@ -15,14 +15,14 @@ use tidings_sim::runtime::{Builder, Cluster, Runtime, Sim, Simulated};
 use crate::secret_file::{KEY, OTHER_KEY, SecretFile};
 
 const LIMIT: Duration = Duration::from_secs(600);
-/// For a datagram to arrive, and its answer.
+/// Enough time for a datagram and its answer to arrive.
 const ROUND_TRIP: Duration = Duration::from_millis(100);
-/// The most that UDP carries.
+/// The largest UDP payload.
 const MOST_BYTES: usize = 65_507;
 const SENDER: &str = "127.0.0.1:7001";
 const RECEIVER: &str = "127.0.0.1:7002";
 
-/// A datagram that a member sent to the receiver.
+/// A genuine encrypted datagram from a member to the receiver.
 static GENUINE: LazyLock<Vec<u8>> = LazyLock::new(|| {
     let file = SecretFile::new(KEY.as_bytes());
     Sim::new(1).block_on(LIMIT, async move {
@@ -34,15 +34,14 @@ static GENUINE: LazyLock<Vec<u8>> = LazyLock::new(|| {
     })
 });
 
-/// Only an unaltered datagram under an accepted key reaches the core, unless the node accepts plaintext. Any other is
-/// counted and not answered.
+/// Checks that only an unaltered datagram under an accepted key reaches the core, unless the node accepts plaintext.
 ///
-/// The first byte chooses the node's keys. The rest is sent as it is, then as a mask over a genuine datagram, then as the
-/// end of one. A genuine one is also cut to the length of the rest.
+/// The first byte selects the node's keys. The rest is sent as it is, as an XOR mask over a genuine datagram, and
+/// appended to one. A genuine datagram is also truncated to the length of the rest.
 ///
 /// # Panics
 ///
-/// When that does not hold.
+/// Panics if any other datagram is accepted, answered, or not counted as refused.
 pub fn sealed_datagrams(data: &[u8]) {
     let Some((&choice, bytes)) = data.split_first() else { return };
     let keys = [&[KEY][..], &[OTHER_KEY, KEY], &[OTHER_KEY], &[KEY, "plaintext"]][usize::from(choice % 4)];
@@ -58,7 +57,7 @@ pub fn sealed_datagrams(data: &[u8]) {
         let socket = Simulated::bind_datagrams(address(SENDER)).await.expect("a free port");
         let (mut taken, mut refused) = (0, 0);
         for datagram in datagrams.iter().filter(|datagram| datagram.len() <= MOST_BYTES) {
-            socket.send(datagram, address(RECEIVER)).expect("it is sent");
+            socket.send(datagram, address(RECEIVER)).expect("the datagram is sent");
             Simulated::sleep(ROUND_TRIP).await;
             let answer = poll_once(receive(&*socket)).await;
             if keys.contains(&"plaintext") || (keys.contains(&KEY) && datagram == genuine) {

@@ -9,7 +9,7 @@ use std::{env, process};
 pub(crate) const KEY: &str = "1f0e1d0c1b0a190817061504130211000f0e0d0c0b0a09080706050403020100";
 pub(crate) const OTHER_KEY: &str = "a3d5f7092b4d6f8193b5d7f91b3d5f7193b5d7f91b3d5f7193b5d7f91b3d5f71";
 
-/// Only its owner can read it. It is removed when this is dropped.
+/// A temporary file that only its owner can read, deleted on drop.
 pub(crate) struct SecretFile(PathBuf);
 
 impl SecretFile {

@@ -1,4 +1,4 @@
-//! Where fuzzing starts: inputs of every shape. They are made anew each time, and are in no archive.
+//! The seed inputs that fuzzing starts from. They are generated on each run and are in no archive.
 
 use std::sync::{Arc, LazyLock};
 
@@ -18,7 +18,7 @@ pub fn of(target: &str) -> Inputs {
     seeds.map(|(_, name, input)| ((*name).to_owned(), input.clone())).collect()
 }
 
-/// Every seed: its target, its name, its content.
+/// Every seed, as its target, name and content.
 static ALL: LazyLock<Vec<(&str, &str, Vec<u8>)>> = LazyLock::new(all);
 
 fn all() -> Vec<(&'static str, &'static str, Vec<u8>)> {
@@ -44,7 +44,7 @@ pub(crate) fn packets_of_both() -> Vec<(&'static str, Vec<u8>)> {
     packets().into_iter().chain(messages().into_iter().map(named)).collect()
 }
 
-/// What people and browsers write.
+/// Returns the text seeds for the agent's targets: settings files, HTTP requests and event streams.
 fn texts() -> Vec<(&'static str, &'static str, &'static [u8])> {
     vec![
         (
@@ -224,7 +224,7 @@ fn messages() -> Vec<(&'static str, Vec<u8>)> {
         ("joining", packet(Message { cursor: Some(NodeHash(0)), ..plain() })),
         ("messages", packet(Message { messages, ..plain() })),
         ("receipt", packet(Message { kind: Kind::Answer, receipt: Some(receipt), broadcasts, ..plain() })),
-        // Protobuf merges the second half into the first: a receipt with refusal 38, which nobody knows.
+        // Protobuf merges the appended bytes into the packet: a receipt with the unknown refusal code 38.
         ("unknown_refusal", [packet(plain()), vec![0xf2, 0x06, 5, 0xda, 0x01, 2, 0x10, 38]].concat()),
         ("later_revision", packet(Message { revision: 9, lowest_revision: 8, ..plain() })),
         ("empty", vec![]),
@@ -276,7 +276,7 @@ fn marked_entry(name: &str) -> NodeDigest {
     }
 }
 
-/// With the statuses in turn.
+/// Builds a delta with one key-value per version, cycling through the value statuses.
 fn node_delta(name: &str, versions: &[u64]) -> NodeDelta {
     let statuses = [ValueStatus::Set, ValueStatus::Deleted, ValueStatus::DeleteAfterTtl];
     let key_value = |(version, status): (&u64, &ValueStatus)| KeyValueUpdate {

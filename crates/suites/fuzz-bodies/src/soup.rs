@@ -1,14 +1,14 @@
-//! Messages that no writer writes: any fields of any type, in any order, any of them twice.
+//! Generates protobuf messages that no encoder would write: any fields of any type, in any order, possibly repeated.
 //!
-//! What differs between two readers is in such messages. Bytes taken as they are seldom get there, because a change of one
-//! length makes them no protobuf at all.
+//! Two decoders differ on such messages. Raw fuzzer bytes seldom get that far, because changing one length makes them
+//! invalid protobuf.
 
 use prost::Message;
 use prost::encoding::encode_varint;
 
 use crate::generated::{AddressPb, NodeIdPb};
 
-/// So deep messages lie in each other in the schema.
+/// The deepest nesting of messages in the schema.
 const MAX_DEPTH: usize = 7;
 
 /// The numbers of the schema's fields.
@@ -17,8 +17,8 @@ const TAGS: [u8; 35] = [
     102, 103, 104, 105, 110,
 ];
 
-/// The message that `data` describes: two bytes say which field comes next and of what kind it is, and those behind them
-/// what is in it.
+/// Builds a protobuf message from `data`: two bytes select the next field and its type, and the following bytes give
+/// its content.
 pub(crate) fn soup(data: &[u8]) -> Vec<u8> {
     let mut open: Vec<(u8, Vec<u8>)> = vec![(0, Vec::new())];
     let mut rest = data;
@@ -38,7 +38,7 @@ pub(crate) fn soup(data: &[u8]) -> Vec<u8> {
             3 => bytes(message, tag, take(&mut rest, argument)),
             4 => bytes(message, tag, &vec![tag; 32 * argument]),
             5 if depth < MAX_DEPTH => open.push((tag, Vec::new())),
-            // Chance would take long to write one.
+            // Insert a valid node id, which random bytes would rarely form.
             6 => bytes(message, tag, &node_id(argument)),
             _ => close(&mut open),
         }

@@ -1,4 +1,4 @@
-//! The corpus of every fuzz target is replayed, on stable Rust.
+//! Replays the corpus of every fuzz target on stable Rust.
 
 use std::fs;
 use std::panic;
@@ -10,7 +10,7 @@ use tidings_core::record;
 use tidings_fuzz_bodies::corpus::{self, Inputs};
 use tidings_fuzz_bodies::{TARGETS, against_prost, dearest_packet, packet_decode, recordings, seeds};
 
-/// More would make every clone slow.
+/// The size limit for the whole corpus. More would slow down every clone.
 const MOST_BYTES: usize = 5 << 20;
 
 #[test]
@@ -47,7 +47,7 @@ fn dearest_packet_gets_behind_the_decoder() {
     assert!(work("short_synack").is_some_and(|work| work.visited > 0), "{:?}", work("short_synack"));
 }
 
-/// Random bytes describe messages well enough to do without a search.
+/// Random bytes generate messages varied enough that this test needs no fuzzer.
 #[test]
 fn our_reader_takes_from_any_fields_what_prosts_takes() {
     let mut rng = ChaCha8Rng::seed_from_u64(1);
@@ -58,7 +58,7 @@ fn our_reader_takes_from_any_fields_what_prosts_takes() {
     }
 }
 
-/// Sets each number in turn, which a fuzzer does only by chance.
+/// Sets each number of a recorded state to its maximum in turn, which a fuzzer would do only by chance.
 #[test]
 fn no_number_in_a_recorded_state_is_too_high_to_play() {
     const HIGHEST: [&[u8]; 2] = [b"\xff\xff\xff\xff\x0f", b"\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01"];
@@ -82,16 +82,16 @@ fn no_number_in_a_recorded_state_is_too_high_to_play() {
 fn recordings_are_framed_as_is_written() {
     for name in ["from_its_start", "from_later_on"] {
         let input = seed("recording", name);
-        assert_eq!(recordings::repaired(&input), input, "{name}: nothing is to be put right");
+        assert_eq!(recordings::repaired(&input), input, "{name}: a valid recording needs no repair");
         let mut wrong = input.clone();
         wrong[20] ^= 1;
-        assert_eq!(recordings::repaired(&wrong), input, "{name}: the checksum is");
+        assert_eq!(recordings::repaired(&wrong), input, "{name}: the checksum is repaired");
         let replayed = record::replay(&input).expect("the seed can be played");
         assert!(replayed.steps > 50, "{name}: {}", replayed.steps);
     }
 }
 
-/// Gives how many bytes there are.
+/// Runs `body` on every input and returns their total size in bytes.
 fn replay(place: &str, inputs: &Inputs, body: fn(&[u8])) -> usize {
     let mut bytes = 0;
     for (name, input) in inputs {

@@ -1,4 +1,4 @@
-//! Real agents on loopback.
+//! Starts real agents on loopback.
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
@@ -8,10 +8,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 
-/// Generous: what passes never waits for it.
+/// The deadline of every wait. It is generous; a passing run never waits it out.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 
-/// A process that ends with its handle.
+/// A child process, killed on drop.
 pub(crate) struct Running(pub(crate) Child);
 
 impl Drop for Running {
@@ -21,7 +21,7 @@ impl Drop for Running {
     }
 }
 
-/// An agent, where others dial it, and where it serves HTTP.
+/// Starts an agent and returns its process, its gossip address and its HTTP address.
 pub(crate) fn agent(program: &Path, name: &str, more: &[&str]) -> Result<(Running, String, String)> {
     let own =
         ["agent", "--name", name, "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--gossip-interval", "200ms"];
@@ -33,17 +33,17 @@ pub(crate) fn agent(program: &Path, name: &str, more: &[&str]) -> Result<(Runnin
     BufReader::new(running.0.stdout.take().context("no output")?).read_line(&mut ready)?;
     let field = |name: &str| {
         let found = ready.split_whitespace().find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='));
-        found.map(str::to_string).with_context(|| format!("the agent did not say its {name}: {ready:?}"))
+        found.map(str::to_string).with_context(|| format!("the agent's ready line has no {name}: {ready:?}"))
     };
     let (gossip, http) = (field("address")?, field("http")?);
     Ok((running, gossip, http))
 }
 
-/// Asks again and again, for a time.
+/// Polls `ask` until it returns true, and fails after `DEADLINE`.
 pub(crate) fn eventually(what: &str, mut ask: impl FnMut() -> Result<bool>) -> Result<()> {
     let deadline = Instant::now() + DEADLINE;
     while !ask()? {
-        ensure!(Instant::now() < deadline, "waited {DEADLINE:?} in vain for {what}");
+        ensure!(Instant::now() < deadline, "timed out after {DEADLINE:?} waiting for {what}");
         thread::sleep(Duration::from_millis(200));
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! The commands for certificates, as they are written.
+//! Tests the manual's commands for creating certificates, exactly as written.
 
 use std::fs;
 use std::path::Path;
@@ -9,18 +9,15 @@ use tidings_operations::read;
 
 use crate::agent::{agent, eventually};
 
-/// Has `sh` run them in `folder`, and two agents speak TLS with what they make. The unit's command to reload fails where one of
-/// them is to take a certificate that peers refuse.
+/// Runs the manual's certificate commands in `folder`, and checks that two agents form a TLS cluster with the result.
+/// Also checks that the unit's reload command refuses a certificate that peers would reject.
 pub(crate) fn check(program: &Path, folder: &Path) -> Result<()> {
     let page = read("../operations.md")?;
     let section = page.split("\n## Certificates\n").nth(1).context("operations.md has no section Certificates")?;
     let is_run = |block: &&str| block.starts_with("    ") && block.contains("openssl");
     let blocks: Vec<String> = section.split("\n\n").filter(is_run).map(str::to_owned).collect();
     let [authority, node, ..] = &blocks[..] else { anyhow::bail!("the section has no commands any more") };
-    ensure!(
-        node.contains("name=node1.example\n"),
-        "the commands are for another node; then this check is to replace that"
-    );
+    ensure!(node.contains("name=node1.example\n"), "the commands no longer name node1.example; update this check");
     let second = node.replace("node1.example", "node2.example");
     let script = [authority.as_str(), node, &second].join("\n");
     crate::tool::run(Command::new("sh").args(["-euc", &script]).current_dir(folder), "openssl")?;
@@ -35,7 +32,7 @@ pub(crate) fn check(program: &Path, folder: &Path) -> Result<()> {
     let (_one, gossip, _) = start("node1.example", &[])?;
     let seed = ["--seed", &gossip, "--tls-default-server-name", "node1.example"];
     let (_two, _, http) = start("node2.example", &seed)?;
-    eventually("the two as one cluster", || {
+    eventually("the two agents to form a cluster", || {
         let metrics = ureq::get(format!("http://{http}/metrics")).call()?.body_mut().read_to_string()?;
         Ok(metrics.contains("tidings_members{state=\"live\"} 2\n"))
     })?;
@@ -57,7 +54,7 @@ pub(crate) fn check(program: &Path, folder: &Path) -> Result<()> {
     let (is_done, said) = reload()?;
     ensure!(
         !is_done && said.contains("CA:TRUE"),
-        "an authority's certificate is taken, or refused without a reason: {said}"
+        "an authority's certificate was accepted, or refused without a reason: {said}"
     );
     Ok(())
 }

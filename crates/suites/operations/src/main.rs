@@ -1,7 +1,8 @@
-//! Checks of `docs/operations` that need programs of others: OpenSSL's, systemd's, and Prometheus'.
+//! Checks of `docs/operations` that need external programs: OpenSSL, systemd and Prometheus.
 //!
-//! `tidings-operations run` makes certificates with the commands of the page, has systemd look at the unit, promtool play the cases of the alerts, and a real Prometheus
-//! scrape real agents, which then has an answer to every question of the dashboard. See this crate's README.md.
+//! `tidings-operations run` creates certificates with the manual's commands, verifies the unit with systemd, runs the
+//! alert tests with promtool, and has a real Prometheus scrape real agents and answer every query of the dashboard. See
+//! this crate's README.md.
 
 mod agent;
 mod certificates;
@@ -16,7 +17,7 @@ use std::process::ExitCode;
 use anyhow::{Result, ensure};
 use clap::{Parser, Subcommand};
 
-/// Checks what docs/operations holds with systemd and Prometheus.
+/// Checks the files in docs/operations with systemd and Prometheus.
 #[derive(Debug, Parser)]
 #[command(version, about)]
 struct Cli {
@@ -26,9 +27,9 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run all checks; fails where one cannot be run.
+    /// Run all checks; fails if one cannot be run.
     Run {
-        /// The tidings binary; without it, the one beside this program.
+        /// The tidings binary [default: the one beside this program].
         #[arg(long, value_name = "FILE")]
         program: Option<PathBuf>,
     },
@@ -58,11 +59,11 @@ fn run(program: Option<PathBuf>) -> Result<()> {
     let program = program.canonicalize()?;
     let folder = tempfile::tempdir()?;
     certificates::check(&program, folder.path())?;
-    passed("the commands for certificates work as they are written, and two agents speak TLS with what they make")?;
+    passed("the certificate commands work as written, and two agents speak TLS with the result")?;
     systemd::check(&program, folder.path())?;
-    passed("systemd takes the unit, and finds it shut tight")?;
+    passed("systemd accepts the unit and rates it as hardened")?;
     prometheus::check_files()?;
-    passed("promtool takes the rules and the configuration; each alert fires when it should, and only then")?;
+    passed("promtool accepts the rules and the configuration; each alert fires when it should, and only then")?;
     prometheus::scrape(&program, folder.path())?;
     passed("a Prometheus that scrapes two agents has an answer for each panel, and evaluates each rule")
 }

@@ -14,7 +14,7 @@ use crate::agent::{DEADLINE, Running, agent, eventually};
 const PACKAGE: &str = "prometheus";
 const TOKEN: &str = "a-token-for-these-checks";
 
-/// What promtool says of the files as they are.
+/// Checks the alert rules, their tests and the scrape configuration with promtool.
 pub(crate) fn check_files() -> Result<()> {
     let promtool = |words: &[&str], file: &str| {
         let folder = path("");
@@ -22,16 +22,16 @@ pub(crate) fn check_files() -> Result<()> {
     };
     promtool(&["check", "rules"], "alerts.yaml")?;
     promtool(&["test", "rules"], "alerts-test.yaml")?;
-    // The token's file is on no other machine.
+    // Check only the syntax, since the configured token file does not exist here.
     promtool(&["check", "config", "--syntax-only"], "prometheus.yaml")?;
     Ok(())
 }
 
-/// Has Prometheus scrape two agents, asks it all that the dashboard asks, and kills one.
+/// Has Prometheus scrape two agents, runs every query of the dashboard, then kills one agent and waits for the alert.
 pub(crate) fn scrape(program: &Path, folder: &Path) -> Result<()> {
     let token = folder.join("token");
     fs::write(&token, TOKEN)?;
-    let token_file = ["--http-token-file", token.to_str().context("a folder with another name")?];
+    let token_file = ["--http-token-file", token.to_str().context("the temporary folder's path is not UTF-8")?];
     let (_one, gossip, http) = agent(program, "one", &token_file)?;
     let (two, _, other_http) = agent(program, "two", &[&token_file[..], &["--seed", &gossip]].concat())?;
     check_metrics(folder, &http)?;
@@ -48,7 +48,7 @@ pub(crate) fn scrape(program: &Path, folder: &Path) -> Result<()> {
         eventually(&format!("an answer to {expr}"), || Ok(!query(&url, &expr)?.is_empty()))?;
         asked += 1;
     }
-    ensure!(asked > 20, "the dashboard asks {asked} questions only");
+    ensure!(asked > 20, "the dashboard has only {asked} queries");
 
     eventually("each rule evaluated", || {
         let rules = get(&url, "/api/v1/rules", &[])?;
@@ -66,18 +66,19 @@ pub(crate) fn scrape(program: &Path, folder: &Path) -> Result<()> {
     })
 }
 
-/// What promtool says of an agent's metrics, which it reads in the older format.
+/// Lints an agent's metrics with promtool, which reads the classic Prometheus text format.
 fn check_metrics(folder: &Path, agent: &str) -> Result<()> {
     let request = ureq::get(format!("http://{agent}/metrics")).header("accept", "text/plain");
     let text = request.header("authorization", format!("Bearer {TOKEN}")).call()?.body_mut().read_to_string()?;
     let file = folder.join("metrics.txt");
     fs::write(&file, text)?;
     let said = crate::tool::run(Command::new("promtool").args(["check", "metrics"]).stdin(File::open(file)?), PACKAGE)?;
-    ensure!(said.trim().is_empty(), "promtool says of the metrics:\n{said}");
+    ensure!(said.trim().is_empty(), "promtool complains about the metrics:\n{said}");
     Ok(())
 }
 
-/// Prometheus with the configuration as it is, but for these agents and every second; and its address.
+/// Starts Prometheus with the documented configuration, changed to scrape `agents` every second. Returns its process
+/// and URL.
 fn start(folder: &Path, token: &Path, agents: &[&str]) -> Result<(Running, String)> {
     let (config, rules) = (folder.join("prometheus.yaml"), folder.join("alerts.yaml"));
     fs::copy(path("alerts.yaml"), rules)?;
@@ -88,11 +89,11 @@ fn start(folder: &Path, token: &Path, agents: &[&str]) -> Result<(Running, Strin
         ("/etc/prometheus/tidings-token", &token.display().to_string()),
         (r#""node1.example:8000", "node2.example:8000", "node3.example:8000""#, &targets),
     ] {
-        ensure!(text.contains(from), "prometheus.yaml has no {from} any more; then this check is to replace another");
+        ensure!(text.contains(from), "prometheus.yaml no longer contains {from}; update this check");
         text = text.replace(from, to);
     }
     fs::write(&config, text)?;
-    // Somebody else may take it meanwhile; then Prometheus does not start, and says so in its log.
+    // If another process takes the port first, Prometheus fails to start and logs why.
     let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port();
     let log = folder.join("prometheus.log");
     let child = Command::new("prometheus")
@@ -103,7 +104,7 @@ fn start(folder: &Path, token: &Path, agents: &[&str]) -> Result<(Running, Strin
         .stdout(Stdio::null())
         .stderr(File::create(&log)?)
         .spawn()
-        .with_context(|| format!("cannot run prometheus; 'apt-get install {PACKAGE}' has it, on Debian"))?;
+        .with_context(|| format!("cannot run prometheus; on Debian, install it with 'apt-get install {PACKAGE}'"))?;
     let mut running = Running(child);
     let url = format!("http://127.0.0.1:{port}");
     let ready = || {
@@ -116,7 +117,7 @@ fn start(folder: &Path, token: &Path, agents: &[&str]) -> Result<(Running, Strin
     Ok((running, url))
 }
 
-/// The samples that a question has for an answer.
+/// Runs a PromQL query and returns its samples.
 fn query(url: &str, expr: &str) -> Result<Vec<Value>> {
     let data = get(url, "/api/v1/query", &[("query", expr)])?;
     data["result"].as_array().cloned().with_context(|| format!("no samples in {data}"))
@@ -126,6 +127,6 @@ fn get(url: &str, path: &str, query: &[(&str, &str)]) -> Result<Value> {
     let client = ureq::Agent::config_builder().http_status_as_error(false).timeout_global(Some(DEADLINE)).build();
     let request = ureq::Agent::from(client).get(format!("{url}{path}")).query_pairs(query.iter().copied());
     let answer: Value = serde_json::from_str(&request.call()?.body_mut().read_to_string()?)?;
-    ensure!(answer["status"] == "success", "Prometheus says of {path} {query:?}: {answer}");
+    ensure!(answer["status"] == "success", "Prometheus answered {path} {query:?} with: {answer}");
     Ok(answer["data"].clone())
 }

@@ -1,4 +1,4 @@
-//! The form of the alert rules and the dashboard. `tidings-operations run` has Prometheus evaluate them.
+//! Checks the structure of the alert rules and the dashboard. `tidings-operations run` has Prometheus evaluate them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -50,7 +50,7 @@ fn every_alert_says_why_and_what_to_do() {
     let names: BTreeSet<&str> = alerts.iter().map(|alert| alert.alert.as_str()).collect();
     assert!(names.len() == alerts.len() && names.len() >= 10, "{names:?}");
     for Alert { alert, expr, lasting, labels, annotations } in &alerts {
-        assert!(expr.contains("job=\"tidings\""), "{alert} takes the metrics of any job");
+        assert!(expr.contains("job=\"tidings\""), "{alert} is not limited to the job tidings");
         let unit = lasting.as_deref().map(|lasting| lasting.trim_start_matches(|c: char| c.is_ascii_digit()));
         assert!(unit.is_none_or(|unit| unit == "m"), "{alert}: {lasting:?}");
         assert!(
@@ -63,7 +63,7 @@ fn every_alert_says_why_and_what_to_do() {
     }
 }
 
-/// `promtool test rules` plays them; here: that none is left out.
+/// `promtool test rules` runs the cases; this test checks only that none is missing.
 #[test]
 fn every_alert_has_a_case_for_it_and_one_against_it() {
     let cases: Value = serde_norway::from_str(&read("alerts-test.yaml").expect("the cases")).expect("YAML");
@@ -94,7 +94,7 @@ fn every_panel_asks_for_the_chosen_agents_and_is_explained() {
     let mut ids = BTreeSet::new();
     for panel in panels() {
         let title = panel["title"].as_str().expect("a title").to_string();
-        assert!(ids.insert(panel["id"].as_u64()), "{title}: its id is another one's");
+        assert!(ids.insert(panel["id"].as_u64()), "{title}: duplicate panel id");
         if panel["type"] == "row" {
             continue;
         }
@@ -126,7 +126,7 @@ fn panels_lie_beside_each_other_within_the_width() {
         for other in &panels[..n] {
             let [ox, oy, ow, oh] = place(other);
             let apart = x >= ox + ow || ox >= x + w || y >= oy + oh || oy >= y + h;
-            assert!(apart, "{} lies upon {}", panel["title"], other["title"]);
+            assert!(apart, "{} overlaps {}", panel["title"], other["title"]);
         }
     }
 }

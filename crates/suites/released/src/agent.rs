@@ -1,4 +1,4 @@
-//! One agent, its HTTP API, and what must not have happened to it.
+//! Runs one agent, calls its HTTP API, and checks its counters for trouble.
 
 use std::collections::BTreeMap;
 use std::process::Command;
@@ -10,12 +10,12 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tidings_harness::{Program, Running};
 
-/// How long an agent may take to answer, and to leave. Generous: what passes never waits for it.
+/// How long an agent may take to answer or to leave. It is generous; a passing run never waits it out.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// The exit code of an agent whose goodbye has reached too few.
+/// The exit code of an agent whose farewell reached too few members.
 const TOO_FEW_TOLD: i32 = 3;
 const ACCEPT: &str = "application/openmetrics-text, application/json";
-/// Counters that stay 0 where all understand each other.
+/// Counters that stay at 0 as long as all agents understand each other.
 const TROUBLE: [&str; 8] = [
     "/events/died",
     "/events/conflicts",
@@ -33,14 +33,14 @@ pub(crate) type Keys = BTreeMap<String, String>;
 /// An agent's counters since its start.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Datagrams {
-    /// Exchanges that it has opened, in datagrams or not.
+    /// The exchanges that the agent has opened, by datagram or connection.
     pub(crate) exchanges: u64,
     pub(crate) sent: u64,
-    /// Questions that it had to repeat over a connection.
+    /// The datagrams that got no answer and were repeated over a connection.
     pub(crate) unanswered: u64,
 }
 
-/// A running agent. Dropping it kills it.
+/// A running agent, killed on drop.
 #[derive(Debug)]
 pub(crate) struct Agent {
     process: Running,
@@ -48,7 +48,7 @@ pub(crate) struct Agent {
 }
 
 impl Agent {
-    /// Starts it with these flags beside those for HTTP.
+    /// Starts an agent with `flags` and an HTTP API on a free port.
     pub(crate) fn start(program: &Program, flags: &[String]) -> Result<Agent> {
         let mut command = Command::new(program.path());
         command.args(["agent", "--http", "127.0.0.1:0"]).args(flags);
@@ -58,13 +58,13 @@ impl Agent {
         Ok(Agent { process, http })
     }
 
-    /// Sets a key, or deletes it.
+    /// Sets `key` to `value`, or deletes it if `value` is `None`.
     pub(crate) fn write(&self, key: &str, value: Option<&str>) -> Result<()> {
         let method = if value.is_some() { "PUT" } else { "DELETE" };
         self.call(method, &format!("/v1/keys/{key}"), value.unwrap_or_default()).map(drop)
     }
 
-    /// Has it read its key file.
+    /// Makes the agent reload its key file.
     pub(crate) fn reload(&self) -> Result<()> {
         self.call("POST", "/v1/reload", "").map(drop)
     }
@@ -78,27 +78,27 @@ impl Agent {
             let name = member["name"].as_str().context("a member without a name")?;
             let keys = member["keys"].as_object().context("a member without keys")?;
             let value = |(key, value): (&String, &Value)| Some((key.clone(), value["value"].as_str()?.to_owned()));
-            // The ids of keys are published by the agents themselves.
+            // Skip `cluster.key`, where agents publish their key ids themselves.
             let is_set = |(key, value): &(&String, &Value)| value["status"] == "set" && *key != "cluster.key";
             Ok((name.to_owned(), keys.iter().filter(is_set).filter_map(value).collect()))
         })
         .collect()
     }
 
-    /// Fails if it took anybody for dead, or did not understand somebody.
+    /// Fails if the agent has declared a member dead or rejected a peer's data.
     pub(crate) fn check(&self) -> Result<()> {
         let stats = self.get("/v1/stats")?;
         for counter in TROUBLE {
             let count = stats.pointer(counter).and_then(Value::as_u64).with_context(|| format!("no {counter}"))?;
             ensure!(count == 0, "{counter} is {count}; its log ends with\n  {}", self.last_lines());
         }
-        // Versions without datagrams lack this one.
+        // Versions without datagrams lack this counter.
         let refused = stats["driver"]["datagrams_refused"].as_u64().unwrap_or(0);
-        ensure!(refused == 0, "it has refused {refused} datagrams; its log ends with\n  {}", self.last_lines());
+        ensure!(refused == 0, "the agent has refused {refused} datagrams; its log ends with\n  {}", self.last_lines());
         Ok(())
     }
 
-    /// What has become of its datagrams. `None` if its version has none.
+    /// Returns the agent's datagram counters, or `None` if its version has no datagrams.
     pub(crate) fn datagrams(&self) -> Result<Option<Datagrams>> {
         let stats = self.get("/v1/stats")?;
         let count = |counter: &str| stats.pointer(counter)?.as_u64();
@@ -108,7 +108,7 @@ impl Agent {
         Ok(Some(Datagrams { exchanges, sent, unanswered }))
     }
 
-    /// Its metrics, as OpenMetrics.
+    /// Returns the agent's metrics in the OpenMetrics format.
     pub(crate) fn metrics(&self) -> Result<String> {
         self.call("GET", "/metrics", "")
     }
@@ -117,29 +117,30 @@ impl Agent {
         &self.process
     }
 
-    /// The dialect that it speaks.
+    /// Returns the dialect that the agent currently speaks.
     pub(crate) fn dialect(&self) -> Result<String> {
         Ok(self.get("/v1/stats")?["dialect"].as_str().context("no dialect")?.to_owned())
     }
 
-    /// Has it leave, and waits for its end.
+    /// Makes the agent leave with SIGTERM, and waits for it to exit.
     pub(crate) fn leave(mut self) -> Result<()> {
-        kill_process(Pid::from_child(self.process.child()), Signal::TERM).context("it has ended before")?;
+        kill_process(Pid::from_child(self.process.child()), Signal::TERM).context("the agent has already exited")?;
         let end = Instant::now() + PATIENCE;
         let status = loop {
             if let Some(status) = self.process.ended()? {
                 break status;
             }
-            ensure!(Instant::now() < end, "it goes on {PATIENCE:?} after SIGTERM");
+            ensure!(Instant::now() < end, "the agent is still running {PATIENCE:?} after SIGTERM");
             thread::sleep(Duration::from_millis(20));
         };
-        // On a busy machine, its goodbye may reach too few in time. If that has others take it for dead, they say so.
+        // On a busy machine, the farewell may reach too few members in time. If one then declares the agent dead,
+        // `check` reports that.
         let has_left = status.success() || status.code() == Some(TOO_FEW_TOLD);
-        ensure!(has_left, "it left with {status}; its log ends with\n  {}", self.last_lines());
+        ensure!(has_left, "the agent left with {status}; its log ends with\n  {}", self.last_lines());
         Ok(())
     }
 
-    /// The end of its log.
+    /// Returns the last lines of the agent's log.
     pub(crate) fn last_lines(&self) -> String {
         let log = self.process.log();
         log[log.len().saturating_sub(12)..].join("\n  ")

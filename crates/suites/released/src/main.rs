@@ -1,4 +1,4 @@
-//! Holds this version's programs against the released ones, which it builds from the repository's history. See this
+//! Checks this version's programs against the released ones, which it builds from the repository's history. See this
 //! crate's README.md.
 
 mod agent;
@@ -34,7 +34,7 @@ enum Command {
     },
     /// Replace agents of each release one by one, and go back, in several clusters side by side; and change a cluster's key
     Upgrade {
-        /// Only in this cluster; may be given several times [default: all]
+        /// Run only this cluster; may be repeated [default: all]
         #[arg(long = "cluster", value_name = "NAME", value_parser = PossibleValuesParser::new(upgrade::CLUSTERS.map(|it| it.0)))]
         clusters: Vec<String>,
     },

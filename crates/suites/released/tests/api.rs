@@ -1,4 +1,5 @@
-//! Every line of the released `api.txt` files is still in today's, or `gone.txt` says why its end breaks nothing.
+//! Checks that every line of the released `api.txt` files is still in the current ones, unless `gone.txt` explains why
+//! its removal breaks nothing.
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -6,7 +7,8 @@ use std::fs;
 
 use tidings_harness::{Release, repository};
 
-/// The lines of a crate's listing. Where another crate keeps a type, between its name and the type's, is no business of users.
+/// Returns the lines of a crate's API listing, with module paths stripped from other crates' types, since users never
+/// write those.
 fn lines(listing: &str, crate_name: &str) -> BTreeSet<String> {
     let own = crate_name.replace('-', "_");
     let shorten = |line: &str| {
@@ -30,7 +32,8 @@ fn lines(listing: &str, crate_name: &str) -> BTreeSet<String> {
     listing.lines().map(shorten).collect()
 }
 
-/// What is in a `released` listing and not in `now`, but for what `gone` lists; and what that lists without need.
+/// Lists the lines of `released` that are missing from `now` and not excused by `gone`, and the needless lines of
+/// `gone`.
 fn differences(crate_name: &str, released: &str, now: &str, gone: &str) -> Vec<String> {
     let (released, now) = (lines(released, crate_name), lines(now, crate_name));
     let prefix = format!("{crate_name}: ");
@@ -73,7 +76,7 @@ fn what_is_gone_needs_a_reason_and_what_moved_behind_a_name_does_not() {
     let less = "pub fn a::f() -> tidings_core::Address\n";
     assert_eq!(differences("a", released, less, "").len(), 2, "another type is another function");
     assert_eq!(differences("a", released, less, "a: pub fn a::g()\n").len(), 1);
-    assert_eq!(differences("a", released, moved, "a: pub fn a::g()\n").len(), 1, "it is not gone");
+    assert_eq!(differences("a", released, moved, "a: pub fn a::g()\n").len(), 1, "the line is not gone");
     let (here, there) = ("pub struct tidings_core::a::T\n", "pub struct tidings_core::b::T\n");
     assert_eq!(differences("tidings-core", here, there, "").len(), 1, "a crate's own paths are what users write");
 }

@@ -1,4 +1,5 @@
-//! Recordings of the released formats stay readable. `recordings/FORMAT` has samples, written by a released commit.
+//! Checks that recordings in released formats stay readable. `recordings/FORMAT` has samples written by a released
+//! commit.
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use std::fs;
@@ -42,7 +43,7 @@ fn all_steps_can_be_read_and_the_commit_that_replays_them_is_named() {
     }
 }
 
-/// Otherwise a recording would be taken for what it is not.
+/// If the node state changes shape, the format number must rise, or old recordings would be misread.
 #[test]
 fn a_state_of_another_shape_has_another_format() {
     for (_, path) in samples().into_iter().filter(|(format, _)| *format == FORMAT) {

@@ -9,10 +9,10 @@ use crate::fake::Names;
 use crate::stage::{Stage, until};
 use crate::tab::{DESKTOP, PHONE, Tab};
 
-/// A silence has to last, until it is a death: some rounds, and longer the less is known of the member.
+/// The deadline for a death, which takes some rounds, and longer the less is known of the member.
 const DEATH: Duration = Duration::from_secs(90);
 
-/// The state that the table shows for a member.
+/// Returns a JavaScript expression for the state that the table shows for a member.
 fn state_of(name: &str) -> String {
     format!("document.querySelector('#rows tr[data-name=\"{name}\"]')?.dataset.state")
 }
@@ -29,7 +29,7 @@ fn listening(tab: &Tab) -> Result<()> {
     tab.until("the stream is open", "document.getElementById('link').dataset.link === 'up'").map(drop)
 }
 
-/// Whether the log of events has an entry with this text.
+/// Returns a JavaScript expression for whether the event log has an entry with `text`.
 fn in_log(text: &str) -> String {
     format!("[...document.querySelectorAll('#log li')].some((entry) => entry.textContent.includes({text:?}))")
 }
@@ -43,7 +43,7 @@ pub(super) fn members(stage: &Stage) -> Result<()> {
         "the picture is described",
         "document.getElementById('picture').ariaLabel === '3 members in a picture: 3 live, 0 dead, 0 left'",
     )?;
-    // Half way down there is nothing but lines: from the observed node at the top to both others.
+    // The canvas's middle row crosses only the two lines from the observed node, at the top, to the others.
     tab.until(
         "exchanges are drawn",
         "(() => { const canvas = document.getElementById('picture'); const { width, height } = canvas; \
@@ -53,7 +53,7 @@ pub(super) fn members(stage: &Stage) -> Result<()> {
     )?;
     tab.until("phi is known", "+document.querySelector('#rows tr[data-name=two] [data-of=phi]').textContent >= 0")?;
     tab.until("traffic is drawn", "/L/.test(document.querySelector('#traffic path.sent')?.getAttribute('d'))")?;
-    // This computer's clock is set back. What was drawn before is not in the future.
+    // Set the browser's clock back. Earlier points must not be drawn in the future.
     let drawn = "[...document.querySelector('#traffic path.sent').getAttribute('d').matchAll(/[ML](\\S+)/g)]";
     let before = tab.ask(&format!("Date.now = () => 0; return {drawn}.length"))?;
     let is_inside = "(([, x]) => +x <= document.getElementById('traffic').viewBox.baseVal.width)";
@@ -84,22 +84,25 @@ pub(super) fn keys(stage: &Stage) -> Result<()> {
     tab.write("#set-key", "a/b c")?;
     tab.write("#set-value", "grün ☘")?;
     tab.click("#setter button")?;
-    until("two reads it", || Ok(agents[1].member("one")?["keys"]["a/b c"]["value"] == "grün ☘"))?;
+    until("agent two has the key", || Ok(agents[1].member("one")?["keys"]["a/b c"]["value"] == "grün ☘"))?;
     let row = "document.querySelector('#key-rows tr[data-key=\"a/b c\"]')";
-    tab.until("its row", &format!("{row}?.cells[1].textContent === 'grün ☘'"))?;
+    tab.until("the key's row appears", &format!("{row}?.cells[1].textContent === 'grün ☘'"))?;
 
     tab.write("#set-key", "tidings.mine")?;
     tab.click("#setter button")?;
-    tab.until("why not", "/Not done: .*reserved/.test(document.getElementById('set-answer').textContent)")?;
+    tab.until(
+        "the page explains the refusal",
+        "/Not done: .*reserved/.test(document.getElementById('set-answer').textContent)",
+    )?;
 
     let button = "#key-rows tr[data-key=\"a/b c\"] button";
     tab.click(button)?;
-    tab.until("the question", &format!("{row}.querySelector('button').textContent === 'sure?'"))?;
-    ensure!(agents[0].member("one")?["keys"]["a/b c"].is_object(), "one press deleted it");
+    tab.until("the button asks for confirmation", &format!("{row}.querySelector('button').textContent === 'sure?'"))?;
+    ensure!(agents[0].member("one")?["keys"]["a/b c"].is_object(), "one click deleted the key");
     tab.click(button)?;
-    tab.until("its row is gone", &format!("!{row}"))?;
+    tab.until("the key's row is gone", &format!("!{row}"))?;
     tab.until("the event", &in_log("one deleted a/b c"))?;
-    until("two lost it", || Ok(agents[1].member("one")?["keys"]["a/b c"].is_null()))?;
+    until("agent two no longer has the key", || Ok(agents[1].member("one")?["keys"]["a/b c"].is_null()))?;
     tab.has_nothing_wrong()
 }
 
@@ -111,22 +114,25 @@ pub(super) fn values(stage: &Stage) -> Result<()> {
     }
     let tab = stage.open(&agents[0].page()?, DESKTOP)?;
     all_live(&tab, &["one", "two", "three"])?;
-    tab.holds("nothing is wrong, and nothing says so", "document.getElementById('troubles').hidden")?;
+    tab.holds("the troubles panel is hidden", "document.getElementById('troubles').hidden")?;
     let foot = "document.querySelector('.about').textContent";
-    tab.until("the foot", &format!("/dialect tidings/.test({foot}) && /not encrypted/.test({foot})"))?;
+    tab.until(
+        "the footer shows dialect and encryption",
+        &format!("/dialect tidings/.test({foot}) && /not encrypted/.test({foot})"),
+    )?;
 
     tab.write("#columns", "role, zone")?;
     tab.press(['\u{e007}'])?;
     let cell =
         |key: &str| format!("document.querySelector('#rows tr[data-name=two] [data-of=\"key:{key}\"]')?.textContent");
-    tab.until("its values", &format!("{} === 'db' && {} === 'eu-2'", cell("role"), cell("zone")))?;
+    tab.until("the member's values are shown", &format!("{} === 'db' && {} === 'eu-2'", cell("role"), cell("zone")))?;
     tab.click("th[data-sort='key:role'] button")?;
     tab.until("sorted by a key", "document.querySelector('#rows tr').dataset.name === 'two'")?;
     stage.picture(&tab, "columns")?;
 
     tab.write("#search", "role=web us-")?;
     let names = "[...document.querySelectorAll('#rows tr')].map((row) => row.dataset.name).join()";
-    tab.until("found by its values", &format!("{names} === 'three'"))?;
+    tab.until("the search matches values", &format!("{names} === 'three'"))?;
     tab.go(&format!("{}guide", agents[0].page()?))?;
     tab.until("the guide", "document.querySelector('h2#what-you-see-what-it-means-what-to-do')")?;
     stage.picture(&tab, "guide")?;
@@ -138,7 +144,7 @@ pub(super) fn death(stage: &Stage) -> Result<()> {
     let tab = stage.open(&agents[0].page()?, DESKTOP)?;
     all_live(&tab, &["one", "two", "three"])?;
     listening(&tab)?;
-    // By then the mean interval is short enough for a death within seconds.
+    // After 60 heartbeats, the mean interval is short enough to detect a death within seconds.
     until("a member that is known well", || Ok(agents[0].member("three")?["heartbeat"].as_u64() >= Some(60)))?;
 
     drop(agents.pop().context("three agents")?);
@@ -146,19 +152,25 @@ pub(super) fn death(stage: &Stage) -> Result<()> {
     tab.until("one dead is counted", "document.getElementById('count-dead').textContent === '1'")?;
     let troubles = "document.getElementById('troubles')";
     tab.until(
-        "trouble first",
+        "the troubles panel reports the death",
         &format!("!{troubles}.hidden && /three has been dead for .* s: /.test({troubles}.textContent)"),
     )?;
-    tab.until("the table begins with it", "document.querySelector('#rows tr').dataset.name === 'three'")?;
-    tab.until("the tab says so", "document.title.startsWith('(1 dead) ')")?;
+    tab.until("the dead member is first in the table", "document.querySelector('#rows tr').dataset.name === 'three'")?;
+    tab.until("the title counts the death", "document.title.startsWith('(1 dead) ')")?;
     tab.until("the event", &in_log("three is dead"))?;
-    tab.until("it is announced", "document.getElementById('said').textContent.includes('three is dead')")?;
-    tab.until("the picture says so", "document.getElementById('picture').ariaLabel.includes('2 live, 1 dead')")?;
+    tab.until(
+        "the death is announced to screen readers",
+        "document.getElementById('said').textContent.includes('three is dead')",
+    )?;
+    tab.until(
+        "the picture's label counts the death",
+        "document.getElementById('picture').ariaLabel.includes('2 live, 1 dead')",
+    )?;
     tab.holds("two is live", &format!("{} === 'live'", state_of("two")))?;
     stage.picture(&tab, "a-death")?;
     tab.look(PHONE)?;
     tab.until("the phone's width", "innerWidth === 390")?;
-    tab.until("nothing sticks out", "document.documentElement.scrollWidth <= innerWidth")?;
+    tab.until("the page does not overflow sideways", "document.documentElement.scrollWidth <= innerWidth")?;
     stage.picture(&tab, "a-death-phone")?;
     tab.has_nothing_wrong()
 }
@@ -167,9 +179,9 @@ pub(super) fn split(stage: &Stage) -> Result<()> {
     let agents = stage.cluster(&["one", "two", "three"])?;
     let tab = stage.open(&agents[0].page()?, DESKTOP)?;
     all_live(&tab, &["one", "two", "three"])?;
-    tab.holds("nothing to compare, and nothing says so", "document.getElementById('views').hidden")?;
+    tab.holds("the views panel is hidden", "document.getElementById('views').hidden")?;
 
-    // What answers in place of its API knows none of the others.
+    // Point agent two's API address at a fake agent that knows neither of the others.
     let members = ["two", "four"].map(str::to_owned).into();
     let other = stage.fake(Names { members, key_values: vec![("k".into(), "v".into())] })?;
     agents[1].set("agent.http", &other.port().to_string())?;
@@ -178,11 +190,11 @@ pub(super) fn split(stage: &Stage) -> Result<()> {
     stage.picture(&tab, "split")?;
     tab.look(PHONE)?;
     tab.until("the phone's width", "innerWidth === 390")?;
-    tab.until("nothing sticks out", "document.documentElement.scrollWidth <= innerWidth")?;
+    tab.until("the page does not overflow sideways", "document.documentElement.scrollWidth <= innerWidth")?;
     stage.picture(&tab, "split-phone")?;
 
     agents[1].set("agent.http", "none")?;
-    tab.until("they are not compared any more", "document.getElementById('views').hidden")?;
+    tab.until("the views panel is hidden again", "document.getElementById('views').hidden")?;
     tab.has_nothing_wrong()
 }
 
@@ -190,7 +202,7 @@ pub(super) fn restart(stage: &Stage) -> Result<()> {
     let other = stage.start(&Launch::named("other"))?;
     let first = Launch { role: Some("old".to_owned()), ..Launch::joining("watched", &other)? };
     let agent = stage.start(&first)?;
-    // The next run has to be found where this one was.
+    // The restarted agent must have the same addresses.
     let again = Launch {
         listen: agent.address()?.to_owned(),
         http: agent.http()?.to_owned(),
@@ -201,31 +213,31 @@ pub(super) fn restart(stage: &Stage) -> Result<()> {
     all_live(&tab, &["watched", "other"])?;
     listening(&tab)?;
     let role = "document.querySelector('#key-rows tr[data-key=role]')?.cells[1].textContent";
-    tab.until("its role", &format!("{role} === 'old'"))?;
+    tab.until("the agent's role is shown", &format!("{role} === 'old'"))?;
 
     drop(agent);
     let alarm = "document.getElementById('alarm')";
     tab.until("the alarm", &format!("!{alarm}.hidden && {alarm}.textContent.includes('watched does not answer')"))?;
-    tab.until("the lamp", "document.getElementById('link').dataset.link === 'down'")?;
-    tab.holds("what was known stays", &format!("{} === 'live'", state_of("other")))?;
+    tab.until("the link indicator shows down", "document.getElementById('link').dataset.link === 'down'")?;
+    tab.holds("the last known state stays", &format!("{} === 'live'", state_of("other")))?;
     stage.picture(&tab, "unreachable")?;
 
     tab.ask("performance.clearResourceTimings()")?;
     let agent: Agent = stage.start(&again)?;
     tab.until("the alarm is over", &format!("{alarm}.hidden"))?;
     listening(&tab)?;
-    tab.until("the gap is told", &in_log("Some events were missed; the state was read again"))?;
+    tab.until("the log reports the missed events", &in_log("Some events were missed; the state was read again"))?;
     all_live(&tab, &["watched", "other"])?;
-    // Its version is that of the old one.
+    // The new value has the same version as the old one.
     tab.until("the new role", &format!("{role} === 'new'"))?;
     other.set("after", "restart")?;
     tab.until("events go on", &in_log("other set after to restart"))?;
-    // The new run counts its exchanges anew: they are asked for from the first.
+    // The new run numbers its exchanges afresh, so the page must request them from the start.
     tab.until(
         "exchanges from the first",
         "performance.getEntriesByType('resource').some((entry) => entry.name.endsWith('/v1/exchanges') && entry.responseStatus === 200)",
     )?;
     drop(agent);
-    // Refused connections are no fault of the page, and no script failed over them.
+    // The refused connections must not have caused script errors.
     tab.has_nothing_wrong()
 }

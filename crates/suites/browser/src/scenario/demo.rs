@@ -16,31 +16,32 @@ pub(super) fn demo(stage: &Stage) -> Result<()> {
     let states = "[...document.querySelectorAll('#rows tr')].map((row) => row.dataset.state).join()";
     tab.until("three are live", &format!("{states} === 'live,live,live'"))?;
     tab.holds(
-        "all can be looked through",
+        "the picker lists all nodes",
         "[...document.getElementById('node').options].map((o) => o.value).join() === 'node1,node2,node3'",
     )?;
     tab.until(
-        "all tell of their exchanges",
+        "the picture shows the exchanges of all nodes",
         "document.getElementById('picture-note').textContent.includes('3 nodes')",
     )?;
 
     let killed = demo.line_with("event=kill", NEXT_SCENE)?;
-    let name = killed.split(' ').find_map(|field| field.strip_prefix("node=")).context("who was killed?")?;
+    let name =
+        killed.split(' ').find_map(|field| field.strip_prefix("node=")).context("the kill event names no node")?;
     let dead = format!("document.querySelector('#rows tr[data-name={name}]').dataset.state === 'dead'");
     tab.until("the killed node is dead", &dead)?;
-    tab.until("the picker says so", "/ \\(dead\\)/.test(document.getElementById('node').textContent)")?;
+    tab.until("the picker marks the dead node", "/ \\(dead\\)/.test(document.getElementById('node').textContent)")?;
     stage.picture(&tab, "demo-a-killed-node")?;
     demo.line_with("event=revive", NEXT_SCENE)?;
-    tab.until("it is live again", &format!("{states} === 'live,live,live'"))?;
+    tab.until("the killed node is live again", &format!("{states} === 'live,live,live'"))?;
 
-    // Now through the eyes of the next victim.
+    // Switch the page to the node that the demo kills next.
     let victim = if name == "node3" { "node2" } else { "node3" };
     tab.ask(&format!(
         "const node = document.getElementById('node'); node.value = '{victim}'; node.dispatchEvent(new Event('change'))"
     ))?;
     let itself = "[...document.querySelectorAll('#rows tr')].find((row) => row.querySelector('[data-of=phi]').textContent === 'self')";
-    tab.until("it looks through that node", &format!("{itself}?.dataset.name === '{victim}'"))?;
-    tab.until("its address says so", &format!("location.hash === '#{victim}'"))?;
+    tab.until("the page shows the chosen node's view", &format!("{itself}?.dataset.name === '{victim}'"))?;
+    tab.until("the URL names the chosen node", &format!("location.hash === '#{victim}'"))?;
     demo.line_with("event=kill", NEXT_SCENE)?;
     let alarm = "document.getElementById('alarm')";
     tab.until(
@@ -49,6 +50,6 @@ pub(super) fn demo(stage: &Stage) -> Result<()> {
     )?;
     stage.picture(&tab, "demo-through-a-killed-node")?;
     demo.line_with("event=revive", NEXT_SCENE)?;
-    tab.until("it answers again", &format!("{alarm}.hidden"))?;
+    tab.until("the revived node answers again", &format!("{alarm}.hidden"))?;
     tab.has_nothing_wrong()
 }

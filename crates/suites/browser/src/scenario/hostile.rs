@@ -8,7 +8,7 @@ use crate::fake::{HOSTILE, Names};
 use crate::stage::Stage;
 use crate::tab::{DESKTOP, Tab};
 
-/// Nothing of it ran, and nothing became an element.
+/// Checks that no hostile string ran as script or became an element.
 fn stayed_text(tab: &Tab) -> Result<()> {
     tab.holds("nothing ran", "watched.ran === 0")?;
     tab.holds("nothing became markup", "!document.querySelector('main img, main svg[onload], main script')")?;
@@ -28,21 +28,21 @@ pub(super) fn hostile(stage: &Stage) -> Result<()> {
         ensure!(cells.contains(text), "{text:?} is not shown as it is: {cells}");
     }
     for seen in ["⟨U+202E⟩", "⟨U+2066⟩", "⟨U+0000⟩", "⟨U+0007⟩"] {
-        ensure!(cells.contains(seen), "what cannot be seen is not shown as {seen}: {cells}");
+        ensure!(cells.contains(seen), "an invisible character is not shown as {seen}: {cells}");
     }
     stayed_text(&tab)?;
     stage.picture(&tab, "hostile")?;
 
-    // Even a script of the page's own cannot put markup into it, and none without the nonce runs.
+    // The page's policy also stops its own scripts from inserting markup or new scripts.
     let markup =
         tab.ask("try { document.body.innerHTML = '<p>'; return 'taken' } catch (error) { return error.name }")?;
     ensure!(markup == "TypeError", "markup was {markup}");
     let script = "const script = document.createElement('script'); script.type = 'module'; \
                   try { script.text = 'watched.ran += 1' } catch { return 'refused' } return 'taken'";
-    ensure!(tab.ask(script)? == json!("refused"), "a script was taken");
+    ensure!(tab.ask(script)? == json!("refused"), "the page accepted a script");
     drop(tab);
 
-    // Such names no agent takes, but a peer of another make may bear them.
+    // No agent accepts such names, but another implementation might send them.
     let texts = HOSTILE.map(str::to_owned);
     let key_values = vec![(texts[0].clone(), texts[1].clone()), (texts[3].clone(), texts[4].clone())];
     let fake = stage.fake(Names { members: texts.into(), key_values })?;
@@ -52,10 +52,10 @@ pub(super) fn hostile(stage: &Stage) -> Result<()> {
     for row in 1..=HOSTILE.len() {
         tab.click(&format!("#rows tr:nth-child({row})"))?;
         tab.until(
-            "it is chosen",
+            "the row is selected",
             &format!("document.querySelector('#rows tr:nth-child({row})').ariaSelected === 'true'"),
         )?;
     }
-    tab.until("its key-values", "document.querySelectorAll('#key-rows tr').length === 2")?;
+    tab.until("the member's key-values are shown", "document.querySelectorAll('#key-rows tr').length === 2")?;
     stayed_text(&tab)
 }

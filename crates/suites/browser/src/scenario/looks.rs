@@ -1,4 +1,4 @@
-//! How it looks: pictures for people, and what can be measured of them.
+//! Takes screenshots in each size and theme, and checks layout and contrast.
 
 use anyhow::{Result, ensure};
 use serde_json::json;
@@ -29,11 +29,11 @@ pub(super) fn looks(stage: &Stage) -> Result<()> {
 }
 
 fn look_at(tab: &Tab, look: Look, is_dark: bool) -> Result<()> {
-    tab.until("its width", &format!("innerWidth === {}", look.width))?;
-    tab.until("nothing sticks out", "document.documentElement.scrollWidth <= innerWidth")?;
+    tab.until("the window has the requested width", &format!("innerWidth === {}", look.width))?;
+    tab.until("the page does not overflow sideways", "document.documentElement.scrollWidth <= innerWidth")?;
     let ground = "getComputedStyle(document.documentElement).backgroundColor.match(/\\d+/g).map(Number)";
-    tab.until("the ground", &format!("({ground}[0] < 60) === {is_dark}"))?;
-    // The picture has no text to measure: what is drawn has to stand out from the ground.
+    tab.until("the background matches the theme", &format!("({ground}[0] < 60) === {is_dark}"))?;
+    // The canvas has no text to check for contrast, so check that enough of it is drawn.
     tab.until(
         "the picture is drawn",
         "(() => { const canvas = document.getElementById('picture'); const scale = devicePixelRatio; \

@@ -1,4 +1,4 @@
-//! Many members, and motion.
+//! Scenarios for rendering cost with many members, and for reduced motion.
 
 use std::thread;
 use std::time::Duration;
@@ -11,16 +11,16 @@ use crate::tab::{DESKTOP, Look, Tab};
 const WATCHED: Duration = Duration::from_secs(6);
 /// What a frame's script may cost at 500 members, in milliseconds: a quarter of the time between frames.
 const FRAME_MS: f64 = 4.0;
-/// What part of a core the page may take while it animates.
+/// The fraction of a core that the page may use while it animates.
 const BUSY: f64 = 0.25;
 
-/// What the page costs over a while.
+/// The page's rendering cost during `WATCHED`.
 #[derive(Debug)]
 struct Cost {
     frames: usize,
-    /// Of a frame's script, in milliseconds.
+    /// The median script time per frame, in milliseconds.
     median: f64,
-    /// Of one core: the page's thread, with layout, style and painting.
+    /// The fraction of a core that the page's thread used, including layout, style and painting.
     busy: f64,
 }
 
@@ -49,16 +49,16 @@ pub(super) fn frames(stage: &Stage) -> Result<()> {
     ensure!(cost.median < FRAME_MS, "a frame takes more than {FRAME_MS} ms: {cost:?}");
     ensure!(cost.busy < BUSY, "the page takes more than {BUSY} of a core: {cost:?}");
 
-    // Dots of 500 members have to be apart: a click finds the one that is meant.
+    // Even with 500 members, a click must select the dot under the pointer.
     let spot = "const box = document.getElementById('picture').getBoundingClientRect(); \
                 return [Math.round(box.left + box.width / 2), Math.round(box.top + box.height / 2)]";
     tab.ask(&format!(
         "const [x, y] = (() => {{ {spot} }})(); const canvas = document.getElementById('picture'); \
          for (const kind of ['pointermove', 'click']) canvas.dispatchEvent(new PointerEvent(kind, {{ clientX: x, clientY: y }}))"
     ))?;
-    tab.until("its name is told", "!document.getElementById('tip').hidden")?;
+    tab.until("the tooltip appears", "!document.getElementById('tip').hidden")?;
     tab.until(
-        "it is chosen",
+        "the member under the pointer is selected",
         "document.getElementById('tip').textContent.startsWith(document.getElementById('keys-of').textContent)",
     )?;
     tab.has_nothing_wrong()
@@ -69,12 +69,12 @@ pub(super) fn still(stage: &Stage) -> Result<()> {
     let tab = stage.open(&fake.page(), Look { is_still: true, ..DESKTOP })?;
     tab.until("12 rows", "document.querySelectorAll('#rows tr').length === 12")?;
     tab.until(
-        "what is wrong with the view as a whole is told",
+        "the cluster-wide warning is shown",
         "/settings differ: gossip_interval 250ms to 1s/.test(document.getElementById('troubles').textContent)",
     )?;
     tab.ask("watched.frames.length = 0")?;
     thread::sleep(WATCHED);
-    // Charts are drawn once a second each.
+    // A few frames remain, since each chart is redrawn once a second.
     let frames = tab.ask("return watched.frames.length")?.as_u64().context("no number")?;
     ensure!(frames < 30, "{frames} frames in {WATCHED:?} without motion");
     tab.holds("nothing is animated", "document.getAnimations().length === 0")?;

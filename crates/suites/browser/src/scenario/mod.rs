@@ -1,4 +1,4 @@
-//! The scenarios: each one a story of the page, told by a function of its own.
+//! The browser scenarios. Each is a function that drives the page.
 
 mod cluster;
 mod demo;
@@ -16,11 +16,10 @@ use anyhow::Result;
 use crate::report::{Report, Row};
 use crate::stage::Stage;
 
-/// One scenario.
 pub(crate) struct Scenario {
-    /// What it is called on the command line.
+    /// The scenario's name on the command line.
     pub(crate) name: &'static str,
-    /// What it shows, in a line.
+    /// A one-line description of what the scenario checks.
     pub(crate) about: &'static str,
     play: fn(&Stage) -> Result<()>,
 }
@@ -39,13 +38,13 @@ pub(crate) const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "values",
-        about: "columns for chosen keys, a search over values, the foot, the guide",
+        about: "columns for chosen keys, a search over values, the footer, the guide",
         play: cluster::values,
     },
-    Scenario { name: "death", about: "a killed agent turns dead, and that is said", play: cluster::death },
+    Scenario { name: "death", about: "a killed agent is shown and announced as dead", play: cluster::death },
     Scenario {
         name: "split",
-        about: "two agents do not agree who is live, and that is shown as long as it is so",
+        about: "two agents disagree about who is live, and the page shows that while it lasts",
         play: cluster::split,
     },
     Scenario {
@@ -56,22 +55,23 @@ pub(crate) const ALL: &[Scenario] = &[
     Scenario { name: "search", about: "500 members are searched and sorted", play: table::search },
     Scenario {
         name: "keyboard",
-        about: "everything can be reached and seen to be reached by keys alone",
+        about: "everything can be reached by keyboard alone, with a visible focus",
         play: table::keyboard,
     },
     Scenario { name: "many", about: "500 members are shown at a bounded cost of frames", play: many::frames },
-    Scenario { name: "still", about: "who asked for less motion gets none", play: many::still },
+    Scenario { name: "still", about: "nothing is animated if the user prefers reduced motion", play: many::still },
     Scenario {
         name: "looks",
-        about: "light, dark and on a phone: readable by contrast, nothing sticks out; screenshots are kept",
+        about: "light, dark and on a phone: enough contrast, no overflow; screenshots are kept",
         play: looks::looks,
     },
     Scenario { name: "hostile", about: "names, keys and values that are markup stay texts", play: hostile::hostile },
-    Scenario { name: "token", about: "an agent with a token is asked with one", play: token::token },
+    Scenario { name: "token", about: "the page asks for the agent's token and sends it", play: token::token },
     Scenario { name: "demo", about: "the demo's page shows all its nodes, and one that it killed", play: demo::demo },
 ];
 
-/// Plays the scenarios of these names, or all where there are none, and reports. A failed one is no error here.
+/// Runs the scenarios in `names`, or all if `names` is empty. A failed scenario appears in the report and is not an
+/// error.
 pub(crate) fn run(stage: &Stage, names: &[String]) -> Result<Report> {
     let chosen = |scenario: &&Scenario| names.is_empty() || names.iter().any(|name| name == scenario.name);
     let mut report = Report::default();

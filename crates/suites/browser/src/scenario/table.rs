@@ -1,4 +1,4 @@
-//! The table of members, by pointer and by keys.
+//! Scenarios that use the member table by pointer and by keyboard.
 
 use anyhow::{Result, ensure};
 
@@ -27,18 +27,18 @@ pub(super) fn search(stage: &Stage) -> Result<()> {
     let fake = stage.fake(many_names(500))?;
     let tab = stage.open(&fake.page(), DESKTOP)?;
     rows_are(&tab, 500)?;
-    tab.holds("who died last is first", &format!("{FIRST} === 'cache-002'"))?;
+    tab.holds("the latest death is first", &format!("{FIRST} === 'cache-002'"))?;
     tab.click("th[data-sort=name] button")?;
     tab.until("by name", &format!("{FIRST} === 'cache-001'"))?;
 
     tab.write("#search", "web-07")?;
     rows_are(&tab, 10)?;
-    tab.holds("it is said", "document.getElementById('members-count').textContent === '10 of 500'")?;
+    tab.holds("the count of matches is shown", "document.getElementById('members-count').textContent === '10 of 500'")?;
     tab.press([' ', 'd', 'e', 'a', 'd'])?;
     let dead = "[...document.querySelectorAll('#rows tr')].every((row) => row.dataset.state === 'dead')";
     tab.until("both words count", &format!("{ROWS} < 10 && {dead}"))?;
     tab.press(" nobody".chars())?;
-    tab.until("none is said", "!document.getElementById('members-empty').hidden")?;
+    tab.until("the page reports no match", "!document.getElementById('members-empty').hidden")?;
     tab.press([ESCAPE])?;
     rows_are(&tab, 500)?;
 
@@ -47,7 +47,10 @@ pub(super) fn search(stage: &Stage) -> Result<()> {
     tab.click("th[data-sort=phi] button")?;
     let falling = format!("{phis}.slice(0, 400).every((phi, i, all) => i === 0 || +all[i - 1] >= +phi)");
     tab.until("the highest phi first", &format!("{falling} && +{phis}[0] > 9"))?;
-    tab.holds("heads say so", "document.querySelector('th[data-sort=phi]').ariaSort === 'descending'")?;
+    tab.holds(
+        "the column header shows the order",
+        "document.querySelector('th[data-sort=phi]').ariaSort === 'descending'",
+    )?;
     tab.click("th[data-sort=phi] button")?;
     tab.until("the lowest phi first", &format!("+{phis}[0] < 1 && {phis}[499] === 'self'"))?;
     tab.click("th[data-sort=state] button")?;
@@ -70,10 +73,10 @@ pub(super) fn keyboard(stage: &Stage) -> Result<()> {
     rows_are(&tab, 12)?;
 
     tab.press([TAB])?;
-    tab.holds("the way past the picture comes first", "document.activeElement.className === 'skip'")?;
+    tab.holds("the skip link comes first", "document.activeElement.className === 'skip'")?;
     focus_shows(&tab)?;
     tab.press([ENTER])?;
-    tab.until("it leads to the members", "location.hash === '#members'")?;
+    tab.until("the skip link leads to the members", "location.hash === '#members'")?;
 
     tab.press(['/'])?;
     tab.until("the search has the focus", "document.activeElement.id === 'search'")?;
@@ -84,7 +87,7 @@ pub(super) fn keyboard(stage: &Stage) -> Result<()> {
     focus_shows(&tab)?;
     tab.press([ENTER])?;
     tab.until("the second is chosen", &format!("{CHOSEN} === 'queue-002'"))?;
-    tab.until("its keys show", "document.getElementById('keys-of').textContent === 'queue-002'")?;
+    tab.until("the member's keys are shown", "document.getElementById('keys-of').textContent === 'queue-002'")?;
 
     tab.press(['/', ESCAPE])?;
     rows_are(&tab, 12)?;
@@ -93,7 +96,7 @@ pub(super) fn keyboard(stage: &Stage) -> Result<()> {
     tab.press([HOME])?;
     tab.holds("at the first row", "document.activeElement.textContent === 'cache-002'")?;
 
-    // Every stop on the way round shows itself, and the parts are all on it.
+    // Tab through the page: every stop must show the focus, and every part must have a stop.
     tab.ask("document.querySelector('.skip').focus()")?;
     let mut stops = Vec::new();
     for _ in 0..60 {
@@ -114,7 +117,7 @@ pub(super) fn keyboard(stage: &Stage) -> Result<()> {
     tab.until("the first in the picture", &format!("{CHOSEN} === 'cache-001'"))?;
     tab.press([RIGHT, RIGHT, LEFT])?;
     tab.until("one further", &format!("{CHOSEN} === 'cache-002'"))?;
-    // What happens meanwhile is said as well, in the same place.
+    // Retry, since cluster events are announced in the same live region.
     let is_said = "document.getElementById('said').textContent.startsWith('cache-002, dead, phi ')";
     for _ in 0..20 {
         if tab.ask(&format!("return {is_said}"))? == true {
@@ -122,7 +125,7 @@ pub(super) fn keyboard(stage: &Stage) -> Result<()> {
         }
         tab.press([LEFT, RIGHT])?;
     }
-    tab.until("it is said", is_said)?;
+    tab.until("the selected member is announced", is_said)?;
 
     tab.ask("document.getElementById('show-keys').focus()")?;
     tab.until("a key's event", "!!document.querySelector('#log li[data-kind=key-changed]')")?;

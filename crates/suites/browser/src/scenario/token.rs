@@ -31,22 +31,22 @@ pub(super) fn token(stage: &Stage) -> Result<()> {
     tab.until("the stream is open", "document.getElementById('link').dataset.link === 'up'")?;
     tab.holds("the question is gone", &format!("!{asks}"))?;
 
-    // A write bears it too, and it stays for this tab, but nowhere else.
+    // Writes carry the token too. It persists for this tab, but is stored nowhere else.
     tab.write("#set-key", "k")?;
     tab.write("#set-value", "v")?;
     tab.click("#setter button")?;
     tab.until("the key", "document.querySelector('#key-rows tr[data-key=k]')?.cells[1].textContent === 'v'")?;
     tab.go(&agent.page()?)?;
     tab.until("the member again", "document.querySelector('#rows tr')?.dataset.name === 'guarded'")?;
-    tab.holds("it was not asked for again", &format!("!{asks}"))?;
-    tab.holds("it is not kept for longer", "localStorage.length === 0 && document.cookie === ''")?;
-    tab.holds("it is in no address", "!location.href.includes('token-of')")?;
+    tab.holds("the token is not asked for again", &format!("!{asks}"))?;
+    tab.holds("the token does not outlive the tab", "localStorage.length === 0 && document.cookie === ''")?;
+    tab.holds("the token is not in the URL", "!location.href.includes('token-of')")?;
     tab.has_nothing_wrong()?;
 
     let other = stage.open(&agent.page()?, DESKTOP)?;
     other.until("another browser is asked", asks)?;
 
-    // With another token the page asks anew, and then shows everything again.
+    // After a restart with another token, the page asks again and then shows everything.
     let again = Launch {
         listen: agent.address()?.to_owned(),
         http: agent.http()?.to_owned(),

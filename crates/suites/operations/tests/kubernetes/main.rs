@@ -1,5 +1,5 @@
-//! The Kubernetes manifest: every document against the types that are made from Kubernetes' own schema, and what the
-//! documents say of each other.
+//! Checks the Kubernetes manifest: each document against the types generated from Kubernetes' schema, and the
+//! references between documents.
 
 mod parts;
 #[cfg(feature = "kubernetes")]

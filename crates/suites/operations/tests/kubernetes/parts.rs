@@ -1,4 +1,4 @@
-//! Names in one document that stand for something in another.
+//! Checks that names in one document of the manifest resolve in the others.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ fn pod() -> Value {
     one("StatefulSet", "tidings")["spec"]["template"].clone()
 }
 
-/// The number of the container's port of this name.
+/// Returns the number of the container's port `name`.
 fn port(name: &Value) -> &'static str {
     let pod = pod();
     let ports = pod["spec"]["containers"][0]["ports"].as_array().expect("ports");
@@ -111,14 +111,14 @@ fn files_are_where_the_agent_looks_for_them() {
         let secret = volume(name)["secret"]["secretName"].as_str().expect("a name").to_string();
         let made = format!("kubectl create secret generic {secret} --from-literal={name}=");
         assert!(tidings_operations::read("kubernetes.yaml").expect("the manifest").contains(&made), "{made}");
-        // Group and others: the group may read it, for the container's user is in `fsGroup`.
+        // The group may read the secret, because the container's user is in `fsGroup`.
         assert_eq!(volume(name)["secret"]["defaultMode"], 0o440);
     }
 }
 
 #[test]
 fn there_is_time_to_leave() {
-    // leave_timeout, shutdown_timeout and what HTTP may take.
+    // The sum of `leave_timeout`, `shutdown_timeout` and the time to stop the HTTP server.
     let longest = Duration::from_secs(5 + 5 + 1);
     let grace = pod()["spec"]["terminationGracePeriodSeconds"].as_u64().map(Duration::from_secs).expect("a time");
     assert!(grace > longest, "{grace:?}");

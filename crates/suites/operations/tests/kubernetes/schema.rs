@@ -1,4 +1,4 @@
-//! Every field is one of Kubernetes', of its type, and none that it demands is missing.
+//! Checks that every field exists in Kubernetes' schema with the right type, and that no required field is missing.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ConfigMap, Service};
@@ -10,10 +10,9 @@ use serde_json::Value;
 
 use crate::parts::documents;
 
-/// What is wrong with a document; nothing if it is one of the schema.
+/// Lists the ways in which a document violates Kubernetes' schema.
 ///
-/// The types take unknown fields without a word, and make up what is missing. Both show when what was read is written
-/// again and compared.
+/// The generated types silently drop unknown fields and fill in missing ones. A round trip reveals both.
 fn faults(document: &Value) -> Vec<String> {
     let kind = (document["apiVersion"].as_str().unwrap_or_default(), document["kind"].as_str().unwrap_or_default());
     let again = match kind {
@@ -35,7 +34,7 @@ fn round_trip<T: DeserializeOwned + Serialize>(document: &Value) -> Result<Value
     serde_json::to_value(typed).map_err(|error| error.to_string())
 }
 
-/// Where the two differ. An order of fields is none.
+/// Lists the paths at which two JSON values differ, ignoring the order of fields.
 fn differences(at: &str, written: &Value, kept: &Value) -> Vec<String> {
     match (written, kept) {
         (Value::Object(written), Value::Object(kept)) => {

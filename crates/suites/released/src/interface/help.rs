@@ -1,4 +1,4 @@
-//! What a program's help says that it takes, held against another version of that program.
+//! Checks that a program still accepts everything that a released version's `--help` lists.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -6,11 +6,11 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 
-/// No program has this flag. One that complains of it has taken what stood before.
+/// A flag that no program has. A program that complains about it has accepted the arguments before it.
 const UNKNOWN: &str = "--no-such-flag";
 
-/// What the help of `released` lists and `program` does not take any more: a command, a flag, an argument, a choice or a
-/// default. Flags that the help of `program` hides count too: they are tried.
+/// Lists the commands, flags, arguments, choices and defaults in the help of `released` that `program` no longer has.
+/// Each flag is tried, so flags hidden from the help of `program` count as present.
 pub(super) fn lost_from_help(released: &Path, program: &Path) -> Result<Vec<String>> {
     let help = &whole_help(released, &[])?;
     let mut lost = Vec::new();
@@ -54,7 +54,7 @@ fn whole_help(program: &Path, words: &[&str]) -> Result<String> {
     Ok(help)
 }
 
-/// The flags of a command.
+/// Returns the long flags that the help of `command` lists.
 pub(super) fn flags(program: &Path, command: &str) -> Result<Vec<String>> {
     let help = run(program, &[command, "--help"])?;
     let entries = commands(&help).into_iter().flat_map(|command| command.entries);
@@ -64,7 +64,7 @@ pub(super) fn flags(program: &Path, command: &str) -> Result<Vec<String>> {
 /// A command, and what its help lists.
 #[derive(Debug)]
 struct Shown<'a> {
-    /// Without the program's own name.
+    /// The subcommand's words, without the program name.
     words: Vec<&'a str>,
     entries: Vec<Entry<'a>>,
 }
@@ -72,7 +72,7 @@ struct Shown<'a> {
 /// A flag or an argument.
 #[derive(Debug, Default)]
 struct Entry<'a> {
-    /// `--flag`; or an argument's placeholder.
+    /// The `--flag`, or an argument's placeholder.
     name: &'a str,
     needs_value: bool,
     choices: Vec<&'a str>,
@@ -80,7 +80,7 @@ struct Entry<'a> {
 }
 
 impl Entry<'_> {
-    /// The flag as it can be given, with each of its choices.
+    /// Returns the arguments with which to try this flag: one for each of its choices.
     fn tries(&self) -> Vec<String> {
         match self.name {
             "--help" | "--version" => Vec::new(),
@@ -91,7 +91,7 @@ impl Entry<'_> {
         }
     }
 
-    /// Something to put where this argument stands.
+    /// Returns a sample value for this positional argument, or `None` for a flag.
     fn argument(&self) -> Option<&str> {
         match self.name {
             name if name.starts_with("--") => None,
@@ -149,7 +149,7 @@ fn bracketed<'a>(line: &'a str, start: &str) -> Option<&'a str> {
     line.split_once(start)?.1.split(']').next()
 }
 
-/// What it prints on both outputs.
+/// Runs `program` and returns its standard output followed by its standard error.
 fn run(program: &Path, arguments: &[&str]) -> Result<String> {
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::null());

@@ -1,4 +1,4 @@
-//! What a running agent tells scripts and Prometheus: the line that says ready, and its metrics.
+//! Checks that an agent's ready line and metrics still have everything that a release had.
 
 use std::collections::BTreeSet;
 use std::thread;
@@ -9,21 +9,21 @@ use tidings_harness::Program;
 
 use crate::agent::Agent;
 
-/// How long two agents may take to measure each other. Generous: what passes never waits for it.
+/// How long two agents may take to produce all metrics. It is generous; a passing run never waits it out.
 const PATIENCE: Duration = Duration::from_secs(90);
 
-/// Labels whose values are words of a fixed list, which are released too.
+/// Labels with a fixed set of values, which are part of the released interface too.
 const WORDS: [&str; 6] = ["direction", "outcome", "kind", "reason", "state", "transport"];
 
-/// The fields of the line that says ready, the families of metrics and the series that `today` lacks of `released`.
+/// Lists the ready-line fields, metric families and series of `released` that `today` lacks.
 pub(super) fn lost_metrics(released: &Program, today: &Program) -> Result<Vec<String>> {
     let ((old_ready, old), (ready, new)) = (measure(released)?, measure(today)?);
     let fields = old_ready.split(' ').filter_map(|field| Some(field.split_once('=')?.0));
     let fields = fields.filter(|name| tidings_harness::field_of(&ready, name).is_none());
-    Ok(fields.map(|name| format!("the line that says ready lacks {name}")).chain(lost(&old, &new)).collect())
+    Ok(fields.map(|name| format!("the ready line lacks {name}")).chain(lost(&old, &new)).collect())
 }
 
-/// The line that says ready, and the metrics, of an agent that knows another one.
+/// Starts two agents and returns the second one's ready line and metrics.
 fn measure(program: &Program) -> Result<(String, String)> {
     let start = |name: &str, more: &[&str]| {
         let flags = [&["--name", name, "--listen", "127.0.0.1:0", "--set", "k=v"], more].concat();
@@ -43,7 +43,7 @@ fn measure(program: &Program) -> Result<(String, String)> {
     }
 }
 
-/// The families with their types, and the series with their labels, that `today` lacks. A series may gain labels.
+/// Lists the metric families and series of `released` that `today` lacks. A series may gain labels.
 fn lost(released: &str, today: &str) -> Vec<String> {
     let families = released.lines().filter(|line| line.starts_with("# TYPE "));
     let families = families.filter(|family| !today.lines().any(|line| line == *family));
@@ -54,7 +54,7 @@ fn lost(released: &str, today: &str) -> Vec<String> {
     families.map(|family| format!("/metrics lacks {family}")).chain(series).collect()
 }
 
-/// The name of each series, and its labels; those of [`WORDS`] with their values.
+/// Parses each series into its name and labels. Only the labels in [`WORDS`] keep their values.
 fn series(metrics: &str) -> impl Iterator<Item = (&str, BTreeSet<&str>)> {
     let samples = metrics.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.rsplit_once(' '));
     samples.map(|(series, _)| {

@@ -1,4 +1,5 @@
-//! What scripts and dashboards rely on, asked of a released program and of today's. Additions are no fault.
+//! Compares the interface that scripts and dashboards rely on between a release and the current version. Additions are
+//! allowed.
 
 mod help;
 mod metrics;
@@ -8,7 +9,7 @@ mod settings;
 use anyhow::{Result, ensure};
 use tidings_harness::{Program, Release, repository};
 
-/// Fails with a list of all that today's `agent` and `simulator` have lost of a release.
+/// Fails with a list of everything in `release` that the current `agent` and `simulator` lack.
 pub(crate) fn check(release: Release, agent: &Program, simulator: &Program) -> Result<String> {
     let old = release.program("tidings")?;
     let lost = [
@@ -19,6 +20,6 @@ pub(crate) fn check(release: Release, agent: &Program, simulator: &Program) -> R
         metrics::lost_metrics(&old, agent)?,
     ]
     .concat();
-    ensure!(lost.is_empty(), "this has changed:\n  {}", lost.join("\n  "));
+    ensure!(lost.is_empty(), "the released interface has changed:\n  {}", lost.join("\n  "));
     Ok("commands, flags, settings, routes and metrics are all there".to_owned())
 }

@@ -1,5 +1,5 @@
-//! Routes, their parameters and the fields of their answers, by the OpenAPI document. The agent's own tests hold every
-//! answer against that document.
+//! Compares routes, parameters and response fields through the OpenAPI document. The agent's own tests check every
+//! response against that document.
 
 use std::fs;
 use std::path::Path;
@@ -7,7 +7,7 @@ use std::path::Path;
 use anyhow::{Context, Result};
 use serde_json::Value;
 
-/// What the document in the repository `today` lacks of the one in `released`.
+/// Lists what the OpenAPI document in the repository `released` has and the one in `today` lacks.
 pub(super) fn lost_routes(released: &Path, today: &Path) -> Result<Vec<String>> {
     let mut found = Vec::new();
     lost("openapi.json", &document(released)?, &document(today)?, &mut found);
@@ -15,20 +15,20 @@ pub(super) fn lost_routes(released: &Path, today: &Path) -> Result<Vec<String>> 
 }
 
 fn document(repository: &Path) -> Result<Value> {
-    // The first two releases have it in the program's crate.
+    // The first two releases keep the document in the `tidings` crate.
     let former = repository.join("crates/tidings/src/agent/openapi.json");
     let path = if former.exists() { former } else { repository.join("crates/tidings-http/openapi.json") };
     Ok(serde_json::from_slice(&fs::read(&path).with_context(|| format!("cannot read {}", path.display()))?)?)
 }
 
-/// What `today` lacks of `released`, or has otherwise; also parameters that it asks for and the released one did not.
+/// Appends to `found` each part of `released` that `today` lacks or has changed, and each newly required parameter.
 fn lost(place: &str, released: &Value, today: &Value, found: &mut Vec<String>) {
     match (released, today) {
         (Value::Object(released), Value::Object(today)) => {
             for (name, released) in released.iter().filter(|(name, _)| !is_prose(name)) {
                 let place = format!("{place}/{name}");
                 match today.get(name) {
-                    // One that may be null now surprises who reads it.
+                    // A list of types must match exactly: an added type, such as null, would surprise clients.
                     Some(today) if name == "type" && released.is_array() && released != today => {
                         found.push(format!("{place} was {released}, and is {today}"));
                     }

@@ -1,4 +1,4 @@
-//! The agent's settings: their defaults, and what each flag, variable and line of a file sets.
+//! Compares the agent's settings with a release's: the defaults, and the effect of each flag, variable and file entry.
 
 use std::collections::BTreeMap;
 use std::process::{self, Command, Stdio};
@@ -10,13 +10,13 @@ use toml::{Table, Value};
 
 use super::help::flags;
 
-/// Settings that print-config shows under another name now: the released one, and the new one.
+/// Settings that `--print-config` now shows under another name, as pairs of the released name and the new one.
 const RENAMED: [(&str, &str); 0] = [];
 
-/// Flags of the agent that are no settings.
+/// Flags of the agent that are not settings.
 const NO_SETTINGS: [&str; 3] = ["--config", "--print-config", "--help"];
 
-/// Each setting takes one of these.
+/// Sample values, of which every setting accepts at least one.
 const SAMPLES: [&str; 10] =
     ["7", "7s", "true", "false", "tcp", "127.0.0.1:7010", "127.0.0.1/32", "role=web", "tidings", "json"];
 
@@ -42,7 +42,7 @@ impl fmt::Display for Given<'_> {
     }
 }
 
-/// The settings that `today` prints otherwise than `released`, for the same flag, variable or file.
+/// Lists the settings that `today` prints differently from `released`, given the same flag, variable or file.
 pub(super) fn lost_settings(released: &Program, today: &Program) -> Result<Vec<String>> {
     let mut lost = Vec::new();
     let mut compare = |given: &Given<'_>, names: &[&String], then: &Settings| -> Result<bool> {
@@ -71,7 +71,8 @@ pub(super) fn lost_settings(released: &Program, today: &Program) -> Result<Vec<S
         let variable = format!("TIDINGS_{}", name.replace('.', "_").to_uppercase());
         for given in [Given::Flag(format!("{flag}={value}")), Given::Variable(&variable, value), Given::File(&printed)]
         {
-            // Where they differ, this check may be at fault, for example if a variable is not named after its setting.
+            // On a difference, check the release too: this test may be at fault, for example if a variable is not named
+            // after its setting.
             if !compare(&given, &changed, &then)? && parse(&print_config(released, &given)?)? != then {
                 untried.push(format!("the released agent does not take {given} as it takes {flag} either"));
             }
@@ -81,19 +82,19 @@ pub(super) fn lost_settings(released: &Program, today: &Program) -> Result<Vec<S
     Ok(lost)
 }
 
-/// A value other than the default that a flag takes.
+/// A non-default value that a flag accepts.
 struct Sample {
     value: &'static str,
     /// The setting that the flag sets.
     name: String,
-    /// All settings, as they are printed with it.
+    /// The output of `--print-config` with the flag set to this value.
     printed: String,
 }
 
 fn sample_for(released: &Program, flag: &str, defaults: &Settings) -> Result<Option<Sample>> {
     for value in SAMPLES {
         let printed = print_config(released, &Given::Flag(format!("{flag}={value}")))?;
-        // Only the heads of the tables, and the line that names the flag as its source.
+        // Keep only the table headers and the line that names the flag as its source.
         let lines = printed.lines().filter(|line| line.starts_with('[') || line.ends_with(&format!("# from {flag}")));
         let set = parse(&lines.collect::<Vec<_>>().join("\n"))?;
         if let Some((name, _)) = set.into_iter().find(|(name, value)| defaults.get(name) != Some(value)) {
@@ -103,7 +104,8 @@ fn sample_for(released: &Program, flag: &str, defaults: &Settings) -> Result<Opt
     Ok(None)
 }
 
-/// Settings are printed even if no agent could start with them, so the exit code says nothing here.
+/// Returns the output of `agent --print-config`. The exit code is ignored, since settings are printed even if no agent
+/// could start with them.
 fn print_config(program: &Program, given: &Given<'_>) -> Result<String> {
     let file = env::temp_dir().join(format!("tidings-released-{}.toml", process::id()));
     let mut command = Command::new(program.path());

@@ -1,4 +1,4 @@
-//! A cluster on loopback whose agents are written to all the time, whichever version they are.
+//! A loopback cluster of agents of any version, under constant writes.
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -13,35 +13,35 @@ use tidings_harness::{KeyFile, Program, free_port};
 
 use crate::agent::{Agent, Datagrams, Keys};
 
-/// How long news may take to be everywhere. Generous: what passes never waits for it.
+/// How long an update may take to reach every agent. It is generous; a passing run never waits it out.
 const NEWS: Duration = Duration::from_secs(90);
-/// The time between two writes, to whichever agent.
+/// The time between two writes, across all agents.
 const WRITE_INTERVAL: Duration = Duration::from_millis(10);
-/// From one host to the next, where a key is changed by hand; the writer writes to both kinds of agents meanwhile.
+/// The pause between two hosts during a key change, in which agents with old and new keys both get writes.
 const NEXT_HOST: Duration = Duration::from_millis(200);
 
-/// Each agent opens so many exchanges before its datagrams are judged.
+/// How many exchanges each agent must open before its datagram counters are checked.
 const EXCHANGES: u64 = 16;
-/// After so many unanswered datagrams, a node turns to connections for a minute.
+/// The number of unanswered datagrams after which a node falls back to connections for a minute.
 const UNANSWERED: u64 = 4;
 
-/// What the agents of a cluster have in common.
+/// The dialect and encryption that all agents of a cluster use.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Variant {
     pub(crate) dialect: &'static str,
     pub(crate) encryption: Encryption,
 }
 
-/// What encrypts their connections.
+/// How the agents encrypt their traffic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Encryption {
     None,
     Tls,
-    /// A key, in a file of each agent's own.
+    /// A shared key, with a separate key file for each agent.
     Key,
 }
 
-/// Members that keep their name, address and keys, whoever runs as them.
+/// A cluster whose members keep their name, address and key-values while their agents are replaced.
 pub(crate) struct Cluster {
     name: String,
     variant: Variant,
@@ -55,22 +55,22 @@ struct Place {
     address: String,
     files: Option<Files>,
     keys: Option<KeyFile>,
-    /// Taken while it is written to, and while all are compared.
+    /// Locked during a write to the member, and while all members are compared.
     member: Mutex<Member>,
 }
 
 #[derive(Default)]
 struct Member {
     agent: Option<Agent>,
-    /// What it has been told to publish.
+    /// The key-values that the member should be publishing.
     keys: Keys,
     writes: u64,
-    /// When each value of its key `count` was written.
+    /// When each value of the member's key `count` was written.
     counted_at: BTreeMap<u64, Instant>,
 }
 
 impl Cluster {
-    /// Places for agents, of which none runs yet.
+    /// Creates the members `names`, with no agent running yet.
     pub(crate) fn new(cluster: &str, variant: Variant, names: &[&str]) -> Result<Cluster> {
         let authority = Authority::new("upgrade");
         let place = |name: &&str| {
@@ -96,7 +96,7 @@ impl Cluster {
         })
     }
 
-    /// Runs `program` as this member: instead of who did so before, or for the first time.
+    /// Starts `program` as the member `name`, after checking and stopping its previous agent, if any.
     pub(crate) fn run(&self, name: &str, program: &Program) -> Result<()> {
         let place = self.places.iter().find(|place| place.name == name).context("no such member")?;
         let (former, keys) = {
@@ -113,7 +113,7 @@ impl Cluster {
 
     fn flags(&self, place: &Place, keys: &Keys) -> Vec<String> {
         let mut flags = vec!["--name", &place.name, "--listen", &place.address, "--cluster-id", "upgrade"];
-        // How busy the machine is, is not what this is about.
+        // Use generous timeouts, so that a busy machine does not fail the test.
         flags.extend(["--gossip-interval", "500ms", "--detection-suspicion-time", "20s"]);
         flags.extend(["--failure-detector-phi-threshold", "40", "--dialect", self.variant.dialect]);
         flags.extend(["--connect-timeout", "10s", "--packet-timeout", "10s"]);
@@ -135,7 +135,7 @@ impl Cluster {
         flags
     }
 
-    /// Writes to every agent that runs, until the [end](Cluster::end). Gives the number of writes.
+    /// Writes to every running agent until [`end`](Cluster::end) is called. Returns the number of writes.
     pub(crate) fn keep_writing(&self) -> Result<u64> {
         for count in 0_u64.. {
             if self.has_ended.load(Ordering::Relaxed) {
@@ -150,17 +150,17 @@ impl Cluster {
         Ok(self.places.iter().map(|place| place.member().writes).sum())
     }
 
-    /// Writes these lines to the key file of each agent, one after the other, and has those that run read it.
+    /// Writes `lines` to each agent's key file in turn, and makes the running agents reload it.
     pub(crate) fn change_keys(&self, lines: &[&str]) -> Result<()> {
         for place in &self.places {
             place.keys.as_ref().context("no key file")?.write(lines)?;
             let end = Instant::now() + NEWS;
             // The writer goes on meanwhile.
             let reload = || place.member().agent.as_ref().map_or(Ok(()), Agent::reload);
-            // It refuses a step while it does not know that all others have made the one before.
+            // An agent refuses a step until it knows that all others have made the previous one.
             while let Err(error) = reload() {
                 if Instant::now() >= end {
-                    return Err(error.context(format!("{} is to read {} keys", place.name, lines.len())));
+                    return Err(error.context(format!("{} did not load {} keys", place.name, lines.len())));
                 }
                 thread::sleep(Duration::from_millis(50));
             }
@@ -187,26 +187,27 @@ impl Cluster {
         Ok(lags)
     }
 
-    /// Says what has come about.
+    /// Prints a step of the test, with the elapsed time.
     pub(crate) fn tell(&self, what: &str) -> Result<()> {
         let seconds = self.began.elapsed().as_secs();
         Ok(writeln!(std::io::stdout(), "{}: {what} ({seconds} s)", self.name)?)
     }
 
-    /// Ends the writing.
+    /// Stops the writer.
     pub(crate) fn end(&self) {
         self.has_ended.store(true, Ordering::Relaxed);
     }
 
-    /// Lets the two agents that run gossip for a while, and says which one's datagrams the other did not answer. Nodes
-    /// fall back to connections then, so they would agree all the same.
+    /// Lets the two running agents gossip for a while, and describes the problem if one's datagrams go unanswered.
+    /// Nodes then fall back to connections, so agreement alone would not reveal it.
     ///
-    /// `None` also where the released agent, which is the first one, or the cluster's settings have no datagrams.
+    /// Returns `None` if all is well, or if the released agent (the first one) or the cluster's settings have no
+    /// datagrams.
     pub(crate) fn unanswered_datagrams(&self) -> Result<Option<String>> {
         if self.variant.dialect != "tidings" || self.variant.encryption == Encryption::Tls {
             return Ok(None);
         }
-        // Nobody writes meanwhile.
+        // Holding all locks pauses the writer.
         let members: Vec<MutexGuard<'_, Member>> = self.places.iter().map(Place::member).collect();
         let named = self.places.iter().zip(&members);
         let agents: Vec<_> = named.filter_map(|(place, member)| Some((&place.name, member.agent.as_ref()?))).collect();
@@ -234,10 +235,10 @@ impl Cluster {
         Ok(None)
     }
 
-    /// Waits until every agent sees all others live, with exactly the key-values that they were told to publish. Fails if
-    /// anybody was taken for dead or not understood.
+    /// Waits until every agent sees all others as live, with exactly the key-values written to them. Fails if an agent
+    /// has declared a member dead or rejected a peer's data.
     pub(crate) fn agrees(&self) -> Result<()> {
-        // Nobody writes meanwhile.
+        // Holding all locks pauses the writer.
         let members: Vec<MutexGuard<'_, Member>> = self.places.iter().map(Place::member).collect();
         let named = self.places.iter().zip(&members);
         let agents: Vec<(&str, &Agent)> =
@@ -276,7 +277,7 @@ impl Place {
 }
 
 impl Member {
-    /// Counts on, and lets another key come and go.
+    /// Writes the next value of `count`, and every fifth time sets or deletes the key `passing`.
     fn write_next(&mut self, count: u64) -> Result<()> {
         let Some(agent) = &self.agent else { return Ok(()) };
         let value = count.to_string();

@@ -1,4 +1,4 @@
-//! A rolling upgrade from each released version, and the way back.
+//! Tests a rolling upgrade from each released version, and the rollback.
 
 mod cluster;
 mod story;
@@ -10,7 +10,7 @@ use tidings_harness::{Program, Release, new_key};
 
 use self::cluster::{Encryption, Variant};
 
-/// The cluster that changes its key, and not its version.
+/// The name of the cluster that changes its key instead of its version.
 const KEY_CHANGE: &str = "key-change";
 
 /// The clusters, by name.
@@ -23,17 +23,17 @@ pub(crate) const CLUSTERS: [(&str, Variant); 6] = [
     (KEY_CHANGE, Variant { dialect: "tidings", encryption: Encryption::Key }),
 ];
 
-/// Measures how fresh values stay while a cluster is upgraded, from one release after the other.
+/// Measures how fresh values stay during an upgrade, from each release in turn.
 pub(crate) fn freshness(new: &Program) -> Vec<(String, Result<String>)> {
     let from = |release: Release| {
         let (name, (_, variant)) = (format!("freshness from {release}"), CLUSTERS[0]);
         let writes = release.program("tidings").and_then(|old| story::freshness(&name, variant, &old, new));
-        (name, writes.map(|writes| format!("of {writes} writes none was lost")))
+        (name, writes.map(|writes| format!("none of {writes} writes was lost")))
     };
     Release::all().map(from).collect()
 }
 
-/// Plays the chosen clusters, or all if none is chosen, side by side. Returns each one's name and outcome.
+/// Runs the chosen clusters, or all if none is chosen, side by side. Returns each one's name and outcome.
 pub(crate) fn run(chosen: &[String], new: &Program) -> Result<Vec<(String, Result<String>)>> {
     let mut planned = Vec::new();
     for (name, variant) in
@@ -46,7 +46,7 @@ pub(crate) fn run(chosen: &[String], new: &Program) -> Result<Vec<(String, Resul
         let before = planned.len();
         for release in Release::all() {
             let old = release.program("tidings")?;
-            // The first release has no keys.
+            // The first release does not support cluster keys.
             if variant.encryption != Encryption::Key || new_key(&old).is_ok() {
                 planned.push((format!("{name} from {release}"), variant, Some(old)));
             }
@@ -58,9 +58,9 @@ pub(crate) fn run(chosen: &[String], new: &Program) -> Result<Vec<(String, Resul
             Some(old) => story::upgrade(name, *variant, old, new),
             None => story::key_change(name, *variant, new),
         };
-        Ok(format!("of {} writes none was lost, and nobody was taken for dead", writes?))
+        Ok(format!("none of {} writes was lost, and no member was declared dead", writes?))
     };
-    // They wait most of the time.
+    // Run the clusters in parallel, since they mostly wait.
     Ok(thread::scope(|scope| {
         let running: Vec<_> = planned.iter().map(|plan| (plan.0.clone(), scope.spawn(move || play(plan)))).collect();
         let outcomes = running.into_iter().map(|(name, played)| (name, played.join()));

@@ -1,4 +1,4 @@
-//! What happens to a cluster: newcomers, an upgrade, and the way back; or a change of its key.
+//! The steps of each test: newcomers, an upgrade and a rollback; or a key rotation.
 
 use std::thread;
 use std::time::Duration;
@@ -11,16 +11,17 @@ use super::cluster::{Cluster, Encryption, Variant};
 const FIRST: [&str; 3] = ["one", "two", "three"];
 const NEWCOMERS: [&str; 2] = ["four", "five"];
 
-/// Agents whose key is changed.
+/// The number of agents in the cluster whose key is changed.
 const KEY_HOLDERS: usize = 20;
 
-/// On a busy machine, answers to datagrams come too late now and then. Datagrams that are not understood fail every time.
+/// How often to try the datagram check. Late answers on a busy machine fail it now and then; incompatible datagrams
+/// fail it every time.
 const ATTEMPTS: usize = 5;
 
-/// Longer than an agent that nobody understands would live.
+/// Long enough for an agent that no peer understands to be declared dead.
 const LONG_ENOUGH: Duration = Duration::from_secs(25);
 
-/// Upgrades a cluster from `old` to `new`, and goes back. Gives the number of writes.
+/// Upgrades a cluster from `old` to `new`, then rolls it back. Returns the number of writes.
 pub(super) fn upgrade(name: &str, variant: Variant, old: &Program, new: &Program) -> Result<u64> {
     let cluster = Cluster::new(name, variant, &[&FIRST[..], &NEWCOMERS].concat())?;
     if variant.encryption == Encryption::Key {
@@ -30,7 +31,7 @@ pub(super) fn upgrade(name: &str, variant: Variant, old: &Program, new: &Program
     under_a_writer(&cluster, || upgrade_and_return(&cluster, old, new))
 }
 
-/// Changes the key of a cluster of one version. Gives the number of writes.
+/// Rotates the key of a cluster of one version. Returns the number of writes.
 pub(super) fn key_change(name: &str, variant: Variant, program: &Program) -> Result<u64> {
     let names: Vec<String> = (1..=KEY_HOLDERS).map(|number| format!("agent-{number}")).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
@@ -38,8 +39,8 @@ pub(super) fn key_change(name: &str, variant: Variant, program: &Program) -> Res
     under_a_writer(&cluster, || change_keys(&cluster, &names, program))
 }
 
-/// Upgrades a larger cluster. Fails unless 99 % of the copies lag by at most 5 s while nearly all, half and a few of the
-/// agents are of the `old` version. Gives the number of writes.
+/// Upgrades a larger cluster. Fails unless 99 % of the copies lag by at most 5 s while nearly all, half and a few of
+/// the agents are of the `old` version. Returns the number of writes.
 pub(super) fn freshness(name: &str, variant: Variant, old: &Program, new: &Program) -> Result<u64> {
     const AGENTS: usize = 16;
     let names: Vec<String> = (1..=AGENTS).map(|number| format!("agent-{number}")).collect();
@@ -65,7 +66,7 @@ fn under_a_writer(cluster: &Cluster, story: impl FnOnce() -> Result<()>) -> Resu
         let done = story();
         cluster.end();
         let writes = writer.join().unwrap_or_else(|_| Err(anyhow!("the writer panicked")));
-        // A writer that ended early explains more than what came after.
+        // Report the writer's error first, since it probably caused any later one.
         writes.and_then(|writes| done.map(|()| writes))
     })
 }
@@ -81,14 +82,15 @@ fn upgrade_and_return(cluster: &Cluster, old: &Program, new: &Program) -> Result
     FIRST.iter().try_for_each(|name| replace(name, new))?;
     cluster.tell("all are of this version")?;
 
-    // Back, also of those that never ran the released version.
+    // Roll back, including the agents that never ran the released version.
     NEWCOMERS.iter().try_for_each(|name| replace(name, old))?;
     stay_together(cluster)?;
     FIRST.iter().try_for_each(|name| replace(name, old))?;
     cluster.tell("all are of the released version again")
 }
 
-/// With one agent of each version, all that an agent sends goes to the other version.
+/// Checks that the versions understand each other's datagrams, with one agent of each so that all traffic crosses
+/// versions.
 fn exchange_datagrams(cluster: &Cluster, old: &Program, new: &Program) -> Result<()> {
     let mut faults = Vec::new();
     while faults.len() < ATTEMPTS {
@@ -103,7 +105,7 @@ fn exchange_datagrams(cluster: &Cluster, old: &Program, new: &Program) -> Result
     bail!("the versions do not understand each other's datagrams:\n  {}", faults.join("\n  "))
 }
 
-/// A cluster without encryption gets its first key, and then another one.
+/// Moves a plaintext cluster to its first key, and then to a second one.
 fn change_keys(cluster: &Cluster, names: &[&str], program: &Program) -> Result<()> {
     let (first, second) = (&*new_key(program)?, &*new_key(program)?);
     cluster.change_keys(&["plaintext", first])?;

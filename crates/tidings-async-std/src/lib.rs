@@ -22,7 +22,7 @@
 //!     .start()
 //!     .await?;
 //!
-//! // Each node hears what the other says of itself.
+//! // Each node sees the keys that the other publishes.
 //! let mut events = first.subscribe();
 //! second.set("colour", "green")?;
 //! while let Some(Ok(event)) = events.next().await {
@@ -59,7 +59,7 @@ use async_std::net::{TcpListener, TcpStream, ToSocketAddrs};
 use async_std::task;
 use tidings_driver::{DatagramSocket, Runtime};
 
-#[expect(deprecated, reason = "a former name")]
+#[expect(deprecated, reason = "re-exports a deprecated alias")]
 pub use tidings_driver::LiveNodes;
 #[cfg(feature = "json")]
 pub use tidings_driver::core::JsonError;
@@ -111,8 +111,8 @@ pub type Cluster = tidings_driver::Cluster<AsyncStd>;
 /// Configures a member and starts it.
 pub type Builder = tidings_driver::Builder<AsyncStd>;
 
-/// Compiles the driver for this runtime here. A dev build of a program then links that code, and need not compile it
-/// again after each change. Optimised builds share no generic code between crates, so they do without.
+/// Instantiates the generic driver for this runtime in this crate. A program's dev build then links that code instead
+/// of recompiling it after each change. Optimised builds share no generic code between crates, so they omit this.
 #[cfg(debug_assertions)]
 static _DRIVER: fn(Builder) -> tidings_driver::Life = tidings_driver::life;
 
@@ -164,8 +164,7 @@ impl Runtime for AsyncStd {
     }
 }
 
-/// Packets are written in one piece, so there is nothing to delay for. If the option cannot be set, the connection is
-/// merely slower.
+/// Sets `TCP_NODELAY`, because each packet is written in one piece. If that fails, the connection is merely slower.
 fn prepared(stream: TcpStream) -> TcpStream {
     let _ = stream.set_nodelay(true);
     stream

@@ -1,4 +1,4 @@
-//! Configuring and starting a node.
+//! The settings of a node. The `start` module turns them into a running node.
 
 mod addresses;
 pub(crate) mod advertise;
@@ -128,8 +128,8 @@ impl<R: Runtime> Builder<R> {
         self.config(move |config| config.cluster_id = id)
     }
 
-    /// Timing for nodes on one machine, and for demos and tests; see [`Config::local`]. Deaths are usually detected
-    /// within 2 to 5 s.
+    /// Selects the timing for nodes on one machine, and for demos and tests; see [`Config::local`]. Deaths are usually
+    /// detected within 2 to 5 s.
     ///
     /// `local`, `lan` and `wan` each overwrite the [`gossip_interval`](Builder::gossip_interval), the timeouts and
     /// the failure detector; call them before you change any of these. Use the same preset on all nodes of a cluster.
@@ -137,13 +137,14 @@ impl<R: Runtime> Builder<R> {
         self.config(|config| *config = config.clone().local())
     }
 
-    /// Timing for nodes in one data centre; see [`Config::lan`]. Deaths are usually detected within 4 to 8 s. This is
-    /// the default.
+    /// Selects the timing for nodes in one data centre; see [`Config::lan`]. Deaths are usually detected within 4 to 8
+    /// s. This is the default.
     pub fn lan(self) -> Self {
         self.config(|config| *config = config.clone().lan())
     }
 
-    /// Timing for nodes that are far apart; see [`Config::wan`]. Deaths are usually detected within 9 to 15 s.
+    /// Selects the timing for nodes that are far apart; see [`Config::wan`]. Deaths are usually detected within 9 to 15
+    /// s.
     pub fn wan(self) -> Self {
         self.config(|config| *config = config.clone().wan())
     }
@@ -159,7 +160,7 @@ impl<R: Runtime> Builder<R> {
         self.config(move |config| config.detection = settings)
     }
 
-    /// Configures the phi-accrual failure detector, which decides instead while an aiocluster node is live.
+    /// Configures the phi-accrual failure detector, which replaces the probing one while an aiocluster node is live.
     /// [`local`](Builder::local), [`lan`](Builder::lan) and [`wan`](Builder::wan) set it too.
     pub fn failure_detector(self, settings: FailureDetectorConfig) -> Self {
         self.config(move |config| config.failure_detector = settings)
@@ -186,8 +187,8 @@ impl<R: Runtime> Builder<R> {
         self
     }
 
-    /// Sets several of the node's own keys before it starts to gossip. The values are of one type, as
-    /// [`key_value`](Builder::key_value) takes it.
+    /// Sets several of the node's own keys before it starts to gossip. All values have the same type, which may be any
+    /// that [`key_value`](Builder::key_value) accepts.
     ///
     /// ```
     /// # use tidings_driver::{Cluster, Runtime};
@@ -248,9 +249,9 @@ impl<R: Runtime> Builder<R> {
         self
     }
 
-    /// Chooses what carries gossip. By default, short packets go over UDP, on the port of the same number as for TCP, and all
-    /// else over TCP. If datagrams get no answer, for example because a firewall drops them, TCP takes their place. Nodes with
-    /// different settings understand each other.
+    /// Selects the transport for gossip. By default, short packets use UDP, on the same port number as TCP, and all
+    /// others use TCP. If datagrams get no answer, for example because a firewall drops them, the node falls back to
+    /// TCP. Nodes with different settings interoperate.
     ///
     /// With TLS, nodes use TCP only, and do not start with [`Transport::Udp`].
     pub fn transport(mut self, transport: Transport) -> Self {
@@ -258,8 +259,8 @@ impl<R: Runtime> Builder<R> {
         self
     }
 
-    /// Sets the maximum size of a datagram, with what encryption adds and without the headers of IP and UDP. Longer packets go
-    /// over TCP. Default: 1,200 bytes, which every path should carry.
+    /// Sets the maximum size of a datagram, including the encryption overhead and excluding the IP and UDP headers.
+    /// Longer packets use TCP. Default: 1,200 bytes, which every path should carry.
     pub fn max_datagram_bytes(mut self, bytes: usize) -> Self {
         self.max_datagram_bytes = bytes;
         self
@@ -311,16 +312,16 @@ impl<R: Runtime> Builder<R> {
         self
     }
 
-    /// Trades bytes for freshness while members write steadily: the time between this node's offers of changed
-    /// key-values, 10 ms to 10 s. Half the time gets values to the members about twice as fast, for up to twice the
-    /// bytes. A lone write is passed on at once, whatever the interval. Default: 200 ms.
+    /// Sets the time between this node's offers of changed key-values while members write steadily, from 10 ms to 10 s.
+    /// Halving it delivers values about twice as fast, for up to twice the traffic. A single write is passed on at
+    /// once, whatever the interval. Default: 200 ms.
     pub fn replication_interval(mut self, interval: Duration) -> Self {
         self.replication_interval = Some(interval);
         self
     }
 
-    /// Limits the key-values that this node serves to members that join or are far behind, in bytes per second, 64 KiB to
-    /// 64 GiB. Default: 64 MiB.
+    /// Limits the rate at which this node sends key-values to members that join or are far behind, in bytes per second,
+    /// from 64 KiB to 64 GiB. Default: 64 MiB.
     pub fn transfer_rate(mut self, bytes_per_second: u64) -> Self {
         self.transfer_rate = Some(bytes_per_second);
         self
@@ -365,9 +366,9 @@ impl<R: Runtime> Builder<R> {
         self
     }
 
-    /// Checks all settings as [`start`](Builder::start) does, and reads the files of keys and certificates, but
-    /// opens no socket and starts nothing. Whether the address can be listened on, and which one
-    /// [`advertise`](Builder::advertise) chooses, is not known before the start.
+    /// Validates all settings as [`start`](Builder::start) does, and reads the key and certificate files, but opens no
+    /// socket and starts nothing. So it cannot check that the listening address is free, nor which address
+    /// [`advertise`](Builder::advertise) would choose.
     ///
     /// # Errors
     ///

@@ -24,14 +24,14 @@ use crate::node::Shared;
 pub enum Change {
     /// The member is live and satisfies the condition.
     Added(Member),
-    /// A key that matters has a new value, or the member gossips at a new address. It is still the same process.
+    /// A watched key has a new value, or the member gossips at a new address. The member is still the same process.
     Updated {
         /// The member before the change.
         old: Box<Member>,
         /// The member now.
         new: Member,
     },
-    /// The member died, left, restarted, or no longer satisfies the condition. This is its last state that did.
+    /// The member died, left, restarted, or no longer satisfies the condition. Holds its last reported state.
     Removed(Member),
 }
 
@@ -179,7 +179,8 @@ fn keys_differ(selection: Option<&Selection>, old: &Arc<NodeState>, new: &Arc<No
     keys.iter().any(|key| old.get(key) != new.get(key)) || prefixes.iter().any(|prefix| differ_under(prefix))
 }
 
-/// A process keeps its run when it moves, and a restart may keep the id. aiocluster nodes have no run.
+/// Returns whether two states belong to the same process. Compares runs, because a move changes the id and a restart
+/// may keep it. aiocluster nodes have no run, so their ids are compared.
 fn is_same_process(old: &Member, new: &Member) -> bool {
     old.run.zip(new.run).map_or(old.id == new.id, |(old, new)| old == new)
 }

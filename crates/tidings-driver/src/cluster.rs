@@ -80,8 +80,8 @@ impl<R: Runtime> Cluster<R> {
         Cluster { handle: Arc::new(Handle { shared, port }), runtime: PhantomData }
     }
 
-    /// A handle to the same node whose type names another runtime, for code that is not generic. A handle takes its
-    /// clock and its timers from the node, and never from its type.
+    /// Returns a handle to the same node with another runtime as its type parameter, for code that is not generic. This
+    /// is safe because a handle takes its clock and timers from the node, never from its type.
     #[doc(hidden)]
     #[must_use]
     pub fn retyped<Other: Runtime>(&self) -> Cluster<Other> {
@@ -181,7 +181,7 @@ impl<R: Runtime> Cluster<R> {
         self.shared().read(|node, _| node.reachable_ratio())
     }
 
-    /// Whether short exchanges travel over UDP, to the members that it reaches. All others use TCP.
+    /// Returns whether this node sends short exchanges over UDP. It still uses TCP for members that UDP does not reach.
     #[must_use]
     pub fn uses_datagrams(&self) -> bool {
         self.shared().read(|node, _| node.uses_datagrams())
@@ -231,7 +231,7 @@ impl<R: Runtime> Cluster<R> {
         self.shared().read(|node, now| node.unconfirmed_for(now))
     }
 
-    /// For how long this node has been short of processor time, or `None` if it is not.
+    /// Returns how long this node has been short of processor time, or `None` if it is not.
     ///
     /// A node is *busy* when its timers run late, because of a CPU limit, a full host or a blocked executor. It then
     /// gossips less and waits longer before it declares a member dead, and its peers wait longer for it. See
@@ -242,30 +242,30 @@ impl<R: Runtime> Cluster<R> {
         self.shared().read(|node, now| node.busy_since(now).map(|since| now.saturating_duration_since(since)))
     }
 
-    /// The live member whose newer key-values have been missing here for longest, and for how long nothing of them has
-    /// arrived. `None` if there is none, or while the cluster speaks aiocluster's dialect.
+    /// Returns the live member whose newer key-values this node has lacked for longest, and the time since any of them
+    /// arrived. Returns `None` if nothing is missing, or while the cluster speaks aiocluster's dialect.
     ///
-    /// News is under way for moments. If it is missing for longer than that, messages with long values may not arrive,
-    /// for example because of the path's MTU.
+    /// A short delay is normal. A long one suggests that packets with long values are lost, for example because of the
+    /// path's MTU.
     #[must_use]
     pub fn missing_key_values(&self) -> Option<(NodeId, Duration)> {
         self.shared().read(|node, now| node.missing_key_values(now))
     }
 
-    /// Whether the connections that this node opens are encrypted, with TLS or with the cluster's key.
+    /// Returns whether the connections that this node opens are encrypted, with TLS or with the cluster's key.
     #[must_use]
     pub fn is_encrypted(&self) -> bool {
         self.encryption() != Encryption::None
     }
 
-    /// What encrypts the connections that this node opens.
+    /// Returns the kind of encryption on the connections that this node opens.
     #[must_use]
     pub fn encryption(&self) -> Encryption {
         self.shared().protection.encryption()
     }
 
-    /// Whether anybody who reaches this node's port can take part in the cluster: the node has neither a key nor TLS, still
-    /// accepts connections without the key, or asks those that dial it for no certificate.
+    /// Returns whether anyone who can reach this node's port can join the cluster: the node has neither a key nor TLS,
+    /// still accepts plaintext beside its key, or requires no client certificate.
     #[must_use]
     pub fn is_open(&self) -> bool {
         self.shared().protection.is_open()
@@ -310,7 +310,7 @@ impl<R: Runtime> Cluster<R> {
         Ok(id)
     }
 
-    /// Replaces the seeds from the next round on. They have the forms that [`Builder::seed`] takes.
+    /// Replaces the seeds from the next round on. Accepts the same forms as [`Builder::seed`].
     ///
     /// # Errors
     ///
@@ -448,7 +448,7 @@ impl<R: Runtime> Cluster<R> {
         shared.report.get().copied().unwrap_or_default()
     }
 
-    /// Whether the node is gossiping. `false` as soon as a shutdown begins.
+    /// Returns whether the node is gossiping. `false` as soon as a shutdown begins.
     #[must_use]
     pub fn is_running(&self) -> bool {
         !self.shared().stopping.is_raised()

@@ -1,4 +1,4 @@
-//! How a node's connections are protected.
+//! Encrypts and authenticates a node's traffic, with a cluster key or with TLS.
 
 #[cfg_attr(not(feature = "key"), path = "encryption/key/disabled.rs")]
 pub(crate) mod key;
@@ -16,11 +16,12 @@ use crate::encryption::key::{DATAGRAM_OVERHEAD, Keyring, PUBLISHED};
 use crate::encryption::tls::Endpoint;
 use crate::transport::connection::{Failure, Stream};
 
-/// What encrypts the connections that a node opens; see [`Cluster::encryption`](crate::Cluster::encryption).
+/// The kind of encryption on the connections that a node opens; see
+/// [`Cluster::encryption`](crate::Cluster::encryption).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Encryption {
-    /// Nothing: whoever can read the traffic reads all key-values, and whoever can dial a member can join.
+    /// No encryption: anyone who can read the traffic sees all key-values, and anyone who can dial a member can join.
     None,
     /// The cluster's key.
     Key,
@@ -47,23 +48,23 @@ pub(crate) struct Greeted {
 }
 
 impl Greeted {
-    /// A handshake that names no peer.
+    /// Wraps a stream whose peer has no certified identity.
     fn anybody(stream: Stream) -> Greeted {
         Greeted { stream, identity: PeerIdentity::Plaintext, valid_for: None }
     }
 }
 
-/// What encrypts a node's connections and says who its peers are.
+/// The mechanism that encrypts a node's traffic and authenticates its peers.
 pub(crate) enum Protection {
-    /// Nothing: traffic is in the clear.
+    /// Traffic is not encrypted.
     None,
     Tls(Box<Endpoint>),
     Key(Keyring),
 }
 
 impl Protection {
-    /// Runs the handshake with the peer that was dialled for `transmit`. If one side refuses the other, the connection may be
-    /// returned, for the peer to read the reason.
+    /// Runs the handshake with the peer that was dialled for `transmit`. After a refusal, the error may include the
+    /// stream, which must stay open for the peer to read the reason.
     pub(crate) async fn connect<S>(&self, stream: S, transmit: &Transmit) -> Result<Greeted, (Failure, Option<Stream>)>
     where
         S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
@@ -71,7 +72,7 @@ impl Protection {
         match self {
             Protection::None => Ok(Greeted::anybody(Box::new(stream))),
             Protection::Tls(tls) => tls.connect(stream, &transmit.to, transmit.tls_name.as_deref()).await,
-            // Who has the key may speak as any member.
+            // The key proves membership, not identity: its holder may claim to be any member.
             Protection::Key(keys) => match keys.connect(stream).await {
                 Ok(stream) => Ok(Greeted::anybody(stream)),
                 Err(failure) => Err((failure, None)),
@@ -79,7 +80,7 @@ impl Protection {
         }
     }
 
-    /// The same with the peer that opened this connection.
+    /// Like [`connect`](Protection::connect), for an accepted connection.
     pub(crate) async fn accept<S>(&self, stream: S) -> Result<Greeted, (Failure, Option<Stream>)>
     where
         S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
@@ -91,7 +92,7 @@ impl Protection {
         }
     }
 
-    /// How many bytes encryption adds to a datagram; `None`: it encrypts connections only, so there are no datagrams.
+    /// Returns the number of bytes that encryption adds to a datagram, or `None` with TLS, which rules out datagrams.
     pub(crate) fn datagram_overhead(&self) -> Option<usize> {
         match self {
             Protection::None => Some(0),
@@ -100,7 +101,7 @@ impl Protection {
         }
     }
 
-    /// Makes the datagram for a payload.
+    /// Replaces the contents of `datagram` with `payload`, encrypted if the node uses a key.
     pub(crate) fn seal(&self, payload: &[u8], datagram: &mut Vec<u8>) -> io::Result<()> {
         datagram.clear();
         match self {
@@ -111,7 +112,8 @@ impl Protection {
         Ok(())
     }
 
-    /// The payload of a datagram; `None`: its sender has none of the keys that this node accepts.
+    /// Decrypts a datagram in place and returns its payload. Returns `None` if the sender used none of the accepted
+    /// keys.
     pub(crate) fn open<'a>(&self, datagram: &'a mut [u8]) -> Option<&'a [u8]> {
         match self {
             Protection::None => Some(datagram),
@@ -120,13 +122,13 @@ impl Protection {
         }
     }
 
-    /// Whether both sides say goodbye on a connection. If one of them has closed its socket before, the other's goodbye is
-    /// answered with a reset.
+    /// Returns whether both sides send a close notification, as TLS does. The socket must then stay open until the
+    /// peer's arrives, or the system answers it with a reset.
     pub(crate) fn has_goodbyes(&self) -> bool {
         matches!(self, Protection::Tls(_))
     }
 
-    /// How many TLS handshakes were full, and how many resumed a session.
+    /// Returns the numbers of full and of resumed TLS handshakes.
     pub(crate) fn handshakes(&self) -> [u64; 2] {
         match self {
             Protection::Tls(tls) => tls.handshakes(),
@@ -151,7 +153,7 @@ impl Protection {
         }
     }
 
-    /// Whether peers are accepted that have neither the key nor a certificate.
+    /// Returns whether the node accepts peers that have neither the key nor a certificate.
     pub(crate) fn is_open(&self) -> bool {
         match self {
             Protection::None => true,
@@ -160,7 +162,7 @@ impl Protection {
         }
     }
 
-    /// The key-value that tells others how the node is protected.
+    /// Returns the key-value that publishes the node's key ids, if it has a cluster key.
     pub(crate) fn published(&self) -> Option<(String, String)> {
         match self {
             Protection::Key(keys) => Some((PUBLISHED.to_owned(), keys.published())),

@@ -31,7 +31,7 @@ pub(crate) struct EventBus {
     waiting: Mutex<Waiting>,
 }
 
-/// The sizes of the events that wait for the slowest subscriber, the oldest first.
+/// The sizes of the buffered events that the slowest subscriber has not read, oldest first.
 #[derive(Default)]
 struct Waiting {
     sizes: VecDeque<usize>,
@@ -40,14 +40,16 @@ struct Waiting {
 }
 
 impl Waiting {
-    /// An event of `size` bytes was added; `len` wait now. Returns how many may go on waiting. The last one always may.
+    /// Records a new event of `size` bytes; the channel now holds `len` events. Returns how many of them fit the byte
+    /// limit, which is at least one.
     fn add(&mut self, size: usize, len: usize) -> usize {
         self.sizes.push_back(size);
         self.bytes += size;
         self.keep(len)
     }
 
-    /// Forgets the events that were read or exceed the limit of bytes; `len` wait now. Returns how many are left.
+    /// Forgets the events that were read or exceed the byte limit; the channel holds `len` events. Returns how many
+    /// remain.
     fn keep(&mut self, len: usize) -> usize {
         while self.sizes.len() > len || (self.bytes > self.max_bytes && self.sizes.len() > 1) {
             self.bytes -= self.sizes.pop_front().unwrap_or(0);
@@ -74,8 +76,7 @@ struct EventCounters {
 }
 
 impl EventBus {
-    /// Creates a bus that keeps the last `capacity` events (at least one) for slow subscribers, and no more of them than
-    /// `max_bytes` allow.
+    /// Creates a bus that buffers up to `capacity` events (at least one) and `max_bytes` for slow subscribers.
     pub(crate) fn new(capacity: usize, max_bytes: usize) -> EventBus {
         let (mut sender, receiver) = async_broadcast::broadcast(capacity.max(1));
         sender.set_overflow(true);
@@ -89,7 +90,8 @@ impl EventBus {
         }
     }
 
-    /// Called while the node is locked, so that events stay in order and each snapshot lies between two events.
+    /// Counts an event and sends it to all subscribers. Call this while the node is locked, so that events stay in
+    /// order and each snapshot lies between two events.
     pub(crate) fn publish(&self, event: &Arc<Event>) {
         self.counters.published.increment();
         let counter = match event.kind {
@@ -110,13 +112,14 @@ impl EventBus {
             counter.increment();
         }
         self.readers.note(event);
-        // With overflow allowed this fails only when nobody subscribes or the bus is closed: then nobody misses it.
+        // With overflow enabled, this fails only if there is no subscriber or the bus is closed, so no reader misses
+        // the event.
         if self.sender.try_broadcast(Arc::clone(event)).is_ok() {
             self.drop_oldest(event.bytes());
         }
     }
 
-    /// Keeps the events that wait within their limit of bytes, now that one of `size` bytes was added.
+    /// Accounts for a new event of `size` bytes, and drops the oldest events if the buffer exceeds its byte limit.
     fn drop_oldest(&self, size: usize) {
         let len = self.sender.len();
         let kept = self.waiting.lock().unwrap_or_else(PoisonError::into_inner).add(size, len);
@@ -129,10 +132,11 @@ impl EventBus {
         }
     }
 
-    /// Returns how much may be added before half of the buffer is taken, or `None` without subscribers. The other half is
-    /// for events that no transfer causes. The numbers are powers of two, so that they seldom change.
+    /// Returns the events and bytes that fit before the buffer is half full, or `None` without subscribers. The other
+    /// half is reserved for events that do not come from key-value transfers. The numbers are rounded down to powers of
+    /// two, so that they seldom change.
     pub(crate) fn room(&self) -> Option<EventRoom> {
-        /// More than an event takes beside its key and values.
+        /// An upper bound on the size of an event, excluding its key and values.
         const OVERHEAD: usize = 512;
         if self.sender.receiver_count() == 0 {
             return None;
@@ -261,12 +265,12 @@ impl Subscription {
         self.seen
     }
 
-    /// The state now, in which all events up to its sequence number have an effect.
+    /// Takes a new snapshot, which reflects all events up to its sequence number.
     pub(crate) fn current(&self) -> Snapshot {
         self.shared.between_events(|node, now| node.snapshot(now))
     }
 
-    /// What the node knows of a member now, if the member's name still belongs to this run.
+    /// Returns the member's current state, unless its name now belongs to another id.
     pub(crate) fn member(&self, id: &NodeId) -> Option<Member> {
         self.shared.read(|node, now| node.member(now, id.name())).filter(|member| member.id == *id)
     }
@@ -354,7 +358,7 @@ mod tests {
         assert_eq!(slow.try_recv().err(), Some(TryRecvError::Overflowed(19)));
         let read: Vec<u64> = std::iter::from_fn(|| slow.try_recv().ok()).map(|event| event.sequence).collect();
         assert_eq!(read, (21..=30).collect::<Vec<_>>());
-        // Nobody holds on to what was read.
+        // Events that every subscriber has read are released.
         bus.publish(&event(31));
         assert_eq!((bus.sender.len(), bus.waiting.lock().unwrap().bytes), (1, event(31).bytes()));
     }

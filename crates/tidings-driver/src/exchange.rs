@@ -29,18 +29,18 @@ use crate::stats::history::{Direction, ExchangeOutcome, RecentExchange};
 use crate::transport::connection::{Connection, Failure, Stream, Traffic, in_words};
 use crate::transport::read_ahead::ReadAhead;
 
-/// How long a peer has to read why it is refused, and to say goodbye.
+/// The time that a closing connection stays open for the peer to read a refusal and close its side.
 const LINGER: Duration = Duration::from_secs(1);
-/// How long a busy node lets datagrams go first before a handshake. The connection often repeats the question of a datagram,
-/// and its dialler closes it as soon as that is answered.
+/// How long a busy node delays a handshake, so that datagrams are answered first. A connection often repeats the
+/// request of an unanswered datagram, and the dialler closes it as soon as the answer arrives.
 const DATAGRAMS_FIRST: Duration = Duration::from_millis(5);
 
-/// What an exchange leaves behind.
+/// The state of the connection after an exchange.
 #[derive(Default)]
 enum Left {
     #[default]
     Nothing,
-    /// A stream on which the peer still has something to read or to say.
+    /// The stream must linger, because the peer still has to read a refusal or send its close notification.
     Closing(Stream),
     /// A connection that the node keeps.
     Kept(Box<Secured>),
@@ -80,7 +80,7 @@ pub(crate) fn accept<R: Runtime>(shared: &Arc<Shared>, stream: R::Stream, peer: 
     R::spawn(task.instrument(span));
 }
 
-/// Ends an exchange, and runs those that follow on its connection until that is closed.
+/// Records the end of an exchange, then runs further exchanges on a kept connection until the connection closes.
 async fn go_on<R: Runtime>(mut open: Open, mut end: Option<Result<Option<Rejected>, Failure>>, mut left: Left) {
     let (shared, control) = (Arc::clone(&open.shared), Arc::clone(&open.control));
     let (exchange, direction, address) = (open.exchange, open.direction, open.address.clone());
@@ -88,7 +88,8 @@ async fn go_on<R: Runtime>(mut open: Open, mut end: Option<Result<Option<Rejecte
         let mut secured = match std::mem::take(&mut left) {
             Left::Kept(secured) => secured,
             Left::Closing(stream) if direction == Direction::Accepted => {
-                // Once the core has ended the exchange, its place is free, and the connection must not stay.
+                // Stop lingering when the core aborts the exchange, because the connection then no longer counts
+                // against the limit.
                 let ended = async {
                     control.wait().await;
                 };
@@ -96,7 +97,7 @@ async fn go_on<R: Runtime>(mut open: Open, mut end: Option<Result<Option<Rejecte
                 return open.close(end);
             }
             Left::Closing(stream) => {
-                // How long the peer takes from here on says nothing of its health.
+                // Report the end before lingering, so that a slow close does not count against the peer's health.
                 open.close(end);
                 break stream;
             }
@@ -115,7 +116,8 @@ async fn go_on<R: Runtime>(mut open: Open, mut end: Option<Result<Option<Rejecte
                 open = next();
                 open.is_connected.store(true, Ordering::Relaxed);
                 end = unless_aborted(&open, ask(&open, *secured, &transmit, &mut left)).await;
-                // The node repeats an unanswered question on a new connection, and that one tells how the peer is.
+                // The core repeats an unanswered request on a new connection, and only that attempt counts for the
+                // peer's health.
                 if matches!(end, Some(Err(_))) && open.traffic.received.get() == 0 {
                     end = Some(Err(Failure::Superseded));
                 }
@@ -137,7 +139,7 @@ async fn go_on<R: Runtime>(mut open: Open, mut end: Option<Result<Option<Rejecte
     future::or(shared.cancelled.wait(), linger::<R>(last)).await;
 }
 
-/// Connects, and runs the exchange.
+/// Connects to the peer, performs the handshake, and runs the exchange.
 async fn dialled<R: Runtime>(open: &Open, transmit: &Transmit, left: &mut Left) -> Result<Option<Rejected>, Failure> {
     let shared = &*open.shared;
     let (stream, address) = connect::<R>(shared, transmit).await?;
@@ -172,7 +174,7 @@ async fn ask(
     converse(open, secured, None, left).await
 }
 
-/// As [`dialled`], for a peer that has dialled this node.
+/// Performs the handshake on an accepted connection, and runs the exchange.
 async fn accepted<R: Runtime>(open: &Open, stream: R::Stream, left: &mut Left) -> Result<Option<Rejected>, Failure> {
     let shared = &*open.shared;
     let mut stream = ReadAhead::new(stream);
@@ -207,8 +209,8 @@ async fn secure<R: Runtime>(
     }
 }
 
-/// Closes a connection once the peer has done so, too. If it were dropped while something from the peer is unread or under
-/// way, the operating system would reset it, and discard what the peer has not read yet.
+/// Closes the sending side, and waits up to [`LINGER`] for the peer to close too. Dropping a connection with unread
+/// incoming data would make the system reset it, which discards data that the peer has not read yet.
 async fn linger<R: Runtime>(mut stream: Stream) {
     let read_on = async {
         let mut rest = [0; 512];
@@ -235,7 +237,8 @@ async fn converse(
             Some(packet) => packet,
             None => secured.connection.receive(shared, &open.traffic).await?,
         };
-        // The peers take turns. Only the next exchange can begin before this node has replied.
+        // The two sides alternate, so further data is an error, unless it opens the next exchange on a reusable
+        // connection.
         if !is_reusable && secured.connection.has_more().await {
             return Err(Failure::Trailing);
         }
@@ -247,7 +250,7 @@ async fn converse(
         if let Some(reason) = &reply.rejected {
             shared.counters.packets_rejected.increment();
             match reason {
-                // Where a name stands for all nodes, each finds itself among them.
+                // Reaching itself is normal for a node whose seed name resolves to all members.
                 Rejected::OwnPacket => debug!(%peer, %reason, "packet rejected"),
                 _ if open.is_news(reason) => warn!(%peer, %reason, "packet rejected"),
                 _ => debug!(%peer, %reason, "packet rejected"),
@@ -268,11 +271,11 @@ async fn converse(
     }
 }
 
-/// How long to wait for an address before another one of the host is dialled as well, at most.
+/// The maximum wait for one address of a host before the next one is dialled in parallel.
 const NEXT_ADDRESS: Duration = Duration::from_millis(150);
 
-/// Connects to the first of the host's addresses that works, and returns that address. Another one is tried when an attempt
-/// fails, or takes longer than its share of the time; it then goes on beside the others.
+/// Connects to one of the host's addresses, and returns the stream and that address. The next address is dialled when
+/// an attempt fails or exceeds its share of the timeout; slow attempts continue in parallel.
 async fn connect<R: Runtime>(shared: &Shared, transmit: &Transmit) -> Result<(R::Stream, SocketAddr), Failure> {
     let addresses = shared.names.addresses::<R>(&transmit.to, R::now() + transmit.connect_timeout).await?;
     let share = transmit.connect_timeout / u32::try_from(addresses.len()).unwrap_or(u32::MAX).max(1);
@@ -332,7 +335,7 @@ struct Open {
     traffic: Traffic,
     /// The result, for the counters and for the node.
     outcome: (ExchangeOutcome, Outcome),
-    /// The same in words.
+    /// The reason for a failure, as text.
     reason: String,
 }
 
@@ -374,12 +377,13 @@ impl Open {
         Failure::TimedOut { deadline: abort.deadline, after: abort.after }
     }
 
-    /// Whether the log is to warn that this peer was refused.
+    /// Returns whether to log a warning, which is the case unless this peer and reason were logged recently.
     fn is_news(&self, reason: &impl Display) -> bool {
         self.shared.log_limiter.is_news(self.shared.clock.system_now(), self.peer(), reason.to_string())
     }
 
-    /// The peer as it will be met again: whoever dials comes from another port each time.
+    /// Returns the key that identifies the peer in the log limiter. It omits the port of an accepted connection, which
+    /// differs each time.
     fn peer(&self) -> String {
         match self.direction {
             Direction::Dialled => self.address.to_string(),
@@ -424,7 +428,8 @@ impl Open {
         }
     }
 
-    /// Logs that a live member cannot be reached. One that has crashed is dead before that.
+    /// Warns about a live member whose dials have failed for three suspicion times. A crashed member is declared dead
+    /// sooner, so it causes no warning.
     fn note_member(&self) {
         let (member, suspicion) =
             self.shared.read(|node, now| (node.member_at(now, &self.address), node.config().detection.suspicion_time));
@@ -437,7 +442,7 @@ impl Open {
             let (name, address, outcome) = (member.name(), &self.address, failure.outcome);
             let is_cut_off = matches!(outcome, Outcome::Refused | Outcome::TimedOut | Outcome::Unreachable);
             let advice = if is_cut_off { "; check its firewall" } else { "" };
-            warn!(parent: &self.shared.span, "{name} is live, yet not reached at {address}: {outcome}{advice}");
+            warn!(parent: &self.shared.span, "{name} is live, but cannot be reached at {address}: {outcome}{advice}");
         }
     }
 
@@ -459,7 +464,8 @@ impl Open {
         }
     }
 
-    /// Logs whose key-values have not arrived for so long that this exchange has probably failed for the same reason.
+    /// Warns about a member whose key-values have been missing for three suspicion times, probably for the same reason
+    /// that this exchange failed.
     fn note_missing_values(&self) {
         let (missing, suspicion) =
             self.shared.read(|node, now| (node.missing_key_values(now), node.config().detection.suspicion_time));

@@ -15,7 +15,7 @@
 //! events, counters and settings, and `json` stores values of your own types: see `Cluster::set_json`. The feature
 //! `dnssrv` finds seeds by SRV records: see [`Builder::seed`].
 
-#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests of single parts run in real time"))]
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "unit tests run in real time"))]
 
 mod builder;
 mod changes;
@@ -52,7 +52,7 @@ pub use encryption::key::{ClusterKeys, KeyError};
 #[cfg(feature = "tls-no-provider")]
 pub use encryption::tls::{Tls, TlsError};
 pub use events::death::Death;
-#[expect(deprecated, reason = "a former name")]
+#[expect(deprecated, reason = "re-exports a deprecated alias")]
 pub use events::watch::LiveNodes;
 pub use events::watch::Watch;
 pub use events::{Lagged, Subscription};

@@ -19,7 +19,7 @@ use crate::runtime::clock::Clock;
 use crate::runtime::deadline::by;
 use crate::transport::connection::Failure;
 
-/// How long a dial waits for a new answer if it has an earlier one. Many dials have to connect within 500 ms.
+/// How long a dial waits for a new lookup if it has cached addresses. Many dials have to connect within 500 ms.
 const REFRESH_PATIENCE: Duration = Duration::from_millis(100);
 /// How many addresses of a name one dial tries, so that each gets enough time. The next dial starts with another one.
 const MOST_TRIED: usize = 8;
@@ -33,7 +33,7 @@ const MOST_OWN: usize = 256;
 const FIRST_WAIT: Duration = Duration::from_secs(8);
 const LONGEST_WAIT: Duration = Duration::from_secs(64);
 
-/// What a node knows about the hosts that it dials.
+/// The cache of resolved host names, and the set of this node's own addresses.
 ///
 /// If a name stands for several nodes, like that of a headless service, each dial uses the next one. Results are
 /// cached for some time, and longer while the resolver fails, so that the cluster survives a DNS outage.
@@ -49,8 +49,8 @@ pub(crate) struct Names {
 }
 
 impl Names {
-    /// `own` holds the known addresses of this node. `first_turn` selects the first address of a name to dial; it
-    /// should differ between nodes, so that they do not all start with the same one.
+    /// Creates an empty cache. `own` holds the known addresses of this node. `first_turn` selects the first address of
+    /// a name to dial; it should differ between nodes, so that they do not all start with the same one.
     pub(crate) fn new(
         clock: Clock,
         resolve_interval: Duration,
@@ -81,7 +81,7 @@ impl Names {
         to: &Address,
         deadline: Instant,
     ) -> Result<Vec<SocketAddr>, Failure> {
-        // An IP address is dialled as it is. If it is this node's own, the core learns so and waits.
+        // Dial an IP address without filtering. If it is this node's own, the core detects that and backs off.
         if let Some(address) = to.to_socket_addr() {
             return Ok(self.on_own_link(address));
         }
@@ -95,8 +95,8 @@ impl Names {
         }
     }
 
-    /// Where a datagram for `to` goes; `None`: its host has not been resolved yet. A name that is due again is resolved in the
-    /// background, and its earlier address serves meanwhile.
+    /// Returns the destination of a datagram for `to` without waiting, or `None` if the cache has no usable address. An
+    /// expired name is resolved again in the background, and its cached address is used meanwhile.
     pub(crate) fn known_address<R: Runtime>(&self, to: &Address) -> Option<SocketAddr> {
         if let Some(address) = to.to_socket_addr() {
             return self.on_own_link(address).first().copied();
@@ -114,8 +114,8 @@ impl Names {
         known.others(now, to).first().copied()
     }
 
-    /// A link-local address names the interface of whoever wrote it. A member's is on the other side of this node's own
-    /// interface, and one from this node's user is right as it is.
+    /// Returns the variants of `address` to try. The scope id of a link-local address is only valid on the host that
+    /// wrote it, so this node's own interface comes first. The original follows, in case the local user supplied it.
     fn on_own_link(&self, address: SocketAddr) -> Vec<SocketAddr> {
         match (address, self.interface) {
             (SocketAddr::V6(v6), Some(interface)) if v6.ip().is_unicast_link_local() && v6.scope_id() != interface => {
@@ -143,7 +143,8 @@ impl Names {
         Ok(())
     }
 
-    /// What to do with the resolver's answer. One that comes too late for its dial serves the next one.
+    /// Returns the callback that caches the resolver's answer for `to`. An answer that is too late for its dial serves
+    /// the next one.
     fn learn<R: Runtime>(
         &self,
         to: &Address,
@@ -165,12 +166,13 @@ impl Names {
         }
     }
 
-    /// Called after a failed dial of `to`, so that the name is resolved again before the next one.
+    /// Expires the cached addresses of `to` after a failed dial, so that the next dial resolves the name again.
     pub(crate) fn distrust(&self, to: &Address) {
         self.known().trust(to, self.clock.system_now());
     }
 
-    /// This node now advertises `new`. Other nodes may use `old` by then, unless this node still `listens` there.
+    /// Records that this node now advertises `new`. `old` stops counting as its own address, unless it equals
+    /// `listens`, because another node may take it over.
     pub(crate) fn advertises(&self, old: &Address, new: &Address, listens: SocketAddr) {
         let mut known = self.known();
         if let Some(old) = old.to_socket_addr().filter(|old| canonical(*old) != canonical(listens)) {
@@ -181,18 +183,18 @@ impl Names {
         }
     }
 
-    /// Whether `address` is one where this node listens, or that it advertises.
+    /// Returns whether `address` is one where this node listens, or that it advertises.
     pub(crate) fn is_own(&self, address: &Address) -> bool {
         let own = |address| matches!(self.known().own.get(&canonical(address)), Some(Own::Always));
         address.to_socket_addr().is_some_and(own)
     }
 
-    /// This node reached itself at `address`, so it skips the address for a while.
+    /// Records that a dial to `address` reached this node, so that the address is skipped for a while.
     pub(crate) fn reached_itself(&self, address: SocketAddr) {
         self.known().reached_itself(self.clock.system_now(), address);
     }
 
-    /// Another node has answered at `address`.
+    /// Records that another node answered at `address`, so that the address is no longer skipped.
     pub(crate) fn reached_another(&self, address: SocketAddr) {
         self.known().reached_another(address);
     }
@@ -217,7 +219,8 @@ struct Known {
 enum Own {
     /// The node listens there, or advertises the address.
     Always,
-    /// The node reached itself there, and skips the address until then.
+    /// A dial to the address reached this node, so the address is skipped until `again`. `wait` is the current
+    /// back-off.
     Until { again: Instant, wait: Duration },
 }
 
@@ -232,7 +235,8 @@ impl Known {
         self.names.get(name).map(|name| name.fresh_until)
     }
 
-    /// The addresses of a name to try next, without this node's own. The result may be empty.
+    /// Returns the addresses of a name to try, without this node's own, and advances the rotation. The result may be
+    /// empty.
     fn next(&mut self, now: Instant, name: &Address) -> Vec<SocketAddr> {
         let addresses = self.others(now, name);
         if let Some(name) = self.names.get_mut(name).filter(|_| !addresses.is_empty()) {
@@ -241,7 +245,7 @@ impl Known {
         addresses
     }
 
-    /// The same, and the next ones stay the next.
+    /// Like [`next`](Known::next), without advancing the rotation.
     fn others(&self, now: Instant, name: &Address) -> Vec<SocketAddr> {
         let Some(name) = self.names.get(name) else { return Vec::new() };
         let is_other = |address: &SocketAddr| match self.own.get(&canonical(*address)) {
@@ -259,7 +263,7 @@ impl Known {
     }
 
     fn learn(&mut self, name: &Address, mut addresses: Vec<SocketAddr>, fresh_until: Instant) {
-        // Resolvers shuffle; here each has its turn.
+        // Resolvers shuffle their answers. Sort them, so that the rotation visits every address.
         addresses.sort_unstable();
         addresses.dedup();
         addresses.truncate(MOST_ADDRESSES);
@@ -345,7 +349,7 @@ mod tests {
             known.learn(&service(), shuffled.map(node).to_vec(), Instant::now());
             firsts.push(known.next(Instant::now(), &service())[0]);
         }
-        assert_eq!(firsts, [node(2), node(3), node(1)], "from the turn it was given on");
+        assert_eq!(firsts, [node(2), node(3), node(1)], "the rotation starts at first_turn");
     }
 
     #[test]
@@ -381,7 +385,7 @@ mod tests {
         assert_eq!(dialled("[fe80::1%3]:1", "[fe80::2]:1"), ["[fe80::2%3]:1"]);
         assert_eq!(dialled("[fe80::1%3]:1", "[fe80::2%3]:1"), ["[fe80::2%3]:1"]);
         assert_eq!(dialled("[fe80::1%3]:1", "[2001:db8::2]:1"), ["[2001:db8::2]:1"]);
-        assert_eq!(dialled("10.0.0.1:1", "[fe80::2%7]:1"), ["[fe80::2%7]:1"], "it has no such interface itself");
+        assert_eq!(dialled("10.0.0.1:1", "[fe80::2%7]:1"), ["[fe80::2%7]:1"], "the node has no link-local address");
     }
 
     #[test]
@@ -395,13 +399,13 @@ mod tests {
             known.reached_itself(now, node(2));
             assert_eq!(known.next(now + Duration::from_secs(secs - 1), &service()), []);
             now += Duration::from_secs(secs);
-            assert_eq!(known.next(now, &service()), [node(1)], "what it listens at stays left out");
+            assert_eq!(known.next(now, &service()), [node(1)], "the listening address stays excluded");
         }
         known.reached_itself(now, node(1));
         known.reached_another(node(1));
         assert_eq!(known.next(now, &service()), [node(1)]);
         known.reached_itself(now, node(1));
-        assert_eq!(known.next(now + FIRST_WAIT, &service()), [node(1)], "it begins anew");
+        assert_eq!(known.next(now + FIRST_WAIT, &service()), [node(1)], "the back-off starts over");
     }
 
     #[test]
@@ -413,7 +417,7 @@ mod tests {
             known.learn(&name, vec![node(1)], start + HOUR + Duration::from_nanos(number as u64));
         }
         assert_eq!(known.names.len(), MOST_NAMES);
-        assert!(known.fresh_until(&Address::new("node0.example", 7000)).is_none(), "the oldest gives way");
+        assert!(known.fresh_until(&Address::new("node0.example", 7000)).is_none(), "the oldest name is evicted");
         assert!(known.fresh_until(&Address::new("node1.example", 7000)).is_some());
 
         let many = (0..=u16::try_from(MOST_ADDRESSES).unwrap()).map(|port| SocketAddr::from(([10, 0, 0, 1], port)));

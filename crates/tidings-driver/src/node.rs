@@ -1,4 +1,4 @@
-//! The state that the tasks and handles of one node share.
+//! A running node: the core behind its mutex, and the state that the node's tasks and handles share.
 
 pub(crate) mod background;
 mod busy;
@@ -38,28 +38,28 @@ use crate::stats::{Counters, DriverStats};
 use crate::transport::datagrams;
 use crate::transport::source::Source;
 
-/// A timer that is this late shows that the process has stalled. Timer wheels account for less.
+/// The lateness of a timer from which the process counts as stalled. Timer granularity causes smaller delays.
 const OVERDUE: Duration = Duration::from_millis(20);
 
-/// Which live nodes [`Cluster::watch_live_nodes`](crate::Cluster::watch_live_nodes) reports.
+/// The user's filter for [`Cluster::watch_live_nodes`](crate::Cluster::watch_live_nodes).
 pub(crate) type LivenessPredicate = Box<dyn Fn(&NodeId, &NodeState) -> bool + Send + Sync>;
 
-/// The runtime's timer, for whoever holds a handle outside the runtime.
+/// The runtime's timer, in a form that a handle can use outside the runtime.
 pub(crate) type Timer = Box<dyn Fn(Instant) -> Sleep + Send + Sync>;
 
-/// How long the end may take. The deadlines of exchanges are the core's.
+/// The time limits for leaving and shutting down. The core sets the deadlines of exchanges.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Timeouts {
     pub(crate) leave: Duration,
     pub(crate) shutdown: Duration,
 }
 
-/// One running node: its protocol state, and all that its tasks and handles tell each other.
+/// One running node: its protocol state, and the signals between its tasks and handles.
 pub(crate) struct Shared {
     pub(crate) id: NodeId,
     pub(crate) local_addr: SocketAddr,
     pub(crate) source: Source,
-    /// The port of seeds that have none; `None` if the system chose this node's.
+    /// The default port for seeds. `None` if the system chose this node's port.
     pub(crate) seed_port: Option<u16>,
     pub(crate) max_frame: usize,
     pub(crate) timeouts: Timeouts,
@@ -78,21 +78,21 @@ pub(crate) struct Shared {
     pub(crate) wake: Event,
     /// Notified after each input, which may have advanced replication.
     pub(crate) progress: Event,
-    /// A message waits in the inbox.
+    /// Notified while the inbox holds a message.
     pub(crate) arrival: Event,
-    /// The farewell has begun: nobody hears of what is written from now on.
+    /// Raised when the node starts to leave. Later writes are rejected, because they would reach no peer.
     pub(crate) leaving: Signal,
-    /// No new exchange, of either direction.
+    /// Raised when the shutdown begins. No new exchange is dialled or accepted afterwards.
     pub(crate) stopping: Signal,
-    /// Every open exchange ends now.
+    /// Raised to cancel all open exchanges.
     pub(crate) cancelled: Signal,
-    /// The last handle is dropped: nobody waits for anything any more.
+    /// Raised when the last handle is dropped, so that the shutdown stops waiting for background tasks.
     pub(crate) orphaned: Signal,
-    /// Tasks of hooks, and of the file of members.
+    /// The tasks that call the hooks and write the file of remembered members.
     pub(crate) background: BackgroundTasks,
-    /// All tasks are over.
+    /// Raised when the node's task has ended.
     pub(crate) stopped: Signal,
-    /// The core's `LeaveFinished` came; `told` has its count.
+    /// Raised on the core's `LeaveFinished` event. `notified` then holds the numbers of notified and missing peers.
     pub(crate) left: Signal,
     pub(crate) notified: OnceLock<(usize, usize)>,
     pub(crate) report: OnceLock<ShutdownReport>,
@@ -108,15 +108,15 @@ struct Core {
     node: Machine,
     outbox: Vec<Dial>,
     datagrams: Vec<Datagram>,
-    /// How to cut each exchange that is open at the node.
+    /// The control of each exchange that the core counts as open.
     controls: BTreeMap<ExchangeId, Arc<Control>>,
-    /// Who waits to hear what becomes of a message or a query.
+    /// The response queue of each message or query that a caller waits for.
     awaited: BTreeMap<MessageId, Arc<Responses>>,
-    /// What the gossip loop waits for; `None` when it waits for no deadline.
+    /// The deadline that the gossip loop sleeps until, if any.
     armed: Option<tidings_core::Instant>,
-    /// Whether the gossip loop still takes what is in the outbox.
+    /// Whether the gossip loop still opens the exchanges in the outbox.
     sending: bool,
-    /// The room for events that the node was last told.
+    /// The free space in the event buffer, as last reported to the core.
     event_room: Option<EventRoom>,
 }
 
@@ -125,7 +125,7 @@ impl Core {
         Arc::clone(self.controls.entry(exchange).or_default())
     }
 
-    /// Tells the node that an exchange is over, unless the node has ended it itself.
+    /// Reports the end of an exchange to the core, unless the core has aborted the exchange itself.
     fn close(&mut self, now: tidings_core::Instant, exchange: ExchangeId, outcome: Outcome) {
         if self.controls.remove(&exchange).is_some() {
             self.node.handle_closed(now, exchange, outcome);
@@ -134,7 +134,7 @@ impl Core {
 }
 
 impl Core {
-    /// Hands a response to whoever waits for it.
+    /// Queues a response for the caller that waits for it, if there is one.
     fn respond(&mut self, response: Response) {
         let awaited = match &response {
             Response::Answer { query, .. } => self.awaited.get(query).cloned(),
@@ -153,7 +153,7 @@ pub(crate) struct Dial {
     pub(crate) control: Arc<Control>,
 }
 
-/// What the gossip loop has to do next.
+/// The work for one iteration of the gossip loop, and the deadline of its next sleep.
 pub(crate) struct Turn {
     pub(crate) dials: Vec<Dial>,
     pub(crate) datagrams: Vec<Datagram>,
@@ -214,18 +214,19 @@ impl Shared {
         }
     }
 
-    /// Looks at the node. `look` must not wait, and must not call back into `self`.
+    /// Calls `look` with the locked core and the current time. `look` must not block, and must not call back into
+    /// `self`.
     pub(crate) fn read<T>(&self, look: impl FnOnce(&Node, tidings_core::Instant) -> T) -> T {
         let core = self.lock();
         look(&core.node, self.clock.now())
     }
 
-    /// Gives the node an input or a command, and passes on all that follows from it.
+    /// Calls `act` with the locked core, then dispatches the resulting packets, events and responses.
     pub(crate) fn with_node<T>(&self, act: impl FnOnce(&mut Machine, tidings_core::Instant) -> T) -> T {
         self.with_core(|core, now| act(&mut core.node, now))
     }
 
-    /// Takes in an exchange that a peer opens; `None`: the node is at a limit.
+    /// Registers an exchange that a peer opens. Returns `None` if the node is at a connection limit.
     pub(crate) fn accept(&self, from: IpAddr) -> Option<(ExchangeId, Arc<Control>)> {
         self.with_core(|core, now| {
             let exchange = core.node.accept(now, from)?;
@@ -233,7 +234,7 @@ impl Shared {
         })
     }
 
-    /// Dials an address now, and gives what is known of the exchange.
+    /// Asks the core to dial `address` now, and returns the control of the new exchange.
     pub(crate) fn dial(&self, address: &Address) -> Result<Arc<Control>, DialError> {
         self.with_core(|core, now| {
             let exchange = core.node.dial(now, address)?;
@@ -241,7 +242,7 @@ impl Shared {
         })
     }
 
-    /// Sends something, and gives its id and where its responses arrive.
+    /// Sends a message or query with `send`, and returns its id and the queue for its responses.
     pub(crate) fn await_responses(
         &self,
         send: impl FnOnce(&mut Machine, tidings_core::Instant) -> Result<MessageId, MessageError>,
@@ -252,7 +253,7 @@ impl Shared {
         })
     }
 
-    /// Nobody reads more answers to a query.
+    /// Ends a query whose answers the caller no longer reads.
     pub(crate) fn end_query(&self, query: MessageId) {
         self.with_core(|core, now| {
             if core.awaited.remove(&query).is_some() {
@@ -261,7 +262,7 @@ impl Shared {
         });
     }
 
-    /// Tells the node that an exchange is over, and gives who spoke on it.
+    /// Reports the end of an exchange to the core, and returns the peer's id if it is known.
     pub(crate) fn close(&self, exchange: ExchangeId, outcome: Outcome) -> Option<NodeId> {
         self.with_core(|core, now| {
             let peer = core.node.exchange_peer(exchange).cloned();
@@ -288,8 +289,8 @@ impl Shared {
         result
     }
 
-    /// As [`with_node`](Shared::with_node), but `look` sees the node after all its events are with the subscribers, and
-    /// before any further one is.
+    /// Like [`read`](Shared::read), but first publishes all pending events. So `look` sees exactly the state after the
+    /// last published event.
     pub(crate) fn between_events<T>(&self, look: impl FnOnce(&Node, tidings_core::Instant) -> T) -> T {
         let mut core = self.lock();
         let now = self.clock.now();
@@ -300,8 +301,8 @@ impl Shared {
         result
     }
 
-    /// Does what is due and says what to send and how long to wait. With `holds_overdue`, timers do not run if they
-    /// are overdue, so that the caller can first read what has arrived during the stall.
+    /// Runs the core's due timers, and returns the packets to send and the next deadline. With `holds_overdue`, overdue
+    /// timers do not run, so that the caller can first read the input that arrived during a stall.
     pub(crate) fn turn(&self, holds_overdue: bool) -> Turn {
         let mut core = self.lock();
         let now = self.clock.now();
@@ -325,7 +326,7 @@ impl Shared {
         turn
     }
 
-    /// From now on nothing is sent: what waits in the outbox, and what comes later, is closed unsent.
+    /// Stops opening exchanges. Those in the outbox, and any that the core requests later, are reported as cancelled.
     pub(crate) fn stop_sending(&self) {
         let mut core = self.lock();
         let now = self.clock.now();
@@ -338,7 +339,8 @@ impl Shared {
         self.log(&news);
     }
 
-    /// Lets the node pull key-values only as fast as the subscribers read.
+    /// Reports the free space in the event buffer to the core, which then pulls key-values no faster than subscribers
+    /// read.
     fn tell_event_room(&self, core: &mut Core, now: tidings_core::Instant) {
         let room = self.bus.room();
         if std::mem::replace(&mut core.event_room, room) != room {
@@ -346,7 +348,8 @@ impl Shared {
         }
     }
 
-    /// Moves the node's events to the subscribers and its packets to the outbox, and cuts what the node has ended.
+    /// Dispatches the core's outputs: packets to the outbox, aborts to their exchanges, events to the subscribers, and
+    /// responses to their callers. Returns the items to log after unlocking.
     fn drain(&self, core: &mut Core, now: tidings_core::Instant) -> News {
         while let Some(transmit) = core.node.poll_transmit() {
             let control = core.register(transmit.exchange);
@@ -395,7 +398,7 @@ impl Shared {
         news
     }
 
-    /// Gives the thread that records what it needs of the node. `act` must not wait.
+    /// Calls `act` with the locked recorder, for the thread that writes the recording. `act` must not block.
     #[cfg(feature = "record")]
     pub(crate) fn recorder<T>(&self, act: impl FnOnce(&mut Machine) -> T) -> T {
         act(&mut self.lock().node)
@@ -409,7 +412,8 @@ impl Shared {
             let kind = &event.kind;
             match kind {
                 EventKind::KeyChanged { .. } => debug!(parent: &self.span, "{kind:#}"),
-                // Apart from the others, so that a log that holds back lines of one kind holds back none for these.
+                // A separate call site, so that a log that rate-limits each call site does not drop deaths because of
+                // other warnings.
                 EventKind::NodeDied { .. } => warn!(parent: &self.span, "{kind:#}"),
                 EventKind::NodeConflict { .. }
                 | EventKind::NameRefused { .. }
@@ -427,7 +431,7 @@ impl Shared {
         }
     }
 
-    /// Records how a dial of a seed ended, and logs it if it is news.
+    /// Records how a dial of a seed ended, and logs repeated failures and recoveries.
     pub(crate) fn note_seed(&self, seed: &Address, dialled: Dialled<'_>) {
         match self.seeds.dialled(self.clock.system_now(), seed, dialled) {
             Some(seeds::News::Unreachable { reason, consecutive_failures }) => {
@@ -443,7 +447,7 @@ impl Shared {
         self.counters.read(self.open_exchanges() as u64, self.protection.handshakes(), dialled, accepted)
     }
 
-    /// The exchanges, of both directions, that are open now.
+    /// Returns the number of open exchanges, dialled and accepted.
     pub(crate) fn open_exchanges(&self) -> usize {
         self.open.load(Ordering::SeqCst)
     }
@@ -469,8 +473,8 @@ impl Shared {
         }
     }
 
-    /// Returns the result of `work`, or `None` if `deadline` passes or the node stops first. It needs no runtime around it,
-    /// unlike [`by`](crate::runtime::deadline::by), so the methods of a handle use it.
+    /// Returns the result of `work`, or `None` if `deadline` passes or the node stops first. Unlike
+    /// [`by`](crate::runtime::deadline::by), this works outside the runtime, as the methods of a handle require.
     pub(crate) async fn by<T>(&self, deadline: Instant, work: impl Future<Output = T>) -> Option<T> {
         let over = async {
             or(self.stopped.wait(), (self.timer)(deadline)).await;
@@ -479,22 +483,22 @@ impl Shared {
         or(async { Some(work.await) }, over).await
     }
 
-    /// A panic elsewhere while the lock was held leaves the node usable: each of its calls is whole or a panic of its
-    /// own, which the core does not have.
+    /// Locks the core. Poisoning is ignored: the core itself does not panic, so a panic under the lock never leaves one
+    /// of its calls half done.
     fn lock(&self) -> MutexGuard<'_, Core> {
         self.core.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// What is to be logged and counted once the lock is released.
+/// The outputs of the core that are logged and counted after the lock is released.
 #[derive(Default)]
 struct News {
     events: Vec<Arc<tidings_core::Event>>,
-    /// Exchanges that datagrams have carried, and whether each was with a seed.
+    /// Finished exchanges over UDP, each with a flag for whether the peer is a seed.
     carried: Vec<(Carried, bool)>,
 }
 
-/// What [`Shared::new`] needs beside the node.
+/// The settings for [`Shared::new`].
 pub(crate) struct SharedSettings {
     pub(crate) local_addr: SocketAddr,
     pub(crate) source: Source,

@@ -49,7 +49,7 @@ pub(crate) struct Recording {
 }
 
 impl Recording {
-    /// Called after each input, while the node is locked.
+    /// Wakes the writer thread early if much data is buffered. Called after each input, while the node is locked.
     pub(crate) fn notice(&self, node: &Machine) {
         if node.buffered().is_some_and(|bytes| bytes >= FLUSH_BYTES) {
             self.more.notify(1);
@@ -75,7 +75,7 @@ impl Recording {
         self.ended.wait().await;
     }
 
-    /// Waits until it is time to write. Returns whether this is the last time.
+    /// Waits until the next write is due. Returns whether that write is the last.
     async fn wait(&self) -> bool {
         let more = self.more.listen();
         if !self.ending.load(Ordering::SeqCst) {
@@ -134,7 +134,8 @@ impl RecordFile {
         }
         let mut file = create(&target.path)?;
         if let Err(error) = file.write_all(&checkpoint) {
-            // The disk is full, say. What is left of it would take the place of the former recording at the next start.
+            // Remove the partial file, for example on a full disk. Otherwise the next start would rename it over the
+            // previous recording.
             let _ = fs::remove_file(&target.path);
             return Err(error);
         }
@@ -147,8 +148,9 @@ impl RecordFile {
         Ok(())
     }
 
-    /// Each file may use half of the total size, because the previous one is kept. A checkpoint may exceed that. It
-    /// is then followed by steps of at least its own length, so that checkpoints are at most half of what is written.
+    /// Returns whether to start a new file. Each file may use half of the total size, because the previous one is kept.
+    /// A file with a large checkpoint grows until its steps are as long, so that checkpoints are at most half of all
+    /// writes.
     fn is_full(&self) -> bool {
         self.checkpoint_len + self.steps_len >= self.target.max_bytes / 2 && self.steps_len >= self.checkpoint_len
     }
@@ -185,10 +187,10 @@ impl RecordFile {
         }
     }
 
-    /// Writes the waiting data.
+    /// Writes the buffered inputs, and starts a new file if this one is full or inputs were lost.
     fn write(&mut self, shared: &Shared) -> io::Result<()> {
         let is_full = self.is_full();
-        // The node is locked for the copies of a buffer and, seldom, of its tables; not for encoding, nor for the disk.
+        // Hold the node's lock only to take the buffer and, rarely, a checkpoint. Encode and write without it.
         let (Chunk { bytes, has_gap }, checkpoint) = shared.recorder(|node| {
             let taken = node.take();
             let checkpoint = (is_full || taken.has_gap).then(|| node.begin(MAX_BUFFERED));
@@ -285,7 +287,7 @@ mod tests {
 
         let [before, after] = [former(&target.path), target.path].map(|path| replay(&fs::read(path).unwrap()).unwrap());
         let last = usize::try_from(before.steps).unwrap() - 1;
-        assert_eq!(before.node.get("key").as_deref(), Some(&*value(last)), "up to the gap");
+        assert_eq!(before.node.get("key").as_deref(), Some(&*value(last)), "the first file replays up to the gap");
         assert_eq!((after.node.get("key").as_deref(), after.steps, after.end), (Some("after"), 1, End::Complete));
         fs::remove_dir_all(folder).unwrap();
     }

@@ -21,7 +21,7 @@ use futures_lite::future::block_on;
 
 use crate::runtime::deadline::{after, within};
 
-/// What the function that [`Runtime::timer`] returns gives: a future that completes at the chosen time.
+/// A future that completes at a chosen time; see [`Runtime::timer`].
 pub type Sleep = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// A UDP socket of a [`Runtime`]. Dropping it frees its port.
@@ -44,14 +44,14 @@ pub trait DatagramSocket: Send + Sync {
 
 /// An async runtime: TCP, timers, name resolution and tasks, and optionally UDP, its own clocks, randomness and threads.
 ///
-/// Each runtime crate implements this trait once, on a unit type. If you use a [`Cluster`](crate::Cluster) on a
-/// single runtime, you never call it. To run a service on several runtimes, such as a real one and a simulated one
-/// for tests, make it generic over this trait and use these functions to sleep, spawn and connect. All functions are
-/// called in the runtime's context, except [`now`](Runtime::now), [`suspended`](Runtime::suspended) and what
+/// Each runtime crate implements this trait once, on a unit type. If you use a [`Cluster`](crate::Cluster) on a single
+/// runtime, you never call it. To run a service on several runtimes, such as a real one and a simulated one for tests,
+/// make it generic over this trait and use these functions to sleep, spawn and connect. All functions are called in the
+/// runtime's context, except [`now`](Runtime::now), [`suspended`](Runtime::suspended) and the function that
 /// [`timer`](Runtime::timer) returns. Every future may be dropped before it completes. If your runtime wraps another
-/// one, forward these three as well, [`spawn_blocking`](Runtime::spawn_blocking),
-/// [`bind_datagrams`](Runtime::bind_datagrams) and [`connect_from`](Runtime::connect_from). A runtime with a network of
-/// its own also replaces [`interfaces`](Runtime::interfaces), [`route_source`](Runtime::route_source) and
+/// one, forward these three, and also [`spawn_blocking`](Runtime::spawn_blocking),
+/// [`bind_datagrams`](Runtime::bind_datagrams) and [`connect_from`](Runtime::connect_from). A runtime with its own
+/// network also overrides [`interfaces`](Runtime::interfaces), [`route_source`](Runtime::route_source) and
 /// [`resolve_srv`](Runtime::resolve_srv).
 pub trait Runtime: Send + Sync + 'static {
     /// A listening TCP socket. Dropping it frees its port.
@@ -59,11 +59,12 @@ pub trait Runtime: Send + Sync + 'static {
     /// A TCP connection with `TCP_NODELAY` set. Dropping it closes the connection.
     type Stream: AsyncRead + AsyncWrite + Send + Unpin + 'static;
 
-    /// Whether the runtime can be used here. [`Builder::start`](crate::Builder::start) asks first. Default: it can.
+    /// Checks that the runtime is usable in the calling context. [`Builder::start`](crate::Builder::start) calls this
+    /// before it opens a socket. Default: succeeds.
     ///
     /// # Errors
     ///
-    /// Returns an error if this is called outside the runtime, and the runtime needs to be around it.
+    /// Returns an error if the runtime requires its context and the caller is outside it.
     fn available() -> io::Result<()> {
         Ok(())
     }
@@ -109,8 +110,8 @@ pub trait Runtime: Send + Sync + 'static {
         future::ready(Err(io::ErrorKind::Unsupported.into()))
     }
 
-    /// The address, with port 0, from which [`connect`](Runtime::connect) would reach `to`. This sends nothing and does
-    /// not block. Default: what the system's routes say.
+    /// Returns the source address, with port 0, that [`connect`](Runtime::connect) would use to reach `to`. This sends
+    /// nothing and does not block. Default: looks up the system's route.
     ///
     /// # Errors
     ///
@@ -174,8 +175,8 @@ pub trait Runtime: Send + Sync + 'static {
     /// Runs `task` in the background. The task may be dropped when the runtime shuts down.
     fn spawn(task: impl Future<Output = ()> + Send + 'static);
 
-    /// Runs a task that may block its thread, for example to write a file or to call the user's hooks. The task does not use the runtime's timers
-    /// or sockets, and continues after the runtime shuts down. Default: a new thread.
+    /// Runs a task that may block its thread, for example to write a file or to call the user's hooks. The task does
+    /// not use the runtime's timers or sockets, and continues after the runtime shuts down. Default: a new thread.
     ///
     /// # Errors
     ///
@@ -187,13 +188,13 @@ pub trait Runtime: Send + Sync + 'static {
     /// The current time of the monotonic clock that [`sleep_until`](Runtime::sleep_until) uses. Default: the system's
     /// clock.
     #[must_use]
-    #[expect(clippy::disallowed_methods, reason = "everyone else asks here")]
+    #[expect(clippy::disallowed_methods, reason = "all other code goes through this method")]
     fn now() -> Instant {
         Instant::now()
     }
 
-    /// How long the machine has been suspended so far, if [`now`](Runtime::now) stands still meanwhile. Only its growth
-    /// counts. Default: what the system says on Linux, and zero elsewhere.
+    /// Returns the total time that the machine has been suspended, if [`now`](Runtime::now) excludes that time. Only
+    /// differences between calls matter. Default: the system's value on Linux, and zero elsewhere.
     #[must_use]
     fn suspended() -> Duration {
         clock::suspended()
@@ -201,7 +202,7 @@ pub trait Runtime: Send + Sync + 'static {
 
     /// The current wall-clock time. Default: the system's clock.
     #[must_use]
-    #[expect(clippy::disallowed_methods, reason = "everyone else asks here")]
+    #[expect(clippy::disallowed_methods, reason = "all other code goes through this method")]
     fn wall_clock() -> SystemTime {
         SystemTime::now()
     }
@@ -211,7 +212,7 @@ pub trait Runtime: Send + Sync + 'static {
     /// # Errors
     ///
     /// Returns the system's error if this process cannot use the random source.
-    #[expect(clippy::disallowed_methods, reason = "everyone else asks here")]
+    #[expect(clippy::disallowed_methods, reason = "all other code goes through this method")]
     fn random_seed() -> io::Result<[u8; 32]> {
         let mut seed = [0; 32];
         getrandom::fill(&mut seed)?;

@@ -21,8 +21,8 @@ pub struct Seed {
     pub state: SeedState,
     /// When another node last answered at this address. `None` if none has since this node started.
     pub answered: Option<Instant>,
-    /// Why the last attempts failed, in the form that members have too. `None` if the last one succeeded, or there was
-    /// none.
+    /// Why the last attempts failed, in the same form as for members. `None` if the last attempt succeeded, or there
+    /// was none.
     pub failure: Option<DialFailure>,
 }
 
@@ -39,7 +39,7 @@ pub enum SeedState {
     ThisNode,
     /// No node of this cluster answered.
     Unreachable {
-        /// Why the last attempt failed, in words. They begin with those of the [`Outcome`] in [`Seed::failure`].
+        /// Why the last attempt failed. The text begins with that of the [`Outcome`] in [`Seed::failure`].
         reason: String,
         /// When the first of the consecutive failures occurred.
         since: Instant,
@@ -48,7 +48,7 @@ pub enum SeedState {
     },
 }
 
-/// Names the seeds that cannot be reached, each with the reason, as the end of a sentence.
+/// Formats up to ten unreachable seeds with their reasons, as a suffix for an error text.
 pub(crate) fn failures(seeds: &[Seed]) -> String {
     const MOST_NAMED: usize = 10;
     let failed = seeds.iter().filter_map(|seed| match &seed.state {
@@ -66,7 +66,7 @@ pub(crate) enum Dialled<'a> {
     Failed { outcome: Outcome, reason: &'a str },
 }
 
-/// What to log about a dial.
+/// A change in a seed's state that should be logged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum News {
     Unreachable { reason: String, consecutive_failures: u32 },
@@ -81,7 +81,7 @@ pub(crate) struct Seeds(Mutex<BTreeMap<Address, Record>>);
 struct Record {
     state: SeedState,
     answered: Option<Instant>,
-    /// The last failure, while there is one.
+    /// The outcome and time of the last dial, if it failed.
     failed: Option<(Outcome, Instant)>,
 }
 
@@ -109,7 +109,7 @@ impl Seeds {
         }
     }
 
-    /// Forgets all addresses but these.
+    /// Drops the records of all addresses that are not in `seeds`.
     pub(crate) fn keep(&self, seeds: &[Address]) {
         self.lock().retain(|address, _| seeds.contains(address));
     }
@@ -177,7 +177,7 @@ mod tests {
             },
         ] = &read[..]
         else {
-            panic!("it fails")
+            panic!("the seed should be unreachable: {read:?}")
         };
         assert_eq!((reason.as_str(), *since, *consecutive_failures), ("connection refused", start, 300));
         assert_eq!(*failure, Some(DialFailure::new(Outcome::Refused, minute, 300)));
@@ -187,7 +187,7 @@ mod tests {
         let answers = Seed { address: seed(), state: SeedState::Reachable, answered: Some(start), failure: None };
         assert_eq!(seeds.read(start, &[seed()]), [answers]);
         assert_eq!(seeds.dialled(start, &seed(), REFUSED), None);
-        assert_eq!(seeds.dialled(start, &seed(), Dialled::Answered), None, "what was not told has no end either");
+        assert_eq!(seeds.dialled(start, &seed(), Dialled::Answered), None, "no recovery is logged without a warning");
     }
 
     #[test]

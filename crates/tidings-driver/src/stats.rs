@@ -89,7 +89,7 @@ pub struct DriverStats {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(default))]
 #[non_exhaustive]
 pub struct OutcomeCounts {
-    /// Ran to the regular end.
+    /// The exchange completed normally.
     pub completed: u64,
     /// A packet was rejected, or the data was not a valid frame.
     pub rejected: u64,

@@ -1,20 +1,21 @@
-//! Text as people write it, and as editors and Windows save it. The other crates of tidings share these functions.
+//! Helpers for text that users type or paste, and for files in the encodings that editors save. The other crates of
+//! tidings share these functions.
 
 use std::borrow::Cow;
 use std::fs;
 use std::io::{Error, ErrorKind, Result};
 use std::path::Path;
 
-/// Quotes in pairs; word processors and chats write the last two.
+/// Pairs of opening and closing quotes. Word processors and chat programs produce the last two.
 pub const QUOTES: [[char; 2]; 4] = [['"', '"'], ['\'', '\''], ['“', '”'], ['‘', '’']];
 
-/// Spaces and line ends, and what cannot be seen at all: a zero-width space, a byte order mark.
+/// Returns whether `c` is whitespace, a zero-width space or a byte order mark.
 pub fn is_blank(c: char) -> bool {
     c.is_whitespace() || matches!(c, '\u{200b}' | '\u{feff}')
 }
 
-/// The text without the blanks around it, and without the quotes around all of it: files of variables for containers and
-/// lists of arguments keep them.
+/// Strips surrounding blanks, and one pair of quotes that encloses the whole text. Container env files and argument
+/// lists pass such quotes through.
 pub fn plain(text: &str) -> &str {
     let text = text.trim_matches(is_blank);
     let within = |[open, close]: [char; 2]| text.strip_prefix(open)?.strip_suffix(close);
@@ -24,17 +25,16 @@ pub fn plain(text: &str) -> &str {
     }
 }
 
-/// Reads a text file. The content is that of the file, without a byte order mark. UTF-16, which begins with one, is
-/// converted to UTF-8.
+/// Reads a text file and strips its byte order mark. A file with a UTF-16 byte order mark is converted to UTF-8.
 ///
 /// # Errors
 ///
-/// The file cannot be read, or is no UTF-16 although it begins like it.
+/// Returns an error if the file cannot be read, or has a UTF-16 byte order mark but invalid UTF-16 content.
 pub fn read_text(path: impl AsRef<Path>) -> Result<Vec<u8>> {
     Ok(decode(&fs::read(path)?)?.into_owned())
 }
 
-/// The text in a file's bytes, as [`read_text`] returns it.
+/// Decodes a file's bytes as [`read_text`] does.
 pub(crate) fn decode(bytes: &[u8]) -> Result<Cow<'_, [u8]>> {
     match bytes {
         [0xEF, 0xBB, 0xBF, text @ ..] => Ok(text.into()),
@@ -44,19 +44,22 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Cow<'_, [u8]>> {
     }
 }
 
-/// Allocates once, so that a secret in the text is in one place only.
+/// Converts UTF-16 to UTF-8. Allocates once, so that no stray copy of a secret remains in memory.
 fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<Vec<u8>> {
     let chars = char::decode_utf16(bytes.chunks_exact(2).map(|pair| unit([pair[0], pair[1]])));
     if !bytes.len().is_multiple_of(2) || chars.clone().any(|c| c.is_err()) {
-        return Err(Error::new(ErrorKind::InvalidData, "it begins as UTF-16 and is not; save it as UTF-8"));
+        return Err(Error::new(
+            ErrorKind::InvalidData,
+            "the file has a UTF-16 byte order mark but is not valid UTF-16; save it as UTF-8",
+        ));
     }
     let mut text = String::with_capacity(bytes.len() / 2 * 3);
     text.extend(chars.flatten());
     Ok(text.into_bytes())
 }
 
-/// Whether `text` holds what looks like a key, even a damaged one: 32 hexadecimal digits or more, 16 bytes or more in
-/// base64, or a private key in PEM.
+/// Returns whether `text` appears to contain a key, even a damaged one: 32 or more hexadecimal digits, 16 or more bytes
+/// in base64, or a private key in PEM.
 pub fn holds_secret(text: &str) -> bool {
     let is_secret = |word: &str| {
         let has = |is: fn(&u8) -> bool| word.as_bytes().iter().any(is);
@@ -72,17 +75,17 @@ pub fn holds_secret(text: &str) -> bool {
     text.contains("PRIVATE KEY-----") || words.flat_map(|word| word.split_inclusive('=')).any(is_secret)
 }
 
-/// Whether `path` leads nowhere and looks like a secret that was given in place of its file.
+/// Returns whether `path` does not exist and looks like a secret that was given in place of a file name.
 pub fn is_secret_path(path: &Path) -> bool {
     let parts = [Some(path.as_os_str()), path.file_name()];
     parts.into_iter().flatten().any(|part| holds_secret(&part.to_string_lossy())) && !path.exists()
 }
 
-/// A path for a message. A relative one is shown with the directory that it starts from, and a secret in place of a path is
-/// not shown.
+/// Formats a path for an error or a log line. Adds the working directory to a relative path, and hides a path that
+/// looks like a secret.
 pub fn shown_path(path: &Path) -> String {
     if is_secret_path(path) {
-        return "(not shown: it looks like a secret, and not like the path of its file)".to_owned();
+        return "(not shown: the value looks like a secret, not like a path)".to_owned();
     }
     let shown = path.display();
     match std::env::current_dir() {
@@ -106,7 +109,7 @@ mod tests {
             assert_eq!(plain(text), "web-1", "{text:?}");
         }
         for text in ["a b", "\"a\" and \"b\"", "it's", "\"", "'a\"", "{\"a\": 1}", ""] {
-            assert_eq!(plain(text), text, "these are part of it");
+            assert_eq!(plain(text), text, "inner quotes and blanks are kept");
         }
     }
 
@@ -158,7 +161,7 @@ mod tests {
         {
             assert_eq!(read(&saved).unwrap(), text.as_bytes(), "{saved:?}");
         }
-        // Nothing is said of other encodings: a comment in a certificate's file may have any.
+        // Other encodings pass unchanged, because a comment in a certificate file may use any.
         assert_eq!(read(b"na\xefve").unwrap(), b"na\xefve");
         for broken in [&b"\xff\xfea"[..], b"\xff\xfe\x00\xd8"] {
             assert!(read(broken).unwrap_err().to_string().contains("save it as UTF-8"), "{broken:?}");

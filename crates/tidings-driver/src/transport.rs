@@ -1,4 +1,4 @@
-//! What carries a node's gossip.
+//! A node's UDP and TCP sockets, and the setting that chooses between them.
 
 pub(crate) mod bind;
 pub(crate) mod connection;
@@ -9,16 +9,16 @@ pub(crate) mod source;
 
 use std::fmt;
 
-/// What carries a node's gossip; see [`Builder::transport`](crate::Builder::transport).
+/// The network protocols that carry a node's gossip; see [`Builder::transport`](crate::Builder::transport).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Transport {
-    /// UDP for what is short, where it gets through, and TCP for all else.
+    /// UDP for short packets to peers that it reaches, and TCP for everything else.
     #[default]
     Auto,
     /// TCP only.
     Tcp,
-    /// The same as `Auto`, except that a node without a UDP port does not start.
+    /// Like `Auto`, except that the node fails to start if it cannot use UDP.
     Udp,
 }
 

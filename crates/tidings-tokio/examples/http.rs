@@ -1,11 +1,11 @@
-//! An HTTP service beside its node: it shows the members, and sets and deletes keys of its own. In two terminals:
+//! An HTTP service with a cluster node: it lists the members, and sets and deletes the node's keys. In two terminals:
 //!
 //!     cargo run -p tidings-tokio --example http -- one 127.0.0.1:7001 127.0.0.1:8001
 //!     cargo run -p tidings-tokio --example http -- two 127.0.0.1:7002 127.0.0.1:8002 127.0.0.1:7001
 //!
-//! and in a third `curl -X PUT localhost:8001/keys/colour/green`, then `curl localhost:8002/members`. Ctrl-C or SIGTERM ends
-//! one of them, and the other then shows it no more.
-#![allow(clippy::print_stdout, reason = "it says where it listens")]
+//! In a third, run `curl -X PUT localhost:8001/keys/colour/green`, then `curl localhost:8002/members`. Ctrl-C or
+//! SIGTERM stops a service, and the other one no longer lists it.
+#![allow(clippy::print_stdout, reason = "the example prints its address")]
 
 use std::collections::BTreeMap;
 use std::env;
@@ -20,7 +20,7 @@ use axum::{Json, Router};
 use tidings_tokio::{Cluster, WriteError};
 use tokio::net::TcpListener;
 
-/// Each live member's keys, by its name.
+/// Returns the key-values of each live member, by name.
 async fn members(State(cluster): State<Cluster>) -> Json<BTreeMap<String, BTreeMap<String, String>>> {
     let of_member = |id| {
         let state = cluster.node_state(id)?;
@@ -38,7 +38,7 @@ async fn delete(State(cluster): State<Cluster>, Path(key): Path<String>) -> (Sta
     answer(cluster.delete(key))
 }
 
-/// The version that a write has made, or why there is none.
+/// Converts the result of a write to an HTTP response with the new version or the error.
 fn answer(written: Result<Option<u64>, WriteError>) -> (StatusCode, String) {
     match written {
         Ok(Some(version)) => (StatusCode::OK, format!("version {version}\n")),
@@ -48,8 +48,8 @@ fn answer(written: Result<Option<u64>, WriteError>) -> (StatusCode, String) {
     }
 }
 
-/// Completes when somebody asks this process to end: with Ctrl-C, or with SIGTERM, as systemd, Docker and Kubernetes do.
-/// From the call on, a signal no longer ends the process by itself.
+/// Returns a future that completes on Ctrl-C, or on the SIGTERM that systemd, Docker and Kubernetes send. After this
+/// call, SIGTERM no longer kills the process.
 fn asked_to_end() -> io::Result<impl Future<Output = ()>> {
     #[cfg(unix)]
     let mut terminate = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())?;
@@ -64,7 +64,7 @@ fn asked_to_end() -> io::Result<impl Future<Output = ()>> {
     })
 }
 
-/// Serves until the process is asked to end, and says goodbye.
+/// Serves HTTP until the process gets a stop signal, then leaves the cluster.
 async fn serve(cluster: Cluster, listener: TcpListener) -> io::Result<()> {
     let app = Router::new()
         .route("/members", get(members))
@@ -75,7 +75,7 @@ async fn serve(cluster: Cluster, listener: TcpListener) -> io::Result<()> {
     let end = async move {
         asked.await;
         cluster.leave().await;
-        // The last members hear of it a moment later, and send requests here until then.
+        // Some members learn of the leave a moment later, and send requests here until then.
         tokio::time::sleep(Duration::from_secs(1)).await;
     };
     axum::serve(listener, app).with_graceful_shutdown(end).await
@@ -85,7 +85,7 @@ async fn serve(cluster: Cluster, listener: TcpListener) -> io::Result<()> {
 async fn main() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<String> = env::args().skip(1).collect();
     let [name, listen, http, seeds @ ..] = &arguments[..] else {
-        return Err("give a name, an address to gossip at, one for HTTP, and seeds if there are any".into());
+        return Err("usage: http NAME GOSSIP_ADDRESS HTTP_ADDRESS [SEED]...".into());
     };
     let listener = TcpListener::bind(http).await?;
     let cluster = Cluster::builder(name).listen(listen).seeds(seeds).local().start().await?;
@@ -93,7 +93,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     Ok(serve(cluster, listener).await?)
 }
 
-/// It is the only test of this program: the signal goes to the whole of it.
+/// This must be the example's only test, because the signal goes to the whole process.
 #[cfg(unix)]
 #[tokio::test]
 async fn on_sigterm_it_leaves_its_cluster() -> Result<(), Box<dyn Error>> {
@@ -109,7 +109,7 @@ async fn on_sigterm_it_leaves_its_cluster() -> Result<(), Box<dyn Error>> {
     let serving = tokio::spawn(serve(server, listener));
     other.wait_for_members(2, Duration::from_secs(60)).await?;
 
-    // Once it answers, it also listens for signals.
+    // Once the server answers, its SIGTERM handler is installed.
     client.write_all(b"GET /members HTTP/1.0\r\n\r\n").await?;
     let mut answer = String::new();
     client.read_to_string(&mut answer).await?;

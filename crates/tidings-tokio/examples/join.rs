@@ -1,5 +1,5 @@
-//! Joins the agents of docs/getting-started.md, with the key that they have in `TIDINGS_KEY_FILE`.
-#![allow(clippy::print_stdout, reason = "it is there to be watched")]
+//! Joins the agents of docs/getting-started.md, using the key file that `TIDINGS_KEY_FILE` names.
+#![allow(clippy::print_stdout, reason = "the example prints its results")]
 
 use std::error::Error;
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! A subscriber to key changes: it reads the settings that another node publishes, first as they are, then each change.
-#![allow(clippy::print_stdout, reason = "it is there to be watched")]
+//! Subscribes to the settings that another node publishes: reads their current values, then each change.
+#![allow(clippy::print_stdout, reason = "the example prints its results")]
 
 use std::error::Error;
 use std::time::Duration;
@@ -17,7 +17,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let reader = node("reader").seed(writer.local_addr()).start().await?;
     reader.wait_for_members(2, Duration::from_secs(30)).await?;
 
-    // What is there already, and every change after it, with no gap between.
+    // A subscription holds the current state and every later change, with no gap in between.
     let mut changes = reader.subscribe_prefix("settings/");
     for member in &changes.snapshot().members {
         for (key, value) in member.state.iter_prefix("settings/") {
@@ -30,7 +30,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         let event = match event {
             Ok(event) => event,
             Err(lagged) => {
-                // Too slow, and events were lost: start over from a new snapshot.
+                // This reader was too slow and lost events, so start over from a new snapshot.
                 println!("{lagged}");
                 changes.resubscribe();
                 continue;
@@ -41,12 +41,12 @@ async fn main() -> Result<(), Box<dyn Error>> {
         let (old, new) = (old.as_ref().and_then(readable), readable(&new));
         println!("{}: {key} was {old:?} and is {new:?}", node.name());
 
-        // The writer's next step, so that there is something to see.
+        // Make the next change on the writer, to keep the example going.
         match new.as_deref() {
             Some("red") => writer.set("settings/colour", "blue")?,
             Some("blue") => writer.set_with("settings/colour", "grey", Lifetime::For(Duration::from_secs(1)))?,
             Some(_) => continue,
-            // Its lifetime is over.
+            // The key's lifetime has expired.
             None => break,
         };
     }

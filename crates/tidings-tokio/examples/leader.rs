@@ -1,15 +1,16 @@
-//! A hint at who leads: the oldest live member that may. Everybody finds it by itself, and nobody votes.
+//! A leader hint: the oldest eligible live member leads. Each member computes this locally, without an election.
 //!
-//! It is good for work that one member should do, and that does no harm when two do it for a while, or nobody: to warm a
-//! cache, to send reminders that can be sent twice, to answer first.
+//! Use it for work that one member should do, but that may safely be duplicated or skipped for a while: warming a
+//! cache, sending idempotent reminders, or answering first.
 //!
-//! Gossip does not promise one leader at a time. Where the network is cut in two, each side has one. When a leader dies, others
-//! follow it until they find it dead, for seconds; and a leader that was paused believes in itself until it has heard of the
-//! others again. What must not be done twice needs a lock that a database or a consensus keeps, with a fencing token; see the
-//! example `placement`.
+//! Gossip does not guarantee a single leader. In a network partition, each side has one. Members follow a dead leader
+//! for the seconds that detection takes, and a paused leader still considers itself the leader until it hears from the
+//! others. Work that must not run twice needs a lock with a fencing token, from a database or a consensus service; see
+//! the example `placement`.
 //!
-//! `cargo run -p tidings-tokio --example leader`; its test, in virtual time: `cargo test` with the same arguments.
-#![allow(clippy::print_stdout, reason = "it is there to be watched")]
+//! Run it with `cargo run -p tidings-tokio --example leader`. `cargo test` with the same arguments tests it in virtual
+//! time.
+#![allow(clippy::print_stdout, reason = "the example prints its results")]
 
 use std::error::Error;
 use std::time::Duration;
@@ -17,8 +18,8 @@ use std::time::Duration;
 use tidings_driver::core::{Member, Snapshot};
 use tidings_tokio::Cluster;
 
-/// The oldest live member that may lead; of two that were started at once, the one whose name comes first. The generation is
-/// when a member was started, by its own clock.
+/// Returns the oldest live member that may lead, with ties broken by name. A member's generation is its start time by
+/// its own clock.
 fn leader(snapshot: &Snapshot) -> Option<&Member> {
     snapshot.with_value("may-lead", "yes").min_by_key(|member| (member.id.generation_id(), member.name()))
 }
@@ -38,7 +39,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         println!("{name} leads");
         leading.leave().await;
     }
-    println!("nobody who may lead is left: {:?}", leader(&third.snapshot()).map(Member::name));
+    println!("no eligible member is left: {:?}", leader(&third.snapshot()).map(Member::name));
     Ok(())
 }
 
@@ -71,7 +72,7 @@ mod tests {
         sim.run_for(Duration::from_secs(1));
     }
 
-    /// Whom these members follow.
+    /// Returns the leader as each of the members in `by` sees it.
     fn followed(members: &Members, by: &[&str]) -> Vec<String> {
         let members = members.borrow();
         let leader = |name: &&str| leader(&members[*name].snapshot()).map(|leader| leader.name().to_owned());

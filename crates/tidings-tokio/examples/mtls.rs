@@ -1,6 +1,6 @@
-//! Three nodes over TLS with certificates on both sides, made on the spot; and a fourth whose certificate is from
-//! somebody else, so that it stays alone.
-#![allow(clippy::print_stdout, reason = "it is there to be watched")]
+//! Three nodes use mutual TLS with freshly generated certificates. A fourth has a certificate from an untrusted
+//! authority, and cannot join.
+#![allow(clippy::print_stdout, reason = "the example prints its results")]
 
 use std::error::Error;
 use std::fs;
@@ -12,7 +12,7 @@ use tidings_tokio::{Cluster, Tls};
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
-/// What signs the nodes' certificates. Yours is kept elsewhere, and only its certificate is on the nodes.
+/// The certificate authority. In production, keep its key elsewhere, and put only its certificate on the nodes.
 struct Authority {
     issuer: Issuer<'static, KeyPair>,
     pem: String,
@@ -28,12 +28,13 @@ impl Authority {
         Ok(Authority { issuer: Issuer::new(params, key), pem })
     }
 
-    /// Writes a certificate for `name`, its key, and `trusted`, where the node of that name looks for them.
+    /// Writes a certificate for `name`, its key, and the certificate of `trusted` to `folder`. Returns the settings
+    /// that load them.
     fn certify(&self, name: &str, trusted: &Authority, folder: &Path) -> Result<Tls> {
         let [certificate, key, authorities] =
             ["certificate", "key", "authorities"].map(|what| folder.join(format!("{name}.{what}.pem")));
         let pair = KeyPair::generate()?;
-        // By its tls_name a node is known. Seeds are dialled before that, by their host: here by an address.
+        // Peers identify a node by its tls_name. A seed's tls_name is not known yet, so its host must be listed too.
         let params = CertificateParams::new(vec![tls_name(name), "127.0.0.1".to_owned()])?;
         fs::write(&certificate, params.signed_by(&pair, &self.issuer)?.pem())?;
         fs::write(&key, pair.serialize_pem())?;
@@ -61,7 +62,7 @@ async fn main() -> Result<()> {
     let two = start("two", authority.certify("two", &authority, &folder)?, Some(&one)).await?;
     let three = start("three", authority.certify("three", &authority, &folder)?, Some(&one)).await?;
 
-    // It believes the cluster, but the cluster does not believe it.
+    // This node trusts the cluster's authority, but the cluster does not trust this node's.
     let somebody = Authority::new("somebody else")?;
     let stranger = start("stranger", somebody.certify("stranger", &authority, &folder)?, Some(&one)).await?;
 
@@ -72,7 +73,7 @@ async fn main() -> Result<()> {
         println!("{} sees {} alive; refusals over TLS: {refused}", node.id().name(), live.join(", "));
     }
 
-    // Certificates are renewed where they are, and taken up without a restart.
+    // Renew a certificate by overwriting its files and reloading them, without a restart.
     let _same_files = authority.certify("one", &authority, &folder)?;
     one.reload_tls()?;
     println!("one has a new certificate");

@@ -1,12 +1,13 @@
-//! Keys that each belong to one live member. With `Snapshot::owners` every member finds the same owner by itself, and when a
-//! member comes or goes, only its own keys move.
+//! Assigns each key to one live member. With `Snapshot::owners`, every member computes the same owner locally, and when
+//! a member joins or goes, only that member's keys move.
 //!
-//! Gossip does not promise one owner at a time: while members disagree on who is live, a key may have two. So the store to
-//! which they write decides. An owner claims its keys with a fencing token, its name and its run, and the store takes writes
-//! of whoever has claimed last. A former owner that was paused or cut off cannot undo what its successor wrote.
+//! Gossip does not guarantee a single owner: while members disagree on who is live, a key may have two. So the store
+//! decides. An owner claims its keys with a fencing token, made of its name and its run, and the store accepts writes
+//! only from the latest claimant. A former owner that was paused or cut off cannot overwrite its successor's data.
 //!
-//! `cargo run -p tidings-tokio --example placement`; its test, in virtual time: `cargo test` with the same arguments.
-#![allow(clippy::print_stdout, reason = "it is there to be watched")]
+//! Run it with `cargo run -p tidings-tokio --example placement`. `cargo test` with the same arguments tests it in
+//! virtual time.
+#![allow(clippy::print_stdout, reason = "the example prints its results")]
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -19,40 +20,40 @@ use tidings_tokio::Tokio;
 
 const KEYS: [&str; 8] = ["ada", "bo", "cleo", "dan", "eve", "finn", "gil", "hana"];
 
-/// Which process writes. The name alone does not say: a restarted member has it too.
+/// A fencing token that identifies one process. The name alone is not enough, because a restarted member keeps it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Token {
     name: String,
     run: Run,
 }
 
-/// Stands for a database, in which a claim and a write are a transaction each.
+/// A stand-in for a database, in which each claim and each write is a transaction.
 #[derive(Clone, Default)]
 struct Store(Arc<Mutex<BTreeMap<String, (Token, String)>>>);
 
 impl Store {
-    /// From now on only whoever has this token writes to the key. The value stays.
+    /// Makes `token` the only one that may write to `key`. The value is kept.
     fn claim(&self, key: &str, token: &Token) {
         let mut rows = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         rows.entry(key.to_owned()).or_insert_with(|| (token.clone(), String::new())).0 = token.clone();
     }
 
-    /// False: another process has claimed the key since, and nothing is written.
+    /// Writes `value` if `token` holds the claim on `key`, and returns whether it did.
     fn write(&self, key: &str, token: &Token, value: &str) -> bool {
         let mut rows = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let row = rows.get_mut(key).filter(|(claimed_by, _)| claimed_by == token);
         row.map(|row| value.clone_into(&mut row.1)).is_some()
     }
 
-    /// Who has claimed each key.
+    /// Returns the name of the member that has claimed each key.
     fn owners(&self) -> BTreeMap<String, String> {
         let rows = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         rows.iter().map(|(key, (token, _))| (key.clone(), token.name.clone())).collect()
     }
 }
 
-/// Serves the keys that belong to this member, as others come and go. Where another has claimed one, which may have seen other
-/// members live, it claims it back: while members disagree, they take turns, and never write at once.
+/// Serves the keys that this member owns, as the membership changes. If a member with a different view has claimed one
+/// of them, claims it back. So members that disagree alternate, and never write at the same time.
 async fn work<R: Runtime>(cluster: Cluster<R>, store: Store) {
     const PAUSE: Duration = Duration::from_secs(1);
     let token = Token { name: cluster.id().name().to_owned(), run: cluster.run() };
@@ -123,7 +124,7 @@ mod tests {
         });
     }
 
-    /// Whether each key is claimed by its owner among these.
+    /// Returns whether each key is claimed by its highest-ranked owner among `names`.
     fn is_placed(store: &Store, names: &[&str]) -> bool {
         let owners = store.owners();
         let owner = |ranking: [&'static str; 3]| ranking.into_iter().find(|name| names.contains(name));
@@ -145,10 +146,10 @@ mod tests {
 
         sim.restart("three");
         sim.run_until(MINUTE, || is_placed(&store, &["one", "two", "three"]));
-        let key = KEYS.into_iter().find(|key| store.owners()[*key] == "three").expect("it has its share");
+        let key = KEYS.into_iter().find(|key| store.owners()[*key] == "three").expect("three owns a key");
         let tokens = tokens.lock().unwrap();
         let runs: Vec<&Token> = tokens.iter().filter(|token| token.name == "three").collect();
-        let [former, now] = runs[..] else { panic!("it ran twice: {runs:?}") };
+        let [former, now] = runs[..] else { panic!("expected two runs: {runs:?}") };
         assert!(!store.write(key, former, "late") && store.write(key, now, "in time"));
     }
 

@@ -1,16 +1,17 @@
-//! Services that find each other: each says what it offers and where, and looks among the live for what it needs.
-#![allow(clippy::print_stdout, reason = "it is there to be watched")]
+//! Service discovery: each member publishes its service and address, and looks up other services among the live
+//! members.
+#![allow(clippy::print_stdout, reason = "the example prints its results")]
 
 use std::error::Error;
 
 use tidings_tokio::{Builder, Cluster};
 
-/// A member that offers a service; what and where are key-values of its own.
+/// Returns a builder for a member that publishes its service and address as key-values.
 fn offers(name: &str, service: &str, address: &str) -> Builder {
     Cluster::builder(name).cluster_id("services").local().key_values([("service", service), ("address", address)])
 }
 
-/// Where live members offer a service, as soon as `count` of them do.
+/// Waits until exactly `count` live members offer `service`, and returns their addresses.
 async fn find(cluster: &Cluster, service: &'static str, count: usize) -> Vec<String> {
     let mut offering = cluster.watch_members(move |member| member.get("service") == Some(service));
     while let Some(members) = offering.changed().await {
@@ -31,7 +32,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     println!("orders are at {:?}", find(&web, "orders", 2).await);
     println!("the web is at {:?}", find(&orders1, "web", 1).await);
 
-    // One says goodbye, and nobody looks for orders there any more. Had it crashed, it would be gone a little later.
+    // A member that leaves drops out of the results. After a crash, that would take a few seconds longer.
     orders2.leave().await;
     println!("orders are at {:?}", find(&web, "orders", 1).await);
 

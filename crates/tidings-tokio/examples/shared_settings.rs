@@ -4,9 +4,9 @@
 //! the value with the highest stamp. Every member also copies the winner to its own keys, so that a setting outlives
 //! its writer. That suits a few dozen small settings: each node holds one copy of them for each member.
 //!
-//! `cargo run -p tidings-tokio --example shared_settings`; its test, in virtual time: `cargo test` with the same
-//! arguments.
-#![allow(clippy::print_stdout, reason = "it is there to be watched")]
+//! Run it with `cargo run -p tidings-tokio --example shared_settings`. `cargo test` with the same arguments tests it in
+//! virtual time.
+#![allow(clippy::print_stdout, reason = "the example prints its results")]
 
 use std::error::Error;
 use std::time::{Duration, UNIX_EPOCH};
@@ -33,7 +33,8 @@ fn get<R: Runtime>(cluster: &Cluster<R>, name: &str) -> Option<String> {
     latest(cluster, &format!("{PREFIX}{name}")).map(|(_, value)| value)
 }
 
-/// The stamp is the time, but always above the stamps seen so far: a member whose clock is behind can still overwrite.
+/// Writes a setting. Its stamp is the current time, raised above all stamps seen so far, so that a member with a slow
+/// clock can still overwrite a value.
 fn set<R: Runtime>(cluster: &Cluster<R>, name: &str, value: &str) -> Result<(), WriteError> {
     let key = format!("{PREFIX}{name}");
     let now = R::wall_clock().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();

@@ -1,5 +1,5 @@
 //! One node publishes an address, another one finds it. The README shows this file from its first blank line to the test.
-#![allow(clippy::print_stdout, reason = "it is there to be watched")]
+#![allow(clippy::print_stdout, reason = "the example prints its results")]
 
 use std::time::Duration;
 

@@ -12,7 +12,7 @@ struct Socket(UdpSocket);
 
 pub(crate) async fn bind(address: SocketAddr) -> io::Result<Box<dyn DatagramSocket>> {
     let socket = UdpSocket::bind(address).await?;
-    // Until tokio has seen that the socket is ready, it sends nothing without waiting.
+    // `try_send_to` fails until tokio has seen the socket become writable.
     socket.writable().await?;
     Ok(Box::new(Socket(socket)))
 }

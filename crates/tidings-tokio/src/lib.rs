@@ -54,7 +54,7 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::runtime::Handle;
 
 pub use stream::Stream;
-#[expect(deprecated, reason = "a former name")]
+#[expect(deprecated, reason = "re-exports a deprecated alias")]
 pub use tidings_driver::LiveNodes;
 #[cfg(feature = "json")]
 pub use tidings_driver::core::JsonError;
@@ -107,8 +107,8 @@ pub type Cluster = tidings_driver::Cluster<Tokio>;
 /// Configures a member and starts it.
 pub type Builder = tidings_driver::Builder<Tokio>;
 
-/// Compiles the driver for this runtime here. A dev build of a program then links that code, and need not compile it
-/// again after each change. Optimised builds share no generic code between crates, so they do without.
+/// Instantiates the generic driver for this runtime in this crate. A program's dev build then links that code instead
+/// of recompiling it after each change. Optimised builds share no generic code between crates, so they omit this.
 #[cfg(debug_assertions)]
 static _DRIVER: fn(Builder) -> tidings_driver::Life = tidings_driver::life;
 
@@ -175,7 +175,7 @@ impl Runtime for Tokio {
     }
 
     fn spawn_blocking(task: impl Future<Output = ()> + Send + 'static) -> io::Result<()> {
-        // A hook runs there, and may want to spawn a task.
+        // Enter the runtime on the new thread, so that hooks can spawn tasks.
         let runtime = Handle::current();
         let run = move || {
             let _context = runtime.enter();
@@ -185,8 +185,7 @@ impl Runtime for Tokio {
     }
 }
 
-/// Packets are written in one piece, so there is nothing to delay for. If the option cannot be set, the connection is
-/// merely slower.
+/// Sets `TCP_NODELAY`, because each packet is written in one piece. If that fails, the connection is merely slower.
 fn prepared(stream: TcpStream) -> Stream {
     let _ = stream.set_nodelay(true);
     Stream::from(stream)

@@ -1,5 +1,5 @@
-//! What the builder and the handle take, in the forms in which callers have it. That it compiles is the test; nothing is
-//! started, and no address is dialled.
+//! Tests the argument types that the builder and the handle accept. Most of the test is that this file compiles; no
+//! node starts, and no address is dialled.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
@@ -35,7 +35,7 @@ fn an_address_is_given_as_the_caller_has_it() {
         name("a").listen((Ipv4Addr::LOCALHOST, 7000)),
         name("a").listen((Ipv6Addr::LOCALHOST, 7000)),
         name("a").listen(([127, 0, 0, 1], 7000)),
-        // Only text can be meant.
+        // The target type of `as_ref` must be inferred as `str`.
         name("a").listen((host.as_ref(), 7000)),
         name("a").advertise(&socket).seed(&socket).seed(V4).seed((Ipv4Addr::LOCALHOST, 7003)),
     ] {
@@ -62,11 +62,11 @@ fn lists_of_addresses_need_no_conversion() {
         name().seeds([V4]),
         name().seeds(Some("127.0.0.1:7001")),
         name().seeds(texts.first()),
-        // A list without anything in it says of what.
+        // An empty list needs its item type.
         name().seeds::<&str>([]),
         name().seeds::<Address>(None),
         name().seeds(Vec::<SocketAddr>::new()),
-        // By the name of the method.
+        // The method can be passed as a function.
         texts.iter().fold(name(), Builder::seed),
         generic(name(), &texts, ["127.0.0.1:7001"]),
     ] {
@@ -74,7 +74,7 @@ fn lists_of_addresses_need_no_conversion() {
     }
 }
 
-/// As programs have it that pass on what they are given.
+/// Forwards addresses with the trait bounds that generic callers use.
 fn generic<A, B>(builder: Builder, one: impl IntoIterator<Item = A>, other: impl IntoIterator<Item = B>) -> Builder
 where
     A: TryInto<Address, Error: Into<ParseAddressError>>,
@@ -116,8 +116,8 @@ fn names_and_paths_are_given_as_they_are() {
     }
 }
 
-/// Compiled, and not called: it would need a cluster.
-#[expect(dead_code, reason = "it is only to compile")]
+/// Checks the argument types of the handle's methods. Never called, because that would need a cluster.
+#[expect(dead_code, reason = "the function only has to compile")]
 async fn what_a_handle_takes(cluster: &Cluster, name: String, sockets: Vec<SocketAddr>) {
     const TIME: Duration = Duration::MAX;
     let _ = cluster.join(&sockets).await;

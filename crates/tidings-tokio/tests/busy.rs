@@ -1,6 +1,6 @@
 //! A node that lacks processor time or file descriptors. Each test blocks the only thread of its node's runtime.
 //!
-//! That a node stops being busy is tested in virtual time, in log.rs: on a loaded machine, it really stays busy.
+//! log.rs tests the end of the busy state in virtual time, because on a loaded machine a real node stays busy.
 
 use std::fs::File;
 use std::future::poll_fn;
@@ -32,7 +32,7 @@ async fn until(what: &str, holds: impl Fn() -> bool) {
     }
 }
 
-/// A node on a runtime of its own, which a test does not block.
+/// A node on its own runtime, which keeps running while the test blocks its thread.
 struct Peer {
     cluster: Cluster,
     runtime: Option<Runtime>,
@@ -64,9 +64,9 @@ async fn a_blocked_node_is_busy_for_itself_and_for_its_peer() {
     let at_peer = || peer.cluster.member("blocked").unwrap().busy_for;
     thread::sleep(STALL);
     until("the node is busy", || blocked.busy_for().is_some()).await;
-    until("the peer knows", || at_peer().is_some()).await;
+    until("the peer sees the node as busy", || at_peer().is_some()).await;
     for busy_for in [blocked.busy_for(), blocked.member("blocked").unwrap().busy_for, at_peer()] {
-        assert!(busy_for >= Some(STALL / 2), "it counts from the start of the stall: {busy_for:?}");
+        assert!(busy_for >= Some(STALL / 2), "busy_for counts from the start of the stall: {busy_for:?}");
     }
     assert!(blocked.stats().core.timers_late > 0);
 }
@@ -74,13 +74,13 @@ async fn a_blocked_node_is_busy_for_itself_and_for_its_peer() {
 #[tokio::test(flavor = "current_thread")]
 async fn datagrams_that_wait_are_read_before_overdue_timers_run() {
     let blocked = node("blocked").transport(Transport::Udp).start().await.unwrap();
-    until("it runs", || blocked.stats().core.rounds > 0).await;
+    until("the first round has run", || blocked.stats().core.rounds > 0).await;
     let (before, sender) = (blocked.stats().core.rounds, UdpSocket::bind("127.0.0.1:0").unwrap());
     for _ in 0..5 {
         sender.send_to(b"x", blocked.local_addr()).unwrap();
     }
     thread::sleep(STALL);
-    // A task that is always ready looks at the node whenever the node's own task yields.
+    // This task is always ready, so it reads the counters whenever the node's task yields.
     let after_round = poll_fn(move |context| {
         context.waker().wake_by_ref();
         Some(blocked.stats().core).filter(|stats| stats.rounds > before).map_or(Poll::Pending, Poll::Ready)
@@ -115,7 +115,7 @@ async fn a_connection_is_cancelled_when_the_late_datagram_is_answered() {
 async fn a_busy_node_begins_no_handshake_with_a_dialler_that_has_gone() {
     let key = KeyFile::new(&[OLD]);
     let blocked = node("blocked").key_file(key.path()).start().await.unwrap();
-    until("it runs", || blocked.stats().core.rounds > 0).await;
+    until("the first round has run", || blocked.stats().core.rounds > 0).await;
     // A node that began the handshake would refuse these bytes.
     let [gone, _waiting] = [(); 2].map(|()| {
         let mut stream = TcpStream::connect(blocked.local_addr()).unwrap();
@@ -124,12 +124,12 @@ async fn a_busy_node_begins_no_handshake_with_a_dialler_that_has_gone() {
     });
     drop(gone);
     thread::sleep(STALL);
-    until("both have ended", || blocked.stats().driver.accepted_outcomes.total() >= 2).await;
+    until("both connections have ended", || blocked.stats().driver.accepted_outcomes.total() >= 2).await;
     let outcomes = blocked.stats().driver.accepted_outcomes;
     assert_eq!((outcomes.cancelled, outcomes.key_refused), (1, 1), "{outcomes:?}");
 }
 
-/// Runs itself in a process with few descriptors, so that the other tests keep theirs.
+/// Re-runs itself in a child process with a low descriptor limit, so that other tests are not affected.
 #[cfg(unix)]
 #[tokio::test(flavor = "current_thread")]
 async fn a_dial_without_descriptors_is_not_opened() {

@@ -1,5 +1,5 @@
-//! Names that a newer one has replaced. Programs that were written with them still work.
-#![expect(deprecated, reason = "this is what is tested")]
+//! Tests that programs written with deprecated names still work.
+#![expect(deprecated, reason = "these tests cover the deprecated names")]
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -16,7 +16,11 @@ async fn a_program_written_with_former_names_does_the_same() {
     let builder = builder.on_death(move |_: &NodeId| _ = told.fetch_add(1, Ordering::Relaxed));
     let one = builder.inbound_timeout(9 * second).start().await.unwrap();
     let timeouts = one.config().exchange_timeouts;
-    assert_eq!((timeouts.packet, timeouts.total), (4 * second, 9 * second), "the longer of two that became one");
+    assert_eq!(
+        (timeouts.packet, timeouts.total),
+        (4 * second, 9 * second),
+        "the longer of the read and write timeouts applies"
+    );
 
     let two = Cluster::builder("two").cluster_id("former-names").seed(one.local_addr()).start().await.unwrap();
     let mut live: LiveNodes = one.live_nodes_watch();

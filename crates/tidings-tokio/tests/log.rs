@@ -1,4 +1,4 @@
-//! What a node logs. Each test on one thread, so that its log is its own.
+//! Tests of a node's log. Each test runs on one thread, so that it captures only its own lines.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -41,7 +41,7 @@ impl MakeWriter<'_> for Log {
     }
 }
 
-/// Collects all that this thread logs while the guard lives.
+/// Captures everything that this thread logs until the guard is dropped.
 fn collect() -> (Log, DefaultGuard) {
     let log = Log::default();
     let subscriber = tracing_subscriber::fmt()
@@ -53,7 +53,7 @@ fn collect() -> (Log, DefaultGuard) {
     (log, tracing::subscriber::set_default(subscriber))
 }
 
-/// The one warning about this peer.
+/// Returns the warning that mentions `peer`, and asserts that there is exactly one.
 #[track_caller]
 fn warning_about(lines: &[String], peer: impl ToString) -> String {
     let peer = peer.to_string();
@@ -91,7 +91,7 @@ async fn each_rejection_is_one_line_with_peer_and_reason() {
     }
 }
 
-/// How a stranger dials a node that demands certificates, and what that node says of it.
+/// Lets `stranger` dial a node that requires certificates, and asserts that the node logs one warning with `reason`.
 async fn refused(authority: &Authority, stranger: Builder, reason: &str) {
     let (log, _guard) = collect();
     let files = Files::new(&authority.certify(&["noted.example", "127.0.0.1"]), &[authority]);
@@ -120,7 +120,7 @@ async fn refused(authority: &Authority, stranger: Builder, reason: &str) {
 
 #[tokio::test(flavor = "current_thread")]
 async fn who_speaks_no_tls_is_one_line_with_peer_and_reason() {
-    refused(&Authority::new("authority"), Cluster::builder("stranger"), "it speaks no TLS").await;
+    refused(&Authority::new("authority"), Cluster::builder("stranger"), "the peer speaks no TLS").await;
 }
 
 #[tokio::test(flavor = "current_thread")]
@@ -128,7 +128,7 @@ async fn who_shows_no_certificate_is_one_line_with_peer_and_reason() {
     let authority = Authority::new("authority");
     let files = Files::new(&authority.certify(&["stranger.example"]), &[&authority]);
     let stranger = Cluster::builder("stranger").tls_name("stranger.example").tls(files.tls().server_auth_only());
-    refused(&authority, stranger, "it shows no certificate").await;
+    refused(&authority, stranger, "the peer presented no certificate").await;
 }
 
 #[tokio::test(flavor = "current_thread")]
@@ -136,7 +136,7 @@ async fn a_certificate_of_an_unknown_authority_is_one_line_with_peer_and_reason(
     let (authority, other) = (Authority::new("authority"), Authority::new("other"));
     let files = Files::new(&other.certify(&["stranger.example"]), &[&authority]);
     let stranger = Cluster::builder("stranger").tls_name("stranger.example").tls(files.tls());
-    refused(&authority, stranger, "its certificate is refused: unknown authority").await;
+    refused(&authority, stranger, "the peer's certificate is refused: unknown authority").await;
 }
 
 #[tokio::test(flavor = "current_thread")]
@@ -155,7 +155,7 @@ async fn until(what: &str, log: &Log, holds: impl Fn() -> bool) {
     }
 }
 
-/// Somebody with a good certificate uses the name of another member, and somebody one that is not its certificate's.
+/// One peer with a valid certificate claims another member's name. Another uses a name that its certificate lacks.
 #[tokio::test(flavor = "current_thread")]
 async fn a_name_that_is_refused_is_told_with_the_way_out() {
     let (log, _guard) = collect();
@@ -171,13 +171,13 @@ async fn a_name_that_is_refused_is_told_with_the_way_out() {
     let n1 = member("n1", &files[1], "n1.example").seed(&seed).start().await.expect("a node starts");
     until("n1 is live", &log, || noted.live_nodes().contains(&n1.id())).await;
     let evil = member("n1", &files[2], "evil.example").seed(&seed).start().await.expect("a node starts");
-    until("it is told", &log, || noted.stats().events.names_refused > 0).await;
+    until("the name is refused", &log, || noted.stats().events.names_refused > 0).await;
     evil.shutdown().await;
     let strict = member("strict.example", &files[3], "strict.example").strict_node_names(true);
     let strict = strict.start().await.expect("a node starts");
     let seed = strict.local_addr().to_string();
     let misnamed = member("misnamed", &files[1], "n1.example").seed(&seed).start().await.expect("a node starts");
-    until("it is rejected", &log, || strict.stats().core.rejected.wrong_name > 0).await;
+    until("the misnamed node is rejected", &log, || strict.stats().core.rejected.wrong_name > 0).await;
     for node in [&noted, &n1, &strict, &misnamed] {
         node.shutdown().await;
     }
@@ -193,10 +193,10 @@ async fn a_name_that_is_refused_is_told_with_the_way_out() {
     has(&["WARN", "node{id=strict.example-", "strict_node_names requires", "rename the node"]);
 }
 
-/// An address where whoever `to` names answers.
+/// Starts a TCP relay to the current value of `to`, and returns the relay's address.
 fn relay(to: Arc<Mutex<SocketAddr>>) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let address = listener.local_addr().expect("it is bound");
+    let address = listener.local_addr().expect("the listener is bound");
     let pass = |mut from: TcpStream, mut to: TcpStream| {
         thread::spawn(move || {
             let _ = std::io::copy(&mut from, &mut to);
@@ -205,8 +205,11 @@ fn relay(to: Arc<Mutex<SocketAddr>>) -> SocketAddr {
     };
     thread::spawn(move || {
         for dialling in listener.incoming().flatten() {
-            let Ok(answering) = TcpStream::connect(*to.lock().expect("nobody panics")) else { continue };
-            pass(dialling.try_clone().expect("a free file"), answering.try_clone().expect("a free file"));
+            let Ok(answering) = TcpStream::connect(*to.lock().expect("the lock is not poisoned")) else { continue };
+            pass(
+                dialling.try_clone().expect("a free file descriptor"),
+                answering.try_clone().expect("a free file descriptor"),
+            );
             pass(answering, dialling);
         }
     });
@@ -227,9 +230,9 @@ async fn a_wrong_peer_at_an_address_is_told_again_after_the_right_one_answered_t
     for (answers, outcome) in
         [(&other, ExchangeOutcome::Rejected), (&n1, ExchangeOutcome::Completed), (&other, ExchangeOutcome::Rejected)]
     {
-        *to.lock().expect("nobody panics") = answers.local_addr();
+        *to.lock().expect("the lock is not poisoned") = answers.local_addr();
         let before = noted.recent_exchanges().last().map_or(0, |exchange| exchange.sequence);
-        until("its answer", &log, || {
+        until("an exchange through the relay", &log, || {
             // A busy node dials others than the next member only while there is news.
             noted.set("round", noted.stats().core.rounds).expect("a short key");
             noted.recent_exchanges().iter().any(|exchange| {
@@ -251,12 +254,12 @@ async fn a_wrong_peer_at_an_address_is_told_again_after_the_right_one_answered_t
     assert_eq!(lines.iter().filter(is_warning).count(), 2, "{lines:#?}");
 }
 
-/// In virtual time, because on a loaded machine a real node stays busy.
+/// Runs in virtual time, because on a loaded machine a real node stays busy.
 #[test]
 fn a_lack_of_processor_time_is_one_warning_and_its_end_one_line() {
     let (log, _guard) = collect();
     let mut sim = Sim::new(1);
-    // Whether each of the two nodes takes the slow one for busy.
+    // Whether each of the two nodes considers the slow node busy.
     let is_busy = Arc::new(Mutex::new([false; 2]));
     for (index, name) in ["slow", "peer"].into_iter().enumerate() {
         let is_busy = Arc::clone(&is_busy);
@@ -297,7 +300,7 @@ fn an_advertised_name_that_this_host_cannot_resolve_is_warned_of() {
     let mut sim = Sim::new(1);
     sim.block_on(Duration::from_secs(60), async {
         for (name, advertise) in [("a", "test:7001"), ("b", "tset:7002"), ("c", "eth0:7003")] {
-            let _node = runtime::Cluster::builder(name).advertise(advertise).start().await.expect("a start");
+            let _node = runtime::Cluster::builder(name).advertise(advertise).start().await.expect("the node starts");
             Simulated::sleep(Duration::from_secs(1)).await;
         }
     });

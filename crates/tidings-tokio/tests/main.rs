@@ -1,4 +1,4 @@
-//! The tests are one program: they wait most of the time, and so wait at the same time. Only those of the log are apart.
+//! Links the tests into one program, so that their waits overlap. Only the log tests are a separate program.
 
 mod arguments;
 mod busy;

@@ -1,4 +1,4 @@
-//! What a program reads of the members, in the lines that one would write first.
+//! Tests the most common ways in which a program reads the members.
 
 use std::time::Duration;
 
@@ -27,25 +27,25 @@ async fn members_are_found_by_name_by_key_and_by_the_event_about_them() {
         }
         about
     });
-    assert!(joined.await.expect("they meet").contains(&("member-live", "two".into())));
+    assert!(joined.await.expect("the nodes find each other").contains(&("member-live", "two".into())));
 
     let snapshot = one.snapshot();
     let web: Vec<&str> = snapshot.with_value("role", "web").map(|member| member.name()).collect();
     assert_eq!((web, snapshot.with_key("none").count(), snapshot.live().count()), (vec!["two"], 0, 2));
-    let member = snapshot.member("two").expect("it is known");
+    let member = snapshot.member("two").expect("the member is known");
     assert_eq!((&member.id, member.address()), (&two.id(), &two.local_addr().into()));
     assert!(one.is_live(&two.id()) && member.contact.heard_from.as_ref() == Some(&two.id()));
     assert_eq!(format!("{}", Liveness::Live), "live");
 
-    let json = serde_json::to_value(&snapshot).expect("it has a readable form");
+    let json = serde_json::to_value(&snapshot).expect("the snapshot serialises");
     assert_eq!(json["members"][1]["id"]["name"], "two");
     assert_eq!(json["members"][1]["keys"]["role"], "web");
-    assert!(serde_json::to_value(one.stats()).expect("so have counters")["core"]["rounds"].is_u64());
+    assert!(serde_json::to_value(one.stats()).expect("the counters serialise")["core"]["rounds"].is_u64());
     two.shutdown().await;
     one.shutdown().await;
 }
 
-/// Nobody listens at the other's address any more.
+/// After the peer shuts down, dials to its address are refused.
 #[tokio::test]
 async fn who_is_not_reached_has_the_reason_beside_its_name() {
     let one = node("one").start().await.expect("a node starts");
@@ -60,8 +60,8 @@ async fn who_is_not_reached_has_the_reason_beside_its_name() {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     });
-    waited.await.expect("it is dialled in vain");
-    let failure = reason().expect("it is dialled in vain");
+    waited.await.expect("dials to the stopped peer fail");
+    let failure = reason().expect("dials to the stopped peer fail");
     assert_eq!(failure.outcome, tidings_tokio::Outcome::Refused);
     one.shutdown().await;
 }

@@ -1,4 +1,4 @@
-//! The README's program is an example, which the tests run.
+//! Tests that the README's program matches the example `simple`, which the tests run.
 
 const README: &str = include_str!("../../../README.md");
 const EXAMPLE: &str = include_str!("../examples/simple.rs");

@@ -1,4 +1,4 @@
-//! What is tokio's alone: its runtimes begin and end within a process, and need not be there at all.
+//! Tests specific to tokio, whose runtimes start and stop within a process, and may be absent altogether.
 
 use std::net::TcpListener;
 use std::time::{Duration, Instant};
@@ -31,7 +31,7 @@ fn a_node_ends_with_its_runtime() {
     let mut watch = node.watch_live_nodes();
     runtime.shutdown_timeout(Duration::from_secs(10));
 
-    // Nothing of this needs the runtime, and nothing waits for it.
+    // All of these calls work without the runtime, and return at once.
     assert!(!node.is_running());
     block_on(node.shutdown());
     assert_eq!(block_on(events.next()), None);
@@ -89,12 +89,12 @@ fn commands_need_no_runtime() {
         scope.spawn(|| node.set("key", "value")).join().unwrap().unwrap();
     });
     assert_eq!(node.get("key").as_deref(), Some("value"));
-    // The shutdown runs on the node's own runtime; it can be waited for anywhere.
+    // The shutdown runs on the node's runtime, but any executor can await it.
     block_on(node.shutdown());
     TcpListener::bind(node.local_addr()).unwrap();
 }
 
-/// Whatever a user does with a node can be done in a spawned task. Checked when it is compiled.
+/// Checks at compile time that handles, streams and futures can move into a spawned task.
 #[test]
 fn handles_and_futures_go_between_threads() {
     fn send<T: Send>(_: &T) {}

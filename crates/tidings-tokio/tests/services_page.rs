@@ -1,5 +1,5 @@
-//! The Rust of `docs/services.md`. A test of `xtask` makes sure that it is the same there and here.
-#![allow(clippy::print_stdout, dead_code, reason = "its servers exist on the page only")]
+//! The Rust code of `docs/services.md`. A test in `xtask` checks that both copies match.
+#![allow(clippy::print_stdout, dead_code, reason = "the code only has to compile")]
 
 use std::collections::BTreeMap;
 use std::time::Duration;

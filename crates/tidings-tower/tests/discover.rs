@@ -1,4 +1,4 @@
-//! What a balancer is told, through tower's own trait.
+//! Tests the changes that a balancer receives through tower's `Discover` trait.
 
 use std::error::Error;
 use std::future::poll_fn;

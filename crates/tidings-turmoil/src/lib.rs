@@ -50,10 +50,10 @@ pub type Cluster = tidings_driver::Cluster<Turmoil>;
 /// Configures a member and starts it.
 pub type Builder = tidings_driver::Builder<Turmoil>;
 
-/// When TCP repeats an unanswered SYN for the first time.
+/// The delay before TCP first retransmits an unanswered SYN.
 const SYN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Begins a simulation whose nodes behave the same in every run with this `seed`.
+/// Returns the builder of a simulation whose nodes behave the same in every run with this `seed`.
 ///
 /// It seeds turmoil and the nodes that start on this thread from now on, and fixes the wall clock's start. Nodes also
 /// run in a simulation from `turmoil::Builder::new`, but then runs differ.
@@ -73,7 +73,7 @@ pub struct Turmoil;
 /// A listening socket of [`Turmoil`].
 pub struct Listener {
     socket: TcpListener,
-    /// The IP address that was asked for.
+    /// The requested IP address, which `local_addr` reports in place of the bound wildcard.
     ip: IpAddr,
 }
 
@@ -103,8 +103,8 @@ impl Runtime for Turmoil {
     async fn connect(address: SocketAddr) -> io::Result<Self::Stream> {
         Turmoil::available()?;
         loop {
-            // Turmoil reports a SYN that a partition drops as a refusal, which a node takes for a killed process.
-            // Only that refusal comes without any delay.
+            // Turmoil reports a SYN that a partition drops as a refusal, which a node would mistake for a killed
+            // process. Only that kind of refusal is immediate, so retry it as TCP would.
             let mut attempt = pin!(TcpStream::connect(address));
             let result = match unconstrained(poll_once(&mut attempt)).await {
                 Some(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => {
@@ -173,7 +173,7 @@ impl Runtime for Turmoil {
 }
 
 fn own_address_unknown() -> io::Error {
-    io::Error::new(io::ErrorKind::Unsupported, "turmoil does not tell a host its address; advertise the host's name")
+    io::Error::new(io::ErrorKind::Unsupported, "turmoil does not expose a host's address; advertise the host's name")
 }
 
 /// Turmoil binds only loopback and wildcard addresses. A host has one address, so the wildcard stands for it.

@@ -15,9 +15,9 @@ thread_local! {
 }
 
 struct World {
-    /// Stands for the start of the simulation.
+    /// The instant that represents the start of the simulation.
     origin: Instant,
-    /// The latest readings on any host. They serve between steps.
+    /// The latest clock readings on any host, which are reused between simulation steps.
     elapsed: Duration,
     since_epoch: Duration,
     random: ChaCha8Rng,
@@ -42,7 +42,8 @@ pub(crate) fn reset(seed: u64) {
     WORLD.with_borrow_mut(|world| *world = World { origin: world.origin, ..World::new(seed) });
 }
 
-/// While a crashed host's tasks are dropped, turmoil has a current host, but reads the system's clock for it.
+/// Returns whether the caller runs on a simulated host. Also requires a tokio runtime: while a crashed host's tasks are
+/// dropped, turmoil has a current host, but reads the system's clock for it.
 pub(crate) fn on_a_host() -> bool {
     Handle::try_current().is_ok() && turmoil::sim_elapsed().is_some()
 }

@@ -1,4 +1,4 @@
-//! Clusters under turmoil, through its faults.
+//! Tests clusters under turmoil's partitions, crashes and packet loss.
 #![cfg(test)]
 
 use std::cell::RefCell;
@@ -45,7 +45,7 @@ impl Hosts {
         self.nodes.borrow()[name].clone()
     }
 
-    /// How many members are live for each node.
+    /// Returns the number of live members that each node sees.
     fn live(&self) -> [usize; 3] {
         NAMES.map(|name| self.nodes.borrow().get(name).map_or(0, |node| node.live_nodes().len()))
     }

@@ -32,19 +32,19 @@ impl<R: Runtime> Builder<R> {
     /// Sets the address where other nodes dial this one. Port 0 stands for the port that the node listens on.
     /// Default: the listening address.
     ///
-    /// With one of these texts, the node chooses an address of its host at the start, and adds its listening port. So
-    /// all hosts can have the same settings:
+    /// With one of these texts, the node chooses an address of its host at the start, and adds its listening port. This
+    /// lets all hosts share the same settings:
     ///
     /// | text | address |
     /// |---|---|
-    /// | `auto` | the one from which this host reaches its seeds, or else that of its default route, or else its only one |
-    /// | `interface:eth0` | that of this interface |
-    /// | `network:10.0.0.0/8` | the one in this network |
+    /// | `auto` | the source of the route to the seeds, or else of the default route, or else the only address |
+    /// | `interface:eth0` | the address of this interface |
+    /// | `network:10.0.0.0/8` | the host's address in this network |
     ///
-    /// Only addresses on which the node listens count, and those of the listening address's IP version come first. The
-    /// node logs its choice. If no address fits, or several do, [`start`](Builder::start) fails with an
-    /// [`AdvertiseError`](crate::AdvertiseError) that lists the candidates. With `auto`, it waits up to 5 s for the
-    /// seeds' names to be resolved.
+    /// The node considers only addresses on which it listens, prefers the listening address's IP version, and logs its
+    /// choice. If no address fits, or several do, [`start`](Builder::start) fails with an
+    /// [`AdvertiseError`](crate::AdvertiseError) that lists the candidates. With `auto`, `start` waits up to 5 s for
+    /// the seeds' names to resolve.
     ///
     /// ```
     /// # use tidings_driver::{Cluster, Runtime};
@@ -57,9 +57,9 @@ impl<R: Runtime> Builder<R> {
         self
     }
 
-    /// Sets whether a node that listens on one address other than loopback opens its connections from that address, as it
-    /// sends its datagrams, for firewalls that filter by source. If a peer does not answer that address within 250 ms, the
-    /// node also dials it from the address that the system chooses. Default: on.
+    /// Sets whether a node that listens on a single non-loopback address also opens its connections from that address,
+    /// which helps with firewalls that filter by source. Datagrams always come from that address. If a peer does not
+    /// answer within 250 ms, the node also dials it from the address that the system chooses. Default: on.
     pub fn dial_from_listen(mut self, is_on: bool) -> Self {
         self.dials_from_listen = is_on;
         self
@@ -69,7 +69,7 @@ impl<R: Runtime> Builder<R> {
     /// including this one, as with a Kubernetes headless service. All its addresses are used in turn, and the name is
     /// resolved again at every [`resolve_interval`](Builder::resolve_interval).
     ///
-    /// A host without a port has the port that is given to [`listen`](Builder::listen), which must not be 0 then.
+    /// A host without a port gets the port given to [`listen`](Builder::listen), which must then not be 0.
     ///
     /// With the feature `dnssrv`, `dnssrv+_gossip._tcp.nodes.example` stands for the hosts and ports in the SRV records of
     /// that name: up to 32, whatever their priority and weight. Over TLS, their certificates must contain the name without

@@ -1,4 +1,4 @@
-//! The address that a node advertises: given, or chosen among those of its host.
+//! The address that a node advertises: set by the user, or chosen among the addresses of its host.
 
 mod choose;
 mod host_name;
@@ -13,7 +13,7 @@ use crate::builder::error::StartError;
 
 pub(crate) use host_name::{look_up, warn_of_keyword};
 
-/// What [`Builder::advertise`](crate::Builder::advertise) takes as text.
+/// The parsed argument of [`Builder::advertise`](crate::Builder::advertise).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Advertise {
     /// `host:port`.
@@ -27,7 +27,7 @@ pub enum Advertise {
 }
 
 impl Advertise {
-    /// Reads what was given to the builder, where all but `host:port` fails as an address.
+    /// Converts the builder's argument. `auto`, `interface:NAME` and `network:NETWORK` arrive here as parse errors.
     pub(crate) fn given(given: Result<Address, ParseAddressError>) -> Result<Advertise, StartError> {
         let source = match given {
             Ok(address) => return Ok(Advertise::Address(address)),
@@ -41,7 +41,7 @@ impl Advertise {
         }
     }
 
-    /// `None`: the text is none of the forms that leave the choice to the node.
+    /// Parses `auto`, `interface:NAME` or `network:NETWORK`. Returns `None` for any other text.
     fn choice(text: &str) -> Option<Result<Advertise, String>> {
         let lower = text.to_ascii_lowercase();
         let after = |prefix: &str| lower.starts_with(prefix).then(|| text[prefix.len()..].trim());
@@ -75,7 +75,7 @@ impl FromStr for Advertise {
     }
 }
 
-/// Ends an error about text that is no address.
+/// The hint that is appended to an error about an invalid address.
 pub(crate) const OTHER_FORMS: &str = "or write auto, interface:eth0 or network:10.0.0.0/8";
 
 impl fmt::Display for Advertise {
@@ -95,7 +95,7 @@ impl fmt::Display for Advertise {
 #[non_exhaustive]
 pub struct AdvertiseError {
     reason: String,
-    /// The addresses that fit, or all addresses of the host if none does. Each has the name of its interface.
+    /// The matching addresses, or all addresses of the host if none matches. Each comes with its interface's name.
     pub candidates: Vec<(String, std::net::IpAddr)>,
 }
 

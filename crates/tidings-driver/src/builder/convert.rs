@@ -1,7 +1,7 @@
-//! What addresses and key-values may be given as.
+//! Conversions of arguments to addresses and key-values.
 //!
-//! Each trait takes what can be converted by itself, and [`Plain`] types, which the core does not convert. The type
-//! parameters tell the two apart. The compiler finds them.
+//! Each trait has two implementations: one for types with a standard conversion, and one, marked [`Plain`], for types
+//! that this module converts. The type parameters only distinguish the two, and the compiler infers them.
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
 
@@ -9,21 +9,21 @@ use tidings_core::{Address, ParseAddressError};
 
 use crate::builder::PlainValue;
 
-/// Stands for types that are converted here.
+/// Marks the implementations for types that have no standard conversion.
 #[derive(Clone, Copy, Debug)]
 pub enum Plain {}
 
 /// The address of a node: `"host:port"`, a `(host, port)` pair or a socket address.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot be the address of a node",
-    note = "text, a `(host, port)` pair and a socket address can; for the host of a pair, use `&str` or `String`"
+    note = "use text, a `(host, port)` pair or a socket address; for the host of a pair, use `&str` or `String`"
 )]
 pub trait IntoAddress<Via> {
-    /// The address.
+    /// Converts the value to an address.
     ///
     /// # Errors
     ///
-    /// Returns an error if a text is no address.
+    /// Returns an error if the text is not a valid address.
     fn into_address(self) -> Result<Address, ParseAddressError>;
 }
 
@@ -39,17 +39,17 @@ impl<T: PlainAddress> IntoAddress<Plain> for T {
     }
 }
 
-/// Addresses of nodes, each as [`IntoAddress`] takes it.
+/// A collection of node addresses, each in a form that [`IntoAddress`] accepts.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot be the addresses of nodes",
-    note = "a list or iterator of texts, `(host, port)` pairs or socket addresses can"
+    note = "use a list or iterator of strings, `(host, port)` pairs or socket addresses"
 )]
 pub trait IntoAddresses<A> {
-    /// The addresses.
+    /// Converts each item to an address.
     ///
     /// # Errors
     ///
-    /// Returns an error for each text that is no address.
+    /// Yields an error for each text that is not a valid address.
     fn into_addresses(self) -> impl Iterator<Item = Result<Address, ParseAddressError>>;
 }
 
@@ -69,7 +69,8 @@ impl<I: IntoIterator<Item: PlainAddress>> IntoAddresses<Plain> for I {
     }
 }
 
-/// Seeds, among them texts that only a seed can be: a host without a port, which gets `port`, and `dnssrv+NAME`.
+/// Collects seeds. Also accepts the forms that only seeds may have: a host without a port, which gets `port`, and
+/// `dnssrv+NAME`.
 pub(crate) fn seeds(
     given: impl IntoIterator<Item = Result<Address, ParseAddressError>>,
     port: Option<u16>,
@@ -77,7 +78,7 @@ pub(crate) fn seeds(
     given.into_iter().map(|seed| seed.or_else(|error| Address::parse_seed(error.text(), port))).collect()
 }
 
-/// An address that the core does not convert.
+/// An address type that has no standard conversion to [`Address`].
 #[doc(hidden)]
 pub trait PlainAddress {
     fn convert(self) -> Result<Address, ParseAddressError>;
@@ -89,7 +90,7 @@ impl PlainAddress for &&str {
     }
 }
 
-/// By way of a socket address.
+/// Implements [`PlainAddress`] for types that convert to a `SocketAddr`.
 macro_rules! plain_address {
     ($($type:ty: $convert:expr;)*) => {$(
         impl PlainAddress for $type {
@@ -113,10 +114,10 @@ plain_address! {
 /// Keys with their values. The values are text, numbers, `bool` or addresses.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot be the key-values of a node",
-    note = "a map, list or iterator of pairs can, whose values are text, numbers, `bool` or addresses"
+    note = "use a map, list or iterator of pairs whose values are text, numbers, `bool` or addresses"
 )]
 pub trait IntoKeyValues<K, V> {
-    /// The keys and values.
+    /// Converts each key and value to text.
     fn into_key_values(self) -> impl Iterator<Item = (String, String)>;
 }
 

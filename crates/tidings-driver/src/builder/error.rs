@@ -37,7 +37,7 @@ pub enum StartError {
         /// The system's error for the last address tried.
         source: io::Error,
     },
-    /// [`Transport::Udp`](crate::Transport::Udp) is set, and the node cannot have it.
+    /// [`Transport::Udp`](crate::Transport::Udp) is set, but the UDP socket cannot be bound or the node uses TLS.
     Datagrams {
         /// The address given to `listen`, with the port that the node would use.
         address: Address,
@@ -47,7 +47,7 @@ pub enum StartError {
     /// The advertised address is `0.0.0.0` or `::`, which other nodes cannot dial. It comes from `advertise`, or from
     /// `listen` if `advertise` is not set.
     AdvertiseUnspecified {
-        /// The address.
+        /// The rejected address.
         address: Address,
     },
     /// The node cannot choose an address to advertise.
@@ -96,7 +96,7 @@ impl fmt::Display for StartError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             StartError::Runtime(error) => {
-                write!(f, "start: this is not inside the node's async runtime ({error}); await start within it")
+                write!(f, "start: called outside the node's async runtime ({error}); await start inside the runtime")
             }
             StartError::Address { field: "advertise", source } => write!(f, "advertise: {source}; {OTHER_FORMS}"),
             StartError::Address { field, source } => write!(f, "{field}: {source}"),

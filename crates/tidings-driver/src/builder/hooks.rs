@@ -8,8 +8,8 @@ use crate::runtime::Runtime;
 
 impl<R: Runtime> Builder<R> {
     /// Calls `hook` when a node joins, that is, becomes live. Every join is followed by a leave or a death before the
-    /// node joins again. The node's key-values often arrive later: use [`on_key_change`](Builder::on_key_change) for what
-    /// depends on them.
+    /// node joins again. The node's key-values often arrive later: use [`on_key_change`](Builder::on_key_change) for
+    /// work that depends on them.
     ///
     /// A separate thread calls the hooks one at a time, in the order of events, so they never delay gossip, even if they
     /// block. Hooks should return quickly: if they fall more than [`event_buffer`](Builder::event_buffer) events behind, the
@@ -17,10 +17,10 @@ impl<R: Runtime> Builder<R> {
     /// logged and counted in [`HookStats`](crate::HookStats). For work that has to wait, call
     /// [`subscribe`](crate::Cluster::subscribe) and read events in your own task.
     ///
-    /// After dropped events, the hooks are told how the live members have changed since the last event that they heard
-    /// of. This may come before older key changes; dropped key changes are not reported. A node that joined and went
-    /// in the meantime is not reported either. One that now has another id counts as dead, even if it has moved, or
-    /// left before it started again.
+    /// After dropped events, the hooks receive the changes in the set of live members since their last event. These
+    /// calls may come before older key changes. Dropped key changes are not reported, nor is a node that both joined
+    /// and went in the meantime. A node that now has another id counts as dead, even if it has moved, or left before it
+    /// restarted.
     ///
     /// ```
     /// # use tidings_driver::{Cluster, Runtime};
@@ -44,15 +44,15 @@ impl<R: Runtime> Builder<R> {
         self
     }
 
-    /// Calls `hook` when a node dies, that is, falls silent or restarts. The argument says why, and what the node had
-    /// published. See [`on_join`](Builder::on_join).
+    /// Calls `hook` when a node dies, that is, falls silent or restarts. The [`Death`] holds the cause and the node's
+    /// last key-values. See [`on_join`](Builder::on_join).
     pub fn on_died(mut self, hook: impl FnMut(&Death) + Send + 'static) -> Self {
         self.hooks.death.push(Box::new(hook));
         self
     }
 
     /// Calls `hook` when a node dies.
-    #[deprecated(note = "use `on_died`, whose argument says why, and has this one as its field `node`")]
+    #[deprecated(note = "use `on_died`, whose argument holds the cause, and the id as its field `node`")]
     pub fn on_death(self, mut hook: impl FnMut(&NodeId) + Send + 'static) -> Self {
         self.on_died(move |death| hook(&death.node))
     }

@@ -1,4 +1,4 @@
-//! The cluster's key.
+//! The builder's settings for the cluster key.
 
 use std::path::PathBuf;
 
@@ -7,10 +7,11 @@ use crate::encryption::key::{ClusterKeys, KeySource};
 use crate::runtime::Runtime;
 
 impl<R: Runtime> Builder<R> {
-    /// Keeps everybody out who does not have the cluster's key, and encrypts all connections with it. Default: no key.
+    /// Encrypts all connections with the cluster key in the file at `path`, and rejects peers that lack it. Default: no
+    /// key.
     ///
-    /// The file has the text of [`ClusterKeys`]: one key to a line, as `openssl rand -hex 32` or `openssl rand -base64 32`
-    /// prints it. On Unix, the file must not be readable by everybody, unless
+    /// The file has the text format of [`ClusterKeys`]: one key per line, as `openssl rand -hex 32` or
+    /// `openssl rand -base64 32` prints it. On Unix, the file must not be world-readable, unless
     /// [`allow_world_readable_key`](Builder::allow_world_readable_key) is set.
     ///
     /// To change the key of a running cluster, change the file on all nodes in three steps, and have each node read it with
@@ -18,15 +19,15 @@ impl<R: Runtime> Builder<R> {
     /// remove the old key. To give a cluster its first key, use the line `plaintext` in place of the old key; it stands for
     /// connections without encryption. `reload_key` refuses a step that comes too early.
     ///
-    /// Each node publishes short ids of its keys under `cluster.key`. aiocluster nodes cannot join a cluster with a key, and
-    /// TLS does not go together with it. Whoever has the key is trusted like any member.
+    /// Each node publishes short ids of its keys under `cluster.key`. aiocluster nodes cannot join a cluster with a
+    /// key, and a key cannot be combined with TLS. Any peer that has the key is trusted as a member.
     pub fn key_file(mut self, path: impl Into<PathBuf>) -> Self {
         self.keys = Some(KeySource::File(path.into()));
         self
     }
 
-    /// Does the same as [`key_file`](Builder::key_file) with keys in memory, for example from a vault. Of the two, the
-    /// last call counts. [`Cluster::set_keys`](crate::Cluster::set_keys) changes the keys of a running node.
+    /// Like [`key_file`](Builder::key_file), with keys in memory, for example from a vault. If you call both, the last
+    /// call wins. [`Cluster::set_keys`](crate::Cluster::set_keys) changes the keys of a running node.
     ///
     /// ```
     /// # use tidings_driver::{Cluster, KeyError, Runtime};
@@ -40,9 +41,9 @@ impl<R: Runtime> Builder<R> {
         self
     }
 
-    /// Sets whether a key file is accepted that every user can read, as Docker (mode 0444) and Kubernetes (0644) mount
-    /// secrets by default. Use it where no other user shares the file system. A file that every user can change is always
-    /// refused. Default: `false`.
+    /// Sets whether to accept a world-readable key file, as Docker (mode 0444) and Kubernetes (0644) mount secrets by
+    /// default. Use it where no other user shares the file system. A world-writable file is always rejected. Default:
+    /// `false`.
     pub fn allow_world_readable_key(mut self, is_allowed: bool) -> Self {
         self.allows_world_readable_key = is_allowed;
         self

@@ -32,13 +32,13 @@ use crate::transport::bind::Bound;
 use crate::transport::port::Port;
 use crate::transport::source::Source;
 
-/// What the headers of IP and UDP leave of the longest packet.
+/// The maximum UDP payload over IPv4.
 const LONGEST_DATAGRAM: usize = 65_507;
 const SHORTEST_DATAGRAM: usize = 256;
 const LONGEST_TIMEOUT: Duration = Duration::from_secs(86_400);
 const LARGEST_EVENT_BUFFER: usize = 1 << 24;
 
-/// The settings that `start` uses before there is a node.
+/// The validated settings that are needed before the core's node exists.
 struct Prepared {
     listen: Address,
     advertise: Option<Advertise>,
@@ -51,7 +51,7 @@ impl<R: Runtime> Builder<R> {
     pub(super) fn dry_run(mut self) -> Result<(), StartError> {
         let Prepared { listen, advertise, seeds, tls } = self.prepare()?;
         let clock = Clock::start(R::now, R::suspended);
-        // Port 0 stands for one that only a socket can have.
+        // Port 0 is only replaced by binding a socket, so validate with a placeholder.
         let port = listen.port().max(1);
         let advertised = match advertise {
             None => listen,
@@ -104,7 +104,7 @@ impl<R: Runtime> Builder<R> {
             recording: record.as_ref().map(RecordFile::recording),
         };
         let shared = Arc::new(Shared::new(node, clock, settings));
-        // Where one of the next steps fails, this is dropped, and ends what the former ones have begun.
+        // If a later step fails, dropping `run` stops the tasks that the earlier steps have started.
         let port = Arc::new(Port::new(accept::<R>(Arc::clone(&shared), listener), datagrams));
         let run = run::<R>(Arc::clone(&shared), Arc::clone(&port));
         if let Some(record) = record {
@@ -128,7 +128,7 @@ impl<R: Runtime> Builder<R> {
         Ok(Cluster::new(shared, port))
     }
 
-    /// What can be said of the settings, one by one.
+    /// Validates each setting, and loads the TLS files.
     fn prepare(&mut self) -> Result<Prepared, StartError> {
         self.check_driver()?;
         let named = |field| move |source| StartError::Address { field, source };
@@ -149,8 +149,8 @@ impl<R: Runtime> Builder<R> {
         Ok(prepared)
     }
 
-    /// The node that others reach at `advertised`, with its key-values, what protects its connections, and the seed of its
-    /// randomness.
+    /// Creates the core's node with its initial key-values. Returns it with its connection protection and its random
+    /// seed.
     fn node(
         &mut self,
         advertised: Address,
@@ -226,7 +226,7 @@ fn generation_from_wall_clock<R: Runtime>() -> Result<u64, StartError> {
     Ok(u64::try_from(since_1970.as_nanos()).unwrap_or(u64::MAX))
 }
 
-/// The port of seeds that have none. A port that the system chooses for this node is no seed's.
+/// Returns the default port for seeds: the listening port, unless the system chooses that.
 fn seed_port(listen: &Address) -> Option<u16> {
     Some(listen.port()).filter(|port| *port != 0)
 }
@@ -249,12 +249,12 @@ fn own_addresses(local_addr: SocketAddr, advertised: &Address) -> impl Iterator<
     listening.into_iter().chain(advertised.to_socket_addr())
 }
 
-/// What [`life`] returns.
+/// The future that [`life`] returns.
 #[doc(hidden)]
 pub type Life = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// A member from its start to its end. Whoever names this function for one runtime has the driver compiled for it; nobody
-/// calls it.
+/// Starts a member, leaves and shuts down. Never called: a runtime crate names this function to have the generic driver
+/// compiled for its runtime.
 #[doc(hidden)]
 pub fn life<R: Runtime>(builder: Builder<R>) -> Life {
     Box::pin(async {

@@ -1,4 +1,4 @@
-//! What a key's value may be given as.
+//! Conversions of the builder's arguments to the value of a key.
 
 use std::fmt::Display;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
@@ -7,13 +7,13 @@ use tidings_core::Address;
 
 /// The value of a key: text, a number, a `bool` or an address. For any other type, call `to_string()`.
 ///
-/// `Via` tells the implementations apart. The compiler finds it.
+/// The type parameter `Via` only distinguishes the implementations, and the compiler infers it.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot be the value of a key",
-    note = "text, numbers, `bool` and addresses can; for other types, call `to_string()`"
+    note = "use text, a number, a `bool` or an address; for other types, call `to_string()`"
 )]
 pub trait IntoValue<Via> {
-    /// The value as the cluster carries it.
+    /// Converts the value to the text that the cluster replicates.
     fn into_value(self) -> String;
 }
 
@@ -23,7 +23,7 @@ impl<T: Into<String>> IntoValue<String> for T {
     }
 }
 
-/// A value that is no text, and that the standard library will not turn into it without being asked.
+/// A number, `bool` or address: a value type that implements `Display` but not `Into<String>`.
 #[doc(hidden)]
 pub trait PlainValue: Display {}
 

@@ -10,7 +10,7 @@ use tidings_core::{Event, EventKind, NodeId};
 /// The most ids that are kept for one stream. Beyond that, the stream compares all members.
 const MOST_IDS: usize = 1024;
 
-/// What a stream has to compare.
+/// The members that a stream has to compare with its last report.
 #[derive(Debug, PartialEq)]
 pub(super) enum Stale {
     Members(BTreeSet<NodeId>),
@@ -80,7 +80,7 @@ impl Reader {
         mem::replace(stale, Stale::Members(BTreeSet::new()))
     }
 
-    /// Applies `mark` and wakes the stream, unless the cause is a change of a `key` that it ignores.
+    /// Applies `mark` and wakes the stream, unless the cause is a change of a `key` that the stream ignores.
     fn mark(&self, key: Option<&str>, mark: impl FnOnce(&mut Stale)) {
         let mut state = lock(&self.0);
         if key.zip(state.selection.as_deref()).is_some_and(|(key, selection)| selection.ignores(key)) {

@@ -24,7 +24,7 @@ pub enum JoinError {
     Stopped,
     /// No member of this cluster answered.
     NoAnswer {
-        /// Each address and the reason for its failure. It begins with the words of the [`Outcome`].
+        /// Each address with the reason for its failure. A reason begins with the text of its [`Outcome`].
         tried: Vec<(Address, String)>,
     },
 }
@@ -76,8 +76,8 @@ impl<R: Runtime> Cluster<R> {
     ///
     /// # Errors
     ///
-    /// Returns an error if no address answers, or only nodes of other clusters do. Each has the builder's
-    /// `exchange_timeout` from its dial on. The error gives the reason for each address.
+    /// Returns an error if no address answers, or only nodes of other clusters do. Each dial may take up to the
+    /// builder's `exchange_timeout`. The error gives the reason for each address.
     pub fn join<A>(&self, addresses: impl IntoAddresses<A>) -> impl Future<Output = Result<NodeId, JoinError>> + Send {
         self.join_one_of(convert::seeds(addresses.into_addresses(), self.shared().seed_port))
     }
@@ -88,7 +88,7 @@ impl<R: Runtime> Cluster<R> {
             return Err(JoinError::Stopped);
         }
         let mut waiting = VecDeque::from(addresses.map_err(JoinError::Address)?);
-        // The rest is for this node's own gossip.
+        // Leave half of the concurrent exchanges to this node's regular gossip.
         let (timeout, most) = shared
             .read(|node, _| (node.config().exchange_timeouts.total, node.config().max_concurrent_gossip.div_ceil(2)));
         let (mut tried, mut open) = (Vec::new(), Vec::new());
@@ -98,7 +98,7 @@ impl<R: Runtime> Cluster<R> {
             {
                 match shared.dial(&address) {
                     Ok(exchange) => open.push(Box::pin(answer(shared, address, exchange, shared.clock.after(timeout)))),
-                    // Its turn comes when one of the others is over.
+                    // Retry this address when one of the open exchanges has ended.
                     Err(DialError::Busy) if !open.is_empty() => {
                         waiting.push_front(address);
                         break;
@@ -115,7 +115,7 @@ impl<R: Runtime> Cluster<R> {
     }
 }
 
-/// Returns who answered at an address, or why nobody did.
+/// Waits for a dialled exchange to end. Returns the peer's id, or the address with the reason for the failure.
 async fn answer(
     shared: &Shared,
     address: Address,

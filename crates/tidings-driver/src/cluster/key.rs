@@ -8,7 +8,7 @@ impl<R: Runtime> Cluster<R> {
     /// Reads the key file again, to change the cluster's key without a restart. New connections use the new keys. The call
     /// blocks while it reads the file.
     ///
-    /// [`Builder::key_file`](crate::Builder::key_file) has the steps of a change.
+    /// See [`Builder::key_file`](crate::Builder::key_file) for the steps of a key rotation.
     ///
     /// # Errors
     ///
@@ -18,8 +18,8 @@ impl<R: Runtime> Cluster<R> {
         self.change_keys(None, Check::Members).map(drop)
     }
 
-    /// Does the same as [`reload_key`](Cluster::reload_key), even if that cuts this node off from live members, and returns
-    /// their names.
+    /// Like [`reload_key`](Cluster::reload_key), but applies the keys even if that cuts this node off from live
+    /// members. Returns the names of those members.
     ///
     /// To shut a member out, change the key in the usual three steps on all other nodes, and force the last two.
     ///
@@ -30,7 +30,7 @@ impl<R: Runtime> Cluster<R> {
         self.change_keys(None, Check::Nothing)
     }
 
-    /// Does the same as [`reload_key`](Cluster::reload_key) with keys in memory. A node with a key file uses them until it
+    /// Like [`reload_key`](Cluster::reload_key), with keys in memory. A node with a key file uses these keys until it
     /// reads the file again.
     ///
     /// # Errors
@@ -41,7 +41,7 @@ impl<R: Runtime> Cluster<R> {
         self.change_keys(Some(keys), Check::Members).map(drop)
     }
 
-    /// Does the same as [`force_reload_key`](Cluster::force_reload_key) with keys in memory.
+    /// Like [`force_reload_key`](Cluster::force_reload_key), with keys in memory.
     ///
     /// # Errors
     ///
@@ -50,7 +50,7 @@ impl<R: Runtime> Cluster<R> {
         self.change_keys(Some(keys), Check::Nothing)
     }
 
-    /// `None`: the keys in the node's file.
+    /// Switches to `keys`, or to the keys in the node's file if `keys` is `None`.
     fn change_keys(&self, keys: Option<ClusterKeys>, check: Check) -> Result<Vec<String>, KeyError> {
         let shared = self.shared();
         shared.protection.key().ok_or(KeyError::NotConfigured)?.change(shared, keys, check)

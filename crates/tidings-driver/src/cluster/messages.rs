@@ -43,11 +43,11 @@ use crate::runtime::Runtime;
 ///     println!("{}: {}", answer.from.name(), String::from_utf8_lossy(&answer.body));
 /// }
 ///
-/// // In a task of its own, at every member:
+/// // On every member, in a separate task:
 /// while let Some(message) = cluster.receive().await {
 ///     match message.kind {
 ///         MessageKind::Query { .. } => {
-///             // An error concerns this answer alone: it may be late, or the asker gone.
+///             // An error affects only this answer, for example if the query has expired.
 ///             let _ = cluster.answer(&message, "I do");
 ///         }
 ///         _ => println!("{} says {:?}", message.from.name(), message.body),
@@ -115,7 +115,7 @@ impl<R: Runtime> Cluster<R> {
     pub async fn receive(&self) -> Option<Message> {
         let shared = self.shared();
         loop {
-            // Listening begins before looking, so that no message falls between.
+            // Register the listener before checking the inbox, so that no arrival is missed.
             let arrival = shared.arrival.listen();
             let is_stopped = shared.stopped.is_raised();
             if shared.read(|node, _| node.unread_messages() > 0)
@@ -153,7 +153,7 @@ impl<R: Runtime> Cluster<R> {
     }
 }
 
-/// What comes back on something that was sent.
+/// A sent message or query whose responses are awaited.
 struct Waiting {
     message: MessageId,
     awaited: Arc<Responses>,
@@ -161,7 +161,7 @@ struct Waiting {
 }
 
 impl Waiting {
-    /// The next response; `None`: the node has stopped.
+    /// Waits for the next response. Returns `None` once the node has stopped.
     async fn next(&self) -> Option<Response> {
         let stopped = async {
             self.shared.stopped.wait().await;
@@ -182,7 +182,7 @@ pub struct Answer {
 }
 
 /// The answers to a [`query`](Cluster::query), in the order of their arrival. Dropping it ends the query.
-#[must_use = "answers that nobody reads are lost"]
+#[must_use = "dropping the answers ends the query"]
 pub struct Answers(Waiting);
 
 impl Answers {

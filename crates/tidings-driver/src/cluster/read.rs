@@ -15,8 +15,8 @@ impl<R: Runtime> Cluster<R> {
         self.shared().read(|node, now| node.member(now, name))
     }
 
-    /// Whether this particular run of a node is live, as far as this node knows. A restarted node has a new id; use
-    /// [`member`](Cluster::member) to look up a node by name.
+    /// Returns whether this particular run of a node is live, as far as this node knows. A restarted node has a new
+    /// id; use [`member`](Cluster::member) to look up a node by name.
     #[must_use]
     pub fn is_live(&self, id: &NodeId) -> bool {
         self.shared().read(|node, _| node.is_live(id))

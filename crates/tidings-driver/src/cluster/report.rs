@@ -1,6 +1,6 @@
 //! Results of stopping a node.
 
-/// How a shutdown went.
+/// The result of a shutdown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ShutdownReport {
@@ -11,7 +11,7 @@ pub struct ShutdownReport {
     pub tasks_unfinished: usize,
 }
 
-/// How a graceful leave went.
+/// The result of a graceful leave.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LeaveReport {
@@ -30,7 +30,7 @@ pub struct LeaveReport {
     pub gave_up: bool,
 }
 
-#[expect(deprecated, reason = "the former names stay filled in")]
+#[expect(deprecated, reason = "the deprecated fields are still filled in")]
 impl LeaveReport {
     pub(crate) fn new(notified: usize, timed_out: bool, shutdown: ShutdownReport) -> LeaveReport {
         LeaveReport { notified, timed_out, shutdown, told: notified, gave_up: timed_out }

@@ -1,4 +1,4 @@
-//! What comes back on a message or a query, for whoever waits for it.
+//! Passes the responses to a message or a query to the task that waits for them.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
@@ -6,7 +6,7 @@ use std::sync::{Mutex, PoisonError};
 use event_listener::Event;
 use tidings_core::Response;
 
-/// The responses to one message or query that are not read yet.
+/// The unread responses to one message or query.
 #[derive(Debug, Default)]
 pub(crate) struct Responses {
     responses: Mutex<VecDeque<Response>>,
@@ -19,7 +19,8 @@ impl Responses {
         self.arrival.notify(usize::MAX);
     }
 
-    /// The next response. Behind the last one it waits for ever, but for a query's end, which stays.
+    /// Waits for the next response. The end of a query is returned again by every later call; after any other final
+    /// response, this waits forever.
     pub(crate) async fn next(&self) -> Response {
         loop {
             let arrival = self.arrival.listen();

@@ -127,9 +127,9 @@ impl<R: Runtime> Cluster<R> {
         self.until(timeout, with_key, explain).await
     }
 
-    /// Waits until this node holds, of each member that is still live, the version that its first partner held when it
-    /// joined. Call it before serving requests that depend on other members' keys. A node without seeds, or whose seeds
-    /// all lead to itself, is synced at once.
+    /// Waits until this node has caught up with the cluster: it holds each live member's key-values at least up to the
+    /// version that its first peer held when this node joined. Call it before serving requests that depend on other
+    /// members' keys. A node without seeds, or whose seeds all lead to itself, is synced at once.
     ///
     /// # Errors
     ///
@@ -145,9 +145,9 @@ impl<R: Runtime> Cluster<R> {
         self.after_each(&self.shared().progress, timeout, || self.is_synced().then_some(()), explain).await
     }
 
-    /// Waits until three other live members, or all if there are fewer, have shown that they hold `version` of this
-    /// node's keys. [`set`](Cluster::set) and [`write`](Cluster::write) return that version. A writer that waits for it
-    /// writes no faster than the cluster carries.
+    /// Waits until three other live members, or all if there are fewer, have confirmed that they hold `version` of this
+    /// node's keys. [`set`](Cluster::set) and [`write`](Cluster::write) return that version. Waiting after each write
+    /// limits a writer to the rate at which the cluster replicates.
     ///
     /// # Errors
     ///
@@ -162,9 +162,9 @@ impl<R: Runtime> Cluster<R> {
         self.after_each(&self.shared().progress, timeout, look, explain).await
     }
 
-    /// Whether [`wait_until_synced`](Cluster::wait_until_synced) would return at once.
+    /// Returns whether [`wait_until_synced`](Cluster::wait_until_synced) would return at once.
     pub fn is_synced(&self) -> bool {
-        // All nodes may share one list of seeds, and the first of them has nobody else to join.
+        // If all nodes share one list of seeds, the only seed has no other node to sync with.
         let is_first = || self.seeds().iter().all(|seed| seed.state == SeedState::ThisNode);
         self.shared().read(|node, _| node.is_synced()) || is_first()
     }
@@ -208,7 +208,7 @@ impl<R: Runtime> Cluster<R> {
         let snapshot = || shared.read(|node, now| node.snapshot(now));
         let looking = async {
             loop {
-                // Listening begins before looking, so that no change falls between.
+                // Register the listener before checking the state, so that no change is missed.
                 let change = changes.listen();
                 if let Some(found) = look() {
                     return found;
@@ -220,7 +220,7 @@ impl<R: Runtime> Cluster<R> {
         let found = loop {
             let deadline = shared.clock.after(timeout);
             let found = shared.by(deadline, looking.as_mut()).await;
-            // A longer timeout than a timer supports goes on.
+            // Keep waiting if the timeout is longer than one timer supports.
             if found.is_some() || timeout <= LONGEST_TIMEOUT || shared.stopped.is_raised() {
                 break found;
             }
@@ -246,7 +246,7 @@ pub(crate) fn value_of(member: &Member, key: &str) -> Option<Arc<str>> {
     Some(Arc::clone(&value.value))
 }
 
-/// Describes the members in words.
+/// Lists up to ten members with their liveness, for an error text.
 fn describe(members: &[Member]) -> String {
     const MOST_NAMED: usize = 10;
     let named = members.iter().take(MOST_NAMED).map(|member| {

@@ -63,10 +63,10 @@ impl std::error::Error for WriteError {
 /// cluster.set("port", 8080)?;
 /// cluster.set(String::from("zone"), String::from("b"))?;
 ///
-/// // Others see all of these at once, since they are short.
+/// // Peers see these changes atomically, because the batch is short.
 /// cluster.write(Batch::new().set("host", "10.0.0.7").set("port", 8081).delete("draining"))?;
 ///
-/// // Nobody has written it between the look and the write.
+/// // Fails if another task writes the key between the read and the write.
 /// let seen = cluster.get_versioned("port").map(|port| port.version);
 /// cluster.compare_and_set("port", seen, 8082)?;
 /// # Ok(())
@@ -90,16 +90,16 @@ impl<R: Runtime> Cluster<R> {
     ///
     /// The same as for [`set`](Cluster::set).
     pub fn set_with(&self, key: impl AsRef<str>, value: impl Display, lifetime: Lifetime) -> Result<u64, WriteError> {
-        // What belongs to the caller runs before the node is locked: it may use the cluster itself.
+        // Run the caller's conversions before locking the node, because they may use the cluster.
         let (key, value) = (key.as_ref(), value.to_string());
         self.unless_stopped(|node, now| node.set(now, key, &value, lifetime))
     }
 
     /// Applies all changes of a batch, or none of them, and returns the node's new version.
     ///
-    /// No reader sees a state between two of the changes on this node. Other nodes receive a short batch at once, if its keys
-    /// and values have about 200 bytes at most. Of a longer one they may see a part first, and the rest about a second
-    /// later. If they must never see that, put all of it under one key. aiocluster nodes may receive the changes one by one.
+    /// Readers on this node see all of the changes or none. Other nodes also receive a batch atomically if its keys and
+    /// values have about 200 bytes at most. With a longer batch, they may see one part first and the rest about a
+    /// second later; to rule that out, put the data under one key. aiocluster nodes may receive the changes one by one.
     ///
     /// # Errors
     ///
@@ -138,8 +138,8 @@ impl<R: Runtime> Cluster<R> {
         self.unless_stopped(|node, now| node.delete(now, key))
     }
 
-    /// Schedules one of the node's own keys for deletion after `marked_for_deletion_grace_period`, 2 h by default. Until
-    /// then it can still be read. Returns `None` if the key does not exist. For a time of your own, use
+    /// Schedules one of the node's own keys for deletion after `marked_for_deletion_grace_period`, 2 h by default.
+    /// Until then it can still be read. Returns `None` if the key does not exist. To choose the lifetime yourself, use
     /// [`set_with`](Cluster::set_with) and [`Lifetime::For`].
     ///
     /// # Errors
@@ -206,7 +206,7 @@ impl<R: Runtime> Cluster<R> {
         act: impl FnOnce(&mut Machine, Instant) -> Result<T, SetError>,
     ) -> Result<T, WriteError> {
         let shared = self.shared();
-        // Looked at with the node locked: what is written before a farewell goes out with it.
+        // Check while the node is locked, so that every accepted write precedes the leave notice.
         shared.with_node(|node, now| match shared.leaving.is_raised() || shared.stopping.is_raised() {
             true => Err(WriteError::Stopped),
             false => act(node, now).map_err(WriteError::Refused),

@@ -1,10 +1,10 @@
-//! The cluster's key: who has it is a member, and everybody else is kept out.
+//! Encryption with a shared cluster key. Only peers that have the key can take part in the cluster.
 //!
-//! A connection begins with the handshake `NNpsk0` of the [Noise protocol framework](https://noiseprotocol.org/noise.html).
-//! It proves to both sides that the other has the key, without sending it, and gives each connection keys of its own that
-//! nobody can derive later, not even with the cluster's key.
+//! A connection begins with the `NNpsk0` handshake of the [Noise protocol
+//! framework](https://noiseprotocol.org/noise.html). It proves to each side that the other has the key, without sending
+//! it. It also derives session keys with forward secrecy: the cluster key does not decrypt a recorded connection.
 //!
-//! It is Noise because that needs a single exchange of messages and no certificates. rustls has no pre-shared keys.
+//! Noise is used because it needs one round trip and no certificates, and rustls does not support pre-shared keys.
 
 mod datagram;
 mod error;
@@ -39,18 +39,19 @@ use file::KeyFile;
 use ring::Key;
 use stream::Sealed;
 
-/// The key-value with the ids of the keys that a node accepts, the one that it uses first.
+/// The key under which a node publishes the ids of its accepted keys. The id of the key in use comes first.
 pub(crate) const PUBLISHED: &str = "cluster.key";
 
-/// How a connection with a key begins. No packet does: as a length, it would be far over the limit.
+/// The first bytes of an encrypted connection. No plaintext frame starts with them, because as a length they are far
+/// over the limit.
 pub(crate) const GREETING: [u8; 4] = *b"tdk1";
 const PATTERN: &str = "Noise_NNpsk0_25519_ChaChaPoly_BLAKE2s";
-/// A public key and the proof of the cluster's key.
+/// The length of a handshake message: an ephemeral public key and an authentication tag.
 const HANDSHAKE: usize = 32 + 16;
-/// What the accepting side says first.
+/// The accepting side's first byte if the dialler's key is accepted. Otherwise it sends [`REFUSED`].
 const WELCOME: u8 = 1;
 const REFUSED: u8 = 0;
-/// More than a handshake or a usual packet.
+/// The size of the read buffer, which fits a handshake or a typical packet.
 const BUFFER: usize = 1_024;
 
 /// Where a node gets its first keys.
@@ -59,7 +60,7 @@ pub(crate) enum KeySource {
     Memory(ClusterKeys),
 }
 
-/// What a change of keys is checked against.
+/// The check to make before new keys are applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Check {
     /// This node and each live member must still reach each other.
@@ -71,7 +72,7 @@ pub(crate) enum Check {
 pub(crate) struct Keyring {
     /// `None`: the keys came from memory.
     file: Option<KeyFile>,
-    /// Both sides must agree on it.
+    /// Part of the authenticated data, so that nodes of different clusters reject each other even with the same key.
     cluster_id: String,
     random: RandomSeed,
     current: RwLock<Arc<ClusterKeys>>,
@@ -79,7 +80,7 @@ pub(crate) struct Keyring {
     reloading: Mutex<()>,
 }
 
-/// [`Runtime::random_seed`](crate::Runtime::random_seed).
+/// The signature of [`Runtime::random_seed`](crate::Runtime::random_seed).
 type RandomSeed = fn() -> io::Result<[u8; 32]>;
 
 impl Keyring {
@@ -100,23 +101,23 @@ impl Keyring {
         Ok(Keyring { file, cluster_id, random, current: RwLock::new(Arc::new(keys)), reloading: Mutex::default() })
     }
 
-    /// What the node publishes of its keys.
+    /// Returns the key ids that the node publishes under [`PUBLISHED`].
     pub(crate) fn published(&self) -> String {
         self.current().ids()
     }
 
-    /// Whether connections that the node opens are encrypted.
+    /// Returns whether connections that the node opens are encrypted.
     pub(crate) fn encrypts(&self) -> bool {
         self.current().used().is_some()
     }
 
-    /// Whether it accepts connections without a key.
+    /// Returns whether the node accepts connections without a key.
     pub(crate) fn accepts_plaintext(&self) -> bool {
         self.current().accepts_plaintext()
     }
 
-    /// Takes `keys`, or else those in the file, for new connections, and publishes their ids. Returns the live members that
-    /// they cut off. After an error, the old keys stay in use.
+    /// Switches to `keys`, or to the keys in the file if `keys` is `None`, and publishes their ids. Returns the live
+    /// members that the change cuts off. After an error, the old keys stay in use.
     pub(crate) fn change(
         &self,
         shared: &Shared,
@@ -145,7 +146,7 @@ impl Keyring {
         Ok(members)
     }
 
-    /// Proves this node's key to the peer that it has dialled, and has it prove its own.
+    /// Performs the dialler's side of the handshake, in which both sides prove that they have the key.
     pub(crate) async fn connect<S>(&self, stream: S) -> Result<Stream, Failure>
     where
         S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
@@ -176,8 +177,8 @@ impl Keyring {
         Ok(Box::new(Sealed::new(stream, noise.into_transport_mode().map_err(broken)?)))
     }
 
-    /// The same with a peer that has dialled this node. If the peer is refused, the connection is returned, on which it is
-    /// told so.
+    /// Performs the accepting side of the handshake. If the peer's key is unknown, the error includes the stream, which
+    /// must stay open for the peer to read the refusal.
     pub(crate) async fn accept<S>(&self, stream: S) -> Result<Stream, (Failure, Option<Stream>)>
     where
         S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
@@ -233,7 +234,7 @@ fn broken(error: snow::Error) -> Failure {
     Failure::Broken(io::Error::new(io::ErrorKind::InvalidData, error))
 }
 
-/// Random numbers from the runtime, for the keys of single connections.
+/// Supplies the runtime's random numbers to Noise, for ephemeral keys.
 struct RuntimeRandom(RandomSeed);
 
 impl CryptoResolver for RuntimeRandom {

@@ -40,7 +40,7 @@ use sessions::Dialled;
 ///
 /// TLS authenticates connections, not the data that members relay. Members of a cluster must trust each other.
 #[derive(Clone)]
-#[must_use = "it does nothing until it is given to a builder"]
+#[must_use = "TLS settings do nothing until they are passed to a builder"]
 pub struct Tls {
     source: Source,
     default_server_name: Option<String>,
@@ -58,15 +58,15 @@ enum Source {
 struct Configs {
     server: Arc<ServerConfig>,
     client: Arc<ClientConfig>,
-    /// `None`: whoever has made the configurations decides which sessions are resumed.
+    /// The client's session caches. `None` if the user supplied the configurations, which then control resumption.
     dialled: Option<Arc<Dialled>>,
 }
 
 impl Tls {
-    /// Reads PEM files: this node's certificate followed by any intermediate certificates, its private key, and the
+    /// Uses PEM files: this node's certificate followed by any intermediate certificates, its private key, and the
     /// certificates of the trusted authorities. The files are read when the node starts, and again by
-    /// [`Cluster::reload_tls`](crate::Cluster::reload_tls). A certificate that peers would refuse is an error, and a node that
-    /// runs keeps what it has.
+    /// [`Cluster::reload_tls`](crate::Cluster::reload_tls). A certificate that peers would reject is an error, after
+    /// which a running node keeps its current certificates.
     ///
     /// Connections use TLS 1.2 or 1.3, with the cryptography provider that the process has installed, or else ring.
     /// Two nodes that meet again resume their session and exchange no certificates. All sessions end with

@@ -1,28 +1,29 @@
-//! What a hook is told about a death.
+//! The argument of the hook for a node's death.
 
 use std::fmt;
 use std::sync::Arc;
 
 use tidings_core::{DialFailure, Evidence, Member, NodeId, NodeState};
 
-/// A node that died, for [`Builder::on_died`](crate::Builder::on_died). The `Display` form says why, in a few words.
+/// A node that died, for [`Builder::on_died`](crate::Builder::on_died). The `Display` form gives the cause in a few
+/// words.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Death {
-    /// The node.
+    /// The id of the dead node.
     pub node: NodeId,
-    /// Why it is considered dead. `None` if it was restarted, or if this node has already forgotten it.
+    /// Why the node is considered dead. `None` if it restarted, or if the local node has already forgotten it.
     pub evidence: Option<Evidence>,
-    /// Why this node's last attempt to reach it failed. `None` if there was none, or if it was restarted.
+    /// Why the last dial to the dead node failed. `None` if no dial failed, or if the node restarted.
     pub failure: Option<DialFailure>,
-    /// The run that has taken its place, if it was restarted.
+    /// The node's new id, if it restarted.
     pub restarted_as: Option<NodeId>,
-    /// The last key-values known of it. `None` if it was restarted: the new run publishes its own.
+    /// The node's last known key-values. `None` if it restarted, because the new run publishes its own.
     pub state: Option<Arc<NodeState>>,
 }
 
 impl Death {
-    /// It fell silent. `member` is what this node knows of it, if it still does.
+    /// Describes a node that fell silent. `member` is its current entry, unless it is already forgotten.
     pub(crate) fn of(node: NodeId, evidence: Option<Evidence>, member: Option<&Member>) -> Death {
         let member = member.filter(|member| member.id == node);
         Death {
@@ -39,7 +40,7 @@ impl Death {
     }
 }
 
-/// For example `silent for 8.2s, evidence 6.1; connection refused`, or `restarted`.
+/// Formats the cause, for example `silent for 8.2s, evidence 6.1; connection refused`, or `restarted`.
 impl fmt::Display for Death {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (&self.restarted_as, &self.evidence) {

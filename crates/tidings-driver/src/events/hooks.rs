@@ -17,7 +17,7 @@ type OnNode = Box<dyn FnMut(&NodeId) + Send>;
 type OnDeath = Box<dyn FnMut(&Death) + Send>;
 type OnKeyChange = Box<dyn FnMut(&NodeId, &str, Option<&str>, Option<&str>) + Send>;
 
-/// The hooks from the builder, and the nodes that they have been told about.
+/// The hooks from the builder, and the membership that has been reported to them.
 #[derive(Default)]
 pub(crate) struct Hooks {
     pub(crate) join: Vec<OnNode>,
@@ -25,9 +25,9 @@ pub(crate) struct Hooks {
     pub(crate) death: Vec<OnDeath>,
     /// Each hook with its key prefix.
     pub(crate) key_change: Vec<(String, OnKeyChange)>,
-    /// The nodes that joined and are still there. Each join is matched by one departure.
+    /// The nodes reported as joined and not yet as gone. Ensures that each join is matched by one departure.
     live: BTreeSet<NodeId>,
-    /// The hooks know all joins and departures up to this event.
+    /// The sequence number up to which all joins and departures have been reported.
     members_until: u64,
 }
 
@@ -47,12 +47,12 @@ impl Hooks {
                 }
                 Err(lagged) => self.catch_up(&events, lagged),
             }
-            // There may be many, and each may take long.
+            // Yield after each event, because there may be many, and hooks may be slow.
             yield_now().await;
         }
     }
 
-    /// `look` gives what the node knows of a member now.
+    /// Calls the hooks for one event. `look` returns a member's current state.
     fn tell(&mut self, event: &EventKind, look: impl Fn(&NodeId) -> Option<Member>, counters: &HookCounters) {
         match event {
             EventKind::NodeJoined { node } => self.joined(node, counters),
@@ -96,8 +96,8 @@ impl Hooks {
         }
     }
 
-    /// After lost events: compares the current members with the known ones, and reports the differences. The events that
-    /// wait are the newest, so they are still read.
+    /// Recovers from lost events: compares the live members with those reported to the hooks, and reports the
+    /// differences. The subscription is kept, so that buffered key changes are still delivered.
     fn catch_up(&mut self, events: &Subscription, Lagged(lost): Lagged) {
         let counters = events.hook_counters();
         counters.lost.add(lost);
@@ -125,7 +125,7 @@ impl Hooks {
     }
 }
 
-/// Calls a hook. If it panics, it is still called for the next event.
+/// Calls a hook, and logs and counts a panic instead of propagating it.
 fn guarded(counters: &HookCounters, hook: impl FnOnce()) {
     counters.calls.increment();
     if let Err(panic) = catch_unwind(AssertUnwindSafe(hook)) {

@@ -28,12 +28,13 @@ pub struct Watch<T> {
     listener: Option<EventListener>,
 }
 
-/// What [`Cluster::watch_live_nodes`](crate::Cluster::watch_live_nodes) returns.
+/// The return type of [`Cluster::watch_live_nodes`](crate::Cluster::watch_live_nodes).
 #[deprecated(note = "write `Watch<Vec<NodeId>>`")]
 pub type LiveNodes = Watch<Vec<NodeId>>;
 
 impl<T> Watch<T> {
-    /// `look` is called while the node is unlocked, because it may call user code that uses a handle.
+    /// Creates a watch of the value that `look` computes. `look` runs while the node is unlocked, because it may call
+    /// user code that uses a handle.
     fn new(
         shared: &Arc<Shared>,
         look: impl Fn(&Shared) -> T + Send + Sync + 'static,
@@ -97,7 +98,7 @@ impl Watch<BTreeMap<NodeId, Arc<str>>> {
     }
 }
 
-/// Whether two members look the same to a user. Heartbeats and suspicion levels, which change all the time, are
+/// Returns whether two members look the same to a user. Heartbeats and suspicion levels, which change all the time, are
 /// ignored.
 fn is_same(a: &Member, b: &Member) -> bool {
     let texts = |member: &Member| -> Vec<_> {
@@ -112,7 +113,7 @@ impl<T: Clone + Unpin> Stream for Watch<T> {
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<T>> {
         let this = &mut *self;
         loop {
-            // Listening begins before looking, so that no change falls between.
+            // Register the listener before checking the state, so that no change is missed.
             let mut listener = this.listener.take().unwrap_or_else(|| this.shared.bus.changes.listen());
             if this.shared.stopped.is_raised() {
                 return Poll::Ready(None);

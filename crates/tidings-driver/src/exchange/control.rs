@@ -1,4 +1,4 @@
-//! Tells a connection's task to abort or to begin another exchange, and others how the exchange ended.
+//! The channel between a connection's task and the rest of the node.
 
 use std::future;
 use std::sync::{Mutex, OnceLock, PoisonError};
@@ -8,10 +8,10 @@ use tidings_core::{Abort, NodeId, Transmit};
 
 use crate::runtime::signal::Signal;
 
-/// Who answered, or why nobody did.
+/// The id of the peer that answered, or the reason for the failure.
 pub(crate) type End = Result<NodeId, String>;
 
-/// Signals when a deadline of the exchange passes, and again when the exchange has ended.
+/// Passes aborts and further exchanges to a connection's task, and the exchange's result to any task that waits for it.
 #[derive(Debug, Default)]
 pub(crate) struct Control {
     abort: OnceLock<Abort>,
@@ -29,7 +29,7 @@ impl Control {
         self.raised.raise();
     }
 
-    /// The core's message, if it has ended the exchange.
+    /// Returns the abort, if the core has ended the exchange.
     pub(crate) fn abort(&self) -> Option<&Abort> {
         self.abort.get()
     }
@@ -43,7 +43,7 @@ impl Control {
         }
     }
 
-    /// Has the task of a kept connection open another exchange on it.
+    /// Passes the next exchange to the task of a kept connection.
     pub(crate) fn hand_over(&self, transmit: Transmit) {
         *self.transmit.lock().unwrap_or_else(PoisonError::into_inner) = Some(transmit);
         self.handed_over.notify(1);

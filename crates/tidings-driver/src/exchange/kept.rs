@@ -1,4 +1,4 @@
-//! Connections that stay open after their exchange: for how long they may, and what they wait for.
+//! Connections that stay open between exchanges: their lifetime, and the wait for the next exchange.
 
 use std::future;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -15,7 +15,7 @@ use crate::runtime::deadline::after;
 use crate::runtime::signal::Signal;
 use crate::transport::connection::{Connection, Traffic};
 
-/// Tells kept connections when the node's keys or certificates are replaced.
+/// Issues leases to connections, and revokes them when the node's keys or certificates are replaced.
 #[derive(Debug, Default)]
 pub(crate) struct Leases(Mutex<Arc<Signal>>);
 
@@ -32,7 +32,7 @@ impl Leases {
     }
 }
 
-/// The time for which a connection's handshake holds. Afterwards, no exchange begins on the connection.
+/// The period for which a connection's handshake stays valid. No new exchange begins on the connection afterwards.
 #[derive(Debug)]
 pub(crate) struct Lease {
     revoked: Arc<Signal>,
@@ -64,17 +64,18 @@ pub(crate) struct Secured {
     pub(crate) lease: Lease,
 }
 
-/// What ends the wait on an idle connection.
+/// The event that ends the wait on an idle connection.
 pub(crate) enum Turn {
     /// This node opens another exchange.
     Ask(Transmit),
     /// The peer opens another exchange with this packet.
     Answer(Bytes, Traffic),
-    /// The connection is to be closed, with this outcome for the node.
+    /// The connection must close, and the core gets this outcome.
     End(Outcome),
 }
 
-/// Waits on an idle connection. `takes_openings`: the peer may open exchanges on it.
+/// Waits for the next exchange on an idle connection, or for its end. With `takes_openings`, the peer may open
+/// exchanges too.
 pub(crate) async fn next_turn<R: Runtime>(
     shared: &Shared,
     secured: &mut Secured,

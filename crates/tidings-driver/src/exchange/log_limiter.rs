@@ -1,20 +1,21 @@
-//! Keeps the log from repeating itself: a neighbour that does not belong to the cluster comes back every second.
+//! Limits repeated warnings about the same peer. A misconfigured peer may retry every second.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// What lasts is told again after this time.
+/// The time after which a warning about a lasting problem is repeated.
 const REMIND_AFTER: Duration = Duration::from_secs(600);
-/// Past so many it begins anew.
+/// The maximum number of entries. A full table is cleared.
 const MOST: usize = 256;
 
-/// The peers that the log has said were refused, and why.
+/// When each pair of peer and reason was last logged. An entry with an empty reason holds the start of a peer's
+/// failures.
 #[derive(Default)]
 pub(crate) struct LogLimiter(Mutex<BTreeMap<(String, String), Instant>>);
 
 impl LogLimiter {
-    /// Whether the log has not said this of `peer` for a while.
+    /// Returns whether to log `reason` for `peer`, which is the case at most once per [`REMIND_AFTER`].
     pub(crate) fn is_news(&self, now: Instant, peer: String, reason: String) -> bool {
         let mut told = self.told();
         let refusal = (peer, reason);
@@ -28,7 +29,7 @@ impl LogLimiter {
         true
     }
 
-    /// Whether `peer` has not answered for at least `time`. The first call begins it.
+    /// Returns whether `peer` has been failing for `time`. The first call starts the timer.
     pub(crate) fn is_lasting(&self, now: Instant, peer: String, time: Duration) -> bool {
         let mut told = self.told();
         if told.len() >= MOST {
@@ -38,7 +39,7 @@ impl LogLimiter {
         now.saturating_duration_since(since) >= time
     }
 
-    /// The right peer has answered there: a wrong one is news again.
+    /// Clears the entries of `peer` after a successful exchange, so that its next failure is logged again.
     pub(crate) fn forget(&self, peer: &str) {
         self.told().retain(|(refused, _), _| refused != peer);
     }
@@ -49,7 +50,7 @@ impl LogLimiter {
 }
 
 #[cfg(test)]
-#[allow(clippy::disallowed_methods, reason = "any instant will do to begin with")]
+#[allow(clippy::disallowed_methods, reason = "the tests need an arbitrary start time")]
 mod tests {
     use super::*;
 

@@ -16,8 +16,8 @@ use crate::transport::connection::Failure;
 /// the caller gives up.
 const MOST_AT_ONCE: usize = 8;
 
-/// The running lookups. Each counts until the resolver has finished, even if its dial gave up earlier. Otherwise a
-/// stranger could fill the machine with threads by inventing names.
+/// Limits concurrent lookups. Each counts until the resolver has finished, even if its dial gave up earlier. Otherwise
+/// an attacker could exhaust the machine's threads by advertising invented names.
 #[derive(Debug, Default)]
 pub(crate) struct Lookups {
     running: AtomicUsize,
@@ -25,8 +25,8 @@ pub(crate) struct Lookups {
 }
 
 impl Lookups {
-    /// Resolves `to`, after waiting for a free place, and returns what `learn` makes of the answer. `learn` also gets
-    /// an answer that comes after this future was dropped.
+    /// Waits for a free slot, resolves `to`, and returns the result of calling `learn` with the answer. `learn` is also
+    /// called if the answer arrives after this future was dropped.
     pub(crate) async fn resolve<R: Runtime, T: Send + 'static>(
         self: &Arc<Self>,
         to: &Address,
@@ -60,7 +60,7 @@ impl Lookups {
     }
 }
 
-/// What a seed of the form `dnssrv+NAME` needs.
+/// The allowed forms of a seed, for the error about an unsupported `dnssrv+NAME`.
 const NEEDS_SRV: &str = "host:port, or dnssrv+NAME in a program that is built with the feature dnssrv";
 
 /// Refuses `dnssrv+NAME` if the runtime cannot look it up.
@@ -82,13 +82,13 @@ struct Answer<T> {
     is_there: Signal,
 }
 
-/// The place of one lookup. Dropping it frees the place.
+/// The slot of one running lookup. Dropping it frees the slot.
 struct Place(Arc<Lookups>);
 
 impl Drop for Place {
     fn drop(&mut self) {
         self.0.running.fetch_sub(1, Ordering::SeqCst);
-        // One more, also if the one before has not looked yet.
+        // Wake an additional waiter, even if an earlier notification is still pending.
         self.0.ended.notify(1.additional());
     }
 }
@@ -104,7 +104,7 @@ mod tests {
         let mut places: Vec<_> = (0..MOST_AT_ONCE).map(|_| block_on(lookups.place())).collect();
         let mut waiting = [(); 3].map(|()| Box::pin(lookups.place()));
         assert!(waiting.iter_mut().all(|place| block_on(poll_once(place)).is_none()));
-        // Two are over before anybody looks.
+        // Two lookups end before any waiter is polled.
         places.truncate(MOST_AT_ONCE - 2);
         let got = waiting.each_mut().map(|place| block_on(poll_once(place)));
         assert_eq!(got.map(|place| place.is_some()), [true, true, false]);

@@ -12,10 +12,11 @@ use tracing::debug;
 
 /// The maximum number of targets that are resolved. A node needs only one that answers.
 const MOST_TARGETS: usize = 32;
-/// Once a target is resolved, the others are left out if none of them follows within this time.
+/// Once one target has resolved, the maximum wait for each further target.
 const PATIENCE: Duration = Duration::from_millis(250);
 
-/// Blocks until the system's name servers have answered. Their settings are read anew for each lookup.
+/// Resolves the SRV records of `name` with the system's name servers, blocking the thread. The resolver configuration
+/// is read again for each lookup.
 pub(crate) fn resolve(name: &str) -> io::Result<Vec<SocketAddr>> {
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
         let resolver = TokioResolver::builder_tokio().and_then(|builder| builder.build()).map_err(io::Error::other)?;
@@ -23,7 +24,8 @@ pub(crate) fn resolve(name: &str) -> io::Result<Vec<SocketAddr>> {
     })
 }
 
-/// The addresses of the targets, whatever their priority and weight: each of them is a way into the cluster.
+/// Resolves the targets of the SRV records of `name`. Priority and weight are ignored, because any target leads into
+/// the cluster.
 async fn addresses(resolver: &TokioResolver, name: &str) -> io::Result<Vec<SocketAddr>> {
     let not_found = |what: String| io::Error::new(io::ErrorKind::NotFound, what);
     let no_records = || not_found(format!("{name} has no SRV records with a target"));

@@ -11,7 +11,7 @@ use tracing::Instrument;
 use crate::node::Shared;
 use crate::runtime::Runtime;
 
-/// The number of running companions.
+/// Spawns background tasks and counts those that are running.
 #[derive(Debug, Default)]
 pub(crate) struct BackgroundTasks {
     running: AtomicUsize,
@@ -23,7 +23,7 @@ impl BackgroundTasks {
         R::spawn(BackgroundTasks::counted(shared, task));
     }
 
-    /// The same for a task that may block its thread.
+    /// Like [`spawn`](BackgroundTasks::spawn), for a task that may block its thread.
     pub(crate) fn spawn_blocking<R: Runtime>(
         shared: &Arc<Shared>,
         task: impl Future<Output = ()> + Send + 'static,
@@ -48,7 +48,7 @@ impl BackgroundTasks {
         self.running.load(Ordering::SeqCst)
     }
 
-    /// Waits until none is running.
+    /// Waits until all background tasks have ended.
     pub(crate) async fn ended(&self) {
         while self.running() > 0 {
             let listener = self.ended.listen();
@@ -60,7 +60,7 @@ impl BackgroundTasks {
     }
 }
 
-/// One companion. It ends when this is dropped, even if that happens because the runtime shuts down.
+/// Counts one background task as running until the guard is dropped, which also happens when the runtime shuts down.
 struct TaskGuard(Arc<Shared>);
 
 impl Drop for TaskGuard {

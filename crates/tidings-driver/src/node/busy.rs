@@ -1,4 +1,4 @@
-//! What the driver does while the node is short of processor time.
+//! Logs when the node is short of processor time.
 
 use std::time::{Duration, Instant};
 
@@ -11,7 +11,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 #[derive(Debug, Default)]
 pub(crate) struct BusyLog {
     warned_at: Option<Instant>,
-    /// Whether the last line said that the node is busy.
+    /// Whether the last logged line was the warning that the node is busy.
     is_warning: bool,
 }
 

@@ -19,8 +19,9 @@ use crate::transport::port::Port;
 
 /// The minimum sleep of the gossip loop. Timers are no more precise, and rounds are far apart.
 const SHORTEST_SLEEP: Duration = Duration::from_millis(1);
-/// The most turns of the gossip loop for which overdue timers wait while the node reads what has arrived. A process under
-/// a quota may get only a few dozen turns before it stalls again, and it has to prove in each slice that it lives.
+/// The maximum number of loop iterations for which overdue timers are held while the node reads pending input. A
+/// process under a CPU quota may get only a few dozen iterations per time slice, and must run its timers in each slice
+/// to stay live.
 const MOST_HELD_TURNS: u32 = 8;
 /// The first pause after the system fails to accept a connection. It doubles with each further failure, up to a
 /// maximum.
@@ -56,7 +57,7 @@ async fn run_to_the_end<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
         recording.end();
         by::<R, _>(deadline, recording.ended()).await;
     }
-    // What is told stays with the subscribers, who read on in their own time. Hooks run to their end.
+    // Subscribers can still read buffered events after the bus closes. Wait for the hooks to handle theirs.
     shared.bus.close();
     by::<R, _>(deadline, or(shared.background.ended(), shared.orphaned.wait())).await;
     let report = ShutdownReport { exchanges_cancelled, tasks_unfinished: shared.background.running() };
@@ -72,17 +73,17 @@ async fn flushes<R: Runtime>(shared: &Shared) {
     }
 }
 
-/// Opens the node's connections, carries its datagrams, and calls it when its timer is due, forever. It does not wait for
-/// exchanges.
+/// Runs the gossip loop forever: opens connections, sends and receives datagrams, and runs the core's timers. It never
+/// waits for an exchange.
 ///
-/// After a stall, overdue timers are held until the loop has slept once without being woken. The runtime has then looked at
-/// its sockets, the datagrams that waited are read and answered, and exchanges have read their answers.
+/// After a stall, overdue timers are held until the loop has slept once without being woken. By then the runtime has
+/// polled its sockets, queued datagrams are answered, and exchanges have read their replies.
 async fn turns<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
     let mut carrier = Carrier::new::<R>(shared, port);
     let mut busy_log = BusyLog::default();
     let (mut held_turns, mut has_slept) = (0, false);
     loop {
-        // Listening begins before the turn, so that no wake-up falls between.
+        // Register the listener before polling the core, so that no wake-up is missed.
         let woken = shared.wake.listen();
         let holds_overdue = held_turns == 0 || (!has_slept && held_turns < MOST_HELD_TURNS);
         let Turn { dials, datagrams, deadline, has_held_timers, is_busy } = shared.turn(holds_overdue);
@@ -125,7 +126,7 @@ pub(crate) async fn accept<R: Runtime>(shared: Arc<Shared>, listener: R::Listene
             Ok((stream, peer)) => {
                 pause = FIRST_PAUSE;
                 exchange::accept::<R>(&shared, stream, peer);
-                // A flood of connections is always ready: the rounds get their turn all the same.
+                // During a flood the listener is always ready, so yield to let the gossip loop run.
                 yield_now().await;
             }
             Err(error) if concerns_one_connection(&error) => {
@@ -134,7 +135,7 @@ pub(crate) async fn accept<R: Runtime>(shared: Arc<Shared>, listener: R::Listene
                 yield_now().await;
             }
             Err(error) => {
-                // Most likely out of file descriptors. Trying again at once would fail at once.
+                // The process is probably out of file descriptors, so an immediate retry would fail too.
                 shared.counters.accept_errors.increment();
                 error!(%error, ?pause, "cannot accept connections; trying again after a pause");
                 or(shared.stopping.wait(), R::sleep_until(R::now() + pause)).await;
@@ -164,7 +165,7 @@ impl Drop for StoppedOnDrop {
         }
         shared.bus.close();
         shared.stopped.raise();
-        // The watches end on `stopped`.
+        // Wake the watches, so that they see `stopped` and end.
         shared.bus.changes.notify(usize::MAX);
     }
 }

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use crate::runtime::Runtime;
 use crate::runtime::signal::Signal;
 
-/// Runs `work` where it may block, and returns its result.
+/// Runs `work` on a thread that may block, and returns its result.
 pub(crate) async fn blocking<R: Runtime + ?Sized, T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
@@ -19,7 +19,7 @@ pub(crate) async fn blocking<R: Runtime + ?Sized, T: Send + 'static>(
     R::spawn_blocking(run)?;
     done.ended.wait().await;
     let result = done.result.lock().unwrap_or_else(PoisonError::into_inner).take();
-    result.unwrap_or_else(|| Err(io::Error::other("it panicked")))
+    result.unwrap_or_else(|| Err(io::Error::other("the blocking task panicked")))
 }
 
 struct Done<T> {

@@ -6,8 +6,8 @@ use crate::runtime::deadline::LONGEST_TIMEOUT;
 
 /// Maps the runtime's monotonic clock to the core's [`Instant`](tidings_core::Instant): nanoseconds since the node started.
 ///
-/// The runtime's clock may stop while the machine is suspended. The core's goes on, so that what the node knew before is as
-/// old as it is. To the core that is a long local pause, for which it allows.
+/// The runtime's clock may stop while the machine is suspended. The core's clock includes that time, so that the node's
+/// knowledge ages correctly. The core treats the jump as a long local pause.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clock {
     start: Instant,
@@ -32,12 +32,12 @@ impl Clock {
         (self.read)()
     }
 
-    /// The runtime's instant at which `timeout` from now is over.
+    /// Returns the runtime's instant that lies `timeout` in the future.
     pub(crate) fn after(&self, timeout: Duration) -> Instant {
         self.system_now() + timeout.min(LONGEST_TIMEOUT)
     }
 
-    /// The runtime's instant for `at`, limited to what the runtime's clock can represent.
+    /// Converts the core's instant `at` to the runtime's clock, at most one day ahead.
     pub(crate) fn system(&self, at: tidings_core::Instant) -> Instant {
         const A_DAY: Duration = Duration::from_secs(86_400);
         let from_now = at.saturating_duration_since(self.now()).min(A_DAY);
@@ -45,11 +45,11 @@ impl Clock {
     }
 }
 
-/// How long this machine has been suspended since it was booted, where [`Instant`] leaves that out.
+/// Returns the total time that this machine has been suspended since boot, which [`Instant`] excludes.
 #[cfg(any(target_os = "linux", target_os = "android"))]
 pub(crate) fn suspended() -> Duration {
     use rustix::time::{ClockId, clock_gettime};
-    // In this order, a delay between the two is never taken for a suspension.
+    // Read the clocks in this order, so that a delay between the reads never looks like a suspension.
     let with = clock_gettime(ClockId::Boottime);
     let without = clock_gettime(ClockId::Monotonic);
     Duration::try_from(with - without).unwrap_or_default()
@@ -71,12 +71,15 @@ mod tests {
         thread_local!(static SUSPENDED: Cell<Duration> = const { Cell::new(Duration::from_secs(5_000)) });
         let clock = Clock::start(Instant::now, || SUSPENDED.get());
         let before = clock.now();
-        assert!(before < tidings_core::Instant::from_secs(60), "{before:?}: it was suspended before the node started");
+        assert!(
+            before < tidings_core::Instant::from_secs(60),
+            "{before:?}: a suspension before the node's start must not count"
+        );
         SUSPENDED.set(Duration::from_secs(12_200));
         let passed = clock.now().saturating_duration_since(before);
         assert!((7_200..7_260).contains(&passed.as_secs()), "{passed:?}");
         let left = clock.system(clock.now() + Duration::from_secs(5)).saturating_duration_since(Instant::now());
-        assert!(left <= Duration::from_secs(5), "{left:?}: the runtime's timers know nothing of it");
+        assert!(left <= Duration::from_secs(5), "{left:?}: a suspension must not shift the runtime's timers");
     }
 
     #[test]

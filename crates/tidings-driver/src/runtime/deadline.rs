@@ -1,4 +1,4 @@
-//! Futures with a deadline, and the first of several.
+//! Helpers that run a future with a deadline, or wait for the first of several futures.
 
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
@@ -9,7 +9,7 @@ use futures_lite::future;
 
 use crate::runtime::Runtime;
 
-/// Longer timeouts are cut to this one, because timers do not support much longer ones.
+/// The cap on all timeouts, because timers do not support much longer ones.
 pub(crate) const LONGEST_TIMEOUT: Duration = Duration::from_secs(365 * 86_400);
 
 /// Returns the result of `work`, or `None` if `deadline` passes first. If both are ready, `work` wins.
@@ -21,7 +21,7 @@ pub(crate) async fn by<R: Runtime, T>(deadline: Instant, work: impl Future<Outpu
     future::or(async { Some(work.await) }, late).await
 }
 
-/// The time when `timeout` from now is over.
+/// Returns the instant that lies `timeout` in the future.
 pub(crate) fn after<R: Runtime>(timeout: Duration) -> Instant {
     R::now() + timeout.min(LONGEST_TIMEOUT)
 }

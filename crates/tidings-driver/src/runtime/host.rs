@@ -1,4 +1,4 @@
-//! What the operating system knows of this host's addresses and routes.
+//! Queries the operating system for this host's addresses and routes, and opens connections from a chosen address.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, UdpSocket};
@@ -20,8 +20,8 @@ pub(crate) fn route_source(to: SocketAddr) -> io::Result<SocketAddr> {
     Ok(source)
 }
 
-/// Begins to connect from `source` without blocking, for runtimes that cannot bind a stream. The stream becomes writable
-/// when the attempt is over, and `take_error` then has the result.
+/// Starts a non-blocking connect from `source`, for runtimes that cannot bind a stream. The stream becomes writable
+/// when the attempt has finished, and `take_error` then returns any failure.
 ///
 /// # Errors
 ///

@@ -1,4 +1,4 @@
-//! A runtime for tests, on a host whose interfaces and routes the test describes. It opens no socket.
+//! A mock runtime for unit tests, whose interfaces, routes and dial results the test sets. It opens no socket.
 
 use std::cell::RefCell;
 use std::future::pending;
@@ -13,13 +13,13 @@ use crate::runtime::Runtime;
 
 pub(crate) struct MockRuntime;
 
-/// How a dial ends: `None`, never.
+/// The result of a mock dial. `None` means that the dial never completes.
 pub(crate) type Dial = Option<Result<(), ErrorKind>>;
 
 #[derive(Default)]
 pub(crate) struct Host {
     pub(crate) interfaces: Vec<(String, IpAddr)>,
-    /// Networks with the source of their route. The first that fits counts.
+    /// Each network with the source address of its route. The first match applies.
     pub(crate) routes: Vec<(DialRule, IpAddr)>,
     pub(crate) bound: Dial,
     pub(crate) unbound: Dial,
@@ -35,7 +35,7 @@ pub(crate) fn pairs<A: std::str::FromStr<Err: std::fmt::Debug>>(text: &str) -> V
     pairs.map(|(left, ip)| (left.parse().expect("a name or network"), ip.parse().expect("an address"))).collect()
 }
 
-/// The stream holds `label`.
+/// Completes a mock dial with `result`. On success, the stream contains `label`.
 async fn dial(result: Dial, label: &str) -> io::Result<Cursor<Vec<u8>>> {
     match result {
         Some(result) => Ok(result.map(|()| Cursor::new(label.into()))?),
@@ -90,7 +90,7 @@ impl Runtime for MockRuntime {
     }
 
     fn spawn(task: impl Future<Output = ()> + Send + 'static) {
-        // Lookups are ready at once, so that no test depends on the time that another thread gets.
+        // Run the task inline: mock lookups are ready at once, and no test then depends on thread scheduling.
         smol::block_on(task);
     }
 }

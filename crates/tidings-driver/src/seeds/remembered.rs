@@ -16,19 +16,19 @@ use crate::runtime::blocking::blocking;
 use crate::runtime::deadline::within;
 use crate::text::shown_path;
 
-/// How many members to remember.
+/// The maximum number of addresses in the file.
 const MOST_REMEMBERED: usize = 128;
-/// How many rounds pass between two looks at the members.
+/// The number of gossip rounds between two checks of the live members. The constants below call a check a look.
 const ROUNDS_A_LOOK: u32 = 3;
-/// The shortest round to assume for that.
+/// The lower bound on the gossip interval from which the time between checks is computed.
 const SHORTEST_ROUND: Duration = Duration::from_millis(10);
-/// How many looks pass between two writes of the file: half a minute by default.
+/// The minimum number of checks between two writes of the file: half a minute by default.
 const LOOKS_A_WRITE: u32 = 10;
-/// How many consecutive looks must find no live member before remembered ones are dialled. Seeds come first.
+/// The number of consecutive checks without a live peer before remembered members are dialled, so that seeds go first.
 const LOOKS_FOR_SEEDS: u32 = 2;
-/// How many of them to dial at once.
+/// The number of remembered members to dial in one check.
 const DIALS_A_LOOK: usize = 3;
-/// After all have been dialled without success, the pause between dials doubles, up to this many looks.
+/// The maximum pause between dials, in checks. The pause doubles each time all remembered members have been dialled.
 const LONGEST_PAUSE: u32 = 64;
 
 /// The file, its contents, and the state of the search for other members.
@@ -70,7 +70,7 @@ impl Remembered {
         let live = live_addresses(shared);
         self.looks_since_write = self.looks_since_write.saturating_add(1);
         if live.is_empty() {
-            // What is in the file stays there: it is needed now.
+            // Leave the file unchanged, because its addresses are needed to find the cluster again.
             self.looks_alone = self.looks_alone.saturating_add(1);
             if !is_last {
                 self.search(shared);
@@ -84,7 +84,7 @@ impl Remembered {
         }
     }
 
-    /// Dials some of the remembered members, if it is time.
+    /// Dials the next few remembered members, unless the search is pausing.
     fn search(&mut self, shared: &Shared) {
         let looks = self.looks_alone.saturating_sub(LOOKS_FOR_SEEDS);
         if self.addresses.is_empty() || looks == 0 || !looks.is_multiple_of(self.pause) {
@@ -94,7 +94,7 @@ impl Remembered {
             info!(path = %self.path.display(), members = self.addresses.len(), "no other member is live; dialling remembered members");
         }
         for _ in 0..DIALS_A_LOOK.min(self.addresses.len()) {
-            // Trusted no more than what a stranger tells: whoever answers has to prove itself as any other.
+            // A stored address earns no trust: the peer that answers is authenticated like any other.
             let _ = shared.dial(&self.addresses[self.next]);
             self.next = (self.next + 1) % self.addresses.len();
             if self.next == 0 {
@@ -112,8 +112,8 @@ impl Remembered {
     }
 }
 
-/// The addresses of live members. If there are too many to remember, it takes those that follow this node by name, so
-/// that each node remembers different ones.
+/// Returns the addresses of live peers. If there are too many, takes those that follow this node by name, so that each
+/// node remembers different ones.
 fn live_addresses(shared: &Shared) -> Vec<Address> {
     let snapshot = shared.read(|node, now| node.snapshot(now));
     let others: Vec<_> = live(&snapshot).filter(|member| member.id != snapshot.self_id).collect();

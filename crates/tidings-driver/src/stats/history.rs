@@ -1,4 +1,4 @@
-//! A record of the exchanges that ended last.
+//! The history of recently finished exchanges.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -18,20 +18,20 @@ const REMEMBERED: usize = 256;
 pub struct RecentExchange {
     /// Exchanges are numbered from 1 in the order in which they end.
     pub sequence: u64,
-    /// Which side opened it.
+    /// The side that opened the exchange.
     pub direction: Direction,
-    /// The address that was dialled, as the node knew it. For an accepted exchange, the address that the peer wrote from,
-    /// which need not be where it listens.
+    /// The dialled address, before name resolution. For an accepted exchange, the peer's source address, which may
+    /// differ from its listening address.
     pub address: Address,
     /// The peer's identity, or `None` if the node accepted no packet from it.
     pub peer: Option<NodeId>,
-    /// How it ended, as [`DriverStats`](crate::DriverStats) counts it.
+    /// The outcome under which [`DriverStats`](crate::DriverStats) counts the exchange.
     pub outcome: ExchangeOutcome,
-    /// Why it failed, in the form that members and seeds have too. `None` if it ran to its regular end.
+    /// Why the exchange failed, in the same form as for members and seeds. `None` if it completed.
     pub failure: Option<Outcome>,
-    /// When it ended.
+    /// When the exchange ended.
     pub ended: Instant,
-    /// How long it took, including the time to connect.
+    /// The duration of the exchange, including the time to connect.
     pub duration: Duration,
     /// Bytes sent, including length prefixes.
     pub bytes_sent: u64,
@@ -42,9 +42,9 @@ pub struct RecentExchange {
 /// Which side opened an exchange.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Direction {
-    /// This node.
+    /// This node dialled the peer.
     Dialled,
-    /// The peer.
+    /// The peer dialled this node.
     Accepted,
 }
 
@@ -52,7 +52,7 @@ pub enum Direction {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum ExchangeOutcome {
-    /// It ran to its regular end.
+    /// The exchange completed normally.
     Completed,
     /// A packet was rejected, or the data was not a valid frame.
     Rejected,
@@ -60,7 +60,7 @@ pub enum ExchangeOutcome {
     Refused,
     /// Nothing was dialled: all addresses of the host are this node's own, or `dial_allowed` excludes them.
     Skipped,
-    /// It exceeded a deadline after connecting.
+    /// The exchange exceeded a deadline after connecting.
     TimedOut,
     /// The connection broke or was closed early.
     Failed,

@@ -1,4 +1,4 @@
-//! The port of a node, for TCP and UDP.
+//! Binds a node's TCP listener and UDP socket to the same port.
 
 use std::io;
 use std::net::SocketAddr;
@@ -10,7 +10,7 @@ use crate::builder::error::StartError;
 use crate::runtime::{DatagramSocket, Runtime};
 use crate::transport::Transport;
 
-/// How many ports to try that the system chooses, until one is free for UDP, too.
+/// The maximum number of retries for finding a system-assigned port that is also free for UDP.
 const MOST_TRIED: usize = 16;
 
 /// The sockets of a node's port.
@@ -22,7 +22,7 @@ pub(crate) struct Bound<R: Runtime> {
 }
 
 impl<R: Runtime> Bound<R> {
-    /// Binds to `address` what `transport` needs.
+    /// Binds the sockets that `transport` needs to `address`.
     pub(crate) async fn new(address: &Address, transport: Transport) -> Result<Bound<R>, StartError> {
         let mut taken = Vec::new();
         loop {
@@ -37,7 +37,7 @@ impl<R: Runtime> Bound<R> {
             // Windows denies access to the ports in its excluded ranges, which differ between TCP and UDP.
             let is_taken = matches!(error.kind(), io::ErrorKind::AddrInUse | io::ErrorKind::PermissionDenied);
             if is_taken && address.port() == 0 && taken.len() < MOST_TRIED {
-                // While it is held, the system chooses another one.
+                // Keep this listener open, so that the system assigns a different port next time.
                 taken.push(listener);
                 continue;
             }
@@ -46,8 +46,8 @@ impl<R: Runtime> Bound<R> {
             }
             if error.kind() != io::ErrorKind::Unsupported {
                 warn!(
-                    "UDP port {local_addr} cannot be used ({error}): this node sends and receives all over TCP, which \
-                     takes more traffic"
+                    "UDP port {local_addr} cannot be used ({error}): this node uses only TCP, which \
+                     causes more traffic"
                 );
             }
             return Ok(Bound { listener, local_addr, datagrams: None });

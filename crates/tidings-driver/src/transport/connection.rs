@@ -47,7 +47,7 @@ pub(crate) enum Failure {
     /// One side refused the other over TLS.
     Tls(Refusal),
     /// One side refused the other's cluster key.
-    #[cfg_attr(not(feature = "key"), expect(dead_code, reason = "no keyring refuses anybody"))]
+    #[cfg_attr(not(feature = "key"), expect(dead_code, reason = "only the feature `key` constructs this variant"))]
     Key(key::Refusal),
     /// The connection broke.
     Broken(io::Error),
@@ -55,15 +55,15 @@ pub(crate) enum Failure {
     Closed,
     /// The received data is not a frame.
     Frame(FrameError),
-    /// The received data is of another protocol; the text says which.
+    /// The peer speaks another protocol, which the text names.
     Foreign(&'static str),
     /// The peer sent more than it was allowed to at this point.
     Trailing,
 }
 
 impl Failure {
-    /// The failure of a name lookup. A resolver that cannot open its files and sockets often calls the name unknown, so
-    /// this checks whether the process can open anything.
+    /// Classifies the error of a name lookup. A resolver that is out of file descriptors often reports the name as
+    /// unknown, so this also checks whether the process can open a file.
     pub(crate) fn of_lookup(error: io::Error) -> Failure {
         let is_lack =
             |error: &io::Error| cfg!(unix) && error.raw_os_error().is_some_and(|code| NO_DESCRIPTORS.contains(&code));
@@ -73,7 +73,7 @@ impl Failure {
         File::open("/dev/null").err().filter(is_lack).map_or(Failure::Unresolved(error), Failure::Unreached)
     }
 
-    /// Whether the failure may have to do with the peer or its address.
+    /// Returns whether the peer or its address may have caused the failure, as opposed to this node.
     pub(crate) fn concerns_peer(&self) -> bool {
         !matches!(self.reason(), Outcome::Cancelled | Outcome::NotOpened)
     }
@@ -85,7 +85,7 @@ impl Failure {
             Failure::OnlyItself | Failure::NotAllowed => ExchangeOutcome::Skipped,
             Failure::TimedOut { .. } => ExchangeOutcome::TimedOut,
             Failure::Superseded | Failure::Abandoned => ExchangeOutcome::Cancelled,
-            // One that ended without a word too: a peer without TLS does that.
+            // This includes a handshake that ended without an alert, as it does with a peer that has no TLS.
             Failure::Tls(_) => ExchangeOutcome::TlsRefused,
             Failure::Key(refusal) if refusal.is_silent() => ExchangeOutcome::Failed,
             Failure::Key(_) => ExchangeOutcome::KeyRefused,
@@ -94,7 +94,7 @@ impl Failure {
         }
     }
 
-    /// What to report to the node, which keeps it for the user.
+    /// Returns the outcome to report to the core, which stores it for the user.
     pub(crate) fn reason(&self) -> Outcome {
         match self {
             Failure::Unresolved(_) => Outcome::Unresolved,
@@ -104,15 +104,15 @@ impl Failure {
                     Outcome::Unreachable
                 }
                 io::ErrorKind::ConnectionRefused => Outcome::Refused,
-                // A firewall on the way says so over IPv6.
+                // Over IPv6, a firewall on the path rejects a connection with this error.
                 io::ErrorKind::PermissionDenied if error.raw_os_error() == Some(EACCES) => Outcome::Unreachable,
-                // Of these the peer knows nothing.
+                // Any other error is local, and the peer never saw the attempt.
                 _ => Outcome::NotOpened,
             },
             Failure::OnlyItself | Failure::NotAllowed => Outcome::Skipped,
             Failure::ConnectTimedOut | Failure::TimedOut { .. } => Outcome::TimedOut,
             Failure::Superseded | Failure::Abandoned => Outcome::Cancelled,
-            // A node without a free place does the same, and so does a proxy whose node is down.
+            // A node at its connection limit also closes without an alert, as does a proxy whose node is down.
             Failure::Tls(refusal) if refusal.is_silent() => Outcome::Failed,
             Failure::Tls(_) => Outcome::TlsRefused,
             Failure::Key(refusal) if refusal.is_silent() => Outcome::Failed,
@@ -123,7 +123,7 @@ impl Failure {
     }
 }
 
-/// Why a dial failed, in one line. It begins with the words that stand for the outcome everywhere.
+/// Formats the reason for a failed dial as one line that begins with the standard text of `outcome`.
 pub(crate) fn in_words(outcome: Outcome, detail: &impl fmt::Display) -> String {
     let (outcome, detail) = (outcome.to_string(), detail.to_string());
     let (kind, _) = outcome.split_once(':').unwrap_or((&outcome, ""));
@@ -172,22 +172,22 @@ impl From<FrameError> for Failure {
     }
 }
 
-/// What is wrong if a frame's length is in fact the beginning of another protocol. As a real length it would exceed
-/// 320 MB, far above any accepted frame.
+/// Recognises a frame length that is really the start of another protocol, and returns the error text. As a real
+/// length, each of these would exceed 320 MB, far above any accepted frame.
 fn foreign(len: usize) -> Option<&'static str> {
     match &u32::try_from(len).ok()?.to_be_bytes() {
-        // A TLS record: the type, version 3.x, and half of the length.
-        [0x14..=0x17, 3, 0..=4, _] => Some("it speaks TLS, and this node does not"),
-        &key::GREETING => Some("it uses a cluster key, and this node has none; set key_file"),
+        // A TLS record header: the content type, version 3.x, and the high byte of the length.
+        [0x14..=0x17, 3, 0..=4, _] => Some("the peer speaks TLS, and this node does not"),
+        &key::GREETING => Some("the peer uses a cluster key, and this node has none; set key_file"),
         b"HTTP" | b"GET " | b"HEAD" | b"PUT " | b"POST" | b"DELE" | b"OPTI" => {
-            Some("it speaks HTTP, and this is gossip; each has a port of its own")
+            Some("the peer speaks HTTP, and this is gossip; HTTP and gossip use different ports")
         }
         _ => None,
     }
 }
 
-/// An I/O error on a stream. With TLS this includes the peer's refusal: in TLS 1.3, it arrives after the handshake is
-/// complete on this side.
+/// Classifies an I/O error on a stream. With TLS, the error may be the peer's refusal: in TLS 1.3, that arrives after
+/// the handshake is complete on this side.
 impl From<io::Error> for Failure {
     fn from(error: io::Error) -> Failure {
         match Refusal::within(&error) {
@@ -233,8 +233,8 @@ impl Connection {
         Ok(())
     }
 
-    /// Signals the end of the stream, so that the peer does not wait for its deadline. Errors are ignored, because
-    /// everything has been sent. A stream is returned on which the peer has something left to say.
+    /// Closes the sending side, so that the peer does not wait for its deadline. Errors are ignored, because everything
+    /// has been sent. Returns the stream if the peer's TLS close notification still has to be read.
     pub(crate) async fn finish(mut self, shared: &Shared) -> Option<Stream> {
         let _ = self.stream.close().await;
         Some(self.stream).filter(|_| shared.protection.has_goodbyes())
@@ -260,12 +260,12 @@ impl Connection {
         }
     }
 
-    /// Returns whether more data has arrived, and loses some of it.
+    /// Returns whether more data has already arrived. If so, one byte of it is consumed.
     pub(crate) async fn has_more(&mut self) -> bool {
         matches!(future::poll_once(self.stream.read(&mut [0])).await, Some(Ok(1..)))
     }
 
-    /// Waits until the connection ends or the peer sends data, which is lost.
+    /// Waits until the connection ends or the peer sends data, of which one byte is discarded.
     pub(crate) async fn wait_for_anything(&mut self) {
         let _ = self.stream.read(&mut [0]).await;
     }
@@ -275,7 +275,8 @@ impl Connection {
 mod tests {
     use super::*;
 
-    /// An operator looks at the other machine, at certificates, or here.
+    /// The outcome decides whether an operator checks the peer or this host, so a local error must not count as
+    /// refused.
     #[test]
     fn only_what_the_peer_did_is_called_refused() {
         let unreached = |kind: io::ErrorKind| Failure::Unreached(kind.into()).reason();
@@ -293,7 +294,7 @@ mod tests {
         assert_eq!(Failure::Tls(Refusal::NoCertificate).reason(), Outcome::TlsRefused);
     }
 
-    /// What a program compares with, or an operator looks for, is at the beginning.
+    /// Programs and operators match the beginning of a reason.
     #[test]
     fn each_reason_begins_with_the_words_for_its_outcome() {
         let told = |failure: Failure| in_words(failure.reason(), &failure);
@@ -301,8 +302,8 @@ mod tests {
         assert_eq!(told(Failure::Unreached(refused)), "connection refused");
         assert_eq!(told(Failure::ConnectTimedOut), "timed out while connecting");
         assert_eq!(told(Failure::NotAllowed), "not dialled: dial_allowed excludes all addresses of the host");
-        let foreign = Failure::Foreign("it speaks TLS, and this node does not");
-        assert_eq!(told(foreign), "answer rejected: it speaks TLS, and this node does not");
+        let foreign = Failure::Foreign("the peer speaks TLS, and this node does not");
+        assert_eq!(told(foreign), "answer rejected: the peer speaks TLS, and this node does not");
         let unknown = io::Error::other("no such host");
         assert_eq!(told(Failure::Unresolved(unknown)), "host name not resolved: no such host");
     }

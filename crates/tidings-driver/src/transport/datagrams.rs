@@ -16,38 +16,38 @@ use crate::seeds::Dialled;
 use crate::stats::history::{Direction, ExchangeOutcome, RecentExchange};
 use crate::transport::port::Port;
 
-/// More than any datagram has, whatever size the peers have set.
+/// The size of the receive buffer, which fits any UDP datagram, whatever size the peers have configured.
 const BUFFER: usize = 1 << 16;
-/// At most so many datagrams are received in so long. The others wait in the system's buffer, or are lost, so that a flood
-/// takes only a part of the processor's time.
+/// The maximum number of datagrams received per [`SLICE`]. Further ones wait in the system's buffer or are lost, so
+/// that a flood takes only part of the processor time.
 const MOST: u32 = 100;
 const SLICE: Duration = Duration::from_millis(10);
-/// How long to wait after the system fails to receive.
+/// The pause after a receive error that affects the whole socket.
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Windows reports these for an earlier datagram that has outlived its TTL, and for one that is longer than the buffer.
 const WSAENETRESET: i32 = 10_052;
 const WSAEMSGSIZE: i32 = 10_040;
 
-/// Returns whether an error of receiving is about one datagram, so that the socket can be read again at once. Some systems
-/// report there that an earlier datagram was not delivered.
+/// Returns whether a receive error concerns a single datagram, so that the socket can be read again at once. Some
+/// systems use such errors to report that an earlier datagram was not delivered.
 fn concerns_one_datagram(error: &io::Error, is_windows: bool) -> bool {
     use io::ErrorKind::{ConnectionRefused, ConnectionReset, HostUnreachable, NetworkUnreachable};
     matches!(error.kind(), ConnectionReset | ConnectionRefused | HostUnreachable | NetworkUnreachable)
         || (is_windows && matches!(error.raw_os_error(), Some(WSAENETRESET | WSAEMSGSIZE)))
 }
 
-/// The gossip loop's end of the UDP socket. The loop sends and receives by itself: on a runtime with several threads, a
-/// wake-up from another loop would cost more than the exchange.
+/// The gossip loop's access to the UDP socket. The loop sends and receives directly, because on a multi-threaded
+/// runtime a wake-up from another task would cost more than the exchange.
 pub(crate) struct Carrier<'a> {
     shared: &'a Shared,
     port: &'a Port,
     incoming: Vec<u8>,
     outgoing: Vec<u8>,
-    /// How many datagrams were received in this slice of time, and when it ends.
+    /// The number of datagrams received in the time slice that lasts until `slice_ends`.
     received: u32,
     slice_ends: Instant,
-    /// The last datagram was there already, so the task has not waited since the one before.
+    /// The last datagram was ready at once, so the task must yield before it receives another.
     must_yield: bool,
 }
 
@@ -65,7 +65,7 @@ impl<'a> Carrier<'a> {
         }
     }
 
-    /// Sends a datagram. If that fails, the core asks again over a connection.
+    /// Sends a datagram. A failure is only counted and logged, because the core retries over a connection.
     pub(crate) fn send<R: Runtime>(&mut self, Datagram { to, payload, .. }: Datagram) {
         let counters = &self.shared.counters;
         match self.try_send::<R>(&to, &payload) {
@@ -91,14 +91,14 @@ impl<'a> Carrier<'a> {
         sent.unwrap_or_else(|| Err(io::ErrorKind::NotConnected.into()))
     }
 
-    /// Waits for a datagram, and returns its length and source; without a socket, forever. Cancelling this loses nothing.
+    /// Waits for a datagram, and returns its length and source. Without a UDP socket, waits forever. Cancel-safe.
     pub(crate) async fn receive<R: Runtime>(&mut self) -> (usize, SocketAddr) {
         loop {
             if self.received >= MOST {
                 R::sleep_until(self.slice_ends).await;
                 (self.slice_ends, self.received) = (R::now() + SLICE, 0);
             }
-            // A flood is always ready: other tasks get their turn all the same.
+            // During a flood the socket is always ready, so yield to let other tasks run.
             if std::mem::take(&mut self.must_yield) {
                 yield_now().await;
             }
@@ -120,7 +120,7 @@ impl<'a> Carrier<'a> {
         }
     }
 
-    /// Hands the datagram that was received last to the core, if it is from a member.
+    /// Decrypts the last received datagram and passes it to the core. Drops it if no accepted key decrypts it.
     pub(crate) fn take(&mut self, length: usize, from: SocketAddr) {
         let shared = self.shared;
         let Some(payload) = shared.protection.open(&mut self.incoming[..length]) else {
@@ -136,7 +136,7 @@ impl<'a> Carrier<'a> {
     }
 }
 
-/// `to` as a socket that is bound to `local` takes it: one of IPv6 sends to an IPv4 address in its IPv6 form.
+/// Converts `to` for a socket that is bound to `local`: an IPv6 socket needs an IPv4 destination in IPv4-mapped form.
 fn as_on(local: SocketAddr, to: SocketAddr) -> SocketAddr {
     match (local, to) {
         (SocketAddr::V6(_), SocketAddr::V4(v4)) => SocketAddr::from((v4.ip().to_ipv6_mapped(), v4.port())),
@@ -144,7 +144,7 @@ fn as_on(local: SocketAddr, to: SocketAddr) -> SocketAddr {
     }
 }
 
-/// Counts and remembers an exchange that datagrams have carried, as one over a connection.
+/// Adds an exchange that ran over UDP to the counters, the history and the seed states.
 pub(crate) fn note(shared: &Shared, carried: &Carried, is_seed: bool) {
     let (direction, opened) = match carried.via {
         Via::Dialled(_) => (Direction::Dialled, &shared.counters.dialled),

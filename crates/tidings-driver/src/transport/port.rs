@@ -1,4 +1,4 @@
-//! The port that a node listens on. It is free as soon as the last handle to the node is dropped.
+//! The sockets on which a node listens. They close as soon as the last handle to the node is dropped.
 
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
@@ -7,7 +7,8 @@ use std::task::{Poll, ready};
 
 use crate::runtime::DatagramSocket;
 
-/// Shared between the node's task, which uses the sockets, and its handles, the last of which drops them.
+/// The listening sockets, shared between the node's task, which uses them, and the handles, the last of which closes
+/// them.
 pub(crate) struct Port(Mutex<Option<Sockets>>);
 
 struct Sockets {
@@ -24,7 +25,7 @@ impl Port {
         Port(Mutex::new(Some(Sockets { accepting: Box::pin(accepting), udp })))
     }
 
-    /// Accepts connections until the port is free.
+    /// Accepts connections until the node stops or the sockets are closed.
     pub(crate) async fn accepting(&self) {
         poll_fn(|context| {
             let mut slot = self.lock();
@@ -37,7 +38,8 @@ impl Port {
         .await;
     }
 
-    /// Uses the UDP socket. `None`: there is none, or the port is free. `act` must not wait.
+    /// Calls `act` with the UDP socket. Returns `None` if there is no such socket or it is closed. `act` must not
+    /// block.
     pub(crate) fn with_udp<T>(&self, act: impl FnOnce(&dyn DatagramSocket) -> T) -> Option<T> {
         self.lock().as_ref()?.udp.as_deref().map(act)
     }
@@ -48,7 +50,7 @@ impl Port {
         drop(sockets);
     }
 
-    /// A poll does not wait, so neither does anybody here.
+    /// Locks the sockets. The lock is held for one poll at most, so this never blocks for long.
     fn lock(&self) -> MutexGuard<'_, Option<Sockets>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

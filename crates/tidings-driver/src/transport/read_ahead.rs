@@ -8,10 +8,10 @@ use std::task::{Context, Poll};
 use futures_io::{AsyncRead, AsyncWrite};
 use futures_lite::{AsyncReadExt, future};
 
-/// More than the first message of a handshake usually has.
+/// The size of one read ahead, which exceeds the usual first message of a handshake.
 const READ_AHEAD: usize = 2_048;
 
-/// An accepted connection whose first bytes can be read early, to see whether its end follows them.
+/// An accepted connection whose first bytes can be read early, to detect that the dialler has already closed it.
 pub(crate) struct ReadAhead<S> {
     stream: S,
     ahead: VecDeque<u8>,

@@ -11,7 +11,8 @@ use tracing::debug;
 use crate::runtime::Runtime;
 use crate::runtime::deadline::within;
 
-/// The longest wait for a dial from the listening address, before one from the system's choice begins beside it.
+/// The maximum wait for a dial from the listening address, before a second dial from the system's default source starts
+/// in parallel.
 const LONGEST_PATIENCE: Duration = Duration::from_millis(250);
 
 /// The source address of a node's dials; `None`: the system chooses.
@@ -29,7 +30,7 @@ impl Source {
     /// Connects to `to` from this source, or else from the address that the system chooses. The caller gives up after
     /// `timeout`.
     pub(crate) async fn connect<R: Runtime>(self, to: SocketAddr, timeout: Duration) -> io::Result<R::Stream> {
-        // A bound socket takes a local port for itself alone, so it is used only where it makes a difference.
+        // A bound socket reserves a local port exclusively, so bind only if the route would use another source.
         let differs = |source: &SocketAddr| R::route_source(to).ok().is_none_or(|route| route.ip() != source.ip());
         let can_reach = |source: &SocketAddr| source.is_ipv4() == to.is_ipv4() && !to.ip().is_loopback();
         match self.0.filter(can_reach).filter(differs) {
@@ -39,7 +40,8 @@ impl Source {
     }
 }
 
-/// If both dials fail, the error is that of the first: a firewall that refuses the other source must not make a silent
+/// Connects from `source`, and also from the system's default source if that fails or takes longer than `patience`. If
+/// both dials fail, returns the error of the bound one: a firewall that rejects the other source must not make a silent
 /// host look like a killed process.
 async fn connect_from<R: Runtime>(source: SocketAddr, to: SocketAddr, patience: Duration) -> io::Result<R::Stream> {
     use io::ErrorKind::{AddrNotAvailable, ConnectionRefused, InvalidInput, Unsupported};
@@ -80,7 +82,7 @@ mod tests {
     const WORKS: Dial = Some(Ok(()));
     const SILENT: Dial = None;
 
-    /// Which dial succeeds, or how they fail; `None`: they wait.
+    /// Runs a mock dial. Returns the label of the stream that connected, the error, or `None` if the dial hangs.
     fn dialled(listening: &str, to: &str, bound: Dial, unbound: Dial) -> Option<Result<String, ErrorKind>> {
         HOST.set(Host { routes: pairs("10.0.0.0/8=10.0.0.1"), bound, unbound, ..Host::default() });
         let dial = Source::listening_at(listening.parse().unwrap())

@@ -1,8 +1,8 @@
-//! Web servers that share their work, and share it anew when one of them is gone.
+//! Web servers that divide shards among themselves, and redistribute them when a server stops.
 //!
 //! `service.rs` is the service, generic over the runtime. Here it runs on tokio; `simulated.rs` is its test in virtual
 //! time: `cargo test -p tidings-tokio --example web_service`.
-#![allow(clippy::print_stdout, reason = "it is there to be watched")]
+#![allow(clippy::print_stdout, reason = "the example prints its results")]
 
 mod service;
 #[cfg(test)]

@@ -1,11 +1,11 @@
-//! A web server's place in its cluster. It is generic over the runtime: `main.rs` runs it on tokio, and `simulated.rs`
-//! tests it in virtual time.
+//! A web server's cluster membership and its share of the shards. It is generic over the runtime: `main.rs` runs it on
+//! tokio, and `simulated.rs` tests it in virtual time.
 
 use tidings_driver::WriteError;
 use tidings_driver::core::NodeId;
 use tidings_driver::{Cluster, LeaveReport, Runtime, StartError};
 
-/// The data that is served, in so many parts.
+/// The number of shards into which the data is divided.
 pub(crate) const SHARDS: usize = 12;
 
 pub(crate) struct Service<R: Runtime> {
@@ -23,7 +23,7 @@ impl<R: Runtime> Service<R> {
     pub(crate) async fn start(name: &str, listen: &str, seeds: &[&str]) -> Result<Service<R>, StartError> {
         let builder = Cluster::builder(name).cluster_id("shop").listen(listen).seeds(seeds.iter().copied());
         let builder = builder.key_value("role", "web").key_value("url", format!("https://{name}.example"));
-        // Of all members, those that count are live web servers.
+        // Watch only the live members that are web servers.
         let builder = builder.liveness_predicate(|_, state| state.get("role") == Some("web"));
         Ok(Service { cluster: builder.start().await? })
     }
@@ -35,21 +35,21 @@ impl<R: Runtime> Service<R> {
         live
     }
 
-    /// Where a request for this shard goes.
+    /// Returns the URL of the server that handles `shard`.
     pub(crate) fn url(&self, shard: usize) -> Option<String> {
         let live = self.live();
         let server = live.get(shard % live.len().max(1))?;
         self.cluster.node_state(server)?.get("url").map(str::to_owned)
     }
 
-    /// Serves its share of the data until it is stopped. When another server dies, leaves or comes, the shares change.
-    /// Servers that cannot see each other serve the same shard: gossip tells who is there, it elects nobody.
+    /// Publishes this server's shards whenever a server joins, leaves or dies, until the node stops. Servers that
+    /// cannot see each other serve the same shard, because gossip reports membership and holds no election.
     pub(crate) async fn run(&self) -> Result<(), WriteError> {
         let mut changes = self.cluster.watch_live_nodes();
         while changes.changed().await.is_some() {
             let shards: Vec<String> = self.shards().map(|shard| shard.to_string()).collect();
             match self.cluster.set("shards", shards.join(" ")) {
-                // It is about to leave, and the others learn from its goodbye that it serves nothing any more. It ends after that.
+                // The node is leaving, so peers will drop its shards anyway. The loop ends when it has stopped.
                 Err(WriteError::Stopped) => {}
                 result => _ = result?,
             }
@@ -57,14 +57,14 @@ impl<R: Runtime> Service<R> {
         Ok(())
     }
 
-    /// What this server serves now.
+    /// Returns the shards that this server currently serves.
     pub(crate) fn shards(&self) -> impl Iterator<Item = usize> {
         let (live, own) = (self.live(), self.cluster.id());
         let place = live.iter().position(|server| *server == own);
         (0..SHARDS).filter(move |shard| place == Some(shard % live.len()))
     }
 
-    /// Tells the others, so that they take over sooner than from the dead, and ends.
+    /// Leaves the cluster, so that the other servers take over sooner than after a crash.
     pub(crate) async fn stop(&self) -> LeaveReport {
         self.cluster.leave().await
     }

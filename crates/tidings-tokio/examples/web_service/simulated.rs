@@ -1,4 +1,4 @@
-//! The service in virtual time: minutes of crashes, partitions and lost packets in a moment.
+//! Tests the service in virtual time, where minutes of crashes, partitions and packet loss take only a moment.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -13,12 +13,12 @@ use crate::service::{SHARDS, Service};
 const MINUTE: Duration = Duration::from_secs(60);
 const ALL: [&str; 3] = ["web-1", "web-2", "web-3"];
 
-/// The servers, each as it was started last, for the test to look at.
+/// The latest instance of each server, for the test to inspect.
 #[derive(Clone, Default)]
 struct Servers(Rc<RefCell<BTreeMap<&'static str, Service<Simulated>>>>);
 
 impl Servers {
-    /// What runs on the host `name`.
+    /// Runs the server of the simulated host `name`.
     async fn run(self, name: &'static str) -> Result<(), Box<dyn Error>> {
         let server = Service::start(name, &format!("{name}:7000"), &["web-1:7000", "web-2:7000"]).await?;
         self.0.borrow_mut().insert(name, server.clone());
@@ -29,7 +29,7 @@ impl Servers {
         self.0.borrow()[name].clone()
     }
 
-    /// Whether these servers, and no others, share the work: each shard is served once.
+    /// Returns whether these servers, and no others, share the work: each shard is served once.
     fn share(&self, names: &[&str]) -> bool {
         let servers = self.0.borrow();
         let mut served: Vec<usize> =
@@ -72,7 +72,8 @@ fn a_server_that_stops_hands_over_and_ends() {
     for seed in 0..10 {
         let (mut sim, servers) = start(seed);
         sim.run_until(MINUTE, || servers.share(&ALL));
-        // By then the servers know each other's pace, and believe a farewell after two or three seconds of silence.
+        // Let the servers learn each other's timing, so that they confirm a leave after two or three seconds of
+        // silence.
         sim.run_for(MINUTE);
         let (leaving, staying) = (servers.get("web-3"), servers.get("web-1"));
         assert_eq!(staying.url(2).as_deref(), Some("https://web-3.example"));
@@ -81,6 +82,6 @@ fn a_server_that_stops_hands_over_and_ends() {
         assert!(!report.timed_out, "{report:?}");
         sim.run_until(Duration::from_secs(4), || servers.share(&["web-1", "web-2"]));
         assert_eq!(staying.url(2).as_deref(), Some("https://web-1.example"));
-        assert!(!sim.is_running("web-3"), "it has ended by itself");
+        assert!(!sim.is_running("web-3"), "web-3 exits after leaving");
     }
 }

@@ -15,13 +15,13 @@ use crate::transport::connection::Failure;
 
 /// How long a start waits for the addresses of its seeds.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
-/// Addresses of no network, so that only a default route leads to them: the former anycast address of 6to4 relays, and one
-/// for documentation. Nothing is sent there.
+/// Addresses that only a default route leads to: the former anycast address of 6to4 relays, and an IPv6 documentation
+/// address. They serve to look up that route; nothing is sent to them.
 const ELSEWHERE: [IpAddr; 2] =
     [IpAddr::V4(Ipv4Addr::new(192, 88, 99, 1)), IpAddr::V6(Ipv6Addr::new(0x3fff, 0, 0, 0, 0, 0, 0, 1))];
 
 impl Advertise {
-    /// The address to advertise for a node that is bound to `listening`. A choice is logged.
+    /// Returns the address to advertise for a node that is bound to `listening`, and logs an automatic choice.
     pub(crate) async fn choose<R: Runtime>(
         &self,
         listening: SocketAddr,
@@ -36,7 +36,7 @@ impl Advertise {
         let host = |interfaces| Host { setting: self, listening, interfaces };
         let (mut chosen, why) = match self {
             Advertise::Address(address) => return Ok(address.clone()),
-            // Routes can be asked where listing is forbidden, as in some sandboxes.
+            // Some sandboxes forbid listing the interfaces but allow route lookups.
             Advertise::Auto => host(R::interfaces().unwrap_or_default()).auto::<R>(seeds).await?,
             Advertise::Interface(name) => {
                 let host = host(R::interfaces().map_err(unlisted)?);
@@ -56,7 +56,8 @@ impl Advertise {
     }
 }
 
-/// What to change if `auto` chose a loopback address. A node that listens on all addresses got it from its seeds.
+/// Returns advice for the case that `auto` chose a loopback address. If the node listens on all addresses, its seeds
+/// caused that choice.
 fn way_off_loopback(listening: SocketAddr) -> String {
     if listening.ip().to_canonical().is_unspecified() {
         format!("name a seed by an address other than loopback, or {WAY_OUT}")
@@ -72,7 +73,7 @@ struct Host<'a> {
 }
 
 impl Host<'_> {
-    /// Returns the address, and why it was chosen.
+    /// Chooses the address for `auto`, and returns it with the reason for the choice.
     async fn auto<R: Runtime>(&self, seeds: &[Address]) -> Result<(SocketAddr, &'static str), AdvertiseError> {
         const LISTENS: &str = "the only address on which this node listens";
         const REACHES: &str = "the address from which this host reaches its seeds";
@@ -81,7 +82,7 @@ impl Host<'_> {
         if !ip.is_unspecified() && !ip.is_loopback() {
             return Ok((self.listening, LISTENS));
         }
-        // Many hosts resolve their own name to a loopback address, which says nothing about the way to the others.
+        // Many hosts resolve their own name to a loopback address, which reveals nothing about the route to peers.
         let is_itself = |seed: &SocketAddr| seed.ip().is_loopback() && seed.port() == self.listening.port();
         let others = resolve::<R>(seeds).await.into_iter().filter(|seed| !is_itself(seed));
         let (loopback, outward): (Vec<_>, Vec<_>) =
@@ -98,13 +99,16 @@ impl Host<'_> {
         let defaults = ELSEWHERE.into_iter().filter_map(|ip| R::route_source((ip, self.listening.port()).into()).ok());
         let defaults: Vec<_> = defaults.filter(|source| self.listens_at(source.ip())).collect();
         if !defaults.is_empty() {
-            return Ok((self.one_of(defaults, "this host has several default routes")?, "that of the default route"));
+            return Ok((
+                self.one_of(defaults, "this host has several default routes")?,
+                "the source address of the default route",
+            ));
         }
         let only = self.one_that(|_, ip| !ip.is_loopback())?;
         Ok((only, "the only address of this host, which has no route to a seed and no default route"))
     }
 
-    /// The one address of an interface that fits. Link-local addresses count only where no other one fits.
+    /// Returns the only interface address for which `fits` holds. Link-local addresses count only if no other one fits.
     fn one_that(&self, fits: impl Fn(&str, IpAddr) -> bool) -> Result<SocketAddr, AdvertiseError> {
         let fitting =
             self.interfaces.iter().filter(|(name, ip)| fits(name, *ip)).map(|(_, ip)| SocketAddr::new(*ip, 0));
@@ -119,7 +123,8 @@ impl Host<'_> {
         self.one_of(if others.is_empty() { link_local } else { others }, several)
     }
 
-    /// The one of `fitting` at which the node listens. Those of the listening address's IP version come first.
+    /// Returns the only address in `fitting` on which the node listens, preferring the listening address's IP version.
+    /// `several` explains the error if more than one remains.
     fn one_of(&self, mut fitting: Vec<SocketAddr>, several: &str) -> Result<SocketAddr, AdvertiseError> {
         fitting.sort_unstable();
         fitting.dedup();
@@ -160,7 +165,7 @@ impl Host<'_> {
 
 const WAY_OUT: &str = "choose one with interface:NAME, network:NETWORK or host:port";
 
-/// The addresses of those seeds that are resolved in time.
+/// Resolves the seeds, leaving out those that fail or exceed [`LOOKUP_TIMEOUT`].
 async fn resolve<R: Runtime>(seeds: &[Address]) -> Vec<SocketAddr> {
     let (lookups, deadline) = (&Arc::new(Lookups::default()), after::<R>(LOOKUP_TIMEOUT));
     let resolve = |seed| async move {

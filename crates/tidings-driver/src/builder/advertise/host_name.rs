@@ -1,11 +1,12 @@
-//! Warns of an advertised host name that peers may be unable to resolve. It is no error: they may have other name servers.
+//! Warns about an advertised host name that peers may be unable to resolve. This is not an error, because peers may use
+//! other name servers.
 
 use tidings_core::Address;
 use tracing::warn;
 
 use crate::runtime::Runtime;
 
-/// Warns if the host is `auto` or the name of an interface, and returns whether it did.
+/// Warns if the host name is `auto` or the name of an interface. Returns whether a warning was logged.
 pub(crate) fn warn_of_keyword<R: Runtime>(address: &Address) -> bool {
     let host = address.host();
     let is_interface = || R::interfaces().is_ok_and(|all| all.iter().any(|(name, _)| name == host));
@@ -19,16 +20,16 @@ pub(crate) fn warn_of_keyword<R: Runtime>(address: &Address) -> bool {
     true
 }
 
-/// Warns if this host cannot resolve the name.
+/// Warns if this host cannot resolve the host name in `address`.
 pub(crate) async fn look_up<R: Runtime>(address: Address) {
     let reason = match R::resolve(address.host(), address.port()).await {
         Ok(addresses) if !addresses.is_empty() => return,
-        Ok(_) => "it has no address".to_owned(),
+        Ok(_) => "the name has no address".to_owned(),
         Err(error) => error.to_string(),
     };
     warn!(
-        "advertise: this host cannot resolve {:?} ({reason}); nodes that cannot either do not reach this one. Correct the \
-         name, or write auto, interface:NAME or an IP address",
+        "advertise: this host cannot resolve {:?} ({reason}); peers with the same problem cannot reach this node. \
+         Correct the name, or write auto, interface:NAME or an IP address",
         address.host()
     );
 }

@@ -1,11 +1,11 @@
-//! Warns of an advertised address that leads every other host to itself.
+//! Warns about an advertised loopback address, which other hosts cannot reach.
 
 use std::net::IpAddr;
 
 use tidings_core::Address;
 use tracing::warn;
 
-/// Logs that other hosts cannot dial this node, if it has a seed on another host.
+/// Logs a warning if the node advertises a loopback address but has a seed on another host.
 pub(crate) fn warn(advertised: &Address, seeds: &[Address]) {
     if let Some(seed) = elsewhere(advertised, seeds) {
         warn!(
@@ -15,7 +15,7 @@ pub(crate) fn warn(advertised: &Address, seeds: &[Address]) {
     }
 }
 
-/// A seed on another host, if `advertised` is a loopback address.
+/// Returns a non-loopback seed, if `advertised` is a loopback address.
 fn elsewhere<'a>(advertised: &Address, seeds: &'a [Address]) -> Option<&'a Address> {
     seeds.iter().find(|seed| is_loopback(advertised) && !is_loopback(seed))
 }

@@ -1,7 +1,8 @@
 //! Encrypted datagrams: a random nonce, the payload under XChaCha20-Poly1305, and its tag.
 //!
-//! There is no handshake, so all datagrams are under one key, and whoever gets hold of it can read recorded ones. Each nonce is
-//! drawn when its datagram is sent: a machine that goes back to a snapshot must not use one again. 24 random bytes never repeat.
+//! Datagrams have no handshake, so all use the same key and lack forward secrecy. Each nonce is drawn at random when
+//! its datagram is sent, so that a machine restored from a snapshot does not reuse one. At 24 bytes, random nonces do
+//! not collide.
 
 use std::io;
 
@@ -12,11 +13,11 @@ use super::Keyring;
 
 const NONCE: usize = 24;
 const TAG: usize = 16;
-/// What encryption adds to a datagram.
+/// The number of bytes that encryption adds to a datagram.
 pub(crate) const OVERHEAD: usize = NONCE + TAG;
 
 impl Keyring {
-    /// Appends the datagram for a payload to `datagram`, which is empty.
+    /// Encrypts `payload` into the empty buffer `datagram`. Copies it unchanged if the first key is `plaintext`.
     pub(crate) fn seal(&self, payload: &[u8], datagram: &mut Vec<u8>) -> io::Result<()> {
         let keys = self.current();
         let Some(key) = keys.used() else {
@@ -34,10 +35,11 @@ impl Keyring {
         Ok(())
     }
 
-    /// The payload of a datagram, in place; `None`: it is under none of the accepted keys, or of another cluster.
+    /// Decrypts a datagram in place and returns its payload. Returns `None` if no accepted key and cluster id match,
+    /// and plaintext is not accepted.
     pub(crate) fn open<'a>(&self, datagram: &'a mut [u8]) -> Option<&'a [u8]> {
         let keys = self.current();
-        // What a key does not open stays as it was.
+        // A failed decryption leaves the buffer unchanged, so the next key can be tried.
         let opened = keys.accepted().any(|key| {
             let Some((nonce, rest)) = datagram.split_first_chunk_mut::<NONCE>() else { return false };
             let Some((payload, tag)) = rest.split_last_chunk_mut::<TAG>() else { return false };
@@ -66,7 +68,7 @@ mod tests {
 
     const PAYLOAD: &[u8] = b"\x07news of n1";
 
-    /// `keys`: numbers, and `-` for datagrams without encryption.
+    /// Builds a keyring from `keys`, a list of numbers in which `-` stands for plaintext.
     fn ring(cluster_id: &str, keys: &str) -> Keyring {
         let entry = |key: &str| key.parse().map_or(Entry::Plaintext, |number| Entry::Key(Key::new(&[number; 32])));
         Keyring {
@@ -101,10 +103,10 @@ mod tests {
         let datagram = sealed(&ours);
         assert_eq!(datagram.len(), PAYLOAD.len() + OVERHEAD);
         assert!(!datagram.windows(4).any(|part| part == b"news"));
-        assert_ne!(datagram, sealed(&ours), "each has a nonce of its own");
+        assert_ne!(datagram, sealed(&ours), "each datagram has its own nonce");
         assert!(opens(&ours, datagram.clone()));
         assert!(!opens(&ring("c", "2"), datagram.clone()) && !opens(&ring("d", "1"), datagram.clone()));
-        assert!(!opens(&ours, PAYLOAD.to_vec()), "no encryption");
+        assert!(!opens(&ours, PAYLOAD.to_vec()), "plaintext is rejected");
         for length in 0..datagram.len() {
             assert_eq!(ours.open(&mut datagram[..length].to_vec()), None);
         }
@@ -116,7 +118,7 @@ mod tests {
         assert_eq!(ours.open(&mut [datagram, vec![0]].concat()), None);
     }
 
-    /// As for connections, no step of a change cuts a node off that has made the one before.
+    /// Nodes that are one step apart in a key rotation can decrypt each other's datagrams.
     #[test]
     fn neighbouring_steps_of_a_change_read_each_other() {
         for steps in [["- 1", "1 -", "1"], ["1 2", "2 1", "2"]] {

@@ -9,8 +9,8 @@ use tidings_core::SetError;
 
 use crate::text::shown_path;
 
-/// Why [`Builder::start`](crate::Builder::start) or [`Cluster::reload_key`](crate::Cluster::reload_key) rejected the key
-/// file, or why keys in memory were rejected. No text contains a key.
+/// Why [`Builder::start`](crate::Builder::start) or [`Cluster::reload_key`](crate::Cluster::reload_key) rejected the
+/// key file, or why keys in memory were rejected. Error texts never contain a key.
 ///
 /// If `start` returns this error, no node is running. If `reload_key` does, the node keeps its current keys.
 #[derive(Debug)]
@@ -25,12 +25,12 @@ pub enum KeyError {
     },
     /// There is no such file, and the path looks like a key.
     KeyAsPath,
-    /// The path is that of a directory.
+    /// The path names a directory.
     Directory {
         /// The directory.
         path: PathBuf,
     },
-    /// Everybody on this machine can read or change the file.
+    /// The file is world-readable or world-writable.
     Public {
         /// The file.
         path: PathBuf,
@@ -46,7 +46,7 @@ pub enum KeyError {
         path: PathBuf,
         /// The line's number, from 1.
         line: usize,
-        /// What is wrong with it.
+        /// A description of the fault.
         fault: &'static str,
     },
     /// The file contains no key.
@@ -56,15 +56,15 @@ pub enum KeyError {
     },
     /// One of the keys in memory is invalid.
     Invalid {
-        /// The number of its line, or its position among keys that are given as bytes, from 1.
+        /// The key's line number, or its position among keys given as bytes, starting at 1.
         line: usize,
-        /// What is wrong with it.
+        /// A description of the fault.
         fault: &'static str,
     },
-    /// The keys in memory are none.
+    /// The list of keys in memory contains no key.
     Empty,
-    /// With the new keys, this node and these live members could not open connections to each other. They have to read
-    /// their own files first.
+    /// With the new keys, this node and these live members could not connect to each other. The members have to load
+    /// the previous step of the rotation first.
     CutsOff {
         /// The names of the members.
         members: Vec<String>,

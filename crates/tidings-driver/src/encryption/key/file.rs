@@ -1,4 +1,4 @@
-//! The key file, and who may read it.
+//! Reads the key file and checks its permissions.
 
 use std::borrow::Cow;
 use std::fs::{self, File, Metadata};
@@ -12,7 +12,7 @@ use super::ring::{ClusterKeys, Fault};
 use super::text;
 use crate::text::{decode, is_secret_path};
 
-/// Far more than all keys with comments need.
+/// The maximum size of a key file, far more than eight keys with comments need.
 const MOST_BYTES: usize = 64 * 1024;
 
 pub(super) struct KeyFile {
@@ -35,7 +35,7 @@ impl KeyFile {
         if self.is_public(&metadata) {
             return Err(KeyError::Public { path: path() });
         }
-        // A buffer that grows leaves copies behind.
+        // Allocate once, because a growing buffer would leave copies of the keys in freed memory.
         let mut bytes = Zeroizing::new(Vec::with_capacity(MOST_BYTES + 2));
         let read = File::open(&self.path).and_then(|file| file.take(MOST_BYTES as u64 + 1).read_to_end(&mut bytes));
         if read.map_err(unreadable)? > MOST_BYTES {
@@ -50,7 +50,7 @@ impl KeyFile {
         })
     }
 
-    /// Whether users outside the file's group may do more than is allowed.
+    /// Returns whether the file is world-writable, or world-readable without permission.
     #[cfg(unix)]
     fn is_public(&self, metadata: &Metadata) -> bool {
         use std::os::unix::fs::PermissionsExt;

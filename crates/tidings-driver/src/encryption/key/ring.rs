@@ -10,14 +10,14 @@ use zeroize::Zeroizing;
 use super::error::KeyError;
 use super::text;
 
-/// Each key is tried on each connection that a stranger opens.
+/// The maximum number of keys. It bounds the work for an incoming connection, on which every key may be tried.
 const MOST_KEYS: usize = 8;
 
-/// The keys that a node accepts, up to 8. It uses the first one on the connections that it opens.
+/// The keys that a node accepts, up to 8. The node uses the first one on the connections that it opens.
 ///
-/// As text, they are what a key file holds: one key to a line, or several with commas between them. A key is 32 random
-/// bytes, as 64 hexadecimal digits or in base64, with or without quotes. `#` begins a comment. The word `plaintext` stands
-/// for connections without encryption, while a cluster gets its first key.
+/// The text format is that of a key file: one key per line, or several separated by commas. A key is 32 random bytes,
+/// as 64 hexadecimal digits or in base64, with or without quotes. `#` begins a comment. The word `plaintext` stands for
+/// connections without encryption, while a cluster gets its first key.
 ///
 /// ```
 /// use tidings_driver::ClusterKeys;
@@ -40,14 +40,14 @@ pub(super) enum Entry {
     Key(Box<Key>),
 }
 
-/// What is derived from a cluster's key. The key itself is not kept.
+/// The subkeys and the id derived from a cluster key. The key itself is not kept.
 #[derive(Clone)]
 pub(super) struct Key {
     /// The pre-shared key of connections.
     pub(super) connections: Zeroizing<[u8; 32]>,
     /// Encrypts datagrams.
     pub(super) datagrams: Zeroizing<[u8; 32]>,
-    /// Names the key to others, who learn nothing of it.
+    /// A public identifier that reveals nothing about the key.
     id: String,
 }
 
@@ -69,10 +69,10 @@ fn derive(secret: &[u8; 32], purpose: &str, derived: &mut [u8; 32]) {
 }
 
 impl Entry {
-    /// The entry for a key, unless the key is plainly not random.
+    /// Creates the entry for a key. Rejects a key whose bytes are all equal, because it cannot be random.
     pub(super) fn of(secret: &[u8; 32]) -> Result<Entry, &'static str> {
         if secret.iter().all(|byte| *byte == secret[0]) {
-            return Err("is no random key; 'openssl rand -hex 32' makes one");
+            return Err("is not a random key; 'openssl rand -hex 32' makes one");
         }
         Ok(Entry::Key(Key::new(secret)))
     }
@@ -87,10 +87,10 @@ impl Entry {
 
 pub(super) const PLAINTEXT_ID: &str = "plaintext";
 
-/// What is wrong with a list of keys. No text repeats a key.
+/// A fault in a list of keys. Its text never contains a key.
 #[derive(Debug)]
 pub(super) enum Fault {
-    /// The number of a line or of a key, from 1, and what is wrong with it.
+    /// The number of a line or of a key, starting at 1, and a description of the fault.
     At(usize, &'static str),
     NoKey,
 }
@@ -113,7 +113,7 @@ impl FromStr for ClusterKeys {
 }
 
 impl ClusterKeys {
-    /// Takes keys as their 32 random bytes.
+    /// Creates the list from keys of 32 random bytes each.
     ///
     /// # Errors
     ///
@@ -122,7 +122,7 @@ impl ClusterKeys {
         Ok(ClusterKeys::collect((1..).zip(keys.into_iter().map(Entry::of)))?)
     }
 
-    /// Checks entries, each with the number by which an error names it.
+    /// Validates and collects entries. Each comes with the line number or position to report in an error.
     pub(super) fn collect(
         numbered: impl Iterator<Item = (usize, Result<Entry, &'static str>)>,
     ) -> Result<ClusterKeys, Fault> {
@@ -141,14 +141,14 @@ impl ClusterKeys {
         if keys.accepted().next().is_some() { Ok(keys) } else { Err(Fault::NoKey) }
     }
 
-    /// The ids of the keys with blanks between them, as a node publishes them under `cluster.key`. An id reveals nothing of
-    /// its key.
+    /// Returns the ids of the keys, separated by spaces, as a node publishes them under `cluster.key`. An id reveals
+    /// nothing about its key.
     #[must_use]
     pub fn ids(&self) -> String {
         self.0.iter().map(Entry::id).collect::<Vec<_>>().join(" ")
     }
 
-    /// What this node uses on connections that it opens, and for datagrams; `None`: no encryption.
+    /// Returns the key for outgoing connections and datagrams, or `None` if those are sent in plaintext.
     pub(super) fn used(&self) -> Option<&Key> {
         match self.0.first()? {
             Entry::Plaintext => None,
@@ -168,8 +168,8 @@ impl ClusterKeys {
         self.0.iter().any(|entry| matches!(entry, Entry::Plaintext))
     }
 
-    /// Whether a node with these keys and one that publishes `theirs` can open connections to each other. One that
-    /// publishes nothing has no keys.
+    /// Returns whether a node with these keys and a peer that publishes the ids `theirs` can connect in both
+    /// directions. A peer that publishes no ids uses plaintext.
     pub(super) fn reaches(&self, theirs: Option<&str>) -> bool {
         let mut theirs = theirs.unwrap_or(PLAINTEXT_ID).split(' ').peekable();
         let Some(used_by_them) = theirs.peek().copied() else { return false };
@@ -197,7 +197,8 @@ mod tests {
         ClusterKeys(entries.split(' ').map(entry).collect())
     }
 
-    /// The three steps from no key to one, and from one key to the next. No step cuts a node off that has made the one before.
+    /// Covers the three steps from no key to a key, and from one key to the next. Nodes that are one step apart stay
+    /// connected.
     #[test]
     fn neighbouring_steps_of_a_change_reach_each_other() {
         let reach = |ours: &str, theirs: Option<&str>| {

@@ -7,23 +7,23 @@ use std::task::{Context, Poll, ready};
 use futures_io::{AsyncRead, AsyncWrite};
 use snow::TransportState;
 
-/// The bytes before each message, which hold its length.
+/// The size of the length prefix of each message.
 const HEADER: usize = 2;
-/// What encryption adds to a message.
+/// The size of the authentication tag that encryption adds to a message.
 const TAG: usize = 16;
 const LONGEST_MESSAGE: usize = 65_535;
 
-/// Encrypts what is written, in messages that follow their length, and decrypts what is read.
+/// A stream that encrypts writes and decrypts reads, as length-prefixed Noise messages.
 pub(super) struct Sealed<S> {
     stream: S,
     noise: TransportState,
-    /// The message that is being read, with its header, and how much of it has come.
+    /// The encrypted message being read, with its header. The first `arrived` bytes are filled.
     incoming: Vec<u8>,
     arrived: usize,
-    /// The last message that was read, and how much of it the reader has taken.
+    /// The last decrypted message. The reader has consumed the first `taken` bytes.
     plain: Vec<u8>,
     taken: usize,
-    /// What is still to be written, and how much of it has been.
+    /// The encrypted message being sent. The first `written` bytes have been sent.
     outgoing: Vec<u8>,
     written: usize,
 }
@@ -42,7 +42,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Sealed<S> {
         }
     }
 
-    /// Reads the next message into `plain`. `false`: the stream has ended before it.
+    /// Reads and decrypts the next message into `plain`. Returns `false` if the stream ended between two messages.
     fn poll_message(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<bool>> {
         loop {
             let len = match self.incoming[..self.arrived] {
@@ -66,7 +66,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Sealed<S> {
         Poll::Ready(Ok(true))
     }
 
-    /// Writes all that is outgoing.
+    /// Writes the rest of `outgoing` to the stream.
     fn poll_drain(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         while self.written < self.outgoing.len() {
             match ready!(Pin::new(&mut self.stream).poll_write(cx, &self.outgoing[self.written..]))? {
@@ -104,7 +104,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Sealed<S> {
         let len = this.noise.write_message(part, &mut this.outgoing[HEADER..]).map_err(io::Error::other)?;
         let len = u16::try_from(len).map_err(io::Error::other)?;
         this.outgoing[..HEADER].copy_from_slice(&len.to_be_bytes());
-        // What cannot be written now is with the next call, or when the stream is flushed or closed.
+        // Bytes that cannot be written now are sent by the next write, flush or close.
         if let Poll::Ready(Err(error)) = this.poll_drain(cx) {
             return Poll::Ready(Err(error));
         }

@@ -1,4 +1,4 @@
-//! Keys as people and their tools write them.
+//! Parses keys in hexadecimal or base64.
 
 use base64ct::{Base64Unpadded, Base64UrlUnpadded, Encoding};
 use zeroize::Zeroizing;
@@ -6,7 +6,7 @@ use zeroize::Zeroizing;
 use super::ring::{ClusterKeys, Entry, Fault, PLAINTEXT_ID};
 use crate::text::{is_blank, plain};
 
-/// Parses keys, one to a line or with commas between them. Brackets are skipped, so that a list in JSON is read too.
+/// Parses keys that are separated by line breaks or commas. Brackets are skipped, so that a JSON list is accepted too.
 pub(super) fn parse(text: &str) -> Result<ClusterKeys, Fault> {
     let words = (1..).zip(text.lines()).flat_map(|(number, line)| {
         let line = line.split_once('#').map_or(line, |(before, _)| before);
@@ -20,11 +20,12 @@ fn entry(word: &str) -> Result<Entry, &'static str> {
     if word == PLAINTEXT_ID {
         return Ok(Entry::Plaintext);
     }
-    // Long enough for a key's hexadecimal digits and a line end, in case those were encoded once more.
+    // The buffer fits 64 hexadecimal digits and a line end, to detect a hexadecimal key that was also encoded in
+    // base64.
     let mut buffer = Zeroizing::new([0; 66]);
     let digits = word.strip_prefix("0x").unwrap_or(word);
     let bytes = match is_hexadecimal(digits.as_bytes()) {
-        true => hexadecimal(digits, &mut *buffer).ok_or("has not the 64 hexadecimal digits of a key")?,
+        true => hexadecimal(digits, &mut *buffer).ok_or("does not have the 64 hexadecimal digits of a key")?,
         false => base64(word, &mut *buffer).ok_or(NO_KEY)?,
     };
     match (bytes.try_into(), bytes.len()) {
@@ -44,7 +45,7 @@ fn is_hexadecimal(digits: &[u8]) -> bool {
     digits.iter().all(u8::is_ascii_hexdigit)
 }
 
-/// The 32 bytes that 64 hexadecimal digits stand for.
+/// Decodes exactly 64 hexadecimal digits into `buffer`.
 fn hexadecimal<'a>(digits: &str, buffer: &'a mut [u8]) -> Option<&'a [u8]> {
     let bytes = buffer.get_mut(..32).filter(|_| digits.len() == 64)?;
     for (index, byte) in bytes.iter_mut().enumerate() {
@@ -53,7 +54,7 @@ fn hexadecimal<'a>(digits: &str, buffer: &'a mut [u8]) -> Option<&'a [u8]> {
     Some(bytes)
 }
 
-/// Decodes either alphabet, with or without padding.
+/// Decodes standard or URL-safe base64, with or without padding.
 fn base64<'a>(word: &str, buffer: &'a mut [u8]) -> Option<&'a [u8]> {
     let word = word.trim_end_matches('=');
     match word.contains(['-', '_']) {
@@ -112,13 +113,13 @@ mod tests {
             (format!("{ONE}\nsecret"), 2, "neither a key"),
             (format!("{ONE} {TWO}"), 1, "neither a key"),
             (ONE_BASE64[4..].to_string(), 1, "neither a key"),
-            (ONE[1..].to_string(), 1, "has not the 64"),
-            // These would be 32 bytes in base64.
-            (ONE[..43].to_string(), 1, "has not the 64"),
+            (ONE[1..].to_string(), 1, "does not have the 64"),
+            // 43 hexadecimal digits are also valid base64 for 32 bytes.
+            (ONE[..43].to_string(), 1, "does not have the 64"),
             ("AAECAwQFBgcICQoLDA0ODw==".to_string(), 1, "16 or 24 bytes"),
             (twice_encoded, 1, "base64 -d"),
             (format!("{ONE}\n\n{ONE_BASE64}"), 3, "repeats"),
-            ("7".repeat(64), 1, "no random key"),
+            ("7".repeat(64), 1, "not a random key"),
             (nine, 9, "too many"),
         ] {
             let found = parse(&text).unwrap_err();

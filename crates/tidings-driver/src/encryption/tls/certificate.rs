@@ -11,7 +11,7 @@ use x509_cert::der::{Decode, Encode, Error};
 use x509_cert::ext::pkix::SubjectAltName;
 use x509_cert::ext::pkix::name::GeneralName;
 
-/// Returns why a certificate names no node, or `None` if it names one.
+/// Returns why a certificate cannot identify a node, or `None` if it has subject alternative names.
 pub(super) fn unfit(certificate: &CertificateDer<'_>) -> Result<Option<&'static str>, Error> {
     let certificate = Certificate::from_der(certificate)?;
     let certificate = certificate.tbs_certificate();
@@ -24,7 +24,7 @@ pub(super) fn unfit(certificate: &CertificateDer<'_>) -> Result<Option<&'static 
     Ok(None)
 }
 
-/// The encoded name of whoever has issued it.
+/// Returns the DER-encoded name of the certificate's issuer.
 pub(super) fn issuer_of(certificate: &CertificateDer<'_>) -> Result<Vec<u8>, Error> {
     Certificate::from_der(certificate)?.tbs_certificate().issuer().to_der()
 }
@@ -55,7 +55,7 @@ pub(super) fn names_of(certificate: &CertificateDer<'_>) -> Result<CertificateNa
     Ok(CertificateNames::new(dns_names, ip_addresses))
 }
 
-/// Octets of any other length are not an IP address and are ignored.
+/// Parses 4 or 16 octets as an IP address. Returns `None` for any other length.
 fn ip_address(octets: &[u8]) -> Option<IpAddr> {
     let v4 = <[u8; 4]>::try_from(octets).ok().map(IpAddr::from);
     v4.or_else(|| <[u8; 16]>::try_from(octets).ok().map(IpAddr::from))
@@ -88,7 +88,7 @@ mod tests {
         assert_eq!(names_of(&certificate(&[])).unwrap(), CertificateNames::default());
     }
 
-    /// As `openssl x509 -req` makes it where it is told of no extensions.
+    /// A certificate as `openssl x509 -req` issues it without extensions.
     const VERSION_1: &str = "-----BEGIN CERTIFICATE-----
 MIIBMTCB1wIUav9ckMLauB7fcB6mF44RYdWKZq0wCgYIKoZIzj0EAwIwHDEaMBgG
 A1UEAwwRdGlkaW5ncyBhdXRob3JpdHkwIBcNMjYxMjE3MTYxMzE0WhgPMjEyNjEx
@@ -117,8 +117,8 @@ O0rQS7eaZpJnlW2wv6/HQFdGO/uR
         }
     }
 
-    /// What rustls accepts as the name of a node that is dialled, and what the core accepts as the name of a node that
-    /// speaks, must be the same.
+    /// rustls checks the name of a dialled node, and the core checks the name of a packet's sender. Both must accept
+    /// the same names.
     #[test]
     fn the_core_and_webpki_agree_on_who_holds_a_name() {
         let label_of_64 = format!("{}.example.org", "a".repeat(64));

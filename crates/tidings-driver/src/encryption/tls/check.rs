@@ -7,20 +7,20 @@ use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use webpki::{EndEntityCert, Error, KeyUsage};
 
-/// What peers have against a certificate.
+/// A reason for peers to reject a certificate.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Fault {
-    /// It is not one for a node.
+    /// The certificate is unsuitable for a node, for the given reason.
     Unfit(&'static str),
-    /// It, or one that it depends on, has ended.
+    /// The certificate, or one in its chain, expired at this time.
     Expired(SystemTime),
-    /// None of the authorities has issued it. Peers may have others.
+    /// None of this node's trusted authorities issued the certificate. Peers may trust other authorities.
     UnknownIssuer,
     Other(Error),
 }
 
-/// Why a peer refuses the first of these certificates, of which the others are intermediate ones, if that peer trusts
-/// `roots`, and its clock shows `at`. `as_client`: this node shows it also to those whom it dials.
+/// Returns why a peer that trusts `roots` would reject the chain `certificates` at time `at`. The node's own
+/// certificate comes first. With `as_client`, the chain must also be valid for client authentication.
 pub(super) fn fault_of(
     certificates: &[CertificateDer<'_>],
     roots: &RootCertStore,
@@ -29,8 +29,8 @@ pub(super) fn fault_of(
     at: SystemTime,
 ) -> Option<Fault> {
     let ways = [
-        (KeyUsage::server_auth(), "is not good for a server according to its extended key usage"),
-        (KeyUsage::client_auth(), "is not good for a client according to its extended key usage, and nodes also dial"),
+        (KeyUsage::server_auth(), "is not valid for a server according to its extended key usage"),
+        (KeyUsage::client_auth(), "is not valid for a client according to its extended key usage, but nodes also dial"),
     ];
     let at = UnixTime::since_unix_epoch(at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default());
     let algorithms = provider.signature_verification_algorithms.all;
@@ -49,11 +49,11 @@ pub(super) fn fault_of(
             Error::CertExpired { not_after, .. } => {
                 Fault::Expired(SystemTime::UNIX_EPOCH + Duration::from_secs(not_after.as_secs()))
             }
-            // An authority that was made anew often has its old name.
+            // A recreated authority often keeps its name, so the mismatch shows up as a bad signature.
             Error::UnknownIssuer | Error::InvalidSignatureForPublicKey => Fault::UnknownIssuer,
             error => Fault::Other(error),
         })
     });
-    // What is wrong with the certificate itself comes before whom it is from.
+    // Prefer a fault of the certificate itself to an unknown issuer.
     faults.reduce(|first, second| if first == Fault::UnknownIssuer { second } else { first })
 }

@@ -1,4 +1,4 @@
-//! Sends what TLS writes in few packets.
+//! Coalesces TLS writes into few TCP segments.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -6,15 +6,15 @@ use std::task::{Context, Poll, ready};
 
 use futures_io::{AsyncRead, AsyncWrite};
 
-/// More than this is sent at once.
+/// The number of buffered bytes from which a write first flushes the buffer.
 const MOST: usize = 16_384;
 
-/// A connection whose sides take turns. What is written waits until this side listens for the peer, or closes: the last
-/// message of a handshake then goes out with the first packet, and the last packet with the goodbye.
+/// A stream that buffers writes until the next read or close. The last handshake message then goes out with the first
+/// packet, and the last packet with the close notification. This relies on the two sides alternating.
 pub(super) struct Coalescing<S> {
     stream: S,
     waiting: Vec<u8>,
-    /// The peer does not need what waits until there is more.
+    /// Reads do not flush the buffer, because the peer does not need its contents before the next write.
     has_time: bool,
 }
 
@@ -23,7 +23,7 @@ impl<S> Coalescing<S> {
         Coalescing { stream, waiting: Vec::new(), has_time: false }
     }
 
-    /// Keeps what waits until more is written.
+    /// Holds back the buffered bytes until more is written.
     pub(super) fn wait_for_more(&mut self) {
         self.has_time = true;
     }
@@ -46,7 +46,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Coalescing<S> {
         let sent = if self.has_time { Poll::Pending } else { self.poll_send(cx) };
         let read = Pin::new(&mut self.stream).poll_read(cx, buffer);
         match (sent, read) {
-            // A peer that takes nothing more may have said why.
+            // Report a write error only if there is nothing to read, because the peer may have sent an alert with the
+            // cause.
             (Poll::Ready(Err(error)), Poll::Pending | Poll::Ready(Ok(0) | Err(_))) => {
                 self.waiting.clear();
                 Poll::Ready(Err(error))
@@ -61,7 +62,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Coalescing<S> {
         self.poll_write_vectored(cx, &[IoSlice::new(buffer)])
     }
 
-    /// All of it: rustls writes an alert once, in several slices.
+    /// Buffers all slices, because rustls writes an alert with a single call that may have several.
     fn poll_write_vectored(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -75,7 +76,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Coalescing<S> {
         Poll::Ready(Ok(slices.iter().map(|slice| slice.len()).sum()))
     }
 
-    /// Leaves it to the next turn.
+    /// Does nothing: the next read or close sends the buffer.
     fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
         Poll::Ready(Ok(()))
     }

@@ -28,7 +28,7 @@ pub(super) struct PemFiles {
     pub(super) authorities: PathBuf,
 }
 
-/// The loaded contents.
+/// The rustls configurations and certificate details loaded from [`PemFiles`].
 pub(super) struct Loaded {
     pub(super) configs: Configs,
     /// The names in the node's own certificate.
@@ -38,19 +38,19 @@ pub(super) struct Loaded {
     pub(super) own: Own,
 }
 
-/// What decides whether peers take the node's certificate.
+/// The properties of the node's own certificate that decide whether peers accept it.
 #[derive(Clone)]
 pub(super) struct Own {
     pub(super) certificate: CertificateDer<'static>,
     pub(super) begin: SystemTime,
-    /// The encoded names of those that have issued it and the intermediate certificates.
+    /// The encoded issuer name of each certificate in the chain.
     pub(super) issuers: Vec<Vec<u8>>,
-    /// Why a peer refuses it that trusts the same authorities as this node.
+    /// Why a peer that trusts the same authorities as this node would reject the certificate, if it would.
     pub(super) doubt: Option<String>,
 }
 
 impl PemFiles {
-    /// Reads all files. Refuses a certificate that no peer would take at this time.
+    /// Reads all files. Rejects a certificate that no peer would accept at time `now`.
     pub(super) fn load(
         &self,
         server_auth_only: bool,
@@ -74,7 +74,7 @@ impl PemFiles {
             certificate: own.clone(),
             begin,
             issuers: chain.iter().map(issuer_of).collect::<Result<_, _>>().map_err(unreadable)?,
-            // One that is not valid yet will be, or is where the clocks are right.
+            // Check a certificate that is not valid yet as of its start: it will become valid, or this clock is wrong.
             doubt: self.doubt(fault_of(&chain, &roots, !server_auth_only, &provider, now.max(begin)))?,
         };
         let configs = configs(chain, key, roots, server_auth_only, provider, peer_authorities);
@@ -86,7 +86,7 @@ impl PemFiles {
         })
     }
 
-    /// An error if the certificate that belongs to the key is there, but not the first.
+    /// Returns an error if the certificate that matches the key is in the chain, but not first.
     fn check_order(
         &self,
         chain: &[CertificateDer<'static>],
@@ -104,7 +104,8 @@ impl PemFiles {
         }
     }
 
-    /// Sorts what is wrong into what any peer refuses, and what depends on the authorities that it trusts.
+    /// Returns an error for a fault that every peer rejects, and a description for one that depends on the peer's
+    /// trusted authorities.
     fn doubt(&self, fault: Option<Fault>) -> Result<Option<String>, TlsError> {
         let path = self.certificates.clone();
         match fault {
@@ -159,7 +160,7 @@ fn configs(
     Ok(Configs::with_sessions(server, client))
 }
 
-/// The cryptography that this process has chosen, or else ring.
+/// Returns the cryptography provider that the process has installed, or else ring.
 fn provider() -> Result<Arc<CryptoProvider>, TlsError> {
     let installed = CryptoProvider::get_default().cloned();
     #[cfg(feature = "tls")]
@@ -167,7 +168,8 @@ fn provider() -> Result<Arc<CryptoProvider>, TlsError> {
     installed.ok_or(TlsError::NoProvider)
 }
 
-/// ring, with X25519 first. rustls 0.23.49 prefers P-384, which triples the processor time of a handshake.
+/// Returns the ring provider with X25519 first. rustls 0.23.49 prefers P-384, which triples the processor time of a
+/// handshake.
 #[cfg(feature = "tls")]
 #[allow(deprecated, reason = "rustls 0.23.48 prefers a provider that needs a C compiler")]
 fn ring() -> CryptoProvider {

@@ -21,7 +21,7 @@ use crate::encryption::Greeted;
 use crate::stats::Counter;
 use crate::transport::connection::{Failure, Stream};
 
-/// A certificate that was issued just now may begin a moment ahead of this machine's clock.
+/// The tolerance for a newly issued certificate whose validity starts slightly ahead of this machine's clock.
 const CLOCK_SKEW: Duration = Duration::from_secs(5);
 
 /// The TLS state of a running node, created from its [`Tls`].
@@ -43,12 +43,12 @@ struct Current {
     end: Option<SystemTime>,
     /// The node's own certificate, if known.
     own: Option<Own>,
-    /// How long the sessions of `configs` may be resumed. `None`: that is up to whoever has made them.
+    /// The period in which the sessions of `configs` may be resumed. `None` if the user supplied the configurations.
     sessions: Option<Span>,
 }
 
-/// The name of SRV records without the labels for service and protocol. A certificate must contain this name, and not
-/// that of a target, which whoever answers the lookup could choose.
+/// Strips the service and protocol labels from an SRV name. The peer's certificate must contain the result, not the
+/// target's name, which a forged DNS answer could choose.
 fn domain_of(mut name: &str) -> &str {
     while let Some((_, rest)) = name.split_once('.').filter(|_| name.starts_with('_')) {
         name = rest;
@@ -71,7 +71,7 @@ impl Endpoint {
             Source::Files(files) => {
                 let loaded = files.load(tls.server_auth_only, now(), &peer_authorities)?;
                 let current = checked(loaded, tls_name.as_deref())?;
-                // Peers may trust others than this node does.
+                // Only warn, because peers may trust other authorities than this node does.
                 if let Some(error) = current.own.as_ref().and_then(|own| doubtful(own, files)) {
                     warn!("{error}");
                 }
@@ -104,14 +104,14 @@ impl Endpoint {
         Ok(())
     }
 
-    /// Refuses a certificate that is worse than the old one.
+    /// Rejects a new certificate that peers would probably refuse although they accept the old one.
     fn compare(&self, old: &Own, new: &Own, files: &PemFiles) -> Result<(), TlsError> {
         let soon = now() + CLOCK_SKEW;
         if new.begin > soon && old.begin <= soon {
             return Err(TlsError::CertificateNotYetValid { path: files.certificates.clone(), begin: new.begin });
         }
         let Some(error) = doubtful(new, files) else { return Ok(()) };
-        // Where peers have not said whose certificates they take, it counts what they took so far.
+        // If no peer has named its authorities, accept the new certificate only if the old one was untrusted here too.
         let is_taken = || self.peer_authorities.accepts(&new.issuers).unwrap_or(old.doubt.is_some());
         if old.certificate == new.certificate || is_taken() {
             warn!("{error}");
@@ -125,18 +125,18 @@ impl Endpoint {
         self.current.read().unwrap_or_else(PoisonError::into_inner).end
     }
 
-    /// Whether peers that dial this node need no certificate.
+    /// Returns whether peers that dial this node need no certificate.
     pub(crate) fn accepts_anybody(&self) -> bool {
         self.tls.server_auth_only
     }
 
-    /// How many handshakes were full, and how many resumed a session.
+    /// Returns the numbers of full and of resumed handshakes.
     pub(crate) fn handshakes(&self) -> [u64; 2] {
         [self.full_handshakes.get(), self.resumed_handshakes.get()]
     }
 
-    /// Performs the TLS handshake with the peer that was dialled at `to`, whose certificate is to contain `tls_name` if that is
-    /// known. If it fails, the connection may be returned.
+    /// Performs the TLS handshake with the peer that was dialled at `to`. The peer's certificate must contain
+    /// `tls_name`, if given. The error may include the stream, which must stay open for the peer to read the alert.
     pub(crate) async fn connect<S>(
         &self,
         stream: S,
@@ -151,14 +151,15 @@ impl Endpoint {
         match connector.connect(name, Coalescing::new(stream)).into_fallible().await {
             Ok(stream) => self.proved(TlsStream::Client(stream)),
             Err((error, stream)) => {
-                // Whoever was dialled should speak TLS, so that even an end without a word is a refusal.
+                // A dialled peer should speak TLS, so even a close without an alert counts as a refusal.
                 let refusal = Refusal::within(&error).unwrap_or(Refusal::Ended(error));
                 Err((Failure::Tls(refusal), Some(Box::new(stream))))
             }
         }
     }
 
-    /// Performs the TLS handshake with the peer that opened this connection. If it fails, the connection may be returned.
+    /// Performs the TLS handshake on an accepted connection. The error includes the stream, which must stay open for
+    /// the peer to read the alert.
     pub(crate) async fn accept<S>(&self, stream: S) -> Result<Greeted, (Failure, Option<Stream>)>
     where
         S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
@@ -167,7 +168,7 @@ impl Endpoint {
         match acceptor.accept(Coalescing::new(stream)).into_fallible().await {
             Ok(mut stream) => {
                 let (connection, session) = stream.get_mut();
-                // In TLS 1.3, only the ticket for the peer's next connection waits.
+                // In TLS 1.3, only the session ticket is still buffered, and it can go out with the first reply.
                 if session.protocol_version() == Some(ProtocolVersion::TLSv1_3) {
                     connection.wait_for_more();
                 }
@@ -177,7 +178,7 @@ impl Endpoint {
         }
     }
 
-    /// The configurations for a connection that begins now.
+    /// Returns the configurations for a new connection. Discards all sessions first if they may no longer be resumed.
     pub(super) fn configs(&self, now: SystemTime) -> Configs {
         let current = self.current.read().unwrap_or_else(PoisonError::into_inner);
         if current.sessions.is_none_or(|span| span.contains(now)) {
@@ -213,7 +214,8 @@ impl Endpoint {
         }
     }
 
-    /// Who the peer is, and for how long its certificates are valid. A resumed session knows the certificates that it began with.
+    /// Returns the peer's identity and the remaining validity of its certificates. A resumed session reports the
+    /// certificates of its original handshake.
     fn identity(&self, session: &CommonState) -> Result<(PeerIdentity, Option<Duration>), Refusal> {
         let certificates = session.peer_certificates().unwrap_or_default();
         let unreadable = |error: Error| Refusal::UnreadableCertificate(error.to_string());
@@ -240,7 +242,7 @@ impl Endpoint {
         Ok((identity, time_left(&validities, now())))
     }
 
-    /// Takes into account that a session depends on certificates with these validities.
+    /// Narrows the period in which sessions may be resumed to fit certificates with these validities.
     fn limit_sessions(&self, validities: &[[SystemTime; 2]]) {
         let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
         let now = now();
@@ -260,7 +262,7 @@ fn checked(loaded: Loaded, tls_name: Option<&str>) -> Result<Current, TlsError> 
     Ok(Current { configs, end: validity.map(|[_, end]| end), own: Some(own), sessions: Some(Span::default()) })
 }
 
-/// What peers have against a certificate if they trust the same authorities as this node.
+/// Returns the error for a certificate that peers would reject if they trust the same authorities as this node.
 fn doubtful(own: &Own, files: &PemFiles) -> Option<TlsError> {
     let (certificates, authorities) = (files.certificates.clone(), files.authorities.clone());
     let reason = own.doubt.clone()?;
@@ -272,14 +274,16 @@ fn now() -> SystemTime {
     SystemTime::now()
 }
 
-/// The time until the first of the certificates with these validities expires. One that expired well before the handshake
-/// was not needed for it. One that has only just expired may have passed, because the check counts whole seconds.
+/// Returns the time until the first of these validity periods ends. Ignores a certificate that expired well before
+/// `now`, because the handshake cannot have needed it. One that has only just expired counts, because verification uses
+/// whole seconds.
 fn time_left(validities: &[[SystemTime; 2]], now: SystemTime) -> Option<Duration> {
     let ends = validities.iter().map(|[_, end]| *end).filter(|end| *end + RECENT > now);
     ends.min().map(|end| end.duration_since(now).unwrap_or_default())
 }
 
-/// The warning for a certificate that is valid from `begin` to `end`.
+/// Returns a warning if a certificate that is valid from `begin` to `end` is not valid yet, has expired, or expires
+/// soon.
 fn warning(begin: SystemTime, end: SystemTime, now: SystemTime) -> Option<String> {
     const MOST: Duration = Duration::from_secs(30 * 86_400);
     if now < begin {
@@ -320,7 +324,7 @@ mod tests {
         assert!(at(90 * DAY, 91 * DAY).contains("has expired"));
         assert!(at(90 * DAY, 82 * DAY).contains("in 8 days and 0 hours"));
         assert_eq!(at(90 * DAY, 80 * DAY), "");
-        // One that lives for a day is renewed every day, and one that lives for long is not to nag for a year.
+        // The warning period scales with the lifetime of a short-lived certificate, and is capped for a long-lived one.
         assert_eq!(at(DAY, DAY / 2), "");
         assert!(at(DAY, DAY - DAY / 24).contains("in 0 days and 1 hours"));
         assert_eq!(at(3_650 * DAY, 3_600 * DAY), "");

@@ -52,33 +52,33 @@ pub enum TlsError {
     UnusableCertificate {
         /// The file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// A description of the fault.
         fault: &'static str,
     },
-    /// The private key needs a password, and there is nobody to ask.
+    /// The private key is protected by a password, which a node cannot prompt for.
     EncryptedKey {
         /// The file.
         path: PathBuf,
     },
-    /// The file begins with another certificate than the node's own.
+    /// The node's own certificate is not the first in the file.
     CertificateNotFirst {
         /// The file.
         path: PathBuf,
-        /// The place of the node's own certificate in it, from 1.
+        /// The position of the node's own certificate in the file, starting at 1.
         number: usize,
     },
     /// The node's certificate, or an intermediate one, has expired.
     CertificateExpired {
         /// The file.
         path: PathBuf,
-        /// When it expired.
+        /// The end of the certificate's validity.
         end: SystemTime,
     },
     /// The new certificate will only be valid later. The current one is valid now.
     CertificateNotYetValid {
         /// The file.
         path: PathBuf,
-        /// When it will be valid.
+        /// The start of the certificate's validity.
         begin: SystemTime,
     },
     /// Peers that trust the same authorities as this node would reject its certificate.
@@ -147,7 +147,7 @@ impl fmt::Display for TlsError {
             TlsError::UnusableCertificate { path, fault } => write!(
                 f,
                 "tls: the certificate in {} {fault}; issue an X.509 version 3 certificate with the node's tls_name as a \
-                 subject alternative name, good for server and client (docs/operations.md has the commands)",
+                 subject alternative name, valid for server and client (docs/operations.md has the commands)",
                 path.display()
             ),
             TlsError::EncryptedKey { path } => write!(
@@ -158,7 +158,7 @@ impl fmt::Display for TlsError {
             ),
             TlsError::CertificateNotFirst { path, number } => write!(
                 f,
-                "tls: {} begins with another certificate than the node's own, which is number {number} in it; put that \
+                "tls: {} does not begin with the node's own certificate, which is number {number} in it; put that one \
                  first, and the intermediate certificates after it",
                 path.display()
             ),
@@ -232,14 +232,14 @@ impl Error for TlsError {
     }
 }
 
-/// A time as certificates have it: 2026-01-31T12:00:00Z.
+/// Displays a time in the form 2026-01-31T12:00:00Z.
 struct Date(SystemTime);
 
 impl fmt::Display for Date {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match DateTime::from_unix_duration(self.0.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()) {
             Ok(date) => date.fmt(f),
-            // Certificates have no such time.
+            // The time is outside the range that certificates can express.
             Err(_) => f.write_str("an unknown time"),
         }
     }

@@ -1,4 +1,4 @@
-//! What peers say whose certificates they take: each asks for one when it is dialled, and names its authorities.
+//! Tracks which authorities peers trust. A dialled peer names them when it requests the client certificate.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -7,15 +7,15 @@ use rustls::SignatureScheme;
 use rustls::client::ResolvesClientCert;
 use rustls::sign::CertifiedKey;
 
-/// Of so many dials it is kept: other peers may trust others, and authorities change.
+/// The number of recent handshakes to remember. Peers may differ in their authorities, and authorities change.
 const DIALS: usize = 16;
 
-/// The authorities that peers named lately, by their encoded names.
+/// The encoded names of the authorities that peers named in recent handshakes.
 #[derive(Debug, Default)]
 pub(super) struct PeerAuthorities(Mutex<VecDeque<Vec<Vec<u8>>>>);
 
 impl PeerAuthorities {
-    /// Whether a peer takes certificates of one of these issuers. `None`: no peer has said whose it takes.
+    /// Returns whether a recently dialled peer trusts one of `issuers`, or `None` if no peer has named any authority.
     pub(super) fn accepts(&self, issuers: &[Vec<u8>]) -> Option<bool> {
         let dials = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let mut authorities = dials.iter().flatten().peekable();
@@ -30,7 +30,7 @@ impl PeerAuthorities {
     }
 }
 
-/// Shows the node's certificate to whom it dials, and takes note of what that peer says.
+/// Presents the node's client certificate to a dialled peer, and records the authorities that the peer names.
 #[derive(Debug)]
 pub(super) struct Shown {
     pub(super) certificate: Arc<CertifiedKey>,
@@ -58,7 +58,7 @@ mod tests {
         let accepts = |issuer: &[u8]| peer_authorities.accepts(&[b"other".to_vec(), issuer.to_vec()]);
         assert_eq!(accepts(b"old"), None);
         peer_authorities.note(&[]);
-        assert_eq!(accepts(b"old"), None, "a peer that names none may take any");
+        assert_eq!(accepts(b"old"), None, "a peer that names no authority reveals nothing");
         peer_authorities.note(&[b"old"]);
         peer_authorities.note(&[b"new", b"newer"]);
         assert_eq!([b"old", b"new", b"odd"].map(|name| accepts(name)), [Some(true), Some(true), Some(false)]);

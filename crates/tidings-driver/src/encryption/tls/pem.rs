@@ -1,4 +1,4 @@
-//! Reads certificates and keys from PEM files, however they were saved.
+//! Reads certificates and keys from PEM files, tolerating other encodings and mangled line breaks.
 
 use std::path::Path;
 
@@ -9,7 +9,7 @@ use x509_cert::der::{Reader, SliceReader};
 use super::error::TlsError;
 use crate::text::{is_secret_path, read_text};
 
-/// The private key in a file.
+/// Reads the private key from a PEM file.
 pub(super) fn private_key_in(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     let unreadable = |source| unreadable(path, source);
     let text = sections_in(path).map_err(unreadable)?;
@@ -19,7 +19,7 @@ pub(super) fn private_key_in(path: &Path) -> Result<PrivateKeyDer<'static>, TlsE
     PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(unreadable)
 }
 
-/// The error for a file. A private key that was given in place of the path stays out of it, since `Debug` would show it.
+/// Builds the error for an unreadable file. Omits a path that looks like a private key, because `Debug` would print it.
 fn unreadable(path: &Path, source: pem::Error) -> TlsError {
     match is_secret_path(path) {
         true => TlsError::KeyAsPath,
@@ -27,12 +27,12 @@ fn unreadable(path: &Path, source: pem::Error) -> TlsError {
     }
 }
 
-/// Whether a key asks for a password: in its label, or in the older form behind it.
+/// Returns whether a PEM key is password-protected, by its label or by the legacy `Proc-Type` header.
 fn is_encrypted(text: &str) -> bool {
     text.contains("-----BEGIN ENCRYPTED PRIVATE KEY-----") || text.contains("\nProc-Type:\n4,ENCRYPTED\n")
 }
 
-/// The certificates in a file: one at least.
+/// Reads the certificates from a PEM file. Returns an error if there is none.
 pub(super) fn certificates_in(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let certificates = sections_in(path).and_then(|text| CertificateDer::pem_slice_iter(text.as_bytes()).collect());
     let certificates: Vec<_> = certificates.map_err(|source| unreadable(path, source))?;
@@ -42,32 +42,32 @@ pub(super) fn certificates_in(path: &Path) -> Result<Vec<CertificateDer<'static>
     }
 }
 
-/// A certificate without what openssl writes behind it in a `TRUSTED CERTIFICATE`.
+/// Strips the trust settings that OpenSSL appends to a `TRUSTED CERTIFICATE`.
 fn alone(der: CertificateDer<'static>) -> CertificateDer<'static> {
     let first = SliceReader::new(&der).and_then(|mut reader| reader.tlv_bytes().map(<[u8]>::to_vec));
     first.map_or(der, CertificateDer::from)
 }
 
-/// The text of a PEM file, as [`sections_of`] gives it.
+/// Reads a PEM file and normalises it with [`sections_of`].
 fn sections_in(path: &Path) -> Result<String, pem::Error> {
     read_text(path).map(|text| sections_of(&String::from_utf8_lossy(&text))).map_err(pem::Error::Io)
 }
 
-/// The sections of a PEM text, with each marker on a line of its own. The parser passes over those whose `BEGIN` does not
-/// stand at the beginning of a line: behind a blank, or behind the `END` of a file without a last line break.
+/// Extracts the sections of a PEM text, with each marker on its own line. The parser would skip a section whose `BEGIN`
+/// is indented, or follows the `END` of a concatenated file that lacks a final line break.
 fn sections_of(text: &str) -> String {
     let mut sections = String::with_capacity(text.len());
     let mut is_within = false;
     for part in text.split("-----").map(|part| part.trim_matches('-')) {
         let begins = part.starts_with("BEGIN ");
         if begins || part.starts_with("END ") {
-            // Other names of the same.
+            // Map the aliases of the certificate label to the standard one.
             let label =
                 part.replace(" X509 CERTIFICATE", " CERTIFICATE").replace(" TRUSTED CERTIFICATE", " CERTIFICATE");
             sections.extend(["-----", &label, "-----\n"]);
             is_within = begins;
         } else if is_within {
-            // As variables and JSON hold it, with `\n` for each line break.
+            // Environment variables and JSON may hold a literal `\n` for each line break.
             sections.extend(part.split("\\n").flat_map(str::split_whitespace).flat_map(|line| [line, "\n"]));
         }
     }

@@ -21,7 +21,7 @@ pub(crate) enum Refusal {
 }
 
 impl Refusal {
-    /// Whether the peer ended the handshake without a word.
+    /// Returns whether the peer closed the connection during the handshake without an alert.
     pub(crate) fn is_silent(&self) -> bool {
         matches!(self, Refusal::Ended(_))
     }
@@ -32,45 +32,49 @@ impl Refusal {
     }
 }
 
-/// Short texts, because they end a log line that already contains the peer's address. "It" is the peer.
+/// The texts are short, because they end a log line that already contains the peer's address.
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            // The alert is the same for one that is not valid yet.
+            // Peers send the same alert for a certificate that is not valid yet.
             Refusal::Tls(Error::AlertReceived(AlertDescription::CertificateExpired)) => {
                 f.write_str("this node's certificate is refused: expired, or not valid yet")
             }
             Refusal::Tls(Error::AlertReceived(alert)) => match fault_of(*alert) {
                 Some(fault) => write!(f, "this node's certificate is refused: {fault}"),
-                None => write!(f, "it ends the handshake: {alert:?}"),
+                None => write!(f, "the peer ended the handshake: {alert:?}"),
             },
             Refusal::Tls(Error::InvalidMessage(InvalidMessage::InvalidContentType)) => {
-                f.write_str("it speaks no TLS; set up both or neither")
+                f.write_str("the peer speaks no TLS; enable TLS on both or neither")
             }
             Refusal::Tls(Error::InvalidCertificate(fault)) => match fault {
                 CertificateError::NotValidForNameContext { expected, .. } => {
-                    write!(f, "its certificate is not for {}", expected.to_str())
+                    write!(f, "the peer's certificate is not for {}", expected.to_str())
                 }
                 CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
-                    f.write_str("its certificate is not for server and client")
+                    f.write_str("the peer's certificate is not for server and client")
                 }
                 CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
-                    f.write_str("its certificate is not valid yet; check the clocks")
+                    f.write_str("the peer's certificate is not valid yet; check clocks")
                 }
                 fault => match fault_of(AlertDescription::from(fault.clone())) {
-                    Some(fault @ (EXPIRED | UNKNOWN_AUTHORITY)) => write!(f, "its certificate is refused: {fault}"),
-                    _ => write!(f, "its certificate is refused: {fault}"),
+                    Some(fault @ (EXPIRED | UNKNOWN_AUTHORITY)) => {
+                        write!(f, "the peer's certificate is refused: {fault}")
+                    }
+                    _ => write!(f, "the peer's certificate is refused: {fault}"),
                 },
             },
             Refusal::Tls(Error::NoCertificatesPresented) | Refusal::NoCertificate => {
-                f.write_str("it shows no certificate")
+                f.write_str("the peer presented no certificate")
             }
             Refusal::Tls(error) => error.fmt(f),
-            Refusal::Ended(error) => write!(f, "it ends the handshake ({error}); does it speak TLS?"),
+            Refusal::Ended(error) => write!(f, "the peer ended the handshake ({error}); does it speak TLS?"),
             Refusal::UnreadableCertificate(error) => {
                 write!(f, "cannot read the names in the peer's certificate: {error}")
             }
-            Refusal::BadName(name) => write!(f, "no certificate can be for {name:?}; correct its tls_name"),
+            Refusal::BadName(name) => {
+                write!(f, "{name:?} is not a valid certificate name; correct the peer's tls_name")
+            }
         }
     }
 }
@@ -78,14 +82,14 @@ impl fmt::Display for Refusal {
 const EXPIRED: &str = "expired";
 const UNKNOWN_AUTHORITY: &str = "unknown authority";
 
-/// What is wrong with a certificate that is refused with this alert. `None` if the alert is about something else.
+/// Describes the certificate fault that `alert` reports. Returns `None` if the alert is not about a certificate.
 fn fault_of(alert: AlertDescription) -> Option<&'static str> {
     Some(match alert {
         AlertDescription::CertificateExpired => EXPIRED,
         AlertDescription::UnknownCA => UNKNOWN_AUTHORITY,
         AlertDescription::CertificateRevoked => "revoked",
-        AlertDescription::CertificateRequired => "there is none",
-        // Its version, its names, or what it is good for; docs/operations.md has the commands that make good ones.
+        AlertDescription::CertificateRequired => "none was sent",
+        // The version, the names or the key usage are wrong. docs/operations.md shows how to issue a valid certificate.
         AlertDescription::BadCertificate
         | AlertDescription::UnsupportedCertificate
         | AlertDescription::CertificateUnknown => "unfit for a node",
@@ -97,7 +101,7 @@ fn fault_of(alert: AlertDescription) -> Option<&'static str> {
 mod tests {
     use super::*;
 
-    /// What stands before the reason in the log.
+    /// A typical log line up to the reason.
     const BEFORE: &str = "2026-01-31T12:00:00.000Z  WARN TLS refused peer=192.168.100.100:50000 reason=";
 
     #[test]
@@ -110,23 +114,29 @@ mod tests {
                 Error::AlertReceived(AlertDescription::UnknownCA),
                 "this node's certificate is refused: unknown authority",
             ),
-            (Error::AlertReceived(AlertDescription::HandshakeFailure), "it ends the handshake: HandshakeFailure"),
-            (Error::InvalidCertificate(CertificateError::Expired), "its certificate is refused: expired"),
+            (
+                Error::AlertReceived(AlertDescription::HandshakeFailure),
+                "the peer ended the handshake: HandshakeFailure",
+            ),
+            (Error::InvalidCertificate(CertificateError::Expired), "the peer's certificate is refused: expired"),
             (
                 Error::InvalidCertificate(CertificateError::NotValidYet),
-                "its certificate is not valid yet; check the clocks",
+                "the peer's certificate is not valid yet; check clocks",
             ),
             (
                 Error::InvalidCertificate(CertificateError::UnknownIssuer),
-                "its certificate is refused: unknown authority",
+                "the peer's certificate is refused: unknown authority",
             ),
-            (Error::InvalidCertificate(for_another), "its certificate is not for node2.example"),
+            (Error::InvalidCertificate(for_another), "the peer's certificate is not for node2.example"),
             (
                 Error::InvalidCertificate(CertificateError::InvalidPurpose),
-                "its certificate is not for server and client",
+                "the peer's certificate is not for server and client",
             ),
-            (Error::InvalidMessage(InvalidMessage::InvalidContentType), "it speaks no TLS; set up both or neither"),
-            (Error::NoCertificatesPresented, "it shows no certificate"),
+            (
+                Error::InvalidMessage(InvalidMessage::InvalidContentType),
+                "the peer speaks no TLS; enable TLS on both or neither",
+            ),
+            (Error::NoCertificatesPresented, "the peer presented no certificate"),
         ];
         for (error, expected) in cases {
             let text = Refusal::Tls(error).to_string();

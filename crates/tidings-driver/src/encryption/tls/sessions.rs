@@ -1,8 +1,8 @@
-//! Sessions that connections resume, which saves both sides the certificates and their checks.
+//! TLS session resumption, which saves both sides from sending and verifying certificates.
 //!
-//! A resumed session has been checked once, so it must end before the answer could be another one. Both sides keep sessions
-//! with their configurations: whoever reads its files again has new ones, without any. And all sessions of a node end
-//! together when the validity of a certificate begins or ends that one of them depends on.
+//! A resumed session skips verification, so it must end before verification could give a different result. Sessions are
+//! stored in the rustls configurations, so reloading the files discards them. All sessions of a node also end when the
+//! validity of any certificate that one of them depends on starts or ends.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -15,7 +15,7 @@ use tidings_core::Address;
 
 use super::Configs;
 
-/// Of so many peers in each direction, sessions are kept. Each takes about a kilobyte.
+/// The maximum number of peers in each direction for which sessions are kept. Each session takes about a kilobyte.
 const PEERS: usize = 1_024;
 /// The size of one peer's cache. rustls counts eight tickets for each server, and older versions keep one server fewer
 /// than there is room for: with eight, it would evict each session as soon as it is stored.
@@ -25,22 +25,22 @@ const TICKETS: usize = 16;
 /// whole seconds, and the process may have stalled since.
 pub(super) const RECENT: Duration = Duration::from_secs(60);
 
-/// The sessions of connections that this node has opened, by the address that it dialled. rustls finds them by the name in
-/// the certificate, which several peers may share.
+/// The session caches for outgoing connections, by dialled address. A single rustls cache would key them by server
+/// name, which several peers may share.
 #[derive(Debug, Default)]
 pub(super) struct Dialled(Mutex<BTreeMap<Address, Resumption>>);
 
 impl Configs {
-    /// Configurations that resume sessions, of which there are none yet.
+    /// Wraps the configurations and gives them empty session caches.
     pub(super) fn with_sessions(mut server: ServerConfig, mut client: ClientConfig) -> Configs {
         server.session_storage = ServerSessionMemoryCache::new(PEERS);
-        // A ticket is good for one connection, which brings the next one.
+        // One ticket suffices: it resumes one connection, which delivers the next ticket.
         server.send_tls13_tickets = 1;
         client.resumption = Resumption::disabled();
         Configs { server: server.into(), client: client.into(), dialled: Some(Arc::default()) }
     }
 
-    /// The same without any session.
+    /// Returns a copy of the configurations with empty session caches.
     pub(super) fn without_sessions(&self) -> Configs {
         Configs::with_sessions((*self.server).clone(), (*self.client).clone())
     }
@@ -59,7 +59,7 @@ impl Configs {
     }
 }
 
-/// The time in which all certificates that were checked are as valid as they were then.
+/// The period in which no verified certificate becomes valid or expires, so that sessions may be resumed.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Span {
     begin: Option<SystemTime>,
@@ -71,7 +71,7 @@ impl Span {
         self.begin.is_none_or(|begin| begin <= now) && self.end.is_none_or(|end| now < end)
     }
 
-    /// The part of it in which nothing changes about a certificate with this validity.
+    /// Narrows the period so that it crosses neither the start nor the end of a certificate's validity.
     pub(super) fn within(self, [begin, end]: [SystemTime; 2], now: SystemTime) -> Span {
         let limits = [(begin, begin <= now), (end, end + RECENT <= now)];
         let those = |are_past| limits.into_iter().filter(move |(_, is_past)| *is_past == are_past).map(|(at, _)| at);
@@ -97,10 +97,10 @@ mod tests {
         assert_eq!(within(&[]), Some((0, 99)));
         assert_eq!(within(&[[10, 90]]), Some((10, 89)));
         assert_eq!(within(&[[10, 90], [20, 95], [5, 80]]), Some((20, 79)));
-        // One that has ended, or is still to begin, was not needed.
+        // A certificate that has expired, or is not valid yet, was not needed for the handshake.
         assert_eq!(within(&[[10, 40]]), Some((40, 99)));
         assert_eq!(within(&[[60, 90]]), Some((0, 59)));
-        // One that has only just ended may have passed, and its session must not be resumed.
+        // A certificate that has only just expired may have passed verification, so its session must not be resumed.
         assert_eq!(within(&[[10, 50]]), Some((10, 49)));
     }
 }

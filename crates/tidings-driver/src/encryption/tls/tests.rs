@@ -1,4 +1,4 @@
-//! What a node says of its own certificate, at the start and when it reads its files again.
+//! Tests of how a node checks its own certificate at the start and on reload, and of session resumption.
 
 use std::fs;
 use std::path::PathBuf;
@@ -23,7 +23,7 @@ use crate::encryption::Greeted;
 
 type Authority = Issuer<'static, KeyPair>;
 
-/// The files of a node, in a folder that ends with it.
+/// The PEM files of a node, in a temporary folder that is removed on drop.
 struct Files(PathBuf);
 
 /// A certificate and its key, as PEM.
@@ -46,7 +46,7 @@ fn authority_params(name: &str) -> CertificateParams {
     params
 }
 
-/// An authority, and its own certificate.
+/// Creates a root authority, and returns it with its certificate.
 fn root(name: &str) -> (Authority, String) {
     let (params, key) = (authority_params(name), KeyPair::generate().unwrap());
     let pem = params.self_signed(&key).unwrap().pem();
@@ -115,7 +115,8 @@ fn changed(change: impl FnOnce(&mut CertificateParams)) -> CertificateParams {
     params
 }
 
-/// No peer takes these, whomever it trusts: with them a node does not start, and one that runs keeps what it has.
+/// No peer accepts these certificates, whatever it trusts. A node does not start with them, and a reload keeps the old
+/// ones.
 #[test]
 fn what_every_peer_would_refuse_is_refused() {
     let (authority, pem) = root("authority");
@@ -138,8 +139,8 @@ fn what_every_peer_would_refuse_is_refused() {
         ..good.clone()
     };
     let cases = [
-        ("an authority's, as openssl makes it", by_openssl.clone(), "CA:TRUE"),
-        ("any use", issue(&authority, changed(|it| it.extended_key_usages = vec![Any])), "not good for a server"),
+        ("a CA certificate from openssl req -x509", by_openssl.clone(), "CA:TRUE"),
+        ("any use", issue(&authority, changed(|it| it.extended_key_usages = vec![Any])), "not valid for a server"),
         ("for servers", issue(&authority, changed(|it| it.extended_key_usages = vec![ServerAuth])), "for a client"),
         ("for clients", issue(&authority, changed(|it| it.extended_key_usages = vec![ClientAuth])), "for a server"),
         ("expired", issue(&authority, changed(|it| it.not_after = date_time_ymd(2021, 1, 1))), "2021-01-01T00:00:00Z"),
@@ -147,7 +148,11 @@ fn what_every_peer_would_refuse_is_refused() {
         ("an intermediate for clients", issue(&for_clients, node_params()).followed_by(&for_clients_pem), "a server"),
         ("behind its issuer", behind_its_issuer, "is number 2 in it"),
         ("a key with a password", with_key("ENCRYPTED PRIVATE KEY", "AAAA"), "openssl pkey -in"),
-        ("an old one", with_key("EC PRIVATE KEY", "Proc-Type: 4,ENCRYPTED\nDEK-Info: x,0\n\nAAAA"), "a password"),
+        (
+            "a legacy key with a password",
+            with_key("EC PRIVATE KEY", "Proc-Type: 4,ENCRYPTED\nDEK-Info: x,0\n\nAAAA"),
+            "a password",
+        ),
     ];
     let trusted = pem + &by_openssl.certificate;
     for (case, identity, reason) in cases {
@@ -161,11 +166,11 @@ fn what_every_peer_would_refuse_is_refused() {
         refused(endpoint.reload().expect_err(case));
         assert_eq!(endpoint.certificate_expiry(), end);
         files.identify(&good);
-        endpoint.reload().expect("what works is still taken");
+        endpoint.reload().expect("a valid certificate still reloads");
     }
 }
 
-/// Only these are refused by some peers, and taken by others: by those that trust another authority, or have another clock.
+/// A peer may accept these certificates if it trusts another authority or its clock differs.
 #[test]
 fn what_some_peers_would_take_starts_but_replaces_nothing_that_all_take() {
     let (authority, pem) = root("authority");
@@ -183,18 +188,18 @@ fn what_some_peers_would_take_starts_but_replaces_nothing_that_all_take() {
         let files = Files::new(&identity, &pem);
         let endpoint = files.start().expect(case);
         files.trust(&(pem.clone() + &pem));
-        endpoint.reload().expect("it is no worse than before");
+        endpoint.reload().expect("the certificate is unchanged");
 
         let good = issue(&authority, node_params());
         files.identify(&good);
-        endpoint.reload().expect("it is better");
+        endpoint.reload().expect("the new certificate is valid");
         files.identify(&identity);
         let error = endpoint.reload().expect_err(case).to_string();
         assert!(error.contains(reason), "{case}: {error}");
     }
 }
 
-/// Who changes authorities may do it in any order that peers bear with.
+/// An operator may rotate authorities in any order that the peers accept.
 #[test]
 fn what_peers_say_they_take_is_taken() {
     let (old, old_pem) = root("old");
@@ -202,27 +207,27 @@ fn what_peers_say_they_take_is_taken() {
     let files = Files::new(&issue(&old, node_params()), &old_pem);
     let endpoint = files.start().unwrap();
 
-    // Peers go over to the new authority first, and this node still trusts the old one.
+    // The peers switch to the new authority first, while this node still trusts only the old one.
     let renewed = issue(&new, node_params());
     files.identify(&renewed);
     assert!(matches!(endpoint.reload(), Err(TlsError::UntrustedCertificate { .. })));
     let configs = endpoint.configs(SystemTime::now());
     let asked = |authority: &str| {
-        // It has issued itself.
+        // A root certificate is self-signed, so its issuer is its own name.
         let name = issuer_of(&CertificateDer::from_pem_slice(authority.as_bytes()).unwrap()).unwrap();
         configs.client.client_auth_cert_resolver.resolve(&[&name], &[]);
     };
     asked(&old_pem);
-    assert!(endpoint.reload().is_err(), "the peer takes only the old one");
+    assert!(endpoint.reload().is_err(), "the peer trusts only the old authority");
     asked(&new_pem);
-    endpoint.reload().expect("a peer takes the new one");
+    endpoint.reload().expect("a peer trusts the new authority");
 
-    // The node trusts only others than its own, as where each trusts a list of its peers.
+    // The node need not trust its own issuer, as when each node trusts a list of its peers.
     files.trust(&old_pem);
-    endpoint.reload().expect("its own certificate is the same");
+    endpoint.reload().expect("the node's certificate is unchanged");
 }
 
-/// A certificate that its peers know by itself needs no authority.
+/// A self-signed certificate works if the peers trust it directly.
 #[test]
 fn a_certificate_of_its_own_making_is_taken() {
     let identity = || {
@@ -239,7 +244,7 @@ fn a_certificate_of_its_own_making_is_taken() {
     }
 }
 
-/// Where only the dialled side shows a certificate, it need not be good for a client.
+/// With `server_auth_only`, the certificate need not permit client authentication.
 #[test]
 fn a_certificate_for_servers_is_enough_where_only_they_show_one() {
     let (authority, pem) = root("authority");
@@ -248,7 +253,7 @@ fn a_certificate_for_servers_is_enough_where_only_they_show_one() {
     assert!(files.start().is_err());
 }
 
-/// A node, and where others dial it. All of them have the same name in their certificates.
+/// A TLS endpoint and the address under which others dial it. All test nodes share one certificate name.
 struct Node {
     endpoint: Endpoint,
     address: Address,
@@ -261,8 +266,8 @@ impl Node {
         Node { endpoint: files.start().unwrap(), address: Address::new("n1.example", port) }
     }
 
-    /// What this node and another one prove to each other on a connection that this one opens, and whether it resumed a
-    /// session. The other answers as in an exchange, and the ticket for the next connection comes with that.
+    /// Connects to `dialled`. Returns the identity that each side sees and whether a session was resumed, or `None` if
+    /// the handshake fails. The reply to a test request delivers the ticket for the next connection.
     fn meet(&self, dialled: &Node) -> Option<([PeerIdentity; 2], bool)> {
         let resumed = |node: &Node| node.endpoint.handshakes()[1];
         let before = [self, dialled].map(resumed);
@@ -292,12 +297,12 @@ impl Node {
         })?;
         let after = [self, dialled].map(resumed);
         let [one, other] = [0, 1].map(|side| after[side] > before[side]);
-        assert_eq!(one, other, "both sides know what kind of handshake it was");
+        assert_eq!(one, other, "both sides agree on whether the session was resumed");
         Some((identities, one))
     }
 
     fn resumes(&self, dialled: &Node) -> bool {
-        self.meet(dialled).expect("they take each other's certificates").1
+        self.meet(dialled).expect("the handshake succeeds").1
     }
 }
 
@@ -329,7 +334,7 @@ fn who_reads_its_files_again_resumes_nothing() {
         assert!(!one.resumes(&two) && one.resumes(&two));
     }
 
-    // The first node goes over to the new authority, and takes nobody any more who has only the old one.
+    // The first node switches to the new authority, and then rejects peers with a certificate from the old one.
     assert!(!two.resumes(&one) && two.resumes(&one));
     files[0].identify(&issue(&new, node_params()));
     files[0].trust(&new_pem);
@@ -346,7 +351,7 @@ fn no_session_outlives_a_certificate() {
     let end = SystemTime::UNIX_EPOCH + Duration::from_secs(7_258_118_400);
     let short = Node::new(&Files::new(&issue(&second, node_params()).followed_by(&second_pem), &pem));
     let long = Node::new(&Files::new(&issue(&authority, node_params()), &pem));
-    // Whichever side it is that has to check the other's certificate again.
+    // Test both directions, because either side may be the one whose peer's certificate expires.
     for [dialling, dialled] in [[&short, &long], [&long, &short]] {
         assert!(!dialling.resumes(dialled) && dialling.resumes(dialled));
         long.endpoint.configs(end - Duration::from_secs(1));
@@ -356,7 +361,7 @@ fn no_session_outlives_a_certificate() {
     }
 }
 
-/// There, the handshake's last message is the dialled node's.
+/// In TLS 1.2, the dialled node sends the last handshake message, which must not be held back.
 #[test]
 fn a_peer_with_the_older_version_is_answered() {
     let (authority, pem) = root("authority");

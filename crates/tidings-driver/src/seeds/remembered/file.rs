@@ -9,11 +9,11 @@ use std::path::{Path, PathBuf};
 use tidings_core::Address;
 
 const FIRST_LINE: &str = "tidings members 1";
-/// Larger than any file that this code writes.
+/// The maximum size of a file to read, which exceeds any file that [`text_of`] produces.
 const MOST_BYTES: u64 = 256 << 10;
 
 pub(super) fn text_of(addresses: &[Address]) -> String {
-    // Whatever another node advertises, such as a host with a space, must not make the file unreadable.
+    // Skip addresses that would not parse back, such as a host with a space, so that a peer cannot corrupt the file.
     let is_readable = |address: &&Address| address.to_string().parse().as_ref() == Ok(*address);
     let lines: Vec<String> = addresses.iter().filter(is_readable).map(|address| format!("{address}\n")).collect();
     format!("{FIRST_LINE}\n{}end of {}\n", lines.concat(), lines.len())
@@ -80,7 +80,7 @@ mod tests {
         folder
     }
 
-    /// As the first released version wrote it.
+    /// A file as the first released version wrote it.
     const FORMAT_1: &str = "tidings members 1
 10.0.0.1:7000
 [fe80::1]:7002
@@ -102,7 +102,7 @@ end of 3
         let addresses = [("10.0.0.1", 7000), ("node.example", 7001), ("fe80::1", 7002)].map(Address::from);
         let text = text_of(&addresses);
         let odd = [("a b", 1), ("a\nb", 2), ("", 3)].map(Address::from);
-        assert_eq!(text_of(&[&odd[..2], &addresses, &odd[2..]].concat()), text, "what could not be read is left out");
+        assert_eq!(text_of(&[&odd[..2], &addresses, &odd[2..]].concat()), text, "unparsable addresses are left out");
         replace(&path, "an older one").unwrap();
         replace(&path, &text).unwrap();
         assert_eq!(read(&path).unwrap(), addresses);
@@ -118,7 +118,7 @@ end of 3
             let error = read(&path).unwrap_err().to_string();
             assert!(error.contains(what) && error.contains("members.damaged"), "{error}");
             assert_eq!(fs::read_to_string(folder.join("members.damaged")).unwrap(), damaged);
-            assert_eq!(read(&path).unwrap(), [], "it is out of the way");
+            assert_eq!(read(&path).unwrap(), [], "the damaged file was moved aside");
         }
         fs::write(&path, vec![b'x'; 300 << 10]).unwrap();
         assert!(read(&path).unwrap_err().to_string().contains("more than"));

@@ -222,7 +222,9 @@ fn the_end_of_a_certificate_is_told_and_who_speaks_tls_to_whom() {
         let refused = |agent: &Agent, count: &str| agent.get("/v1/stats")["driver"][count].as_u64();
         (refused(&plain, "frames_rejected")? >= 1 && refused(&secure, "tls_refused")? >= 1).then_some(())
     });
-    for (agent, words) in [(&mut plain, "it speaks TLS, and this node does not"), (&mut secure, "does it speak TLS?")] {
+    for (agent, words) in
+        [(&mut plain, "the peer speaks TLS, and this node does not"), (&mut secure, "does it speak TLS?")]
+    {
         agent.process.signal(Signal::TERM);
         agent.process.wait();
         let log = agent.process.log();

@@ -109,12 +109,12 @@ fn the_ports_of_gossip_and_http_are_told_apart() {
     let port = gossip.rsplit_once(':').unwrap().1;
     tidings(&["members", "--api", &gossip]).failed(3, &["--http", &format!("{port} is its gossip port")]);
     let http = one.api.strip_prefix("http://").unwrap().to_string();
-    one.run(&["join", &http]).failed(1, &[&http, "it speaks HTTP"]);
+    one.run(&["join", &http]).failed(1, &[&http, "the peer speaks HTTP"]);
     one.run(&["leave"]).done();
     one.process.wait();
     // One line for the HTTP request to the gossip port, and one for the HTTP response to the join.
     let log = one.process.log();
-    assert!(log.matches("it speaks HTTP, and this is gossip").count() >= 2, "{log}");
+    assert!(log.matches("the peer speaks HTTP, and this is gossip").count() >= 2, "{log}");
 }
 
 #[test]

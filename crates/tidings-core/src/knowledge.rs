@@ -14,7 +14,7 @@ use crate::event::{EventKind, EventQueue};
 use crate::exchange::Source;
 use crate::id::hash::{NodeHash, hash_of};
 use crate::id::{NodeId, Run};
-use crate::members::{Env, Members, Word};
+use crate::members::{Env, Members, Provenance};
 use crate::messages::Messages;
 use crate::pacer::Pacer;
 use crate::pool::Pool;
@@ -195,7 +195,7 @@ impl Knowledge {
         run: Option<Run>,
         claim: Claim,
         key_values: &[KeyValueUpdate],
-        word: Word,
+        provenance: Provenance,
     ) -> bool {
         if *id == self.config.node_id {
             self.stats.own_deltas_rejected += 1;
@@ -209,16 +209,16 @@ impl Knowledge {
         };
         let last = key_values.last().map_or(0, |last| last.version);
         let highest = last.max(claim.as_of).max(claim.last_gc).max(claim.complete_to.unwrap_or(0));
-        if !word.is_proved() && !peer.believes_delta(highest, &env) {
+        if !provenance.is_proved() && !peer.believes_delta(highest, &env) {
             self.stats.versions_refused += 1;
             return false;
         }
         // If the sender is not proved and its delta may have holes, accept only versions that were reported before.
         // Otherwise the owner would never hear of a forged one.
-        let may_lie = claim.complete_to.is_none() && !word.is_proved();
+        let may_lie = claim.complete_to.is_none() && !provenance.is_proved();
         let shown = if may_lie { peer.heard_version } else { u64::MAX };
         let key_values = &key_values[..key_values.partition_point(|update| update.version <= shown)];
-        let Some(applied) = members.apply(&mut env, position, claim, key_values, word) else { return false };
+        let Some(applied) = members.apply(&mut env, position, claim, key_values, provenance) else { return false };
         self.stats.deltas_ignored += u64::from(applied.ignored);
         self.stats.resets += u64::from(applied.reset);
         self.stats.key_values_applied += applied.taken;

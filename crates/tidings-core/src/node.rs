@@ -28,7 +28,7 @@ use crate::rng::Random;
 use crate::seed_search::SeedSearch;
 use crate::self_reach::SelfReach;
 use crate::stats::Stats;
-use crate::suspicion::{ActiveClock, Attention};
+use crate::suspicion::{ActiveClock, InputGaps};
 use crate::time::{Instant, Moment};
 
 /// The shortest delay that counts as a pause of this process. Shorter ones are normal scheduler jitter.
@@ -61,7 +61,7 @@ pub struct Node {
     started_at: Instant,
     now: Instant,
     clock: ActiveClock,
-    attention: Attention,
+    input_gaps: InputGaps,
     next_round: Instant,
     farewell: Option<Farewell>,
 }
@@ -102,7 +102,7 @@ impl Node {
             started_at: now,
             now,
             clock: ActiveClock::default(),
-            attention: Attention::default(),
+            input_gaps: InputGaps::default(),
             next_round: first_round,
             farewell: None,
         })
@@ -370,7 +370,7 @@ impl Node {
         // Time stops just before its end, so that a timer set for later is never due at once.
         self.now = self.now.max(now).min(Instant::FAR_FUTURE - Duration::from_nanos(1));
         (self.knowledge.source, self.knowledge.speaker) = Default::default();
-        self.attention.input(before, self.now);
+        self.input_gaps.input(before, self.now);
         let tolerance = self.knowledge.config.gossip_interval.max(MIN_PAUSE);
         // Of several inputs after a stall, only the first is late.
         let least = if self.knowledge.pacer.detects_lateness { LATE } else { tolerance };
@@ -401,7 +401,7 @@ impl Node {
 
     /// Returns the longest time that this input may have waited for this process.
     fn longest_wait(&self, at: Moment) -> Duration {
-        self.attention.longest_wait(at.now, self.knowledge.pacer.busy_since(at.now))
+        self.input_gaps.longest_wait(at.now, self.knowledge.pacer.busy_since(at.now))
     }
 
     /// Accepts an exchange that the peer opened up to `may_have_waited` ago.

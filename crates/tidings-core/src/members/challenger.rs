@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use crate::id::{NodeId, Run};
 use crate::identity::Proof;
-use crate::members::precedence::{Standing, Word};
+use crate::members::precedence::{Provenance, Standing};
 use crate::members::proof::LastProof;
 use crate::members::pulse::Pulse;
 use crate::members::{Env, NodeReport};
@@ -52,7 +52,7 @@ impl Challenger {
             conflict_reported,
             votes: BTreeMap::new(),
         };
-        challenger.proof.hear(env.active, env.detector.max_interval(), report.word);
+        challenger.proof.hear(env.active, env.detector.max_interval(), report.provenance);
         challenger
     }
 
@@ -91,7 +91,7 @@ impl Challenger {
         self.pulse.hear(env, report);
         self.run = self.run.or(report.run);
         self.heard_version = self.heard_version.max(report.max_version);
-        self.proof.hear(env.active, env.detector.max_interval(), report.word);
+        self.proof.hear(env.active, env.detector.max_interval(), report.provenance);
     }
 
     /// Returns whether the challenger is alive. Unlike a member, it is never probed for failure.
@@ -100,8 +100,8 @@ impl Challenger {
     }
 
     /// Returns whether the challenger is alive, and has shown signs of life long after it appeared.
-    pub(super) fn has_beaten_on(&self, env: &Env<'_>) -> bool {
-        self.is_alive(env) && self.pulse.has_beaten_on_since(self.since, env)
+    pub(super) fn has_stayed_alive(&self, env: &Env<'_>) -> bool {
+        self.is_alive(env) && self.pulse.has_stayed_alive_since(self.since, env)
     }
 
     fn valid_proof(&self, env: &Env<'_>) -> Option<Proof> {
@@ -128,15 +128,15 @@ impl Challenger {
         for_it > against_it || (for_it == against_it && is_later)
     }
 
-    /// Returns whether another run, reported with the word `to`, may replace this challenger. It may if this one is
+    /// Returns whether another run, reported by `to`, may replace this challenger. It may if this one is
     /// neither alive nor has any proof, if the other has a stronger proof, or if this one has not proved itself after
     /// `max_interval`.
-    pub(super) fn gives_way(&self, env: &Env<'_>, to: Word) -> bool {
+    pub(super) fn gives_way(&self, env: &Env<'_>, to: Provenance) -> bool {
         let proof = self.valid_proof(env);
         let is_nobody = proof.is_none() && !self.is_alive(env);
         let rank = match to {
-            Word::Own(proof) => Some(proof),
-            Word::Relay | Word::UnmarkedRelay => None,
+            Provenance::Own(proof) => Some(proof),
+            Provenance::Relay | Provenance::UnmarkedRelay => None,
         };
         let had_its_time = env.active > self.since + env.detector.max_interval() && proof <= Some(Proof::Presence);
         is_nobody || rank > proof || had_its_time

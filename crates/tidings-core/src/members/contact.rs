@@ -35,8 +35,8 @@ impl Members {
     /// Records how a connection to a member went: it failed with `outcome`, or was answered.
     pub(crate) fn connected(&mut self, id: &NodeId, now: Instant, outcome: Option<Outcome>) {
         let Some(peer) = self.peers.get_mut(id) else { return };
-        let Some(outcome) = outcome else { return peer.clear_aside(|aside| aside.connection_failure = None) };
-        let failure = &mut peer.aside_mut().connection_failure;
+        let Some(outcome) = outcome else { return peer.clear_cold(|cold| cold.connection_failure = None) };
+        let failure = &mut peer.cold_mut().connection_failure;
         *failure = Some(Failure::after(*failure, now, outcome));
     }
 
@@ -45,14 +45,14 @@ impl Members {
         let Some(peer) = self.peers.get_mut(id) else { return false };
         let micros = u32::try_from(round_trip.as_micros()).unwrap_or(u32::MAX);
         peer.round_trip = Some(NonZeroU32::new(micros).unwrap_or(NonZeroU32::MIN));
-        peer.clear_aside(|aside| aside.failure = None);
+        peer.clear_cold(|cold| cold.failure = None);
         true
     }
 
     /// Records a dial that a member did not answer.
     pub(crate) fn failed(&mut self, id: &NodeId, now: Instant, outcome: Outcome) {
         let Some(peer) = self.peers.get_mut(id) else { return };
-        let failure = &mut peer.aside_mut().failure;
+        let failure = &mut peer.cold_mut().failure;
         *failure = Some(Failure::after(*failure, now, outcome));
     }
 }
@@ -65,13 +65,13 @@ impl Peer {
 
     /// Returns whether the last dial failed.
     pub(crate) fn has_failed(&self) -> bool {
-        self.aside().is_some_and(|aside| aside.failure.is_some())
+        self.cold().is_some_and(|cold| cold.failure.is_some())
     }
 
     /// Returns whether to ask the peer to confirm its farewell: it is still live, or it has outlived the farewell
     /// without confirming it.
     pub(crate) fn is_to_confirm_farewell(&self, config: &Config) -> bool {
-        let is_open = match self.aside().and_then(|aside| aside.failure) {
+        let is_open = match self.cold().and_then(|cold| cold.failure) {
             Some(failure) => self.pulse.last_seen().instant() > failure.at,
             None => !self.is_farewell_sure,
         };
@@ -80,35 +80,35 @@ impl Peer {
 
     /// Returns when the last dial was refused, if it was.
     pub(crate) fn refused_at(&self) -> Option<Instant> {
-        self.aside()?.failure.filter(|failure| failure.outcome == Outcome::Refused).map(|failure| failure.at)
+        self.cold()?.failure.filter(|failure| failure.outcome == Outcome::Refused).map(|failure| failure.at)
     }
 
     /// Like `refused_at`, but also returns the time of the last failure if more dials failed in a row than packet loss
     /// explains.
     pub(crate) fn shut_at(&self) -> Option<Instant> {
         const MANY: u32 = 16;
-        let failure = self.aside()?.failure?;
+        let failure = self.cold()?.failure?;
         self.refused_at().or((failure.consecutive_failures >= MANY).then_some(failure.at))
     }
 
     /// Clears the last dial failure, which no longer matters once the peer is live.
     pub(super) fn forget_failure(&mut self) {
-        self.clear_aside(|aside| (aside.failure, aside.connection_failure) = (None, None));
+        self.clear_cold(|cold| (cold.failure, cold.connection_failure) = (None, None));
     }
 
     /// Returns why the peer is suspect or dead.
     pub(crate) fn evidence(&self) -> Option<&Evidence> {
-        self.aside()?.evidence.as_ref()
+        self.cold()?.evidence.as_ref()
     }
 
     /// Returns how this node hears from and reaches the peer, for users.
     pub(crate) fn contact(&self, now: Instant) -> Contact {
-        let failure = self.aside().and_then(|aside| aside.failure);
+        let failure = self.cold().and_then(|cold| cold.failure);
         Contact {
             heard_from: self.pulse.heard_from().cloned(),
             round_trip: self.round_trip(),
             failure: failure.map(|failure| failure.shown(now)),
-            connection_failure: self.aside().and_then(|aside| Some(aside.connection_failure?.shown(now))),
+            connection_failure: self.cold().and_then(|cold| Some(cold.connection_failure?.shown(now))),
             datagrams_fail: false,
         }
     }

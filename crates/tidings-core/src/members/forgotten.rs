@@ -6,7 +6,7 @@ use core::ops::Bound;
 use crate::id::{NodeId, Run};
 use crate::limits::HEARSAY_STEP;
 use crate::members::peer::Former;
-use crate::members::precedence::Word;
+use crate::members::precedence::Provenance;
 use crate::members::{Env, NodeReport, Peer};
 use crate::time::{Instant, LastSeen, Timers};
 
@@ -140,7 +140,7 @@ impl Forgotten {
     /// heartbeats alone it returns only if they go on for a long time, because its last ones may still be in transit.
     pub(super) fn lets_return(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>) -> bool {
         let Some(memory) = self.nodes.get_mut(report.id) else {
-            let is_welcome = matches!(report.word, Word::Own(_)) || !self.has_later(report.id);
+            let is_welcome = matches!(report.provenance, Provenance::Own(_)) || !self.has_later(report.id);
             if !is_welcome {
                 env.stats.forgotten_ignored += 1;
             }
@@ -154,14 +154,15 @@ impl Forgotten {
         // The last packets of a node that has left may arrive after it was forgotten.
         let is_leaving = memory.last_seen > LastSeen::at(env.now);
         // Even the node's own message may be old, if it waited while this process was paused.
-        let says_so =
-            matches!(report.word, Word::Own(_)) && report.is_news(memory.heartbeat, memory.last_seen) && !is_leaving;
+        let says_so = matches!(report.provenance, Provenance::Own(_))
+            && report.is_news(memory.heartbeat, memory.last_seen)
+            && !is_leaving;
         let has_returned = is_other_run || says_so || report.lived_after(memory.last_seen);
         let has_beaten = !has_returned && memory.is_back(env, report.heartbeat);
         let has_gone_on = env.detector.is_long_after(memory.beats_since, env.active);
         let is_back = has_returned || (has_beaten && (has_gone_on || !self.has_later(report.id)));
         env.stats.forgotten_ignored += u64::from(!is_back);
-        if report.word == Word::UnmarkedRelay {
+        if report.provenance == Provenance::UnmarkedRelay {
             let NodeReport { max_version, last_gc_version, .. } = *report;
             self.relayed.insert(report.id.clone(), Relayed { at: env.active, max_version, last_gc_version });
         }
@@ -176,8 +177,9 @@ impl Forgotten {
     /// Returns whether a later generation of `id`'s name is remembered.
     fn has_later(&self, id: &NodeId) -> bool {
         // Few ids share a generation (they differ in address, say), so a short scan is enough.
-        const FEW: usize = 4;
-        let behind = self.nodes.range((Bound::Excluded(id), Bound::Unbounded)).take(FEW).map(|(other, _)| other);
+        const MOST_SCANNED: usize = 4;
+        let behind =
+            self.nodes.range((Bound::Excluded(id), Bound::Unbounded)).take(MOST_SCANNED).map(|(other, _)| other);
         let mut of_name = behind.take_while(|other| other.name() == id.name());
         of_name.any(|other| other.generation_id() > id.generation_id())
     }

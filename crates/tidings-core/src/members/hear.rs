@@ -7,7 +7,7 @@ use crate::identity::Proof;
 use crate::limits::{HEARSAY_STEP, HEARSAY_STEP_PER_SEC, OWN_VERSIONS_STEP};
 use crate::members::peer::Holding;
 use crate::members::pulse::{LifeSign, UNPROVEN_INTERVALS};
-use crate::members::{Env, Members, NodeReport, Peer, Word};
+use crate::members::{Env, Members, NodeReport, Peer, Provenance};
 use crate::settings::Settings;
 use crate::snapshot::Liveness;
 use crate::time::Instant;
@@ -53,21 +53,21 @@ impl Members {
             peer.is_doubted = true;
             return;
         }
-        let is_relayed = report.word == Word::UnmarkedRelay;
+        let is_relayed = report.provenance == Provenance::UnmarkedRelay;
         if is_relayed {
-            peer.aside_mut().relayed_at = Some(env.active);
+            peer.cold_mut().relayed_at = Some(env.active);
         }
-        if matches!(report.word, Word::Own(_)) || peer.run() != report.run {
+        if matches!(report.provenance, Provenance::Own(_)) || peer.run() != report.run {
             peer.hear_who_it_is(env, report);
         }
-        if report.heartbeat == peer.pulse.heartbeat() && report.word.is_trusted() {
+        if report.heartbeat == peer.pulse.heartbeat() && report.provenance.is_trusted() {
             peer.release(report.released_version);
         }
         peer.hear_version(env, report);
-        if report.word.is_proved() {
+        if report.provenance.is_proved() {
             self.correct(env, position, report.max_version);
         }
-        if report.word.is_trusted() {
+        if report.provenance.is_trusted() {
             self.follow_gc(env, position, report.last_gc_version);
         }
         let Some((_, peer)) = self.peers.at(position) else { return };
@@ -84,7 +84,7 @@ impl Members {
     /// Records the settings that a peer reported in a direct exchange. Once the peer has proved itself, unproved
     /// senders that use its id are ignored.
     pub(crate) fn hear_settings(&mut self, id: &NodeId, settings: Settings, proof: Proof) {
-        let is_heard = |peer: &&mut Peer| Word::Own(proof).is_proved() || !peer.has_proved_itself();
+        let is_heard = |peer: &&mut Peer| Provenance::Own(proof).is_proved() || !peer.has_proved_itself();
         if let Some(peer) = self.peers.get_mut(id).filter(is_heard)
             && peer.settings() != settings.if_known()
         {
@@ -102,7 +102,7 @@ impl Members {
         let unmoved = peer.holding().filter(|before| before.version >= version);
         let since = unmoved.and_then(|before| before.behind_since).unwrap_or(active);
         let behind_since = (version < own_version).then_some(since);
-        peer.aside_mut().holding = Some(Holding { version, said_at: active, behind_since });
+        peer.cold_mut().holding = Some(Holding { version, said_at: active, behind_since });
     }
 
     /// Records a version that a proved member has reported of itself. Returns whether `id` is a member.
@@ -175,7 +175,7 @@ impl Peer {
     /// Records the reported version. Hearsay can only raise it, and only within limits; the peer's own proved word can
     /// also lower it.
     fn hear_version(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>) {
-        if report.word.is_proved() {
+        if report.provenance.is_proved() {
             self.heard_version = report.max_version.max(self.complete_version);
         } else if report.max_version > self.heard_version {
             if self.believes_version(report.max_version, env) {
@@ -218,5 +218,5 @@ impl Peer {
 pub(super) fn is_ended(env: &Env<'_>, report: &NodeReport<'_>) -> bool {
     let allowed = env.detector.max_interval() * UNPROVEN_INTERVALS + report.allowance;
     let is_silent = report.silence.is_some_and(|silence| silence > allowed);
-    is_silent && !matches!(report.word, Word::Own(_)) && report.lives != Some(true)
+    is_silent && !matches!(report.provenance, Provenance::Own(_)) && report.lives != Some(true)
 }

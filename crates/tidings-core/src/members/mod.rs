@@ -56,7 +56,7 @@ pub(crate) use names::Question;
 pub(crate) use peer::Holding;
 pub(crate) use peer::{Former, Peer};
 use peers::Peers;
-pub(crate) use precedence::Word;
+pub(crate) use precedence::Provenance;
 pub(crate) use rank::Rank;
 pub(crate) use report::NodeReport;
 use unproven::Unproven;
@@ -278,7 +278,7 @@ impl Members {
         position: usize,
         claim: Claim,
         key_values: &[KeyValueUpdate],
-        word: Word,
+        provenance: Provenance,
     ) -> Option<Applied> {
         let limits = &env.config.limits;
         let taken = self.peers.at(position)?.1.state.bytes();
@@ -288,10 +288,10 @@ impl Members {
         self.change(env, position, |id, peer, env| {
             let applied =
                 peer.change_keys(env, id, |state, changes| state.apply(now, claim, key_values, &limits, changes));
-            let last = key_values.last().filter(|_| word.is_proved()).map_or(0, |last| last.version);
+            let last = key_values.last().filter(|_| provenance.is_proved()).map_or(0, |last| last.version);
             peer.heard_version = peer.heard_version.max(peer.complete_version).max(last);
             let says_so = |update: &KeyValueUpdate| *update.key == *LEFT_KEY && update.status != ValueStatus::Deleted;
-            peer.is_farewell_sure |= peer.has_left && word.is_proved() && key_values.iter().any(says_so);
+            peer.is_farewell_sure |= peer.has_left && provenance.is_proved() && key_values.iter().any(says_so);
             applied
         })
     }

@@ -50,7 +50,7 @@ impl Members {
         let last_heartbeat = former.map(|former| former.heartbeat).or_else(|| self.forgotten.heartbeat_of(report));
         match peer.challenger_mut() {
             Some(challenger) if challenger.is(report) => challenger.hear(env, report),
-            Some(challenger) if !challenger.goes_on_as(report) && !challenger.gives_way(env, report.word) => {
+            Some(challenger) if !challenger.goes_on_as(report) && !challenger.gives_way(env, report.provenance) => {
                 return false;
             }
             _ if is_ended(env, report) || is_old_news => {
@@ -60,7 +60,7 @@ impl Members {
             _ => {
                 let challenger =
                     Challenger::new(env, &report.with_at_least(last_heartbeat), was_replaced, conflict_reported);
-                peer.aside_mut().challenger = Some(Box::new(challenger));
+                peer.cold_mut().challenger = Some(Box::new(challenger));
             }
         }
         self.settle(env, position)
@@ -72,23 +72,23 @@ impl Members {
         let Some((id, peer)) = self.peers.at_mut(position) else { return false };
         let Some(mut challenger) = peer.take_challenger() else { return false };
         let (standing, other) = (peer.standing(id, env), challenger.standing(env));
-        let has_beaten_on = challenger.has_beaten_on(env);
-        let both_beat_on = has_beaten_on && peer.pulse.has_beaten_on_since(challenger.since, env);
+        let has_stayed_alive = challenger.has_stayed_alive(env);
+        let both_stayed_alive = has_stayed_alive && peer.pulse.has_stayed_alive_since(challenger.since, env);
         let history = History {
             was_replaced: challenger.was_replaced,
             is_holder_new: peer.is_new(env),
             is_holder_successor: peer.former().is_some(),
             is_holder_said_replaced: peer.account().is_replaced(),
             is_by_verdict: challenger.pulse.is_by_verdict(),
-            has_beaten_on,
-            both_beat_on,
+            has_stayed_alive,
+            both_stayed_alive,
             is_conflict_known: challenger.conflict_reported,
             has_majority: challenger.has_majority(is_later(other, standing)),
         };
         let (standing, other) = weigh(standing, other, history);
         let ruling = rule(standing, other, history);
         let is_seen_twice = history.was_replaced && standing.beats && other.proof > Some(Proof::Presence);
-        let is_conflict = both_beat_on || is_seen_twice;
+        let is_conflict = both_stayed_alive || is_seen_twice;
         challenger.conflict_reported &= challenger.is_alive(env) || other.proof.is_some();
         if is_conflict {
             self.conflicts.insert(id.clone());
@@ -100,7 +100,7 @@ impl Members {
             self.take_over(env, position, *challenger);
             return true;
         }
-        peer.aside_mut().challenger = Some(challenger);
+        peer.cold_mut().challenger = Some(challenger);
         self.note(env, position);
         false
     }
@@ -146,7 +146,7 @@ impl Members {
     pub(crate) fn hear_of_namesake(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>) {
         match &mut self.namesake {
             Some(namesake) if namesake.is(report) => namesake.hear(env, report),
-            Some(namesake) if !namesake.gives_way(env, report.word) => return,
+            Some(namesake) if !namesake.gives_way(env, report.provenance) => return,
             _ if is_ended(env, report) => {
                 env.stats.departed_ignored += 1;
                 return;
@@ -159,7 +159,7 @@ impl Members {
     pub(super) fn settle_namesake(&mut self, env: &mut Env<'_>) {
         let Some(namesake) = &mut self.namesake else { return };
         namesake.conflict_reported &= namesake.is_alive(env);
-        if namesake.has_beaten_on(env) && !core::mem::replace(&mut namesake.conflict_reported, true) {
+        if namesake.has_stayed_alive(env) && !core::mem::replace(&mut namesake.conflict_reported, true) {
             env.emit(EventKind::NodeConflict { node: env.config.node_id.clone(), other: namesake.id.clone() });
         }
         if namesake.is_spent(env) {

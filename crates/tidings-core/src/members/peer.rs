@@ -12,7 +12,7 @@ use crate::id::{NodeId, Run};
 use crate::identity::Proof;
 use crate::members::challenger::Challenger;
 use crate::members::contact::Failure;
-use crate::members::precedence::{Standing, Word};
+use crate::members::precedence::{Provenance, Standing};
 use crate::members::proof::LastProof;
 use crate::members::pulse::Pulse;
 use crate::members::{Env, NodeReport};
@@ -25,7 +25,7 @@ use crate::time::{Instant, LastSeen};
 
 /// This node's record of another node: the run that holds its name.
 ///
-/// Every node keeps one for each member, so it must stay small. Rarely used fields are in [`Aside`].
+/// Every node keeps one for each member, so it must stay small. Rarely used fields are in [`ColdFields`].
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Peer {
@@ -45,7 +45,7 @@ pub(crate) struct Peer {
     /// peers' states from memory.
     pub(crate) complete_version: u64,
     pub(crate) last_gc_version: u64,
-    aside: Option<Box<Aside>>,
+    cold: Option<Box<ColdFields>>,
     pub(super) liveness: Liveness,
     /// When the state shown to users last changed.
     pub(super) since: Instant,
@@ -71,7 +71,7 @@ pub(crate) struct Peer {
 /// unreachable, and those that involve aiocluster nodes.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub(crate) struct Aside {
+pub(crate) struct ColdFields {
     /// The run that held the name before.
     pub(super) former: Option<Former>,
     /// Another run that claims the name.
@@ -95,11 +95,11 @@ pub(crate) struct Aside {
     pub(super) relayed_at: Option<Instant>,
 }
 
-impl Aside {
+impl ColdFields {
     fn is_empty(&self) -> bool {
         matches!(
             self,
-            Aside {
+            ColdFields {
                 former: None,
                 challenger: None,
                 accusation: None,
@@ -159,7 +159,7 @@ impl Peer {
             state,
             complete_version: 0,
             last_gc_version: 0,
-            aside: None,
+            cold: None,
             liveness: Liveness::Dead,
             since: env.now,
             proof: LastProof::default(),
@@ -195,7 +195,7 @@ impl Peer {
         Peer {
             heard_version: challenger.heard_version,
             proof: challenger.proof,
-            aside: Some(Box::new(Aside { former: Some(former), ..Aside::default() })),
+            cold: Some(Box::new(ColdFields { former: Some(former), ..ColdFields::default() })),
             ..Peer::with_pulse(env, challenger.pulse, challenger.run, no_state)
         }
     }
@@ -206,20 +206,20 @@ impl Peer {
         pulse.go_on_as(env, &challenger.pulse);
         let heard_version = old.heard_version.max(challenger.heard_version);
         let successor = Peer::succeeding(env, challenger, old_id, old, old.state.clone());
-        let former = successor.aside.and_then(|aside| aside.former);
-        let aside = old.aside.as_deref().cloned().unwrap_or_default();
+        let former = successor.cold.and_then(|cold| cold.former);
+        let cold = old.cold.as_deref().cloned().unwrap_or_default();
         Peer {
             pulse,
             heard_version,
             proof: successor.proof,
-            aside: Some(Box::new(Aside {
+            cold: Some(Box::new(ColdFields {
                 former,
                 challenger: None,
                 accusation: None,
                 replaced: None,
                 evidence: None,
                 failure: None,
-                ..aside
+                ..cold
             })),
             // The proof and the doubt applied to the old address.
             run_is_proved: false,
@@ -228,62 +228,62 @@ impl Peer {
         }
     }
 
-    pub(super) fn aside(&self) -> Option<&Aside> {
-        self.aside.as_deref()
+    pub(super) fn cold(&self) -> Option<&ColdFields> {
+        self.cold.as_deref()
     }
 
     /// Returns the rarely used fields, allocating them if necessary.
-    pub(crate) fn aside_mut(&mut self) -> &mut Aside {
-        self.aside.get_or_insert_default()
+    pub(crate) fn cold_mut(&mut self) -> &mut ColdFields {
+        self.cold.get_or_insert_default()
     }
 
     /// Runs `clear` on the rarely used fields, and frees them if all are empty afterwards.
-    pub(super) fn clear_aside<T: Default>(&mut self, clear: impl FnOnce(&mut Aside) -> T) -> T {
-        let Some(aside) = &mut self.aside else { return T::default() };
-        let cleared = clear(aside);
-        if aside.is_empty() {
-            self.aside = None;
+    pub(super) fn clear_cold<T: Default>(&mut self, clear: impl FnOnce(&mut ColdFields) -> T) -> T {
+        let Some(cold) = &mut self.cold else { return T::default() };
+        let cleared = clear(cold);
+        if cold.is_empty() {
+            self.cold = None;
         }
         cleared
     }
 
     /// Returns the run that held the name before.
     pub(super) fn former(&self) -> Option<&Former> {
-        self.aside()?.former.as_ref()
+        self.cold()?.former.as_ref()
     }
 
     /// Returns the run that claims this peer's name, if any.
     pub(crate) fn challenger(&self) -> Option<&Challenger> {
-        self.aside()?.challenger.as_deref()
+        self.cold()?.challenger.as_deref()
     }
 
     pub(super) fn challenger_mut(&mut self) -> Option<&mut Challenger> {
-        self.aside.as_mut()?.challenger.as_deref_mut()
+        self.cold.as_mut()?.challenger.as_deref_mut()
     }
 
     pub(super) fn take_challenger(&mut self) -> Option<Box<Challenger>> {
-        self.clear_aside(|aside| aside.challenger.take())
+        self.clear_cold(|cold| cold.challenger.take())
     }
 
     /// Returns how much of this node's state the peer has, by its own last report.
     pub(crate) fn holding(&self) -> Option<Holding> {
-        self.aside.as_ref()?.holding
+        self.cold.as_ref()?.holding
     }
 
     /// Returns when an aiocluster node last relayed a report about the peer (in active time).
     pub(super) fn relayed_at(&self) -> Option<Instant> {
-        self.aside.as_ref()?.relayed_at
+        self.cold.as_ref()?.relayed_at
     }
 
     /// Returns the version up to which the peer's key-values may be sent to unmarked peers.
     pub(crate) fn released_version(&self) -> Option<u64> {
-        self.aside.as_ref()?.released_version
+        self.cold.as_ref()?.released_version
     }
 
     /// Sets the version up to which the peer's key-values may be sent to unmarked peers; `None` if there are none.
     pub(super) fn release(&mut self, version: Option<u64>) {
-        if version.is_some() || self.aside.is_some() {
-            self.aside_mut().released_version = version;
+        if version.is_some() || self.cold.is_some() {
+            self.cold_mut().released_version = version;
         }
     }
 
@@ -309,7 +309,7 @@ impl Peer {
 
     /// Returns what this node tells others about the peer's liveness.
     pub(crate) fn account(&self) -> Account {
-        let (accusation, replaced) = self.aside().map_or((None, None), |aside| (aside.accusation, aside.replaced));
+        let (accusation, replaced) = self.cold().map_or((None, None), |cold| (cold.accusation, cold.replaced));
         Account { incarnation: self.incarnation, seen: self.pulse.last_seen(), accusation, replaced }
     }
 
@@ -320,8 +320,8 @@ impl Peer {
         self.incarnation = account.incarnation;
         self.pulse.see(account.seen, env.speaker);
         if account.standing().is_some() {
-            let aside = self.aside_mut();
-            (aside.accusation, aside.replaced) = (account.accusation, account.replaced);
+            let cold = self.cold_mut();
+            (cold.accusation, cold.replaced) = (account.accusation, account.replaced);
         }
     }
 
@@ -329,7 +329,7 @@ impl Peer {
     /// accusation states it.
     pub(super) fn end(&mut self) {
         let Account { incarnation, seen, accusation, .. } = self.account();
-        self.aside_mut().accusation = accusation.max(Some(Accusation::new(incarnation, seen, seen)));
+        self.cold_mut().accusation = accusation.max(Some(Accusation::new(incarnation, seen, seen)));
         self.pulse.set_verdict(false);
     }
 
@@ -369,7 +369,7 @@ impl Peer {
 
     /// Returns whether the peer is live, and nothing puts that in question.
     pub(super) fn stays_live(&self, env: &Env<'_>) -> bool {
-        let is_accused = self.aside().is_some_and(|aside| aside.accusation.is_some() || aside.evidence.is_some());
+        let is_accused = self.cold().is_some_and(|cold| cold.accusation.is_some() || cold.evidence.is_some());
         self.liveness == Liveness::Live && !self.has_left && !is_accused && self.pulse.is_alive(env)
     }
 
@@ -415,11 +415,11 @@ impl Peer {
 
     /// Updates the peer's run number and proof from a report, first-hand or relayed.
     pub(super) fn hear_who_it_is(&mut self, env: &Env<'_>, report: &NodeReport<'_>) {
-        let is_own_word = matches!(report.word, Word::Own(_));
-        self.proof.hear(env.active, env.detector.max_interval(), report.word);
-        self.is_doubted &= !report.word.is_proved();
-        self.run_is_proved |= report.word.is_proved();
-        if report.word.is_proved() || (is_own_word && !self.run_is_proved) {
+        let is_own_word = matches!(report.provenance, Provenance::Own(_));
+        self.proof.hear(env.active, env.detector.max_interval(), report.provenance);
+        self.is_doubted &= !report.provenance.is_proved();
+        self.run_is_proved |= report.provenance.is_proved();
+        if report.provenance.is_proved() || (is_own_word && !self.run_is_proved) {
             self.run = report.run;
         } else if !self.run_is_proved {
             self.run = self.run.or(report.run);

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use crate::config::Config;
 use crate::event::EventKind;
 use crate::id::Run;
-use crate::members::{Env, Members, NodeReport, Peer, Word};
+use crate::members::{Env, Members, NodeReport, Peer, Provenance};
 use crate::snapshot::Liveness;
 
 /// Nodes that were never live here get at most one in this many places.
@@ -33,7 +33,7 @@ impl Members {
 
     /// Gives an unknown node a place, evicting an unproven node if none is free. Returns `None` if it gets no place.
     pub(super) fn take_place(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>) -> Option<usize> {
-        let spoke = matches!(report.word, Word::Own(_));
+        let spoke = matches!(report.provenance, Provenance::Own(_));
         let has_room =
             self.peers.len() < env.config.limits.max_nodes && self.unproven.len() < most_unproven(env.config);
         let position = if has_room { self.peers.len() } else { self.place_to_give(env, spoke)? };
@@ -41,8 +41,8 @@ impl Members {
         let (id, mut peer) = (report.id.clone(), Peer::new(env, report, self.no_state.clone()));
         // If this id was forgotten, the node is either a new run or the same one returning.
         match self.forgotten.remove(&id) {
-            Some(former) if Run::differ(former.run, peer.run()) => peer.aside_mut().former = Some(former),
-            Some(_) => peer.aside_mut().has_returned = true,
+            Some(former) if Run::differ(former.run, peer.run()) => peer.cold_mut().former = Some(former),
+            Some(_) => peer.cold_mut().has_returned = true,
             None => {}
         }
         peer.spoke = spoke;
@@ -51,7 +51,7 @@ impl Members {
             self.addresses.insert(id.gossip_advertise_addr(), position);
             self.peers.push(id, peer);
         } else if let Some((old_id, old)) = self.replace(position, id, peer) {
-            let has_returned = old.aside().is_some_and(|aside| aside.has_returned);
+            let has_returned = old.cold().is_some_and(|cold| cold.has_returned);
             if (old.keys_reported || has_returned || old.former().is_some()) && self.forgotten.has_room(env) {
                 self.forgotten.remember(env, old_id.clone(), &old);
             }

@@ -8,9 +8,9 @@ use crate::id::{NodeId, Run};
 use crate::identity::Proof;
 use crate::time::LastSeen;
 
-/// The origin of a report.
+/// Whether a report is first-hand or relayed, and by whom.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Word {
+pub(crate) enum Provenance {
     /// The node itself, in a direct exchange.
     Own(Proof),
     /// Another tidings node.
@@ -19,15 +19,15 @@ pub(crate) enum Word {
     UnmarkedRelay,
 }
 
-impl Word {
+impl Provenance {
     /// Returns whether the report comes from the node itself, with proof. Only such a report may lower known values.
     pub(crate) fn is_proved(self) -> bool {
-        matches!(self, Word::Own(Proof::Address | Proof::Certificate))
+        matches!(self, Provenance::Own(Proof::Address | Proof::Certificate))
     }
 
     /// Returns whether the report is trusted beyond its heartbeat: it comes from a tidings node or the node itself.
     pub(crate) fn is_trusted(self) -> bool {
-        self != Word::UnmarkedRelay
+        self != Provenance::UnmarkedRelay
     }
 }
 
@@ -57,9 +57,9 @@ pub(super) struct History {
     /// Probes decide the challenger's liveness, so no heartbeats are relayed and no votes are cast.
     pub(super) is_by_verdict: bool,
     /// The challenger has kept showing signs of life for a long time.
-    pub(super) has_beaten_on: bool,
+    pub(super) has_stayed_alive: bool,
     /// So have both runs.
-    pub(super) both_beat_on: bool,
+    pub(super) both_stayed_alive: bool,
     /// The two runs are known to be in conflict.
     pub(super) is_conflict_known: bool,
     /// More members vote for the challenger than for the holder.
@@ -117,7 +117,7 @@ pub(super) fn rule(holder: Standing<'_>, challenger: Standing<'_>, history: Hist
     if !holder.beats {
         let is_earlier = challenger.id.generation_id() < holder.id.generation_id();
         let may_have_ended = history.was_replaced || (is_earlier && !history.is_by_verdict);
-        return yields(!may_have_ended || history.has_beaten_on || proof.is_some());
+        return yields(!may_have_ended || history.has_stayed_alive || proof.is_some());
     }
     let Some(proof) = proof else { return Ruling::Holds };
     let is_there_instead = challenger.id.gossip_advertise_addr() == holder.id.gossip_advertise_addr();
@@ -128,7 +128,9 @@ pub(super) fn rule(holder: Standing<'_>, challenger: Standing<'_>, history: Hist
     }
     let is_better = Some(proof) > holder.proof.filter(|proof| *proof > Proof::Presence);
     let is_certified_successor = proof == Proof::Certificate && is_later(challenger, holder);
-    yields(is_there_instead || is_better || is_certified_successor || (history.both_beat_on && history.has_majority))
+    yields(
+        is_there_instead || is_better || is_certified_successor || (history.both_stayed_alive && history.has_majority),
+    )
 }
 
 /// Returns whether `a` is the later run. All nodes get the same answer.
@@ -153,8 +155,8 @@ mod tests {
     const PROVED: Option<Proof> = Some(Proof::Address);
     const NEW: History = History {
         was_replaced: false,
-        has_beaten_on: false,
-        both_beat_on: false,
+        has_stayed_alive: false,
+        both_stayed_alive: false,
         is_holder_new: false,
         is_holder_successor: false,
         is_holder_said_replaced: false,
@@ -166,7 +168,7 @@ mod tests {
     #[test]
     fn hearsay_never_takes_the_place_of_a_run_that_beats() {
         let (holder, higher) = (at("a", 1), at("a", 9));
-        for history in [NEW, History { both_beat_on: true, has_majority: true, ..NEW }] {
+        for history in [NEW, History { both_stayed_alive: true, has_majority: true, ..NEW }] {
             for proof in [None, Some(Proof::Presence)] {
                 let challenger = standing(&higher, true, proof);
                 assert_eq!(rule(standing(&holder, true, PROVED), challenger, history), Ruling::Holds);
@@ -198,7 +200,7 @@ mod tests {
         let challenger = standing(&elsewhere, true, PROVED);
         assert_eq!(rule(standing(&holder, true, PROVED), challenger, NEW), Ruling::Holds);
         assert_eq!(rule(standing(&holder, true, None), challenger, NEW), Ruling::Yields, "hearsay alone held it");
-        let long = History { both_beat_on: true, ..NEW };
+        let long = History { both_stayed_alive: true, ..NEW };
         assert_eq!(rule(standing(&holder, true, PROVED), challenger, long), Ruling::Holds);
         let majority = History { has_majority: true, ..long };
         assert_eq!(rule(standing(&holder, true, PROVED), challenger, majority), Ruling::Yields);
@@ -226,7 +228,7 @@ mod tests {
         let history = History { was_replaced: true, ..NEW };
         let stragglers = standing(&replaced, true, None);
         assert_eq!(rule(standing(&holder, false, None), stragglers, history), Ruling::Holds);
-        let long = History { has_beaten_on: true, ..history };
+        let long = History { has_stayed_alive: true, ..history };
         assert_eq!(rule(standing(&holder, false, None), stragglers, long), Ruling::Yields);
     }
 

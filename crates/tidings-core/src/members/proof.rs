@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use crate::identity::Proof;
-use crate::members::precedence::Word;
+use crate::members::precedence::Provenance;
 use crate::time::Instant;
 
 /// How long a proof stays valid, in multiples of `max_interval`.
@@ -15,10 +15,10 @@ const INTERVALS: u32 = 3;
 pub(super) struct LastProof(Option<(Proof, Instant)>);
 
 impl LastProof {
-    /// Records the proof that `word` carries, if any. A weaker proof replaces a stronger one only after that has
+    /// Records the proof that `provenance` carries, if any. A weaker proof replaces a stronger one only after that has
     /// expired.
-    pub(super) fn hear(&mut self, active: Instant, max_interval: Duration, word: Word) {
-        if let Word::Own(proof) = word
+    pub(super) fn hear(&mut self, active: Instant, max_interval: Duration, provenance: Provenance) {
+        if let Provenance::Own(proof) = provenance
             && self.in_force(active, max_interval).is_none_or(|old| proof >= old)
         {
             self.0 = Some((proof, active));
@@ -42,13 +42,13 @@ mod tests {
     #[test]
     fn the_better_proof_counts_until_it_is_too_old() {
         let mut proof = LastProof::default();
-        proof.hear(secs(100), MAX_INTERVAL, Word::Relay);
+        proof.hear(secs(100), MAX_INTERVAL, Provenance::Relay);
         assert_eq!(proof.in_force(secs(100), MAX_INTERVAL), None);
-        proof.hear(secs(100), MAX_INTERVAL, Word::Own(Proof::Address));
-        proof.hear(secs(120), MAX_INTERVAL, Word::Own(Proof::Presence));
+        proof.hear(secs(100), MAX_INTERVAL, Provenance::Own(Proof::Address));
+        proof.hear(secs(120), MAX_INTERVAL, Provenance::Own(Proof::Presence));
         assert_eq!(proof.in_force(secs(130), MAX_INTERVAL), Some(Proof::Address));
         assert_eq!(proof.in_force(secs(131), MAX_INTERVAL), None);
-        proof.hear(secs(131), MAX_INTERVAL, Word::Own(Proof::Presence));
+        proof.hear(secs(131), MAX_INTERVAL, Provenance::Own(Proof::Presence));
         assert_eq!(proof.in_force(secs(131), MAX_INTERVAL), Some(Proof::Presence));
     }
 }

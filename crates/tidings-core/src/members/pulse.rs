@@ -52,7 +52,7 @@ impl Pulse {
     /// Applies a report. Hearsay can only raise the heartbeat, and only within limits; the node's own proved word can
     /// also lower it.
     pub(super) fn hear(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>) -> LifeSign {
-        let is_proved = report.word.is_proved();
+        let is_proved = report.provenance.is_proved();
         let ahead = report.heartbeat.saturating_sub(self.heartbeat);
         let is_reset = is_proved && report.disproves(self.heartbeat);
         let is_beat = ahead > 0 || is_reset;
@@ -179,7 +179,7 @@ impl Pulse {
 
     /// Returns whether the run is alive and still showed signs of life long after `at` (in active time). The last
     /// heartbeats of a stopped node trickle in through slow relays for a while, and prove nothing.
-    pub(super) fn has_beaten_on_since(&self, at: Instant, env: &Env<'_>) -> bool {
+    pub(super) fn has_stayed_alive_since(&self, at: Instant, env: &Env<'_>) -> bool {
         let seen = env.active - self.silence(env.now);
         let was_seen_since = self.is_by_verdict() && env.detector.is_long_after(at, seen);
         self.is_alive(env) && (was_seen_since || self.window.has_beaten_long_after(at, &env.detector))

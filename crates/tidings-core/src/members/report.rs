@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use crate::id::{NodeId, Run};
 use crate::limits::HEARSAY_STEP;
-use crate::members::precedence::Word;
+use crate::members::precedence::Provenance;
 use crate::time::{Instant, LastSeen};
 
 /// What a sender says about one node's signs of life and versions, without key-values. Each dialect builds reports from
@@ -16,7 +16,7 @@ pub(crate) struct NodeReport<'a> {
     /// The node's run number; `None` if unknown, as for an aiocluster node.
     pub(crate) run: Option<Run>,
     /// Whether the report is first-hand or relayed.
-    pub(crate) word: Word,
+    pub(crate) provenance: Provenance,
     /// The message was written at this instant or later.
     pub(crate) written: Instant,
     /// The longest that the node can have been silent by then; `None` if the sender does not say.
@@ -46,7 +46,7 @@ impl NodeReport<'_> {
     /// Returns whether the node itself states a heartbeat so far below `known` that `known` must have been forged. Its
     /// message may be overtaken by a later, relayed heartbeat, but never by this much.
     pub(super) fn disproves(&self, known: u64) -> bool {
-        matches!(self.word, Word::Own(_)) && known.saturating_sub(self.heartbeat) > HEARSAY_STEP
+        matches!(self.provenance, Provenance::Own(_)) && known.saturating_sub(self.heartbeat) > HEARSAY_STEP
     }
 
     /// Returns the report about a run that returns, with the heartbeat that is remembered of it. A relay may carry
@@ -59,6 +59,8 @@ impl NodeReport<'_> {
     /// Returns whether a run that seemed to have ended with `heartbeat` may still be running. Relays in the tidings
     /// dialect carry no heartbeats, so their sign of life has to be later than `seen` instead.
     pub(super) fn is_news(&self, heartbeat: u64, seen: LastSeen) -> bool {
-        self.heartbeat > heartbeat || self.disproves(heartbeat) || (self.word == Word::Relay && self.lived_after(seen))
+        self.heartbeat > heartbeat
+            || self.disproves(heartbeat)
+            || (self.provenance == Provenance::Relay && self.lived_after(seen))
     }
 }

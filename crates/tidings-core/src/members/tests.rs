@@ -129,10 +129,10 @@ impl World {
     }
 
     fn tell_state(&mut self, node: &NodeId, update: KeyValueUpdate) {
-        self.tell_state_by(node, update, Word::Relay);
+        self.tell_state_by(node, update, Provenance::Relay);
     }
 
-    fn tell_state_by(&mut self, node: &NodeId, update: KeyValueUpdate, word: Word) {
+    fn tell_state_by(&mut self, node: &NodeId, update: KeyValueUpdate, provenance: Provenance) {
         let delta = NodeDelta {
             node_id: node.clone(),
             from_version_excluded: update.version - 1,
@@ -145,7 +145,7 @@ impl World {
         let claim = claim_of(&delta, sender(node, 1));
         let (members, mut env) = self.env();
         let position = members.position_of(node).unwrap();
-        members.apply(&mut env, position, claim, &delta.key_values, word).unwrap();
+        members.apply(&mut env, position, claim, &delta.key_values, provenance).unwrap();
         self.members.check(&id("me", 1)).unwrap();
     }
 
@@ -332,7 +332,7 @@ fn a_node_that_says_goodbye_has_left_and_its_silence_is_no_death() {
     let (mut world, a) = (World::new(), id("a", 1));
     world.beat(20, 1, &[&a]);
     world.events();
-    world.tell_state_by(&a, set(LEFT_KEY, "1", 1), Word::Own(Proof::Address));
+    world.tell_state_by(&a, set(LEFT_KEY, "1", 1), Provenance::Own(Proof::Address));
     assert_eq!((world.liveness(&a), world.events()), (Some(Liveness::Left), vec!["a-1-a:7000 left".into()]));
     world.beat(3, 21, &[&a]);
     world.silence(100);
@@ -371,7 +371,7 @@ fn a_goodbye_that_others_tell_of_counts_when_the_node_falls_silent_and_is_no_dea
     world.beat(60, 21, &[&a]);
     assert_eq!((world.liveness(&a), world.events()), (Some(Liveness::Live), vec![]), "it beats on: a lie");
     // What it says itself of another key does not make the lie its own word.
-    world.tell_state_by(&a, set("k", "v", 2), Word::Own(Proof::Certificate));
+    world.tell_state_by(&a, set("k", "v", 2), Provenance::Own(Proof::Certificate));
     assert_eq!(world.liveness(&a), Some(Liveness::Live));
     world.events();
     world.silence(5);
@@ -494,7 +494,7 @@ fn a_node_that_never_joined_is_reported_forgotten_only_if_its_keys_were_told_of(
     let (members, mut env) = world.env();
     assert!(
         members
-            .apply(&mut env, members.position_of(&with_keys).unwrap(), claim, &[set("k", "v", 1)], Word::Relay)
+            .apply(&mut env, members.position_of(&with_keys).unwrap(), claim, &[set("k", "v", 1)], Provenance::Relay)
             .is_some()
     );
     assert_eq!(world.events(), ["a-1-a:7000 set \"k\" to \"v\" (version 1)"]);

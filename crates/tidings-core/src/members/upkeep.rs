@@ -40,7 +40,7 @@ impl Members {
         let has_died = peer.liveness == Liveness::Live && liveness == Liveness::Dead;
         if has_died && peer.evidence().is_none() {
             let (silent_for, strength) = (peer.silence(env.now), peer.pulse.phi(env.active, &env.detector));
-            peer.aside_mut().evidence = Some(Evidence::new(silent_for, env.config.node_id.clone(), strength));
+            peer.cold_mut().evidence = Some(Evidence::new(silent_for, env.config.node_id.clone(), strength));
         }
         let evidence = peer.evidence().filter(|_| has_died).cloned();
         if !is_alive {
@@ -52,7 +52,7 @@ impl Members {
         }
         peer.since = env.now;
         if liveness != Liveness::Dead {
-            peer.clear_aside(|aside| aside.evidence = None);
+            peer.clear_cold(|cold| cold.evidence = None);
         }
         if liveness == Liveness::Live {
             peer.forget_failure();

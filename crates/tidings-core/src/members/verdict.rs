@@ -20,7 +20,7 @@ impl Members {
             let was_accused = peer.account().standing().is_some();
             peer.merge(env, told);
             if was_accused && by.is_some_and(|by| by.port_refuses) {
-                peer.aside_mut().evidence.iter_mut().for_each(|evidence| evidence.port_refuses = true);
+                peer.cold_mut().evidence.iter_mut().for_each(|evidence| evidence.port_refuses = true);
             }
             // A replaced run is not reported as suspect. Users are told once its successor is known here, or once it is
             // declared dead.
@@ -35,7 +35,7 @@ impl Members {
                 port_refuses: by.port_refuses,
             };
             let was_live = peer.shown() == Liveness::Live;
-            peer.aside_mut().evidence = Some(evidence.clone());
+            peer.cold_mut().evidence = Some(evidence.clone());
             if was_live {
                 peer.since = env.now;
                 env.emit(EventKind::NodeSuspected { node: id.clone(), evidence });
@@ -49,7 +49,7 @@ impl Members {
         self.change(env, position, |_, peer, env| {
             peer.end();
             let silent_for = peer.gone_for(env.now);
-            peer.aside_mut().evidence.iter_mut().for_each(|evidence| evidence.silent_for = silent_for);
+            peer.cold_mut().evidence.iter_mut().for_each(|evidence| evidence.silent_for = silent_for);
         });
     }
 
@@ -84,7 +84,7 @@ impl Members {
     pub(super) fn end_suspicion(&mut self, env: &mut Env<'_>, position: usize) {
         let Some((id, peer)) = self.peers.at_mut(position) else { return };
         let was_suspect = peer.shown() == Liveness::Suspect;
-        peer.clear_aside(|aside| (aside.accusation, aside.replaced, aside.evidence) = (None, None, None));
+        peer.clear_cold(|cold| (cold.accusation, cold.replaced, cold.evidence) = (None, None, None));
         if was_suspect {
             peer.since = env.now;
             env.emit(EventKind::NodeRecovered { node: id.clone() });

@@ -17,7 +17,7 @@ use crate::dialect::tidings::{MOST_DATAGRAMS, Opened, Sender, Step};
 use crate::exchange::{Outcome, Priority, Purpose, Rejected, Reply, Stage, Timing, Transmit, Unanswered, Via};
 use crate::id::{Address, NodeId};
 use crate::identity::Proof;
-use crate::members::{NodeReport, Word};
+use crate::members::{NodeReport, Provenance};
 use crate::pacer::{Carrier, Dial};
 use crate::pool::Route;
 use crate::snapshot::Liveness;
@@ -318,7 +318,7 @@ impl Node {
         let report = NodeReport {
             id: &id,
             run: Some(message.run),
-            word: Word::Own(Proof::Presence),
+            provenance: Provenance::Own(Proof::Presence),
             written: at.now,
             silence: Some(Duration::ZERO),
             allowance: Duration::ZERO,

@@ -51,7 +51,7 @@ const MOST_A_BATCH: u32 = 12;
 const SLOWER: u32 = 4;
 
 /// With up to this many cases or suspects, a node asks additional members about each.
-const FEW: usize = 2;
+const MOST_WITH_EXTRA_QUESTIONS: usize = 2;
 
 /// A verdict was false if the member is alive again within this time. The member is slow or hard to reach.
 const WRONGLY: Duration = Duration::from_secs(10);
@@ -415,7 +415,7 @@ impl Cases {
         self.suspicions.insert(who, Suspicion { failed_at, decided, is_lone, is_uncounted });
         if !is_dead {
             self.verdicts.set(who, due);
-            if self.verdicts.len() <= FEW {
+            if self.verdicts.len() <= MOST_WITH_EXTRA_QUESTIONS {
                 self.last_calls.set(who, due - FLOOR / 3);
             }
         }
@@ -529,7 +529,7 @@ impl Cases {
             return None;
         }
         self.probes.set(who, now + batch / a_batch);
-        let asks_successors = self.open.len() <= FEW && self.is_time_for_watchers(who);
+        let asks_successors = self.open.len() <= MOST_WITH_EXTRA_QUESTIONS && self.is_time_for_watchers(who);
         let successors = if asks_successors { 1 + usize::from(self.failure_ratio() > LOSSY) } else { 0 };
         Some(Turn { begins_batch, asks_helper, successors })
     }

@@ -9,7 +9,7 @@ use crate::id::{Address, NodeId, Run};
 use crate::identity::Proof;
 use crate::knowledge::Knowledge;
 use crate::limits::MAX_VERSION;
-use crate::members::{Challenger, Echo, Env, Members, NodeReport, Peer, Rank, Word};
+use crate::members::{Challenger, Echo, Env, Members, NodeReport, Peer, Provenance, Rank};
 use crate::reconcile::Known;
 use crate::snapshot::Liveness;
 use crate::time::{Instant, Moment, millis};
@@ -82,19 +82,19 @@ impl NodeDigest {
     /// Converts the entry to a report for the members.
     #[inline]
     pub(crate) fn report(&self, sender: Sender<'_>) -> NodeReport<'_> {
-        let word = sender.word_about(&self.node_id);
-        let (said, unsaid) = match (word, self.silence_ms) {
-            (Word::Own(_), _) => (Some(0), 0),
-            (Word::Relay, Some(said)) => (Some(said), 0),
-            (Word::Relay, None) => (Some(0), FRESH_MS),
-            (Word::UnmarkedRelay, _) => (None, 0),
+        let provenance = sender.provenance_of(&self.node_id);
+        let (said, unsaid) = match (provenance, self.silence_ms) {
+            (Provenance::Own(_), _) => (Some(0), 0),
+            (Provenance::Relay, Some(said)) => (Some(said), 0),
+            (Provenance::Relay, None) => (Some(0), FRESH_MS),
+            (Provenance::UnmarkedRelay, _) => (None, 0),
         };
         let allowance = Duration::from_millis(unsaid) + sender.transit;
         NodeReport {
             id: &self.node_id,
             // aiocluster peers know nothing of run numbers.
             run: self.run.filter(|_| sender.is_marked()),
-            word,
+            provenance,
             written: sender.written,
             silence: said.map(|said| Duration::from_millis(said) + allowance),
             allowance,

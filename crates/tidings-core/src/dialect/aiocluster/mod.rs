@@ -110,7 +110,7 @@ impl Aiocluster {
         self.hear(knowledge, at, digest, &mut subjects, sender);
         apply(knowledge, at, delta, sender);
         if let Some((owner, claim)) = unmarked::claim_of_silence(dialled, digest, delta, sender) {
-            knowledge.apply_claim(at, owner, None, claim, &[], sender.word_about(owner));
+            knowledge.apply_claim(at, owner, None, claim, &[], sender.provenance_of(owner));
         }
         let room = room(knowledge, Outgoing::Ack(&Delta::default()));
         let budget = Budget::of(room);
@@ -222,17 +222,17 @@ pub(crate) fn apply(knowledge: &mut Knowledge, at: Moment, delta: &Delta, sender
     for node_delta in &delta.node_deltas {
         knowledge.stats.work.visit(1 + node_delta.key_values.len());
         let (id, run) = (&node_delta.node_id, node_delta.run);
-        let (mut claim, word) = (unmarked::claim_of(node_delta, sender), sender.word_about(id));
+        let (mut claim, provenance) = (unmarked::claim_of(node_delta, sender), sender.provenance_of(id));
         let mut key_values = &*node_delta.key_values;
         // While the cluster speaks the tidings dialect, no heartbeat would expose a forged farewell, so an unproved one
         // is dropped. A node that really leaves says so in that dialect.
         let is_asked = || knowledge.members.get(id).is_some_and(|peer| peer.pulse.is_by_verdict());
         let farewell = key_values.iter().position(|update| *update.key == *LEFT_KEY);
-        if let Some(farewell) = farewell.filter(|_| !word.is_proved() && is_asked()) {
+        if let Some(farewell) = farewell.filter(|_| !provenance.is_proved() && is_asked()) {
             key_values = &key_values[..farewell];
             claim.complete_to = None;
         }
-        knowledge.apply_claim(at, id, run, claim, key_values, word);
+        knowledge.apply_claim(at, id, run, claim, key_values, provenance);
     }
 }
 

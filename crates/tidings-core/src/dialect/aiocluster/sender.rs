@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use crate::id::NodeId;
 use crate::identity::Proof;
-use crate::members::Word;
+use crate::members::Provenance;
 use crate::time::Instant;
 
 /// The revision of tidings' rules, in every packet of a tidings node. A packet without one comes from an unmarked peer.
@@ -29,11 +29,11 @@ impl Sender<'_> {
     }
 
     /// Classifies the sender's statements about `node`: its own word, or a marked or unmarked relay's.
-    pub(crate) fn word_about(&self, node: &NodeId) -> Word {
+    pub(crate) fn provenance_of(&self, node: &NodeId) -> Provenance {
         match (self.id == node, self.is_marked()) {
-            (true, _) => Word::Own(self.proof),
-            (false, true) => Word::Relay,
-            (false, false) => Word::UnmarkedRelay,
+            (true, _) => Provenance::Own(self.proof),
+            (false, true) => Provenance::Relay,
+            (false, false) => Provenance::UnmarkedRelay,
         }
     }
 }

@@ -13,7 +13,7 @@ use crate::config::Config;
 use crate::identity::Proof;
 use crate::knowledge::claims::MOST_UNHEARD_VERSIONS;
 use crate::limits::{FARTHEST_CLAIM, HEARSAY_STEP, HEARSAY_STEP_PER_SEC, OWN_STEP, OWN_VERSIONS_STEP};
-use crate::members::Word;
+use crate::members::Provenance;
 use crate::reconcile::Known;
 use crate::reconcile::NodeDelta;
 use crate::state::{Claim, ENTRY_OVERHEAD, KeyValueUpdate, LEFT_KEY, Lifetime};
@@ -237,7 +237,7 @@ fn a_copy_in_the_midst_of_a_reset_starts_a_peer_of_a_higher_version_again() {
         ours(&asker),
     );
     let claim = Claim { from: 0, complete_to: Some(3), as_of: 9, last_gc: 7, marks_truncation: true };
-    a.apply_claim(at(1), &owner, None, claim, &[set("k", "v", 3)], Word::Relay);
+    a.apply_claim(at(1), &owner, None, claim, &[set("k", "v", 3)], Provenance::Relay);
     let sent = |a: &mut Gossip, max_version, last_gc_version| {
         let known = NodeDigest { max_version, last_gc_version, ..entry(&owner, 1) };
         let (_, delta) = of_synack(answer_syn(a, at(2), &digest_of([entry(&asker, 1), known]), ours(&asker)));

@@ -19,7 +19,7 @@ const AWAITED: Duration = Duration::from_secs(30);
 /// A member's latest known word about itself.
 #[derive(Clone, Copy, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-struct Word {
+struct BusyReport {
     /// Since when the member has been busy. `None` if it has recovered, so that older hearsay is ignored.
     since: Option<Instant>,
     said_at: Instant,
@@ -28,13 +28,13 @@ struct Word {
 /// The members that have been busy lately.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub(crate) struct Busy(BTreeMap<NodeHash, Word>);
+pub(crate) struct Busy(BTreeMap<NodeHash, BusyReport>);
 
 impl Busy {
     /// Records a member's own word: for how long it has been busy, or `None` if it is not.
     pub(super) fn hear_own(&mut self, now: Instant, member: NodeHash, busy_for: Option<Duration>) {
         if busy_for.is_some() || self.0.contains_key(&member) {
-            self.0.insert(member, Word { since: busy_for.map(|time| now - time), said_at: now });
+            self.0.insert(member, BusyReport { since: busy_for.map(|time| now - time), said_at: now });
         }
     }
 
@@ -42,13 +42,13 @@ impl Busy {
     pub(super) fn hear_of(&mut self, written: Instant, BusyMember { member, age, busy_for }: BusyMember) {
         let said_at = written - age;
         if self.0.get(&member).is_none_or(|known| known.said_at < said_at) {
-            self.0.insert(member, Word { since: Some(written - busy_for), said_at });
+            self.0.insert(member, BusyReport { since: Some(written - busy_for), said_at });
         }
     }
 
     /// Returns since when a member has been busy, if it has said so lately. It then gets no work that others can do.
     pub(crate) fn since(&self, now: Instant, member: NodeHash) -> Option<Instant> {
-        self.0.get(&member).filter(|word| now < word.said_at + SPARED)?.since
+        self.0.get(&member).filter(|report| now < report.said_at + SPARED)?.since
     }
 
     /// Returns whether any member has been busy lately.
@@ -62,20 +62,20 @@ impl Busy {
 
     /// Returns whether a member may still be busy, and so gets more time to answer.
     pub(super) fn is_awaited(&self, now: Instant, member: NodeHash) -> bool {
-        self.0.get(&member).is_some_and(|word| word.since.is_some() && now < word.said_at + AWAITED)
+        self.0.get(&member).is_some_and(|report| report.since.is_some() && now < report.said_at + AWAITED)
     }
 
     /// Returns the spared members among the first `most` records from `first` on, wrapping around at the end.
     pub(super) fn spared(&self, now: Instant, first: NodeHash, most: usize) -> impl Iterator<Item = BusyMember> {
-        self.0.range(first..).chain(self.0.range(..first)).take(most).filter_map(move |(member, word)| {
+        self.0.range(first..).chain(self.0.range(..first)).take(most).filter_map(move |(member, report)| {
             let busy_for = now.saturating_duration_since(self.since(now, *member)?);
-            Some(BusyMember { member: *member, age: now.saturating_duration_since(word.said_at), busy_for })
+            Some(BusyMember { member: *member, age: now.saturating_duration_since(report.said_at), busy_for })
         })
     }
 
     /// Drops the words that no longer have any effect.
     pub(super) fn expire(&mut self, now: Instant) {
-        self.0.retain(|_, word| now < word.said_at + if word.since.is_some() { AWAITED } else { SPARED });
+        self.0.retain(|_, report| now < report.said_at + if report.since.is_some() { AWAITED } else { SPARED });
     }
 
     pub(super) fn forget(&mut self, member: NodeHash) {

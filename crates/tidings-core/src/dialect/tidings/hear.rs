@@ -8,7 +8,7 @@ use crate::exchange::Priority;
 use crate::id::{NodeId, Run};
 use crate::identity::Proof;
 use crate::knowledge::Knowledge;
-use crate::members::{self, Former, NodeReport, Peer, Word};
+use crate::members::{self, Former, NodeReport, Peer, Provenance};
 use crate::suspicion::{Account, Accusation, Accuser};
 use crate::time::Moment;
 use crate::wire::tidings::{Entry, Kind, Message, Named, NodeHash, Receipt, Report, Status};
@@ -57,7 +57,7 @@ impl Tidings {
         let report = NodeReport {
             id: from.id,
             run: Some(message.run),
-            word: Word::Own(from.proof),
+            provenance: Provenance::Own(from.proof),
             written: from.lived,
             silence: Some(from.slack),
             allowance: from.slack,
@@ -328,7 +328,7 @@ fn report_of<'a>(entry: &Entry, id: &'a NodeId, from: Sender<'_>, seen_ms: Optio
     NodeReport {
         id,
         run: Some(entry.run),
-        word: Word::Relay,
+        provenance: Provenance::Relay,
         written: from.lived,
         silence: seen_ms.map(|seen_ms| Duration::from_millis(seen_ms).saturating_add(from.transit)),
         allowance: from.transit,

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use crate::exchange::{Priority, Purpose};
 use crate::identity::Proof;
 use crate::knowledge::Knowledge;
-use crate::members::Word;
+use crate::members::Provenance;
 use crate::protobuf::Fields;
 use crate::reconcile::{Known, NodeDelta};
 use crate::time::Moment;
@@ -196,13 +196,13 @@ impl Tidings {
     ) {
         let id = &delta.node_id;
         let before = knowledge.members.get(id).filter(|peer| !peer.is_other_run(delta.run)).map(|peer| peer.replica());
-        let word = if owner == giver { Word::Own(proof) } else { Word::Relay };
+        let provenance = if owner == giver { Provenance::Own(proof) } else { Provenance::Relay };
         let mut claim = delta.claim();
         let follows = before.is_some_and(|before| claim.from <= before.complete_version);
-        if are_short_keys && word.is_proved() && !follows {
+        if are_short_keys && provenance.is_proved() && !follows {
             claim.complete_to = None;
         }
-        let is_over_limit = knowledge.apply_claim(at, id, delta.run, claim, &delta.key_values, word);
+        let is_over_limit = knowledge.apply_claim(at, id, delta.run, claim, &delta.key_values, provenance);
         let Some((before, peer)) = before.zip(knowledge.members.get(id)) else { return };
         let (from, version) = (before.complete_version, peer.complete_version);
         let is_doubtful = peer.has_doubtful_farewell();

@@ -42,7 +42,7 @@ use crate::exchange::{ExchangeId, Priority, Purpose};
 use crate::id::NodeId;
 use crate::identity::Proof;
 use crate::knowledge::Knowledge;
-use crate::members::Word;
+use crate::members::Provenance;
 use crate::pacer::Carrier;
 use crate::time::{Instant, LastSeen, Moment};
 use crate::wire::tidings::{Extras, NodeHash, Versions};
@@ -99,7 +99,7 @@ pub(crate) struct Sender<'a> {
 impl Sender<'_> {
     /// Returns whether the sender has proved its identity.
     fn is_proved(&self) -> bool {
-        Word::Own(self.proof).is_proved()
+        Provenance::Own(self.proof).is_proved()
     }
 
     /// Returns what the exchange compares. Its dialler has chosen that.

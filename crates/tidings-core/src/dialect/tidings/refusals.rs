@@ -35,7 +35,7 @@ const WITNESSES: usize = 100;
 const CALLED: usize = 3;
 
 /// If more members than this do not answer, their cases need the whole probe budget.
-const FEW: usize = 8;
+const MOST_CASES: usize = 8;
 
 /// The state of early verdicts on members whose ports refuse connections.
 #[derive(Clone, Debug, Default)]
@@ -171,7 +171,7 @@ impl Prober<'_> {
     /// Asks more peers about a case. The watcher asks for the confirmations that it still needs; any other node asks
     /// the peers that the member may call.
     pub(super) fn ask_to_confirm(&mut self, member: NodeHash) {
-        if self.detection.cases.len() > FEW {
+        if self.detection.cases.len() > MOST_CASES {
             return;
         }
         let Some(hangup) = self.hangup(member) else {
@@ -236,7 +236,7 @@ impl Prober<'_> {
         if !may_hurry || self.detection.one_way.is_unreachable(member) {
             return;
         }
-        if !self.detection.refusals.roles.contains_key(&member) && self.detection.cases.len() <= FEW {
+        if !self.detection.refusals.roles.contains_key(&member) && self.detection.cases.len() <= MOST_CASES {
             let heard_at = self.at.now;
             let is_witness = self.knowledge.random.chance(WITNESSES, self.membership.table.live().max(WITNESSES));
             if is_witness {

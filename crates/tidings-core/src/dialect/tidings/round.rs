@@ -162,7 +162,7 @@ impl Tidings {
     /// for `one_in`. Returns whether there was any member to dial.
     fn call_members(&mut self, knowledge: &mut Knowledge, at: Moment, count: usize, one_in: usize) -> bool {
         let view = self.view();
-        let trusts_order = self.membership.is_settled(knowledge) && !view.is_misled(knowledge);
+        let trusts_order = self.membership.is_settled(knowledge) && !view.is_mostly_unanswered(knowledge);
         let next = trusts_order.then(|| view.answering_successor(knowledge, self.membership.own, 0));
         let Some((first, id)) = next.flatten().or_else(|| view.draw_any_partner(knowledge, at.now, &[], one_in)) else {
             return false;
@@ -229,7 +229,7 @@ impl Tidings {
         // The next member relies on this node for news, however new this node is.
         let knows_order = self.membership.is_settled(knowledge)
             || (self.membership.has_joined() && !self.news.rumours.has_newcomers());
-        let trusts_order = knows_order && !view.is_misled(knowledge);
+        let trusts_order = knows_order && !view.is_mostly_unanswered(knowledge);
         let mut next = trusts_order.then(|| view.idle_successor(knowledge, at.now)).flatten();
         let mut drawn: Vec<NodeHash> = Vec::new();
         for _ in 0..NEWS_TO + u32::from(self.detection.refusals.is_urgent()) {

@@ -8,7 +8,7 @@ use crate::config::{Config, Dialect};
 use crate::id::hash::hash_of;
 use crate::id::{Address, Run};
 use crate::limits::DecodeLimits;
-use crate::members::{NodeReport, Word};
+use crate::members::{NodeReport, Provenance};
 use crate::pacer::Dial;
 use crate::rng::Random;
 use crate::snapshot::Liveness;
@@ -68,7 +68,7 @@ impl World {
                 let report = NodeReport {
                     id,
                     run: Some(*run),
-                    word: Word::Own(Proof::Address),
+                    provenance: Provenance::Own(Proof::Address),
                     written: now,
                     silence: Some(Duration::ZERO),
                     allowance: Duration::ZERO,

@@ -170,11 +170,11 @@ impl View<'_> {
 
     /// Returns whether the next member relies on this node for changes. It does however new this node is.
     pub(super) fn knows_order(&self, knowledge: &Knowledge) -> bool {
-        self.membership.has_joined() && !self.is_misled(knowledge)
+        self.membership.has_joined() && !self.is_mostly_unanswered(knowledge)
     }
 
     /// Returns whether so few exchanges are answered that most members may be invented.
-    pub(super) fn is_misled(&self, knowledge: &Knowledge) -> bool {
+    pub(super) fn is_mostly_unanswered(&self, knowledge: &Knowledge) -> bool {
         self.detection.unanswered >= MOST_UNANSWERED && knowledge.rounds > FIRST_ROUNDS
     }
 
@@ -200,7 +200,7 @@ impl View<'_> {
     ) -> Option<Drawn> {
         let is_idle = |hash, _: &Peer| !self.detection.busy.is_spared(now, hash);
         let is_proved = |hash, peer: &Peer| is_idle(hash, peer) && peer.has_proved_itself();
-        let proved = self.is_misled(knowledge).then(|| self.draw(knowledge, but, one_in, is_proved));
+        let proved = self.is_mostly_unanswered(knowledge).then(|| self.draw(knowledge, but, one_in, is_proved));
         proved.flatten().or_else(|| self.draw(knowledge, but, one_in, is_idle))
     }
 

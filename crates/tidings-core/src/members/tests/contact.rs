@@ -26,18 +26,18 @@ fn failures_count_up_until_it_answers_and_the_last_one_is_kept() {
     members.answered(&a, Duration::from_micros(1_500));
     let expected = Contact { round_trip: Some(Duration::from_micros(1_500)), ..Contact::default() };
     assert_eq!(members.get(&a).unwrap().contact(secs(15)), expected);
-    assert!(members.get(&a).unwrap().aside().is_none(), "who answers and lives costs no more memory");
+    assert!(members.get(&a).unwrap().cold().is_none(), "who answers and lives costs no more memory");
 }
 
 #[test]
 fn what_stands_against_a_node_and_how_it_is_reached_are_two_things() {
     let (mut members, a) = one_member();
-    members.get_mut(&a).unwrap().aside_mut().evidence = Some(evidence());
+    members.get_mut(&a).unwrap().cold_mut().evidence = Some(evidence());
     members.failed(&a, secs(10), Outcome::Refused);
     members.answered(&a, Duration::ZERO);
     assert_eq!(members.get(&a).unwrap().evidence(), Some(&evidence()));
     members.failed(&a, secs(11), Outcome::Refused);
-    members.get_mut(&a).unwrap().clear_aside(|aside| aside.evidence = None);
+    members.get_mut(&a).unwrap().clear_cold(|cold| cold.evidence = None);
     let failures = members.get(&a).unwrap().contact(secs(11)).failure.map(|failure| failure.consecutive_failures);
     assert_eq!((members.get(&a).unwrap().evidence(), failures), (None, Some(1)));
 }

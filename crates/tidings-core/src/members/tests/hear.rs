@@ -57,7 +57,9 @@ fn key_values_that_a_node_never_had_go_when_it_says_itself_how_far_it_is() {
     world.tell_state(&a, set("forged", "1", 2));
     let (members, mut env) = world.env();
     let claim = Claim { from: 2, complete_to: Some(far), as_of: far, last_gc: 0, marks_truncation: true };
-    members.apply(&mut env, members.position_of(&a).unwrap(), claim, &[set("far", "1", far)], Word::Relay).unwrap();
+    members
+        .apply(&mut env, members.position_of(&a).unwrap(), claim, &[set("far", "1", far)], Provenance::Relay)
+        .unwrap();
     world.events();
     world.hear_itself(&NodeDigest { max_version: 1, ..entry(&a, 6) });
     let state = &world.members.get(&a).unwrap().state;

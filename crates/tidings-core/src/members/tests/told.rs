@@ -8,7 +8,7 @@ fn told(id: &NodeId, run: Run, seen_ago: u64, now: Instant) -> NodeReport<'_> {
     NodeReport {
         id,
         run: Some(run),
-        word: Word::Relay,
+        provenance: Provenance::Relay,
         written: now,
         silence: Some(Duration::from_secs(seen_ago)),
         allowance: Duration::ZERO,
@@ -29,7 +29,11 @@ impl World {
 
     /// The node answers where it says that it is reached.
     fn is_answered_by(&mut self, id: &NodeId, run: Run, counter: u64) {
-        let report = NodeReport { word: Word::Own(Proof::Address), heartbeat: counter, ..told(id, run, 0, self.now) };
+        let report = NodeReport {
+            provenance: Provenance::Own(Proof::Address),
+            heartbeat: counter,
+            ..told(id, run, 0, self.now)
+        };
         self.takes(&report);
     }
 

@@ -36,10 +36,10 @@ fn own_with(keys: usize) -> OwnState {
 #[test]
 fn one_of_us_and_whoever_speaks_of_itself_are_trusted() {
     let (a, b) = (id("a", 1), id("b", 1));
-    assert!(sender(&a, 1).word_about(&b).is_trusted());
-    assert!(sender(&a, 0).word_about(&a).is_trusted());
-    assert!(!sender(&a, 0).word_about(&b).is_trusted());
-    assert!(!sender(&id("a", 2), 0).word_about(&a).is_trusted(), "another run is another node");
+    assert!(sender(&a, 1).provenance_of(&b).is_trusted());
+    assert!(sender(&a, 0).provenance_of(&a).is_trusted());
+    assert!(!sender(&a, 0).provenance_of(&b).is_trusted());
+    assert!(!sender(&id("a", 2), 0).provenance_of(&a).is_trusted(), "another run is another node");
 }
 
 #[test]
@@ -148,7 +148,7 @@ fn unmarked(config: &Config, versions: &[u64]) -> Members {
     for (name, version) in names.iter().zip(versions) {
         let peer = members.get_mut(name).unwrap();
         peer.be_python();
-        peer.aside_mut().holding = Some(held(NOW, *version));
+        peer.cold_mut().holding = Some(held(NOW, *version));
     }
     members
 }
@@ -205,16 +205,16 @@ fn a_peer_just_heard_of_holds_nothing_and_one_out_of_touch_holds_up_nobody() {
     let released = |members: &Members, now| version_to_release(own.state(), members, now, &config);
 
     let mut members = unmarked(&config, &[700, 700]);
-    members.get_mut(&id("py1", 1)).unwrap().aside_mut().holding = None;
+    members.get_mut(&id("py1", 1)).unwrap().cold_mut().holding = None;
     assert_eq!(released(&members, NOW), Some(300));
     // It never spoke with this node itself: after 30 rounds it does not count.
     let later = NOW + Duration::from_secs(31);
-    members.get_mut(&id("py0", 1)).unwrap().aside_mut().holding = Some(held(later, 700));
+    members.get_mut(&id("py0", 1)).unwrap().cold_mut().holding = Some(held(later, 700));
     assert_eq!(released(&members, later), Some(1_000));
 
     // Nor does one that has not spoken for as long.
     let mut members = unmarked(&config, &[700, 100]);
     assert_eq!(released(&members, NOW + Duration::from_secs(30)), Some(400));
-    members.get_mut(&id("py0", 1)).unwrap().aside_mut().holding = Some(held(later, 700));
+    members.get_mut(&id("py0", 1)).unwrap().cold_mut().holding = Some(held(later, 700));
     assert_eq!(released(&members, later), Some(1_000));
 }

@@ -13,7 +13,7 @@ use crate::time::Instant;
 /// while.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub(crate) struct Attention {
+pub(crate) struct InputGaps {
     /// The recently ended gaps between inputs, as (start, end).
     gaps: VecDeque<(Instant, Instant)>,
     /// When this node asked the latest question whose answer it has read. Packets that are still queued came after that.
@@ -26,7 +26,7 @@ const CATCHING_UP: Duration = Duration::from_secs(3);
 /// Gaps up to this long are ignored. Instead, twice this is added to every estimate.
 const SHORT: Duration = Duration::from_millis(250);
 
-impl Attention {
+impl InputGaps {
     /// Records an input. The previous one, or the start of the node, was at `before`.
     pub(crate) fn input(&mut self, before: Instant, now: Instant) {
         if now.saturating_duration_since(before) > SHORT {
@@ -60,45 +60,45 @@ mod tests {
 
     #[test]
     fn what_is_handed_in_after_a_stop_may_have_waited_since_it_began() {
-        let mut attention = Attention::default();
+        let mut input_gaps = InputGaps::default();
         for tenth in 0..100 {
-            attention.input(Instant::from_millis(100 * tenth) - TENTH, Instant::from_millis(100 * tenth));
+            input_gaps.input(Instant::from_millis(100 * tenth) - TENTH, Instant::from_millis(100 * tenth));
         }
-        assert_eq!(attention.longest_wait(secs(10), None), SHORT * 2, "it was there all the time");
+        assert_eq!(input_gaps.longest_wait(secs(10), None), SHORT * 2, "it was there all the time");
         // The process was paused from 9.9 s to 40 s, and now works off its backlog.
         for tenth in 0..30 {
             let now = secs(40) + Duration::from_millis(100 * tenth);
-            attention.input(if tenth == 0 { Instant::from_millis(9_900) } else { now - TENTH }, now);
-            assert!(attention.longest_wait(now, None) >= now.saturating_duration_since(Instant::from_millis(9_900)));
+            input_gaps.input(if tenth == 0 { Instant::from_millis(9_900) } else { now - TENTH }, now);
+            assert!(input_gaps.longest_wait(now, None) >= now.saturating_duration_since(Instant::from_millis(9_900)));
         }
         for tenth in 31..40 {
             let now = secs(40) + Duration::from_millis(100 * tenth);
-            attention.input(now - TENTH, now);
+            input_gaps.input(now - TENTH, now);
         }
-        assert_eq!(attention.longest_wait(secs(44), None), SHORT * 2, "that is over");
+        assert_eq!(input_gaps.longest_wait(secs(44), None), SHORT * 2, "that is over");
     }
 
     #[test]
     fn nothing_has_waited_for_a_node_that_has_only_just_begun() {
-        let mut attention = Attention::default();
-        attention.input(secs(1_000), Instant::from_millis(1_000_100));
-        assert_eq!(attention.longest_wait(Instant::from_millis(1_000_100), None), SHORT * 2);
+        let mut input_gaps = InputGaps::default();
+        input_gaps.input(secs(1_000), Instant::from_millis(1_000_100));
+        assert_eq!(input_gaps.longest_wait(Instant::from_millis(1_000_100), None), SHORT * 2);
     }
 
     #[test]
     fn the_backlog_of_a_busy_node_reaches_back_to_the_last_question_whose_answer_it_has_read() {
-        let mut attention = Attention::default();
-        assert_eq!(attention.longest_wait(secs(60), Some(secs(40))), Duration::from_secs(20) + SHORT * 2);
-        attention.answer_read(secs(55));
-        assert_eq!(attention.longest_wait(secs(60), Some(secs(40))), Duration::from_secs(5) + SHORT * 2);
+        let mut input_gaps = InputGaps::default();
+        assert_eq!(input_gaps.longest_wait(secs(60), Some(secs(40))), Duration::from_secs(20) + SHORT * 2);
+        input_gaps.answer_read(secs(55));
+        assert_eq!(input_gaps.longest_wait(secs(60), Some(secs(40))), Duration::from_secs(5) + SHORT * 2);
     }
 
     #[test]
     fn what_is_remembered_is_bounded() {
-        let mut attention = Attention::default();
+        let mut input_gaps = InputGaps::default();
         for number in 0..1_000 {
-            attention.input(Instant::from_millis(251 * number), Instant::from_millis(251 * (number + 1)));
-            assert!(attention.gaps.len() <= 13, "{}", attention.gaps.len());
+            input_gaps.input(Instant::from_millis(251 * number), Instant::from_millis(251 * (number + 1)));
+            assert!(input_gaps.gaps.len() <= 13, "{}", input_gaps.gaps.len());
         }
     }
 }

@@ -41,10 +41,6 @@ pub(crate) struct Knowledge {
     pub(crate) members: Members,
     /// The hash seed, which keeps peers from choosing values that collide.
     pub(crate) hash_seed: u64,
-    /// The host that the current message came from.
-    pub(crate) source: Source,
-    /// The sender of the current message, once known.
-    pub(crate) speaker: Option<NodeId>,
     pub(crate) events: EventQueue,
     /// The number of rounds so far.
     pub(crate) rounds: u64,
@@ -79,8 +75,6 @@ impl Knowledge {
             own: OwnState::default(),
             members: Members::new(hash_seed),
             hash_seed,
-            source: Source::default(),
-            speaker: None,
             events: EventQueue::default(),
             rounds: 0,
             detects_refusals: false,
@@ -102,9 +96,20 @@ impl Knowledge {
     /// Returns the members, and the context needed to change them.
     pub(crate) fn members(&mut self, at: Moment) -> (&mut Members, Env<'_>) {
         let detector = self.detector();
-        let Knowledge { members, config, events, stats, source, speaker, .. } = self;
-        let (source, speaker) = (*source, speaker.as_ref());
+        let Knowledge { members, config, events, stats, .. } = self;
+        let (source, speaker) = (Source::default(), None);
         (members, Env { now: at.now, active: at.active, detector, source, speaker, config, events, stats })
+    }
+
+    /// Like `members`, for the reports in a message that `speaker` has sent from the host `source`.
+    pub(crate) fn members_told_by<'a>(
+        &'a mut self,
+        at: Moment,
+        speaker: &'a NodeId,
+        source: Source,
+    ) -> (&'a mut Members, Env<'a>) {
+        let (members, env) = self.members(at);
+        (members, Env { source, speaker: Some(speaker), ..env })
     }
 
     /// Returns the hash of a node in this cluster.
@@ -153,12 +158,10 @@ impl Knowledge {
         tls_name.filter(|_| is_live || self.random.chance(1, 2))
     }
 
-    /// Records that the sender of the current message has this node's key-values up to `version`.
-    pub(crate) fn own_is_confirmed(&mut self, at: Moment, version: u64) {
+    /// Records that `holder` has this node's key-values up to `version`.
+    pub(crate) fn own_is_confirmed(&mut self, at: Moment, holder: &NodeId, version: u64) {
         self.confirmation.heard(at.now, version, &mut self.stats);
-        if let Some(holder) = &self.speaker {
-            self.confirmation.held_by(holder, version, |holder| self.members.is_live(holder));
-        }
+        self.confirmation.held_by(holder, version, |holder| self.members.is_live(holder));
     }
 
     /// See [`Node::replicated_version`](crate::Node::replicated_version).

@@ -369,7 +369,6 @@ impl Node {
         let before = self.now;
         // Time stops just before its end, so that a timer set for later is never due at once.
         self.now = self.now.max(now).min(Instant::FAR_FUTURE - Duration::from_nanos(1));
-        (self.knowledge.source, self.knowledge.speaker) = Default::default();
         self.input_gaps.input(before, self.now);
         let tolerance = self.knowledge.config.gossip_interval.max(MIN_PAUSE);
         // Of several inputs after a stall, only the first is late.

@@ -93,7 +93,8 @@ pub(crate) fn run(number: u32) -> Run {
 
 /// Who dialled and says that it is this node, at a time that is given later.
 pub(crate) fn sender(id: &NodeId, protocol_revision: u32) -> Sender<'_> {
-    Sender { id, protocol_revision, proof: Proof::Presence, written: Instant::ZERO, transit: Duration::ZERO }
+    let source = Source::default();
+    Sender { id, source, protocol_revision, proof: Proof::Presence, written: Instant::ZERO, transit: Duration::ZERO }
 }
 
 /// An event in words, with the ids of those whose names alone a log has.

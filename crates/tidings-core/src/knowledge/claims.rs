@@ -2,6 +2,7 @@
 
 use crate::config::Dialect;
 use crate::event::EventKind;
+use crate::id::NodeId;
 use crate::knowledge::Knowledge;
 use crate::limits::{FARTHEST_CLAIM, OWN_VERSIONS_STEP};
 use crate::members::NodeReport;
@@ -27,23 +28,30 @@ pub(crate) struct Claims {
 }
 
 impl Knowledge {
-    /// Handles a peer's claim of which versions of this node's key-values it holds.
+    /// Handles the claim of the peer `by` about which versions of this node's key-values it holds.
     ///
     /// Only this node writes them, so a higher version is from an earlier run, forged or corrupt. This node then moves
     /// past the claim, in steps that all peers believe, which supersedes the false data. `is_of_earlier_run` means that
     /// the peer knows an earlier run of this node and cannot tell the two apart.
-    pub(crate) fn own_is_held(&mut self, at: Moment, held: &NodeReport<'_>, is_of_earlier_run: bool) {
+    pub(crate) fn own_is_held(&mut self, at: Moment, by: &NodeId, held: &NodeReport<'_>, is_of_earlier_run: bool) {
         let known = Known { complete_version: held.complete_version, last_gc_version: held.last_gc_version };
-        self.own_version_is_held(at, held.max_version, known, is_of_earlier_run);
+        self.own_version_is_held(at, by, held.max_version, known, is_of_earlier_run);
     }
 
     /// Like `own_is_held`, for a peer that has heard of the version `heard`, and whose copy is at `held`.
-    pub(crate) fn own_version_is_held(&mut self, at: Moment, heard: u64, held: Known, is_of_earlier_run: bool) {
+    pub(crate) fn own_version_is_held(
+        &mut self,
+        at: Moment,
+        by: &NodeId,
+        heard: u64,
+        held: Known,
+        is_of_earlier_run: bool,
+    ) {
         let state = self.own.state();
         let version = heard.max(held.complete_version).max(held.last_gc_version);
         let (own_version, own_gc) = (state.max_version(), state.last_gc_version());
         if !is_of_earlier_run && version <= own_version {
-            self.own_is_confirmed(at, held.complete_version);
+            self.own_is_confirmed(at, by, held.complete_version);
         }
         if version.saturating_sub(own_version) > FARTHEST_CLAIM {
             self.refuse_claim(own_version, version);

@@ -71,9 +71,8 @@ pub(crate) struct Env<'a> {
     pub(crate) now: Instant,
     pub(crate) active: Instant,
     pub(crate) detector: Detector,
-    /// The host that the current message came from.
+    /// The host and the node whose message causes the change. The defaults stand for this node's own findings.
     pub(crate) source: Source,
-    /// The sender of the current message, if known.
     pub(crate) speaker: Option<&'a NodeId>,
     pub(crate) config: &'a Config,
     pub(crate) events: &'a mut EventQueue,

@@ -105,10 +105,4 @@ impl Node {
             self.dials.note_inbound(address);
         }
     }
-
-    /// Records `id` as the peer of the exchange, and as the sender of the current packet.
-    pub(super) fn introduce(&mut self, via: Via, id: &NodeId) {
-        self.exchanges.introduce(via, id);
-        self.knowledge.speaker = Some(id.clone());
-    }
 }

@@ -20,7 +20,7 @@ impl Node {
         incoming: Incoming<'_>,
         stage: Stage,
     ) -> Result<Reply, Rejected> {
-        let Incoming { via, dialled, packet, peer } = incoming;
+        let Incoming { via, source, dialled, packet, peer } = incoming;
         let stage = match stage {
             // This node opened with both dialects (see `greet`), and the peer answered in aiocluster's.
             Stage::Message { asked_at, from: None, .. } if dialled.is_some() => Stage::SynAck { asked_at },
@@ -51,7 +51,7 @@ impl Node {
                 && let Some(entry) = digest.entries.first()
             {
                 let (written, transit, proof) = (at.now, Duration::ZERO, Proof::Presence);
-                let sender = Sender { id: &entry.node_id, protocol_revision, proof, written, transit };
+                let sender = Sender { id: &entry.node_id, source, protocol_revision, proof, written, transit };
                 self.hear_itself(at, dialled, &entry.report(sender));
             }
             // Answer anyway, so that the dialler learns which node it has reached.
@@ -74,8 +74,8 @@ impl Node {
                     let answer = self.aiocluster.introduction(&mut self.knowledge, at);
                     return Ok(self.exchanges.complete(via, None, Some(answer)));
                 }
-                let sender = Sender { id: &from, protocol_revision, proof, written, transit };
-                self.introduce(via, &from);
+                let sender = Sender { id: &from, source, protocol_revision, proof, written, transit };
+                self.exchanges.introduce(via, &from);
                 let answer = self.aiocluster.answer_syn(&mut self.knowledge, at, digest, subjects, sender);
                 self.knowledge.members.hear_settings(&from, settings, proof);
                 self.learn_of_dialler(via, &from);
@@ -94,8 +94,8 @@ impl Node {
                 if self.tidings.is_some() && dialect.is_some() {
                     return Ok(self.exchanges.complete(via, None, None));
                 }
-                let sender = Sender { id: from, protocol_revision, proof, written, transit };
-                self.introduce(via, from);
+                let sender = Sender { id: from, source, protocol_revision, proof, written, transit };
+                self.exchanges.introduce(via, from);
                 let (answer, told_version) =
                     self.aiocluster.answer_syn_ack(&mut self.knowledge, at, to, (digest, subjects), delta, sender);
                 let acknowledged = told_version.map(|version| (from.clone(), version));
@@ -104,7 +104,7 @@ impl Node {
             }
             (Stage::Ack { from, protocol_revision, proof, asked_at }, Message::Ack { delta }, _) => {
                 let transit = Duration::ZERO;
-                let sender = Sender { id: &from, protocol_revision, proof, written: asked_at, transit };
+                let sender = Sender { id: &from, source, protocol_revision, proof, written: asked_at, transit };
                 aiocluster::apply(&mut self.knowledge, at, delta, sender);
                 self.exchanges.complete(via, None, None)
             }

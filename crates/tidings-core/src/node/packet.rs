@@ -2,7 +2,7 @@
 
 use super::{Node, timing};
 use crate::config::Dialect;
-use crate::exchange::{Next, Outcome, Purpose, Rejected, Reply, Via};
+use crate::exchange::{Next, Outcome, Purpose, Rejected, Reply, Source, Via};
 use crate::id::Address;
 use crate::identity::PeerIdentity;
 use crate::members::Peer;
@@ -13,6 +13,8 @@ use crate::wire::tidings::holds_message;
 #[derive(Clone, Copy)]
 pub(super) struct Incoming<'a> {
     pub(super) via: Via,
+    /// The host that the packet came from.
+    pub(super) source: Source,
     /// The address that this node dialled, or `None` on an accepted exchange.
     pub(super) dialled: Option<&'a Address>,
     pub(super) packet: &'a [u8],
@@ -44,11 +46,10 @@ impl Node {
     fn take_packet(&mut self, at: Moment, via: Via, packet: &[u8], peer: &PeerIdentity) -> Result<Reply, Rejected> {
         self.knowledge.stats.bytes_received += packet.len() as u64;
         self.knowledge.stats.work.touch(packet.len());
-        self.knowledge.source = self.exchanges.source(via, self.knowledge.hash_seed);
-        self.knowledge.speaker = self.exchanges.peer(via.exchange()).cloned();
+        let source = self.exchanges.source(via, self.knowledge.hash_seed);
         let (stage, dialled) = self.exchanges.take_stage(via).ok_or(Rejected::UnknownExchange)?;
         self.exchanges.begin_step(timing(&self.knowledge.config, at), via.exchange());
-        let incoming = Incoming { via, dialled: dialled.as_ref(), packet, peer };
+        let incoming = Incoming { via, source, dialled: dialled.as_ref(), packet, peer };
         // A packet may hold messages of both dialects. Read the tidings one, unless `dialect` is set to aiocluster.
         match self.knowledge.config.dialect {
             Some(Dialect::Tidings) => self.take_tidings(at, incoming, stage),

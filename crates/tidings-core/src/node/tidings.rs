@@ -192,7 +192,7 @@ impl Node {
     fn take_tidings_from(
         &mut self,
         at: Moment,
-        Incoming { via, dialled, packet, peer }: Incoming<'_>,
+        Incoming { via, source, dialled, packet, peer }: Incoming<'_>,
         stage: Stage,
         id: &NodeId,
         (message, versions): (&Message, &Versions),
@@ -216,12 +216,13 @@ impl Node {
         };
         let proof = self.admit(dialled, id, is_certified)?;
         dialled.into_iter().for_each(|to| self.dials.answered_again(to));
-        self.introduce(via, id);
+        self.exchanges.introduce(via, id);
         // An answer was written after this node's question. An opening message may be older than its exchange.
         let (hash, extras) = (message.sender, Extras::of(packet));
         let mut from = Sender {
             id,
             hash,
+            source,
             proof,
             lived,
             slack: Duration::ZERO,

@@ -353,7 +353,7 @@ impl Aiocluster {
         knowledge.stats.work.visit(digest.entries.len());
         knowledge.members.expect(subjects.strangers(), &knowledge.config);
         let run = knowledge.run;
-        let (mut members, mut env) = knowledge.members(at);
+        let (mut members, mut env) = knowledge.members_told_by(at, sender.id, sender.source);
         for (number, entry) in digest.entries.iter().enumerate() {
             let report = entry.report(sender);
             match subjects.of_entry(number) {
@@ -368,8 +368,8 @@ impl Aiocluster {
                 }
                 // An entry about a former address of this process is about this node.
                 Subject::Reader | Subject::Stranger => {
-                    self.refute(knowledge, at, &report);
-                    (members, env) = knowledge.members(at);
+                    self.refute(knowledge, at, sender.id, &report);
+                    (members, env) = knowledge.members_told_by(at, sender.id, sender.source);
                 }
             }
         }

@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use crate::id::NodeId;
 use crate::knowledge::Knowledge;
 use crate::limits::{FARTHEST_CLAIM, OWN_STEP};
 use crate::members::NodeReport;
@@ -10,8 +11,8 @@ use crate::time::Moment;
 use super::Aiocluster;
 
 impl Aiocluster {
-    /// Handles a peer's report about this node, and refutes it where it is false.
-    pub(super) fn refute(&mut self, knowledge: &mut Knowledge, at: Moment, said: &NodeReport<'_>) {
+    /// Handles the report of the peer `by` about this node, and refutes it where it is false.
+    pub(super) fn refute(&mut self, knowledge: &mut Knowledge, at: Moment, by: &NodeId, said: &NodeReport<'_>) {
         if said.run.is_some_and(|run| run != knowledge.run) {
             let (members, mut env) = knowledge.members(at);
             return members.hear_of_namesake(&mut env, said);
@@ -21,7 +22,7 @@ impl Aiocluster {
         let is_from_earlier_run = said.run.is_none() && said.heartbeat > knowledge.own.heartbeat;
         self.step_past(knowledge, at, said.heartbeat);
 
-        knowledge.own_is_held(at, said, is_from_earlier_run);
+        knowledge.own_is_held(at, by, said, is_from_earlier_run);
     }
 
     /// Moves this node's heartbeat past a claim, however far ahead, in steps small enough that all peers accept them.

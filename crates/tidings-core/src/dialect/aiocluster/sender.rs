@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use crate::exchange::Source;
 use crate::id::NodeId;
 use crate::identity::Proof;
 use crate::members::Provenance;
@@ -14,6 +15,8 @@ pub(crate) const PROTOCOL_REVISION: u32 = 1;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Sender<'a> {
     pub(crate) id: &'a NodeId,
+    /// The host that the packet came from.
+    pub(crate) source: Source,
     pub(crate) protocol_revision: u32,
     /// The proof of the sender's identity.
     pub(crate) proof: Proof,

@@ -324,7 +324,7 @@ impl Prober<'_> {
         let failed_at = LastSeen::at(complete.failed_at);
         let accusation = Some(Accusation::new(known.incarnation, silent_since, failed_at));
         let by = Accuser { id: &own, strength: Some(complete.evidence), is_lone: complete.is_lone, port_refuses };
-        self.hear_account((hash, &id), Account { accusation, ..known }, Some(by));
+        self.hear_account((hash, &id), Account { accusation, ..known }, None, Some(by));
         self.detection.cases.close(hash);
         verdict_at.into_iter().for_each(|due| self.await_call(hash, due));
     }
@@ -427,7 +427,7 @@ impl Prober<'_> {
         self.detection.cases.answered(self.at.now, from.hash);
         let sent = match outcome {
             ProbeOutcome::Alive { age_ms } => {
-                self.hear_alive((target, &id), from.instant(age_ms));
+                self.hear_alive(from, (target, &id), from.instant(age_ms));
                 // The age in an opening message may be too vague to close the case. The one in an answer is exact.
                 if has_dialled && self.detection.cases.is_about(target) && !self.detection.cases.is_dead(target) {
                     self.ask_about(target, Some((from.hash, from.id.clone())));
@@ -478,19 +478,29 @@ impl Prober<'_> {
         true
     }
 
-    /// Records that a member was alive at `seen`.
-    pub(super) fn hear_alive(&mut self, node: (NodeHash, &NodeId), seen: LastSeen) {
+    /// Records the word of `from` that a member was alive at `seen`.
+    pub(super) fn hear_alive(&mut self, from: Sender<'_>, node: (NodeHash, &NodeId), seen: LastSeen) {
         if let Some(peer) = self.knowledge.members.get(node.1) {
             let told = Account { seen, ..peer.account() };
-            self.hear_account(node, told, None);
+            self.hear_account(node, told, Some(from), None);
         }
     }
 
-    /// Merges an account of a member. `by` is the accuser, if the account brings a new accusation.
-    pub(super) fn hear_account(&mut self, (hash, id): (NodeHash, &NodeId), told: Account, by: Option<Accuser<'_>>) {
+    /// Merges an account of a member, which is this node's own unless it comes `from` a peer. `by` is the accuser, if
+    /// the account brings a new accusation.
+    pub(super) fn hear_account(
+        &mut self,
+        (hash, id): (NodeHash, &NodeId),
+        told: Account,
+        from: Option<Sender<'_>>,
+        by: Option<Accuser<'_>>,
+    ) {
         let (unanswered, was_suspected) =
             (self.detection.cases.unanswered(hash), self.detection.cases.is_suspected(hash));
-        let (members, mut env) = self.knowledge.members(self.at);
+        let (members, mut env) = match from {
+            Some(from) => self.knowledge.members_told_by(self.at, from.id, from.source),
+            None => self.knowledge.members(self.at),
+        };
         members.hear_account(&mut env, id, told, by);
         let Some(peer) = self.knowledge.members.get(id) else { return };
         let failed_at = told.accusation.filter(|_| by.is_some()).map(|accusation| accusation.failed_at);

@@ -216,7 +216,7 @@ impl Tidings {
         answer.rumours.extend(self.view().namesake_of(knowledge, at, from.id));
         answer.report = heard.report.or_else(|| self.detection.undelivered(from.hash, at.now));
         match request {
-            Request::Table { from } => self.serve(knowledge, at, from, &mut answer),
+            Request::Table { from: cursor } => self.serve(knowledge, at, from.source, cursor, &mut answer),
             Request::Sums if !self.membership.agrees(from, message) => {
                 self.show_sums(knowledge, at, from.scope(), &mut answer)
             }
@@ -251,10 +251,10 @@ impl Tidings {
         message: &Message,
         mut answer: Message,
     ) -> Step {
-        if self.replication.service.for_keys(knowledge.source) > 0 {
+        if self.replication.service.for_keys(from.source) > 0 {
             answer.delta = self.replicator(knowledge, at).wanted(from, message);
         } else if !message.wants.is_empty() {
-            self.replication.service.serve(knowledge.source, 0);
+            self.replication.service.serve(from.source, 0);
         }
         if answer.next.is_none() {
             // While many nodes join through this one, it leaves spreading news to the other members.
@@ -354,7 +354,7 @@ impl Tidings {
         let differing = self.membership.table.differing(from.scope(), &message.sums);
         self.show_differing(knowledge, at, from.hash, differing.clone(), &mut more);
         if from.scope() == Scope::All && !differing.contains(&self.membership.own.bucket()) {
-            knowledge.own_is_confirmed(at, knowledge.own.state().max_version());
+            knowledge.own_is_confirmed(at, from.id, knowledge.own.state().max_version());
         }
         let reader = Reader { may_have_missed: Missed::Buckets(&differing), ..Reader::of(message, USUAL) };
         self.tell_news(knowledge, at, reader, &mut more);
@@ -379,7 +379,7 @@ impl Tidings {
         self.replicator(knowledge, at).finish_serving(from);
         match message.follow_up_of_dialler() {
             FollowUp::Introduction => more.own = Some(self.membership.own_entry(knowledge, true)),
-            FollowUp::Table { from } => self.serve(knowledge, at, from, &mut more),
+            FollowUp::Table { from: cursor } => self.serve(knowledge, at, from.source, cursor, &mut more),
             FollowUp::Comparison => self.compare(knowledge, at, from, message, &mut more),
             _ => return Step::END,
         }
@@ -402,7 +402,7 @@ impl Tidings {
         if message.fingerprint == self.membership.table.fingerprint() {
             // Hearsay about newer versions may have been a lie. If it is true, some peer's table will differ.
             self.replication.lacking.retain(|_, lacking| lacking.is_sure);
-            knowledge.own_is_confirmed(at, knowledge.own.state().max_version());
+            knowledge.own_is_confirmed(at, from.id, knowledge.own.state().max_version());
         }
         if self.membership.agrees(from, message) {
             // An early verdict has to reach the nodes that wait for it, however many know it already.

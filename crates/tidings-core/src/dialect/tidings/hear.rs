@@ -69,7 +69,7 @@ impl Tidings {
             released_version: None,
         };
         let is_new = known.is_none();
-        let is_heard = self.hear_report(knowledge, at, from.hash, &report);
+        let is_heard = self.hear_report(knowledge, at, from, from.hash, &report);
         if message.settings.if_known().is_some() {
             knowledge.members.hear_settings(from.id, message.settings, from.proof);
         }
@@ -82,7 +82,7 @@ impl Tidings {
             let source = (from.hash, from.is_proved());
             self.replication.note_lacking(&self.membership, knowledge, at, from.hash, source, Shown::InPassing);
         }
-        self.prober(knowledge, at).hear_alive((from.hash, from.id), from.seen());
+        self.prober(knowledge, at).hear_alive(from, (from.hash, from.id), from.seen());
         if is_new && knowledge.members.is_live(from.id) {
             self.news.spread(at, from.hash, Topic::Member);
         }
@@ -122,9 +122,16 @@ impl Tidings {
     }
 
     /// Passes a report to the members. Returns whether its subject is now a member, with the reported run.
-    fn hear_report(&mut self, knowledge: &mut Knowledge, at: Moment, hash: NodeHash, report: &NodeReport<'_>) -> bool {
+    fn hear_report(
+        &mut self,
+        knowledge: &mut Knowledge,
+        at: Moment,
+        from: Sender<'_>,
+        hash: NodeHash,
+        report: &NodeReport<'_>,
+    ) -> bool {
         let run_before = knowledge.members.get(report.id).and_then(Peer::run);
-        let (members, mut env) = knowledge.members(at);
+        let (members, mut env) = knowledge.members_told_by(at, from.id, from.source);
         match members.position_of(report.id) {
             Some(position) => members.hear_of_peer(&mut env, position, report),
             None => {
@@ -198,8 +205,9 @@ impl Tidings {
             return;
         }
         if knowledge.members.hear_incarnation(id, entry.incarnation, from.is_proved()) {
-            let known = knowledge.members.get(id).map(Peer::account);
-            known.into_iter().for_each(|known| self.prober(knowledge, at).hear_account((hash, id), known, None));
+            if let Some(known) = knowledge.members.get(id).map(Peer::account) {
+                self.prober(knowledge, at).hear_account((hash, id), known, Some(from), None);
+            }
             if is_news {
                 self.news.spread(at, hash, Topic::Numbers);
             }
@@ -240,7 +248,7 @@ impl Tidings {
         }
         let lives = (!was_known).then_some(true);
         let report = NodeReport { lives, ..report_of(entry, id, from, seen_ms) };
-        if !self.hear_report(knowledge, at, hash, &report) {
+        if !self.hear_report(knowledge, at, from, hash, &report) {
             heard.other_runs.extend(was_known.then_some(hash));
             return false;
         }
@@ -271,7 +279,8 @@ impl Tidings {
         };
         let by =
             Accuser { id: from.id, strength: None, is_lone: false, port_refuses: from.extras.refusing.contains(hash) };
-        self.prober(knowledge, at).hear_account((hash, id), told, (told.accusation != known.accusation).then_some(by));
+        let accuser = (told.accusation != known.accusation).then_some(by);
+        self.prober(knowledge, at).hear_account((hash, id), told, Some(from), accuser);
         if by.port_refuses && incarnation >= known.incarnation {
             self.prober(knowledge, at).hear_of_refusal((hash, id), entry.status);
         }
@@ -303,7 +312,7 @@ impl Tidings {
             let (members, mut env) = knowledge.members(at);
             return members.hear_of_namesake(&mut env, &report);
         }
-        knowledge.own_is_held(at, &report, false);
+        knowledge.own_is_held(at, from.id, &report, false);
         let is_accused = !matches!(entry.status, Status::Live { .. } | Status::Left { .. });
         let own = knowledge.own.incarnation;
         let is_raised = entry.incarnation > own || (is_accused && entry.incarnation == own);

@@ -66,7 +66,7 @@ impl Tidings {
             self.replication.hear_revision(from.hash, from.reads_lists);
             if from.versions.your_version > 0 {
                 let held = Known { complete_version: from.versions.your_version, last_gc_version: 0 };
-                knowledge.own_version_is_held(at, held.complete_version, held, false);
+                knowledge.own_version_is_held(at, from.id, held.complete_version, held, false);
             }
         }
         if let Some(lists) = &from.versions.lists {
@@ -112,7 +112,7 @@ impl Tidings {
         let reply = step.message.get_or_insert_with(|| self.blank(knowledge, Kind::More));
         let taken = reply.body_len() + if reply.own.is_some() { knowledge.config.cluster_id.len() } else { 0 } + AROUND;
         let is_trusted = self.replicator(knowledge, at).trusts(from);
-        let is_spent = !is_trusted && self.replication.service.for_keys(knowledge.source) == 0;
+        let is_spent = !is_trusted && self.replication.service.for_keys(from.source) == 0;
         // A round's exchange stays short on a connection. If the path dropped it, this node would be suspected.
         let packets = if is_spent || (from.datagram_room.is_none() && message.known > 0) { 1 } else { MOST_DATAGRAMS };
         let room = match from.datagram_room.map(|room| room.min(USUAL)) {
@@ -126,7 +126,7 @@ impl Tidings {
             self.replicator(knowledge, at).reply(&roster, (from.hash, lists), from.is_dialler, room);
         if !is_trusted {
             let bytes = parts.iter().chain([&lists]).map(Lists::body_len).sum();
-            self.replication.service.serve(knowledge.source, bytes);
+            self.replication.service.serve(from.source, bytes);
         }
         step.reads_on |= lists.wants_reply();
         step.versions.lists = Some(lists).filter(|lists| !lists.is_empty());

@@ -38,7 +38,7 @@ mod watch;
 
 use core::time::Duration;
 
-use crate::exchange::{ExchangeId, Priority, Purpose};
+use crate::exchange::{ExchangeId, Priority, Purpose, Source};
 use crate::id::NodeId;
 use crate::identity::Proof;
 use crate::knowledge::Knowledge;
@@ -78,6 +78,8 @@ pub(crate) struct Tidings {
 pub(crate) struct Sender<'a> {
     pub(crate) id: &'a NodeId,
     pub(crate) hash: NodeHash,
+    /// The host that the message came from.
+    pub(crate) source: Source,
     /// The proof of the sender's identity.
     pub(crate) proof: Proof,
     /// The sender was alive at `lived - slack` or later.

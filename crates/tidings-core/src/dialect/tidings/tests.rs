@@ -111,7 +111,7 @@ impl World {
         };
         let by = Accuser { id: own, strength: None, is_lone: false, port_refuses: false };
         let at = Moment { now: self.now, active: self.now };
-        tidings.prober(knowledge, at).hear_account((hash, &id("x", 1)), told, (what > 1).then_some(by));
+        tidings.prober(knowledge, at).hear_account((hash, &id("x", 1)), told, None, (what > 1).then_some(by));
     }
 
     fn pass(&mut self, time: Duration) {
@@ -181,6 +181,7 @@ impl World {
         let from_sender = Sender {
             id: &sender,
             hash: message.sender,
+            source: Source::default(),
             proof,
             lived,
             slack: Duration::ZERO,

@@ -80,7 +80,7 @@ impl Prober<'_> {
             let own = self.knowledge.config.node_id.clone();
             let accusation = Some(Accusation::new(known.incarnation, known.seen, known.seen));
             let by = Accuser { id: &own, strength: None, is_lone: true, port_refuses: false };
-            self.hear_account((hash, id), Account { accusation, ..known }, Some(by));
+            self.hear_account((hash, id), Account { accusation, ..known }, None, Some(by));
         }
         self.detection.cases.decide(hash, self.at.now);
         self.declare_dead(id);

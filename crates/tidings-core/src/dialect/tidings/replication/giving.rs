@@ -53,7 +53,7 @@ impl Replicator<'_> {
         }
         let most = self.knowledge.config.max_payload_size;
         let room = most.saturating_sub(PIECE.min(most / 2) + USUAL);
-        let room = room.min(self.replication.service.for_keys(self.knowledge.source)).max(SHORT);
+        let room = room.min(self.replication.service.for_keys(reader.source)).max(SHORT);
         let size = match reader.versions.pull {
             Some(size) => Some(PieceSize { bytes: size.bytes.min(room), ..size }),
             None if reader.reads_lists || self.knowledge.random.chance(1, SHORT_PART) => None,
@@ -61,7 +61,7 @@ impl Replicator<'_> {
         };
         let (delta, len) = self.pack(lacking, size);
         if len > 0 {
-            self.replication.service.serve(self.knowledge.source, len);
+            self.replication.service.serve(reader.source, len);
         }
         delta
     }

@@ -111,7 +111,7 @@ impl Replicator<'_> {
         size: PieceSize,
         message: &Message,
     ) -> Result<Delta, Vec<NodeHash>> {
-        let (now, host, is_trusted) = (self.at.now, self.knowledge.source, self.trusts(reader));
+        let (now, host, is_trusted) = (self.at.now, reader.source, self.trusts(reader));
         let last = self.replication.serving.places.remove(&reader.exchange);
         let is_admitted = last.is_some() || self.replication.serving.admits(now, host);
         let left = self.budget(is_trusted).for_keys(host);

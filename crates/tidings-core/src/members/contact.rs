@@ -1,10 +1,9 @@
-//! How this node hears from and reaches each member, and the evidence against it.
+//! How this node hears from and reaches each member.
 
 use core::num::NonZeroU32;
 use core::time::Duration;
 
 use crate::config::Config;
-use crate::evidence::Evidence;
 use crate::exchange::Outcome;
 use crate::id::NodeId;
 use crate::members::{Members, Peer};
@@ -73,7 +72,7 @@ impl Peer {
     pub(crate) fn is_to_confirm_farewell(&self, config: &Config) -> bool {
         let is_open = match self.cold().and_then(|cold| cold.failure) {
             Some(failure) => self.pulse.last_seen().instant() > failure.at,
-            None => !self.is_farewell_sure,
+            None => !self.is_farewell_confirmed(),
         };
         self.has_doubtful_farewell() || is_open && self.outlives_farewell(config)
     }
@@ -94,11 +93,6 @@ impl Peer {
     /// Clears the last dial failure, which no longer matters once the peer is live.
     pub(super) fn forget_failure(&mut self) {
         self.clear_cold(|cold| (cold.failure, cold.connection_failure) = (None, None));
-    }
-
-    /// Returns why the peer is suspect or dead.
-    pub(crate) fn evidence(&self) -> Option<&Evidence> {
-        self.cold()?.evidence.as_ref()
     }
 
     /// Returns how this node hears from and reaches the peer, for users.

@@ -46,8 +46,8 @@ impl Members {
         let was_bound = self.bindings.release(id.name());
         let peer = self.get(id);
         let is_known = peer.is_some();
-        let has_left = peer.filter(|peer| peer.liveness == Liveness::Left);
-        let farewell_over = has_left.map(|peer| peer.since + env.config.longest_farewell());
+        let has_left = peer.filter(|peer| peer.liveness() == Liveness::Left);
+        let farewell_over = has_left.map(|peer| peer.since() + env.config.longest_farewell());
         self.forget(env, id);
         self.forgotten.note_end(id, farewell_over.map_or(env.now, |over| over.max(env.now)));
         if is_known || was_bound { Ok(()) } else { Err(ForgetError::Unknown { node: id.clone() }) }
@@ -65,7 +65,7 @@ impl Members {
             self.addresses.insert(moved.gossip_advertise_addr(), position);
         }
         self.forgotten.remember(env, id.clone(), &peer);
-        if peer.announced || peer.keys_reported {
+        if peer.was_live() || peer.keys_reported {
             env.emit(EventKind::NodeForgotten { node: id.clone() });
         }
     }

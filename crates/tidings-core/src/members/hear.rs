@@ -72,7 +72,7 @@ impl Members {
         }
         let Some((_, peer)) = self.peers.at(position) else { return };
         // Fast path: nearly always this is just another heartbeat of a live node, and nothing else changes.
-        let is_plain = peer.liveness == Liveness::Live && !peer.has_left && peer.challenger().is_none();
+        let is_plain = peer.liveness() == Liveness::Live && !peer.is_leaving() && peer.challenger().is_none();
         match heard {
             LifeSign::Beat if is_plain => self.note_beat(position),
             LifeSign::Beat => self.refresh(env, position),
@@ -218,5 +218,5 @@ impl Peer {
 pub(super) fn is_ended(env: &Env<'_>, report: &NodeReport<'_>) -> bool {
     let allowed = env.detector.max_interval() * UNPROVEN_INTERVALS + report.allowance;
     let is_silent = report.silence.is_some_and(|silence| silence > allowed);
-    is_silent && !matches!(report.provenance, Provenance::Own(_)) && report.lives != Some(true)
+    is_silent && !matches!(report.provenance, Provenance::Own(_)) && !report.is_declared_live
 }

@@ -218,7 +218,7 @@ impl Members {
     }
 
     pub(crate) fn is_live_at(&self, position: usize) -> bool {
-        self.peers.at(position).is_some_and(|(_, peer)| peer.liveness == Liveness::Live)
+        self.peers.at(position).is_some_and(|(_, peer)| peer.liveness() == Liveness::Live)
     }
 
     /// Turns change tracking for `take_changed` on or off.
@@ -290,7 +290,9 @@ impl Members {
             let last = key_values.last().filter(|_| provenance.is_proved()).map_or(0, |last| last.version);
             peer.heard_version = peer.heard_version.max(peer.complete_version).max(last);
             let says_so = |update: &KeyValueUpdate| *update.key == *LEFT_KEY && update.status != ValueStatus::Deleted;
-            peer.is_farewell_sure |= peer.has_left && provenance.is_proved() && key_values.iter().any(says_so);
+            if provenance.is_proved() && key_values.iter().any(says_so) {
+                peer.confirm_farewell();
+            }
             applied
         })
     }
@@ -300,7 +302,7 @@ impl Members {
     }
 
     pub(crate) fn with_liveness(&self, liveness: Liveness) -> impl Iterator<Item = (&NodeId, &Peer)> {
-        self.peers.iter().filter(move |(_, peer)| peer.liveness == liveness)
+        self.peers.iter().filter(move |(_, peer)| peer.liveness() == liveness)
     }
 
     /// Checks internal consistency, for `invariants`.
@@ -320,7 +322,7 @@ impl Members {
             return Err("the addresses are not those of the peers");
         }
         for (id, peer) in self.peers.iter() {
-            let kept = (peer.complete_version, peer.last_gc_version, peer.has_left);
+            let kept = (peer.complete_version, peer.last_gc_version, peer.is_leaving());
             if kept != (peer.state.max_version(), peer.state.last_gc_version(), peer.state.get(LEFT_KEY).is_some()) {
                 return Err("what is kept of a state is not what it says");
             }
@@ -332,7 +334,7 @@ impl Members {
             }
             peer.state.check()?;
         }
-        let is_placed = |(position, peer): (usize, &Peer)| self.unproven.contains(position) != peer.announced;
+        let is_placed = |(position, peer): (usize, &Peer)| self.unproven.contains(position) != peer.was_live();
         if !self.unproven.is_consistent() || !self.peers.peers().enumerate().all(is_placed) {
             return Err("the unproven nodes are not those that were never live");
         }

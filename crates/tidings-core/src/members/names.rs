@@ -73,7 +73,8 @@ impl Members {
         let Some(mut challenger) = peer.take_challenger() else { return false };
         let (standing, other) = (peer.standing(id, env), challenger.standing(env));
         let has_stayed_alive = challenger.has_stayed_alive(env);
-        let both_stayed_alive = has_stayed_alive && peer.pulse.has_stayed_alive_since(challenger.since, env);
+        let both_stayed_alive =
+            has_stayed_alive && peer.is_alive(env) && peer.pulse.has_stayed_alive_since(challenger.since, env);
         let history = History {
             was_replaced: challenger.was_replaced,
             is_holder_new: peer.is_new(env),
@@ -126,8 +127,8 @@ impl Members {
             self.unproven.insert(source, old.spoke, position);
         }
         self.forgotten.remove(&new_id);
-        match old.liveness {
-            _ if has_moved && (old.announced || old.keys_reported) => {
+        match old.liveness() {
+            _ if has_moved && (old.was_live() || old.keys_reported) => {
                 // The suspicion applied to the old address.
                 if old.shown() == Liveness::Suspect {
                     env.emit(EventKind::NodeRecovered { node: old_id.clone() });
@@ -135,7 +136,7 @@ impl Members {
                 env.emit(EventKind::NodeMoved { old: old_id, new: new_id })
             }
             Liveness::Live => env.emit(EventKind::NodeRestarted { old: old_id, new: new_id }),
-            _ if old.announced || old.keys_reported => env.emit(EventKind::NodeForgotten { node: old_id }),
+            _ if old.was_live() || old.keys_reported => env.emit(EventKind::NodeForgotten { node: old_id }),
             _ => {}
         }
         self.change(env, position, |_, _, _| ());
@@ -253,6 +254,6 @@ impl Members {
 
     /// Returns whether `id` is a live member.
     pub(crate) fn is_live(&self, id: &NodeId) -> bool {
-        self.peers.get(id).is_some_and(|peer| peer.liveness == Liveness::Live)
+        self.peers.get(id).is_some_and(|peer| peer.liveness() == Liveness::Live)
     }
 }

@@ -23,6 +23,11 @@ use crate::state::{KeyChange, LEFT_KEY, NodeState};
 use crate::suspicion::{Account, Accusation, Detector};
 use crate::time::{Instant, LastSeen};
 
+mod life;
+
+pub(super) use life::Finding;
+use life::Life;
+
 /// This node's record of another node: the run that holds its name.
 ///
 /// Every node keeps one for each member, so it must stay small. Rarely used fields are in [`ColdFields`].
@@ -46,25 +51,33 @@ pub(crate) struct Peer {
     pub(crate) complete_version: u64,
     pub(crate) last_gc_version: u64,
     cold: Option<Box<ColdFields>>,
-    pub(super) liveness: Liveness,
+    /// Only [`Peer::transition`] changes it, and with it `since`, `was_live` and the evidence.
+    life: Life,
     /// When the state shown to users last changed.
-    pub(super) since: Instant,
+    since: Instant,
     /// The peer's last proof that it is running.
     proof: LastProof,
     /// Whether the peer has proved its run number itself. If so, hearsay about the run number is ignored.
     run_is_proved: bool,
     /// Whether hearsay about the peer exceeded the limits, so that this node has to ask the peer itself.
     pub(super) is_doubted: bool,
-    /// Whether the peer's key-values contain a farewell (`LEFT_KEY`).
-    pub(super) has_left: bool,
-    /// Whether the farewell is confirmed: the peer sent it itself, or has since failed to answer.
-    pub(super) is_farewell_sure: bool,
+    farewell: Farewell,
     /// Whether this node first heard of the peer from the peer itself.
     pub(super) spoke: bool,
     /// Whether `NodeJoined` was ever emitted for the peer.
-    pub(super) announced: bool,
+    was_live: bool,
     /// Whether users were told of the peer's key-values, possibly without a `NodeJoined`.
     pub(super) keys_reported: bool,
+}
+
+/// Whether a peer's key-values contain a farewell (`LEFT_KEY`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+enum Farewell {
+    Absent,
+    Unconfirmed,
+    /// The peer sent the farewell itself, or has since failed to answer.
+    Confirmed,
 }
 
 /// The fields that few peers need: those that replaced another run or have a challenger, those that are accused or
@@ -80,7 +93,7 @@ pub(crate) struct ColdFields {
     pub(super) accusation: Option<Accusation>,
     pub(super) replaced: Option<u64>,
     /// Why the peer is shown as suspect or dead.
-    pub(super) evidence: Option<Evidence>,
+    evidence: Option<Evidence>,
     /// Why the last dial failed.
     pub(super) failure: Option<Failure>,
     /// Why the last connection failed. An answer in a datagram leaves this alone.
@@ -160,15 +173,14 @@ impl Peer {
             complete_version: 0,
             last_gc_version: 0,
             cold: None,
-            liveness: Liveness::Dead,
+            life: Life::Silent,
             since: env.now,
             proof: LastProof::default(),
             run_is_proved: false,
             is_doubted: false,
-            has_left: false,
-            is_farewell_sure: false,
+            farewell: Farewell::Absent,
             spoke: false,
-            announced: false,
+            was_live: false,
             keys_reported: false,
         }
     }
@@ -182,8 +194,7 @@ impl Peer {
         no_state: Arc<NodeState>,
     ) -> Peer {
         let proof = challenger.proof.in_force(env.active, env.detector.max_interval());
-        let failed_at =
-            || old.account().standing().filter(|_| !old.pulse.is_alive(env)).map(|of| of.failed_at.instant());
+        let failed_at = || old.account().standing().filter(|_| !old.is_alive(env)).map(|of| of.failed_at.instant());
         let former = Former {
             incarnation: old.incarnation,
             ended_at: if proof > Some(Proof::Presence) { Some(env.now) } else { failed_at() },
@@ -203,7 +214,7 @@ impl Peer {
     /// Creates the record of the holder `old` under its new id, after it changed its advertised address.
     pub(super) fn moved(env: &Env<'_>, challenger: Challenger, old_id: &NodeId, old: &Peer) -> Peer {
         let mut pulse = old.pulse.clone();
-        pulse.go_on_as(env, &challenger.pulse);
+        pulse.go_on_as(env, &challenger.pulse, old.life.is_condemned());
         let heard_version = old.heard_version.max(challenger.heard_version);
         let successor = Peer::succeeding(env, challenger, old_id, old, old.state.clone());
         let former = successor.cold.and_then(|cold| cold.former);
@@ -221,7 +232,8 @@ impl Peer {
                 failure: None,
                 ..cold
             })),
-            // The proof and the doubt applied to the old address.
+            // The accusation, the proof and the doubt applied to the old address.
+            life: old.life.after(&Finding::Cleared),
             run_is_proved: false,
             is_doubted: false,
             ..old.clone()
@@ -292,16 +304,6 @@ impl Peer {
         self.settings.as_deref().copied()
     }
 
-    pub(crate) fn liveness(&self) -> Liveness {
-        self.liveness
-    }
-
-    /// Returns the state shown to users. For all other purposes, a suspect still counts as live.
-    pub(crate) fn shown(&self) -> Liveness {
-        let is_suspect = self.liveness == Liveness::Live && self.evidence().is_some();
-        if is_suspect { Liveness::Suspect } else { self.liveness }
-    }
-
     /// Returns when the state shown to users last changed.
     pub(crate) fn since(&self) -> Instant {
         self.since
@@ -325,12 +327,9 @@ impl Peer {
         }
     }
 
-    /// Marks the peer dead until it refutes that. Its silence counts from its last sign of life, or as an existing
-    /// accusation states it.
-    pub(super) fn end(&mut self) {
-        let Account { incarnation, seen, accusation, .. } = self.account();
-        self.cold_mut().accusation = accusation.max(Some(Accusation::new(incarnation, seen, seen)));
-        self.pulse.set_verdict(false);
+    /// Switches from verdicts to heartbeats.
+    pub(super) fn go_by_heartbeats(&mut self, env: &Env<'_>) {
+        self.pulse.go_by_heartbeats(env, self.life.is_condemned());
     }
 
     /// Changes the peer's key-values. Every change must go through here, to keep the cached fields in sync.
@@ -338,8 +337,10 @@ impl Peer {
         let result = change(Arc::make_mut(&mut self.state));
         self.complete_version = self.state.max_version();
         self.last_gc_version = self.state.last_gc_version();
-        self.has_left = self.state.get(LEFT_KEY).is_some();
-        self.is_farewell_sure &= self.has_left;
+        self.farewell = match self.state.get(LEFT_KEY) {
+            Some(_) => self.farewell.max(Farewell::Unconfirmed),
+            None => Farewell::Absent,
+        };
         result
     }
 
@@ -364,18 +365,18 @@ impl Peer {
 
     /// Returns whether the peer was heard of but has not been live yet.
     pub(crate) fn was_never_live(&self) -> bool {
-        self.liveness == Liveness::Dead && !self.announced
+        self.liveness() == Liveness::Dead && !self.was_live
     }
 
     /// Returns whether the peer is live, and nothing puts that in question.
     pub(super) fn stays_live(&self, env: &Env<'_>) -> bool {
-        let is_accused = self.cold().is_some_and(|cold| cold.accusation.is_some() || cold.evidence.is_some());
-        self.liveness == Liveness::Live && !self.has_left && !is_accused && self.pulse.is_alive(env)
+        let is_accused = self.cold().is_some_and(|cold| cold.accusation.is_some());
+        self.life == Life::Live && !self.is_leaving() && !is_accused && self.pulse.is_alive(env)
     }
 
     /// Returns whether the peer was ever live here.
     pub(crate) fn was_live(&self) -> bool {
-        self.announced
+        self.was_live
     }
 
     /// Returns whether the peer has recently answered at its advertised address, or shown its certificate.
@@ -400,12 +401,23 @@ impl Peer {
 
     /// Returns whether a farewell of the peer is known, confirmed or not.
     pub(crate) fn is_leaving(&self) -> bool {
-        self.has_left
+        self.farewell != Farewell::Absent
+    }
+
+    pub(super) fn is_farewell_confirmed(&self) -> bool {
+        self.farewell == Farewell::Confirmed
+    }
+
+    /// Confirms the peer's farewell, if there is one.
+    pub(super) fn confirm_farewell(&mut self) {
+        if self.is_leaving() {
+            self.farewell = Farewell::Confirmed;
+        }
     }
 
     /// Returns whether the peer has an unconfirmed farewell but is still live, so that the farewell may be forged.
     pub(crate) fn has_doubtful_farewell(&self) -> bool {
-        self.has_left && !self.is_farewell_sure && self.liveness == Liveness::Live
+        self.farewell == Farewell::Unconfirmed && self.liveness() == Liveness::Live
     }
 
     /// Returns whether `run` is a different process than the one known here. aiocluster relays carry no run numbers.
@@ -445,7 +457,9 @@ impl Peer {
     /// outlived its farewell. Earlier signs of life prove nothing: they may be relayed late, and a leaving node keeps
     /// answering until its farewell is over.
     pub(super) fn goes_on(&self, env: &Env<'_>) -> bool {
-        self.pulse.beats_now(env) && (self.liveness != Liveness::Left || self.outlives_farewell(env.config))
+        !self.life.is_condemned()
+            && self.pulse.beats_now(env)
+            && (self.liveness() != Liveness::Left || self.outlives_farewell(env.config))
     }
 
     /// Returns until when a live peer's relayed farewell is not believed, however long the peer has been silent (in
@@ -460,25 +474,27 @@ impl Peer {
     /// Returns whether the peer is listed as left but was seen alive after its farewell must have ended. The farewell
     /// may then be forged.
     pub(crate) fn outlives_farewell(&self, config: &Config) -> bool {
-        self.liveness == Liveness::Left && self.pulse.last_seen() > LastSeen::at(self.since + config.longest_farewell())
+        self.liveness() == Liveness::Left
+            && self.pulse.last_seen() > LastSeen::at(self.since + config.longest_farewell())
     }
 
     /// Returns the peer's standing against a challenger.
     pub(super) fn standing<'a>(&self, id: &'a NodeId, env: &Env<'_>) -> Standing<'a> {
         let proof = self.proof.in_force(env.active, env.detector.max_interval());
-        let beats = self.pulse.is_alive(env) && self.liveness != Liveness::Left;
+        let beats = self.is_alive(env) && self.liveness() != Liveness::Left;
         Standing { id, run: self.run, beats, seen: self.pulse.last_seen(), proof }
     }
 
     /// Returns whether the peer was never live, but has not been known for long enough to count as silent.
     pub(super) fn is_new(&self, env: &Env<'_>) -> bool {
-        self.was_never_live() && !self.pulse.is_silent(env)
+        self.was_never_live()
+            && (self.is_alive(env) || !env.detector.is_long_after(self.pulse.first_heard(), env.active))
     }
 
     /// Returns whether this node no longer tells others of the peer: it has been silent for half the grace period.
     pub(crate) fn is_scheduled_for_deletion(&self, now: Instant, config: &Config) -> bool {
         let grace = config.failure_detector.dead_node_grace_period;
-        self.liveness != Liveness::Live && self.gone_for(now) >= grace / 2
+        self.liveness() != Liveness::Live && self.gone_for(now) >= grace / 2
     }
 
     /// Returns whether the peer should be forgotten: it has been silent for the whole grace period, or was never live
@@ -486,17 +502,17 @@ impl Peer {
     pub(super) fn is_over(&self, env: &Env<'_>) -> bool {
         // A newly heard-of peer gets time to send a heartbeat, however long the report may have been in transit.
         let is_gone = || match self.was_never_live() {
-            true => self.pulse.is_spent(env) || self.pulse.is_over(env),
+            true => (!self.is_alive(env) && self.pulse.has_had_its_time(env)) || self.pulse.is_over(env),
             false => self.gone_for(env.now) >= env.config.failure_detector.dead_node_grace_period,
         };
-        self.liveness != Liveness::Live && is_gone()
+        self.liveness() != Liveness::Live && is_gone()
     }
 
     /// Returns how long ago the peer ended. Without relayed heartbeats, the last sign of life known here may be much
     /// older than that, so a standing accusation gives the start of the silence.
     pub(super) fn gone_for(&self, now: Instant) -> Duration {
         // A node that missed a farewell may find the member silent much later.
-        let accusation = self.account().standing().filter(|_| self.liveness != Liveness::Left);
+        let accusation = self.account().standing().filter(|_| self.liveness() != Liveness::Left);
         accusation.map_or(self.pulse.last_seen(), |accusation| accusation.silent_since).silence(now)
     }
 
@@ -510,7 +526,7 @@ impl Peer {
     pub(crate) fn phi(&self, active: Instant, detector: &Detector) -> Option<f64> {
         match self.evidence() {
             _ if !self.pulse.is_by_verdict() => self.pulse.phi(active, detector),
-            _ if self.liveness != Liveness::Live => None,
+            _ if self.liveness() != Liveness::Live => None,
             Some(evidence) => evidence.strength,
             None => Some(0.0),
         }
@@ -519,8 +535,8 @@ impl Peer {
     /// Returns whether the peer is live but has been silent for most of the time until it is declared dead, or until
     /// its farewell is believed.
     pub(crate) fn is_overdue(&self, active: Instant, detector: &Detector) -> bool {
-        let most = if self.has_left { 1.0 / 3.0 } else { 2.0 / 3.0 };
-        self.liveness == Liveness::Live
+        let most = if self.is_leaving() { 1.0 / 3.0 } else { 2.0 / 3.0 };
+        self.liveness() == Liveness::Live
             && self.phi(active, detector).is_some_and(|phi| phi > detector.phi_threshold() * most)
     }
 }

@@ -131,10 +131,6 @@ impl Peers {
     pub(super) fn peers(&self) -> impl Iterator<Item = &Peer> {
         self.peers.values()
     }
-
-    pub(super) fn peers_mut(&mut self) -> impl Iterator<Item = &mut Peer> {
-        self.peers.values_mut()
-    }
 }
 
 /// An id that is hashed and compared by name only.

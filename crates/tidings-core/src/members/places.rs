@@ -90,7 +90,7 @@ impl Members {
             return;
         }
         let least = env.config.max_interval() * DEPARTED_INTERVALS;
-        let departed = self.peers.iter().filter(|(_, peer)| peer.announced && peer.liveness != Liveness::Live);
+        let departed = self.peers.iter().filter(|(_, peer)| peer.was_live() && peer.liveness() != Liveness::Live);
         let silences = departed.map(|(id, peer)| (peer.gone_for(env.now), id)).filter(|(silence, _)| *silence >= least);
         let mut silences: Vec<_> = silences.map(|(silence, id)| (silence, id.clone())).collect();
         silences.sort_unstable_by(|a, b| b.cmp(a));

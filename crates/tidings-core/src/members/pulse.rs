@@ -17,8 +17,8 @@ pub(crate) struct Pulse {
     last_seen: LastSeen,
     /// The node that reported `last_seen`.
     heard_from: Option<NodeId>,
-    /// Whether the run is alive, if probes decide that; `None` if its heartbeats do.
-    verdict: Option<bool>,
+    /// Whether probes decide the run's liveness, rather than its heartbeats.
+    is_by_verdict: bool,
     /// When this node first heard of the run (in active time).
     first_heard: Instant,
 }
@@ -44,7 +44,7 @@ impl Pulse {
             // aiocluster relays report no age. Assuming "now" is harmless: without heartbeats, the node soon expires.
             last_seen: told.unwrap_or(LastSeen::at(env.now)),
             heard_from: env.speaker.cloned(),
-            verdict: report.lives,
+            is_by_verdict: report.is_declared_live,
             first_heard: env.active,
         }
     }
@@ -67,7 +67,7 @@ impl Pulse {
             None if is_beat => self.see(LastSeen::at(env.now), env.speaker),
             None => {}
         }
-        self.verdict = self.verdict.or(report.lives);
+        self.is_by_verdict |= report.is_declared_live;
         if !is_beat {
             return LifeSign::Nothing;
         }
@@ -110,19 +110,20 @@ impl Pulse {
         if self.is_by_verdict() { None } else { self.window.phi(active, detector) }
     }
 
+    /// Returns whether the signs of life suffice. If probes decide, they always do: only a verdict ends the run.
     pub(super) fn is_alive(&self, env: &Env<'_>) -> bool {
-        self.verdict.unwrap_or_else(|| self.window.is_alive(env.active, &env.detector) && !self.is_over(env))
+        self.is_by_verdict || (self.window.is_alive(env.active, &env.detector) && !self.is_over(env))
     }
 
     /// Returns whether probes decide the run's liveness, rather than heartbeats.
     pub(crate) fn is_by_verdict(&self) -> bool {
-        self.verdict.is_some()
+        self.is_by_verdict
     }
 
-    /// Like `is_alive`, for a run that is never probed. No probe would notice its end, so a verdict of "alive" holds
-    /// only for `max_interval` of silence.
+    /// Like `is_alive`, for a run that is never probed. No probe would notice its end, so it counts as alive only
+    /// for `max_interval` of silence.
     pub(super) fn is_alive_unasked(&self, env: &Env<'_>) -> bool {
-        self.is_alive(env) && (self.verdict.is_none() || self.silence(env.now) <= env.detector.max_interval())
+        self.is_alive(env) && (!self.is_by_verdict || self.silence(env.now) <= env.detector.max_interval())
     }
 
     /// Returns whether the run has been silent for the grace period, which no failure detector outwaits. If this
@@ -136,15 +137,15 @@ impl Pulse {
     /// Returns whether the run is alive and has been silent for a few intervals at most, which is stricter than
     /// `is_alive`.
     pub(super) fn beats_now(&self, env: &Env<'_>) -> bool {
-        if let Some(lives) = self.verdict {
-            return lives && self.silence(env.now) <= env.config.gossip_interval * 2;
+        if self.is_by_verdict {
+            return self.silence(env.now) <= env.config.gossip_interval * 2;
         }
         self.phi(env.active, &env.detector).is_some_and(|phi| phi <= env.detector.phi_threshold().min(SOME_INTERVALS))
     }
 
     /// Returns when the run will no longer have [just beaten](Pulse::beats_now) (in active time).
     pub(super) fn stops_beating_at(&self, env: &Env<'_>) -> Option<Instant> {
-        if self.verdict.is_some() {
+        if self.is_by_verdict {
             return None;
         }
         self.window.exceeds_at(SOME_INTERVALS.min(env.detector.phi_threshold()), &env.detector)
@@ -152,12 +153,12 @@ impl Pulse {
 
     /// Returns when the run will count as dead if no more heartbeats arrive (in active time).
     pub(super) fn suspect_at(&self, env: &Env<'_>) -> Option<Instant> {
-        self.window.suspect_at(&env.detector).filter(|_| self.verdict.is_none())
+        self.window.suspect_at(&env.detector).filter(|_| !self.is_by_verdict)
     }
 
-    /// Sets the run's liveness by verdict, which overrides its heartbeats.
-    pub(super) fn set_verdict(&mut self, lives: bool) {
-        self.verdict = Some(lives);
+    /// Lets probes decide the run's liveness.
+    pub(super) fn go_by_verdicts(&mut self) {
+        self.is_by_verdict = true;
     }
 
     /// Records that the run was alive at `seen`, according to `by`.
@@ -185,33 +186,23 @@ impl Pulse {
         self.is_alive(env) && (was_seen_since || self.window.has_beaten_long_after(at, &env.detector))
     }
 
-    /// Returns whether the run is not alive, although it has been known for longer than `max_interval`.
-    pub(super) fn is_silent(&self, env: &Env<'_>) -> bool {
-        !self.is_alive(env) && env.detector.is_long_after(self.first_heard, env.active)
-    }
-
-    /// Returns whether the run is not alive, and has had no heartbeat for so long that an unproven node loses its
-    /// place.
-    pub(super) fn is_spent(&self, env: &Env<'_>) -> bool {
-        !self.is_alive(env) && self.has_had_its_time(env)
-    }
-
     /// Returns whether no new heartbeat has arrived for `UNPROVEN_INTERVALS` times `max_interval`.
     pub(super) fn has_had_its_time(&self, env: &Env<'_>) -> bool {
         let last = self.window.last_heartbeat().unwrap_or(self.first_heard);
         env.active > last + env.detector.max_interval() * UNPROVEN_INTERVALS
     }
 
-    /// Merges the signs of life that the same process has shown under another id.
-    pub(super) fn go_on_as(&mut self, env: &Env<'_>, other: &Pulse) {
+    /// Merges the signs of life that the same process has shown under another id. `is_condemned` means that the old id
+    /// was declared dead.
+    pub(super) fn go_on_as(&mut self, env: &Env<'_>, other: &Pulse, is_condemned: bool) {
         self.see(other.last_seen, other.heard_from());
-        // The old id may have been declared dead while the process lives on under the new one.
-        self.verdict = other.verdict.or(self.verdict);
+        self.is_by_verdict |= other.is_by_verdict;
         if other.heartbeat <= self.heartbeat {
             return;
         }
         self.heartbeat = other.heartbeat;
-        if other.is_alive(env) && !self.is_alive(env) {
+        let has_stopped = !self.is_alive(env) || (is_condemned && !other.is_by_verdict);
+        if has_stopped && other.is_alive(env) {
             self.window = other.window;
         } else {
             let at = other.window.last_heartbeat().unwrap_or(other.first_heard);
@@ -222,12 +213,13 @@ impl Pulse {
 
     /// Switches from verdicts to heartbeats. A live run gets half of `max_interval` for its first heartbeat, because
     /// news of many nodes takes time to spread.
-    pub(super) fn go_by_heartbeats(&mut self, env: &Env<'_>) {
-        match self.verdict.take() {
-            Some(true) => self.window.expect_until(env.active + env.detector.max_interval() / 2, &env.detector),
-            Some(false) => self.window.reset(),
-            None => {}
+    pub(super) fn go_by_heartbeats(&mut self, env: &Env<'_>, is_condemned: bool) {
+        if is_condemned {
+            self.window.reset();
+        } else if self.is_by_verdict {
+            self.window.expect_until(env.active + env.detector.max_interval() / 2, &env.detector);
         }
+        self.is_by_verdict = false;
     }
 
     /// Discards a dead run's heartbeat intervals. It needs two heartbeats to come back, or one soon after its last.

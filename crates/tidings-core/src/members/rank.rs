@@ -32,7 +32,7 @@ const SUSPECT_INTERVALS: u32 = 3;
 impl Peer {
     /// Returns how important it is to tell others about the peer.
     pub(crate) fn rank(&self, env: &Env<'_>) -> Rank {
-        if self.liveness == Liveness::Live {
+        if self.liveness() == Liveness::Live {
             let news = env.config.gossip_interval * NEWS_ROUNDS;
             let is_news = self.pulse.last_beat().is_some_and(|at| env.active <= at + news);
             // Peers send key-values only for the members that a partial digest lists. A member that has left no longer
@@ -41,6 +41,6 @@ impl Peer {
             return if is_news || is_behind { Rank::News } else { Rank::Live };
         }
         let suspect = || env.config.max_interval() * SUSPECT_INTERVALS;
-        if self.announced && env.now <= self.since + suspect() { Rank::Suspect } else { Rank::Rest }
+        if self.was_live() && env.now <= self.since() + suspect() { Rank::Suspect } else { Rank::Rest }
     }
 }

@@ -23,8 +23,8 @@ pub(crate) struct NodeReport<'a> {
     pub(crate) silence: Option<Duration>,
     /// The part of `silence` that the sender did not state, but that was added as a margin.
     pub(crate) allowance: Duration,
-    /// Whether the node is alive, if the sender says so; `None` if its heartbeats decide.
-    pub(crate) lives: Option<bool>,
+    /// Whether the sender declares the node live, so that probes decide its liveness rather than heartbeats.
+    pub(crate) is_declared_live: bool,
     /// The highest heartbeat heard of.
     pub(crate) heartbeat: u64,
     /// The highest version heard of.
@@ -40,7 +40,7 @@ pub(crate) struct NodeReport<'a> {
 impl NodeReport<'_> {
     /// Returns whether the sender takes the node for live, and knows of a sign of life later than `seen`.
     pub(super) fn lived_after(&self, seen: LastSeen) -> bool {
-        self.lives == Some(true) && self.silence.is_some_and(|silence| LastSeen::reported(self.written, silence) > seen)
+        self.is_declared_live && self.silence.is_some_and(|silence| LastSeen::reported(self.written, silence) > seen)
     }
 
     /// Returns whether the node itself states a heartbeat so far below `known` that `known` must have been forged. Its

@@ -61,8 +61,8 @@ impl World {
 
     /// It is found out by asking who lives.
     fn is_asked_from_now_on(&mut self) {
-        let (members, env) = self.env();
-        members.go_by_verdicts(&env);
+        let (members, mut env) = self.env();
+        members.go_by_verdicts(&mut env);
     }
 
     /// Another node says that this one has been silent for four seconds.

@@ -2,9 +2,8 @@
 
 use alloc::vec::Vec;
 
-use crate::event::EventKind;
-use crate::evidence::Evidence;
 use crate::id::NodeId;
+use crate::members::peer::Finding;
 use crate::members::{Env, Members};
 use crate::snapshot::Liveness;
 use crate::state::LEFT_KEY;
@@ -17,64 +16,40 @@ impl Members {
         if self.peers.at(position).is_some_and(|(_, peer)| peer.stays_live(env)) {
             return self.note(env, position);
         }
-        let Some((_, peer)) = self.peers.at_mut(position) else { return };
+        let Some((id, peer)) = self.peers.at_mut(position) else { return };
         if peer.pulse.is_by_verdict() && peer.account().standing().is_none() {
-            peer.pulse.set_verdict(true);
-            self.end_suspicion(env, position);
+            peer.conclude(env, id, Finding::Cleared);
         }
-        let Some((_, peer)) = self.peers.at_mut(position) else { return };
-        let is_alive = peer.pulse.is_alive(env);
+        let is_alive = peer.is_alive(env);
         // It is not a death if the node has moved to a new id or restarted.
-        if !is_alive && peer.liveness == Liveness::Live && peer.challenger().is_some() && self.settle(env, position) {
+        if !is_alive && peer.liveness() == Liveness::Live && peer.challenger().is_some() && self.settle(env, position) {
             return;
         }
         let Some((id, peer)) = self.peers.at_mut(position) else { return };
         // A relayed farewell may be forged, so it is not believed while the node shows signs of life or is to be asked.
         let is_doubted = || peer.goes_on(env) || (is_alive && peer.farewell_doubted_until(env).is_some());
-        let has_left = peer.has_left && (peer.is_farewell_sure || !is_doubted());
-        let liveness = match (has_left, is_alive) {
-            (true, _) => Liveness::Left,
-            (false, true) => Liveness::Live,
-            (false, false) => Liveness::Dead,
+        let has_left = peer.is_leaving() && (peer.is_farewell_confirmed() || !is_doubted());
+        let finding = match (has_left, is_alive) {
+            (true, _) => Finding::Left,
+            (false, true) => Finding::Alive,
+            (false, false) => Finding::Gone,
         };
-        let has_died = peer.liveness == Liveness::Live && liveness == Liveness::Dead;
-        if has_died && peer.evidence().is_none() {
-            let (silent_for, strength) = (peer.silence(env.now), peer.pulse.phi(env.active, &env.detector));
-            peer.cold_mut().evidence = Some(Evidence::new(silent_for, env.config.node_id.clone(), strength));
-        }
-        let evidence = peer.evidence().filter(|_| has_died).cloned();
+        let was_live = peer.was_live();
+        peer.conclude(env, id, finding);
         if !is_alive {
             peer.pulse.stop();
         }
-        let before = core::mem::replace(&mut peer.liveness, liveness);
-        if before == liveness {
-            return self.note(env, position);
+        if peer.was_live() && !was_live {
+            self.unproven.remove(position);
         }
-        peer.since = env.now;
-        if liveness != Liveness::Dead {
-            peer.clear_cold(|cold| cold.evidence = None);
-        }
-        if liveness == Liveness::Live {
-            peer.forget_failure();
-            if !core::mem::replace(&mut peer.announced, true) {
-                self.unproven.remove(position);
-            }
-        }
-        let node = id.clone();
         self.note(env, position);
-        match (before, liveness, evidence) {
-            (_, Liveness::Live, _) => env.emit(EventKind::NodeJoined { node }),
-            (Liveness::Live, Liveness::Left, _) => env.emit(EventKind::NodeLeft { node }),
-            (Liveness::Live, Liveness::Dead, Some(evidence)) => env.emit(EventKind::NodeDied { node, evidence }),
-            _ => {}
-        }
     }
 
     /// Confirms the doubtful farewell of a node that did not answer. Returns whether there was one.
     pub(crate) fn confirm_farewell(&mut self, env: &mut Env<'_>, id: &NodeId) -> bool {
         let Some(position) = self.peers.position(id) else { return false };
         let is_doubtful = self.peers.at(position).is_some_and(|(_, peer)| peer.has_doubtful_farewell());
-        is_doubtful && self.change(env, position, |_, peer, _| peer.is_farewell_sure = true).is_some()
+        is_doubtful && self.change(env, position, |_, peer, _| peer.confirm_farewell()).is_some()
     }
 
     /// Handles a node that was asked at `asked_at` and answered without a farewell. A farewell stored before then is
@@ -107,7 +82,7 @@ impl Members {
             over.extend(self.sweep(env, position));
             self.watch(env, position);
             let Some((_, peer)) = self.peers.at(position) else { continue };
-            self.live += usize::from(peer.liveness == Liveness::Live);
+            self.live += usize::from(peer.liveness() == Liveness::Live);
         }
         for id in &over {
             self.forget(env, id);
@@ -195,13 +170,13 @@ impl Members {
     /// Schedules a refresh for when a live peer times out, if that is before the next `refresh_all`.
     fn watch(&mut self, env: &Env<'_>, position: usize) {
         let Some((id, peer)) = self.peers.at(position) else { return };
-        if peer.liveness != Liveness::Live {
+        if peer.liveness() != Liveness::Live {
             return;
         }
         let until = env.active + env.config.gossip_interval;
         let dead_at = peer.pulse.suspect_at(env);
         let left_at = || peer.pulse.stops_beating_at(env).max(peer.farewell_doubted_until(env));
-        let at = if peer.has_left { left_at().min(dead_at) } else { dead_at };
+        let at = if peer.is_leaving() { left_at().min(dead_at) } else { dead_at };
         if let Some(at) = at.filter(|at| *at > env.active && *at < until) {
             self.due.set(id.clone(), at);
         }

@@ -1,10 +1,9 @@
 //! Applies verdicts about liveness that do not come from heartbeats but from probes.
 
-use crate::event::EventKind;
 use crate::evidence::Evidence;
 use crate::id::NodeId;
+use crate::members::peer::Finding;
 use crate::members::{Env, Former, Members};
-use crate::snapshot::Liveness;
 use crate::suspicion::{Account, Accuser};
 
 impl Members {
@@ -20,7 +19,7 @@ impl Members {
             let was_accused = peer.account().standing().is_some();
             peer.merge(env, told);
             if was_accused && by.is_some_and(|by| by.port_refuses) {
-                peer.cold_mut().evidence.iter_mut().for_each(|evidence| evidence.port_refuses = true);
+                peer.amend_evidence(|evidence| evidence.port_refuses = true);
             }
             // A replaced run is not reported as suspect. Users are told once its successor is known here, or once it is
             // declared dead.
@@ -34,22 +33,17 @@ impl Members {
                 strength: by.strength,
                 port_refuses: by.port_refuses,
             };
-            let was_live = peer.shown() == Liveness::Live;
-            peer.cold_mut().evidence = Some(evidence.clone());
-            if was_live {
-                peer.since = env.now;
-                env.emit(EventKind::NodeSuspected { node: id.clone(), evidence });
-            }
+            peer.conclude(env, id, Finding::Accused(evidence));
         });
     }
 
     /// Declares a member dead, because it did not refute an accusation in time or has not been heard of for too long.
     pub(crate) fn declare_dead(&mut self, env: &mut Env<'_>, id: &NodeId) {
         let Some(position) = self.peers.position(id) else { return };
-        self.change(env, position, |_, peer, env| {
-            peer.end();
+        self.change(env, position, |id, peer, env| {
+            peer.conclude(env, id, Finding::Condemned);
             let silent_for = peer.gone_for(env.now);
-            peer.cold_mut().evidence.iter_mut().for_each(|evidence| evidence.silent_for = silent_for);
+            peer.amend_evidence(|evidence| evidence.silent_for = silent_for);
         });
     }
 
@@ -62,32 +56,23 @@ impl Members {
     /// Switches failure detection to heartbeats. Live members first get time to send one.
     pub(crate) fn go_by_heartbeats(&mut self, env: &mut Env<'_>) {
         for position in 0..self.peers.len() {
-            if let Some((_, peer)) = self.peers.at_mut(position) {
-                peer.pulse.go_by_heartbeats(env);
+            if let Some((id, peer)) = self.peers.at_mut(position) {
+                peer.go_by_heartbeats(env);
+                peer.conclude(env, id, Finding::Cleared);
             }
-            self.end_suspicion(env, position);
             self.refresh(env, position);
         }
     }
 
     /// Switches failure detection to probes. Each tidings member starts with the liveness that its heartbeats showed.
-    pub(crate) fn go_by_verdicts(&mut self, env: &Env<'_>) {
-        for peer in self.peers.peers_mut().filter(|peer| peer.is_marked()) {
-            match peer.pulse.is_alive(env) {
-                true => peer.pulse.set_verdict(true),
-                false => peer.end(),
+    pub(crate) fn go_by_verdicts(&mut self, env: &mut Env<'_>) {
+        for position in 0..self.peers.len() {
+            let Some((id, peer)) = self.peers.at_mut(position) else { continue };
+            match (peer.is_marked(), peer.is_alive(env)) {
+                (true, true) => peer.pulse.go_by_verdicts(),
+                (true, false) => peer.conclude(env, id, Finding::Condemned),
+                (false, _) => {}
             }
-        }
-    }
-
-    /// Clears the accusation against the member at `position`, after a refutation or a change of dialect.
-    pub(super) fn end_suspicion(&mut self, env: &mut Env<'_>, position: usize) {
-        let Some((id, peer)) = self.peers.at_mut(position) else { return };
-        let was_suspect = peer.shown() == Liveness::Suspect;
-        peer.clear_cold(|cold| (cold.accusation, cold.replaced, cold.evidence) = (None, None, None));
-        if was_suspect {
-            peer.since = env.now;
-            env.emit(EventKind::NodeRecovered { node: id.clone() });
         }
     }
 

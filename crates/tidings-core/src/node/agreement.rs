@@ -81,7 +81,7 @@ impl Node {
                 self.knowledge.messages.end();
             }
             Dialect::Tidings => {
-                members.go_by_verdicts(&env);
+                members.go_by_verdicts(&mut env);
                 members.note_changes(true);
                 self.tidings = Some(Box::new(Tidings::resume(&self.knowledge, at)));
             }

@@ -323,7 +323,7 @@ impl Node {
             written: at.now,
             silence: Some(Duration::ZERO),
             allowance: Duration::ZERO,
-            lives: None,
+            is_declared_live: false,
             heartbeat: message.counter,
             max_version: 0,
             complete_version: 0,

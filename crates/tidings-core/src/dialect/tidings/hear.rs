@@ -61,7 +61,7 @@ impl Tidings {
             written: from.lived,
             silence: Some(from.slack),
             allowance: from.slack,
-            lives: Some(true),
+            is_declared_live: true,
             heartbeat: message.counter,
             max_version,
             complete_version: max_version,
@@ -246,8 +246,7 @@ impl Tidings {
         if !was_known && !matches!(entry.status, Status::Live { .. }) {
             return false;
         }
-        let lives = (!was_known).then_some(true);
-        let report = NodeReport { lives, ..report_of(entry, id, from, seen_ms) };
+        let report = NodeReport { is_declared_live: !was_known, ..report_of(entry, id, from, seen_ms) };
         if !self.hear_report(knowledge, at, from, hash, &report) {
             heard.other_runs.extend(was_known.then_some(hash));
             return false;
@@ -341,7 +340,7 @@ fn report_of<'a>(entry: &Entry, id: &'a NodeId, from: Sender<'_>, seen_ms: Optio
         written: from.lived,
         silence: seen_ms.map(|seen_ms| Duration::from_millis(seen_ms).saturating_add(from.transit)),
         allowance: from.transit,
-        lives: None,
+        is_declared_live: false,
         heartbeat: 0,
         max_version: entry.max_version,
         complete_version: entry.max_version,

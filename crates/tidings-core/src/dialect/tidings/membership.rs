@@ -16,7 +16,7 @@ use crate::wire::aiocluster::size::Sizes;
 use crate::wire::tidings::{Entry, Message, Named, NodeHash, Status};
 
 use super::Sender;
-use super::table::{Counted, FADE, Life, Table};
+use super::table::{Counted, CountedAs, FADE, Table};
 
 /// A node is quiet after this many rounds in which no peer showed a different fingerprint.
 const QUIET_ROUNDS: u8 = 3;
@@ -120,7 +120,7 @@ impl Membership {
         let counted = Counted {
             run: knowledge.run,
             incarnation: knowledge.own.incarnation,
-            life: if knowledge.own.has_left() { Life::Left } else { Life::Live },
+            counted_as: if knowledge.own.has_left() { CountedAs::Left } else { CountedAs::Live },
             complete_version: state.max_version(),
             last_gc_version: state.last_gc_version(),
         };
@@ -134,21 +134,21 @@ impl Membership {
 
     /// Returns a member's part of the fingerprint, or `None` if it has none and is left out of table comparisons.
     pub(super) fn counted(&self, at: Moment, peer: &Peer) -> Option<Counted> {
-        let life = match peer.liveness() {
+        let counted_as = match peer.liveness() {
             Liveness::Live | Liveness::Suspect if self.is_out_of_date(peer) => return None,
-            Liveness::Live | Liveness::Suspect => Life::Live,
+            Liveness::Live | Liveness::Suspect => CountedAs::Live,
             // The farewell is one of the member's key-values, and every node that holds it stops counting the member.
             Liveness::Left => return None,
             Liveness::Dead => {
                 let accusation = peer.account().standing().filter(|_| peer.was_live())?;
                 let silence = Some(accusation.silent_since.silence(at.now)).filter(|silence| *silence < FADE)?;
-                Life::Dead { fades_at: at.now + (FADE - silence) + Duration::from_millis(1) }
+                CountedAs::Dead { fades_at: at.now + (FADE - silence) + Duration::from_millis(1) }
             }
         };
         Some(Counted {
             run: peer.run()?,
             incarnation: peer.incarnation,
-            life,
+            counted_as,
             complete_version: peer.complete_version,
             last_gc_version: peer.last_gc_version,
         })

@@ -25,14 +25,14 @@ pub(super) const FADE: Duration = Duration::from_secs(25);
 pub(super) struct Counted {
     pub(super) run: Run,
     pub(super) incarnation: u64,
-    pub(super) life: Life,
+    pub(super) counted_as: CountedAs,
     pub(super) complete_version: u64,
     pub(super) last_gc_version: u64,
 }
 
 /// The states that the fingerprint tells apart. A suspect is live.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Life {
+pub(super) enum CountedAs {
     Live,
     /// The member stays in the fingerprint until `fades_at`.
     Dead {
@@ -149,7 +149,7 @@ impl Table {
         self.live = (self.live + usize::from(is_live)).saturating_sub(usize::from(before.all & LIVE != 0));
         self.count(hash, before, Sums { all: digest, members: member });
         match counted {
-            Some(Counted { life: Life::Dead { fades_at }, .. }) => self.fading.set(hash, fades_at),
+            Some(Counted { counted_as: CountedAs::Dead { fades_at }, .. }) => self.fading.set(hash, fades_at),
             _ => self.fading.cancel(&hash),
         }
     }
@@ -276,11 +276,11 @@ fn short(sum: u64) -> u32 {
 
 fn digest_of(hash: NodeHash, counted: Counted) -> u64 {
     let mut mixer = Mixer::default();
-    let Counted { run, incarnation, life, complete_version, last_gc_version } = counted;
-    let (status, live) = match life {
-        Life::Live => (0, LIVE),
-        Life::Dead { .. } => (2, 0),
-        Life::Left => (3, 0),
+    let Counted { run, incarnation, counted_as, complete_version, last_gc_version } = counted;
+    let (status, live) = match counted_as {
+        CountedAs::Live => (0, LIVE),
+        CountedAs::Dead { .. } => (2, 0),
+        CountedAs::Left => (3, 0),
     };
     for number in [hash.0, run.number().into(), incarnation, status, complete_version, last_gc_version] {
         mixer.number(number);
@@ -296,7 +296,7 @@ mod tests {
     use alloc::format;
 
     fn counted(incarnation: u64) -> Counted {
-        Counted { run: Run::FIRST, incarnation, life: Life::Live, complete_version: 1, last_gc_version: 0 }
+        Counted { run: Run::FIRST, incarnation, counted_as: CountedAs::Live, complete_version: 1, last_gc_version: 0 }
     }
 
     fn table(lives: impl Iterator<Item = (u32, u64)>) -> Table {
@@ -325,7 +325,7 @@ mod tests {
         for change in [
             Counted { run: Run::new(9).unwrap(), ..counted(1) },
             counted(2),
-            Counted { life: Life::Dead { fades_at: secs(30) }, ..counted(1) },
+            Counted { counted_as: CountedAs::Dead { fades_at: secs(30) }, ..counted(1) },
             Counted { complete_version: 2, ..counted(1) },
             Counted { last_gc_version: 1, ..counted(1) },
         ] {
@@ -357,7 +357,7 @@ mod tests {
     fn who_fades_is_looked_at_when_the_time_has_come() {
         let mut table = table((0..3).map(|number| (number, 1)));
         let node = id("n1", 1);
-        let dead = Counted { life: Life::Dead { fades_at: secs(30) }, ..counted(1) };
+        let dead = Counted { counted_as: CountedAs::Dead { fades_at: secs(30) }, ..counted(1) };
         table.put(hash_of("c", &node), &node, Some(dead));
         assert_eq!((table.next_due(), table.next_faded(secs(29))), (Some(secs(30)), None));
         assert_eq!((table.next_faded(secs(30)), table.next_faded(secs(30))), (Some(node), None));
@@ -368,7 +368,7 @@ mod tests {
         let node = id("n1", 1);
         let hash = hash_of("c", &node);
         let mut returned = Table::default();
-        returned.put(hash, &node, Some(Counted { life: Life::Dead { fades_at: secs(30) }, ..counted(1) }));
+        returned.put(hash, &node, Some(Counted { counted_as: CountedAs::Dead { fades_at: secs(30) }, ..counted(1) }));
         let mut forgotten = returned.clone();
         returned.put(hash, &node, Some(counted(2)));
         forgotten.remove(hash);

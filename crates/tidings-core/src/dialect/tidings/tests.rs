@@ -72,7 +72,7 @@ impl World {
                     written: now,
                     silence: Some(Duration::ZERO),
                     allowance: Duration::ZERO,
-                    lives: Some(true),
+                    is_declared_live: true,
                     heartbeat: 1,
                     max_version: 0,
                     complete_version: 0,

@@ -3,6 +3,7 @@
 use super::*;
 use crate::evidence::Evidence;
 use crate::exchange::Outcome;
+use crate::members::peer::Finding;
 use crate::snapshot::Contact;
 
 fn evidence() -> Evidence {
@@ -31,13 +32,15 @@ fn failures_count_up_until_it_answers_and_the_last_one_is_kept() {
 
 #[test]
 fn what_stands_against_a_node_and_how_it_is_reached_are_two_things() {
-    let (mut members, a) = one_member();
-    members.get_mut(&a).unwrap().cold_mut().evidence = Some(evidence());
+    let (mut world, a) = (World::new(), id("a", 1));
+    world.hear(&entry(&a, 1));
+    let (members, mut env) = world.env();
+    members.get_mut(&a).unwrap().conclude(&mut env, &a, Finding::Accused(evidence()));
     members.failed(&a, secs(10), Outcome::Refused);
     members.answered(&a, Duration::ZERO);
     assert_eq!(members.get(&a).unwrap().evidence(), Some(&evidence()));
     members.failed(&a, secs(11), Outcome::Refused);
-    members.get_mut(&a).unwrap().clear_cold(|cold| cold.evidence = None);
+    members.get_mut(&a).unwrap().conclude(&mut env, &a, Finding::Cleared);
     let failures = members.get(&a).unwrap().contact(secs(11)).failure.map(|failure| failure.consecutive_failures);
     assert_eq!((members.get(&a).unwrap().evidence(), failures), (None, Some(1)));
 }

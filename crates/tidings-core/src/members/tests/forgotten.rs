@@ -175,7 +175,7 @@ fn a_forgotten_node_that_is_said_to_have_lived_since_comes_back() {
         let (members, mut env) = world.env();
         let report = said.report(Sender { written: env.now, ..sender(&relay, 1) });
         // As where no heartbeats are told.
-        members.hear_of_stranger(&mut env, &NodeReport { silence: Some(silence), lives: Some(true), ..report });
+        members.hear_of_stranger(&mut env, &NodeReport { silence: Some(silence), is_declared_live: true, ..report });
         assert_eq!(world.liveness(&a).is_some(), returns, "silent for {silence:?}");
     }
 }

@@ -12,7 +12,7 @@ fn told(id: &NodeId, run: Run, seen_ago: u64, now: Instant) -> NodeReport<'_> {
         written: now,
         silence: Some(Duration::from_secs(seen_ago)),
         allowance: Duration::ZERO,
-        lives: Some(true),
+        is_declared_live: true,
         heartbeat: 0,
         max_version: 0,
         complete_version: 0,

@@ -49,7 +49,7 @@ impl Members {
         let has_left = peer.filter(|peer| peer.liveness() == Liveness::Left);
         let farewell_over = has_left.map(|peer| peer.since() + env.config.longest_farewell());
         self.forget(env, id);
-        self.forgotten.note_end(id, farewell_over.map_or(env.now, |over| over.max(env.now)));
+        self.ended.note_end(id, farewell_over.map_or(env.now, |over| over.max(env.now)));
         if is_known || was_bound { Ok(()) } else { Err(ForgetError::Unknown { node: id.clone() }) }
     }
 
@@ -64,7 +64,7 @@ impl Members {
             self.addresses.remove(moved.gossip_advertise_addr(), self.peers.len());
             self.addresses.insert(moved.gossip_advertise_addr(), position);
         }
-        self.forgotten.remember(env, id.clone(), &peer);
+        self.ended.forget(env, id.clone(), &peer);
         if peer.was_live() || peer.keys_reported {
             env.emit(EventKind::NodeForgotten { node: id.clone() });
         }

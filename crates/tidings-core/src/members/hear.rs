@@ -157,7 +157,7 @@ impl Members {
             env.stats.departed_ignored += 1;
             return false;
         }
-        self.forgotten.lets_return(env, report)
+        self.ended.lets_return(env, report)
     }
 
     /// Returns the holder of `name`.

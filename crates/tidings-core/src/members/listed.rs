@@ -2,7 +2,7 @@
 //! members.
 
 use crate::id::NodeId;
-use crate::members::forgotten::Echo;
+use crate::members::ended::Echo;
 use crate::members::positions::Positions;
 use crate::members::{Challenger, Env, Members, Peer, Rank};
 use crate::rng::Random;
@@ -97,7 +97,7 @@ impl Members {
             max_version: peer.heard_version.max(peer.complete_version),
             last_gc_version: peer.last_gc_version,
         });
-        known.chain(self.forgotten.echoes())
+        known.chain(self.ended.echoes())
     }
 
     pub(crate) fn is_listed(&self, id: &NodeId) -> bool {

@@ -24,8 +24,8 @@ mod addresses;
 mod bindings;
 mod challenger;
 mod contact;
+mod ended;
 mod forget;
-mod forgotten;
 mod hear;
 #[cfg(feature = "record")]
 mod in_order;
@@ -47,14 +47,14 @@ mod verdict;
 use addresses::Addresses;
 use bindings::Bindings;
 pub(crate) use challenger::Challenger;
+use ended::EndedRuns;
+pub(crate) use ended::{Echo, EndedRun, RunId};
 pub use forget::ForgetError;
-pub(crate) use forgotten::Echo;
-use forgotten::Forgotten;
 use listed::Listed;
 pub(crate) use names::Question;
 #[cfg(test)]
 pub(crate) use peer::Holding;
-pub(crate) use peer::{Former, Peer};
+pub(crate) use peer::Peer;
 use peers::Peers;
 pub(crate) use precedence::Provenance;
 pub(crate) use rank::Rank;
@@ -98,7 +98,7 @@ impl Env<'_> {
 pub(crate) struct Members {
     peers: Peers,
     addresses: Addresses,
-    forgotten: Forgotten,
+    ended: EndedRuns,
     bindings: Bindings,
     /// Another process that uses this node's own name.
     namesake: Option<Box<Challenger>>,
@@ -130,7 +130,7 @@ impl Members {
         Members {
             peers: Peers::new(hash_seed),
             addresses: Addresses::new(hash_seed),
-            forgotten: Forgotten::default(),
+            ended: EndedRuns::default(),
             bindings: Bindings::default(),
             namesake: None,
             conflicts: BTreeSet::new(),
@@ -297,8 +297,19 @@ impl Members {
         })
     }
 
+    /// Returns what is remembered of an ended run.
+    pub(crate) fn ended_run(&self, run: &RunId) -> Option<&EndedRun> {
+        self.ended.get(run)
+    }
+
+    /// Returns the run that the holder of `id`'s name has replaced, if that run had exactly this id.
+    pub(crate) fn replaced_run(&self, id: &NodeId) -> Option<&RunId> {
+        let (_, holder) = self.peers.at(self.holder_of(id)?)?;
+        holder.predecessor().filter(|predecessor| predecessor.id == *id)
+    }
+
     pub(crate) fn forgotten_len(&self) -> usize {
-        self.forgotten.len()
+        self.ended.forgotten_len()
     }
 
     pub(crate) fn with_liveness(&self, liveness: Liveness) -> impl Iterator<Item = (&NodeId, &Peer)> {
@@ -313,7 +324,7 @@ impl Members {
         if self.peers.ids().enumerate().any(|(position, id)| self.peers.position(id) != Some(position)) {
             return Err("a peer is not found by its id, or two nodes of one name count");
         }
-        if self.peers.ids().any(|id| self.forgotten.contains(id)) {
+        if self.peers.ids().any(|id| self.ended.is_forgotten(id)) {
             return Err("a known node is also a forgotten one");
         }
         let is_found =
@@ -345,7 +356,7 @@ impl Members {
             return Err("the shared empty state is not empty");
         }
         self.check_listed()?;
-        self.forgotten.check()
+        self.ended.check(self.peers.peers().filter_map(Peer::predecessor))
     }
 
     /// Returns the highest counter value, so that a restore can reject one that might overflow.
@@ -357,7 +368,7 @@ impl Members {
         };
         let numbers = self.peers.peers().flat_map(of_peer);
         numbers
-            .chain([self.forgotten.highest_number(), self.unproven.highest_number(), self.state_bytes as u64])
+            .chain([self.ended.highest_number(), self.unproven.highest_number(), self.state_bytes as u64])
             .max()
             .unwrap_or(0)
     }

@@ -11,8 +11,8 @@ use crate::event::EventKind;
 use crate::id::{Address, NodeId, Run};
 use crate::identity::Proof;
 use crate::members::challenger::Challenger;
+use crate::members::ended::{EndedRun, RunId};
 use crate::members::hear::is_ended;
-use crate::members::peer::Former;
 use crate::members::precedence::{History, Ruling, is_later, rule, weigh};
 use crate::members::{Env, Members, NodeReport, Peer};
 use crate::snapshot::Liveness;
@@ -41,13 +41,13 @@ impl Members {
             env.stats.departed_ignored += 1;
             return false;
         }
-        let is_former = |former: &&Former| former.id == *report.id && !Run::differ(former.run, report.run);
-        let former = peer.former().filter(is_former);
-        let is_old_news = former.is_some_and(|former| !report.is_news(former.heartbeat, peer.pulse.last_seen()))
-            || self.forgotten.is_old_news(report);
+        let is_reported = |run: &&RunId| run.id == *report.id && !Run::differ(run.run, report.run);
+        let replaced = peer.predecessor().filter(is_reported).and_then(|run| self.ended.get(run));
+        let is_old_news = replaced.is_some_and(|run| !report.is_news(run.heartbeat, peer.pulse.last_seen()))
+            || self.ended.is_old_news(report);
         let (was_replaced, conflict_reported) =
-            (former.is_some(), former.is_some_and(|former| former.conflict_reported));
-        let last_heartbeat = former.map(|former| former.heartbeat).or_else(|| self.forgotten.heartbeat_of(report));
+            (replaced.is_some(), replaced.is_some_and(EndedRun::was_conflict_reported));
+        let last_heartbeat = replaced.map(|run| run.heartbeat).or_else(|| self.ended.heartbeat_of(report));
         match peer.challenger_mut() {
             Some(challenger) if challenger.is(report) => challenger.hear(env, report),
             Some(challenger) if !challenger.goes_on_as(report) && !challenger.gives_way(env, report.provenance) => {
@@ -78,7 +78,7 @@ impl Members {
         let history = History {
             was_replaced: challenger.was_replaced,
             is_holder_new: peer.is_new(env),
-            is_holder_successor: peer.former().is_some(),
+            is_holder_successor: peer.predecessor().is_some(),
             is_holder_said_replaced: peer.account().is_replaced(),
             is_by_verdict: challenger.pulse.is_by_verdict(),
             has_stayed_alive,
@@ -111,22 +111,20 @@ impl Members {
         let Some((old_id, old)) = self.peers.at_mut(position) else { return };
         let (old_id, new_id) = (old_id.clone(), challenger.id.clone());
         let has_moved = challenger.is_moved(&old_id, old.run());
+        let (old_run, ended) = (RunId { id: old_id.clone(), run: old.run() }, old.replaced_by(env, &challenger));
         let successor = match has_moved {
-            true => Peer::moved(env, challenger, &old_id, old),
-            false => Peer::succeeding(env, challenger, &old_id, old, self.no_state.clone()),
+            true => Peer::moved(env, &challenger, old_run, old),
+            false => Peer::succeeding(env, challenger, old_run, self.no_state.clone()),
         };
         let is_conflict = self.conflicts.contains(&old_id);
         let Some((_, old)) = self.replace(position, new_id.clone(), successor) else { return };
         self.conflicts.extend(is_conflict.then(|| new_id.clone()));
-        if let Some(former) = old.former().filter(|former| former.id != old_id) {
-            self.forgotten.remember_former(env, former, &new_id);
-        }
+        self.ended.replace(env, &old_id, &old, ended, &new_id);
         let told_by = self.unproven.remove(position);
         if self.peers.at(position).is_some_and(|(_, successor)| !successor.was_live()) {
             let source = told_by.filter(|_| has_moved).unwrap_or(env.source);
             self.unproven.insert(source, old.spoke, position);
         }
-        self.forgotten.remove(&new_id);
         match old.liveness() {
             _ if has_moved && (old.was_live() || old.keys_reported) => {
                 // The suspicion applied to the old address.
@@ -202,7 +200,7 @@ impl Members {
         if self.bindings.len() < env.config.limits.max_nodes {
             return;
         }
-        let forgotten: BTreeSet<&str> = self.forgotten.names().collect();
+        let forgotten: BTreeSet<&str> = self.ended.forgotten_names().collect();
         self.bindings.retain(|name| self.peers.holder(name.as_bytes()).is_some() || forgotten.contains(name));
     }
 

@@ -12,6 +12,7 @@ use crate::id::{NodeId, Run};
 use crate::identity::Proof;
 use crate::members::challenger::Challenger;
 use crate::members::contact::Failure;
+use crate::members::ended::{EndedRun, RunId};
 use crate::members::precedence::{Provenance, Standing};
 use crate::members::proof::LastProof;
 use crate::members::pulse::Pulse;
@@ -85,8 +86,8 @@ enum Farewell {
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct ColdFields {
-    /// The run that held the name before.
-    pub(super) former: Option<Former>,
+    /// The run that held the name before. Its record is among the ended runs.
+    pub(super) predecessor: Option<RunId>,
     /// Another run that claims the name.
     pub(super) challenger: Option<Box<Challenger>>,
     /// See [`Account`]. A refuted accusation is dropped.
@@ -113,7 +114,7 @@ impl ColdFields {
         matches!(
             self,
             ColdFields {
-                former: None,
+                predecessor: None,
                 challenger: None,
                 accusation: None,
                 replaced: None,
@@ -139,20 +140,6 @@ pub(crate) struct Holding {
     pub(crate) said_at: Instant,
     /// Since when the peer has been behind without making progress.
     pub(crate) behind_since: Option<Instant>,
-}
-
-/// A run that the current holder of its name replaced.
-#[derive(Clone, Debug)]
-#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub(crate) struct Former {
-    pub(super) id: NodeId,
-    pub(crate) run: Option<Run>,
-    pub(super) heartbeat: u64,
-    pub(super) conflict_reported: bool,
-    /// Its last incarnation.
-    pub(crate) incarnation: u64,
-    /// When its successor proved itself, or else when it last failed to answer. `None` if other nodes need not be told.
-    pub(crate) ended_at: Option<Instant>,
 }
 
 impl Peer {
@@ -185,46 +172,36 @@ impl Peer {
         }
     }
 
-    /// Creates the record of a challenger that replaces the holder `old`, whose id was `old_id`.
-    pub(super) fn succeeding(
-        env: &Env<'_>,
-        challenger: Challenger,
-        old_id: &NodeId,
-        old: &Peer,
-        no_state: Arc<NodeState>,
-    ) -> Peer {
+    /// Returns what to remember of this run when `challenger` replaces it.
+    pub(super) fn replaced_by(&self, env: &Env<'_>, challenger: &Challenger) -> EndedRun {
         let proof = challenger.proof.in_force(env.active, env.detector.max_interval());
-        let failed_at = || old.account().standing().filter(|_| !old.is_alive(env)).map(|of| of.failed_at.instant());
-        let former = Former {
-            incarnation: old.incarnation,
-            ended_at: if proof > Some(Proof::Presence) { Some(env.now) } else { failed_at() },
-            id: old_id.clone(),
-            run: old.run,
-            heartbeat: old.pulse.heartbeat(),
-            conflict_reported: challenger.conflict_reported,
-        };
+        let failed_at = || self.account().standing().filter(|_| !self.is_alive(env)).map(|of| of.failed_at.instant());
+        let at = if proof > Some(Proof::Presence) { Some(env.now) } else { failed_at() };
+        EndedRun::replaced(self.pulse.heartbeat(), self.incarnation, at, challenger.conflict_reported)
+    }
+
+    /// Creates the record of a challenger that replaces the run `old`.
+    pub(super) fn succeeding(env: &Env<'_>, challenger: Challenger, old: RunId, no_state: Arc<NodeState>) -> Peer {
         Peer {
             heard_version: challenger.heard_version,
             proof: challenger.proof,
-            cold: Some(Box::new(ColdFields { former: Some(former), ..ColdFields::default() })),
+            cold: Some(Box::new(ColdFields { predecessor: Some(old), ..ColdFields::default() })),
             ..Peer::with_pulse(env, challenger.pulse, challenger.run, no_state)
         }
     }
 
     /// Creates the record of the holder `old` under its new id, after it changed its advertised address.
-    pub(super) fn moved(env: &Env<'_>, challenger: Challenger, old_id: &NodeId, old: &Peer) -> Peer {
+    pub(super) fn moved(env: &Env<'_>, challenger: &Challenger, old_run: RunId, old: &Peer) -> Peer {
         let mut pulse = old.pulse.clone();
         pulse.go_on_as(env, &challenger.pulse, old.life.is_condemned());
         let heard_version = old.heard_version.max(challenger.heard_version);
-        let successor = Peer::succeeding(env, challenger, old_id, old, old.state.clone());
-        let former = successor.cold.and_then(|cold| cold.former);
         let cold = old.cold.as_deref().cloned().unwrap_or_default();
         Peer {
             pulse,
             heard_version,
-            proof: successor.proof,
+            proof: challenger.proof,
             cold: Some(Box::new(ColdFields {
-                former,
+                predecessor: Some(old_run),
                 challenger: None,
                 accusation: None,
                 replaced: None,
@@ -260,8 +237,8 @@ impl Peer {
     }
 
     /// Returns the run that held the name before.
-    pub(super) fn former(&self) -> Option<&Former> {
-        self.cold()?.former.as_ref()
+    pub(super) fn predecessor(&self) -> Option<&RunId> {
+        self.cold()?.predecessor.as_ref()
     }
 
     /// Returns the run that claims this peer's name, if any.

@@ -5,7 +5,6 @@ use alloc::vec::Vec;
 
 use crate::config::Config;
 use crate::event::EventKind;
-use crate::id::Run;
 use crate::members::{Env, Members, NodeReport, Peer, Provenance};
 use crate::snapshot::Liveness;
 
@@ -37,13 +36,14 @@ impl Members {
         let has_room =
             self.peers.len() < env.config.limits.max_nodes && self.unproven.len() < most_unproven(env.config);
         let position = if has_room { self.peers.len() } else { self.place_to_give(env, spoke)? };
-        let report = &report.with_at_least(self.forgotten.heartbeat_of(report));
+        let report = &report.with_at_least(self.ended.heartbeat_of(report));
         let (id, mut peer) = (report.id.clone(), Peer::new(env, report, self.no_state.clone()));
         // If this id was forgotten, the node is either a new run or the same one returning.
-        match self.forgotten.remove(&id) {
-            Some(former) if Run::differ(former.run, peer.run()) => peer.cold_mut().former = Some(former),
-            Some(_) => peer.cold_mut().has_returned = true,
-            None => {}
+        if self.ended.is_forgotten(&id) {
+            match self.ended.readmit(&id, peer.run()) {
+                Some(predecessor) => peer.cold_mut().predecessor = Some(predecessor),
+                None => peer.cold_mut().has_returned = true,
+            }
         }
         peer.spoke = spoke;
         self.unproven.insert(env.source, spoke, position);
@@ -52,8 +52,10 @@ impl Members {
             self.peers.push(id, peer);
         } else if let Some((old_id, old)) = self.replace(position, id, peer) {
             let has_returned = old.cold().is_some_and(|cold| cold.has_returned);
-            if (old.keys_reported || has_returned || old.former().is_some()) && self.forgotten.has_room(env) {
-                self.forgotten.remember(env, old_id.clone(), &old);
+            if (old.keys_reported || has_returned || old.predecessor().is_some()) && self.ended.has_room(env) {
+                self.ended.forget(env, old_id.clone(), &old);
+            } else {
+                self.ended.discard_predecessor(&old);
             }
             if old.keys_reported {
                 env.emit(EventKind::NodeForgotten { node: old_id });

@@ -90,7 +90,7 @@ impl Members {
         self.free_places(env);
         self.free_names(env);
         self.settle_namesake(env);
-        self.forgotten.expire(env);
+        self.ended.expire(env);
     }
 
     /// Like `refresh_all`, for the `count` members from position `from` on. A dialect in which only messages change
@@ -112,7 +112,7 @@ impl Members {
             self.free_names(env);
         }
         self.settle_namesake(env);
-        self.forgotten.expire(env);
+        self.ended.expire(env);
     }
 
     /// Refreshes the node at `position` and its challenger. Returns its id if it should be forgotten.

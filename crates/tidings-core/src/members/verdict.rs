@@ -3,7 +3,7 @@
 use crate::evidence::Evidence;
 use crate::id::NodeId;
 use crate::members::peer::Finding;
-use crate::members::{Env, Former, Members};
+use crate::members::{Env, Members};
 use crate::suspicion::{Account, Accuser};
 
 impl Members {
@@ -45,12 +45,6 @@ impl Members {
             let silent_for = peer.gone_for(env.now);
             peer.amend_evidence(|evidence| evidence.silent_for = silent_for);
         });
-    }
-
-    /// Returns the previous holder of `id`'s name, if it had exactly this id.
-    pub(crate) fn former(&self, id: &NodeId) -> Option<&Former> {
-        let (_, holder) = self.peers.at(self.holder_of(id)?)?;
-        holder.former().filter(|former| former.id == *id)
     }
 
     /// Switches failure detection to heartbeats. Live members first get time to send one.

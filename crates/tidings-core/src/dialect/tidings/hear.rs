@@ -8,19 +8,14 @@ use crate::exchange::Priority;
 use crate::id::{NodeId, Run};
 use crate::identity::Proof;
 use crate::knowledge::Knowledge;
-use crate::members::{self, Former, NodeReport, Peer, Provenance};
+use crate::members::{self, NodeReport, Peer, Provenance};
 use crate::suspicion::{Account, Accusation, Accuser};
 use crate::time::Moment;
 use crate::wire::tidings::{Entry, Kind, Message, Named, NodeHash, Receipt, Report, Status};
 
-use super::membership::Obituary;
 use super::replication::{Lacking, Shown};
 use super::rumours::Topic;
-use super::table::FADE;
 use super::{Sender, Tidings};
-
-/// The most runs that this node reports as replaced at one time.
-const MOST_OBITUARIES: usize = 256;
 
 /// The results of processing a message.
 #[derive(Debug, Default)]
@@ -145,17 +140,6 @@ impl Tidings {
         // The callers spread new members themselves.
         self.follow(knowledge, at, false);
         is_known
-    }
-
-    /// Spreads the news that a run has ended and been replaced. Otherwise a peer that missed the end would keep listing
-    /// the run as live.
-    pub(super) fn tell_of_replaced(&mut self, at: Moment, hash: NodeHash, id: &NodeId, former: &Former) {
-        let recent = former.run.zip(former.ended_at.filter(|ended_at| *ended_at + FADE > at.now));
-        if let Some((run, ended_at)) = recent.filter(|_| self.membership.obituaries.len() < MOST_OBITUARIES) {
-            let obituary = Obituary { id: id.clone(), run, incarnation: former.incarnation, at: ended_at };
-            self.membership.obituaries.insert(hash, obituary);
-            self.news.spread(at, hash, Topic::Silence);
-        }
     }
 
     /// Processes the sender's entry about one node. With `is_news`, anything new in it is passed on.

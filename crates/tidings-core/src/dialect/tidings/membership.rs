@@ -8,10 +8,10 @@ use crate::config::Config;
 use crate::exchange::Purpose;
 use crate::id::{NodeId, Run};
 use crate::knowledge::Knowledge;
-use crate::members::Peer;
+use crate::members::{Peer, RunId};
 use crate::reconcile::{Budget, Delta, Known, news_of, pack, pack_whole};
 use crate::snapshot::Liveness;
-use crate::time::{Instant, LastSeen, Moment};
+use crate::time::{Instant, LastSeen, Moment, millis};
 use crate::wire::aiocluster::size::Sizes;
 use crate::wire::tidings::{Entry, Message, Named, NodeHash, Status};
 
@@ -29,6 +29,9 @@ pub(super) const MOST_LOOKED_AT: usize = 16;
 
 /// The most bytes of a message that key-values may take when they are passed on as news.
 pub(super) const NEWS_KEYS: usize = 480;
+
+/// The most runs that this node reports as replaced at one time.
+const MOST_OBITUARIES: usize = 256;
 
 /// A node's hash and id.
 pub(super) type Drawn = (NodeHash, NodeId);
@@ -49,8 +52,8 @@ pub(crate) struct Membership {
     /// The start of a pause of this process that lasted a whole grace period. Members not heard of since then may be
     /// forgotten elsewhere, so this node does not mention them.
     pub(super) stopped_at: Option<Instant>,
-    /// The runs that another run has replaced. This node reports them as replaced for a while.
-    pub(super) obituaries: BTreeMap<NodeHash, Obituary>,
+    /// Finds by hash the young ones among the members' ended runs, which this node reports as replaced.
+    pub(super) obituaries: BTreeMap<NodeHash, RunId>,
     pub(super) moved: Option<Moved>,
 }
 
@@ -62,17 +65,6 @@ pub(super) struct Moved {
     pub(super) watcher: Option<NodeId>,
     /// Until this time, the former watcher is called in each round, and every exchange introduces the new id.
     pub(super) until: Instant,
-}
-
-/// A run that has ended and been replaced by another run of the same name.
-#[derive(Clone, Debug)]
-#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub(super) struct Obituary {
-    pub(super) id: NodeId,
-    pub(super) run: Run,
-    pub(super) incarnation: u64,
-    /// When the successor was met, or when the old run last failed to answer.
-    pub(super) at: Instant,
 }
 
 impl Membership {
@@ -166,6 +158,33 @@ impl Membership {
         }
     }
 
+    /// Starts to report that the former member `id` was replaced, if that is so and was lately. Otherwise a peer that missed
+    /// the end would keep listing the run as live. Returns whether there is news.
+    pub(super) fn add_obituary(&mut self, knowledge: &Knowledge, now: Instant, hash: NodeHash, id: &NodeId) -> bool {
+        let has_room = self.obituaries.len() < MOST_OBITUARIES;
+        let replaced = knowledge.members.replaced_run(id).filter(|run| has_room && is_young(knowledge, now, run));
+        self.obituaries.extend(replaced.map(|run| (hash, run.clone())));
+        replaced.is_some()
+    }
+
+    pub(super) fn expire_obituaries(&mut self, knowledge: &Knowledge, now: Instant) {
+        self.obituaries.retain(|_, run| is_young(knowledge, now, run));
+    }
+
+    /// Returns the entry that reports the node with this hash as replaced, if it lately was.
+    pub(super) fn obituary(&self, knowledge: &Knowledge, now: Instant, hash: NodeHash) -> Option<Entry> {
+        let run = self.obituaries.get(&hash)?;
+        let ended = knowledge.members.ended_run(run)?;
+        Some(Entry {
+            node: Named::Hash(hash),
+            run: run.run?,
+            incarnation: ended.incarnation,
+            status: Status::Replaced { silent_ms: millis(now.saturating_duration_since(ended.replaced_at?)) },
+            max_version: 0,
+            last_gc_version: 0,
+        })
+    }
+
     /// Returns the number of live nodes, including this node. After a long pause, the table omits most of them until
     /// they are heard of again.
     pub(super) fn known_live(&self, knowledge: &Knowledge) -> usize {
@@ -254,6 +273,12 @@ impl Membership {
         let packed = pack(&[news], Budget::of(room), &Sizes, random);
         Some((packed.delta, packed.len))
     }
+}
+
+/// Returns whether a run of a tidings node was replaced so lately that peers may not know it yet.
+fn is_young(knowledge: &Knowledge, now: Instant, run: &RunId) -> bool {
+    let replaced_at = knowledge.members.ended_run(run).and_then(|ended| ended.replaced_at);
+    run.run.is_some() && replaced_at.is_some_and(|at| at + FADE > now)
 }
 
 /// Returns whether a member is eligible as a gossip peer.

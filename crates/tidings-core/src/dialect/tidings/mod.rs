@@ -231,8 +231,8 @@ impl Tidings {
                 self.detection.one_way.forget(hash);
                 self.detection.busy.forget(hash);
                 self.detection.refusals.forget(hash);
-                if let Some(former) = knowledge.members.former(id).filter(|_| is_told) {
-                    self.tell_of_replaced(at, hash, id, former);
+                if is_told && self.membership.add_obituary(knowledge, at.now, hash, id) {
+                    self.news.spread(at, hash, Topic::Silence);
                 }
                 // Keep spreading the news that this run was replaced.
                 if !self.membership.obituaries.contains_key(&hash) {

@@ -14,7 +14,6 @@ use crate::wire::tidings::NodeHash;
 use super::Tidings;
 use super::membership::is_wanted;
 use super::news::NEWS_TO;
-use super::table::FADE;
 use super::view::{NEVER, View};
 
 /// A seed is tried about once in this many rounds, in case the cluster has split.
@@ -64,7 +63,7 @@ impl Tidings {
         if self.membership.stopped_at.is_some() && !is_any_out_of_date() {
             self.membership.stopped_at = None;
         }
-        self.membership.obituaries.retain(|_, obituary| obituary.at + FADE > at.now);
+        self.membership.expire_obituaries(knowledge, at.now);
         let count = self.exchanges_of_round(knowledge);
         // If all members are unreachable, the fault is probably this node's, and ends for all of them at once.
         let has_peers = self.call_members(knowledge, at, count, SELDOM)

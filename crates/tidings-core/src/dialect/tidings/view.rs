@@ -4,13 +4,13 @@ use alloc::vec::Vec;
 
 use crate::id::NodeId;
 use crate::knowledge::Knowledge;
-use crate::members::Peer;
+use crate::members::{Peer, RunId};
 use crate::snapshot::Liveness;
 use crate::time::{Instant, Moment, millis};
 use crate::wire::tidings::{Entry, Kind, MOST_BUSY, Message, Named, NodeHash, ProbeOutcome, Status, Told};
 
 use super::detection::Detection;
-use super::membership::{Drawn, MOST_LOOKED_AT, Membership, Obituary, is_wanted};
+use super::membership::{Drawn, MOST_LOOKED_AT, Membership, is_wanted};
 
 /// Excludes unreachable members from a draw. Used to pick a peer for news or for a question.
 pub(super) const NEVER: usize = 0;
@@ -37,10 +37,8 @@ impl View<'_> {
         if hash == self.membership.own {
             return Some(self.membership.own_entry(knowledge, is_in_full));
         }
-        if let Some(&Obituary { run, incarnation, at: met_at, .. }) = self.membership.obituaries.get(&hash) {
-            let status = Status::Replaced { silent_ms: millis(at.now.saturating_duration_since(met_at)) };
-            let node = Named::Hash(hash);
-            return Some(Entry { node, run, incarnation, status, max_version: 0, last_gc_version: 0 });
+        if let Some(obituary) = self.membership.obituary(knowledge, at.now, hash) {
+            return Some(obituary);
         }
         let id = self.membership.table.id_of(hash)?;
         let peer = knowledge.members.get(id)?;
@@ -89,7 +87,7 @@ impl View<'_> {
     /// Returns the entry of the run that has replaced this one, or is about to replace this suspect: the same process
     /// at a new address, for example. A peer that did not know the successor would declare the old run dead.
     pub(super) fn successor_of(&self, knowledge: &Knowledge, at: Moment, hash: NodeHash) -> Option<Entry> {
-        if let Some(Obituary { id, .. }) = self.membership.obituaries.get(&hash) {
+        if let Some(RunId { id, .. }) = self.membership.obituaries.get(&hash) {
             return self.namesake_of(knowledge, at, id);
         }
         let accused = self.membership.table.id_of(hash).filter(|_| self.detection.cases.is_suspected(hash))?;

@@ -33,26 +33,29 @@ impl Failure {
 impl Members {
     /// Records how a connection to a member went: it failed with `outcome`, or was answered.
     pub(crate) fn connected(&mut self, id: &NodeId, now: Instant, outcome: Option<Outcome>) {
-        let Some(peer) = self.peers.get_mut(id) else { return };
-        let Some(outcome) = outcome else { return peer.clear_cold(|cold| cold.connection_failure = None) };
-        let failure = &mut peer.cold_mut().connection_failure;
-        *failure = Some(Failure::after(*failure, now, outcome));
+        self.change_by_id(id, |peer| {
+            let Some(outcome) = outcome else { return peer.clear_cold(|cold| cold.connection_failure = None) };
+            let failure = &mut peer.cold_mut().connection_failure;
+            *failure = Some(Failure::after(*failure, now, outcome));
+        });
     }
 
     /// Records the answer to a dial. Returns whether `id` is a member.
     pub(crate) fn answered(&mut self, id: &NodeId, round_trip: Duration) -> bool {
-        let Some(peer) = self.peers.get_mut(id) else { return false };
         let micros = u32::try_from(round_trip.as_micros()).unwrap_or(u32::MAX);
-        peer.round_trip = Some(NonZeroU32::new(micros).unwrap_or(NonZeroU32::MIN));
-        peer.clear_cold(|cold| cold.failure = None);
-        true
+        let changed = self.change_by_id(id, |peer| {
+            peer.round_trip = Some(NonZeroU32::new(micros).unwrap_or(NonZeroU32::MIN));
+            peer.clear_cold(|cold| cold.failure = None);
+        });
+        changed.is_some()
     }
 
     /// Records a dial that a member did not answer.
     pub(crate) fn failed(&mut self, id: &NodeId, now: Instant, outcome: Outcome) {
-        let Some(peer) = self.peers.get_mut(id) else { return };
-        let failure = &mut peer.cold_mut().failure;
-        *failure = Some(Failure::after(*failure, now, outcome));
+        self.change_by_id(id, |peer| {
+            let failure = &mut peer.cold_mut().failure;
+            *failure = Some(Failure::after(*failure, now, outcome));
+        });
     }
 }
 

@@ -56,14 +56,7 @@ impl Members {
     pub(super) fn forget(&mut self, env: &mut Env<'_>, id: &NodeId) {
         env.stats.work.visit(1);
         let Some(position) = self.peers.position(id) else { return };
-        let Some((_, peer)) = self.peers.swap_remove(position) else { return };
-        self.unlist(position, id, &peer);
-        self.unproven.swap_removed(position, self.peers.len());
-        self.listed.swap_removed(position, self.peers.len());
-        if let Some((moved, _)) = self.peers.at(position) {
-            self.addresses.remove(moved.gossip_advertise_addr(), self.peers.len());
-            self.addresses.insert(moved.gossip_advertise_addr(), position);
-        }
+        let Some(peer) = self.remove(position) else { return };
         self.ended.forget(env, id.clone(), &peer);
         if peer.was_live() || peer.keys_reported {
             env.emit(EventKind::NodeForgotten { node: id.clone() });

@@ -40,30 +40,18 @@ impl Members {
 
     /// Handles a report about the node that was at `position` when the message was decoded.
     pub(crate) fn hear_of_peer(&mut self, env: &mut Env<'_>, position: usize, report: &NodeReport<'_>) {
-        let Some((id, peer)) = self.peers.at_mut(position) else { return };
-        if id != report.id || peer.is_other_run(report.run) {
+        let is_reported = |id: &NodeId, peer: &Peer| id == report.id && !peer.is_other_run(report.run);
+        let heard = self.change(position, |id, peer| is_reported(id, peer).then(|| peer.hear(env, report)));
+        let Some(heard) = heard.flatten() else {
             // If the names differ, an earlier entry of the same message has evicted the node from this position.
-            if id.name_bytes() == report.id.name_bytes() && self.refuses_name(env, report.id).is_none() {
+            if self.holder_of(report.id) == Some(position) && self.refuses_name(env, report.id).is_none() {
                 self.hear_of_challenger(env, position, report);
             }
             return;
-        }
-        let heard = peer.pulse.hear(env, report);
+        };
         if heard == LifeSign::Doubtful {
-            peer.is_doubted = true;
             return;
         }
-        let is_relayed = report.provenance == Provenance::UnmarkedRelay;
-        if is_relayed {
-            peer.cold_mut().relayed_at = Some(env.active);
-        }
-        if matches!(report.provenance, Provenance::Own(_)) || peer.run() != report.run {
-            peer.hear_who_it_is(env, report);
-        }
-        if report.heartbeat == peer.pulse.heartbeat() && report.provenance.is_trusted() {
-            peer.release(report.released_version);
-        }
-        peer.hear_version(env, report);
         if report.provenance.is_proved() {
             self.correct(env, position, report.max_version);
         }
@@ -76,7 +64,7 @@ impl Members {
         match heard {
             LifeSign::Beat if is_plain => self.note_beat(position),
             LifeSign::Beat => self.refresh(env, position),
-            LifeSign::Nothing if is_relayed => self.note_relayed(env, position),
+            LifeSign::Nothing if report.provenance == Provenance::UnmarkedRelay => self.note_relayed(env, position),
             LifeSign::Nothing | LifeSign::Doubtful => {}
         }
     }
@@ -84,32 +72,31 @@ impl Members {
     /// Records the settings that a peer reported in a direct exchange. Once the peer has proved itself, unproved
     /// senders that use its id are ignored.
     pub(crate) fn hear_settings(&mut self, id: &NodeId, settings: Settings, proof: Proof) {
-        let is_heard = |peer: &&mut Peer| Provenance::Own(proof).is_proved() || !peer.has_proved_itself();
-        if let Some(peer) = self.peers.get_mut(id).filter(is_heard)
-            && peer.settings() != settings.if_known()
-        {
-            // Nearly all members have the same settings, so they share one copy.
-            if *self.usual_settings != settings {
-                self.usual_settings = Arc::new(settings);
-            }
-            peer.settings = settings.if_known().map(|_| self.usual_settings.clone());
+        let Some(peer) = self.peers.get(id) else { return };
+        let is_heard = Provenance::Own(proof).is_proved() || !peer.has_proved_itself();
+        let is_new = is_heard && peer.settings() != settings.if_known();
+        // Nearly all members have the same settings, so they share one copy.
+        if is_new && *self.usual_settings != settings {
+            self.usual_settings = Arc::new(settings);
         }
+        let kept =
+            if is_new { settings.if_known().map(|_| self.usual_settings.clone()) } else { peer.settings.clone() };
+        self.change_by_id(id, |peer| peer.settings = kept);
     }
 
     /// Records a member's own report that it has `version` of this node's state, which is at `own_version`.
     pub(crate) fn hear_holding(&mut self, id: &NodeId, active: Instant, version: u64, own_version: u64) {
-        let Some(peer) = self.peers.get_mut(id) else { return };
-        let unmoved = peer.holding().filter(|before| before.version >= version);
-        let since = unmoved.and_then(|before| before.behind_since).unwrap_or(active);
-        let behind_since = (version < own_version).then_some(since);
-        peer.cold_mut().holding = Some(Holding { version, said_at: active, behind_since });
+        self.change_by_id(id, |peer| {
+            let unmoved = peer.holding().filter(|before| before.version >= version);
+            let since = unmoved.and_then(|before| before.behind_since).unwrap_or(active);
+            let behind_since = (version < own_version).then_some(since);
+            peer.cold_mut().holding = Some(Holding { version, said_at: active, behind_since });
+        });
     }
 
     /// Records a version that a proved member has reported of itself. Returns whether `id` is a member.
     pub(crate) fn hear_own_version(&mut self, id: &NodeId, max_version: u64) -> bool {
-        let Some(peer) = self.peers.get_mut(id) else { return false };
-        peer.heard_version = peer.heard_version.max(max_version);
-        true
+        self.change_by_id(id, |peer| peer.heard_version = peer.heard_version.max(max_version)).is_some()
     }
 
     /// Records that another node holds `version` of a member. Returns whether that is believed, and newer than the replica.
@@ -130,9 +117,7 @@ impl Members {
             return false;
         }
         let now = env.now;
-        self.change(env, position, |id, peer, env| {
-            peer.change_keys(env, id, |state, changes| state.follow_gc(now, last_gc_version, changes));
-        });
+        self.change_keys(env, position, |state, changes| state.follow_gc(now, last_gc_version, changes));
         true
     }
 
@@ -144,10 +129,8 @@ impl Members {
             return false;
         }
         let now = env.now;
-        self.change(env, position, |id, peer, env| {
-            peer.heard_version = max_version;
-            peer.change_keys(env, id, |state, changes| state.distrust(now, max_version, changes));
-        });
+        self.change(position, |_, peer| peer.heard_version = max_version);
+        self.change_keys(env, position, |state, changes| state.distrust(now, max_version, changes));
         true
     }
 
@@ -172,6 +155,27 @@ impl Members {
 }
 
 impl Peer {
+    /// Applies a report about this run.
+    #[inline]
+    fn hear(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>) -> LifeSign {
+        let heard = self.pulse.hear(env, report);
+        if heard == LifeSign::Doubtful {
+            self.is_doubted = true;
+            return heard;
+        }
+        if report.provenance == Provenance::UnmarkedRelay {
+            self.cold_mut().relayed_at = Some(env.active);
+        }
+        if matches!(report.provenance, Provenance::Own(_)) || self.run() != report.run {
+            self.hear_who_it_is(env, report);
+        }
+        if report.heartbeat == self.pulse.heartbeat() && report.provenance.is_trusted() {
+            self.release(report.released_version);
+        }
+        self.hear_version(env, report);
+        heard
+    }
+
     /// Records the reported version. Hearsay can only raise it, and only within limits; the peer's own proved word can
     /// also lower it.
     fn hear_version(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>) {

@@ -161,12 +161,6 @@ impl Members {
         self.peers.at(self.peers.position(id)?)
     }
 
-    /// Only tests may alter a member from outside this module.
-    #[cfg(test)]
-    pub(crate) fn get_mut(&mut self, id: &NodeId) -> Option<&mut Peer> {
-        self.peers.get_mut(id)
-    }
-
     pub(crate) fn at_position(&self, position: usize) -> Option<(&NodeId, &Peer)> {
         self.peers.at(position)
     }
@@ -221,54 +215,6 @@ impl Members {
         self.peers.at(position).is_some_and(|(_, peer)| peer.liveness() == Liveness::Live)
     }
 
-    /// Turns change tracking for `take_changed` on or off.
-    pub(crate) fn note_changes(&mut self, is_asked_for: bool) {
-        self.peers.note_changes(is_asked_for);
-    }
-
-    /// Returns the members that may have changed, been added or been removed since the last call.
-    pub(crate) fn take_changed(&mut self) -> Vec<NodeId> {
-        self.peers.take_changed()
-    }
-
-    /// Changes the member at `position`, then updates totals, timers and lists, and emits events. Returns `None` if
-    /// there is no such member.
-    pub(super) fn change<T>(
-        &mut self,
-        env: &mut Env<'_>,
-        position: usize,
-        change: impl FnOnce(&NodeId, &mut Peer, &mut Env<'_>) -> T,
-    ) -> Option<T> {
-        let (id, peer) = self.peers.at_mut(position)?;
-        let before = peer.state.bytes();
-        let result = change(id, peer, env);
-        self.state_bytes = self.state_bytes + peer.state.bytes() - before;
-        match peer.state.next_end(env.config.marked_for_deletion_grace_period) {
-            Some(end) => self.ending.set(id.clone(), end),
-            None => self.ending.cancel(id),
-        }
-        self.refresh(env, position);
-        Some(result)
-    }
-
-    /// Puts another member at `position` and returns the old one. No other member may have the new one's name.
-    fn replace(&mut self, position: usize, id: NodeId, peer: Peer) -> Option<(NodeId, Peer)> {
-        let (bytes, address) = (peer.state.bytes(), id.gossip_advertise_addr().clone());
-        let (old_id, old) = self.peers.replace(position, id, peer)?;
-        self.unlist(position, &old_id, &old);
-        self.state_bytes += bytes;
-        self.addresses.insert(&address, position);
-        Some((old_id, old))
-    }
-
-    /// Removes the member that was at `position` from the totals, timers and indexes.
-    fn unlist(&mut self, position: usize, id: &NodeId, peer: &Peer) {
-        self.state_bytes -= peer.state.bytes();
-        self.conflicts.remove(id);
-        self.ending.cancel(id);
-        self.addresses.remove(id.gossip_advertise_addr(), position);
-    }
-
     /// Applies a delta to the state of the peer at `position`, within the per-peer and total limits. Returns `None` if
     /// there is no such peer.
     pub(crate) fn apply(
@@ -284,17 +230,19 @@ impl Members {
         let room = taken.saturating_add(limits.max_state_bytes.saturating_sub(self.state_bytes));
         let limits = Limits { max_state_bytes_per_node: limits.max_state_bytes_per_node.min(room), ..limits.clone() };
         let now = env.now;
-        self.change(env, position, |id, peer, env| {
-            let applied =
-                peer.change_keys(env, id, |state, changes| state.apply(now, claim, key_values, &limits, changes));
-            let last = key_values.last().filter(|_| provenance.is_proved()).map_or(0, |last| last.version);
-            peer.heard_version = peer.heard_version.max(peer.complete_version).max(last);
-            let says_so = |update: &KeyValueUpdate| *update.key == *LEFT_KEY && update.status != ValueStatus::Deleted;
-            if provenance.is_proved() && key_values.iter().any(says_so) {
-                peer.confirm_farewell();
-            }
-            applied
-        })
+        let last = key_values.last().filter(|_| provenance.is_proved()).map_or(0, |last| last.version);
+        let says_so = |update: &KeyValueUpdate| *update.key == *LEFT_KEY && update.status != ValueStatus::Deleted;
+        self.change_keys_then(
+            env,
+            position,
+            |state, changes| state.apply(now, claim, key_values, &limits, changes),
+            |peer| {
+                peer.heard_version = peer.heard_version.max(peer.complete_version).max(last);
+                if provenance.is_proved() && key_values.iter().any(says_so) {
+                    peer.confirm_farewell();
+                }
+            },
+        )
     }
 
     /// Returns what is remembered of an ended run.

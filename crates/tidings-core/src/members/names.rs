@@ -30,56 +30,27 @@ pub(crate) enum Question {
     Farewell,
 }
 
-impl Members {
-    /// Handles a report about a run that does not hold its name. Returns whether the run has become the holder.
-    pub(super) fn hear_of_challenger(&mut self, env: &mut Env<'_>, position: usize, report: &NodeReport<'_>) -> bool {
-        // The holder and the challenger.
-        env.stats.work.visit(2);
-        let Some((id, peer)) = self.peers.at_mut(position) else { return false };
-        // A delayed report about the holder itself, under the id that it had before it moved.
-        if report.run.is_some() && report.run == peer.run() && report.id.generation_id() < id.generation_id() {
-            env.stats.departed_ignored += 1;
-            return false;
-        }
-        let is_reported = |run: &&RunId| run.id == *report.id && !Run::differ(run.run, report.run);
-        let replaced = peer.predecessor().filter(is_reported).and_then(|run| self.ended.get(run));
-        let is_old_news = replaced.is_some_and(|run| !report.is_news(run.heartbeat, peer.pulse.last_seen()))
-            || self.ended.is_old_news(report);
-        let (was_replaced, conflict_reported) =
-            (replaced.is_some(), replaced.is_some_and(EndedRun::was_conflict_reported));
-        let last_heartbeat = replaced.map(|run| run.heartbeat).or_else(|| self.ended.heartbeat_of(report));
-        match peer.challenger_mut() {
-            Some(challenger) if challenger.is(report) => challenger.hear(env, report),
-            Some(challenger) if !challenger.goes_on_as(report) && !challenger.gives_way(env, report.provenance) => {
-                return false;
-            }
-            _ if is_ended(env, report) || is_old_news => {
-                env.stats.departed_ignored += 1;
-                return false;
-            }
-            _ => {
-                let challenger =
-                    Challenger::new(env, &report.with_at_least(last_heartbeat), was_replaced, conflict_reported);
-                peer.cold_mut().challenger = Some(Box::new(challenger));
-            }
-        }
-        self.settle(env, position)
-    }
+/// The outcome of weighing a holder against its challenger.
+struct Contest {
+    /// Whether both keep running.
+    is_conflict: bool,
+    /// The challenger, if it replaces the holder.
+    winner: Option<Box<Challenger>>,
+}
 
-    /// Decides whether the challenger of the node at `position` replaces it, and reports any conflict. Returns whether
-    /// the holder was replaced.
-    pub(super) fn settle(&mut self, env: &mut Env<'_>, position: usize) -> bool {
-        let Some((id, peer)) = self.peers.at_mut(position) else { return false };
-        let Some(mut challenger) = peer.take_challenger() else { return false };
-        let (standing, other) = (peer.standing(id, env), challenger.standing(env));
+impl Peer {
+    /// Weighs the holder `id` against its challenger, if it has one, and reports any conflict.
+    fn contest(&mut self, env: &mut Env<'_>, id: &NodeId) -> Option<Contest> {
+        let mut challenger = self.take_challenger()?;
+        let (standing, other) = (self.standing(id, env), challenger.standing(env));
         let has_stayed_alive = challenger.has_stayed_alive(env);
         let both_stayed_alive =
-            has_stayed_alive && peer.is_alive(env) && peer.pulse.has_stayed_alive_since(challenger.since, env);
+            has_stayed_alive && self.is_alive(env) && self.pulse.has_stayed_alive_since(challenger.since, env);
         let history = History {
             was_replaced: challenger.was_replaced,
-            is_holder_new: peer.is_new(env),
-            is_holder_successor: peer.predecessor().is_some(),
-            is_holder_said_replaced: peer.account().is_replaced(),
+            is_holder_new: self.is_new(env),
+            is_holder_successor: self.predecessor().is_some(),
+            is_holder_said_replaced: self.account().is_replaced(),
             is_by_verdict: challenger.pulse.is_by_verdict(),
             has_stayed_alive,
             both_stayed_alive,
@@ -91,24 +62,75 @@ impl Members {
         let is_seen_twice = history.was_replaced && standing.beats && other.proof > Some(Proof::Presence);
         let is_conflict = both_stayed_alive || is_seen_twice;
         challenger.conflict_reported &= challenger.is_alive(env) || other.proof.is_some();
-        if is_conflict {
-            self.conflicts.insert(id.clone());
-            if !core::mem::replace(&mut challenger.conflict_reported, true) {
-                env.emit(EventKind::NodeConflict { node: id.clone(), other: challenger.id.clone() });
-            }
+        if is_conflict && !core::mem::replace(&mut challenger.conflict_reported, true) {
+            env.emit(EventKind::NodeConflict { node: id.clone(), other: challenger.id.clone() });
         }
         if ruling == Ruling::Yields {
-            self.take_over(env, position, *challenger);
-            return true;
+            return Some(Contest { is_conflict, winner: Some(challenger) });
         }
-        peer.cold_mut().challenger = Some(challenger);
-        self.note(env, position);
-        false
+        self.cold_mut().challenger = Some(challenger);
+        Some(Contest { is_conflict, winner: None })
+    }
+}
+
+impl Members {
+    /// Handles a report about a run that does not hold its name. Returns whether the run has become the holder.
+    pub(super) fn hear_of_challenger(&mut self, env: &mut Env<'_>, position: usize, report: &NodeReport<'_>) -> bool {
+        // The holder and the challenger.
+        env.stats.work.visit(2);
+        let Some((_, peer)) = self.peers.at(position) else { return false };
+        let is_reported = |run: &&RunId| run.id == *report.id && !Run::differ(run.run, report.run);
+        let replaced = peer.predecessor().filter(is_reported).and_then(|run| self.ended.get(run));
+        let is_old_news = replaced.is_some_and(|run| !report.is_news(run.heartbeat, peer.pulse.last_seen()))
+            || self.ended.is_old_news(report);
+        let (was_replaced, conflict_reported) =
+            (replaced.is_some(), replaced.is_some_and(EndedRun::was_conflict_reported));
+        let last_heartbeat = replaced.map(|run| run.heartbeat).or_else(|| self.ended.heartbeat_of(report));
+        let is_heard = self.change(position, |id, peer| {
+            // A delayed report about the holder itself, under the id that it had before it moved.
+            if report.run.is_some() && report.run == peer.run() && report.id.generation_id() < id.generation_id() {
+                env.stats.departed_ignored += 1;
+                return false;
+            }
+            match peer.challenger_mut() {
+                Some(challenger) if challenger.is(report) => challenger.hear(env, report),
+                Some(challenger) if !challenger.goes_on_as(report) && !challenger.gives_way(env, report.provenance) => {
+                    return false;
+                }
+                _ if is_ended(env, report) || is_old_news => {
+                    env.stats.departed_ignored += 1;
+                    return false;
+                }
+                _ => {
+                    let challenger =
+                        Challenger::new(env, &report.with_at_least(last_heartbeat), was_replaced, conflict_reported);
+                    peer.cold_mut().challenger = Some(Box::new(challenger));
+                }
+            }
+            true
+        });
+        is_heard == Some(true) && self.settle(env, position)
+    }
+
+    /// Decides whether the challenger of the node at `position` replaces it, and reports any conflict. Returns whether
+    /// the holder was replaced.
+    pub(super) fn settle(&mut self, env: &mut Env<'_>, position: usize) -> bool {
+        let contest = self.change(position, |id, peer| Some((id.clone(), peer.contest(env, id)?)));
+        let Some((id, Contest { is_conflict, winner })) = contest.flatten() else { return false };
+        if is_conflict {
+            self.conflicts.insert(id);
+        }
+        let Some(winner) = winner else {
+            self.note(env, position);
+            return false;
+        };
+        self.take_over(env, position, *winner);
+        true
     }
 
     /// Replaces the node at `position` with its challenger.
     fn take_over(&mut self, env: &mut Env<'_>, position: usize, challenger: Challenger) {
-        let Some((old_id, old)) = self.peers.at_mut(position) else { return };
+        let Some((old_id, old)) = self.peers.at(position) else { return };
         let (old_id, new_id) = (old_id.clone(), challenger.id.clone());
         let has_moved = challenger.is_moved(&old_id, old.run());
         let (old_run, ended) = (RunId { id: old_id.clone(), run: old.run() }, old.replaced_by(env, &challenger));
@@ -117,7 +139,7 @@ impl Members {
             false => Peer::succeeding(env, challenger, old_run, self.no_state.clone()),
         };
         let is_conflict = self.conflicts.contains(&old_id);
-        let Some((_, old)) = self.replace(position, new_id.clone(), successor) else { return };
+        let Some((_, old)) = self.replace(env, position, new_id.clone(), successor) else { return };
         self.conflicts.extend(is_conflict.then(|| new_id.clone()));
         self.ended.replace(env, &old_id, &old, ended, &new_id);
         let told_by = self.unproven.remove(position);
@@ -137,7 +159,7 @@ impl Members {
             _ if old.was_live() || old.keys_reported => env.emit(EventKind::NodeForgotten { node: old_id }),
             _ => {}
         }
-        self.change(env, position, |_, _, _| ());
+        self.refresh(env, position);
     }
 
     /// Handles a report about another process with this node's own name. Locally, this node always keeps the name,
@@ -208,7 +230,7 @@ impl Members {
     pub(crate) fn take_votes<'a>(&mut self, member: &NodeId, told: impl Iterator<Item = &'a NodeId>) {
         const MOST_AT_A_TIME: usize = 8;
         let holders = self.conflicts.iter().take(MOST_AT_A_TIME).filter(|holder| holder.name() != member.name());
-        let mut votes: Vec<(&NodeId, Option<&NodeId>)> = holders.map(|holder| (holder, None)).collect();
+        let mut votes: Vec<(NodeId, Option<&NodeId>)> = holders.map(|holder| (holder.clone(), None)).collect();
         if votes.is_empty() {
             return;
         }
@@ -221,10 +243,11 @@ impl Members {
             }
         }
         for (holder, shown) in votes {
-            let challenger = self.peers.get_mut(holder).and_then(|peer| peer.challenger_mut());
-            if let (Some(challenger), Some(shown)) = (challenger, shown) {
-                challenger.vote(member, *shown == challenger.id);
-            }
+            self.change_by_id(&holder, |peer| {
+                if let (Some(challenger), Some(shown)) = (peer.challenger_mut(), shown) {
+                    challenger.vote(member, *shown == challenger.id);
+                }
+            });
         }
     }
 

@@ -2,7 +2,6 @@
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 use core::num::NonZeroU32;
 use core::time::Duration;
 
@@ -20,7 +19,7 @@ use crate::members::{Env, NodeReport};
 use crate::reconcile::Known;
 use crate::settings::Settings;
 use crate::snapshot::Liveness;
-use crate::state::{KeyChange, LEFT_KEY, NodeState};
+use crate::state::{LEFT_KEY, NodeState};
 use crate::suspicion::{Account, Accusation, Detector};
 use crate::time::{Instant, LastSeen};
 
@@ -309,30 +308,14 @@ impl Peer {
         self.pulse.go_by_heartbeats(env, self.life.is_condemned());
     }
 
-    /// Changes the peer's key-values. Every change must go through here, to keep the cached fields in sync.
-    pub(crate) fn change_state<T>(&mut self, change: impl FnOnce(&mut NodeState) -> T) -> T {
-        let result = change(Arc::make_mut(&mut self.state));
+    /// Updates the cached fields after a change of the key-values.
+    pub(super) fn follow_state(&mut self) {
         self.complete_version = self.state.max_version();
         self.last_gc_version = self.state.last_gc_version();
         self.farewell = match self.state.get(LEFT_KEY) {
             Some(_) => self.farewell.max(Farewell::Unconfirmed),
             None => Farewell::Absent,
         };
-        result
-    }
-
-    /// Like `change_state`, and also emits `KeyChanged` events.
-    pub(super) fn change_keys<T>(
-        &mut self,
-        env: &mut Env<'_>,
-        id: &NodeId,
-        change: impl FnOnce(&mut NodeState, &mut Vec<KeyChange>) -> T,
-    ) -> T {
-        let mut changes = Vec::new();
-        let result = self.change_state(|state| change(state, &mut changes));
-        self.keys_reported |= !changes.is_empty();
-        env.emit_changes(id, changes);
-        result
     }
 
     /// Returns whether a reader with these versions of the peer has nothing to learn from this node, as is usual.

@@ -1,4 +1,8 @@
 //! Holds the members, and finds them by name, by id and by position.
+//!
+//! The methods that alter the table are private, so only [`door`] can call them.
+
+mod door;
 
 use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
@@ -37,16 +41,6 @@ impl Peers {
         Peers { peers: IndexMap::with_hasher(FixedState::with_seed(hash_seed)), changed: None }
     }
 
-    /// Turns change tracking on or off.
-    pub(super) fn note_changes(&mut self, is_asked_for: bool) {
-        self.changed = is_asked_for.then(Vec::new);
-    }
-
-    /// Returns the members that may have changed, been added or been removed since the last call.
-    pub(super) fn take_changed(&mut self) -> Vec<NodeId> {
-        self.changed.as_mut().map(core::mem::take).unwrap_or_default()
-    }
-
     pub(super) fn len(&self) -> usize {
         self.peers.len()
     }
@@ -80,7 +74,7 @@ impl Peers {
     }
 
     #[inline]
-    pub(super) fn at_mut(&mut self, position: usize) -> Option<(&NodeId, &mut Peer)> {
+    fn at_mut(&mut self, position: usize) -> Option<(&NodeId, &mut Peer)> {
         let (ByName(id), peer) = self.peers.get_index_mut(position)?;
         note(&mut self.changed, id);
         Some((id, peer))
@@ -90,12 +84,8 @@ impl Peers {
         self.at(self.position(id)?).map(|(_, peer)| peer)
     }
 
-    pub(super) fn get_mut(&mut self, id: &NodeId) -> Option<&mut Peer> {
-        self.at_mut(self.position(id)?).map(|(_, peer)| peer)
-    }
-
     /// Appends a peer. No other peer may have its name.
-    pub(super) fn push(&mut self, id: NodeId, peer: Peer) {
+    fn push(&mut self, id: NodeId, peer: Peer) {
         if self.peers.len() == self.peers.capacity() {
             // The default is to double, but this table is most of a node's memory in a large cluster.
             self.peers.reserve_exact(self.peers.len() / 8 + 4);
@@ -105,7 +95,7 @@ impl Peers {
     }
 
     /// Puts another member at `position` and returns the old one. No other member may have the new one's name.
-    pub(super) fn replace(&mut self, position: usize, id: NodeId, peer: Peer) -> Option<(NodeId, Peer)> {
+    fn replace(&mut self, position: usize, id: NodeId, peer: Peer) -> Option<(NodeId, Peer)> {
         note(&mut self.changed, &id);
         let old = core::mem::replace(self.peers.get_index_mut(position)?.1, peer);
         let ByName(old_id) = self.peers.replace_index(position, ByName(id)).ok()?;
@@ -114,7 +104,7 @@ impl Peers {
     }
 
     /// Removes a peer, and moves the last one to its position.
-    pub(super) fn swap_remove(&mut self, position: usize) -> Option<(NodeId, Peer)> {
+    fn swap_remove(&mut self, position: usize) -> Option<(NodeId, Peer)> {
         let (ByName(id), peer) = self.peers.swap_remove_index(position)?;
         note(&mut self.changed, &id);
         Some((id, peer))

@@ -48,9 +48,8 @@ impl Members {
         peer.spoke = spoke;
         self.unproven.insert(env.source, spoke, position);
         if has_room {
-            self.addresses.insert(id.gossip_advertise_addr(), position);
-            self.peers.push(id, peer);
-        } else if let Some((old_id, old)) = self.replace(position, id, peer) {
+            self.push(env, id, peer);
+        } else if let Some((old_id, old)) = self.replace(env, position, id, peer) {
             let has_returned = old.cold().is_some_and(|cold| cold.has_returned);
             if (old.keys_reported || has_returned || old.predecessor().is_some()) && self.ended.has_room(env) {
                 self.ended.forget(env, old_id.clone(), &old);

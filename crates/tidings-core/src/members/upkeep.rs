@@ -16,30 +16,34 @@ impl Members {
         if self.peers.at(position).is_some_and(|(_, peer)| peer.stays_live(env)) {
             return self.note(env, position);
         }
-        let Some((id, peer)) = self.peers.at_mut(position) else { return };
-        if peer.pulse.is_by_verdict() && peer.account().standing().is_none() {
-            peer.conclude(env, id, Finding::Cleared);
-        }
-        let is_alive = peer.is_alive(env);
+        let may_be_succeeded = self.change(position, |id, peer| {
+            if peer.pulse.is_by_verdict() && peer.account().standing().is_none() {
+                peer.conclude(env, id, Finding::Cleared);
+            }
+            !peer.is_alive(env) && peer.liveness() == Liveness::Live && peer.challenger().is_some()
+        });
         // It is not a death if the node has moved to a new id or restarted.
-        if !is_alive && peer.liveness() == Liveness::Live && peer.challenger().is_some() && self.settle(env, position) {
+        if may_be_succeeded == Some(true) && self.settle(env, position) {
             return;
         }
-        let Some((id, peer)) = self.peers.at_mut(position) else { return };
-        // A relayed farewell may be forged, so it is not believed while the node shows signs of life or is to be asked.
-        let is_doubted = || peer.goes_on(env) || (is_alive && peer.farewell_doubted_until(env).is_some());
-        let has_left = peer.is_leaving() && (peer.is_farewell_confirmed() || !is_doubted());
-        let finding = match (has_left, is_alive) {
-            (true, _) => Finding::Left,
-            (false, true) => Finding::Alive,
-            (false, false) => Finding::Gone,
-        };
-        let was_live = peer.was_live();
-        peer.conclude(env, id, finding);
-        if !is_alive {
-            peer.pulse.stop();
-        }
-        if peer.was_live() && !was_live {
+        let is_first_join = self.change(position, |id, peer| {
+            let (is_alive, was_live) = (peer.is_alive(env), peer.was_live());
+            // A relayed farewell may be forged, so it is not believed while the node shows signs of life or is to be
+            // asked.
+            let is_doubted = || peer.goes_on(env) || (is_alive && peer.farewell_doubted_until(env).is_some());
+            let has_left = peer.is_leaving() && (peer.is_farewell_confirmed() || !is_doubted());
+            let finding = match (has_left, is_alive) {
+                (true, _) => Finding::Left,
+                (false, true) => Finding::Alive,
+                (false, false) => Finding::Gone,
+            };
+            peer.conclude(env, id, finding);
+            if !is_alive {
+                peer.pulse.stop();
+            }
+            peer.was_live() && !was_live
+        });
+        if is_first_join == Some(true) {
             self.unproven.remove(position);
         }
         self.note(env, position);
@@ -49,7 +53,11 @@ impl Members {
     pub(crate) fn confirm_farewell(&mut self, env: &mut Env<'_>, id: &NodeId) -> bool {
         let Some(position) = self.peers.position(id) else { return false };
         let is_doubtful = self.peers.at(position).is_some_and(|(_, peer)| peer.has_doubtful_farewell());
-        is_doubtful && self.change(env, position, |_, peer, _| peer.confirm_farewell()).is_some()
+        if is_doubtful {
+            self.change(position, |_, peer| peer.confirm_farewell());
+            self.refresh(env, position);
+        }
+        is_doubtful
     }
 
     /// Handles a node that was asked at `asked_at` and answered without a farewell. A farewell stored before then is
@@ -61,12 +69,10 @@ impl Members {
             return false;
         }
         let now = env.now;
-        self.change(env, position, |id, peer, env| {
-            peer.change_keys(env, id, |state, changes| {
-                state.remove_with_change(now, LEFT_KEY, changes);
-                // The owner may have written a real key-value at the forged farewell's version.
-                state.distrust(now, u64::MAX, changes);
-            });
+        self.change_keys(env, position, |state, changes| {
+            state.remove_with_change(now, LEFT_KEY, changes);
+            // The owner may have written a real key-value at the forged farewell's version.
+            state.distrust(now, u64::MAX, changes);
         });
         true
     }
@@ -128,9 +134,7 @@ impl Members {
         let (now, grace) = (env.now, env.config.marked_for_deletion_grace_period);
         while let Some((_, id)) = self.ending.pop(now) {
             let Some(position) = self.peers.position(&id) else { continue };
-            self.change(env, position, |id, peer, env| {
-                peer.change_keys(env, id, |state, changes| state.expire(now, grace, changes));
-            });
+            self.change_keys(env, position, |state, changes| state.expire(now, grace, changes));
         }
     }
 
@@ -144,10 +148,8 @@ impl Members {
         if !self.conflicts.is_empty() {
             self.conflicts.remove(id);
         }
-        if is_spent.is_some()
-            && let Some((_, peer)) = self.peers.at_mut(position)
-        {
-            peer.take_challenger();
+        if is_spent.is_some() {
+            self.change(position, |_, peer| peer.take_challenger());
             self.note(env, position);
         }
     }

@@ -15,7 +15,7 @@ impl Members {
     /// Merges an account of a member. `by` is the accuser, if this is an accusation.
     pub(crate) fn hear_account(&mut self, env: &mut Env<'_>, id: &NodeId, told: Account, by: Option<Accuser<'_>>) {
         let Some(position) = self.peers.position(id) else { return };
-        self.change(env, position, |id, peer, env| {
+        self.change(position, |id, peer| {
             let was_accused = peer.account().standing().is_some();
             peer.merge(env, told);
             if was_accused && by.is_some_and(|by| by.port_refuses) {
@@ -35,25 +35,27 @@ impl Members {
             };
             peer.conclude(env, id, Finding::Accused(evidence));
         });
+        self.refresh(env, position);
     }
 
     /// Declares a member dead, because it did not refute an accusation in time or has not been heard of for too long.
     pub(crate) fn declare_dead(&mut self, env: &mut Env<'_>, id: &NodeId) {
         let Some(position) = self.peers.position(id) else { return };
-        self.change(env, position, |id, peer, env| {
+        self.change(position, |id, peer| {
             peer.conclude(env, id, Finding::Condemned);
             let silent_for = peer.gone_for(env.now);
             peer.amend_evidence(|evidence| evidence.silent_for = silent_for);
         });
+        self.refresh(env, position);
     }
 
     /// Switches failure detection to heartbeats. Live members first get time to send one.
     pub(crate) fn go_by_heartbeats(&mut self, env: &mut Env<'_>) {
         for position in 0..self.peers.len() {
-            if let Some((id, peer)) = self.peers.at_mut(position) {
+            self.change(position, |id, peer| {
                 peer.go_by_heartbeats(env);
                 peer.conclude(env, id, Finding::Cleared);
-            }
+            });
             self.refresh(env, position);
         }
     }
@@ -61,25 +63,26 @@ impl Members {
     /// Switches failure detection to probes. Each tidings member starts with the liveness that its heartbeats showed.
     pub(crate) fn go_by_verdicts(&mut self, env: &mut Env<'_>) {
         for position in 0..self.peers.len() {
-            let Some((id, peer)) = self.peers.at_mut(position) else { continue };
-            match (peer.is_marked(), peer.is_alive(env)) {
+            self.change(position, |id, peer| match (peer.is_marked(), peer.is_alive(env)) {
                 (true, true) => peer.pulse.go_by_verdicts(),
                 (true, false) => peer.conclude(env, id, Finding::Condemned),
                 (false, _) => {}
-            }
+            });
         }
     }
 
     /// Records a member's claimed incarnation, and returns whether it rose. If `is_own_word`, the member has proved
     /// itself, and may set any value. A slightly lower one is still ignored: that message was merely delayed.
     pub(crate) fn hear_incarnation(&mut self, id: &NodeId, claimed: u64, is_own_word: bool) -> bool {
-        let Some(peer) = self.peers.get_mut(id) else { return false };
-        let known = peer.incarnation;
-        peer.incarnation = match is_own_word && known.abs_diff(claimed) > INCARNATION_STEP {
-            true => claimed,
-            false => known.max(followed(known, claimed)),
-        };
-        peer.incarnation > known
+        let has_risen = self.change_by_id(id, |peer| {
+            let known = peer.incarnation;
+            peer.incarnation = match is_own_word && known.abs_diff(claimed) > INCARNATION_STEP {
+                true => claimed,
+                false => known.max(followed(known, claimed)),
+            };
+            peer.incarnation > known
+        });
+        has_risen == Some(true)
     }
 }
 

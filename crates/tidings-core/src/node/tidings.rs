@@ -80,7 +80,7 @@ impl Node {
     pub(super) fn follow_and_dial(&mut self) {
         let at = self.last_moment();
         if let Some(tidings) = &mut self.tidings {
-            tidings.follow(&mut self.knowledge, at, true);
+            tidings.follow(&mut self.knowledge, at);
         }
         self.follow_catch_up(at);
         self.release_dials(at);

@@ -135,7 +135,7 @@ impl Tidings {
         if purpose.is_in_probe_budget() {
             knowledge.stats.probes += 1;
         }
-        self.follow(knowledge, at, true);
+        self.follow(knowledge, at);
         let mut message = self.blank(knowledge, kind);
         message.void_after_ms = u32::try_from(void_after.as_millis()).unwrap_or(u32::MAX);
         if !is_known {
@@ -398,7 +398,7 @@ impl Tidings {
     ) -> Heard {
         let mut heard = Heard::default();
         self.hear_sender(knowledge, at, from, message);
-        self.follow(knowledge, at, true);
+        self.follow(knowledge, at);
         if message.fingerprint == self.membership.table.fingerprint() {
             // Hearsay about newer versions may have been a lie. If it is true, some peer's table will differ.
             self.replication.lacking.retain(|_, lacking| lacking.is_sure);
@@ -425,7 +425,7 @@ impl Tidings {
             self.prober(knowledge, at).hear_report_of_probe(from, report, message.kind == Kind::Open);
         }
         heard.receipt = self.messenger(knowledge, at).hear_messages(from, message);
-        self.follow(knowledge, at, true);
+        self.follow(knowledge, at);
         heard
     }
 }

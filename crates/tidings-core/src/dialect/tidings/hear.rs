@@ -137,8 +137,11 @@ impl Tidings {
         if is_known && Run::differ(run_before, report.run) {
             self.detection.cases.forget(hash);
         }
-        // The callers spread new members themselves.
-        self.follow(knowledge, at, false);
+        // Whether a reported member is news depends on the message, so the callers decide that.
+        if knowledge.members.get(report.id).is_some() {
+            self.membership.table.enter(hash, report.id);
+        }
+        self.follow(knowledge, at);
         is_known
     }
 

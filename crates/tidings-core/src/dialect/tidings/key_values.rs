@@ -159,7 +159,7 @@ impl Tidings {
                 self.hear_version(knowledge, at, (seat.hash, long.hint.resolve(0)), giver.0, Shown::AsLong);
             }
         }
-        self.follow(knowledge, at, true);
+        self.follow(knowledge, at);
         roster
     }
 

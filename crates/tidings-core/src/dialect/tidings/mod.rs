@@ -184,12 +184,12 @@ impl Tidings {
             .min()
     }
 
-    /// Updates the table from this node's own state and from all members that may have changed. With `is_news`, members
-    /// that are new to the table are spread as news: they have taken another run's place.
-    pub(crate) fn follow(&mut self, knowledge: &mut Knowledge, at: Moment, is_news: bool) {
+    /// Updates the table from this node's own state and from all members that may have changed. Members that are new to the
+    /// table are spread as news: they have taken another run's place.
+    pub(crate) fn follow(&mut self, knowledge: &mut Knowledge, at: Moment) {
         self.follow_own(knowledge, at);
         for id in knowledge.members.take_changed() {
-            if self.sync_member(knowledge, at, &id) && is_news {
+            if self.sync_member(knowledge, at, &id) {
                 self.news.spread(at, knowledge.hash_of(&id), Topic::Member);
             }
         }

@@ -132,7 +132,7 @@ impl Tidings {
         let (members, mut env) = knowledge.members(at);
         members.refresh_some(&mut env, from, SWEEP);
         self.membership.swept = from.saturating_add(SWEEP);
-        self.follow(knowledge, at, true);
+        self.follow(knowledge, at);
         let mut asked = 0;
         for position in from..from.saturating_add(SWEEP).min(knowledge.members.len()) {
             let Some((id, peer)) = knowledge.members.at_position(position) else { break };
@@ -205,10 +205,10 @@ impl Tidings {
         self.prober(knowledge, at).probe();
         self.prober(knowledge, at).make_last_calls();
         while self.prober(knowledge, at).judge_next() {
-            self.follow(knowledge, at, true);
+            self.follow(knowledge, at);
         }
         self.prober(knowledge, at).judge_refusing();
-        self.follow(knowledge, at, true);
+        self.follow(knowledge, at);
         while let Some(id) = self.membership.table.next_faded(at.now) {
             self.sync_member(knowledge, at, &id);
         }

@@ -79,6 +79,10 @@ impl Sums {
 }
 
 impl Row {
+    fn new(id: &NodeId) -> Row {
+        Row { id: id.clone(), digest: 0, member: 0, run: Run::FIRST, version: 0 }
+    }
+
     fn is_live(&self) -> bool {
         self.digest & LIVE != 0
     }
@@ -127,16 +131,15 @@ impl Default for Table {
 }
 
 impl Table {
+    /// Adds a node that does not count yet, unless it has a row.
+    pub(super) fn enter(&mut self, hash: NodeHash, id: &NodeId) {
+        self.rows.entry(hash).or_insert_with(|| Row::new(id));
+    }
+
     /// Sets a node's part of the fingerprint. With `None`, the node does not count but can still be looked up by hash.
     pub(super) fn put(&mut self, hash: NodeHash, id: &NodeId, counted: Option<Counted>) {
         let digest = counted.map_or(0, |counted| digest_of(hash, counted));
-        let row = self.rows.entry(hash).or_insert_with(|| Row {
-            id: id.clone(),
-            digest: 0,
-            member: 0,
-            run: Run::FIRST,
-            version: 0,
-        });
+        let row = self.rows.entry(hash).or_insert_with(|| Row::new(id));
         // On a hash collision, the first id keeps the row.
         if row.id != *id {
             return;

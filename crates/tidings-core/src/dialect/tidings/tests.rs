@@ -81,8 +81,9 @@ impl World {
                 };
                 let (members, mut env) = knowledge.members(at);
                 members.hear_of_stranger(&mut env, &report);
+                tidings.membership.table.enter(knowledge.hash_of(id), id);
             }
-            tidings.follow(knowledge, at, false);
+            tidings.follow(knowledge, at);
         }
         World { parties, now, letters: Vec::new(), random: random(seed), news_at: now }
     }

@@ -1,0 +1,149 @@
+//! The one door to the members: no other module can alter, add or remove one.
+//!
+//! The door notes every member that it touches. The tidings dialect takes that list, and brings its fingerprint and its
+//! news up to date.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use crate::id::NodeId;
+use crate::members::{Env, Members, Peer};
+use crate::state::{KeyChange, NodeState};
+
+impl Members {
+    /// Changes the member at `position`. Returns `None` if there is no such member.
+    #[inline]
+    pub(in crate::members) fn change<T>(
+        &mut self,
+        position: usize,
+        change: impl FnOnce(&NodeId, &mut Peer) -> T,
+    ) -> Option<T> {
+        let (id, peer) = self.peers.at_mut(position)?;
+        Some(change(id, peer))
+    }
+
+    /// Like `change`, for the member `id`.
+    pub(in crate::members) fn change_by_id<T>(
+        &mut self,
+        id: &NodeId,
+        change: impl FnOnce(&mut Peer) -> T,
+    ) -> Option<T> {
+        self.change(self.peers.position(id)?, |_, peer| change(peer))
+    }
+
+    /// Changes the key-values of the member at `position`. Events, totals and timers follow, and so does the member's
+    /// life, because a farewell is a key-value.
+    pub(in crate::members) fn change_keys<T>(
+        &mut self,
+        env: &mut Env<'_>,
+        position: usize,
+        change: impl FnOnce(&mut NodeState, &mut Vec<KeyChange>) -> T,
+    ) -> Option<T> {
+        self.change_keys_then(env, position, change, |_| ())
+    }
+
+    /// Like `change_keys`, and runs `then` before the member's life follows.
+    pub(in crate::members) fn change_keys_then<T>(
+        &mut self,
+        env: &mut Env<'_>,
+        position: usize,
+        change: impl FnOnce(&mut NodeState, &mut Vec<KeyChange>) -> T,
+        then: impl FnOnce(&mut Peer),
+    ) -> Option<T> {
+        self.state_bytes -= self.peers.at(position)?.1.state.bytes();
+        let result = self.change(position, |id, peer| {
+            let mut changes = Vec::new();
+            let result = change(Arc::make_mut(&mut peer.state), &mut changes);
+            peer.follow_state();
+            peer.keys_reported |= !changes.is_empty();
+            env.emit_changes(id, changes);
+            then(peer);
+            result
+        });
+        self.count_keys(env, position);
+        self.refresh(env, position);
+        result
+    }
+
+    /// Adds a member at the end. No other member may have its name.
+    pub(in crate::members) fn push(&mut self, env: &Env<'_>, id: NodeId, peer: Peer) {
+        let position = self.peers.len();
+        self.addresses.insert(id.gossip_advertise_addr(), position);
+        self.peers.push(id, peer);
+        self.count_keys(env, position);
+    }
+
+    /// Puts another member at `position` and returns the old one. No other member may have the new one's name.
+    pub(in crate::members) fn replace(
+        &mut self,
+        env: &Env<'_>,
+        position: usize,
+        id: NodeId,
+        peer: Peer,
+    ) -> Option<(NodeId, Peer)> {
+        let address = id.gossip_advertise_addr().clone();
+        let (old_id, old) = self.peers.replace(position, id, peer)?;
+        self.unlist(position, &old_id, &old);
+        self.addresses.insert(&address, position);
+        self.count_keys(env, position);
+        Some((old_id, old))
+    }
+
+    /// Removes the member at `position`, and moves the last one there.
+    pub(in crate::members) fn remove(&mut self, position: usize) -> Option<Peer> {
+        let (id, peer) = self.peers.swap_remove(position)?;
+        let last = self.peers.len();
+        self.unlist(position, &id, &peer);
+        self.unproven.swap_removed(position, last);
+        self.listed.swap_removed(position, last);
+        if let Some((moved, _)) = self.peers.at(position) {
+            self.addresses.remove(moved.gossip_advertise_addr(), last);
+            self.addresses.insert(moved.gossip_advertise_addr(), position);
+        }
+        Some(peer)
+    }
+
+    /// Adds the key-values of the member at `position` to the total, and sets the timer of the next one to expire.
+    fn count_keys(&mut self, env: &Env<'_>, position: usize) {
+        let Some((id, peer)) = self.peers.at(position) else { return };
+        self.state_bytes += peer.state.bytes();
+        match peer.state.next_end(env.config.marked_for_deletion_grace_period) {
+            Some(end) => self.ending.set(id.clone(), end),
+            None => self.ending.cancel(id),
+        }
+    }
+
+    /// Removes the member that was at `position` from the totals, timers and indexes.
+    fn unlist(&mut self, position: usize, id: &NodeId, peer: &Peer) {
+        self.state_bytes -= peer.state.bytes();
+        self.conflicts.remove(id);
+        self.ending.cancel(id);
+        self.addresses.remove(id.gossip_advertise_addr(), position);
+    }
+
+    /// Turns the list of `take_changed` on or off.
+    pub(crate) fn note_changes(&mut self, is_asked_for: bool) {
+        self.peers.changed = is_asked_for.then(Vec::new);
+    }
+
+    /// Returns the members that may have changed, been added or been removed since the last call.
+    pub(crate) fn take_changed(&mut self) -> Vec<NodeId> {
+        self.peers.changed.as_mut().map(core::mem::take).unwrap_or_default()
+    }
+
+    /// Lets tests set a member up.
+    #[cfg(test)]
+    pub(crate) fn get_mut(&mut self, id: &NodeId) -> Option<&mut Peer> {
+        self.peers.at_mut(self.peers.position(id)?).map(|(_, peer)| peer)
+    }
+}
+
+#[cfg(test)]
+impl Peer {
+    /// Lets tests set key-values up, without events, totals or timers.
+    pub(crate) fn change_state<T>(&mut self, change: impl FnOnce(&mut NodeState) -> T) -> T {
+        let result = change(Arc::make_mut(&mut self.state));
+        self.follow_state();
+        result
+    }
+}

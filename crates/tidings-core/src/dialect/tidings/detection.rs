@@ -11,7 +11,7 @@ use crate::knowledge::Knowledge;
 use crate::members::Peer;
 use crate::pacer::{Carrier, Dial};
 use crate::snapshot::Liveness;
-use crate::suspicion::{Account, Accusation, Accuser, Cases, Stalls};
+use crate::suspicion::{Account, Accusation, Accuser, Cases, Stalls, Suspects};
 use crate::time::{Instant, LastSeen, Moment};
 use crate::wire::tidings::{NodeHash, ProbeOutcome, Report};
 
@@ -44,6 +44,7 @@ const UNANSWERED: u32 = 3;
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Detection {
     pub(super) cases: Cases,
+    pub(super) suspects: Suspects,
     pub(crate) busy: Busy,
     pub(crate) stalls: Stalls,
     pub(super) refusals: Refusals,
@@ -72,6 +73,28 @@ pub(super) struct Undelivered {
 }
 
 impl Detection {
+    /// Returns whether there is a case or an accusation against a member.
+    pub(super) fn is_in_doubt(&self, hash: NodeHash) -> bool {
+        self.cases.is_open(hash) || self.suspects.is_suspected(hash)
+    }
+
+    /// Returns the number of open cases plus suspects that await a verdict.
+    pub(super) fn undecided_len(&self) -> usize {
+        self.cases.len() + self.suspects.awaiting_verdict_len()
+    }
+
+    /// Drops the case and the suspicion against a run that has ended.
+    pub(super) fn dismiss(&mut self, hash: NodeHash) {
+        self.suspects.forget(&mut self.cases, hash);
+    }
+
+    /// Opens a case for a member that cannot be dialled and has stopped calling, unless it is accused already.
+    pub(super) fn open_missing(&mut self, now: Instant, hash: NodeHash, called_at: Instant) {
+        if !self.suspects.is_suspected(hash) {
+            self.cases.open_missing(now, hash, called_at);
+        }
+    }
+
     /// Updates cases and news from a member's account. `by` is the accuser, if the account brings a new accusation.
     pub(super) fn follow_account(
         &mut self,
@@ -83,11 +106,11 @@ impl Detection {
     ) {
         let account = (&peer.account(), peer.liveness() == Liveness::Dead);
         if peer.liveness() == Liveness::Left {
-            self.cases.forget(hash);
-        } else if self.cases.follow(at.now, hash, account, by, config) {
+            self.dismiss(hash);
+        } else if self.suspects.follow(&mut self.cases, at.now, hash, account, by, config) {
             news.spread(at, hash, Topic::Silence);
         }
-        if !self.cases.is_suspected(hash) {
+        if !self.suspects.is_suspected(hash) {
             self.refusals.forget(hash);
         }
     }
@@ -95,7 +118,7 @@ impl Detection {
     /// Returns whether many of this node's exchanges with members that are not busy fail.
     pub(crate) fn loses_much(&self) -> bool {
         const MUCH: f64 = 0.2;
-        self.cases.failure_ratio() > MUCH
+        self.cases.links.failure_ratio() > MUCH
     }
 
     /// Returns whether no peer answers this node.
@@ -170,7 +193,7 @@ impl Prober<'_> {
             Purpose::Round(_) | Purpose::News(_) if is_late && from.extras.busy_for.is_some() => {
                 self.detection.unanswered /= 2;
                 let was_counted = matches!(purpose, Purpose::Round(_)) && !self.may_be_late(by);
-                self.detection.cases.discount(u8::from(was_counted));
+                self.detection.cases.links.discount(u8::from(was_counted));
             }
             _ if is_late => {}
             // A different node answered at the address: the member has ended, or another run of its name is about to
@@ -182,7 +205,7 @@ impl Prober<'_> {
             }
             Purpose::Round(_) => {
                 self.detection.unanswered /= 2;
-                self.detection.cases.exchange_succeeded();
+                self.detection.cases.links.exchange_succeeded();
             }
             Purpose::News(_) => self.detection.unanswered /= 2,
             _ => {}
@@ -197,7 +220,7 @@ impl Prober<'_> {
             return self.knowledge.messages.outbox.exchange_over(self.at.now, to);
         }
         // This node's own faults are no evidence against a peer.
-        if self.detection.cases.is_before_pause(sent)
+        if self.detection.cases.links.is_before_pause(sent)
             || matches!(outcome, Some(Outcome::NotOpened | Outcome::Cancelled))
         {
             return;
@@ -219,7 +242,7 @@ impl Prober<'_> {
         match purpose {
             Purpose::Round(hash) => {
                 // A missing answer from an unreachable member proves nothing.
-                if self.detection.cases.is_about(hash) || self.detection.one_way.is_unreachable(hash) {
+                if self.detection.is_in_doubt(hash) || self.detection.one_way.is_unreachable(hash) {
                     return;
                 }
                 if self.membership.table.id_of(hash).is_some() {
@@ -241,7 +264,7 @@ impl Prober<'_> {
                 // Try the following member at once. If several neighbours end together, each would otherwise take
                 // another round to be missed.
                 if was_next
-                    && self.detection.cases.is_about(hash)
+                    && self.detection.is_in_doubt(hash)
                     && let Some((hash, id)) = self.view().answering_successor(self.knowledge, self.membership.own, 0)
                 {
                     self.want(Dial::to(&id, Purpose::Round(hash)).with(Priority::Vital));
@@ -270,7 +293,7 @@ impl Prober<'_> {
 
     /// Returns whether so many members do not answer that most of the cluster may have vanished.
     fn misses_many(&self) -> bool {
-        let missed = self.detection.cases.len();
+        let missed = self.detection.undecided_len();
         missed >= MANY && missed * MANY_OF >= self.membership.table.live()
     }
 
@@ -284,19 +307,19 @@ impl Prober<'_> {
             return;
         }
         if seen <= LastSeen::at(sent) {
-            if !self.knowledge.pacer.holds_back_probes(self.at.now) {
+            if !self.knowledge.pacer.holds_back_probes(self.at.now) && !self.detection.suspects.is_suspected(hash) {
                 self.detection.cases.open(self.at.now, hash, sent, is_counted);
             }
             self.accuse_if_complete(hash);
         } else if is_counted {
-            self.detection.cases.exchange_failed();
+            self.detection.cases.links.exchange_failed();
         }
     }
 
     /// Takes `failures` out of the failure ratio if the member has never answered: they say nothing about the network.
     pub(super) fn discount(&mut self, id: &NodeId, failures: u8) {
         if self.knowledge.members.get(id).is_some_and(|peer| !peer.has_proved_itself()) {
-            self.detection.cases.discount(failures);
+            self.detection.cases.links.discount(failures);
         }
     }
 
@@ -343,7 +366,7 @@ impl Prober<'_> {
     pub(super) fn probe(&mut self) {
         while let Some(hash) = self.detection.cases.next_probe(self.at.now) {
             let Some(id) = self.membership.table.id_of(hash) else {
-                self.detection.cases.forget(hash);
+                self.detection.dismiss(hash);
                 continue;
             };
             let is_slow = self.may_be_late(hash) && !self.expects_refusal(hash);
@@ -374,7 +397,7 @@ impl Prober<'_> {
         let asked: Vec<NodeHash> = self.detection.cases.helpers(target).chain([target]).collect();
         let (knowledge, at) = (&mut *self.knowledge, self.at);
         let fresh = view.draw_answerer(knowledge, at, &asked);
-        let asks_again = fresh.is_none() && knowledge.random.chance(1, 2) && self.detection.cases.len() > MANY;
+        let asks_again = fresh.is_none() && knowledge.random.chance(1, 2) && self.detection.undecided_len() > MANY;
         let fresh = fresh.or_else(|| view.draw_live(knowledge, at.now, &asked, NEVER).filter(|_| !asks_again));
         fresh.or_else(|| view.draw_answerer(knowledge, at, &[target]))
     }
@@ -429,7 +452,7 @@ impl Prober<'_> {
             ProbeOutcome::Alive { age_ms } => {
                 self.hear_alive(from, (target, &id), from.instant(age_ms));
                 // The age in an opening message may be too vague to close the case. The one in an answer is exact.
-                if has_dialled && self.detection.cases.is_about(target) && !self.detection.cases.is_dead(target) {
+                if has_dialled && self.detection.is_in_doubt(target) && !self.view().is_dead(self.knowledge, target) {
                     self.ask_about(target, Some((from.hash, from.id.clone())));
                 }
                 return;
@@ -454,7 +477,9 @@ impl Prober<'_> {
     pub(super) fn make_last_calls(&mut self) {
         // Peers send a busy node no news.
         let is_left_out = self.detection.one_way.has_unreachable() || self.knowledge.pacer.is_busy(self.at.now);
-        while let Some((hash, helpers)) = self.detection.cases.next_last_call(self.at.now, is_left_out) {
+        while let Some((hash, helpers)) =
+            self.detection.suspects.next_last_call(&self.detection.cases.links, self.at.now, is_left_out)
+        {
             (0..helpers).for_each(|_| self.ask_about(hash, None));
         }
     }
@@ -469,7 +494,13 @@ impl Prober<'_> {
             let refuses = peer.evidence().is_some_and(|evidence| evidence.port_refuses);
             peer.account().standing().filter(|_| is_busy && !refuses).map(|accusation| accusation.silent_since)
         };
-        let Some(hash) = self.detection.cases.next_verdict(now, &knowledge.config, seen, awaited_since) else {
+        let Some(hash) = self.detection.suspects.next_verdict(
+            &self.detection.cases.links,
+            now,
+            &knowledge.config,
+            seen,
+            awaited_since,
+        ) else {
             return false;
         };
         if let Some(id) = self.membership.table.id_of(hash) {
@@ -496,7 +527,7 @@ impl Prober<'_> {
         by: Option<Accuser<'_>>,
     ) {
         let (unanswered, was_suspected) =
-            (self.detection.cases.unanswered(hash), self.detection.cases.is_suspected(hash));
+            (self.detection.cases.unanswered(hash), self.detection.suspects.is_suspected(hash));
         let (members, mut env) = match from {
             Some(from) => self.knowledge.members_told_by(self.at, from.id, from.source),
             None => self.knowledge.members(self.at),
@@ -512,7 +543,7 @@ impl Prober<'_> {
         let shut_at =
             peer.shut_at().filter(|_| self.knowledge.detects_refusals && !self.detection.one_way.is_unreachable(hash));
         let was_shut = shut_at.is_some_and(|then| was_suspected || peer.pulse.last_seen() > LastSeen::at(then));
-        if (unanswered >= UNANSWERED || was_shut) && !self.detection.cases.is_about(hash) {
+        if (unanswered >= UNANSWERED || was_shut) && !self.detection.is_in_doubt(hash) {
             // The member is alive but unreachable, or was unreachable until now.
             let failures = self.detection.one_way.mark_unreachable(hash);
             self.discount(id, failures);

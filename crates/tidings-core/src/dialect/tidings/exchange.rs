@@ -265,7 +265,7 @@ impl Tidings {
         // An opening message may be a second old. If the sender is unreachable, only a reply shows that it is alive
         // now.
         let is_unreached = knowledge.members.get(from.id).is_some_and(|peer| peer.has_failed());
-        answer.more = is_unreached || self.detection.cases.is_about(from.hash);
+        answer.more = is_unreached || self.detection.is_in_doubt(from.hash);
         let reads_on = message.more || answer.more || !answer.sums.is_empty() || answer.next.is_some();
         Step::new(answer, reads_on)
     }
@@ -406,7 +406,8 @@ impl Tidings {
         }
         if self.membership.agrees(from, message) {
             // An early verdict has to reach the nodes that wait for it, however many know it already.
-            let is_dead = |hash: NodeHash| self.detection.cases.is_dead(hash) && !self.detection.refusals.is_urgent();
+            let view = View { membership: &self.membership, detection: &self.detection };
+            let is_dead = |hash: NodeHash| view.is_dead(knowledge, hash) && !self.detection.refusals.is_urgent();
             self.news.rumours.known_elsewhere(at.now, rumours::times(self.membership.table.live()), is_dead);
         }
         let asked = if message.next.is_some() { Asked::All } else { asked };

@@ -135,7 +135,7 @@ impl Tidings {
         }
         let is_known = members.get(report.id).is_some_and(|peer| !peer.is_other_run(report.run));
         if is_known && Run::differ(run_before, report.run) {
-            self.detection.cases.forget(hash);
+            self.detection.dismiss(hash);
         }
         // Whether a reported member is news depends on the message, so the callers decide that.
         if knowledge.members.get(report.id).is_some() {

@@ -174,14 +174,22 @@ impl Tidings {
 
     /// Returns the next deadline, apart from rounds. `carrier` is the usual one.
     pub(crate) fn next_due(&self, knowledge: &Knowledge, carrier: Carrier) -> Option<Instant> {
-        let Detection { cases, refusals, .. } = &self.detection;
+        let Detection { cases, suspects, refusals, .. } = &self.detection;
         let news_due = self.news.due(knowledge, carrier);
         let (offers_due, transfers_due) =
             (self.replication.changes.due(knowledge, carrier), self.replication.next_transfer());
-        [news_due, offers_due, transfers_due, cases.next_due(), refusals.next_due(), self.membership.table.next_due()]
-            .into_iter()
-            .flatten()
-            .min()
+        [
+            news_due,
+            offers_due,
+            transfers_due,
+            cases.next_due(),
+            suspects.next_due(),
+            refusals.next_due(),
+            self.membership.table.next_due(),
+        ]
+        .into_iter()
+        .flatten()
+        .min()
     }
 
     /// Updates the table from this node's own state and from all members that may have changed. Members that are new to the
@@ -224,10 +232,10 @@ impl Tidings {
                 !was_known
             }
             None => {
-                let is_told = was_known && !self.detection.cases.is_lone(hash);
+                let is_told = was_known && !self.detection.suspects.is_lone(hash);
                 self.replication.forget(hash);
                 self.membership.table.remove(hash);
-                self.detection.cases.forget(hash);
+                self.detection.dismiss(hash);
                 self.detection.one_way.forget(hash);
                 self.detection.busy.forget(hash);
                 self.detection.refusals.forget(hash);
@@ -269,7 +277,7 @@ impl Tidings {
     pub(crate) fn has_more(&self, purpose: Purpose) -> bool {
         use Purpose::{Deliver, Fetch, Keep, Probe, Relay, Transfer};
         let is_followed = !matches!(purpose, Probe(_) | Relay { .. } | Deliver(_) | Fetch(_) | Keep(_) | Transfer(_));
-        is_followed && (self.news.rumours.aged() > 0 || self.detection.cases.suspects_len() > 0)
+        is_followed && (self.news.rumours.aged() > 0 || self.detection.suspects.awaiting_verdict_len() > 0)
     }
 
     /// Handles the end of a pause of this process that began at `stopped_at`.

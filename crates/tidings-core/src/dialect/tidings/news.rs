@@ -185,7 +185,7 @@ impl Packer<'_> {
         if self.heard.is_none() {
             return;
         }
-        for hash in self.view.detection.cases.suspects() {
+        for hash in self.view.detection.suspects.awaiting_verdict() {
             if self.named.contains(&hash) {
                 continue;
             }

@@ -61,7 +61,7 @@ impl View<'_> {
     fn answers(&self, knowledge: &Knowledge, member: NodeHash) -> bool {
         let peer = self.membership.table.id_of(member).and_then(|id| Some((id, knowledge.members.get(id)?)));
         peer.is_some_and(|(id, peer)| is_wanted(&knowledge.config, id, peer) && !peer.has_failed())
-            && !self.detection.cases.is_about(member)
+            && !self.detection.is_in_doubt(member)
     }
 
     /// Returns the member that this node calls in each round.

@@ -199,7 +199,7 @@ impl Tidings {
     /// Dials one long-silent member among those whose run a peer does not know. The peer may just be new. But the
     /// member may also have moved or restarted without this node noticing, and then no other node watches that run.
     pub(super) fn doubt(&mut self, knowledge: &mut Knowledge, at: Moment, unknown: impl Iterator<Item = NodeHash>) {
-        let silent = unknown.filter(|hash| !self.detection.cases.is_about(*hash)).filter_map(|hash| {
+        let silent = unknown.filter(|hash| !self.detection.is_in_doubt(*hash)).filter_map(|hash| {
             let (id, peer) = self.membership.table.id_of(hash).zip(self.membership.peer(knowledge, hash))?;
             (peer.silence(at.now) > FADE && is_wanted(&knowledge.config, id, peer)).then_some((hash, id))
         });

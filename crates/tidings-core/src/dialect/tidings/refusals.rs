@@ -7,7 +7,7 @@
 //! it dead if no call arrives. Other nodes follow that verdict: *witnesses* if their own dial was refused, *bystanders*
 //! after the time to refute.
 //!
-//! All of this only brings forward what [`Cases`](crate::suspicion::Cases) would do by silence alone.
+//! All of this only brings forward what [`Suspects`](crate::suspicion::Suspects) would do by silence alone.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -131,7 +131,7 @@ impl Prober<'_> {
 
     /// Handles the failure of that dial.
     pub(super) fn confirm_hangup(&mut self, member: NodeHash) {
-        if self.hangup(member).is_some() && !self.detection.cases.is_about(member) {
+        if self.hangup(member).is_some() && !self.detection.is_in_doubt(member) {
             self.open_case(member, self.at.now, false);
         }
     }
@@ -171,7 +171,7 @@ impl Prober<'_> {
     /// Asks more peers about a case. The watcher asks for the confirmations that it still needs; any other node asks
     /// the peers that the member may call.
     pub(super) fn ask_to_confirm(&mut self, member: NodeHash) {
-        if self.detection.cases.len() > MOST_CASES {
+        if self.detection.undecided_len() > MOST_CASES {
             return;
         }
         let Some(hangup) = self.hangup(member) else {
@@ -200,19 +200,19 @@ impl Prober<'_> {
     /// Returns when the watcher's verdict on a member is due, or `None` if it has too few refusals to accuse.
     pub(super) fn early_verdict_at(&self, member: NodeHash) -> Option<Instant> {
         let (hangup, peer) = self.hangup(member).zip(self.membership.peer(self.knowledge, member))?;
-        let others = self.membership.table.live().saturating_sub(1 + self.detection.cases.len());
+        let others = self.membership.table.live().saturating_sub(1 + self.detection.undecided_len());
         let is_confirmed =
             hangup.confirmed_by.len() >= others.clamp(usize::from(self.membership.table.live() > 2), CONFIRMATIONS);
         let (round, usual) = (round_of(self.knowledge, peer), self.knowledge.config.detection.suspicion_time);
         let silence = time_to_refute(&self.knowledge.config).max(round * 3 / 2).max(usual * 3 / 8);
         // On a lossy network, the member's call may need several tries.
-        let due = hangup.at + silence + usual.mul_f64(self.detection.cases.failure_ratio());
+        let due = hangup.at + silence + usual.mul_f64(self.detection.cases.links.failure_ratio());
         (is_confirmed && peer.refused_at() >= Some(hangup.at + BATCH)).then(|| due.max(self.at.now + round))
     }
 
     /// Starts the wait for a call from the watched member, which this node has just accused.
     pub(super) fn await_call(&mut self, member: NodeHash, due: Instant) {
-        if self.detection.cases.is_suspected(member) {
+        if self.detection.suspects.is_suspected(member) {
             self.detection.refusals.roles.insert(member, Role::Watcher { due });
             self.detection.refusals.verdicts.set(member, due);
         }
@@ -232,11 +232,11 @@ impl Prober<'_> {
             return;
         }
         let may_hurry = self.knowledge.detects_refusals
-            && self.detection.cases.may_hurry(self.at.now, member, &self.knowledge.config);
+            && self.detection.suspects.may_hurry(self.at.now, member, &self.knowledge.config);
         if !may_hurry || self.detection.one_way.is_unreachable(member) {
             return;
         }
-        if !self.detection.refusals.roles.contains_key(&member) && self.detection.cases.len() <= MOST_CASES {
+        if !self.detection.refusals.roles.contains_key(&member) && self.detection.undecided_len() <= MOST_CASES {
             let heard_at = self.at.now;
             let is_witness = self.knowledge.random.chance(WITNESSES, self.membership.table.live().max(WITNESSES));
             if is_witness {
@@ -276,10 +276,10 @@ impl Prober<'_> {
         // A challenger for the member's name may be the same process at another port.
         let is_unclaimed = self.membership.peer(self.knowledge, member).is_some_and(|peer| peer.challenger().is_none());
         if is_unclaimed
-            && self.detection.cases.may_hurry(self.at.now, member, &self.knowledge.config)
+            && self.detection.suspects.may_hurry(self.at.now, member, &self.knowledge.config)
             && let Some(id) = self.membership.table.id_of(member).cloned()
         {
-            self.detection.cases.decide(member, self.at.now);
+            self.detection.suspects.decide(member, self.at.now);
             self.declare_dead(&id);
 
             self.news.spread(self.at, member, Topic::Silence);

@@ -43,7 +43,8 @@ impl View<'_> {
         let id = self.membership.table.id_of(hash)?;
         let peer = knowledge.members.get(id)?;
         let seen_ms = millis(peer.silence(at.now));
-        let accusation = peer.account().standing().filter(|_| peer.was_live() && !self.detection.cases.is_lone(hash));
+        let accusation =
+            peer.account().standing().filter(|_| peer.was_live() && !self.detection.suspects.is_lone(hash));
         let ages = accusation.map(|accusation| {
             // A silence that starts after the failure would read as a newer accusation, which the refutation would not
             // cover.
@@ -90,7 +91,7 @@ impl View<'_> {
         if let Some(RunId { id, .. }) = self.membership.obituaries.get(&hash) {
             return self.namesake_of(knowledge, at, id);
         }
-        let accused = self.membership.table.id_of(hash).filter(|_| self.detection.cases.is_suspected(hash))?;
+        let accused = self.membership.table.id_of(hash).filter(|_| self.detection.suspects.is_suspected(hash))?;
         let is_replaced = knowledge.members.get(accused)?.account().is_replaced();
         let is_later = |node: &Named| matches!(node, Named::Id(id) if id.generation_id() > accused.generation_id());
         self.namesake_of(knowledge, at, accused).filter(|entry| is_replaced || is_later(&entry.node))
@@ -128,7 +129,7 @@ impl View<'_> {
                 Status::Live { .. } => {
                     knowledge.detects_refusals
                         && self.detection.one_way.is_awaited(member)
-                        && !self.detection.cases.is_about(member)
+                        && !self.detection.is_in_doubt(member)
                 }
                 _ => false,
             };
@@ -142,7 +143,7 @@ impl View<'_> {
     pub(super) fn answering_successor(&self, knowledge: &Knowledge, of: NodeHash, skipped: usize) -> Option<Drawn> {
         let mut answering = self.membership.table.successors(of, MOST_LOOKED_AT).filter(|(hash, id)| {
             let is_other = ![self.membership.own, of].contains(hash) && !self.detection.one_way.is_unreachable(*hash);
-            let answers = is_other && !self.detection.cases.is_about(*hash);
+            let answers = is_other && !self.detection.is_in_doubt(*hash);
             answers && knowledge.members.get(id).is_some_and(|peer| is_wanted(&knowledge.config, id, peer))
         });
         answering.nth(skipped).map(|(hash, id)| (hash, id.clone()))
@@ -237,7 +238,7 @@ impl View<'_> {
         let Membership { table, .. } = self.membership;
         let is_idle = |hash| !self.detection.busy.is_spared(at.now, hash);
         let is_eligible = |hash: &NodeHash| !but.contains(hash) && table.is_live(*hash) && is_idle(*hash);
-        let answerers: Vec<NodeHash> = self.detection.cases.answerers(at.now).filter(is_eligible).collect();
+        let answerers: Vec<NodeHash> = self.detection.cases.links.answerers(at.now).filter(is_eligible).collect();
         let drawn = *answerers.get(knowledge.random.index(answerers.len()))?;
         table.id_of(drawn).map(|id| (drawn, id.clone()))
     }
@@ -267,14 +268,23 @@ impl View<'_> {
         expected
     }
 
+    /// Returns whether an accused run has ended: it is dead, or has just left or been replaced.
+    pub(super) fn is_dead(&self, knowledge: &Knowledge, hash: NodeHash) -> bool {
+        self.detection.suspects.is_suspected(hash)
+            && self.membership.peer(knowledge, hash).is_none_or(|peer| peer.liveness() != Liveness::Live)
+    }
+
+    /// Returns the accused runs that have ended.
+    pub(super) fn dead(&self, knowledge: &Knowledge) -> impl Iterator<Item = NodeHash> {
+        self.detection.suspects.accused().filter(|hash| self.is_dead(knowledge, *hash))
+    }
+
     /// Returns how many live members this node reaches, and how many formerly live members have died since `then`.
     pub(crate) fn reach(&self, knowledge: &Knowledge, then: Instant) -> (usize, usize) {
         let live = self.membership.known_live(knowledge).saturating_sub(1);
-        let was_live = |hash: &NodeHash| {
-            let peer = self.membership.peer(knowledge, *hash);
-            peer.is_some_and(|peer| peer.was_live() && peer.liveness() == Liveness::Dead && peer.since() >= then)
-        };
-        let lost = self.detection.cases.dead().filter(was_live).count();
+        let is_lost = |peer: &&Peer| peer.was_live() && peer.liveness() == Liveness::Dead && peer.since() >= then;
+        let lost =
+            self.dead(knowledge).filter_map(|hash| self.membership.peer(knowledge, hash)).filter(is_lost).count();
         // An isolated node reaches no member, even before it has made any verdict.
         if self.detection.is_isolated { (0, live + lost) } else { (live, lost) }
     }

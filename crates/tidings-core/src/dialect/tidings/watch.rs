@@ -48,7 +48,7 @@ impl Prober<'_> {
         let known_for = self.at.active.saturating_duration_since(peer.pulse.first_heard());
         let silence = seen.silence(self.at.now);
         let is_missed_for =
-            |time| silence.min(known_for) > time && !self.detection.cases.is_before_pause(self.at.now - time);
+            |time| silence.min(known_for) > time && !self.detection.cases.links.is_before_pause(self.at.now - time);
         let is_missed = is_missed_for(until_asked.saturating_add(until_asked / 2));
         let can_ask = !self.detection.one_way.cannot_dial_out(self.at.now, config.gossip_interval);
         // Callers compare tables with this node, so they would have named a member that is out of date if it lived.
@@ -56,7 +56,7 @@ impl Prober<'_> {
             self.declare_dead(id);
         } else if silence > until_asked && can_ask {
             if is_missed {
-                self.detection.cases.open_missing(self.at.now, hash, seen.instant());
+                self.detection.open_missing(self.at.now, hash, seen.instant());
             }
             // The member most likely calls its successor, but it may be unable to.
             let asks_successor = self.knowledge.random.chance(1, 2);
@@ -82,7 +82,7 @@ impl Prober<'_> {
             let by = Accuser { id: &own, strength: None, is_lone: true, port_refuses: false };
             self.hear_account((hash, id), Account { accusation, ..known }, None, Some(by));
         }
-        self.detection.cases.decide(hash, self.at.now);
+        self.detection.suspects.decide(hash, self.at.now);
         self.declare_dead(id);
     }
 
@@ -103,7 +103,7 @@ impl Prober<'_> {
             if seen > LastSeen::at(called_at + interval * 2) {
                 self.detection.one_way.excuse(self.at.now, hash);
             } else if is_long {
-                self.detection.cases.open_missing(self.at.now, hash, seen.instant());
+                self.detection.open_missing(self.at.now, hash, seen.instant());
             } else {
                 let next = self.view().answering_successor(self.knowledge, hash, 0);
                 self.ask_about(hash, next);
@@ -126,7 +126,7 @@ impl Prober<'_> {
 
     /// Occasionally dials a dead member in case it is back. The more dead members there are, the more often.
     pub(super) fn try_dead(&mut self) {
-        let dead: Vec<NodeHash> = self.detection.cases.dead().collect();
+        let dead: Vec<NodeHash> = self.view().dead(self.knowledge).collect();
         if dead.is_empty() || !self.knowledge.random.chance(4 * dead.len(), self.membership.table.live().max(1)) {
             return;
         }

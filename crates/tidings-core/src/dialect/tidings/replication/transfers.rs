@@ -152,8 +152,7 @@ impl Replicator<'_> {
     /// Returns a member that this node can dial.
     fn dialable(&self, member: NodeHash) -> Option<Drawn> {
         let (id, peer) = self.knowledge.members.get_full(self.view.membership.table.id_of(member)?)?;
-        let answers =
-            !self.view.detection.one_way.is_unreachable(member) && !self.view.detection.cases.is_about(member);
+        let answers = !self.view.detection.one_way.is_unreachable(member) && !self.view.detection.is_in_doubt(member);
         (answers && is_wanted(&self.knowledge.config, id, peer)).then(|| (member, id.clone()))
     }
 

@@ -1,9 +1,13 @@
 //! When a silent node is suspected and declared dead, and what refutes that.
 
 use alloc::vec::Vec;
+use core::time::Duration;
 
+use super::cases::Complete;
 use super::*;
-use crate::suspicion::Accusation;
+use crate::config::Config;
+use crate::id::hash::NodeHash;
+use crate::time::{Instant, LastSeen};
 
 const X: NodeHash = NodeHash(7);
 
@@ -30,6 +34,7 @@ fn with_case() -> Cases {
 /// What a node does about X, of which it has this account.
 struct Suspect {
     cases: Cases,
+    suspects: Suspects,
     account: Account,
     config: Config,
     is_busy: bool,
@@ -39,6 +44,7 @@ impl Suspect {
     fn seen_at(millis: u64) -> Suspect {
         Suspect {
             cases: Cases::default(),
+            suspects: Suspects::default(),
             account: Account { incarnation: 0, seen: lived(millis), accusation: None, replaced: None },
             config: config(),
             is_busy: false,
@@ -50,17 +56,18 @@ impl Suspect {
         let accusation = Some(Accusation::new(self.account.incarnation, lived(since), lived(failed)));
         self.account.merge(Account { accusation, ..self.account });
         let by = Accuser { id: &crate::testing::id("b", 1), strength: None, is_lone, port_refuses: false };
-        self.cases.follow(at(now), X, (&self.account, false), Some(by), &self.config)
+        self.suspects.follow(&mut self.cases, at(now), X, (&self.account, false), Some(by), &self.config)
     }
 
     /// X lived then. True: that refutes an accusation.
     fn is_seen(&mut self, millis: u64) -> bool {
         self.account.merge(Account { seen: lived(millis), ..self.account });
-        self.cases.follow(at(millis), X, (&self.account, false), None, &self.config)
+        self.suspects.follow(&mut self.cases, at(millis), X, (&self.account, false), None, &self.config)
     }
 
     fn is_dead(&mut self, now: u64) -> bool {
-        self.cases.next_verdict(
+        self.suspects.next_verdict(
+            &self.cases.links,
             at(now),
             &self.config,
             |_| Some(self.account.seen),
@@ -71,16 +78,6 @@ impl Suspect {
 
 fn complete(cases: &mut Cases) -> Option<Complete> {
     cases.complete(at(12_500), X, 10, false, &config())
-}
-
-#[test]
-fn the_logarithm_and_the_root_are_those_of_the_books() {
-    for (number, expected) in [(1.0, 0.0), (0.1, -1.0), (0.25, -0.602_06), (0.03, -1.522_88), (0.98, -0.008_774)] {
-        assert!((log10(number) - expected).abs() < 1e-5, "{number}: {}", log10(number));
-    }
-    for (number, expected) in [(0.0, 0.0), (0.25, 0.5), (3.0, 1.732_051), (0.0001, 0.01)] {
-        assert!((sqrt(number) - expected).abs() < 1e-5, "{number}: {}", sqrt(number));
-    }
 }
 
 #[test]
@@ -98,9 +95,9 @@ fn evidence_needs_others_and_instants_and_not_only_a_sum() {
 
 #[test]
 fn probes_that_are_cut_off_together_are_one_failure() {
-    let evidence = |cases: &Cases| cases.open[&X].evidence;
+    let evidence = |cases: &Cases| cases.so_far(X).unwrap().evidence;
     let mut cases = with_case();
-    let (before, worth) = (evidence(&cases), cases.worth());
+    let (before, worth) = (evidence(&cases), cases.links.worth());
     (0..12).for_each(|_| cases.fail_closed_by_peer(X, at(10_000)));
     assert!((evidence(&cases) - before).abs() < 1e-9, "the exchange that opened the case failed then too");
     (0..12).for_each(|_| cases.fail_closed_by_peer(X, at(10_250)));
@@ -123,8 +120,8 @@ fn failures_of_what_was_sent_before_the_case_began_are_no_evidence() {
 #[test]
 fn a_sign_of_life_later_than_the_start_closes_a_case() {
     let mut suspect = Suspect { cases: with_case(), ..Suspect::seen_at(9_000) };
-    assert!(!suspect.is_seen(10_000) && suspect.cases.is_about(X));
-    assert!(!suspect.is_seen(10_001) && !suspect.cases.is_about(X));
+    assert!(!suspect.is_seen(10_000) && suspect.cases.is_open(X));
+    assert!(!suspect.is_seen(10_001) && !suspect.cases.is_open(X));
 }
 
 #[test]
@@ -138,7 +135,7 @@ fn whom_nobody_answers_waits_twice_as_long_unless_there_are_only_two() {
         assert_eq!(suspect.is_accused(13_500, (10_000, 12_750), is_lone), !is_lone, "nobody else is told");
         let verdict = if is_lone { 18_000 } else { 15_000 };
         assert!(!suspect.is_dead(verdict - 1) && suspect.is_dead(verdict));
-        assert_eq!(suspect.cases.suspects().count(), 0);
+        assert_eq!(suspect.suspects.awaiting_verdict().count(), 0);
     }
 }
 
@@ -215,22 +212,24 @@ fn a_refutation_has_time_for_a_round_however_long_rounds_are() {
 #[test]
 fn the_more_exchanges_fail_the_less_is_one_failure_worth() {
     let mut cases = Cases::default();
-    let quiet = cases.worth();
-    (0..300).for_each(|number| if number % 4 == 0 { cases.exchange_succeeded() } else { cases.exchange_failed() });
-    assert!((0.74..0.85).contains(&cases.failure_ratio()), "{}", cases.failure_ratio());
-    assert!(quiet > 1.2 && cases.worth() < 0.14, "{quiet} {}", cases.worth());
+    let quiet = cases.links.worth();
+    (0..300).for_each(
+        |number| if number % 4 == 0 { cases.links.exchange_succeeded() } else { cases.links.exchange_failed() },
+    );
+    assert!((0.74..0.85).contains(&cases.links.failure_ratio()), "{}", cases.links.failure_ratio());
+    assert!(quiet > 1.2 && cases.links.worth() < 0.14, "{quiet} {}", cases.links.worth());
 }
 
 #[test]
 fn that_an_ended_node_does_not_answer_says_nothing_of_the_links() {
     let mut suspect = Suspect::seen_at(9_000);
-    let quiet = suspect.cases.failure_ratio();
+    let quiet = suspect.cases.links.failure_ratio();
     suspect.cases.open(at(10_500), X, at(10_000), true);
-    let doubtful = suspect.cases.failure_ratio();
+    let doubtful = suspect.cases.links.failure_ratio();
     suspect.is_accused(12_500, (10_000, 12_000), false);
-    assert!(doubtful > quiet && suspect.cases.failure_ratio() < (quiet + doubtful) / 2.0);
+    assert!(doubtful > quiet && suspect.cases.links.failure_ratio() < (quiet + doubtful) / 2.0);
     assert!(suspect.is_seen(12_100));
-    assert!(suspect.cases.failure_ratio() > (quiet + doubtful) / 2.0, "it lives, so the link was bad");
+    assert!(suspect.cases.links.failure_ratio() > (quiet + doubtful) / 2.0, "it lives, so the link was bad");
 }
 
 /// Returns the times of the next probes against X, in milliseconds, each with whether a helper is asked too.
@@ -247,11 +246,11 @@ fn turns(cases: &mut Cases, is_slow: bool, count: usize) -> Vec<(u64, bool)> {
 fn probes_go_one_at_a_time_closer_together_under_loss_and_further_apart_for_a_busy_member() {
     let usual = [(10_500, true), (10_625, false), (10_750, true), (10_875, false)];
     let mut healthy = with_case();
-    (0..300).for_each(|_| healthy.exchange_succeeded());
+    (0..300).for_each(|_| healthy.links.exchange_succeeded());
     assert_eq!(turns(&mut healthy, false, 4), usual);
     assert_eq!(turns(&mut with_case(), true, 3), [(10_500, true), (11_500, true), (12_500, true)]);
     let mut lossy = with_case();
-    (0..300).for_each(|_| lossy.exchange_failed());
+    (0..300).for_each(|_| lossy.links.exchange_failed());
     assert_eq!(turns(&mut lossy, false, 13).last(), Some(&(10_749, true)), "twelve in a batch, and never more");
 }
 
@@ -274,17 +273,17 @@ fn a_busy_suspect_gets_the_longest_time_for_as_long_as_it_counts_as_busy() {
 fn a_case_that_comes_to_nothing_is_given_up() {
     let mut cases = with_case();
     let last = turns(&mut cases, false, 1_000).last().map(|(millis, _)| *millis);
-    assert_eq!((last, cases.is_about(X), cases.next_due()), (Some(25_416), false, None));
+    assert_eq!((last, cases.is_open(X), cases.next_due()), (Some(25_416), false, None));
 }
 
 #[test]
 fn a_node_asks_others_before_a_verdict_if_it_may_have_missed_the_refutation() {
     let asked = |failures, has_unreachable| {
         let mut suspect = Suspect::seen_at(10_000);
-        (0..failures).for_each(|_| suspect.cases.exchange_failed());
+        (0..failures).for_each(|_| suspect.cases.links.exchange_failed());
         suspect.is_accused(13_000, (10_000, 12_900), false);
         assert!(!suspect.is_dead(14_000));
-        suspect.cases.next_last_call(at(14_000), has_unreachable).unwrap().1
+        suspect.suspects.next_last_call(&suspect.cases.links, at(14_000), has_unreachable).unwrap().1
     };
     assert_eq!(asked(0, false), 0);
     assert!(asked(5, false) > 0 && asked(0, true) > 0);

@@ -1,0 +1,139 @@
+//! What this node knows of its own links: how often its exchanges fail, who has answered lately, and when it was paused.
+
+use alloc::collections::VecDeque;
+use core::time::Duration;
+
+use crate::id::hash::NodeHash;
+use crate::time::Instant;
+
+/// How long a peer counts as answering after its last answer.
+const ANSWERS: Duration = Duration::from_secs(2);
+
+/// The maximum number of answers remembered.
+const MAX_ANSWERS: usize = 64;
+
+/// The decay per exchange of the counts behind the failure ratio. About the last hundred exchanges matter.
+const FADES: f64 = 0.99;
+
+/// The failure ratio above which this node may miss the news of a refutation.
+const LOSSY: f64 = 0.08;
+
+/// The state of this node's links, which decides how much a failed probe proves.
+#[derive(Clone, Debug)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(crate) struct Links {
+    succeeded: f64,
+    failed: f64,
+    answers: VecDeque<(Instant, NodeHash)>,
+    /// The end of this process's last pause.
+    pub(super) woke_at: Option<Instant>,
+}
+
+impl Default for Links {
+    fn default() -> Links {
+        Links { succeeded: 10.0, failed: 0.1, answers: VecDeque::new(), woke_at: None }
+    }
+}
+
+impl Links {
+    /// Records an answered regular exchange.
+    pub(crate) fn exchange_succeeded(&mut self) {
+        self.succeeded = self.succeeded * FADES + 1.0;
+        self.failed *= FADES;
+    }
+
+    /// Records a failed regular exchange with a member that is not suspected.
+    pub(crate) fn exchange_failed(&mut self) {
+        self.failed = self.failed * FADES + 1.0;
+        self.succeeded *= FADES;
+    }
+
+    /// Takes failures that say nothing about the network out of the failure ratio.
+    pub(crate) fn discount(&mut self, failures: u8) {
+        self.failed = (self.failed - f64::from(failures)).max(0.0);
+    }
+
+    /// Returns the share of this node's own regular exchanges that fail, plus a margin for its uncertainty.
+    pub(crate) fn failure_ratio(&self) -> f64 {
+        let all = self.succeeded + self.failed;
+        let share = self.failed / all;
+        let ratio = share + sqrt(share * (1.0 - share) / all) + 0.01;
+        // Unlike `clamp`, this replaces NaN.
+        if ratio > 0.03 { ratio.min(0.98) } else { 0.03 }
+    }
+
+    /// Returns whether so many exchanges fail that this node may miss news.
+    pub(super) fn is_lossy(&self) -> bool {
+        self.failure_ratio() > LOSSY
+    }
+
+    /// Returns the evidence that one failure is worth.
+    pub(super) fn worth(&self) -> f64 {
+        -log10(self.failure_ratio())
+    }
+
+    /// Records that `who` has answered this node.
+    pub(super) fn answered(&mut self, now: Instant, who: NodeHash) {
+        while self.answers.front().is_some_and(|(at, _)| *at + ANSWERS <= now) || self.answers.len() >= MAX_ANSWERS {
+            self.answers.pop_front();
+        }
+        self.answers.retain(|(_, other)| *other != who);
+        self.answers.push_back((now, who));
+    }
+
+    /// Returns the peers that have answered recently.
+    pub(crate) fn answerers(&self, now: Instant) -> impl Iterator<Item = NodeHash> {
+        self.answers.iter().filter(move |(at, _)| *at + ANSWERS > now).map(|(_, who)| *who)
+    }
+
+    /// Returns whether `sent` is before the end of this process's last pause.
+    pub(crate) fn is_before_pause(&self, sent: Instant) -> bool {
+        self.woke_at.is_some_and(|woke_at| sent < woke_at)
+    }
+}
+
+/// Returns the square root of a small positive number, to six digits. `f64::sqrt` needs `std`.
+fn sqrt(number: f64) -> f64 {
+    if number <= 0.0 {
+        return 0.0;
+    }
+    let mut root = if number > 1.0 { number } else { 1.0 };
+    for _ in 0..32 {
+        root = 0.5 * (root + number / root);
+    }
+    root
+}
+
+/// Returns the decimal logarithm of a number from 1/100 to 1, to six digits.
+fn log10(number: f64) -> f64 {
+    const LN_10: f64 = core::f64::consts::LN_10;
+    // Scale the number to near 1, then use the series of artanh.
+    let (mut mantissa, mut twos) = (number, 0.0);
+    while mantissa < 0.75 && twos < 64.0 {
+        mantissa *= 2.0;
+        twos += 1.0;
+    }
+    let quotient = (mantissa - 1.0) / (mantissa + 1.0);
+    let square = quotient * quotient;
+    let (mut term, mut sum) = (quotient, 0.0);
+    for odd in [1.0, 3.0, 5.0, 7.0, 9.0, 11.0, 13.0] {
+        sum += term / odd;
+        term *= square;
+    }
+    (2.0 * sum - twos * core::f64::consts::LN_2) / LN_10
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_logarithm_and_the_root_are_those_of_the_books() {
+        for (number, expected) in [(1.0, 0.0), (0.1, -1.0), (0.25, -0.602_06), (0.03, -1.522_88), (0.98, -0.008_774)] {
+            assert!((log10(number) - expected).abs() < 1e-5, "{number}: {}", log10(number));
+        }
+        for (number, expected) in [(0.0, 0.0), (0.25, 0.5), (3.0, 1.732_051), (0.0001, 0.01)] {
+            assert!((sqrt(number) - expected).abs() < 1e-5, "{number}: {}", sqrt(number));
+        }
+    }
+}

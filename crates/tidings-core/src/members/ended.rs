@@ -13,8 +13,8 @@ pub(super) const BEATS_TO_RETURN: u32 = 3;
 
 /// The table of ended runs.
 ///
-/// A member's predecessor stays until the member is replaced or forgotten. It then counts as forgotten itself, unless it
-/// shares its id with a later run. A forgotten id stays while there is room and a peer might still report it.
+/// A member's predecessor stays until the member is replaced or forgotten. It then counts as forgotten itself, unless
+/// it shares its id with a later run. A forgotten id stays while there is room and a peer might still report it.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct EndedRuns {

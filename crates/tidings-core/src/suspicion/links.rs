@@ -1,4 +1,5 @@
-//! What this node knows of its own links: how often its exchanges fail, who has answered lately, and when it was paused.
+//! What this node knows of its own links: how often its exchanges fail, who has answered lately, and when it was
+//! paused.
 
 use alloc::collections::VecDeque;
 use core::time::Duration;

@@ -1,7 +1,7 @@
 //! Times the verdict on each accused member.
 //!
-//! While an accusation stands in a member's [`Account`], each node suspects the member, and declares it dead once it has
-//! been silent for long enough. The member's record stores the outcome.
+//! While an accusation stands in a member's [`Account`], each node suspects the member, and declares it dead once it
+//! has been silent for long enough. The member's record stores the outcome.
 
 use alloc::collections::BTreeMap;
 use core::time::Duration;
@@ -167,8 +167,8 @@ impl Suspects {
         true
     }
 
-    /// Returns the next suspect to declare dead. `seen` returns when a member was last seen. A later sign of
-    /// life postpones the verdict; a later accusation does not, or every accuser would delay it.
+    /// Returns the next suspect to declare dead. `seen` returns when a member was last seen. A later sign of life
+    /// postpones the verdict; a later accusation does not, or every accuser would delay it.
     ///
     /// `awaited_since` returns the start of a suspect's silence if it or this node is busy. The suspect then gets the
     /// longest time, for as long as that is so.

@@ -509,7 +509,7 @@ impl Prober<'_> {
         true
     }
 
-    /// Records the word of `from` that a member was alive at `seen`.
+    /// Records that a member was alive at `seen`, according to `from`.
     pub(super) fn hear_alive(&mut self, from: Sender<'_>, node: (NodeHash, &NodeId), seen: LastSeen) {
         if let Some(peer) = self.knowledge.members.get(node.1) {
             let told = Account { seen, ..peer.account() };

@@ -158,8 +158,8 @@ impl Membership {
         }
     }
 
-    /// Starts to report that the former member `id` was replaced, if that is so and was lately. Otherwise a peer that missed
-    /// the end would keep listing the run as live. Returns whether there is news.
+    /// Starts to report the former member `id` as replaced, if it lately was. Otherwise a peer that missed the end
+    /// would keep listing the run as live. Returns whether there is news.
     pub(super) fn add_obituary(&mut self, knowledge: &Knowledge, now: Instant, hash: NodeHash, id: &NodeId) -> bool {
         let has_room = self.obituaries.len() < MOST_OBITUARIES;
         let replaced = knowledge.members.replaced_run(id).filter(|run| has_room && is_young(knowledge, now, run));

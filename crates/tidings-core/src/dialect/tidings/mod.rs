@@ -192,8 +192,8 @@ impl Tidings {
         .min()
     }
 
-    /// Updates the table from this node's own state and from all members that may have changed. Members that are new to the
-    /// table are spread as news: they have taken another run's place.
+    /// Updates the table from this node's own state and from all members that may have changed. Members that are new to
+    /// the table are spread as news: they have taken another run's place.
     pub(crate) fn follow(&mut self, knowledge: &mut Knowledge, at: Moment) {
         self.follow_own(knowledge, at);
         for id in knowledge.members.take_changed() {

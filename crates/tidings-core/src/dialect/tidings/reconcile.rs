@@ -210,8 +210,8 @@ impl Tidings {
         }
     }
 
-    /// Adds a table piece for a joining node on `host` to `message`. If this round's budget is used up, refers the node to other
-    /// members instead.
+    /// Adds a table piece for a joining node on `host` to `message`. If this round's budget is used up, refers the node
+    /// to other members instead.
     pub(super) fn serve(
         &mut self,
         knowledge: &mut Knowledge,

@@ -171,3 +171,21 @@ fn whose_key_values_were_told_is_told_forgotten_when_its_place_is_taken() {
     }
     assert!(world.events().iter().any(|event| event.contains("known") && event.contains("forgotten")));
 }
+
+#[test]
+fn ended_runs_do_not_outlast_the_member_that_names_them() {
+    let (mut world, a) = (World::new(), id("a", 1));
+    (world.config.limits.max_nodes, world.config.limits.max_forgotten_nodes) = (64, 0);
+    let kept = |world: &World| {
+        [1, 2, 3].map(|number| world.members.ended_run(&RunId { id: a.clone(), run: Some(run(number)) }).is_some())
+    };
+    let later = id("a", 2);
+    for (id, number) in [(&a, 1), (&a, 2), (&later, 3)] {
+        world.hear_itself(&NodeDigest { run: Some(run(number)), ..entry(id, 1) });
+    }
+    assert_eq!(kept(&world), [false, true, false], "only the predecessor");
+    (0..63).for_each(|number| world.hear_itself(&entry(&id(&format!("b{number}"), 1), 1)));
+    world.host = "other";
+    (0..2).for_each(|number| world.hear(&entry(&id(&format!("c{number}"), 1), 1)));
+    assert_eq!((world.liveness(&later), kept(&world)), (None, [false; 3]), "there is no room to remember the evicted");
+}

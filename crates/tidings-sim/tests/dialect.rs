@@ -5,7 +5,8 @@ use std::time::Duration;
 use crate::common::{cluster, set};
 use tidings_core::{Dialect, EventKind, Instant};
 use tidings_sim::{
-    Fault, FaultKind, Generation, Latency, LinkConfig, Protocol, Report, Scenario, Who, Workload, World, run,
+    Fault, FaultKind, Generation, Hosts, Latency, LinkConfig, Protocol, Report, Scenario, Setup, Who, Workload, World,
+    run,
 };
 
 fn scenario(nodes: usize, secs: u64) -> Scenario {
@@ -94,16 +95,21 @@ fn lost_packets_kill_nobody() {
 
 #[test]
 fn key_values_reach_everybody_where_every_second_packet_is_lost() {
-    let mut scenario = scenario(20, 60);
-    scenario.link.loss = 0.5;
-    let rounds: f64 = (1..=4)
-        .map(|seed| {
-            scenario.seed = seed;
-            clean_run(&scenario).rounds_to_converge.unwrap_or(60.0)
-        })
-        .sum();
-    // Single runs take 13 to 45 rounds, and 23 on average.
-    assert!(rounds / 4.0 < 30.0, "{rounds} rounds in four runs");
+    // Ideal hosts never send a lost packet again, and a joiner does not redial a seed while its connection is open. So a
+    // run takes 23 rounds on average there, and 11 with TCP's retransmissions.
+    for (hosts, most) in [(None, 30.0), (Some(Hosts::default()), 15.0)] {
+        let mut setup = Setup::from(scenario(20, 60));
+        setup.scenario.link.loss = 0.5;
+        setup.hosts = hosts;
+        let rounds = (1..=4).map(|seed| {
+            setup.scenario.seed = seed;
+            let report = setup.run().expect("a valid scenario");
+            assert!(report.violations.is_empty(), "{:?}", report.violations);
+            report.rounds_to_converge.unwrap_or(60.0)
+        });
+        let mean = rounds.sum::<f64>() / 4.0;
+        assert!(mean < most, "{mean} rounds on {:?}", setup.hosts);
+    }
 }
 
 #[test]

@@ -397,6 +397,9 @@ impl Tidings {
         asked: Asked,
     ) -> Heard {
         let mut heard = Heard::default();
+        // TCP may deliver an opening message minutes after its exchange has failed, and the ages in it are then too low.
+        let last_counter = self.membership.last_counter(knowledge, from.hash, message.run);
+        let is_overtaken = message.kind == Kind::Open && last_counter.is_some_and(|last| message.counter <= last);
         self.hear_sender(knowledge, at, from, message);
         self.follow(knowledge, at);
         if message.fingerprint == self.membership.table.fingerprint() {
@@ -411,7 +414,7 @@ impl Tidings {
             self.news.rumours.known_elsewhere(at.now, rumours::times(self.membership.table.live()), is_dead);
         }
         let asked = if message.next.is_some() { Asked::All } else { asked };
-        for entry in &message.rumours {
+        for entry in message.rumours.iter().filter(|_| !is_overtaken) {
             self.hear_entry(knowledge, at, from, entry, asked != Asked::All, &mut heard);
         }
         self.doubt(knowledge, at, heard.other_runs.drain(..));

@@ -92,7 +92,10 @@ pub(super) fn weigh<'a>(
     let is_successor = history.is_holder_said_replaced && rival > generation;
     if history.is_by_verdict && challenger.seen <= holder.seen && !is_successor {
         // A replaced run's last messages arrive late, and prove nothing once the holder has been heard again.
-        challenger.proof = challenger.proof.filter(|_| !history.was_replaced);
+        // So do those of an earlier run at the address where the holder has answered.
+        let is_same_address = challenger.id.gossip_advertise_addr() == holder.id.gossip_advertise_addr();
+        let is_predecessor = is_same_address && rival < generation && holder.proof > Some(Proof::Presence);
+        challenger.proof = challenger.proof.filter(|_| !history.was_replaced && !is_predecessor);
         challenger.beats &= challenger.proof.is_some();
     }
     (holder, challenger)

@@ -44,9 +44,13 @@ pub use message::{Message, MessageError, MessageId, MessageKind, Response};
 const OVERHEAD: usize = 128;
 
 /// The limits on remembered ids of direct messages. A duplicate can arrive for as long as the sender retries, plus the
-/// duration of one exchange. So a longer `exchange_timeouts.total` keeps ids longer, as far as there is room. The counts
+/// duration of one exchange. Ids are kept for longer as far as there is room; see `LATE_COPY_SECONDS`. The counts
 /// allow about 2,000 messages per second from one member, and 8,000 from all. Each id takes about 60 bytes.
 const SENT: Bounds = Bounds { seconds: 30, of_one: 1 << 16, of_all: 1 << 18 };
+
+/// How long ids are kept while there is room, or for three times `exchange_timeouts.total` if that is longer. The
+/// sender's kernel goes on repeating lost segments for minutes after the exchange has failed.
+const LATE_COPY_SECONDS: u64 = 240;
 
 /// The state of all incoming and outgoing messages that are still in progress.
 #[derive(Clone, Debug, Default)]
@@ -132,7 +136,7 @@ impl Messages {
         if !self.inbox.has_room_for(&incoming, limits) {
             return Err(Refusal::Full);
         }
-        let seconds = SENT.seconds.max(3 * config.exchange_timeouts.total.as_secs());
+        let seconds = LATE_COPY_SECONDS.max(3 * config.exchange_timeouts.total.as_secs());
         let noted = match self.taken.note(at.active, &Bounds { seconds, ..SENT }, hash, message.id) {
             Noted::TooMany => self.taken.note(at.active, &SENT, hash, message.id),
             noted => noted,

@@ -53,6 +53,11 @@ impl Unanswered<'_> {
 }
 
 impl Exchanges {
+    /// Returns whether the peer's host has yet to accept the connection of a dialled exchange.
+    pub(crate) fn is_connecting(&self, id: ExchangeId) -> bool {
+        self.unanswered().any(|other| other.id == id && !other.is_established)
+    }
+
     /// Opens an exchange in the tidings dialect by dialling `to`. An answer after `late_at` is late.
     pub(crate) fn dial_tidings(
         &mut self,

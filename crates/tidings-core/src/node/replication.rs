@@ -91,13 +91,17 @@ impl Node {
         self.knowledge.catch_up.follow(at.now, &self.knowledge.members, &self.knowledge.config, has_joined);
     }
 
-    /// Releases what a transfer holds on either side, because its exchange is about to be closed.
+    /// Releases what a transfer holds on either side, because its exchange is about to be closed. After a timeout, the
+    /// next pieces are shorter.
     pub(super) fn end_transfer(&mut self, exchange: ExchangeId, outcome: Outcome) {
         let at = self.last_moment();
         let Some(tidings) = &mut self.tidings else { return };
         match self.exchanges.purpose(exchange) {
             Some((Purpose::Transfer(server), _)) if !self.exchanges.is_complete(exchange) => {
                 tidings.replicator(&mut self.knowledge, at).end_transfer(server, outcome == Outcome::TimedOut);
+            }
+            Some((purpose, _)) if outcome == Outcome::TimedOut && !self.exchanges.is_connecting(exchange) => {
+                tidings.membership.note_timeout(purpose);
             }
             _ => tidings.replication.stop_serving(exchange),
         }

@@ -14,7 +14,7 @@ use crate::agreement::DialectClaim;
 use crate::config::ExchangeTimeouts;
 use crate::dialect::aiocluster;
 use crate::dialect::tidings::{MOST_DATAGRAMS, Opened, Sender, Step};
-use crate::exchange::{Outcome, Priority, Purpose, Rejected, Reply, Stage, Timing, Transmit, Unanswered, Via};
+use crate::exchange::{Outcome, Priority, Purpose, Rejected, Reply, Stage, Timing, Transmit, Via};
 use crate::id::{Address, NodeId};
 use crate::identity::Proof;
 use crate::members::{NodeReport, Provenance};
@@ -51,11 +51,10 @@ impl Node {
             }
             let Some(tidings) = &mut self.tidings else { continue };
             tidings.prober(&mut self.knowledge, at).failed(pending, None);
-            let is_dialling = |other: Unanswered<'_>| other.id == exchange && !other.is_established;
             match pending.purpose {
                 Purpose::Offer { .. } if self.datagrams.carry(exchange) => tidings.replication.hear_of_offer(false),
                 // Nothing is under way yet, so another member may be asked.
-                Purpose::Transfer(_) if self.exchanges.unanswered().any(is_dialling) => {
+                Purpose::Transfer(_) if self.exchanges.is_connecting(exchange) => {
                     // One late connection is too little to stop asking the member, so it is only shown.
                     if let Some(id) = self.peer_at(&to).map(|(id, _)| id.clone()) {
                         self.knowledge.members.connected(&id, at.now, Some(Outcome::TimedOut));

@@ -216,7 +216,7 @@ impl Tidings {
         answer.rumours.extend(self.view().namesake_of(knowledge, at, from.id));
         answer.report = heard.report.or_else(|| self.detection.undelivered(from.hash, at.now));
         match request {
-            Request::Table { from: cursor } => self.serve(knowledge, at, from.source, cursor, &mut answer),
+            Request::Table { from: cursor } => self.serve(knowledge, at, from, cursor, &mut answer),
             Request::Sums if !self.membership.agrees(from, message) => {
                 self.show_sums(knowledge, at, from.scope(), &mut answer)
             }
@@ -379,7 +379,7 @@ impl Tidings {
         self.replicator(knowledge, at).finish_serving(from);
         match message.follow_up_of_dialler() {
             FollowUp::Introduction => more.own = Some(self.membership.own_entry(knowledge, true)),
-            FollowUp::Table { from: cursor } => self.serve(knowledge, at, from.source, cursor, &mut more),
+            FollowUp::Table { from: cursor } => self.serve(knowledge, at, from, cursor, &mut more),
             FollowUp::Comparison => self.compare(knowledge, at, from, message, &mut more),
             _ => return Step::END,
         }

@@ -46,6 +46,7 @@ impl Tidings {
             _ if is_changing => versions.lists = self.replicator(knowledge, at).offer(purpose, message),
             _ => versions.members = None,
         }
+        versions.short_table = message.cursor.is_some() && self.membership.wants_short_table;
         if !self.membership.has_joined() && message.own.is_some() && purpose.reconciles() {
             self.replicator(knowledge, at).add_own_keys(message);
         }
@@ -73,6 +74,7 @@ impl Tidings {
             self.reply_to_lists(knowledge, at, from, (message, lists), &mut step);
         }
         let Some(reply) = &mut step.message else { return step };
+        step.versions.short_table = reply.cursor.is_some() && self.membership.wants_short_table;
         if from.is_dialler && message.kind != Kind::Probe && from.versions.pull.is_none() && reply.sums.is_empty() {
             step.versions.pull = self.replicator(knowledge, at).invite(from.hash, reply);
             step.reads_on |= step.versions.pull.is_some();

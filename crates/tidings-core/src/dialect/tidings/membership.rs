@@ -45,6 +45,8 @@ pub(crate) struct Membership {
     pub(super) table: Table,
     /// The hash at which a joining node continues to fetch the member table. `None` once it has the whole table.
     pub(super) cursor: Option<NodeHash>,
+    /// Whether a request for the table has timed out since this node began to join. The path may drop long packets.
+    pub(super) wants_short_table: bool,
     /// The number of rounds since a peer last showed a different fingerprint.
     pub(super) agreed: u8,
     /// The position in the member list at which the next sweep starts.
@@ -99,7 +101,13 @@ impl Membership {
     pub(super) fn advance_cursor(&mut self, next: Option<NodeHash>) -> bool {
         let Some(cursor) = self.cursor else { return false };
         self.cursor = next.map(|next| next.max(cursor));
+        self.wants_short_table &= next.is_some();
         next > Some(cursor)
+    }
+
+    /// Records that a peer has accepted a connection for `purpose`, and that its next message did not arrive in time.
+    pub(crate) fn note_timeout(&mut self, purpose: Purpose) {
+        self.wants_short_table |= purpose.reconciles() && !self.has_joined();
     }
 
     /// Returns whether this node has fetched the list of members.

@@ -4,7 +4,7 @@ use alloc::collections::BTreeSet;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use crate::exchange::{Priority, Purpose, Source};
+use crate::exchange::{Priority, Purpose};
 use crate::id::NodeId;
 use crate::knowledge::Knowledge;
 use crate::pacer::Dial;
@@ -210,19 +210,19 @@ impl Tidings {
         }
     }
 
-    /// Adds a table piece for a joining node on `host` to `message`. If this round's budget is used up, refers the node
+    /// Adds a table piece for a joining node to `message`. If this round's budget is used up, refers the node
     /// to other members instead.
     pub(super) fn serve(
         &mut self,
         knowledge: &mut Knowledge,
         at: Moment,
-        host: Source,
+        from: Sender<'_>,
         cursor: NodeHash,
         message: &mut Message,
     ) {
-        let served = self.replication.service.for_table(host);
+        let served = self.replication.service.for_table(from.source);
         let mut piece = PIECE.min(knowledge.config.max_payload_size / 2).min(served);
-        if knowledge.random.chance(1, SHORT_PART) {
+        if from.versions.short_table || (!from.reads_lists && knowledge.random.chance(1, SHORT_PART)) {
             piece = piece.min(SHORT_PIECE);
         }
         let last = NodeHash(u64::MAX);
@@ -237,7 +237,7 @@ impl Tidings {
             room -= len;
             message.rumours.push(entry);
         }
-        self.replication.service.serve(host, piece - room);
+        self.replication.service.serve(from.source, piece - room);
         if message.rumours.is_empty() && message.next.is_some() {
             message.next = Some(cursor);
             for _ in 0..PASSED_ON_TO {

@@ -23,6 +23,7 @@ pub(super) mod versions {
     pub(crate) const PULL_BYTES: u32 = 10;
     pub(crate) const PULL_KEY_VALUES: u32 = 11;
     pub(crate) const REFERRALS: u32 = 12;
+    pub(crate) const SHORT_TABLE: u32 = 13;
 }
 
 pub(super) mod message {

@@ -28,11 +28,13 @@ pub(crate) struct Versions {
     pub(crate) pull: Option<PieceSize>,
     /// Refuses a piece for now, and names members that may serve it.
     pub(crate) referrals: Option<Vec<NodeHash>>,
+    /// Asks for a piece of the table that fits into one packet of any path.
+    pub(crate) short_table: bool,
 }
 
 impl Versions {
     pub(crate) const NONE: Versions =
-        Versions { members: None, your_version: 0, lists: None, pull: None, referrals: None };
+        Versions { members: None, your_version: 0, lists: None, pull: None, referrals: None, short_table: false };
 }
 
 /// The most that a piece of a transfer should hold.

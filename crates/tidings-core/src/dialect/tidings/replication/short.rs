@@ -1,7 +1,7 @@
 //! Gets short messages through where long ones do not arrive: on a path whose MTU is smaller than both ends assume.
 //!
-//! No node can tell such a path from one that loses packets. So some answers are kept short however much there is to
-//! send, and a node asks the owner directly for its short key-values if none of them arrive otherwise.
+//! No node can tell such a path from one that loses packets. So a node asks for short pieces after long ones have failed,
+//! and asks the owner directly for its short key-values if none of them arrive otherwise.
 
 use alloc::vec;
 use core::time::Duration;
@@ -16,7 +16,7 @@ use crate::wire::tidings::{Entry, Message, NodeHash, Status};
 
 use super::{Lacking, Replication, Replicator};
 
-/// One in this many long answers is kept short: pieces of the table, and key-values for nodes of revision 1.
+/// One in this many long answers to a node of revision 1 is kept short, because such a node cannot ask for that.
 pub(in super::super) const SHORT_PART: usize = 6;
 
 /// The byte budgets for the key-values of a short answer, and for the entries of a short table piece. With all its

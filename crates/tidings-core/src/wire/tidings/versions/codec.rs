@@ -36,6 +36,7 @@ impl Fields for Versions {
             out.head(tag::REFERRALS, 8 * referrals.len());
             referrals.iter().for_each(|member| out.raw(&member.0.to_le_bytes()));
         }
+        out.uint(tag::SHORT_TABLE, u64::from(self.short_table));
     }
 }
 
@@ -194,6 +195,7 @@ impl Versions {
                 (tag::LONG, Value::Bytes(list)) => long = list,
                 (tag::PULL_BYTES, Value::Varint(number)) => pull_bytes = size(number),
                 (tag::PULL_KEY_VALUES, Value::Varint(number)) => key_values = size(number),
+                (tag::SHORT_TABLE, Value::Varint(flag)) => versions.short_table = flag != 0,
                 (tag::REFERRALS, Value::Bytes(list)) => {
                     let hashes = list.as_chunks().0.iter().take(MOST_REFERRALS);
                     versions.referrals = Some(hashes.map(|hash| NodeHash(u64::from_le_bytes(*hash))).collect());

@@ -44,8 +44,15 @@ fn versions() -> impl Strategy<Value = Versions> {
     });
     let pull = any::<(usize, Option<usize>)>().prop_map(|(bytes, key_values)| PieceSize { bytes, key_values });
     let referrals = list(any::<u64>().prop_map(NodeHash), 0..=MOST_REFERRALS);
-    (any::<Option<u32>>(), 0..1_u64 << 62, option::of(lists), option::of(pull), option::of(referrals)).prop_map(
-        |(members, your_version, lists, pull, referrals)| Versions { members, your_version, lists, pull, referrals },
+    (any::<(Option<u32>, bool)>(), 0..1_u64 << 62, option::of(lists), option::of(pull), option::of(referrals)).prop_map(
+        |((members, short_table), your_version, lists, pull, referrals)| Versions {
+            members,
+            your_version,
+            lists,
+            pull,
+            referrals,
+            short_table,
+        },
     )
 }
 

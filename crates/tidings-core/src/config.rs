@@ -1,5 +1,9 @@
 //! A node's settings. [`Config::validate`] checks them once, at the start; no later code checks them again.
 
+pub(crate) mod limits;
+mod presets;
+pub(crate) mod settings;
+
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
@@ -7,9 +11,9 @@ use core::fmt;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use crate::error::{ConfigError, within};
-use crate::id::{Address, DialRule, NodeId, refused_char};
-use crate::limits::Limits;
+use crate::basics::error::{ConfigError, within};
+use crate::basics::id::{Address, DialRule, NodeId, refused_char};
+use crate::config::limits::Limits;
 
 /// The protocol settings of one [`Node`](crate::Node). [`Config::new`] sets aiocluster's defaults, except for the
 /// failure detector.
@@ -43,7 +47,7 @@ pub struct Config {
     pub cluster_id: String,
     /// The time between two gossip rounds, 1 ms to 1 h. Default: 1 s. The first round starts at a random time within
     /// the first interval.
-    #[cfg_attr(feature = "serde", serde(with = "crate::readable::seconds"))]
+    #[cfg_attr(feature = "serde", serde(with = "crate::basics::readable::seconds"))]
     pub gossip_interval: Duration,
     /// The number of live nodes that each round gossips with (the fanout), 1 to 64. A round may also contact a dead node and
     /// a seed, and in aiocluster's dialect up to three live nodes while exchanges hang. Default: 3.
@@ -56,7 +60,7 @@ pub struct Config {
     pub dial_allowed: Vec<DialRule>,
     /// How long tombstones are kept, and how long values with [`Lifetime::GracePeriod`](crate::Lifetime) stay
     /// readable: 1 ms to 365 days. Default: 2 h. A node that is cut off for longer receives all key-values again.
-    #[cfg_attr(feature = "serde", serde(with = "crate::readable::seconds"))]
+    #[cfg_attr(feature = "serde", serde(with = "crate::basics::readable::seconds"))]
     pub marked_for_deletion_grace_period: Duration,
     /// The maximum size of a packet that this node sends, in bytes without the length prefix, up to 16 MiB. The
     /// minimum is 512, or more if the node's id and cluster id are long. Default: 65,507. The limit for incoming
@@ -101,7 +105,7 @@ pub enum Dialect {
 pub struct DetectionConfig {
     /// How long a node must be silent before it is declared dead, 1 s to 1 h. Default: 4 s. A process that pauses for
     /// less time is not declared dead.
-    #[cfg_attr(feature = "serde", serde(with = "crate::readable::seconds"))]
+    #[cfg_attr(feature = "serde", serde(with = "crate::basics::readable::seconds"))]
     pub suspicion_time: Duration,
     /// The evidence required to accuse a node, 1 to 100. Evidence is -log10 of the probability that a live node fails
     /// to answer this many independent probes. Default: 12.
@@ -110,7 +114,7 @@ pub struct DetectionConfig {
     pub probe_budget: u32,
     /// An exchange that takes longer than this counts as failed, unless exchanges usually take that long: 10 ms to 60
     /// s. Default: 500 ms.
-    #[cfg_attr(feature = "serde", serde(with = "crate::readable::seconds"))]
+    #[cfg_attr(feature = "serde", serde(with = "crate::basics::readable::seconds"))]
     pub probe_timeout: Duration,
 }
 
@@ -174,15 +178,15 @@ impl DetectionConfig {
 pub struct ExchangeTimeouts {
     /// From a [`Transmit`](crate::Transmit) to [`Node::handle_connected`](crate::Node::handle_connected): resolving
     /// the host, connecting, and the TLS handshake. Default: 3 s.
-    #[cfg_attr(feature = "serde", serde(with = "crate::readable::seconds"))]
+    #[cfg_attr(feature = "serde", serde(with = "crate::basics::readable::seconds"))]
     pub connect: Duration,
     /// Each later step: sending our packet and receiving the peer's complete answer. For an accepted exchange, the
     /// first step starts with [`Node::accept`](crate::Node::accept) and includes the TLS handshake. While peers have
     /// half of [`Limits::max_accepted_exchanges`] open, each of their steps has a third of this time. Default: 3 s.
-    #[cfg_attr(feature = "serde", serde(with = "crate::readable::seconds"))]
+    #[cfg_attr(feature = "serde", serde(with = "crate::basics::readable::seconds"))]
     pub packet: Duration,
     /// The whole exchange, in either direction. Default: 10 s.
-    #[cfg_attr(feature = "serde", serde(with = "crate::readable::seconds"))]
+    #[cfg_attr(feature = "serde", serde(with = "crate::basics::readable::seconds"))]
     pub total: Duration,
 }
 
@@ -218,12 +222,12 @@ pub struct FailureDetectorConfig {
     pub sampling_window_size: u32,
     /// Longer intervals are ignored, because the node was away: 1 ms to 24 h. Default (`None`): 10 s or ten gossip
     /// intervals, whichever is longer.
-    #[cfg_attr(feature = "serde", serde(with = "crate::readable::optional_seconds"))]
+    #[cfg_attr(feature = "serde", serde(with = "crate::basics::readable::optional_seconds"))]
     pub max_interval: Option<Duration>,
     /// The expected interval before any has been measured, 1 ms to 24 h. Default (`None`): 1 s or the gossip
     /// interval, whichever is longer. It does not shrink with shorter rounds, because scheduling delays and TCP
     /// retransmissions do not either. If nodes have different gossip intervals, set it to the longest.
-    #[cfg_attr(feature = "serde", serde(with = "crate::readable::optional_seconds"))]
+    #[cfg_attr(feature = "serde", serde(with = "crate::basics::readable::optional_seconds"))]
     pub initial_interval: Option<Duration>,
     /// The weight of `initial_interval` in the mean, in samples: 0 to 1,000. Default: 50.0, which is as much as a
     /// full window, so that it always makes up half of the mean.
@@ -236,7 +240,7 @@ pub struct FailureDetectorConfig {
     /// days. After half of that time, this node no longer mentions them to others. Default: 1 h. With aiocluster's 24
     /// h, frequent restarts fill every packet with dead nodes. One hour outlasts most partitions; after a longer one,
     /// the seeds reunite the two sides.
-    #[cfg_attr(feature = "serde", serde(with = "crate::readable::seconds"))]
+    #[cfg_attr(feature = "serde", serde(with = "crate::basics::readable::seconds"))]
     pub dead_node_grace_period: Duration,
 }
 

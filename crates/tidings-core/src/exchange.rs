@@ -15,10 +15,10 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
+use crate::basics::id::{Address, NodeId};
+use crate::basics::identity::Proof;
+use crate::basics::time::{Instant, Timers};
 use crate::config::ExchangeTimeouts;
-use crate::id::{Address, NodeId};
-use crate::identity::Proof;
-use crate::time::{Instant, Timers};
 use deadline::{Deadlines, Due};
 use waiting::Wait;
 
@@ -43,7 +43,7 @@ pub(crate) enum Stage {
     /// Accepted: waits for the opening packet, in either dialect.
     Syn {
         accepted_at: Instant,
-        #[cfg_attr(feature = "record", serde(deserialize_with = "crate::time::span"))]
+        #[cfg_attr(feature = "record", serde(deserialize_with = "crate::basics::time::span"))]
         may_have_waited: Duration,
     },
     /// Accepted: waits for the Ack to this node's SynAck, from the node that sent the Syn.

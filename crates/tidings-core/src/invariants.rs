@@ -27,19 +27,19 @@ use core::fmt;
 
 use bytes::Bytes;
 
+use crate::basics::id::{NodeId, Run};
+use crate::basics::identity::PeerIdentity;
+use crate::basics::protobuf::Fields;
+use crate::basics::time::{Instant, LastSeen};
+use crate::basics::work::Work;
 use crate::config::Dialect;
+use crate::config::limits::DecodeLimits;
 use crate::exchange::MOST_GIVEN_UP;
 use crate::exchange::{Reply, Via};
-use crate::id::{NodeId, Run};
-use crate::identity::PeerIdentity;
-use crate::limits::DecodeLimits;
 use crate::node::Node;
-use crate::protobuf::Fields;
-use crate::snapshot::Member;
 use crate::state::{ENTRY_OVERHEAD, LEFT_KEY, LONGEST_FAREWELL, NodeState, ValueStatus, VersionedValue};
-use crate::time::{Instant, LastSeen};
+use crate::status::snapshot::Member;
 use crate::wire::tidings::Versions;
-use crate::work::Work;
 
 /// A violated invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -110,8 +110,9 @@ pub fn check(node: &Node) -> Result<(), Violation> {
     let idle = idle.map_err(|what| Violation { invariant: 7, message: format!("{}: pool: {what}", node.id()) })?;
     bounded("accepted exchanges", node.exchanges().accepted() + idle, limits.max_accepted_exchanges)?;
     bounded("dialled exchanges", node.exchanges().dialled(), knowledge.config.max_dialled())?;
-    let open = limits.max_accepted_exchanges + knowledge.config.max_dialled() + crate::kept::MOST + MOST_GIVEN_UP;
-    bounded("connections to be cut", node.exchanges().aborts().len(), open + crate::pool::MOST_DIALLED)?;
+    let open =
+        limits.max_accepted_exchanges + knowledge.config.max_dialled() + crate::transport::kept::MOST + MOST_GIVEN_UP;
+    bounded("connections to be cut", node.exchanges().aborts().len(), open + crate::transport::pool::MOST_DIALLED)?;
     for (_, peer) in knowledge.members.iter() {
         // The farewell key does not count towards the limits.
         let farewell = peer.state.get_versioned(LEFT_KEY);

@@ -1,30 +1,32 @@
 //! Everything that a node knows, independent of the dialect.
 
+pub(crate) mod agreement;
 mod catch_up;
 pub(crate) mod claims;
+pub(crate) mod confirmation;
 mod pace;
 
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::agreement::Agreement;
+use crate::basics::id::hash::{NodeHash, hash_of};
+use crate::basics::id::{NodeId, Run};
+use crate::basics::rng::Random;
+use crate::basics::time::Moment;
+use crate::config::settings::Settings;
 use crate::config::{Config, Dialect};
-use crate::confirmation::{Confirmation, REPLICAS};
-use crate::event::{EventKind, EventQueue};
 use crate::exchange::Source;
-use crate::id::hash::{NodeHash, hash_of};
-use crate::id::{NodeId, Run};
+use crate::knowledge::agreement::Agreement;
+use crate::knowledge::confirmation::{Confirmation, REPLICAS};
 use crate::members::{Env, Members, Provenance};
 use crate::messages::Messages;
 use crate::pacer::Pacer;
-use crate::pool::Pool;
-use crate::rng::Random;
-use crate::settings::Settings;
-use crate::snapshot::Liveness;
 use crate::state::{Claim, KeyChange, KeyValueUpdate, OwnState};
-use crate::stats::Stats;
+use crate::status::event::{EventKind, EventQueue};
+use crate::status::snapshot::Liveness;
+use crate::status::stats::Stats;
 use crate::suspicion::{Detector, DigestCoverage, LocalHealth};
-use crate::time::Moment;
+use crate::transport::pool::Pool;
 pub(crate) use catch_up::CatchUp;
 use claims::Claims;
 pub use pace::EventRoom;

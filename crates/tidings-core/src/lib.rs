@@ -126,76 +126,51 @@ extern crate alloc;
 #[cfg(any(test, feature = "std"))]
 extern crate std;
 
-mod agreement;
+mod basics;
 mod config;
-mod confirmation;
-mod conflict;
-mod datagrams;
 mod dialect;
-mod dials;
-mod error;
-mod event;
-mod evidence;
 mod exchange;
-mod farewell;
-mod id;
-mod identity;
 pub mod invariants;
-mod kept;
 mod knowledge;
-mod limits;
 mod members;
 mod messages;
 mod node;
 mod pacer;
-mod placement;
-mod pool;
-mod presets;
-mod protobuf;
-mod reach;
-#[cfg(feature = "serde")]
-mod readable;
 pub mod reconcile;
 #[cfg(feature = "record")]
 pub mod record;
-mod rng;
-mod seed_search;
-mod self_reach;
-mod settings;
-mod snapshot;
 mod state;
-mod stats;
+mod status;
 pub mod suspicion;
 #[cfg(test)]
 mod testing;
-mod time;
+mod transport;
 pub mod wire;
-mod work;
 
-pub use agreement::DialectClaim;
+pub use basics::error::ConfigError;
+pub use basics::id::{Address, DialRule, HostNameError, NodeId, ParseAddressError, ParseDialRuleError, Run};
+pub use basics::identity::{CertificateNames, PeerIdentity};
+pub use basics::time::Instant;
+pub use basics::work::Work;
+pub use config::limits::{DecodeLimits, Limits, MAX_BROADCAST_BYTES, MAX_VERSION};
+pub use config::settings::{Settings, SettingsRange};
 pub use config::{Config, DetectionConfig, Dialect, ExchangeTimeouts, FailureDetectorConfig};
-pub use conflict::Conflict;
-pub use datagrams::{Carried, Datagram, Recipient};
-pub use error::ConfigError;
-pub use event::{Event, EventKind};
-pub use evidence::Evidence;
 pub use exchange::{Abort, Deadline, ExchangeId, Next, Outcome, Rejected, Reply, Transmit, Via, caller_network};
-pub use id::{Address, DialRule, HostNameError, NodeId, ParseAddressError, ParseDialRuleError, Run};
-pub use identity::{CertificateNames, PeerIdentity};
 pub use knowledge::EventRoom;
-pub use limits::{DecodeLimits, Limits, MAX_BROADCAST_BYTES, MAX_VERSION};
 pub use members::ForgetError;
+pub use members::conflict::Conflict;
 pub use messages::{Message, MessageError, MessageId, MessageKind, Response};
 pub use node::{DialError, Node};
 pub use pacer::Handshake;
-pub use placement::owners_among;
-pub use settings::{Settings, SettingsRange};
-pub use snapshot::{Contact, DialFailure, Liveness, Member, Snapshot};
 #[cfg(feature = "json")]
 pub use state::JsonError;
 pub use state::{
     Batch, ENTRY_OVERHEAD, KeyValueUpdate, Lifetime, NodeState, RESERVED_PREFIX, SetError, ValueStatus, VersionedValue,
 };
-pub use stats::{PacketCounts, RejectedCounts, Stats};
-pub use time::Instant;
-pub use work::Work;
+pub use status::event::{Event, EventKind};
+pub use status::placement::owners_among;
+pub use status::snapshot::{Contact, DialFailure, Liveness, Member, Snapshot};
+pub use status::stats::{PacketCounts, RejectedCounts, Stats};
+pub use suspicion::evidence::Evidence;
+pub use transport::datagrams::{Carried, Datagram, Recipient};
+pub use wire::claim::DialectClaim;

@@ -5,6 +5,7 @@
 //! lower it, so crashes and packet loss are detected at full speed.
 
 mod allowance;
+pub(crate) mod backoff;
 mod bucket;
 mod lateness;
 mod waves;
@@ -12,11 +13,11 @@ mod waves;
 use alloc::collections::VecDeque;
 use core::time::Duration;
 
+use crate::basics::id::hash::NodeHash;
+use crate::basics::id::{Address, NodeId};
+use crate::basics::time::Instant;
 use crate::config::Config;
 use crate::exchange::{Priority, Purpose};
-use crate::id::hash::NodeHash;
-use crate::id::{Address, NodeId};
-use crate::time::Instant;
 use allowance::Allowance;
 use lateness::Lateness;
 use waves::Waves;

@@ -8,19 +8,19 @@ use core::time::Duration;
 use chacha20::ChaCha8Rng;
 use chacha20::rand_core::{Rng as _, SeedableRng};
 
+use crate::basics::id::{Address, NodeId, Run};
+use crate::basics::identity::Proof;
+use crate::basics::rng::Random;
+use crate::basics::time::Instant;
 use crate::config::{Config, Dialect};
 use crate::dialect::aiocluster::{Sender, known_id};
-use crate::event::{EventKind, EventQueue};
 use crate::exchange::Source;
-use crate::id::{Address, NodeId, Run};
-use crate::identity::Proof;
 use crate::members::{Env, Members};
-use crate::rng::Random;
 use crate::state::KeyValueUpdate;
 use crate::state::ValueStatus;
-use crate::stats::Stats;
+use crate::status::event::{EventKind, EventQueue};
+use crate::status::stats::Stats;
 use crate::suspicion::Detector;
-use crate::time::Instant;
 use crate::wire::aiocluster::{Digest, NodeDigest, Subject, Subjects};
 
 /// A node at an address of its own; a later generation is at the same one.

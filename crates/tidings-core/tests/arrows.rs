@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 const SHARED: [&str; 4] = ["members", "state", "reconcile", "suspicion"];
 
 /// What none of them may name.
-const ABOVE: [&str; 5] = ["dialect", "wire", "node", "knowledge", "farewell"];
+const ABOVE: [&str; 4] = ["dialect", "wire", "node", "knowledge"];
 
 fn rust_files(folder: &Path, files: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(folder).expect("the sources are here") {
@@ -91,7 +91,8 @@ fn in_cycles(mut arrows: BTreeMap<String, BTreeSet<String>>) -> BTreeMap<String,
 #[test]
 fn no_module_needs_itself_by_way_of_others() {
     let arrows = arrows();
-    assert!(arrows.len() > 20 && arrows["node"].contains("members"), "{arrows:?}");
+    assert!(arrows["node"].contains("members"), "{arrows:?}");
+    assert!(arrows.len() < 18, "put the new module into one of those that docs/architecture.md lists: {arrows:?}");
     let cycles = in_cycles(arrows);
     assert!(cycles.is_empty(), "move what they share to a module below: {cycles:#?}");
 }
@@ -112,6 +113,7 @@ fn the_shared_rooms_name_neither_dialect_nor_wire_nor_node() {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     for room in SHARED {
         let mut files = Vec::new();
+        files.push(source.join(room).with_extension("rs"));
         rust_files(&source.join(room), &mut files);
         assert!(files.len() >= 3, "{room}: {files:?}");
         for file in files {

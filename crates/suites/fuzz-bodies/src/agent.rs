@@ -2,12 +2,13 @@
 //!
 //! The modules below are the agent's own sources, included by path because its crate has no library target.
 
-#[path = "../../../tidings/src/agent/config/mod.rs"]
-pub(crate) mod config;
-#[path = "../../../tidings/src/agent/reload.rs"]
-mod reload;
-#[path = "../../../tidings/src/agent/server/mod.rs"]
-pub(crate) mod server;
+#[path = "../../../tidings/src/agent"]
+mod sources {
+    pub(crate) mod config;
+    pub(crate) mod reload;
+    pub(crate) mod server;
+}
+pub(crate) use sources::{config, reload, server};
 #[path = "../../../tidings/src/commands/sse.rs"]
 mod sse;
 

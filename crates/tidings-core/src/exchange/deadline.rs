@@ -3,8 +3,8 @@
 use alloc::vec::Vec;
 use core::fmt;
 
+use crate::basics::time::{Instant, Timers};
 use crate::exchange::ExchangeId;
-use crate::time::{Instant, Timers};
 
 /// The timeout that ended an exchange: a field of [`ExchangeTimeouts`](crate::ExchangeTimeouts).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

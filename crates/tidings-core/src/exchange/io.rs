@@ -6,8 +6,8 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
+use crate::basics::id::{Address, NodeId};
 use crate::exchange::{Deadline, Rejected};
-use crate::id::{Address, NodeId};
 
 /// Identifies an exchange for as long as the node runs. With [`Node::reuse_connections`](crate::Node::reuse_connections),
 /// later exchanges on the same connection have the same id.

@@ -1,6 +1,6 @@
 //! Why an exchange was opened.
 
-use crate::time::Instant;
+use crate::basics::time::Instant;
 use crate::wire::tidings::{NodeHash, Slice};
 
 /// What an exchange was opened for.

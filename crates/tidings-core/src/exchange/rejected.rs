@@ -4,8 +4,8 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use core::fmt;
 
-use crate::id::{Address, NodeId};
-use crate::identity::CertificateNames;
+use crate::basics::id::{Address, NodeId};
+use crate::basics::identity::CertificateNames;
 use crate::wire::DecodeError;
 
 /// Why a packet was rejected. Apart from counters, nothing has changed. The exchange has ended, so close the

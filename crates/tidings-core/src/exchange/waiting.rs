@@ -3,8 +3,8 @@
 use core::time::Duration;
 
 use super::{ExchangeId, Exchanges, Priority, Purpose, Stage, Timing};
-use crate::id::Address;
-use crate::time::{Instant, Timers};
+use crate::basics::id::Address;
+use crate::basics::time::{Instant, Timers};
 
 /// Whether the dialled peer's first answer is still outstanding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

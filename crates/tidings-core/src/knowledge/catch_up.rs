@@ -2,11 +2,11 @@
 
 use alloc::vec::Vec;
 
+use crate::basics::id::NodeId;
+use crate::basics::time::Instant;
 use crate::config::Config;
-use crate::id::NodeId;
 use crate::members::Members;
-use crate::snapshot::Liveness;
-use crate::time::Instant;
+use crate::status::snapshot::Liveness;
 
 /// How far a node has caught up with its cluster.
 #[derive(Clone, Debug, Default)]

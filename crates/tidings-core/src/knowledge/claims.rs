@@ -1,13 +1,13 @@
 //! Answers what peers claim to hold of this node's own key-values.
 
+use crate::basics::id::NodeId;
+use crate::basics::time::{Instant, Moment};
 use crate::config::Dialect;
-use crate::event::EventKind;
-use crate::id::NodeId;
+use crate::config::limits::{FARTHEST_CLAIM, OWN_VERSIONS_STEP};
 use crate::knowledge::Knowledge;
-use crate::limits::{FARTHEST_CLAIM, OWN_VERSIONS_STEP};
 use crate::members::NodeReport;
 use crate::reconcile::Known;
-use crate::time::{Instant, Moment};
+use crate::status::event::EventKind;
 
 /// The margin added when moving past a claim. Another peer may know an earlier run of this node up to a higher version
 /// than the first peer heard. If this run's versions overlapped those, that peer would not notice the difference.

@@ -17,7 +17,7 @@ pub struct EventRoom {
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct Pace {
     /// The time between two waves of offers under steady writes.
-    #[cfg_attr(feature = "record", serde(deserialize_with = "crate::time::span"))]
+    #[cfg_attr(feature = "record", serde(deserialize_with = "crate::basics::time::span"))]
     pub(crate) interval: Duration,
     /// The bytes per second that this node serves in transfers.
     pub(crate) transfer_rate: u64,

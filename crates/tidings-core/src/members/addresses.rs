@@ -6,7 +6,7 @@ use core::hash::BuildHasher;
 
 use foldhash::fast::FixedState;
 
-use crate::id::Address;
+use crate::basics::id::Address;
 use crate::members::positions::short;
 
 /// An index from addresses to member positions. Runs of one node share an address, and so may nodes behind one host

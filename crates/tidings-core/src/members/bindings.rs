@@ -4,8 +4,8 @@ use alloc::collections::BTreeMap;
 use alloc::string::{String, ToString};
 use core::time::Duration;
 
-use crate::id::NodeId;
-use crate::time::Instant;
+use crate::basics::id::NodeId;
+use crate::basics::time::Instant;
 
 /// The names that were used with a certificate, and the owner of each.
 ///
@@ -89,7 +89,7 @@ impl Binding {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::id::Address;
+    use crate::basics::id::Address;
 
     fn id(name: &str, tls_name: &str) -> NodeId {
         NodeId::with_tls_name(name, 1, Address::new("h", 1), Some(tls_name.into()))

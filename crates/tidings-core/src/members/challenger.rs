@@ -3,13 +3,13 @@
 use alloc::collections::BTreeMap;
 use core::time::Duration;
 
-use crate::id::{NodeId, Run};
-use crate::identity::Proof;
+use crate::basics::id::{NodeId, Run};
+use crate::basics::identity::Proof;
+use crate::basics::time::Instant;
 use crate::members::precedence::{Provenance, Standing};
 use crate::members::proof::LastProof;
 use crate::members::pulse::Pulse;
 use crate::members::{Env, NodeReport};
-use crate::time::Instant;
 
 /// The maximum number of members whose votes on a conflict are remembered.
 const MAX_VOTES: usize = 64;

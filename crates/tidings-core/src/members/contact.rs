@@ -3,12 +3,12 @@
 use core::num::NonZeroU32;
 use core::time::Duration;
 
+use crate::basics::id::NodeId;
+use crate::basics::time::Instant;
 use crate::config::Config;
 use crate::exchange::Outcome;
-use crate::id::NodeId;
 use crate::members::{Members, Peer};
-use crate::snapshot::{Contact, DialFailure};
-use crate::time::Instant;
+use crate::status::snapshot::{Contact, DialFailure};
 
 /// The stored reason why the last exchange with a member failed.
 #[derive(Clone, Copy, Debug)]

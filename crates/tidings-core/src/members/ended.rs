@@ -2,11 +2,11 @@
 
 use alloc::collections::BTreeMap;
 
-use crate::id::{NodeId, Run};
-use crate::limits::HEARSAY_STEP;
+use crate::basics::id::{NodeId, Run};
+use crate::basics::time::{Instant, LastSeen, Timers};
+use crate::config::limits::HEARSAY_STEP;
 use crate::members::precedence::Provenance;
 use crate::members::{Env, NodeReport, Peer};
-use crate::time::{Instant, LastSeen, Timers};
 
 /// The number of consecutive heartbeats that bring a forgotten node back. A single one proves nothing.
 pub(super) const BEATS_TO_RETURN: u32 = 3;

@@ -2,10 +2,10 @@
 
 use core::fmt;
 
-use crate::event::EventKind;
-use crate::id::NodeId;
+use crate::basics::id::NodeId;
 use crate::members::{Env, Members};
-use crate::snapshot::Liveness;
+use crate::status::event::EventKind;
+use crate::status::snapshot::Liveness;
 
 /// Why a node was not forgotten. Nothing has changed.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,15 +2,15 @@
 
 use alloc::sync::Arc;
 
-use crate::id::NodeId;
-use crate::identity::Proof;
-use crate::limits::{HEARSAY_STEP, HEARSAY_STEP_PER_SEC, OWN_VERSIONS_STEP};
+use crate::basics::id::NodeId;
+use crate::basics::identity::Proof;
+use crate::basics::time::Instant;
+use crate::config::limits::{HEARSAY_STEP, HEARSAY_STEP_PER_SEC, OWN_VERSIONS_STEP};
+use crate::config::settings::Settings;
 use crate::members::peer::Holding;
 use crate::members::pulse::{LifeSign, UNPROVEN_INTERVALS};
 use crate::members::{Env, Members, NodeReport, Peer, Provenance};
-use crate::settings::Settings;
-use crate::snapshot::Liveness;
-use crate::time::Instant;
+use crate::status::snapshot::Liveness;
 
 impl Members {
     /// Handles a report about an unknown node. Returns the node's position if it is admitted or replaces another run,

@@ -1,11 +1,11 @@
 //! Keeps track of which members to list in digests, and by which rank, so that building a packet does not visit all
 //! members.
 
-use crate::id::NodeId;
+use crate::basics::id::NodeId;
+use crate::basics::rng::Random;
 use crate::members::ended::Echo;
 use crate::members::positions::Positions;
 use crate::members::{Challenger, Env, Members, Peer, Rank};
-use crate::rng::Random;
 
 /// The most challengers considered for one digest. Later digests consider others.
 const MOST_CHALLENGERS: usize = 256;

@@ -6,18 +6,18 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use crate::conflict::Conflict;
-use crate::event::EventKind;
-use crate::id::{Address, NodeId, Run};
-use crate::identity::Proof;
+use crate::basics::id::{Address, NodeId, Run};
+use crate::basics::identity::Proof;
+use crate::basics::time::Instant;
 use crate::members::challenger::Challenger;
+use crate::members::conflict::Conflict;
 use crate::members::ended::{EndedRun, RunId};
 use crate::members::hear::is_ended;
 use crate::members::precedence::{History, Ruling, is_later, rule, weigh};
 use crate::members::{Env, Members, NodeReport, Peer};
-use crate::snapshot::Liveness;
+use crate::status::event::EventKind;
+use crate::status::snapshot::Liveness;
 use crate::suspicion::Detector;
-use crate::time::Instant;
 
 /// The reason to ask a node directly.
 #[derive(Clone, Copy, Debug)]

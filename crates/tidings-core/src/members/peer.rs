@@ -5,10 +5,11 @@ use alloc::sync::Arc;
 use core::num::NonZeroU32;
 use core::time::Duration;
 
+use crate::basics::id::{NodeId, Run};
+use crate::basics::identity::Proof;
+use crate::basics::time::{Instant, LastSeen};
 use crate::config::Config;
-use crate::evidence::Evidence;
-use crate::id::{NodeId, Run};
-use crate::identity::Proof;
+use crate::config::settings::Settings;
 use crate::members::challenger::Challenger;
 use crate::members::contact::Failure;
 use crate::members::ended::{EndedRun, RunId};
@@ -17,11 +18,10 @@ use crate::members::proof::LastProof;
 use crate::members::pulse::Pulse;
 use crate::members::{Env, NodeReport};
 use crate::reconcile::Known;
-use crate::settings::Settings;
-use crate::snapshot::Liveness;
 use crate::state::{LEFT_KEY, NodeState};
+use crate::status::snapshot::Liveness;
+use crate::suspicion::evidence::Evidence;
 use crate::suspicion::{Account, Accusation, Detector};
-use crate::time::{Instant, LastSeen};
 
 mod life;
 

@@ -10,7 +10,7 @@ use core::hash::{Hash, Hasher};
 use foldhash::fast::FixedState;
 use indexmap::{Equivalent, IndexMap};
 
-use crate::id::{NodeId, encoded};
+use crate::basics::id::{NodeId, encoded};
 use crate::members::Peer;
 
 /// The peers and their ids. Each name has only one run here, so entries are hashed by name alone. Lookups take constant

@@ -4,9 +4,9 @@
 use alloc::vec::Vec;
 
 use crate::config::Config;
-use crate::event::EventKind;
 use crate::members::{Env, Members, NodeReport, Peer, Provenance};
-use crate::snapshot::Liveness;
+use crate::status::event::EventKind;
+use crate::status::snapshot::Liveness;
 
 /// Nodes that were never live here get at most one in this many places.
 const UNPROVEN_PART: usize = 4;

@@ -4,9 +4,9 @@
 //! until this rule lets it replace the holder. The rule considers who reports the challenger, and whether the holder
 //! is still alive.
 
-use crate::id::{NodeId, Run};
-use crate::identity::Proof;
-use crate::time::LastSeen;
+use crate::basics::id::{NodeId, Run};
+use crate::basics::identity::Proof;
+use crate::basics::time::LastSeen;
 
 /// Whether a report is first-hand or relayed, and by whom.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -144,7 +144,7 @@ pub(super) fn is_later(a: Standing<'_>, b: Standing<'_>) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::id::Address;
+    use crate::basics::id::Address;
     use crate::testing::secs;
 
     fn at(host: &str, generation: u64) -> NodeId {

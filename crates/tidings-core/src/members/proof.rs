@@ -2,9 +2,9 @@
 
 use core::time::Duration;
 
-use crate::identity::Proof;
+use crate::basics::identity::Proof;
+use crate::basics::time::Instant;
 use crate::members::precedence::Provenance;
-use crate::time::Instant;
 
 /// How long a proof stays valid, in multiples of `max_interval`.
 const INTERVALS: u32 = 3;

@@ -2,11 +2,11 @@
 
 use core::time::Duration;
 
-use crate::id::NodeId;
-use crate::limits::{HEARSAY_STEP, HEARSAY_STEP_PER_SEC};
+use crate::basics::id::NodeId;
+use crate::basics::time::{Instant, LastSeen};
+use crate::config::limits::{HEARSAY_STEP, HEARSAY_STEP_PER_SEC};
 use crate::members::{Env, NodeReport};
 use crate::suspicion::{Detector, HeartbeatWindow};
-use crate::time::{Instant, LastSeen};
 
 /// The signs of life of one run.
 #[derive(Clone, Debug)]

@@ -1,7 +1,7 @@
 //! Ranks members by importance, for packets that cannot list all of them.
 
 use crate::members::{Env, Peer};
-use crate::snapshot::Liveness;
+use crate::status::snapshot::Liveness;
 
 /// How important it is to tell others about a node, most important first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

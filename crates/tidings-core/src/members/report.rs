@@ -2,10 +2,10 @@
 
 use core::time::Duration;
 
-use crate::id::{NodeId, Run};
-use crate::limits::HEARSAY_STEP;
+use crate::basics::id::{NodeId, Run};
+use crate::basics::time::{Instant, LastSeen};
+use crate::config::limits::HEARSAY_STEP;
 use crate::members::precedence::Provenance;
-use crate::time::{Instant, LastSeen};
 
 /// What a sender says about one node's signs of life and versions, without key-values. Each dialect builds reports from
 /// its own messages.

@@ -6,18 +6,18 @@ use alloc::vec;
 use core::time::Duration;
 
 use super::*;
+use crate::basics::id::Address;
+use crate::basics::identity::Proof;
+use crate::basics::time::LastSeen;
 use crate::config::FailureDetectorConfig;
+use crate::config::limits::{HEARSAY_STEP, HEARSAY_STEP_PER_SEC};
+use crate::config::settings::Settings;
 use crate::dialect::aiocluster::Sender;
 use crate::dialect::aiocluster::unmarked::claim_of;
-use crate::id::Address;
-use crate::identity::Proof;
-use crate::limits::{HEARSAY_STEP, HEARSAY_STEP_PER_SEC};
 use crate::members::ForgetError;
 use crate::reconcile::NodeDelta;
-use crate::settings::Settings;
 use crate::suspicion::{Account, Accusation, Accuser};
 use crate::testing::{config, deleted, entry, hear, hear_from, id, run, secs, sender, set, told};
-use crate::time::LastSeen;
 use crate::wire::aiocluster::NodeDigest;
 
 /// The members as one node, "me" of generation 1, sees them, a second at a time.

@@ -2,12 +2,12 @@
 
 use alloc::vec::Vec;
 
-use crate::id::NodeId;
+use crate::basics::id::NodeId;
+use crate::basics::time::{Instant, Timers};
 use crate::members::peer::Finding;
 use crate::members::{Env, Members};
-use crate::snapshot::Liveness;
 use crate::state::LEFT_KEY;
-use crate::time::{Instant, Timers};
+use crate::status::snapshot::Liveness;
 
 impl Members {
     /// Re-evaluates the liveness of the node at `position` from its signs of life and its farewell, and emits events.

@@ -1,9 +1,9 @@
 //! Applies verdicts about liveness that do not come from heartbeats but from probes.
 
-use crate::evidence::Evidence;
-use crate::id::NodeId;
+use crate::basics::id::NodeId;
 use crate::members::peer::Finding;
 use crate::members::{Env, Members};
+use crate::suspicion::evidence::Evidence;
 use crate::suspicion::{Account, Accuser};
 
 impl Members {

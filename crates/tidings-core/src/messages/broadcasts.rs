@@ -6,7 +6,7 @@ use core::time::Duration;
 use bytes::Bytes;
 
 use super::recent::{Bounds, Noted, Recent};
-use crate::time::Instant;
+use crate::basics::time::Instant;
 use crate::wire::tidings::{Broadcast, NodeHash};
 
 /// The age at which a broadcast is no longer relayed or accepted.

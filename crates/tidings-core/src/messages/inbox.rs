@@ -3,8 +3,8 @@
 use alloc::collections::{BTreeMap, VecDeque};
 
 use super::{Message, weight};
-use crate::id::NodeId;
-use crate::limits::Limits;
+use crate::basics::id::NodeId;
+use crate::config::limits::Limits;
 
 /// Unread messages in order of arrival. One member may fill half of the inbox.
 #[derive(Clone, Debug, Default)]

@@ -4,8 +4,8 @@ use core::fmt;
 
 use bytes::Bytes;
 
-use crate::id::NodeId;
-use crate::time::Instant;
+use crate::basics::id::NodeId;
+use crate::basics::time::Instant;
 
 /// A message from another member, as returned by [`Node::receive`](crate::Node::receive).
 #[derive(Clone, Debug, PartialEq, Eq)]

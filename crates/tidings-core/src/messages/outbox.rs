@@ -7,7 +7,7 @@ use core::time::Duration;
 use bytes::Bytes;
 
 use super::weight;
-use crate::time::Instant;
+use crate::basics::time::Instant;
 use crate::wire::tidings::{NodeHash, Refusal, UserMessage};
 
 /// The maximum total size of unacknowledged messages, in bytes.
@@ -40,7 +40,7 @@ struct Queue {
     /// deadline than the messages behind it.
     due: Instant,
     next_try: Instant,
-    #[cfg_attr(feature = "record", serde(deserialize_with = "crate::time::span"))]
+    #[cfg_attr(feature = "record", serde(deserialize_with = "crate::basics::time::span"))]
     pause: Duration,
     /// Whether an exchange with the member is open or about to be opened.
     is_open: bool,

@@ -6,9 +6,9 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::{MessageId, Response, weight};
-use crate::id::NodeId;
-use crate::limits::Limits;
-use crate::time::Instant;
+use crate::basics::id::NodeId;
+use crate::basics::time::Instant;
+use crate::config::limits::Limits;
 use crate::wire::tidings::NodeHash;
 
 /// The maximum number of open queries.

@@ -3,7 +3,7 @@
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use core::time::Duration;
 
-use crate::time::Instant;
+use crate::basics::time::Instant;
 use crate::wire::tidings::NodeHash;
 
 /// How long message ids are remembered, and how many. At a limit, new messages are refused until the oldest ids expire.

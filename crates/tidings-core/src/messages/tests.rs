@@ -9,8 +9,8 @@ use core::time::Duration;
 use proptest::prelude::*;
 
 use super::*;
+use crate::basics::time::Instant;
 use crate::testing::{id, secs};
-use crate::time::Instant;
 use crate::wire::tidings::Broadcast;
 
 const NAMES: [&str; 3] = ["a", "b", "c"];

@@ -3,13 +3,13 @@
 use alloc::sync::Arc;
 
 use super::Node;
-use crate::event::EventKind;
+use crate::basics::id::{Address, NodeId, Run};
+use crate::basics::identity::{PeerIdentity, Proof};
+use crate::basics::time::Moment;
 use crate::exchange::{Rejected, Via};
-use crate::id::{Address, NodeId, Run};
-use crate::identity::{PeerIdentity, Proof};
 use crate::members::{NodeReport, Peer};
-use crate::snapshot::Liveness;
-use crate::time::Moment;
+use crate::status::event::EventKind;
+use crate::status::snapshot::Liveness;
 
 /// The most foreign cluster ids to report to the user. Further ones cause no event.
 const MAX_OTHER_CLUSTERS: usize = 64;

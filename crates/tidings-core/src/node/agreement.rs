@@ -8,17 +8,18 @@ use bytes::Bytes;
 use super::Node;
 use super::packet::Incoming;
 use super::tidings::introduced;
-use crate::agreement::{ClaimEffect, DialectClaim};
+use crate::basics::id::{Address, NodeId};
+use crate::basics::identity::Proof;
+use crate::basics::time::{Instant, Moment};
 use crate::config::Dialect;
 use crate::dialect::aiocluster;
 use crate::dialect::tidings::Tidings;
-use crate::event::EventKind;
 use crate::exchange::{Purpose, Rejected, Reply, Stage};
-use crate::id::{Address, NodeId};
-use crate::identity::Proof;
+use crate::knowledge::agreement::ClaimEffect;
 use crate::pacer::Dial;
-use crate::snapshot::Liveness;
-use crate::time::{Instant, Moment};
+use crate::status::event::EventKind;
+use crate::status::snapshot::Liveness;
+use crate::wire::claim::DialectClaim;
 use crate::wire::tidings::{Kind, Message, Versions};
 
 /// The sender of a claim about the dialect. The claim was written at `written`, or up to `transit` earlier.

@@ -5,11 +5,11 @@ use core::time::Duration;
 use super::Node;
 use super::agreement::Claimant;
 use super::packet::Incoming;
+use crate::basics::id::NodeId;
+use crate::basics::identity::Proof;
+use crate::basics::time::Moment;
 use crate::dialect::aiocluster::{self, Sender};
 use crate::exchange::{Rejected, Reply, Stage};
-use crate::id::NodeId;
-use crate::identity::Proof;
-use crate::time::Moment;
 use crate::wire::aiocluster::{Digest, Message, Packet, decode_known};
 
 impl Node {

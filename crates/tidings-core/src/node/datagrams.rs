@@ -6,13 +6,13 @@
 use core::net::SocketAddr;
 
 use super::{Node, timing};
+use crate::basics::id::Address;
+use crate::basics::identity::PeerIdentity;
+use crate::basics::time::{Instant, Moment};
 use crate::config::ExchangeTimeouts;
-use crate::datagrams::{Answered, Carried, Datagram, Handover, Miss, Repeated, TRANSIT};
 use crate::exchange::{ExchangeId, Next, Outcome, Rejected, Reply, Transmit, Via};
-use crate::id::Address;
-use crate::identity::PeerIdentity;
 use crate::pacer::Carrier;
-use crate::time::{Instant, Moment};
+use crate::transport::datagrams::{Answered, Carried, Datagram, Handover, Miss, Repeated, TRANSIT};
 use crate::wire::datagram::{self, Addressee, Body};
 use crate::wire::tidings::Origin;
 

@@ -3,9 +3,9 @@
 use core::fmt;
 
 use super::Node;
+use crate::basics::id::Address;
+use crate::basics::time::Instant;
 use crate::exchange::ExchangeId;
-use crate::id::Address;
-use crate::time::Instant;
 
 /// Why an address was not dialled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

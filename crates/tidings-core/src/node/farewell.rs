@@ -1,13 +1,13 @@
 //! Leaves the cluster gracefully.
 
 use super::Node;
-use crate::event::EventKind;
+use crate::basics::id::NodeId;
+use crate::basics::time::{Instant, Moment};
 use crate::exchange::Purpose;
-use crate::farewell::Farewell;
-use crate::id::NodeId;
 use crate::knowledge::Knowledge;
+use crate::node::leaving::Farewell;
 use crate::pacer::Dial;
-use crate::time::{Instant, Moment};
+use crate::status::event::EventKind;
 
 impl Node {
     /// Starts to leave gracefully, so that peers report this node as left, not dead. The node notifies several live

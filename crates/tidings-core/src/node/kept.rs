@@ -1,11 +1,11 @@
 //! Opens, accepts and ends the connections that are kept open.
 
 use super::Node;
+use crate::basics::id::NodeId;
+use crate::basics::time::{Instant, Moment};
 use crate::exchange::{ExchangeId, Purpose, Via};
-use crate::id::NodeId;
-use crate::kept::LIFETIME;
 use crate::pacer::Dial;
-use crate::time::{Instant, Moment};
+use crate::transport::kept::LIFETIME;
 use crate::wire::tidings::{Message, Request};
 
 impl Node {

@@ -3,11 +3,11 @@
 use core::time::Duration;
 
 use super::Node;
+use crate::basics::id::{Address, NodeId};
+use crate::basics::time::{Instant, Moment};
 use crate::dialect::tidings::Messenger;
 use crate::exchange::Via;
-use crate::id::{Address, NodeId};
 use crate::messages::{Message, MessageError, MessageId, Response};
-use crate::time::{Instant, Moment};
 
 /// # Messages
 ///

@@ -4,15 +4,15 @@ use core::time::Duration;
 
 use super::pool::Pooled;
 use super::{Node, timing};
+use crate::basics::id::Address;
+use crate::basics::id::hash::NodeHash;
+use crate::basics::time::{Instant, Moment};
 use crate::config::ExchangeTimeouts;
 use crate::dialect::tidings::MOST_DATAGRAMS;
 use crate::exchange::{
     ExchangeId, Exchanges, MOST_GIVEN_UP, Outcome, Pending, Priority, Purpose, Transmit, Unanswered,
 };
-use crate::id::Address;
-use crate::id::hash::NodeHash;
 use crate::pacer::{Carrier, Dial, Handshake, LATE};
-use crate::time::{Instant, Moment};
 
 impl Node {
     /// Lets the node conclude from late timers that it is short of processor time. Off until this is called.

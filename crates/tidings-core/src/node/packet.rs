@@ -1,12 +1,12 @@
 //! Passes each packet to its dialect, and records the result.
 
 use super::{Node, timing};
+use crate::basics::id::Address;
+use crate::basics::identity::PeerIdentity;
+use crate::basics::time::{Instant, Moment};
 use crate::config::Dialect;
 use crate::exchange::{Next, Outcome, Purpose, Rejected, Reply, Source, Via};
-use crate::id::Address;
-use crate::identity::PeerIdentity;
 use crate::members::Peer;
-use crate::time::{Instant, Moment};
 use crate::wire::tidings::holds_message;
 
 /// A packet, and the exchange that it arrived on.

@@ -6,12 +6,12 @@
 use core::time::Duration;
 
 use super::{Node, timing};
+use crate::basics::id::NodeId;
+use crate::basics::time::{Instant, Moment};
 use crate::exchange::{ExchangeId, Next, Outcome, Priority, Purpose, Reply, Stage, Transmit, Via};
-use crate::id::NodeId;
-use crate::kept::LIFETIME;
 use crate::pacer::{Carrier, Dial};
-use crate::pool::Route;
-use crate::time::{Instant, Moment};
+use crate::transport::kept::LIFETIME;
+use crate::transport::pool::Route;
 use crate::wire::tidings::{keep_field, with_keep_field};
 
 /// How an opening packet uses the pool.

@@ -5,14 +5,14 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::Node;
-use crate::conflict::Conflict;
+use crate::basics::id::{Address, NodeId};
+use crate::basics::time::{Instant, Moment};
 use crate::exchange::ExchangeId;
-use crate::id::{Address, NodeId};
 use crate::members::Peer;
-use crate::snapshot::{Contact, Liveness, Member, Snapshot};
+use crate::members::conflict::Conflict;
 use crate::state::{LEFT_KEY, NodeState, VersionedValue};
+use crate::status::snapshot::{Contact, Liveness, Member, Snapshot};
 use crate::suspicion::Detector;
-use crate::time::{Instant, Moment};
 
 impl Node {
     /// Everything that this node knows at the moment. Snapshots share key-values instead of copying them.

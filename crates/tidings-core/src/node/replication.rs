@@ -3,12 +3,12 @@
 use core::time::Duration;
 
 use super::Node;
-use crate::error::{ConfigError, within};
+use crate::basics::error::{ConfigError, within};
+use crate::basics::protobuf::Fields;
+use crate::basics::time::{Instant, Moment};
 use crate::exchange::{ExchangeId, Outcome, Purpose};
 use crate::knowledge::{CatchUp, EventRoom};
-use crate::protobuf::Fields;
-use crate::snapshot::Liveness;
-use crate::time::{Instant, Moment};
+use crate::status::snapshot::Liveness;
 use crate::wire::tidings::{Lists, Versions};
 
 impl Node {

@@ -4,14 +4,14 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::{Node, timing};
+use crate::basics::id::{Address, NodeId};
+use crate::basics::time::Moment;
 use crate::dialect::aiocluster::round;
 use crate::exchange::{Priority, Purpose, Transmit};
-use crate::id::{Address, NodeId};
 use crate::knowledge::Knowledge;
 use crate::members::Peer;
 use crate::pacer::Dial;
-use crate::snapshot::Liveness;
-use crate::time::Moment;
+use crate::status::snapshot::Liveness;
 
 impl Node {
     pub(super) fn run_round(&mut self, at: Moment) {

@@ -12,14 +12,14 @@ use chacha20::ChaCha8Rng;
 use chacha20::rand_core::SeedableRng;
 
 use super::*;
+use crate::basics::identity::PeerIdentity;
 use crate::config::Dialect;
+use crate::config::settings::Settings;
 use crate::dialect::aiocluster::PROTOCOL_REVISION;
 use crate::exchange::{Next, Rejected, Reply, Via};
-use crate::identity::PeerIdentity;
 use crate::reconcile::Delta;
-use crate::settings::Settings;
-use crate::snapshot::Liveness;
 use crate::state::{Lifetime, SetError};
+use crate::status::snapshot::Liveness;
 use crate::testing::{config, drawn, entry, id, secs, seed, told};
 use crate::wire::aiocluster::{Digest, Message, NodeDigest, Packet, encode};
 
@@ -383,7 +383,7 @@ fn a_farewell_that_reaches_nobody_ends_after_some_rounds() {
     let now = net.now;
     net.node("a").leave(now);
     net.carry(&address("a"));
-    net.run(u64::from(crate::farewell::ROUNDS) - 1);
+    net.run(u64::from(leaving::ROUNDS) - 1);
     assert_eq!(net.events("a"), [""; 0]);
     net.run(1);
     assert_eq!(net.events("a"), ["left; notified 0 nodes, and could not reach 2 more"]);

@@ -10,19 +10,19 @@ use super::pacing::{Opening, Question};
 use super::packet::Incoming;
 use super::pool::Pooled;
 use super::{Node, timing};
-use crate::agreement::DialectClaim;
+use crate::basics::id::{Address, NodeId};
+use crate::basics::identity::Proof;
+use crate::basics::time::Moment;
 use crate::config::ExchangeTimeouts;
 use crate::dialect::aiocluster;
 use crate::dialect::tidings::{MOST_DATAGRAMS, Opened, Sender, Step};
 use crate::exchange::{Outcome, Priority, Purpose, Rejected, Reply, Stage, Timing, Transmit, Via};
-use crate::id::{Address, NodeId};
-use crate::identity::Proof;
 use crate::members::{NodeReport, Provenance};
 use crate::pacer::{Carrier, Dial};
-use crate::pool::Route;
-use crate::snapshot::Liveness;
-use crate::time::Moment;
+use crate::status::snapshot::Liveness;
+use crate::transport::pool::Route;
 use crate::wire::DecodeError;
+use crate::wire::claim::DialectClaim;
 use crate::wire::tidings::{Extras, Kind, Lists, Message, Named, Packet, Versions, decode_known};
 
 impl Node {

@@ -3,10 +3,10 @@
 use alloc::vec::Vec;
 
 use super::Node;
+use crate::basics::time::Instant;
 use crate::dialect::aiocluster;
 use crate::knowledge::Knowledge;
 use crate::state::{Batch, Change, Lifetime, OwnState, SetError, VersionedValue, check_key};
-use crate::time::Instant;
 
 impl Node {
     /// Sets one of this node's keys and returns its version.

@@ -4,9 +4,9 @@ use alloc::collections::BTreeSet;
 use core::time::Duration;
 
 use super::bucket::Bucket;
+use crate::basics::id::hash::NodeHash;
+use crate::basics::time::Instant;
 use crate::config::Config;
-use crate::id::hash::NodeHash;
-use crate::time::Instant;
 
 /// From this allowance on, there is no limit. It is more than a node spends when half of its cluster vanishes.
 const UNLIMITED: u32 = 1_024;

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use crate::time::Instant;
+use crate::basics::time::Instant;
 
 /// A leaky bucket whose content is measured in the time that it takes to drain.
 #[derive(Clone, Copy, Debug, Default)]

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use crate::time::Instant;
+use crate::basics::time::Instant;
 
 /// A timer that runs this much later than it was set for is late. Schedulers and timer wheels account for less.
 pub(crate) const LATE: Duration = Duration::from_millis(50);
@@ -18,7 +18,7 @@ const MEMORY: Duration = Duration::from_secs(5);
 #[derive(Clone, Copy, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct Lateness {
-    #[cfg_attr(feature = "record", serde(deserialize_with = "crate::time::span"))]
+    #[cfg_attr(feature = "record", serde(deserialize_with = "crate::basics::time::span"))]
     sum: Duration,
     /// When the first of these timers was due, and when the last one ran.
     first_at: Instant,

@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use super::bucket::Bucket;
-use crate::time::Instant;
+use crate::basics::time::Instant;
 
 /// The delay before news is passed on, so that news that follows shortly can go with it.
 pub(crate) const SOON: Duration = Duration::from_millis(50);

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use crate::id::{NodeId, Run};
+use crate::basics::id::{NodeId, Run};
 use crate::state::{Claim, KeyValueUpdate, LEFT_KEY};
 
 /// Updates of several nodes for one peer.

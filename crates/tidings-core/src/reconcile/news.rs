@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use crate::id::{NodeId, Run};
+use crate::basics::id::{NodeId, Run};
 use crate::reconcile::NodeDelta;
 use crate::state::{KeyValueUpdate, NodeState};
 

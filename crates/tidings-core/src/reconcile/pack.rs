@@ -2,10 +2,10 @@
 
 use alloc::vec::Vec;
 
+use crate::basics::rng::Random;
+use crate::basics::work::Work;
 use crate::reconcile::{Delta, News, NodeDelta};
-use crate::rng::Random;
 use crate::state::{KeyValueUpdate, ValueStatus};
-use crate::work::Work;
 
 /// The encoded lengths of a delta's parts, in bytes. They add up, so packing takes linear time.
 pub(crate) trait Lengths {

@@ -8,8 +8,8 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::error::ReadError;
 use super::input::Input;
 use super::output::{Output, SentDatagram};
+use crate::basics::time::Instant;
 use crate::node::Node;
-use crate::time::Instant;
 
 /// The version of the format. It increases whenever the state of a node changes its shape, but at most once per release.
 ///

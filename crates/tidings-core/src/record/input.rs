@@ -8,15 +8,15 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::output::Answer;
+use crate::basics::id::{Address, NodeId};
+use crate::basics::identity::PeerIdentity;
+use crate::basics::time::Instant;
 use crate::exchange::{ExchangeId, Outcome, Via};
-use crate::id::{Address, NodeId};
-use crate::identity::PeerIdentity;
 use crate::knowledge::EventRoom;
 use crate::messages::{Message, MessageId};
 use crate::node::Node;
 use crate::pacer::Handshake;
 use crate::state::{Batch, Lifetime};
-use crate::time::Instant;
 
 /// A call of one of [`Node`]'s methods, with its arguments except for the time.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -8,16 +8,16 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::datagrams::{Datagram, Recipient};
-use crate::error::ConfigError;
-use crate::event::Event;
+use crate::basics::error::ConfigError;
+use crate::basics::id::{Address, NodeId};
+use crate::basics::time::Instant;
 use crate::exchange::{Abort, ExchangeId, Next, Rejected, Reply, Transmit};
-use crate::id::{Address, NodeId};
 use crate::members::ForgetError;
 use crate::messages::{Message, MessageError, MessageId, Response};
 use crate::node::{DialError, Node};
 use crate::state::SetError;
-use crate::time::Instant;
+use crate::status::event::Event;
+use crate::transport::datagrams::{Datagram, Recipient};
 
 /// Everything that followed from one input. The `Display` form has one line for each output.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -5,8 +5,8 @@ use super::file::{FORMAT, Frames, MAGIC, PREAMBLE_LEN, Record};
 use super::input::Input;
 use super::output::Output;
 use super::{replay, restore};
+use crate::basics::time::Instant;
 use crate::node::Node;
-use crate::time::Instant;
 
 /// Reads a recording that this version can replay.
 #[derive(Clone, Debug)]

@@ -7,13 +7,13 @@ use alloc::vec;
 use core::net::Ipv4Addr;
 
 use super::*;
+use crate::basics::identity::CertificateNames;
 use crate::config::Dialect;
-use crate::event::EventKind::{self, *};
-use crate::evidence::Evidence;
 use crate::exchange::{Deadline, Next};
-use crate::identity::CertificateNames;
 use crate::messages::MessageKind;
 use crate::state::{ValueStatus, VersionedValue};
+use crate::status::event::EventKind::{self, *};
+use crate::suspicion::evidence::Evidence;
 use crate::testing::secs;
 
 const SAMPLE: &[u8] = include_bytes!("../../tests/released/every-kind.tidings");

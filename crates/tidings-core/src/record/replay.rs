@@ -10,8 +10,8 @@ use bytes::Bytes;
 use super::error::ReadError;
 use super::output::{Mark, Output};
 use super::recording::{End, Recording, Step};
+use crate::basics::time::Instant;
 use crate::node::Node;
-use crate::time::Instant;
 
 /// The outputs of a recorded input in a replay.
 #[derive(Clone, Debug, PartialEq)]

@@ -1,8 +1,8 @@
 //! Checks that a checkpoint describes a possible state of a node. Files can contain anything, and no later code
 //! checks this again.
 
+use crate::config::limits::MAX_VERSION;
 use crate::invariants;
-use crate::limits::MAX_VERSION;
 use crate::node::Node;
 
 /// The highest counter value that a checkpoint may contain. No real value comes close, and it leaves room to count up.

@@ -11,10 +11,10 @@ use chacha20::ChaCha8Rng;
 use chacha20::rand_core::SeedableRng;
 
 use super::*;
-use crate::event::EventKind;
+use crate::basics::identity::CertificateNames;
 use crate::exchange::{Deadline, Next};
-use crate::identity::CertificateNames;
 use crate::messages::MessageKind;
+use crate::status::event::EventKind;
 use crate::testing::{config, drawn, id, secs};
 
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);

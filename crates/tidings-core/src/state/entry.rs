@@ -5,7 +5,7 @@ use core::cmp::Ordering;
 
 use super::tree::Order;
 use super::value::VersionedValue;
-use crate::time::Instant;
+use crate::basics::time::Instant;
 
 /// One key with its value. It is immutable: a new value gets a new entry.
 #[derive(Clone, Debug, PartialEq)]

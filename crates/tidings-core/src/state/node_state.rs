@@ -9,8 +9,8 @@ use super::claim::Claim;
 use super::entry::{ByAge, ByKey, ByVersion, Entry, entry_bytes};
 use super::tree::Tree;
 use super::value::{KeyValueUpdate, ValueStatus, VersionedValue};
-use crate::limits::Limits;
-use crate::time::Instant;
+use crate::basics::time::Instant;
+use crate::config::limits::Limits;
 
 /// Keys with this prefix belong to the protocol. They are gossiped like other keys, but users cannot set them, and
 /// [`NodeState::iter`] skips them.

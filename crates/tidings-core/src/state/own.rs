@@ -9,8 +9,8 @@ use core::time::Duration;
 use super::entry::{ENTRY_OVERHEAD, entry_bytes};
 use super::node_state::{KeyChange, LEFT_KEY, NodeState, RESERVED_PREFIX};
 use super::value::ValueStatus;
-use crate::limits::Limits;
-use crate::time::{Instant, Timers};
+use crate::basics::time::{Instant, Timers};
+use crate::config::limits::Limits;
 
 /// How long a key lives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -3,7 +3,7 @@
 use alloc::sync::Arc;
 use core::fmt;
 
-use crate::time::Instant;
+use crate::basics::time::Instant;
 
 /// The status of a versioned value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -2,8 +2,8 @@
 
 use core::time::Duration;
 
-use crate::id::NodeId;
-use crate::time::LastSeen;
+use crate::basics::id::NodeId;
+use crate::basics::time::LastSeen;
 
 /// Instants that differ by no more than this count as equal. An instant sent as an age comes out earlier by the time in
 /// transit.
@@ -83,7 +83,7 @@ impl LastSeen {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::time::Instant;
+    use crate::basics::time::Instant;
     use proptest::prelude::*;
 
     /// Generates few distinct instants, some within `SLACK` of each other, so that most accounts interact.

@@ -10,10 +10,10 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::time::Duration;
 
+use crate::basics::id::hash::NodeHash;
+use crate::basics::time::{Instant, LastSeen, Timers};
 use crate::config::Config;
-use crate::id::hash::NodeHash;
 use crate::suspicion::links::Links;
-use crate::time::{Instant, LastSeen, Timers};
 
 /// The length of a *batch*: the probes of a case that count as sent at the same instant.
 pub(crate) const BATCH: Duration = Duration::from_millis(250);

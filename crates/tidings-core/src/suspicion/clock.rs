@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use crate::time::Instant;
+use crate::basics::time::Instant;
 
 /// A clock that stands still while this process does.
 ///
@@ -15,10 +15,10 @@ use crate::time::Instant;
 #[derive(Clone, Copy, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(crate) struct ActiveClock {
-    #[cfg_attr(feature = "record", serde(deserialize_with = "crate::time::span"))]
+    #[cfg_attr(feature = "record", serde(deserialize_with = "crate::basics::time::span"))]
     paused: Duration,
     /// The average lateness of timers.
-    #[cfg_attr(feature = "record", serde(deserialize_with = "crate::time::span"))]
+    #[cfg_attr(feature = "record", serde(deserialize_with = "crate::basics::time::span"))]
     usual_lateness: Duration,
 }
 

@@ -3,7 +3,7 @@
 use alloc::collections::VecDeque;
 use core::time::Duration;
 
-use crate::time::Instant;
+use crate::basics::time::Instant;
 
 /// The recent periods in which this process may have been paused.
 ///

@@ -4,8 +4,8 @@
 use alloc::collections::VecDeque;
 use core::time::Duration;
 
-use crate::id::hash::NodeHash;
-use crate::time::Instant;
+use crate::basics::id::hash::NodeHash;
+use crate::basics::time::Instant;
 
 /// How long a peer counts as answering after its last answer.
 const ANSWERS: Duration = Duration::from_secs(2);

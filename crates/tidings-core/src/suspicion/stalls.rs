@@ -2,9 +2,9 @@
 
 use core::time::Duration;
 
+use crate::basics::time::Instant;
 use crate::config::Config;
 use crate::suspicion::time_to_refute;
-use crate::time::Instant;
 
 /// The latest series of long stalls. Each stall drops the open cases and postpones the verdicts, so a process that never
 /// runs for long between two of them concludes nothing.

@@ -6,12 +6,12 @@
 use alloc::collections::BTreeMap;
 use core::time::Duration;
 
+use crate::basics::id::hash::NodeHash;
+use crate::basics::time::{Instant, LastSeen, Timers};
 use crate::config::Config;
-use crate::id::hash::NodeHash;
 use crate::suspicion::cases::{BATCH, MOST_WITH_EXTRA_QUESTIONS, SLOWER};
 use crate::suspicion::links::Links;
 use crate::suspicion::{Account, Accuser, Cases};
-use crate::time::{Instant, LastSeen, Timers};
 
 /// The minimum time until a verdict, after hearing an accusation or waking from a pause.
 const FLOOR: Duration = Duration::from_millis(1_500);

@@ -5,9 +5,9 @@ use core::time::Duration;
 
 use super::cases::Complete;
 use super::*;
+use crate::basics::id::hash::NodeHash;
+use crate::basics::time::{Instant, LastSeen};
 use crate::config::Config;
-use crate::id::hash::NodeHash;
-use crate::time::{Instant, LastSeen};
 
 const X: NodeHash = NodeHash(7);
 

@@ -13,8 +13,8 @@
 
 use core::time::Duration;
 
+use crate::basics::time::Instant;
 use crate::config::Config;
-use crate::time::Instant;
 
 /// The detector's parameters at one moment: the settings, adjusted for this node's own health.
 #[derive(Clone, Copy, Debug, PartialEq)]

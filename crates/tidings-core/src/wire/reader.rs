@@ -7,8 +7,8 @@ use alloc::sync::Arc;
 
 use prost::encoding::decode_varint;
 
-use crate::id::refused_char;
-use crate::limits::DecodeLimits;
+use crate::basics::id::refused_char;
+use crate::config::limits::DecodeLimits;
 use crate::wire::DecodeError;
 
 /// The field number of the cluster id, the same in the packets of both dialects.

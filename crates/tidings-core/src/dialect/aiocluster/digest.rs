@@ -3,16 +3,16 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use crate::basics::id::{Address, NodeId, Run};
+use crate::basics::identity::Proof;
+use crate::basics::time::{Instant, Moment, millis};
 use crate::config::Config;
-use crate::event::EventKind;
-use crate::id::{Address, NodeId, Run};
-use crate::identity::Proof;
+use crate::config::limits::MAX_VERSION;
 use crate::knowledge::Knowledge;
-use crate::limits::MAX_VERSION;
 use crate::members::{Challenger, Echo, Env, Members, NodeReport, Peer, Provenance, Rank};
 use crate::reconcile::Known;
-use crate::snapshot::Liveness;
-use crate::time::{Instant, Moment, millis};
+use crate::status::event::EventKind;
+use crate::status::snapshot::Liveness;
 use crate::wire::aiocluster::size;
 use crate::wire::aiocluster::{Digest, EncodedDigest, FRESH_MS, NodeDigest, Subject, Subjects};
 

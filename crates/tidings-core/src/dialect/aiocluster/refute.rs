@@ -2,11 +2,11 @@
 
 use core::time::Duration;
 
-use crate::id::NodeId;
+use crate::basics::id::NodeId;
+use crate::basics::time::Moment;
+use crate::config::limits::{FARTHEST_CLAIM, OWN_STEP};
 use crate::knowledge::Knowledge;
-use crate::limits::{FARTHEST_CLAIM, OWN_STEP};
 use crate::members::NodeReport;
-use crate::time::Moment;
 
 use super::Aiocluster;
 

@@ -3,15 +3,15 @@
 use alloc::vec::Vec;
 use core::cell::Cell;
 
+use crate::basics::id::Address;
+use crate::basics::rng::Random;
+use crate::basics::time::Moment;
 use crate::config::Config;
-use crate::dials::Dials;
-use crate::id::Address;
 use crate::members::{Members, Peer, Question};
-use crate::rng::Random;
-use crate::snapshot::Liveness;
-use crate::stats::Stats;
+use crate::pacer::backoff::Dials;
+use crate::status::snapshot::Liveness;
+use crate::status::stats::Stats;
 use crate::suspicion::Detector;
-use crate::time::Moment;
 
 /// About this many nodes of the cluster dial a node in question per round, such as a challenger or the subject of
 /// implausible hearsay.

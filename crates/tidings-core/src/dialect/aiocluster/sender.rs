@@ -2,11 +2,11 @@
 
 use core::time::Duration;
 
+use crate::basics::id::NodeId;
+use crate::basics::identity::Proof;
+use crate::basics::time::Instant;
 use crate::exchange::Source;
-use crate::id::NodeId;
-use crate::identity::Proof;
 use crate::members::Provenance;
-use crate::time::Instant;
 
 /// The revision of tidings' rules, in every packet of a tidings node. A packet without one comes from an unmarked peer.
 pub(crate) const PROTOCOL_REVISION: u32 = 1;

@@ -9,16 +9,16 @@ use alloc::collections::BTreeSet;
 
 use super::*;
 use crate::DecodeLimits;
+use crate::basics::identity::Proof;
+use crate::basics::time::Instant;
 use crate::config::Config;
-use crate::identity::Proof;
+use crate::config::limits::{FARTHEST_CLAIM, HEARSAY_STEP, HEARSAY_STEP_PER_SEC, OWN_STEP, OWN_VERSIONS_STEP};
 use crate::knowledge::claims::MOST_UNHEARD_VERSIONS;
-use crate::limits::{FARTHEST_CLAIM, HEARSAY_STEP, HEARSAY_STEP_PER_SEC, OWN_STEP, OWN_VERSIONS_STEP};
 use crate::members::Provenance;
 use crate::reconcile::Known;
 use crate::reconcile::NodeDelta;
 use crate::state::{Claim, ENTRY_OVERHEAD, KeyValueUpdate, LEFT_KEY, Lifetime};
 use crate::testing::{config, entry, fading, id, random, run, sender, set, subjects};
-use crate::time::Instant;
 use crate::wire::aiocluster::{self as wire, Message};
 
 mod budget;

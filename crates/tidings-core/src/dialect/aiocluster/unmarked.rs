@@ -6,13 +6,13 @@
 //! of docs/protocol-aiocluster.md. Without such peers, this file could be deleted: for marked peers, every function has a
 //! trivial result.
 
+use crate::basics::id::{Address, NodeId};
+use crate::basics::time::Instant;
 use crate::config::Config;
-use crate::id::{Address, NodeId};
 use crate::members::{Members, Peer};
 use crate::reconcile::{Delta, Known, Lengths, News, NodeDelta};
-use crate::snapshot::Liveness;
 use crate::state::{Claim, NodeState};
-use crate::time::Instant;
+use crate::status::snapshot::Liveness;
 use crate::wire::aiocluster::size::Sizes;
 
 use super::Sender;

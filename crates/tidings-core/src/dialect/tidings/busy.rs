@@ -6,7 +6,7 @@
 use alloc::collections::BTreeMap;
 use core::time::Duration;
 
-use crate::time::Instant;
+use crate::basics::time::Instant;
 use crate::wire::tidings::{BusyMember, NodeHash};
 
 /// A member is spared for this long after it last said that it is busy.

@@ -4,15 +4,15 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use crate::basics::id::NodeId;
+use crate::basics::time::{Instant, LastSeen, Moment};
 use crate::config::Config;
 use crate::exchange::{Outcome, Pending, Priority, Purpose};
-use crate::id::NodeId;
 use crate::knowledge::Knowledge;
 use crate::members::Peer;
 use crate::pacer::{Carrier, Dial};
-use crate::snapshot::Liveness;
+use crate::status::snapshot::Liveness;
 use crate::suspicion::{Account, Accusation, Accuser, Cases, Stalls, Suspects};
-use crate::time::{Instant, LastSeen, Moment};
 use crate::wire::tidings::{NodeHash, ProbeOutcome, Report};
 
 use super::Sender;

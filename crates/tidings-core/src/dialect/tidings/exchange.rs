@@ -7,14 +7,14 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
+use crate::basics::protobuf::Fields;
+use crate::basics::time::Moment;
+use crate::config::settings::Settings;
 use crate::exchange::Purpose;
 use crate::knowledge::Knowledge;
 use crate::messages::WIRE_OVERHEAD;
-use crate::protobuf::Fields;
 use crate::reconcile::Delta;
-use crate::settings::Settings;
 use crate::state::LEFT_KEY;
-use crate::time::Moment;
 use crate::wire::tidings::{
     Entry, FollowUp, Kind, Lists, Message, Named, NodeHash, Packet, REVISION, Report, Request, Versions, encode_with,
 };

@@ -4,13 +4,13 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use crate::basics::id::{NodeId, Run};
+use crate::basics::identity::Proof;
+use crate::basics::time::Moment;
 use crate::exchange::Priority;
-use crate::id::{NodeId, Run};
-use crate::identity::Proof;
 use crate::knowledge::Knowledge;
 use crate::members::{self, NodeReport, Peer, Provenance};
 use crate::suspicion::{Account, Accusation, Accuser};
-use crate::time::Moment;
 use crate::wire::tidings::{Entry, Kind, Message, Named, NodeHash, Receipt, Report, Status};
 
 use super::replication::{Lacking, Shown};

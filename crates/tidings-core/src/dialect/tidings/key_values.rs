@@ -2,13 +2,13 @@
 
 use alloc::vec::Vec;
 
+use crate::basics::identity::Proof;
+use crate::basics::protobuf::Fields;
+use crate::basics::time::Moment;
 use crate::exchange::{Priority, Purpose};
-use crate::identity::Proof;
 use crate::knowledge::Knowledge;
 use crate::members::Provenance;
-use crate::protobuf::Fields;
 use crate::reconcile::{Known, NodeDelta};
-use crate::time::Moment;
 use crate::wire::tidings::{Hint, Kind, Lists, Message, NodeHash, Offer, PieceSize, Versions};
 
 use super::exchange::USUAL;

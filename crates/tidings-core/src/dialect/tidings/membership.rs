@@ -4,14 +4,14 @@ use alloc::collections::BTreeMap;
 use alloc::vec;
 use core::time::Duration;
 
+use crate::basics::id::{NodeId, Run};
+use crate::basics::time::{Instant, LastSeen, Moment, millis};
 use crate::config::Config;
 use crate::exchange::Purpose;
-use crate::id::{NodeId, Run};
 use crate::knowledge::Knowledge;
 use crate::members::{Peer, RunId};
 use crate::reconcile::{Budget, Delta, Known, news_of, pack, pack_whole};
-use crate::snapshot::Liveness;
-use crate::time::{Instant, LastSeen, Moment, millis};
+use crate::status::snapshot::Liveness;
 use crate::wire::aiocluster::size::Sizes;
 use crate::wire::tidings::{Entry, Message, Named, NodeHash, Status};
 

@@ -5,15 +5,15 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
+use crate::basics::id::NodeId;
+use crate::basics::time::Moment;
+use crate::config::limits::MAX_BROADCAST_BYTES;
 use crate::exchange::{Priority, Purpose};
-use crate::id::NodeId;
 use crate::knowledge::Knowledge;
-use crate::limits::MAX_BROADCAST_BYTES;
 use crate::messages::{
     Message as Incoming, MessageError, MessageId, MessageKind, Noted, Outgoing, Response, WIRE_OVERHEAD,
 };
 use crate::pacer::Dial;
-use crate::time::Moment;
 use crate::wire::tidings::{Entry, Message, Named, Receipt, Refusal, Status, entry_len};
 
 use super::Sender;

@@ -3,11 +3,11 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
+use crate::basics::protobuf::Fields;
+use crate::basics::time::{Instant, Moment};
 use crate::exchange::Priority;
 use crate::knowledge::Knowledge;
 use crate::pacer::Carrier;
-use crate::protobuf::Fields;
-use crate::time::{Instant, Moment};
 use crate::wire::tidings::{Entry, Message, NodeHash, entry_len};
 
 use super::exchange::{ENVELOPE, USUAL, by_hash, says_the_same};

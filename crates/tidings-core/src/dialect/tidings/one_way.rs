@@ -8,7 +8,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use crate::time::Instant;
+use crate::basics::time::Instant;
 use crate::wire::tidings::NodeHash;
 
 /// A live member counts as unreachable after this many unanswered exchanges in a row.
@@ -54,9 +54,9 @@ struct Caller {
     /// the gaps.
     calls: u8,
     called_at: Instant,
-    #[cfg_attr(feature = "record", serde(deserialize_with = "crate::time::span"))]
+    #[cfg_attr(feature = "record", serde(deserialize_with = "crate::basics::time::span"))]
     mean: Duration,
-    #[cfg_attr(feature = "record", serde(deserialize_with = "crate::time::span"))]
+    #[cfg_attr(feature = "record", serde(deserialize_with = "crate::basics::time::span"))]
     deviation: Duration,
     /// Whether the member should call this node every round, whether or not it answers.
     is_expected: bool,

@@ -2,8 +2,8 @@
 
 use alloc::vec::Vec;
 
+use crate::basics::time::Instant;
 use crate::knowledge::Knowledge;
-use crate::time::Instant;
 use crate::wire::tidings::NodeHash;
 
 use super::membership::{Drawn, is_wanted};

@@ -4,12 +4,12 @@ use alloc::collections::BTreeSet;
 use alloc::vec;
 use alloc::vec::Vec;
 
+use crate::basics::id::NodeId;
+use crate::basics::time::Moment;
 use crate::exchange::{Priority, Purpose};
-use crate::id::NodeId;
 use crate::knowledge::Knowledge;
 use crate::pacer::Dial;
 use crate::reconcile::Known;
-use crate::time::Moment;
 use crate::wire::tidings::{Entry, Message, NodeHash, Range, entry_len};
 
 use super::exchange::{ENVELOPE, USUAL, by_hash, says_the_same};

@@ -13,13 +13,13 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use crate::basics::id::NodeId;
+use crate::basics::time::{Instant, LastSeen, Timers};
 use crate::exchange::{Priority, Purpose};
-use crate::id::NodeId;
 use crate::knowledge::Knowledge;
 use crate::members::Peer;
 use crate::pacer::Dial;
 use crate::suspicion::{BATCH, time_to_refute};
-use crate::time::{Instant, LastSeen, Timers};
 use crate::wire::tidings::{NodeHash, Status};
 
 use super::detection::Prober;

@@ -16,8 +16,8 @@ mod transfers;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
+use crate::basics::time::{Instant, Moment};
 use crate::knowledge::Knowledge;
-use crate::time::{Instant, Moment};
 use crate::wire::tidings::NodeHash;
 
 use super::view::View;

@@ -3,12 +3,12 @@
 use alloc::vec;
 use alloc::vec::Vec;
 
+use crate::basics::id::Address;
+use crate::basics::time::Moment;
 use crate::exchange::{Priority, Purpose};
-use crate::id::Address;
 use crate::knowledge::Knowledge;
 use crate::pacer::{Carrier, Dial};
-use crate::snapshot::Liveness;
-use crate::time::Moment;
+use crate::status::snapshot::Liveness;
 use crate::wire::tidings::NodeHash;
 
 use super::Tidings;

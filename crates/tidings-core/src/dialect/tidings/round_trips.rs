@@ -6,9 +6,9 @@ use core::time::Duration;
 #[derive(Clone, Copy, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub(super) struct RoundTrips {
-    #[cfg_attr(feature = "record", serde(deserialize_with = "crate::time::span"))]
+    #[cfg_attr(feature = "record", serde(deserialize_with = "crate::basics::time::span"))]
     mean: Duration,
-    #[cfg_attr(feature = "record", serde(deserialize_with = "crate::time::span"))]
+    #[cfg_attr(feature = "record", serde(deserialize_with = "crate::basics::time::span"))]
     deviation: Duration,
 }
 

@@ -4,7 +4,7 @@ use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use crate::time::Instant;
+use crate::basics::time::Instant;
 use crate::wire::tidings::NodeHash;
 
 /// The most rumours in the queue. When it is full, the most told one is dropped; fingerprint comparison still finds

@@ -11,9 +11,9 @@ use alloc::vec;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use crate::id::hash::Mixer;
-use crate::id::{NodeId, Run};
-use crate::time::{Instant, Timers};
+use crate::basics::id::hash::Mixer;
+use crate::basics::id::{NodeId, Run};
+use crate::basics::time::{Instant, Timers};
 use crate::wire::tidings::{BUCKETS, NodeHash, Slice};
 
 /// How long a dead member stays in the fingerprint after its silence began. By then every node has heard of the death.

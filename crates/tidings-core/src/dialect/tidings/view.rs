@@ -2,11 +2,11 @@
 
 use alloc::vec::Vec;
 
-use crate::id::NodeId;
+use crate::basics::id::NodeId;
+use crate::basics::time::{Instant, Moment, millis};
 use crate::knowledge::Knowledge;
 use crate::members::{Peer, RunId};
-use crate::snapshot::Liveness;
-use crate::time::{Instant, Moment, millis};
+use crate::status::snapshot::Liveness;
 use crate::wire::tidings::{Entry, Kind, MOST_BUSY, Message, Named, NodeHash, ProbeOutcome, Status, Told};
 
 use super::detection::Detection;

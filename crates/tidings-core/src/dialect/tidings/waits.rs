@@ -2,11 +2,11 @@
 
 use core::time::Duration;
 
+use crate::basics::time::Instant;
 use crate::exchange::{Priority, Purpose};
 use crate::knowledge::Knowledge;
 use crate::members::Peer;
 use crate::pacer::{Carrier, Dial};
-use crate::time::Instant;
 use crate::wire::tidings::NodeHash;
 
 use super::detection::Detection;

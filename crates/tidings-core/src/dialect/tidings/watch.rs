@@ -3,14 +3,14 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use crate::basics::id::NodeId;
+use crate::basics::time::LastSeen;
 use crate::exchange::{Priority, Purpose};
-use crate::id::NodeId;
 use crate::members::Peer;
 use crate::pacer::Dial;
-use crate::pool::Partners;
-use crate::snapshot::Liveness;
+use crate::status::snapshot::Liveness;
 use crate::suspicion::{Account, Accusation, Accuser};
-use crate::time::LastSeen;
+use crate::transport::pool::Partners;
 use crate::wire::tidings::NodeHash;
 
 use super::detection::Prober;

@@ -1,10 +1,10 @@
 //! A member's life, and the one function that changes it.
 
-use crate::event::EventKind;
-use crate::evidence::Evidence;
-use crate::id::NodeId;
+use crate::basics::id::NodeId;
 use crate::members::{Env, Peer};
-use crate::snapshot::Liveness;
+use crate::status::event::EventKind;
+use crate::status::snapshot::Liveness;
+use crate::suspicion::evidence::Evidence;
 use crate::suspicion::{Account, Accusation};
 
 /// Whether a member is alive, as far as this node knows.

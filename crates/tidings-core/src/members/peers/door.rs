@@ -6,7 +6,7 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::id::NodeId;
+use crate::basics::id::NodeId;
 use crate::members::{Env, Members, Peer};
 use crate::state::{KeyChange, NodeState};
 

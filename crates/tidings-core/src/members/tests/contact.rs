@@ -1,10 +1,10 @@
 //! How a member is reached, and what stands against it.
 
 use super::*;
-use crate::evidence::Evidence;
 use crate::exchange::Outcome;
 use crate::members::peer::Finding;
-use crate::snapshot::Contact;
+use crate::status::snapshot::Contact;
+use crate::suspicion::evidence::Evidence;
 
 fn evidence() -> Evidence {
     Evidence::new(Duration::from_secs(8), id("a", 1), Some(6.1))

@@ -1,7 +1,7 @@
 //! Nodes whose life is told, as where no heartbeats are.
 
 use super::*;
-use crate::id::Run;
+use crate::basics::id::Run;
 
 /// What another node says: this run was seen so long ago.
 fn told(id: &NodeId, run: Run, seen_ago: u64, now: Instant) -> NodeReport<'_> {

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::config::Dialect;
-use crate::snapshot::Member;
+use crate::status::snapshot::Member;
 
 fn member(net: &mut Net, of: &str, name: &str) -> Member {
     let now = net.now;

@@ -4,8 +4,8 @@ use alloc::sync::Arc;
 
 use super::*;
 use crate::CertificateNames;
-use crate::stats::PacketCounts;
-use crate::stats::RejectedCounts;
+use crate::status::stats::PacketCounts;
+use crate::status::stats::RejectedCounts;
 use crate::wire::DecodeError;
 use crate::wire::aiocluster::{NodeDigest, decode};
 

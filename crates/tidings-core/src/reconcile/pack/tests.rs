@@ -9,8 +9,8 @@ use core::cell::Cell;
 use proptest::prelude::*;
 
 use super::*;
-use crate::id::NodeId;
-use crate::settings::Settings;
+use crate::basics::id::NodeId;
+use crate::config::settings::Settings;
 use crate::state::NodeState;
 use crate::testing::{id, random, secs};
 use crate::wire::aiocluster::size::Sizes;
@@ -79,7 +79,7 @@ fn encoded_len(delta: &Delta) -> usize {
         dialect: None,
         message: Message::Ack { delta },
     };
-    let body = crate::protobuf::Fields::body_len(delta);
+    let body = crate::basics::protobuf::Fields::body_len(delta);
     let packet = packet(delta.clone());
     assert_eq!(crate::wire::aiocluster::encode(&packet).len(), packet.encoded_len());
     body

@@ -8,14 +8,14 @@ use proptest::option;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use crate::agreement::DialectClaim;
-use crate::id::{Address, NodeId, Run, refused_char};
-use crate::limits::MAX_VERSION;
+use crate::basics::id::{Address, NodeId, Run, refused_char};
+use crate::config::limits::MAX_VERSION;
+use crate::config::settings::Settings;
 use crate::reconcile::{Delta, NodeDelta};
-use crate::settings::Settings;
 use crate::state::{KeyValueUpdate, ValueStatus};
 use crate::wire::aiocluster::{Digest, NodeDigest};
 use crate::wire::aiocluster::{Message, Packet};
+use crate::wire::claim::DialectClaim;
 
 pub(super) fn packet() -> impl Strategy<Value = Packet> {
     let message = prop_oneof![

@@ -1,12 +1,12 @@
 //! Decodes and validates packets.
 
-use crate::agreement::DialectClaim;
-use crate::limits::DecodeLimits;
-use crate::settings::Settings;
+use crate::config::limits::DecodeLimits;
+use crate::config::settings::Settings;
 use crate::wire::DecodeError;
 use crate::wire::aiocluster::entry::{DeltaReader, DigestReader, KnownIds};
 use crate::wire::aiocluster::{Message, Packet, tag};
 use crate::wire::aiocluster::{Subject, Subjects};
+use crate::wire::claim::DialectClaim;
 use crate::wire::reader::{Value, read_fields, read_packet, uint32};
 
 /// A decoded packet.

@@ -5,7 +5,7 @@
 
 use alloc::vec::Vec;
 
-use crate::id::{NodeId, Run};
+use crate::basics::id::{NodeId, Run};
 
 /// A node's knowledge about all nodes. The first entry describes the sender.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -2,13 +2,13 @@
 
 use bytes::Bytes;
 
-use crate::agreement::DialectClaim;
-use crate::id::Run;
-use crate::protobuf::{Fields, Sink};
+use crate::basics::id::Run;
+use crate::basics::protobuf::{Fields, Sink};
+use crate::config::settings::Settings;
 use crate::reconcile::{Delta, NodeDelta};
-use crate::settings::Settings;
 use crate::state::ValueStatus;
 use crate::wire::aiocluster::{Digest, EncodedDigest, Message, MessageKind, NodeDigest, Packet, tag};
+use crate::wire::claim::DialectClaim;
 
 /// Encodes a packet, without the length prefix used on streams (see [`frame`](crate::wire::frame)).
 ///

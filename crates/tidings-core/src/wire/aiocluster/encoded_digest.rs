@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use crate::protobuf::{Fields, Sink};
+use crate::basics::protobuf::{Fields, Sink};
 use crate::wire::aiocluster::{NodeDigest, size, tag};
 
 /// The encoded entries of a digest, starting with the sender's own.

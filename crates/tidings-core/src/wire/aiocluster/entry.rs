@@ -9,8 +9,8 @@ use alloc::vec::Vec;
 use foldhash::fast::RandomState;
 use indexmap::IndexSet;
 
-use crate::id::{Address, EncodedId, NodeId, Run, encoded, is_plain, refused_char};
-use crate::limits::{DecodeLimits, MAX_VERSION};
+use crate::basics::id::{Address, EncodedId, NodeId, Run, encoded, is_plain, refused_char};
+use crate::config::limits::{DecodeLimits, MAX_VERSION};
 use crate::reconcile::{Delta, NodeDelta};
 use crate::state::{KeyValueUpdate, ValueStatus};
 use crate::wire::DecodeError;

@@ -3,7 +3,7 @@
 //! The sizes add up, so a packer can budget entry by entry in linear time. An entry's length is what it adds to the
 //! enclosing message: its field key, its length prefix and its body.
 
-use crate::protobuf::{Fields, Length, Sink, nested_len};
+use crate::basics::protobuf::{Fields, Length, Sink, nested_len};
 use crate::reconcile::{Lengths, NodeDelta};
 use crate::state::ValueStatus;
 use crate::wire::aiocluster::encode::{KeyValue, write_node_delta};

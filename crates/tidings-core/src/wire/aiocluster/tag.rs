@@ -1,7 +1,7 @@
 //! The field numbers of `proto/tidings.proto`, for decoding, encoding and sizes. Those within an id are defined with
 //! the id, which encodes itself.
 
-use crate::id::encoded;
+use crate::basics::id::encoded;
 
 pub(super) mod packet {
     pub(in crate::wire) use crate::wire::reader::CLUSTER_ID;

@@ -10,13 +10,13 @@ use prost::Message as _;
 use super::generated::packet_pb::Msg;
 use super::generated::*;
 use super::*;
-use crate::agreement::DialectClaim;
-use crate::id::{Address, NodeId, encoded};
-use crate::limits::{DecodeLimits, MAX_VERSION};
+use crate::basics::id::{Address, NodeId, encoded};
+use crate::config::limits::{DecodeLimits, MAX_VERSION};
 use crate::reconcile::NodeDelta;
 use crate::state::ValueStatus;
 use crate::wire::DecodeError;
 use crate::wire::aiocluster::Subject;
+use crate::wire::claim::DialectClaim;
 
 mod against_prost;
 

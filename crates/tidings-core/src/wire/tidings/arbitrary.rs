@@ -7,7 +7,7 @@ use proptest::option;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use crate::id::Run;
+use crate::basics::id::Run;
 use crate::wire::aiocluster::arbitrary::{delta, node_id, settings, version};
 use crate::wire::tidings::*;
 

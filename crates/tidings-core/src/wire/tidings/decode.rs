@@ -5,8 +5,8 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::id::{NodeId, Run};
-use crate::limits::{DecodeLimits, MAX_BROADCAST_BYTES};
+use crate::basics::id::{NodeId, Run};
+use crate::config::limits::{DecodeLimits, MAX_BROADCAST_BYTES};
 use crate::wire::DecodeError;
 use crate::wire::aiocluster::KnownIds;
 use crate::wire::aiocluster::entry::{DeltaReader, add_piece, find_node_id, in_range};

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::protobuf::{Fields, Sink};
+use crate::basics::protobuf::{Fields, Sink};
 use crate::wire::tidings::{
     Broadcast, Entry, Extras, Kind, Message, Named, Packet, ProbeOutcome, Range, Receipt, Refusal, Report, Status,
     Told, UserMessage, Versions, tag,

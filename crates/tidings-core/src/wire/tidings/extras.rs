@@ -3,8 +3,8 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use crate::protobuf::Sink;
-use crate::time::millis;
+use crate::basics::protobuf::Sink;
+use crate::basics::time::millis;
 use crate::wire::reader::{Value, read_fields};
 use crate::wire::tidings::{NodeHash, tag};
 

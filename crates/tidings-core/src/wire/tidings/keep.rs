@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
-use crate::protobuf::Sink;
+use crate::basics::protobuf::Sink;
 use crate::wire::reader::{Value, read_fields};
 use crate::wire::tidings::tag;
 

@@ -3,9 +3,9 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use crate::id::Run;
-use crate::protobuf::{FIXED32, Sink};
-use crate::time::Instant;
+use crate::basics::id::Run;
+use crate::basics::protobuf::{FIXED32, Sink};
+use crate::basics::time::Instant;
 use crate::wire::reader::{Value, read_fields, uint32};
 use crate::wire::tidings::{NodeHash, tag};
 

@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use prost::Message as _;
 
 use super::*;
-use crate::limits::DecodeLimits;
+use crate::config::limits::DecodeLimits;
 use crate::testing::id;
 use crate::wire::DecodeError;
 use crate::wire::aiocluster::generated::TidingsPacketPb;

@@ -6,16 +6,16 @@ use alloc::vec;
 use core::time::Duration;
 
 use super::*;
+use crate::basics::id::NodeId;
+use crate::basics::identity::Proof;
+use crate::basics::time::Instant;
 use crate::dialect::aiocluster::Sender;
-use crate::event::EventQueue;
 use crate::exchange::Source;
-use crate::id::NodeId;
-use crate::identity::Proof;
 use crate::members::Env;
 use crate::state::{LEFT_KEY, ValueStatus};
+use crate::status::event::EventQueue;
 use crate::suspicion::Detector;
 use crate::testing::{NOW, config, entry, hear_from, id, members, random, sender};
-use crate::time::Instant;
 
 const ROUNDS: usize = 2_000;
 

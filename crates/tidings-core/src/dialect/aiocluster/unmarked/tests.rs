@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::*;
-use crate::limits::Limits;
+use crate::config::limits::Limits;
 use crate::members::Holding;
 use crate::state::Lifetime;
 use crate::state::OwnState;

@@ -4,10 +4,10 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use crate::basics::time::Instant;
 use crate::exchange::Purpose;
 use crate::knowledge::Knowledge;
 use crate::pacer::{Bucket, Carrier, Dial, SOON};
-use crate::time::Instant;
 use crate::wire::tidings::{NodeHash, Slice};
 
 use super::super::view::NEVER;

@@ -2,9 +2,9 @@
 
 use core::time::Duration;
 
-use crate::id::NodeId;
+use crate::basics::id::NodeId;
+use crate::basics::time::{Instant, Moment};
 use crate::knowledge::Knowledge;
-use crate::time::{Instant, Moment};
 use crate::wire::tidings::NodeHash;
 
 use super::super::membership::Membership;

@@ -6,8 +6,8 @@
 use alloc::vec;
 use alloc::vec::Vec;
 
+use crate::basics::protobuf::Fields;
 use crate::exchange::Purpose;
-use crate::protobuf::Fields;
 use crate::reconcile::{Known, NodeDelta, pack_whole};
 use crate::wire::aiocluster::size::Sizes;
 use crate::wire::tidings::{Hint, Listed, Lists, Message, NodeHash, Offer, Slice, Update};

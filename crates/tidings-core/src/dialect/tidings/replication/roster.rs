@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use crate::id::Run;
+use crate::basics::id::Run;
 use crate::wire::tidings::{Lists, MOST_LISTED, NodeHash, Slice};
 
 use super::super::table::Table;

@@ -4,11 +4,11 @@ use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use crate::basics::time::Instant;
 use crate::exchange::{ExchangeId, Source};
 use crate::knowledge::Knowledge;
 use crate::pacer::Handshake;
 use crate::reconcile::Delta;
-use crate::time::Instant;
 use crate::wire::tidings::{MOST_REFERRALS, Message, NodeHash, PieceSize};
 
 use super::super::Sender;

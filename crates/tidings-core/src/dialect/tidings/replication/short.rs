@@ -6,12 +6,12 @@
 use alloc::vec;
 use core::time::Duration;
 
+use crate::basics::time::{Instant, Moment};
 use crate::config::Config;
 use crate::exchange::Purpose;
 use crate::knowledge::Knowledge;
 use crate::pacer::Dial;
 use crate::reconcile::Delta;
-use crate::time::{Instant, Moment};
 use crate::wire::tidings::{Entry, Message, NodeHash, Status};
 
 use super::{Lacking, Replication, Replicator};

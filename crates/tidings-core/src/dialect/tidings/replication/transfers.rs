@@ -4,11 +4,11 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use crate::basics::time::{Instant, millis};
 use crate::config::Config;
 use crate::exchange::Purpose;
 use crate::pacer::{Bucket, Dial};
 use crate::reconcile::Known;
-use crate::time::{Instant, millis};
 use crate::wire::tidings::{Entry, Message, Named, NodeHash, PieceSize, Status};
 
 use super::super::membership::{Drawn, is_wanted};

@@ -5,8 +5,8 @@ use alloc::collections::BTreeMap;
 use proptest::prelude::*;
 
 use super::*;
+use crate::basics::id::NodeId;
 use crate::dialect::aiocluster::unmarked::claim_of;
-use crate::id::NodeId;
 use crate::reconcile::{self, Known, NodeDelta, news_of};
 use crate::state::OwnState;
 use crate::state::own::Lifetime;

@@ -7,10 +7,10 @@ use proptest::prelude::*;
 use prost::Message as _;
 
 use super::{nested, wide};
-use crate::id::{Address, NodeId, Run, encoded};
-use crate::limits::DecodeLimits;
+use crate::basics::id::{Address, NodeId, Run, encoded};
+use crate::config::limits::DecodeLimits;
+use crate::config::settings::Settings;
 use crate::reconcile::{Delta, NodeDelta};
-use crate::settings::Settings;
 use crate::state::{KeyValueUpdate, ValueStatus};
 use crate::wire::DecodeError;
 use crate::wire::aiocluster::generated::packet_pb::Msg;

@@ -7,8 +7,8 @@ use core::num::NonZeroU8;
 use prost::encoding::decode_varint;
 
 use super::{Hint, Listed, Lists, MOST_LISTED, MOST_REFERRALS, Offer, PieceSize, Slice, Update, Versions};
-use crate::limits::{DecodeLimits, MAX_VERSION};
-use crate::protobuf::{Fields, Length, Sink};
+use crate::basics::protobuf::{Fields, Length, Sink};
+use crate::config::limits::{DecodeLimits, MAX_VERSION};
 use crate::state::{KeyValueUpdate, ValueStatus};
 use crate::wire::DecodeError;
 use crate::wire::reader::{Value, read_fields};

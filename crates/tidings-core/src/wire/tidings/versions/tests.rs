@@ -6,8 +6,8 @@ use proptest::prelude::*;
 use proptest::sample::select;
 
 use super::*;
-use crate::limits::DecodeLimits;
-use crate::protobuf::Fields;
+use crate::basics::protobuf::Fields;
+use crate::config::limits::DecodeLimits;
 use crate::state::ValueStatus;
 
 fn hint() -> impl Strategy<Value = Hint> {

@@ -1,0 +1,185 @@
+//! Rules for the addresses that a node may dial.
+
+use alloc::string::String;
+use core::fmt;
+use core::net::{IpAddr, Ipv6Addr, SocketAddr};
+use core::ops::RangeInclusive;
+use core::str::FromStr;
+
+/// A network with an optional range of ports, such as `10.0.0.0/8`, `10.0.0.0/8:7000`, `[fd00::/8]:7000-7100` or
+/// `10.0.0.7`. Without ports, it allows all of them.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct DialRule {
+    network: IpAddr,
+    prefix_len: u8,
+    ports: RangeInclusive<u16>,
+}
+
+impl DialRule {
+    /// Whether the rule allows this address. IPv4-mapped IPv6 addresses are treated as IPv4.
+    #[must_use]
+    pub fn contains(&self, address: SocketAddr) -> bool {
+        let ip = address.ip().to_canonical();
+        let is_same_kind = ip.is_ipv4() == self.network.is_ipv4();
+        is_same_kind && self.contains_port(address.port()) && masked(ip, self.prefix_len) == self.network
+    }
+
+    /// Whether the rule allows this port for some address.
+    #[must_use]
+    pub(crate) fn contains_port(&self, port: u16) -> bool {
+        self.ports.contains(&port)
+    }
+}
+
+#[cfg(feature = "serde")]
+impl serde::Serialize for DialRule {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        crate::basics::readable::serialize(self, (self.network, self.prefix_len, &self.ports), serializer)
+    }
+}
+
+#[cfg(feature = "serde")]
+impl<'de> serde::Deserialize<'de> for DialRule {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<DialRule, D::Error> {
+        let join = |(network, prefix_len, ports)| DialRule { network, prefix_len, ports };
+        crate::basics::readable::deserialize(deserializer, str::parse, join)
+    }
+}
+
+const fn bits_of(ip: IpAddr) -> u8 {
+    if ip.is_ipv4() { 32 } else { 128 }
+}
+
+/// Returns the first address of the network with this prefix length that contains `ip`.
+fn masked(ip: IpAddr, prefix_len: u8) -> IpAddr {
+    let keep = |bits: u8| u128::MAX.checked_shl(u32::from(bits.saturating_sub(prefix_len))).unwrap_or(0);
+    match ip {
+        IpAddr::V4(v4) => {
+            let kept = u128::from(v4.to_bits()) & keep(32);
+            IpAddr::V4(u32::try_from(kept).unwrap_or(0).into())
+        }
+        IpAddr::V6(v6) => IpAddr::V6(Ipv6Addr::from_bits(v6.to_bits() & keep(128))),
+    }
+}
+
+impl fmt::Display for DialRule {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let DialRule { network, prefix_len, ports } = self;
+        if *ports == ALL_PORTS {
+            return write!(f, "{network}/{prefix_len}");
+        }
+        match network {
+            IpAddr::V4(_) => write!(f, "{network}/{prefix_len}:{}", ports.start())?,
+            IpAddr::V6(_) => write!(f, "[{network}/{prefix_len}]:{}", ports.start())?,
+        }
+        if ports.start() == ports.end() { Ok(()) } else { write!(f, "-{}", ports.end()) }
+    }
+}
+
+const ALL_PORTS: RangeInclusive<u16> = 0..=u16::MAX;
+
+/// A string is not a valid [`DialRule`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ParseDialRuleError {
+    text: String,
+    /// The network that the user may have meant.
+    instead: Option<DialRule>,
+}
+
+impl fmt::Display for ParseDialRuleError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.instead {
+            Some(rule) => {
+                write!(f, "{:?} is an address within a network; write {rule} for the whole network", self.text)
+            }
+            None => write!(
+                f,
+                "{:?} is not a network; examples: 10.0.0.0/8, 10.0.0.7, 10.0.0.0/8:7000, 10.0.0.0/8:7000-7100, \
+                 [fd00::/8]:7000",
+                self.text
+            ),
+        }
+    }
+}
+
+impl core::error::Error for ParseDialRuleError {}
+
+impl FromStr for DialRule {
+    type Err = ParseDialRuleError;
+
+    fn from_str(text: &str) -> Result<DialRule, ParseDialRuleError> {
+        let error = |instead| ParseDialRuleError { text: text.into(), instead };
+        let (network, ports) = split(text).ok_or_else(|| error(None))?;
+        let (ip, prefix_len) = match network.split_once('/') {
+            Some((ip, prefix_len)) => (ip, Some(prefix_len)),
+            None => (network, None),
+        };
+        let ip = ip.parse::<IpAddr>().map_err(|_| error(None))?;
+        let prefix_len = prefix_len.map_or(Ok(bits_of(ip)), str::parse).map_err(|_| error(None))?;
+        if prefix_len > bits_of(ip) {
+            return Err(error(None));
+        }
+        let ports = ports.map_or(Some(ALL_PORTS), ports_of).ok_or_else(|| error(None))?;
+        let rule = DialRule { network: masked(ip, prefix_len), prefix_len, ports };
+        if rule.network == ip { Ok(rule) } else { Err(error(Some(rule))) }
+    }
+}
+
+/// Splits a rule into its network and its ports.
+fn split(text: &str) -> Option<(&str, Option<&str>)> {
+    if let Some(rest) = text.strip_prefix('[') {
+        let (network, rest) = rest.split_once(']')?;
+        return Some((network, if rest.is_empty() { None } else { Some(rest.strip_prefix(':')?) }));
+    }
+    match text.split_once(':') {
+        Some((network, ports)) if network.contains('.') => Some((network, Some(ports))),
+        _ => Some((text, None)),
+    }
+}
+
+fn ports_of(text: &str) -> Option<RangeInclusive<u16>> {
+    let (first, last) = text.split_once('-').unwrap_or((text, text));
+    let ports = first.parse().ok()?..=last.parse().ok()?;
+    (!ports.is_empty()).then_some(ports)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use alloc::string::ToString;
+
+    fn contains(rule: &str, address: &str) -> bool {
+        rule.parse::<DialRule>().unwrap().contains(address.parse().unwrap())
+    }
+
+    #[test]
+    fn a_rule_holds_its_network_and_ports_and_nothing_else() {
+        assert!(contains("10.0.0.0/8", "10.255.0.1:1") && !contains("10.0.0.0/8", "11.0.0.1:1"));
+        assert!(contains("10.0.0.0/15", "10.1.255.255:1") && !contains("10.0.0.0/15", "10.2.0.0:1"));
+        assert!(contains("10.0.0.7", "10.0.0.7:65535") && !contains("10.0.0.7", "10.0.0.6:65535"));
+        assert!(contains("10.0.0.7:7000", "10.0.0.7:7000") && !contains("10.0.0.7:7000", "10.0.0.7:7001"));
+        assert!(contains("0.0.0.0/0:7000-7002", "1.2.3.4:7002") && !contains("0.0.0.0/0:7000-7002", "1.2.3.4:7003"));
+        assert!(contains("[fd00::/8]:7000", "[fdff::1]:7000") && !contains("fd00::/8", "[fc00::1]:7000"));
+        assert!(contains("::/0", "[::1]:1") && !contains("::/0", "10.0.0.1:1"), "each kind is named for itself");
+        assert!(contains("10.0.0.0/8", "[::ffff:10.0.0.1]:1"));
+    }
+
+    #[test]
+    fn rules_read_back_as_they_print() {
+        for text in ["10.0.0.0/8", "10.0.0.7/32:7000", "[fd00::/8]:7000-7100", "::/0", "0.0.0.0/0:1"] {
+            assert_eq!(text.parse::<DialRule>().unwrap().to_string(), text);
+        }
+        assert_eq!("fd00::1".parse::<DialRule>().unwrap().to_string(), "fd00::1/128");
+    }
+
+    #[test]
+    fn what_is_not_a_rule_is_named_with_the_way_out() {
+        for text in ["", "host", "10.0.0.0/33", "10.0.0.0/-1", "10.0.0.0/8:", "10.0.0.0/8:7-6", "[fd00::/8", "a.b:1"] {
+            let error = text.parse::<DialRule>().unwrap_err().to_string();
+            assert!(error.contains(&alloc::format!("{text:?}")) && error.contains("10.0.0.0/8:7000"), "{error}");
+        }
+        let error = "10.0.0.7/8:7000".parse::<DialRule>().unwrap_err().to_string();
+        assert!(error.contains("write 10.0.0.0/8:7000 for the whole network"), "{error}");
+    }
+}

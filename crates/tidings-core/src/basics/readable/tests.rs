@@ -1,0 +1,138 @@
+use alloc::string::{String, ToString};
+use alloc::sync::Arc;
+use alloc::vec;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use serde_json::{Value, from_value, json, to_value};
+
+use crate::basics::id::{Address, NodeId};
+use crate::basics::time::Instant;
+use crate::config::{Config, FailureDetectorConfig};
+use crate::node::Node;
+use crate::state::{Lifetime, ValueStatus, VersionedValue};
+use crate::status::event::{Event, EventKind};
+use crate::suspicion::evidence::Evidence;
+use crate::testing::{config, id, secs, seed};
+
+fn one() -> NodeId {
+    NodeId::new("one", 7, Address::new("fe80::1", 7001))
+}
+
+#[test]
+fn a_snapshot_reads_as_a_person_would_write_it() {
+    let mut node = Node::new(Config::new(one()), secs(1), seed(1)).unwrap();
+    node.set(secs(1), "role", "web", Lifetime::Forever).unwrap();
+    let run = node.run().to_string();
+    let id = json!({"name": "one", "generation_id": 7, "address": "[fe80::1]:7001"});
+    let expected = json!({
+        "sequence": 1, "at": 3.5, "cluster_id": "default-cluster", "self_id": id,
+        "members": [{
+            "id": id, "liveness": "live", "unchanged_for": 2.5, "evidence": null, "busy_for": null, "silent_for": null,
+            "contact": {"heard_from": null, "round_trip": null, "failure": null, "connection_failure": null, "datagrams_fail": false},
+            "phi": null, "run": run, "heartbeat": 1,
+            "settings": {"gossip_interval_ms": 1_000, "suspicion_ms": 4_000, "grace_ms": 3_600_000},
+            "keys": {"role": "web"},
+        }],
+    });
+    assert_eq!(to_value(node.snapshot(Instant::from_millis(3_500))).unwrap(), expected);
+}
+
+#[test]
+fn settings_that_a_file_leaves_out_have_their_defaults_and_unknown_ones_are_refused() {
+    let text = json!({
+        "node_id": {"name": "a", "generation_id": 1, "address": "a:7000"},
+        "seeds": ["b:7000"], "dial_allowed": ["10.0.0.0/8:7000"], "gossip_interval": 0.25,
+        "failure_detector": {"phi_threshold": 8.0, "max_interval": 20},
+    });
+    let expected = Config {
+        seeds: vec![Address::new("b", 7000)],
+        dial_allowed: vec!["10.0.0.0/8:7000".parse().unwrap()],
+        gossip_interval: Duration::from_millis(250),
+        failure_detector: FailureDetectorConfig {
+            phi_threshold: 8.0,
+            max_interval: Some(Duration::from_secs(20)),
+            ..Default::default()
+        },
+        ..Config::new(id("a", 1))
+    };
+    assert_eq!(from_value::<Config>(text).unwrap(), expected);
+    assert_eq!(from_value::<Config>(to_value(&expected).unwrap()).unwrap(), expected);
+
+    let error = |text: Value| from_value::<Config>(text).unwrap_err().to_string();
+    assert!(error(json!({"gosip_interval": 1})).contains("gosip_interval"));
+    assert!(error(json!({"gossip_interval": -1})).contains("-1 is no number of seconds"));
+    assert!(error(json!({"seeds": ["b"]})).contains("host:port"));
+    let nameless = from_value::<Config>(json!({})).unwrap().validate().unwrap_err().to_string();
+    assert!(nameless.contains("node_id.name"), "{nameless}");
+}
+
+#[test]
+fn events_read_back_and_are_named_as_they_name_themselves() {
+    let (node, other) = (id("a", 1), id("a", 2));
+    let evidence = Evidence::new(Duration::from_millis(8_200), one(), Some(6.5));
+    let new =
+        VersionedValue { value: Arc::from("v"), version: 3, status: ValueStatus::DeleteAfterTtl, changed_at: secs(4) };
+    let kinds = [
+        EventKind::NodeJoined { node: node.clone() },
+        EventKind::NodeLeft { node: node.clone() },
+        EventKind::NodeDied { node: node.clone(), evidence: evidence.clone() },
+        EventKind::NodeSuspected { node: node.clone(), evidence },
+        EventKind::NodeRecovered { node: node.clone() },
+        EventKind::Isolated { reachable: 1, known: 3 },
+        EventKind::Reconnected { reachable: 2, known: 3 },
+        EventKind::NodeForgotten { node: node.clone() },
+        EventKind::NodeRestarted { old: other.clone(), new: node.clone() },
+        EventKind::NodeMoved { old: other.clone(), new: node.clone() },
+        EventKind::NameRefused { node: node.clone(), other: other.clone() },
+        EventKind::NodeConflict { node: node.clone(), other },
+        EventKind::OtherCluster { cluster_id: "c".into(), from: Some(node.clone()) },
+        EventKind::KeyChanged { node: node.clone(), key: "k".into(), old: None, new },
+        EventKind::VersionRefused { own: 1, claimed: 2 },
+        EventKind::DigestTruncated { left_out: 1, max_payload_size: 512 },
+        EventKind::LeaveFinished { notified: 1, missing: 0 },
+    ];
+    for (sequence, kind) in (1..).zip(kinds) {
+        let is_about_a_node = to_value(&kind).unwrap().to_string().contains("generation_id");
+        assert_eq!(kind.node(), Some(&node).filter(|_| is_about_a_node), "{kind}");
+        let event = Event { sequence, kind };
+        let text = to_value(&event).unwrap();
+        let names: Vec<&String> = text["kind"].as_object().unwrap().keys().collect();
+        #[expect(deprecated, reason = "the name of the variant, as it is serialised")]
+        let name = event.kind.name();
+        assert_eq!(names, [name]);
+        assert_eq!(from_value::<Event>(text).unwrap(), event);
+    }
+}
+
+/// What a recording holds is as compact as if nobody ever read it.
+#[cfg(feature = "record")]
+#[test]
+fn elsewhere_values_are_their_parts() {
+    fn bytes(value: &impl serde::Serialize) -> Vec<u8> {
+        postcard::to_allocvec(value).unwrap()
+    }
+    let address = Address::new("h", 300);
+    assert_eq!(bytes(&address), bytes(&("h", 300_u16)));
+    assert_eq!(bytes(&id("a", 5)), bytes(&("a", 5_u64, Address::new("a", 7000), None::<String>)));
+    assert_eq!(bytes(&Instant::from_nanos(900)), bytes(&900_u64));
+    let evidence = Evidence::new(Duration::new(2, 7), id("a", 1), None);
+    assert_eq!(bytes(&evidence), bytes(&(2_u64, 7_u32, id("a", 1), None::<f64>)));
+    let config = config("a");
+    let encoded = bytes(&config);
+    assert_eq!(postcard::from_bytes::<Config>(&encoded).unwrap(), config);
+}
+
+#[cfg(feature = "record")]
+#[test]
+fn evidence_reads_back_with_and_without_a_refusal() {
+    for (strength, port_refuses) in [None, Some(0.0), Some(6.5)].into_iter().flat_map(|of| [(of, false), (of, true)]) {
+        let evidence = Evidence { port_refuses, ..Evidence::new(Duration::from_secs(2), one(), strength) };
+        let mut buffer = [0; 200];
+        assert_eq!(postcard::from_bytes(postcard::to_slice(&evidence, &mut buffer).unwrap()).as_ref(), Ok(&evidence));
+        let mut json = to_value(&evidence).unwrap();
+        assert_eq!(from_value::<Evidence>(json.clone()).unwrap(), evidence);
+        json.as_object_mut().unwrap().remove("port_refuses").unwrap();
+        assert!(!from_value::<Evidence>(json).unwrap().port_refuses);
+    }
+}

@@ -1,0 +1,297 @@
+//! The dialect `tidings`, which is only spoken between tidings nodes. The cost of a quiet cluster does not grow with
+//! its size.
+//!
+//! ```text
+//! dialler                          acceptor
+//!    | -- Open: fingerprint, news ----> |
+//!    | <-- Answer: the same ----------- |   and the buckets' sums, where the fingerprints differ
+//!    | -- More: what differs ---------> |   only then: all that the dialler has in those buckets
+//!    | <-- More: entries, key-values -- |   what the dialler lacks, and what the acceptor wants
+//!    | -- More: the same -------------> |
+//! ```
+//!
+//! Heartbeats are not relayed. Each exchange is a sign of life of both sides; if a peer does not answer, a suspicion
+//! starts (see [`suspicion`](crate::suspicion)). News is passed on to three nodes at once. Its age is only updated
+//! where the message's time in transit is known exactly: in answers and the messages after them, but never in the
+//! message that opens an exchange.
+
+mod busy;
+mod detection;
+mod exchange;
+mod hear;
+mod key_values;
+mod membership;
+mod messages;
+mod news;
+mod one_way;
+mod partners;
+mod reconcile;
+mod refusals;
+mod replication;
+mod round;
+mod round_trips;
+mod rumours;
+mod table;
+mod view;
+mod waits;
+mod watch;
+
+use core::time::Duration;
+
+use crate::basics::id::NodeId;
+use crate::basics::identity::Proof;
+use crate::basics::time::{Instant, LastSeen, Moment};
+use crate::exchange::{ExchangeId, Priority, Purpose, Source};
+use crate::knowledge::Knowledge;
+use crate::members::Provenance;
+use crate::pacer::Carrier;
+use crate::wire::tidings::{Extras, NodeHash, Versions};
+
+use detection::{Detection, Prober};
+pub(crate) use exchange::{Opened, Step};
+pub(crate) use key_values::MOST_DATAGRAMS;
+use membership::{Membership, Moved};
+pub(crate) use messages::Messenger;
+use news::News;
+use refusals::Refusals;
+use replication::{Replication, Replicator};
+use rumours::Topic;
+use table::Scope;
+use view::View;
+
+/// The minimum `max_payload_size`: a normal message, the Syn that precedes it when the peer is unknown, and room for
+/// key-values.
+pub(crate) const SMALLEST_PAYLOAD: usize = 4_096;
+
+/// The state that the tidings dialect keeps in addition to `Knowledge`.
+#[derive(Clone, Debug, Default)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(crate) struct Tidings {
+    pub(crate) membership: Membership,
+    pub(crate) detection: Detection,
+    pub(crate) replication: Replication,
+    news: News,
+}
+
+/// The sender of a message, and when it wrote the message.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Sender<'a> {
+    pub(crate) id: &'a NodeId,
+    pub(crate) hash: NodeHash,
+    /// The host that the message came from.
+    pub(crate) source: Source,
+    /// The proof of the sender's identity.
+    pub(crate) proof: Proof,
+    /// The sender was alive at `lived - slack` or later.
+    pub(crate) lived: Instant,
+    pub(crate) slack: Duration,
+    /// How long before `lived` the message may have been written. It is added to every age in the message.
+    pub(crate) transit: Duration,
+    pub(crate) extras: Extras<'a>,
+    pub(crate) versions: &'a Versions,
+    /// Whether the sender speaks revision 2 or later.
+    pub(crate) reads_lists: bool,
+    pub(crate) exchange: ExchangeId,
+    /// Whether the sender has opened the exchange.
+    pub(crate) is_dialler: bool,
+    /// The most bytes of a reply in one datagram. `None` on a connection.
+    pub(crate) datagram_room: Option<usize>,
+}
+
+impl Sender<'_> {
+    /// Returns whether the sender has proved its identity.
+    fn is_proved(&self) -> bool {
+        Provenance::Own(self.proof).is_proved()
+    }
+
+    /// Returns what the exchange compares. Its dialler has chosen that.
+    fn scope(&self) -> Scope {
+        if self.versions.members.is_some() { Scope::Members } else { Scope::All }
+    }
+
+    fn seen(&self) -> LastSeen {
+        LastSeen::reported(self.lived, self.slack)
+    }
+
+    /// Converts an age in the message to a local instant. The result is never later than the true instant.
+    fn instant(&self, age_ms: u64) -> LastSeen {
+        let age = Duration::from_millis(age_ms).saturating_add(self.transit);
+        LastSeen::reported(self.lived, age)
+    }
+}
+
+impl Tidings {
+    pub(crate) fn new(knowledge: &Knowledge) -> Tidings {
+        let own = knowledge.hash_of(&knowledge.config.node_id);
+        let mut membership = Membership { own, cursor: Some(NodeHash(0)), ..Membership::default() };
+        membership.count_own(knowledge);
+        Tidings { membership, replication: Replication::new(knowledge), ..Tidings::default() }
+    }
+
+    /// Checks the cached numbers against their sources, for `invariants`.
+    pub(crate) fn check(&self, knowledge: &Knowledge) -> Result<(), &'static str> {
+        if !self.news.rumours.is_consistent() {
+            return Err("the aged rumours are not as many as are counted");
+        }
+        self.membership.check(knowledge)
+    }
+
+    /// Creates the state after a switch from the aiocluster dialect, in which the members are already known and have
+    /// been announced.
+    pub(crate) fn resume(knowledge: &Knowledge, at: Moment) -> Tidings {
+        let mut tidings = Tidings::new(knowledge);
+        for (id, _) in knowledge.members.iter() {
+            tidings.sync_member(knowledge, at, id);
+        }
+        if tidings.membership.table.live() > 1 {
+            tidings.membership.cursor = None;
+        }
+        tidings.news.hurry(at.now, Priority::Members);
+        tidings
+    }
+
+    pub(crate) fn view(&self) -> View<'_> {
+        View { membership: &self.membership, detection: &self.detection }
+    }
+
+    pub(crate) fn prober<'a>(&'a mut self, knowledge: &'a mut Knowledge, at: Moment) -> Prober<'a> {
+        Prober { detection: &mut self.detection, membership: &self.membership, news: &mut self.news, knowledge, at }
+    }
+
+    pub(crate) fn replicator<'a>(&'a mut self, knowledge: &'a mut Knowledge, at: Moment) -> Replicator<'a> {
+        let view = View { membership: &self.membership, detection: &self.detection };
+        Replicator { replication: &mut self.replication, view, knowledge, at }
+    }
+
+    pub(crate) fn messenger<'a>(&'a mut self, knowledge: &'a mut Knowledge, at: Moment) -> Messenger<'a> {
+        Messenger { membership: &self.membership, news: &mut self.news, knowledge, at }
+    }
+
+    /// Asks for a vital wave of news, as of `since`, so that peers soon hear that this node has become busy.
+    pub(crate) fn announce(&mut self, since: Instant) {
+        self.news.hurry(since, Priority::Vital);
+    }
+
+    /// Returns the next deadline, apart from rounds. `carrier` is the usual one.
+    pub(crate) fn next_due(&self, knowledge: &Knowledge, carrier: Carrier) -> Option<Instant> {
+        let Detection { cases, suspects, refusals, .. } = &self.detection;
+        let news_due = self.news.due(knowledge, carrier);
+        let (offers_due, transfers_due) =
+            (self.replication.changes.due(knowledge, carrier), self.replication.next_transfer());
+        [
+            news_due,
+            offers_due,
+            transfers_due,
+            cases.next_due(),
+            suspects.next_due(),
+            refusals.next_due(),
+            self.membership.table.next_due(),
+        ]
+        .into_iter()
+        .flatten()
+        .min()
+    }
+
+    /// Updates the table from this node's own state and from all members that may have changed. Members that are new to
+    /// the table are spread as news: they have taken another run's place.
+    pub(crate) fn follow(&mut self, knowledge: &mut Knowledge, at: Moment) {
+        self.follow_own(knowledge, at);
+        for id in knowledge.members.take_changed() {
+            if self.sync_member(knowledge, at, &id) {
+                self.news.spread(at, knowledge.hash_of(&id), Topic::Member);
+            }
+        }
+    }
+
+    /// Handles a change of this node's id, caused by a new advertised address.
+    pub(crate) fn moved(&mut self, knowledge: &Knowledge, at: Moment) {
+        let until = at.now + knowledge.config.detection.suspicion_time;
+        self.membership.moved = Some(Moved { watcher: self.view().watcher(knowledge), until });
+        self.membership.table.remove(self.membership.own);
+        self.news.rumours.remove(self.membership.own);
+        self.replication.forget(self.membership.own);
+        self.membership.own = knowledge.hash_of(&knowledge.config.node_id);
+        self.membership.count_own(knowledge);
+        self.news.spread(at, self.membership.own, Topic::Member);
+    }
+
+    /// Updates the table and the detection state for one node. Returns whether the node is a member that was not in the
+    /// table before.
+    fn sync_member(&mut self, knowledge: &Knowledge, at: Moment, id: &NodeId) -> bool {
+        let hash = knowledge.hash_of(id);
+        let was_known = self.membership.table.id_of(hash).is_some();
+        match knowledge.members.get(id) {
+            Some(peer) => {
+                self.membership.obituaries.remove(&hash);
+                self.detection.follow_account(&mut self.news, &knowledge.config, at, (hash, peer), None);
+                let counted = self.membership.counted(at, peer);
+                self.membership.table.put(hash, id, counted);
+                if counted.is_none() || peer.heard_version <= peer.complete_version {
+                    self.replication.lacking.remove(&hash);
+                }
+                !was_known
+            }
+            None => {
+                let is_told = was_known && !self.detection.suspects.is_lone(hash);
+                self.replication.forget(hash);
+                self.membership.table.remove(hash);
+                self.detection.dismiss(hash);
+                self.detection.one_way.forget(hash);
+                self.detection.busy.forget(hash);
+                self.detection.refusals.forget(hash);
+                if is_told && self.membership.add_obituary(knowledge, at.now, hash, id) {
+                    self.news.spread(at, hash, Topic::Silence);
+                }
+                // Keep spreading the news that this run was replaced.
+                if !self.membership.obituaries.contains_key(&hash) {
+                    self.news.rumours.remove(hash);
+                }
+                false
+            }
+        }
+    }
+
+    /// Passes on any change of this node's own key-values.
+    fn follow_own(&mut self, knowledge: &Knowledge, at: Moment) {
+        let state = knowledge.own.state();
+        let now = (state.max_version(), state.last_gc_version());
+        let (told_to, told_gc) = core::mem::replace(&mut self.news.told_own, now);
+        if now == (told_to, told_gc) {
+            return;
+        }
+        let own = self.membership.own;
+        self.membership.count_own(knowledge);
+        if now.0 != told_to && knowledge.own.has_left() {
+            self.news.rumours.add_farewell(own, self.replication.changes.earlier(own).unwrap_or(told_to));
+            self.news.hurry(at.now, Priority::Data);
+        } else if now.0 != told_to {
+            self.replication.changes.note(knowledge, at.now, own, told_to);
+        }
+        if now.1 != told_gc {
+            self.news.rumours.add(own, Topic::Numbers);
+            self.news.hurry(at.now, Priority::Data);
+        }
+    }
+
+    /// Returns whether this node has news that an opening message cannot carry, and will send it after the answer.
+    pub(crate) fn has_more(&self, purpose: Purpose) -> bool {
+        use Purpose::{Deliver, Fetch, Keep, Probe, Relay, Transfer};
+        let is_followed = !matches!(purpose, Probe(_) | Relay { .. } | Deliver(_) | Fetch(_) | Keep(_) | Transfer(_));
+        is_followed && (self.news.rumours.aged() > 0 || self.detection.suspects.awaiting_verdict_len() > 0)
+    }
+
+    /// Handles the end of a pause of this process that began at `stopped_at`.
+    pub(crate) fn woke(&mut self, knowledge: &Knowledge, at: Moment, stopped_at: Instant) {
+        self.detection.cases.wake(at.now);
+        self.detection.refusals = Refusals::default();
+        if at.now >= stopped_at + knowledge.config.failure_detector.dead_node_grace_period {
+            self.membership.stopped_at = Some(stopped_at);
+            for (id, _) in knowledge.members.iter() {
+                self.sync_member(knowledge, at, id);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

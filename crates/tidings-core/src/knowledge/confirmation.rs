@@ -1,0 +1,99 @@
+//! Which members hold this node's writes, and how long it takes until the first confirms one.
+
+use alloc::vec::Vec;
+use core::cmp::Reverse;
+use core::time::Duration;
+
+use crate::basics::id::NodeId;
+use crate::basics::time::Instant;
+use crate::status::stats::Stats;
+
+/// A write counts as replicated once this many members hold it.
+pub(crate) const REPLICAS: usize = 3;
+
+/// The most holders that are remembered. Some may end.
+const MOST_HOLDERS: usize = 2 * REPLICAS;
+
+/// A change of this node's own key-values.
+#[derive(Clone, Copy, Debug)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+struct Write {
+    version: u64,
+    at: Instant,
+}
+
+/// Measures one write at a time. Of several writes in quick succession, it measures the first and then the last.
+#[derive(Clone, Debug, Default)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(crate) struct Confirmation {
+    /// The write that no other node has confirmed yet.
+    waiting: Option<Write>,
+    last: Option<Write>,
+    /// The members that have shown the highest versions, highest first.
+    holders: Vec<(u64, NodeId)>,
+}
+
+impl Confirmation {
+    /// Records a write that raised this node's version to `version`.
+    pub(crate) fn wrote(&mut self, at: Instant, version: u64) {
+        let write = Write { version, at };
+        self.waiting.get_or_insert(write);
+        self.last = Some(write);
+    }
+
+    /// Records that another node has this node's key-values up to `version`.
+    pub(crate) fn heard(&mut self, now: Instant, version: u64, stats: &mut Stats) {
+        let Some(write) = self.waiting.filter(|write| write.version <= version) else { return };
+        let took = now.saturating_duration_since(write.at);
+        stats.writes_confirmed += 1;
+        stats.confirmation_micros += u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
+        self.waiting = self.last.filter(|write| write.version > version);
+    }
+
+    /// Records that `holder` has this node's key-values up to `version`.
+    pub(crate) fn held_by(&mut self, holder: &NodeId, version: u64, is_live: impl Fn(&NodeId) -> bool) {
+        if self.holders.iter().any(|(held, other)| other == holder && *held >= version) {
+            return;
+        }
+        self.holders.retain(|(_, other)| other != holder && is_live(other));
+        self.holders.push((version, holder.clone()));
+        self.holders.sort_by_key(|(version, _)| Reverse(*version));
+        self.holders.truncate(MOST_HOLDERS);
+    }
+
+    /// Returns the versions that live members have shown, highest first.
+    pub(crate) fn versions_held(&self, is_live: impl Fn(&NodeId) -> bool) -> impl Iterator<Item = u64> {
+        self.holders.iter().filter(move |(_, holder)| is_live(holder)).map(|(version, _)| *version)
+    }
+
+    /// Returns how long the measured write has been waiting for confirmation.
+    pub(crate) fn waits_for(&self, now: Instant) -> Option<Duration> {
+        self.waiting.map(|write| now.saturating_duration_since(write.at))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const fn secs(secs: u64) -> Instant {
+        Instant::from_secs(secs)
+    }
+
+    #[test]
+    fn the_first_write_of_several_is_measured_and_then_the_last() {
+        let (mut confirmation, mut stats) = (Confirmation::default(), Stats::default());
+        for (at, version) in [(10, 1), (12, 2), (14, 3)] {
+            confirmation.wrote(secs(at), version);
+        }
+        confirmation.heard(secs(15), 0, &mut stats);
+        assert_eq!((stats.writes_confirmed, confirmation.waits_for(secs(15))), (0, Some(Duration::from_secs(5))));
+        confirmation.heard(secs(16), 2, &mut stats);
+        assert_eq!((stats.writes_confirmed, stats.confirmation_micros), (1, 6_000_000));
+        assert_eq!(confirmation.waits_for(secs(16)), Some(Duration::from_secs(2)), "since the last write");
+        confirmation.heard(secs(17), 3, &mut stats);
+        assert_eq!((stats.writes_confirmed, stats.confirmation_micros), (2, 9_000_000));
+        confirmation.heard(secs(18), 3, &mut stats);
+        assert_eq!((stats.writes_confirmed, confirmation.waits_for(secs(18))), (2, None));
+    }
+}

@@ -1,0 +1,331 @@
+//! The other nodes: live, dead, left, scheduled for deletion, and forgotten.
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use crate::basics::id::{Address, NodeId};
+use crate::basics::time::{Instant, Timers};
+use crate::config::Config;
+use crate::config::limits::Limits;
+use crate::config::settings::Settings;
+use crate::exchange::Source;
+use crate::state::KeyValueUpdate;
+use crate::state::NodeState;
+use crate::state::{Applied, Claim, KeyChange, LEFT_KEY, RESERVED_PREFIX, ValueStatus};
+use crate::status::event::{EventKind, EventQueue};
+use crate::status::snapshot::Liveness;
+use crate::status::stats::Stats;
+use crate::suspicion::Detector;
+
+mod addresses;
+mod bindings;
+mod challenger;
+pub(crate) mod conflict;
+mod contact;
+mod ended;
+mod forget;
+mod hear;
+#[cfg(feature = "record")]
+mod in_order;
+mod listed;
+mod names;
+mod peer;
+mod peers;
+mod places;
+mod positions;
+mod precedence;
+mod proof;
+mod pulse;
+mod rank;
+mod report;
+mod unproven;
+mod upkeep;
+mod verdict;
+
+use addresses::Addresses;
+use bindings::Bindings;
+pub(crate) use challenger::Challenger;
+use ended::EndedRuns;
+pub(crate) use ended::{Echo, EndedRun, RunId};
+pub use forget::ForgetError;
+use listed::Listed;
+pub(crate) use names::Question;
+#[cfg(test)]
+pub(crate) use peer::Holding;
+pub(crate) use peer::Peer;
+use peers::Peers;
+pub(crate) use precedence::Provenance;
+pub(crate) use rank::Rank;
+pub(crate) use report::NodeReport;
+use unproven::Unproven;
+pub(crate) use verdict::followed;
+
+/// The most members to examine among those that advertise one address. Any number of them may claim it.
+const MOST_AT_ONE_ADDRESS: usize = 64;
+
+/// The context of a change to the members: time, config, and where events and counters go. `active` is the time this
+/// process has been running; see [`ActiveClock`](crate::suspicion::ActiveClock).
+pub(crate) struct Env<'a> {
+    pub(crate) now: Instant,
+    pub(crate) active: Instant,
+    pub(crate) detector: Detector,
+    /// The host and the node whose message causes the change. The defaults stand for this node's own findings.
+    pub(crate) source: Source,
+    pub(crate) speaker: Option<&'a NodeId>,
+    pub(crate) config: &'a Config,
+    pub(crate) events: &'a mut EventQueue,
+    pub(crate) stats: &'a mut Stats,
+}
+
+impl Env<'_> {
+    pub(crate) fn emit(&mut self, kind: EventKind) {
+        self.events.push(kind, &self.config.limits, self.stats);
+    }
+
+    /// Emits `KeyChanged` for each change, except for the protocol's reserved keys.
+    pub(crate) fn emit_changes(&mut self, node: &NodeId, changes: Vec<KeyChange>) {
+        for KeyChange { key, old, new } in changes.into_iter().filter(|c| !c.key.starts_with(RESERVED_PREFIX)) {
+            self.emit(EventKind::KeyChanged { node: node.clone(), key, old, new });
+        }
+    }
+}
+
+/// The other nodes, by id. Each name has one holder (the run that counts) and at most one challenger.
+#[derive(Clone, Debug)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(crate) struct Members {
+    peers: Peers,
+    addresses: Addresses,
+    ended: EndedRuns,
+    bindings: Bindings,
+    /// Another process that uses this node's own name.
+    namesake: Option<Box<Challenger>>,
+    /// The holders of names that two processes use.
+    conflicts: BTreeSet<NodeId>,
+    /// Live peers that will time out before the next `refresh_all`, and when (in active time). A new heartbeat does not
+    /// remove an entry; it stays until it is due.
+    due: Timers<NodeId>,
+    /// Bytes of all peers' keys and values.
+    state_bytes: usize,
+    /// When each peer's next key-value expires. Most peers have no entry.
+    ending: Timers<NodeId>,
+    /// The members that were never live here.
+    unproven: Unproven,
+    /// The number of live members at the last `refresh_all`.
+    live: usize,
+    /// Whether a newcomer was refused for lack of a place since the last `free_places`.
+    is_crowded: bool,
+    listed: Listed,
+    /// The empty state, shared by all peers with no known key-values.
+    no_state: Arc<NodeState>,
+    /// The settings that a member reported last. Shared, because nearly all members have the same.
+    usual_settings: Arc<Settings>,
+}
+
+impl Members {
+    /// `hash_seed` keeps peers from choosing ids that collide.
+    pub(crate) fn new(hash_seed: u64) -> Members {
+        Members {
+            peers: Peers::new(hash_seed),
+            addresses: Addresses::new(hash_seed),
+            ended: EndedRuns::default(),
+            bindings: Bindings::default(),
+            namesake: None,
+            conflicts: BTreeSet::new(),
+            due: Timers::default(),
+            state_bytes: 0,
+            ending: Timers::default(),
+            unproven: Unproven::default(),
+            live: 0,
+            is_crowded: false,
+            listed: Listed::default(),
+            no_state: Arc::default(),
+            usual_settings: Arc::default(),
+        }
+    }
+
+    /// Returns whether `id` is the holder of its name or its challenger.
+    pub(crate) fn has_heard_of(&self, id: &NodeId) -> bool {
+        let holder = self.holder_of(id).and_then(|position| self.peers.at(position));
+        holder.is_some_and(|(holder, peer)| holder == id || peer.challenger().is_some_and(|of| of.id == *id))
+    }
+
+    pub(crate) fn get(&self, id: &NodeId) -> Option<&Peer> {
+        self.peers.get(id)
+    }
+
+    /// Returns the peer and the stored copy of its id.
+    pub(crate) fn get_full(&self, id: &NodeId) -> Option<(&NodeId, &Peer)> {
+        self.peers.at(self.peers.position(id)?)
+    }
+
+    pub(crate) fn at_position(&self, position: usize) -> Option<(&NodeId, &Peer)> {
+        self.peers.at(position)
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&NodeId, &Peer)> {
+        self.peers.iter()
+    }
+
+    /// All peers in order of id.
+    pub(crate) fn iter_sorted(&self) -> impl Iterator<Item = (&NodeId, &Peer)> {
+        let mut all: Vec<_> = self.peers.iter().collect();
+        all.sort_unstable_by(|(a, _), (b, _)| a.cmp_name(b));
+        all.into_iter()
+    }
+
+    /// Returns the peers at this address, up to `MOST_AT_ONE_ADDRESS`.
+    pub(crate) fn at(&self, address: &Address) -> impl Iterator<Item = (&NodeId, &Peer)> {
+        let found = self.addresses.at(address).filter_map(|position| self.peers.at(position));
+        found.filter(move |(id, _)| id.gossip_advertise_addr() == address).take(MOST_AT_ONE_ADDRESS)
+    }
+
+    /// Returns the distinct addresses of the peers that match `is_wanted`.
+    pub(crate) fn addresses_of(&self, is_wanted: impl Fn(&Peer) -> bool) -> Vec<&Address> {
+        let is_wanted = |position: usize| self.peers.at(position).is_some_and(|(_, peer)| is_wanted(peer));
+        let wanted = self.addresses.one_of_each(is_wanted).filter_map(|position| self.peers.at(position));
+        wanted.map(|(id, _)| id.gossip_advertise_addr()).collect()
+    }
+
+    /// Returns the position and id of the peer with this encoded id.
+    #[inline]
+    pub(crate) fn by_encoded(&self, encoded: &[u8]) -> Option<(usize, &NodeId)> {
+        let position = self.peers.position_of_encoded(encoded)?;
+        self.peers.at(position).map(|(id, _)| (position, id))
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.peers.len()
+    }
+
+    /// Returns the number of live members at the last `refresh_all`.
+    pub(crate) fn live_len(&self) -> usize {
+        self.live
+    }
+
+    /// Returns how many once-live members have died since `then` and are not forgotten yet.
+    pub(crate) fn lost_since(&self, then: Instant) -> usize {
+        let is_lost = |peer: &Peer| peer.was_live() && peer.since() >= then;
+        self.with_liveness(Liveness::Dead).filter(|(_, peer)| is_lost(peer)).count()
+    }
+
+    pub(crate) fn is_live_at(&self, position: usize) -> bool {
+        self.peers.at(position).is_some_and(|(_, peer)| peer.liveness() == Liveness::Live)
+    }
+
+    /// Applies a delta to the state of the peer at `position`, within the per-peer and total limits. Returns `None` if
+    /// there is no such peer.
+    pub(crate) fn apply(
+        &mut self,
+        env: &mut Env<'_>,
+        position: usize,
+        claim: Claim,
+        key_values: &[KeyValueUpdate],
+        provenance: Provenance,
+    ) -> Option<Applied> {
+        let limits = &env.config.limits;
+        let taken = self.peers.at(position)?.1.state.bytes();
+        let room = taken.saturating_add(limits.max_state_bytes.saturating_sub(self.state_bytes));
+        let limits = Limits { max_state_bytes_per_node: limits.max_state_bytes_per_node.min(room), ..limits.clone() };
+        let now = env.now;
+        let last = key_values.last().filter(|_| provenance.is_proved()).map_or(0, |last| last.version);
+        let says_so = |update: &KeyValueUpdate| *update.key == *LEFT_KEY && update.status != ValueStatus::Deleted;
+        self.change_keys_then(
+            env,
+            position,
+            |state, changes| state.apply(now, claim, key_values, &limits, changes),
+            |peer| {
+                peer.heard_version = peer.heard_version.max(peer.complete_version).max(last);
+                if provenance.is_proved() && key_values.iter().any(says_so) {
+                    peer.confirm_farewell();
+                }
+            },
+        )
+    }
+
+    /// Returns what is remembered of an ended run.
+    pub(crate) fn ended_run(&self, run: &RunId) -> Option<&EndedRun> {
+        self.ended.get(run)
+    }
+
+    /// Returns the run that the holder of `id`'s name has replaced, if that run had exactly this id.
+    pub(crate) fn replaced_run(&self, id: &NodeId) -> Option<&RunId> {
+        let (_, holder) = self.peers.at(self.holder_of(id)?)?;
+        holder.predecessor().filter(|predecessor| predecessor.id == *id)
+    }
+
+    pub(crate) fn forgotten_len(&self) -> usize {
+        self.ended.forgotten_len()
+    }
+
+    pub(crate) fn with_liveness(&self, liveness: Liveness) -> impl Iterator<Item = (&NodeId, &Peer)> {
+        self.peers.iter().filter(move |(_, peer)| peer.liveness() == liveness)
+    }
+
+    /// Checks internal consistency, for `invariants`.
+    pub(crate) fn check(&self, own: &NodeId) -> Result<(), &'static str> {
+        if self.peers.position(own).is_some() {
+            return Err("this node stands among its own peers");
+        }
+        if self.peers.ids().enumerate().any(|(position, id)| self.peers.position(id) != Some(position)) {
+            return Err("a peer is not found by its id, or two nodes of one name count");
+        }
+        if self.peers.ids().any(|id| self.ended.is_forgotten(id)) {
+            return Err("a known node is also a forgotten one");
+        }
+        let is_found =
+            |(position, id): (usize, &NodeId)| self.addresses.at(id.gossip_advertise_addr()).any(|at| at == position);
+        if self.addresses.len() != self.peers.len() || !self.peers.ids().enumerate().all(is_found) {
+            return Err("the addresses are not those of the peers");
+        }
+        for (id, peer) in self.peers.iter() {
+            let kept = (peer.complete_version, peer.last_gc_version, peer.is_leaving());
+            if kept != (peer.state.max_version(), peer.state.last_gc_version(), peer.state.get(LEFT_KEY).is_some()) {
+                return Err("what is kept of a state is not what it says");
+            }
+            if self.ending.get(id).is_some() != peer.state.next_end(Duration::ZERO).is_some() {
+                return Err("a peer's key-values and their timer disagree on whether one will expire");
+            }
+            if peer.challenger().is_some_and(|challenger| challenger.id.name() != id.name()) {
+                return Err("a challenger has another name");
+            }
+            peer.state.check()?;
+        }
+        let is_placed = |(position, peer): (usize, &Peer)| self.unproven.contains(position) != peer.was_live();
+        if !self.unproven.is_consistent() || !self.peers.peers().enumerate().all(is_placed) {
+            return Err("the unproven nodes are not those that were never live");
+        }
+        if self.state_bytes != self.peers.peers().map(|peer| peer.state.bytes()).sum::<usize>() {
+            return Err("the key-values are not as many bytes as are counted");
+        }
+        if *self.no_state != NodeState::default() {
+            return Err("the shared empty state is not empty");
+        }
+        self.check_listed()?;
+        self.ended.check(self.peers.peers().filter_map(Peer::predecessor))
+    }
+
+    /// Returns the highest counter value, so that a restore can reject one that might overflow.
+    #[cfg(feature = "record")]
+    pub(crate) fn highest_number(&self) -> u64 {
+        let of_peer = |peer: &Peer| {
+            let challenger = peer.challenger().map_or(0, |of| of.pulse().heartbeat().max(of.heard_version()));
+            [peer.pulse.heartbeat(), peer.heard_version, peer.state.highest_number(), challenger]
+        };
+        let numbers = self.peers.peers().flat_map(of_peer);
+        numbers
+            .chain([self.ended.highest_number(), self.unproven.highest_number(), self.state_bytes as u64])
+            .max()
+            .unwrap_or(0)
+    }
+
+    pub(crate) fn bindings_len(&self) -> usize {
+        self.bindings.len()
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,122 @@
+//! Tells whether this node is cut off: whether most members vanished at about the same time.
+
+use core::time::Duration;
+
+use crate::basics::time::Instant;
+use crate::config::Config;
+use crate::status::event::EventKind;
+
+/// Members that died within this many rounds, or within `TOGETHER` if that is longer, count as vanishing together.
+const TOGETHER_ROUNDS: u32 = 60;
+const TOGETHER: Duration = Duration::from_secs(60);
+
+/// How many members this node reaches.
+///
+/// Members that stop one after another and are replaced under other names do not indicate a broken network. So dead
+/// members count only for a while, unless so many died that this node may be cut off. Then they count until it reaches
+/// half of the members again. Members that were never live at the same time count as one.
+#[derive(Clone, Copy, Debug, Default)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(crate) struct Reach {
+    reachable: usize,
+    known: usize,
+    counts_from: Instant,
+    /// The most members that were live at once, in the period before `period_began` and since.
+    most_live: [usize; 2],
+    period_began: Instant,
+}
+
+impl Reach {
+    /// Returns the fraction of known members that are reachable, or 1 if none is known.
+    pub(crate) fn share(self) -> f64 {
+        if self.known == 0 { 1.0 } else { self.reachable as f64 / self.known as f64 }
+    }
+
+    /// Returns whether fewer than half of the known members are reachable.
+    pub(crate) fn is_isolated(self) -> bool {
+        self.reachable.saturating_mul(2) < self.known
+    }
+
+    /// Returns the instant from which deaths count as lost members. It does not advance while this node is isolated.
+    pub(crate) fn counts_from(&mut self, now: Instant, config: &Config) -> Instant {
+        if !self.is_isolated() {
+            let together = TOGETHER.max(config.gossip_interval.saturating_mul(TOGETHER_ROUNDS));
+            self.counts_from = self.counts_from.max(now - together);
+            if now >= self.period_began + together {
+                (self.most_live, self.period_began) = ([self.most_live[1], self.reachable], now);
+            }
+        }
+        self.counts_from
+    }
+
+    /// Records the numbers of live and lost members. Returns the event to emit if this node became isolated or
+    /// reconnected.
+    pub(crate) fn note(&mut self, live: usize, lost: usize) -> Option<EventKind> {
+        let was_isolated = self.is_isolated();
+        self.most_live[1] = self.most_live[1].max(live);
+        let [before, since] = self.most_live;
+        (self.reachable, self.known) = (live, (live + lost).min(before.max(since)));
+        let Reach { reachable, known, .. } = *self;
+        match (was_isolated, self.is_isolated()) {
+            (false, true) => Some(EventKind::Isolated { reachable, known }),
+            (true, false) => Some(EventKind::Reconnected { reachable, known }),
+            _ => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{config, secs};
+
+    #[test]
+    fn it_is_told_once_that_fewer_than_half_are_reached_and_once_that_this_is_over() {
+        let mut reach = Reach::default();
+        assert_eq!((reach.share(), reach.note(0, 0)), (1.0, None), "it knew nobody");
+        reach.note(8, 0);
+        assert_eq!(reach.note(4, 4), None, "half of them is not fewer");
+        assert_eq!(reach.note(3, 5), Some(EventKind::Isolated { reachable: 3, known: 8 }));
+        assert_eq!((reach.note(0, 8), reach.share(), reach.is_isolated()), (None, 0.0, true));
+        assert_eq!(reach.note(4, 4), Some(EventKind::Reconnected { reachable: 4, known: 8 }));
+        assert_eq!(reach.note(0, 1), Some(EventKind::Isolated { reachable: 0, known: 1 }));
+        assert_eq!(reach.note(0, 0), Some(EventKind::Reconnected { reachable: 0, known: 0 }), "they are forgotten");
+    }
+
+    /// Notes these numbers in each of these seconds, and returns the events.
+    fn events(reach: &mut Reach, seconds: core::ops::Range<u64>, live: usize, lost: usize) -> usize {
+        let note = |second| {
+            reach.counts_from(secs(second), &config("a"));
+            reach.note(live, lost)
+        };
+        seconds.filter_map(note).count()
+    }
+
+    #[test]
+    fn members_that_replace_each_other_cut_nobody_off_and_hide_no_split() {
+        let mut reach = Reach::default();
+        assert_eq!(events(&mut reach, 0..10, 5, 0) + events(&mut reach, 10..600, 4, 15), 0);
+        assert_eq!((events(&mut reach, 600..4_000, 1, 18), reach.is_isolated()), (1, true));
+        assert_eq!((events(&mut reach, 4_000..4_001, 4, 900), reach.share()), (1, 1.0));
+    }
+
+    #[test]
+    fn a_crash_loop_is_not_measured_against_the_size_that_the_cluster_once_had() {
+        let mut reach = Reach::default();
+        assert_eq!(events(&mut reach, 0..10, 100, 0) + events(&mut reach, 10..200, 4, 0), 0);
+        assert_eq!(events(&mut reach, 200..600, 4, 15), 0);
+    }
+
+    #[test]
+    fn the_dead_count_for_a_minute_and_longer_only_while_it_may_be_cut_off() {
+        let (mut reach, mut config) = (Reach::default(), config("a"));
+        assert_eq!(reach.counts_from(secs(100), &config), secs(40));
+        reach.note(4, 0);
+        reach.note(1, 3);
+        assert_eq!(reach.counts_from(secs(4_000), &config), secs(40));
+        reach.note(3, 3);
+        assert_eq!(reach.counts_from(secs(4_000), &config), secs(3_940));
+        config.gossip_interval = Duration::from_secs(10);
+        assert_eq!(reach.counts_from(secs(5_000), &config), secs(4_400));
+    }
+}

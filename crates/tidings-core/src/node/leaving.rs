@@ -1,0 +1,329 @@
+//! A graceful leave: notifies several of the remaining nodes, and reports when it is done.
+
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use crate::basics::id::{Address, NodeId};
+use crate::basics::rng::Random;
+use crate::basics::time::Instant;
+use crate::config::Config;
+use crate::members::{Members, Peer};
+use crate::status::snapshot::Liveness;
+
+/// How many gossip rounds the farewell may take.
+pub(crate) const ROUNDS: u32 = 4;
+
+/// The minimum time that a farewell is allowed, however short the rounds are.
+const SHORTEST: Duration = Duration::from_secs(4);
+
+/// The minimum number of members to notify, if there are that many. One of them may fail before it passes the news on.
+const MIN_TOLD: usize = 3;
+
+/// If at most this many members stay, all are notified, because any of them may be about to leave too.
+const FEW: usize = 4;
+
+/// One round tries at most this many times the number of members to notify. Otherwise, if every exchange fails at once,
+/// as during process shutdown, this node would dial the whole cluster.
+const TRIES: usize = 4;
+
+impl Config {
+    /// Returns how long a farewell may take. With short rounds, one answer may take longer than several rounds.
+    pub(crate) fn longest_farewell(&self) -> Duration {
+        (self.gossip_interval * ROUNDS).max(SHORTEST)
+    }
+}
+
+/// A farewell in progress.
+///
+/// Only members that stay count. When many nodes leave at once, this node may first notify members that are leaving
+/// too, and learns that from their answers. It then notifies members that stay, and passes on the other farewells with
+/// its own.
+#[derive(Clone, Debug)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(crate) struct Farewell {
+    /// The version of this node's farewell key.
+    version: u64,
+    /// The watcher, which is notified first: it would take the end of the process for a crash at once.
+    first: Option<Address>,
+    notified: BTreeSet<NodeId>,
+    tried: BTreeSet<Address>,
+    deadline: Instant,
+}
+
+impl Farewell {
+    pub(crate) fn new(now: Instant, version: u64, config: &Config, watcher: Option<NodeId>) -> Farewell {
+        let (first, deadline) = (watcher.map(|id| id.gossip_advertise_addr().clone()), now + config.longest_farewell());
+        Farewell { version, first, notified: BTreeSet::new(), tried: BTreeSet::new(), deadline }
+    }
+
+    /// Returns the version of this node's farewell key.
+    pub(crate) fn version(&self) -> u64 {
+        self.version
+    }
+
+    pub(crate) fn deadline(&self) -> Instant {
+        self.deadline
+    }
+
+    /// Returns how many of the members that stay have been notified.
+    pub(crate) fn notified(&self, members: &Members, config: &Config) -> usize {
+        candidates(members, config).iter().filter(|id| self.notified.contains(*id)).count()
+    }
+
+    /// Returns the addresses to dial now: members that stay and were not tried yet, as many as still have to be
+    /// notified. `open` is the number of open farewell exchanges.
+    pub(crate) fn targets(
+        &mut self,
+        members: &Members,
+        config: &Config,
+        open: usize,
+        random: &mut Random,
+    ) -> Vec<Address> {
+        let tries_left = enough(config).saturating_mul(TRIES).saturating_sub(self.tried.len());
+        let missing = self.missing(members, config).saturating_sub(open).min(tries_left);
+        if missing == 0 {
+            return Vec::new();
+        }
+        let untold = candidates(members, config).into_iter().filter(|id| !self.notified.contains(*id));
+        let mut targets: Vec<Address> = untold.map(|id| id.gossip_advertise_addr().clone()).collect();
+        targets.retain(|address| !self.tried.contains(address));
+        random.choose(&mut targets, missing);
+        targets.sort_by_key(|address| Some(address) != self.first.as_ref());
+        targets.truncate(missing);
+        self.tried.extend(targets.iter().cloned());
+        targets
+    }
+
+    /// Records the end of an exchange of any purpose. `notified` is the peer and the version of this node that it now
+    /// holds.
+    pub(crate) fn exchange_over(&mut self, notified: Option<(NodeId, u64)>) {
+        // An exchange that was under way when this node began to leave carried an older version.
+        let notified = notified.filter(|(_, version)| *version >= self.version);
+        self.notified.extend(notified.map(|(node, _)| node));
+    }
+
+    /// Allows another try at the members that could not be reached. Called once per round.
+    pub(crate) fn try_again(&mut self) {
+        self.tried.clear();
+    }
+
+    pub(crate) fn is_over(&self, now: Instant, members: &Members, config: &Config) -> bool {
+        // If this node may dial no member, it waits, so that members can dial it and learn of the farewell.
+        let mut staying = members.with_liveness(Liveness::Live).filter(|(_, peer)| !peer.is_leaving());
+        let mut is_waiting = || staying.next().is_some() && candidates(members, config).is_empty();
+        now >= self.deadline || (self.missing(members, config) == 0 && !is_waiting())
+    }
+
+    /// Returns how many live members should have been notified and were not.
+    pub(crate) fn missing_live(&self, members: &Members, config: &Config) -> usize {
+        let is_live = |id: &&NodeId| members.get(id).is_some_and(|peer| peer.liveness() == Liveness::Live);
+        if candidates(members, config).iter().any(is_live) { self.missing(members, config) } else { 0 }
+    }
+
+    /// Returns how many of the members that stay still have to be notified.
+    fn missing(&self, members: &Members, config: &Config) -> usize {
+        let stay = candidates(members, config).len();
+        let wanted = if stay <= FEW { stay } else { stay.min(enough(config)) };
+        wanted.saturating_sub(self.notified(members, config))
+    }
+}
+
+/// Returns the number of members to notify if many stay.
+fn enough(config: &Config) -> usize {
+    config.gossip_count.max(MIN_TOLD)
+}
+
+/// Returns the members that may be dialled and are not known to be leaving: the live ones or, if there are none, the
+/// newly discovered ones, which may already list this node as live.
+fn candidates<'a>(members: &'a Members, config: &Config) -> Vec<&'a NodeId> {
+    let stays = |(id, peer): &(&NodeId, &Peer)| !peer.is_leaving() && config.allows_dial(id.gossip_advertise_addr());
+    let live: Vec<&NodeId> = members.with_liveness(Liveness::Live).filter(stays).map(|(id, _)| id).collect();
+    if !live.is_empty() {
+        return live;
+    }
+    members.iter().filter(|(_, peer)| peer.was_never_live()).filter(stays).map(|(id, _)| id).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::{LEFT_KEY, ValueStatus};
+    use crate::testing::{self, NOW, config, id, random};
+    use alloc::format;
+    use alloc::sync::Arc;
+    use core::time::Duration;
+
+    const VERSION: u64 = 7;
+
+    /// A farewell, and what its node knows besides.
+    struct Leaving {
+        farewell: Farewell,
+        config: Config,
+        open: usize,
+    }
+
+    impl Leaving {
+        fn new(config: &Config) -> Leaving {
+            Leaving { farewell: Farewell::new(NOW, VERSION, config, None), config: config.clone(), open: 0 }
+        }
+
+        fn targets(&mut self, members: &Members, random: &mut Random) -> Vec<Address> {
+            let targets = self.farewell.targets(members, &self.config, self.open, random);
+            self.open += targets.len();
+            targets
+        }
+
+        fn exchange_over(&mut self, notified: Option<(NodeId, u64)>, was_for_farewell: bool) {
+            self.open -= usize::from(was_for_farewell);
+            self.farewell.exchange_over(notified);
+        }
+
+        fn notified(&self, members: &Members) -> usize {
+            self.farewell.notified(members, &self.config)
+        }
+
+        fn is_over(&self, now: Instant, members: &Members) -> bool {
+            self.farewell.is_over(now, members, &self.config)
+        }
+    }
+
+    fn nodes(count: usize) -> Vec<NodeId> {
+        (0..count).map(|number| id(&format!("n{number}"), 1)).collect()
+    }
+
+    /// A farewell to so many live nodes; a dead one is about as well.
+    fn farewell_to(live: usize) -> (Leaving, Members) {
+        let config = config("me");
+        let members = testing::members(&config, &nodes(live), &[id("dead", 1)]);
+        (Leaving::new(&config), members)
+    }
+
+    fn at(address: &Address) -> NodeId {
+        id(address.host(), 1)
+    }
+
+    #[test]
+    fn three_live_nodes_are_told_and_then_it_is_over() {
+        let (mut farewell, members) = farewell_to(8);
+        let mut random = random(1);
+        let targets = farewell.targets(&members, &mut random);
+        assert_eq!(targets.len(), 3);
+        assert!(!targets.contains(id("dead", 1).gossip_advertise_addr()));
+        assert_eq!(farewell.targets(&members, &mut random), [], "enough are on their way");
+        for (number, target) in targets.iter().enumerate() {
+            assert!(!farewell.is_over(NOW, &members));
+            farewell.exchange_over(Some((at(target), VERSION)), true);
+            assert_eq!(farewell.notified(&members), number + 1);
+        }
+        assert!(farewell.is_over(NOW, &members));
+    }
+
+    #[test]
+    fn whom_this_node_may_not_dial_it_neither_tells_nor_misses() {
+        let config = Config { dial_allowed: alloc::vec!["10.0.0.0/8:1".parse().unwrap()], ..config("me") };
+        let members = testing::members(&config, &nodes(8), &[]);
+        let mut farewell = Leaving::new(&config);
+        assert_eq!(farewell.targets(&members, &mut random(1)), []);
+        assert!(!farewell.is_over(NOW, &members), "they may dial this one, and hear of it");
+        assert!(
+            farewell.is_over(farewell.farewell.deadline(), &members)
+                && farewell.farewell.missing_live(&members, &config) == 0
+        );
+    }
+
+    #[test]
+    fn one_that_cannot_be_reached_is_replaced_by_one_not_tried_yet() {
+        let (mut farewell, members) = farewell_to(5);
+        let mut random = random(1);
+        let first = farewell.targets(&members, &mut random);
+        farewell.exchange_over(None, true);
+        let second = farewell.targets(&members, &mut random);
+        assert_eq!(second.len(), 1);
+        assert!(!first.contains(&second[0]));
+        // With nobody left to try it waits for the next round, which tries again whom it has not told.
+        farewell.exchange_over(Some((at(&second[0]), VERSION)), true);
+        farewell.exchange_over(None, true);
+        farewell.exchange_over(None, true);
+        assert_eq!(farewell.targets(&members, &mut random).len(), 1);
+        assert_eq!(farewell.targets(&members, &mut random), []);
+        farewell.exchange_over(None, true);
+        farewell.farewell.try_again();
+        let again = farewell.targets(&members, &mut random);
+        assert_eq!(again.len(), 2);
+        assert!(!again.contains(&second[0]));
+    }
+
+    #[test]
+    fn a_node_told_twice_counts_once_and_one_told_by_the_way_counts_too() {
+        let (mut farewell, members) = farewell_to(3);
+        assert_eq!(farewell.targets(&members, &mut random(1)).len(), 3);
+        farewell.exchange_over(Some((id("n0", 1), VERSION)), true);
+        farewell.exchange_over(Some((id("n0", 1), VERSION)), false);
+        assert_eq!((farewell.notified(&members), farewell.is_over(NOW, &members)), (1, false));
+        farewell.exchange_over(Some((id("n1", 1), VERSION)), false);
+        farewell.exchange_over(Some((id("n2", 1), VERSION)), false);
+        assert!(farewell.is_over(NOW, &members));
+    }
+
+    #[test]
+    fn it_is_over_at_once_with_nobody_known_and_after_four_rounds_at_the_latest() {
+        let config = config("me");
+        let nobody = testing::members(&config, &[], &[]);
+        assert!(Leaving::new(&config).is_over(NOW, &nobody));
+        let (farewell, members) = farewell_to(2);
+        assert_eq!(farewell.farewell.deadline(), NOW + Duration::from_secs(4));
+        assert!(!farewell.is_over(NOW + Duration::from_millis(3_999), &members));
+        assert!(farewell.is_over(farewell.farewell.deadline(), &members));
+    }
+
+    #[test]
+    fn while_none_is_live_those_just_heard_of_are_told() {
+        let (mut farewell, members) = farewell_to(0);
+        let targets = farewell.targets(&members, &mut random(1));
+        assert_eq!(targets, [id("dead", 1).gossip_advertise_addr().clone()]);
+    }
+
+    #[test]
+    fn what_was_on_its_way_before_the_farewell_tells_nobody() {
+        let (mut farewell, members) = farewell_to(1);
+        farewell.exchange_over(Some((id("n0", 1), VERSION - 1)), false);
+        assert_eq!((farewell.notified(&members), farewell.is_over(NOW, &members)), (0, false));
+    }
+
+    /// The node says that it leaves as well.
+    fn leave(members: &mut Members, node: &NodeId) {
+        let peer = members.get_mut(node).unwrap();
+        let (key, value) = (Arc::from(LEFT_KEY), Arc::from("1"));
+        peer.change_state(|state| state.write(NOW, key, value, ValueStatus::Set, &mut Vec::new()));
+    }
+
+    #[test]
+    fn who_leaves_as_well_does_not_count_and_all_of_the_few_who_stay_are_told() {
+        let (mut farewell, mut members) = farewell_to(7);
+        let mut random = random(1);
+        for notified in farewell.targets(&members, &mut random) {
+            leave(&mut members, &at(&notified));
+            farewell.exchange_over(Some((at(&notified), VERSION)), true);
+        }
+        assert_eq!((farewell.notified(&members), farewell.is_over(NOW, &members)), (0, false));
+        let stay = farewell.targets(&members, &mut random);
+        assert_eq!(stay.len(), 4);
+        for notified in &stay[..3] {
+            farewell.exchange_over(Some((at(notified), VERSION)), true);
+        }
+        assert!(!farewell.is_over(NOW, &members));
+        leave(&mut members, &at(&stay[3]));
+        assert!(farewell.is_over(NOW, &members));
+        assert_eq!(farewell.notified(&members), 3);
+    }
+
+    #[test]
+    fn a_wider_gossip_tells_more() {
+        let mut config = config("me");
+        config.gossip_count = 6;
+        let members = testing::members(&config, &nodes(8), &[]);
+        let mut farewell = Leaving::new(&config);
+        assert_eq!(farewell.targets(&members, &mut random(1)).len(), 6);
+    }
+}

@@ -1,0 +1,5 @@
+//! What carries exchanges, apart from a connection of their own: datagrams, and connections that stay open.
+
+pub(crate) mod datagrams;
+pub(crate) mod kept;
+pub(crate) mod pool;

@@ -1,0 +1,112 @@
+//! Tracks the nodes that are reachable over connections but not by datagrams.
+
+use alloc::collections::BTreeMap;
+use core::time::Duration;
+
+use crate::basics::id::Address;
+use crate::basics::time::Instant;
+
+/// The number of consecutive unanswered datagrams after which only connections are used with a node.
+const MOST_MISSES: u32 = 4;
+
+/// The same while many exchanges fail. Packet loss alone would often cause four misses in a row, and TCP copes with it worse.
+const MOST_MISSES_UNDER_LOSS: u32 = 16;
+
+/// How long only connections are used. Doubles with each further miss, at most `MOST_DOUBLINGS` times.
+const WITHOUT: Duration = Duration::from_secs(60);
+const MOST_DOUBLINGS: u32 = 6;
+
+/// The maximum number of nodes remembered. Beyond it, datagrams are tried again for all.
+const MOST: usize = 1 << 14;
+
+/// What became of a datagram that its addressee did not answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Miss {
+    Silence,
+    /// Silence, while many of this node's exchanges fail.
+    SilenceUnderLoss,
+    /// The datagram reached another node, or came back. Chance does not explain that, so once is enough.
+    Stray,
+}
+
+/// The nodes that answered over a connection after a datagram went unanswered.
+#[derive(Clone, Debug, Default)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(super) struct Unheard(BTreeMap<Address, Record>);
+
+#[derive(Clone, Copy, Debug)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+struct Record {
+    /// The number of consecutive unanswered datagrams.
+    times: u32,
+    /// The time before which this node opens no exchange with a datagram to that address.
+    until: Instant,
+}
+
+impl Unheard {
+    /// Returns whether to try a datagram for `node`.
+    pub(super) fn may_answer(&self, now: Instant, node: &Address) -> bool {
+        self.0.get(node).is_none_or(|record| now >= record.until)
+    }
+
+    pub(super) fn answered(&mut self, node: &Address) {
+        self.0.remove(node);
+    }
+
+    pub(super) fn missed(&mut self, now: Instant, node: Address, miss: Miss) {
+        if self.0.len() >= MOST {
+            self.0.clear();
+        }
+        let record = self.0.entry(node).or_insert(Record { times: 0, until: now });
+        // Datagrams that were under way together count once.
+        if now < record.until {
+            return;
+        }
+        let most = if miss == Miss::SilenceUnderLoss { MOST_MISSES_UNDER_LOSS } else { MOST_MISSES };
+        record.times = record.times.saturating_add(1).max(if miss == Miss::Stray { most } else { 0 });
+        if let Some(again) = record.times.checked_sub(most) {
+            record.until = now + WITHOUT * (1 << again.min(MOST_DOUBLINGS));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::secs;
+    use alloc::vec::Vec;
+
+    #[test]
+    fn who_never_answers_is_asked_ever_more_rarely_and_who_does_as_always() {
+        let (mut unheard, node) = (Unheard::default(), Address::new("10.0.0.1", 7000));
+        let asked = (0..86_400).filter(|second| {
+            let is_asked = unheard.may_answer(secs(*second), &node);
+            if is_asked {
+                unheard.missed(secs(*second), node.clone(), Miss::Silence);
+            }
+            is_asked
+        });
+        let asked: Vec<u64> = asked.collect();
+        assert_eq!(asked[..6], [0, 1, 2, 3, 63, 183]);
+        assert!(asked.len() < 40, "{asked:?}");
+        unheard.answered(&node);
+        assert!(unheard.may_answer(secs(0), &node));
+    }
+
+    #[test]
+    fn one_stray_datagram_ends_their_use_for_a_minute_and_so_do_several_at_once() {
+        let (mut unheard, node) = (Unheard::default(), Address::new("10.0.0.1", 7000));
+        (0..5).for_each(|_| unheard.missed(secs(0), node.clone(), Miss::Stray));
+        assert_eq!([59, 60].map(|second| unheard.may_answer(secs(second), &node)), [false, true]);
+    }
+
+    #[test]
+    fn under_heavy_loss_it_takes_more_misses_to_give_datagrams_up() {
+        let (mut unheard, node) = (Unheard::default(), Address::new("10.0.0.1", 7000));
+        let gives_up = |_: &u32| {
+            unheard.missed(secs(0), node.clone(), Miss::SilenceUnderLoss);
+            !unheard.may_answer(secs(0), &node)
+        };
+        assert_eq!((1..100).find(gives_up), Some(MOST_MISSES_UNDER_LOSS));
+    }
+}

@@ -1,0 +1,238 @@
+//! Version 1 of a node's HTTP API. `crates/tidings/README.md` documents it for users.
+//!
+//! [`routes`] lists the routes of one node. [`mount`] adds the page, and wraps them in the checks of [`access`].
+
+mod access;
+mod api;
+mod call;
+mod choice;
+mod events;
+mod exchanges;
+mod join;
+mod json;
+mod keys;
+mod large;
+mod mount;
+mod owners;
+mod page;
+mod problem;
+mod runtime;
+mod scrape;
+mod stats;
+mod stream;
+mod token;
+mod view;
+mod views;
+mod warnings;
+
+/// Parts that the `tidings` program shares with this crate. They can change in any release.
+pub mod internal {
+    pub use super::access::{for_this_machine, is_this_machine};
+    pub use super::call::call;
+    pub use super::page::{PageNode, router as page};
+    pub use super::problem::Problem;
+    pub use super::warnings::{Warning, open_to_all};
+    pub use super::{unknown_path, wrong_method};
+}
+
+use std::time::Duration;
+
+use axum::extract::rejection::PathRejection;
+use axum::extract::rejection::QueryRejection;
+use axum::extract::{DefaultBodyLimit, Path, Query, RawQuery, State};
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{get, post, put};
+use axum::{Json, Router};
+use serde::Deserialize;
+use serde_json::json;
+use tidings_tokio::{ForgetError, NodeId, SeedState};
+
+use self::api::ClusterApi;
+use self::choice::Choice;
+use self::json::ValueJson;
+pub use self::mount::{Api, ApiBuilder};
+use self::problem::Problem;
+pub use self::token::{Token, TokenError};
+use self::view::View;
+
+/// Maximum size of a request body. The limit for a value is slightly lower, because key and value must fit in a packet.
+const MAX_BODY_BYTES: usize = 65_507;
+
+/// Builds the routes for `/v1/*`, `/healthz`, `/readyz` and `/metrics`.
+fn routes(api: ClusterApi) -> Router {
+    let own_key = put(keys::set).get(keys::get).delete(keys::delete);
+    Router::new()
+        .route("/v1/members", get(members))
+        .route("/v1/state", get(state))
+        .route("/v1/nodes/{name}/keys", get(node_keys))
+        .route("/v1/nodes/{name}/keys/", get(node_key))
+        .route("/v1/nodes/{name}/keys/{*key}", get(node_key))
+        .route("/v1/nodes/{name}/forget", post(forget))
+        .route("/v1/keys", get(keys::all))
+        .route("/v1/keys/", own_key.clone())
+        .route("/v1/keys/{*key}", own_key)
+        .route("/v1/owners/", get(owners::owners))
+        .route("/v1/owners/{*key}", get(owners::owners))
+        .route("/v1/events", get(stream::events))
+        .route("/v1/exchanges", get(exchanges::exchanges))
+        .route("/v1/stats", get(stats::stats))
+        .route("/v1/liveness", get(views::liveness))
+        .route("/v1/views", get(views::views))
+        .route("/v1/join", post(join::join))
+        .route("/v1/leave", post(leave))
+        .route("/v1/reload", post(reload))
+        .route("/v1/openapi.json", get(openapi))
+        .route("/healthz", get(health))
+        .route("/readyz", get(ready))
+        .route("/metrics", get(scrape::metrics))
+        .route_layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
+        .with_state(api)
+}
+
+async fn members(State(api): State<ClusterApi>, RawQuery(query): RawQuery) -> Result<Response, Problem> {
+    let choice = Choice::parse(&query.unwrap_or_default())?;
+    Ok(Json(json::members(&View::of(&api), &choice)).into_response())
+}
+
+async fn state(State(api): State<ClusterApi>) -> Result<Response, Problem> {
+    api.large.json(View::of(&api), |view, out| out.write(&json::state(view))).await
+}
+
+async fn node_keys(
+    State(api): State<ClusterApi>,
+    name: Result<Path<String>, PathRejection>,
+) -> Result<Response, Problem> {
+    let Path(name) = name?;
+    let snapshot = api.cluster.snapshot();
+    let member = snapshot.member(&name).ok_or_else(|| Problem::unknown_node(&name))?;
+    Ok(Json(json::keys(&member.state)).into_response())
+}
+
+/// The path parameters of `/v1/nodes/{name}/keys/{key}`. A missing key means the empty key.
+#[derive(serde::Deserialize)]
+struct NodeKey {
+    name: String,
+    #[serde(default)]
+    key: String,
+}
+
+async fn node_key(
+    State(api): State<ClusterApi>,
+    path: Result<Path<NodeKey>, PathRejection>,
+) -> Result<Response, Problem> {
+    let Path(NodeKey { name, key }) = path?;
+    let snapshot = api.cluster.snapshot();
+    let member = snapshot.member(&name).ok_or_else(|| Problem::unknown_node(&name))?;
+    match member.state.get_versioned(&key).filter(|held| held.is_readable()) {
+        Some(held) => Ok(Json(ValueJson::of(held)).into_response()),
+        None => {
+            let problem =
+                Problem::new(StatusCode::NOT_FOUND, "unknown-key", format!("node {name:?} has no key {key:?}"));
+            Err(problem.hint("GET /v1/nodes/{name}/keys lists its keys"))
+        }
+    }
+}
+
+/// Forgets a node that is not live. Also releases a name that is still bound to a certificate after its node is gone.
+async fn forget(State(api): State<ClusterApi>, name: Result<Path<String>, PathRejection>) -> Result<Response, Problem> {
+    let Path(name) = name?;
+    let snapshot = api.cluster.snapshot();
+    let id = snapshot.member(&name).map_or_else(
+        || NodeId::new(&*name, 0, api.cluster.id().gossip_advertise_addr().clone()),
+        |member| member.id.clone(),
+    );
+    match api.cluster.forget(&id) {
+        Ok(()) => Ok(Json(json!({})).into_response()),
+        Err(error @ ForgetError::Live { .. }) => {
+            Err(Problem::new(StatusCode::CONFLICT, "still-live", error.to_string()))
+        }
+        Err(_) => Err(Problem::unknown_node(&name)),
+    }
+}
+
+/// Serves the API's OpenAPI document.
+async fn openapi() -> Response {
+    ([(header::CONTENT_TYPE, "application/json")], include_str!("../openapi.json")).into_response()
+}
+
+async fn leave(State(api): State<ClusterApi>) -> Result<Response, Problem> {
+    if api.ask_to_leave() {
+        return Ok((StatusCode::ACCEPTED, Json(json!({}))).into_response());
+    }
+    let detail = "this node is part of a larger program, which alone can stop it";
+    Err(Problem::new(StatusCode::CONFLICT, "cannot-leave", detail))
+}
+
+#[derive(Deserialize)]
+struct ReloadParameters {
+    #[serde(default)]
+    force: bool,
+}
+
+/// `POST /v1/reload`: calls the application's callback to reload keys or certificates, and returns the outcome.
+async fn reload(
+    State(api): State<ClusterApi>,
+    parameters: Result<Query<ReloadParameters>, QueryRejection>,
+) -> Result<Response, Problem> {
+    let Query(ReloadParameters { force }) = parameters?;
+    let Some(reload) = &api.on_reload else {
+        let detail = "this node is part of a larger program, which alone can reload its keys or certificates";
+        return Err(Problem::new(StatusCode::CONFLICT, "not-reloaded", detail));
+    };
+    match reload(force).await {
+        Ok(()) => Ok(Json(json!({})).into_response()),
+        Err(reason) => Err(Problem::new(StatusCode::CONFLICT, "not-reloaded", reason)),
+    }
+}
+
+async fn health(State(api): State<ClusterApi>) -> Response {
+    if api.is_leaving() { Problem::leaving().into_response() } else { "ok".into_response() }
+}
+
+/// `GET /readyz`: succeeds if the node is not leaving and has joined a cluster. The number of reachable members is
+/// ignored, so that a large outage does not take the remaining nodes out of service. With `?synced`, the node must also
+/// hold the key-values that the cluster had when it joined.
+async fn ready(State(api): State<ClusterApi>, RawQuery(query): RawQuery) -> Response {
+    if api.is_leaving() {
+        return Problem::leaving().into_response();
+    }
+    let mut seeds = api.cluster.seeds();
+    // Ignore a seed that is this node: with a shared seed list, the first node may have no other.
+    seeds.retain(|seed| seed.state != SeedState::ThisNode);
+    if !seeds.is_empty() && api.cluster.stats().core.exchanges_completed == 0 {
+        return Problem::not_ready().into_response();
+    }
+    let wants_synced = query.iter().flat_map(|query| query.split('&')).any(|pair| {
+        let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
+        name == "synced" && !matches!(value, "false" | "0")
+    });
+    if wants_synced && !api.cluster.is_synced() {
+        return Problem::not_synced().into_response();
+    }
+    if lacks_values_since_its_start(&api) {
+        return Problem::incomplete().into_response();
+    }
+    "ok".into_response()
+}
+
+/// Returns whether a member's key-values have been missing ever since this node joined. A gap that opens later only
+/// raises a notice, and does not affect readiness.
+fn lacks_values_since_its_start(api: &ClusterApi) -> bool {
+    const UNDER_WAY: Duration = Duration::from_secs(10);
+    const JOINING: Duration = Duration::from_secs(30);
+    let missing_for = api.cluster.missing_key_values().map_or(Duration::ZERO, |(_, missing_for)| missing_for);
+    missing_for >= UNDER_WAY && missing_for + JOINING >= api.started.elapsed()
+}
+
+/// Answers a request for a path that has no route.
+pub async fn unknown_path() -> Problem {
+    let detail = "unknown path; /v1/openapi.json lists all paths";
+    Problem::new(StatusCode::NOT_FOUND, "unknown-path", detail)
+}
+
+/// Answers a request whose path has no route for its method.
+pub async fn wrong_method() -> Problem {
+    let detail = "this path requires another method; see the Allow header";
+    Problem::new(StatusCode::METHOD_NOT_ALLOWED, "wrong-method", detail)
+}

@@ -301,12 +301,16 @@ impl Exchanges {
 
     /// Marks all unsent opening packets as stale, because they carry this node's former id.
     pub(crate) fn make_stale(&mut self) {
-        self.open.values_mut().for_each(|exchange| exchange.stale_after = Instant::ZERO);
+        for exchange in self.open.values_mut() {
+            exchange.stale_after = Instant::ZERO;
+        }
     }
 
     /// Allows the exchange's packet to be sent or resent until `until`.
     pub(crate) fn keep_fresh(&mut self, id: ExchangeId, until: Instant) {
-        self.open.get_mut(&id).into_iter().for_each(|exchange| exchange.stale_after = until);
+        if let Some(exchange) = self.open.get_mut(&id) {
+            exchange.stale_after = until;
+        }
     }
 
     pub(crate) fn is_fresh(&self, id: ExchangeId, now: Instant) -> bool {
@@ -393,22 +397,21 @@ impl Exchanges {
     /// Checks that the counts and deadlines match the open exchanges, for `invariants`.
     pub(crate) fn check(&self) -> Result<(), &'static str> {
         let mut by_ip: BTreeMap<IpAddr, usize> = BTreeMap::new();
-        self.open
-            .values()
-            .filter_map(|exchange| exchange.accepted_from)
-            .for_each(|ip| *by_ip.entry(caller_network(ip)).or_default() += 1);
+        for ip in self.open.values().filter_map(|exchange| exchange.accepted_from) {
+            *by_ip.entry(caller_network(ip)).or_default() += 1;
+        }
         if self.accepted != by_ip.values().sum::<usize>() || self.accepted_by_ip != by_ip {
-            return Err("the accepted ones are not as many as are counted");
+            return Err("the count of accepted exchanges is wrong");
         }
         if self.gossip != self.open.values().filter(|exchange| exchange.purpose.is_some_and(Purpose::is_gossip)).count()
         {
-            return Err("those for gossip are not as many as are counted");
+            return Err("the count of gossip exchanges is wrong");
         }
         if self.open.last_key_value().is_some_and(|(id, _)| id.0 > self.last_id) {
-            return Err("one is open that is still to come");
+            return Err("an open exchange has an id that has not been issued yet");
         }
         if !self.deadlines.are(self.open.keys().copied()) {
-            return Err("the deadlines are not those of the open ones");
+            return Err("the deadlines do not match the open exchanges");
         }
         Ok(())
     }
@@ -461,7 +464,9 @@ impl Exchanges {
         let (due, late_at) = (self.deadlines.both(id), self.late.get(&id));
         if let Some((due, exchange)) = due.zip(self.remove(id)) {
             self.insert_as(connection, due, exchange);
-            late_at.into_iter().for_each(|late_at| self.late.set(connection, late_at));
+            if let Some(late_at) = late_at {
+                self.late.set(connection, late_at);
+            }
         }
     }
 

@@ -101,7 +101,7 @@ pub fn check(node: &Node) -> Result<(), Violation> {
         result.map_err(|what| Violation { invariant: 7, message: format!("{}: {table}: {what}", node.id()) })?;
     }
     let bounded = |what: &str, is: usize, limit: usize| {
-        ensure(7, is <= limit, || format!("{}: {is} {what} held, the limit is {limit}", node.id()))
+        ensure(7, is <= limit, || format!("{}: holds {is} {what}, but the limit is {limit}", node.id()))
     };
     bounded("nodes", knowledge.members.len(), limits.max_nodes)?;
     bounded("names bound to certificates", knowledge.members.bindings_len(), limits.max_nodes)?;
@@ -112,7 +112,11 @@ pub fn check(node: &Node) -> Result<(), Violation> {
     bounded("dialled exchanges", node.exchanges().dialled(), knowledge.config.max_dialled())?;
     let open =
         limits.max_accepted_exchanges + knowledge.config.max_dialled() + crate::transport::kept::MOST + MOST_GIVEN_UP;
-    bounded("connections to be cut", node.exchanges().aborts().len(), open + crate::transport::pool::MOST_DIALLED)?;
+    bounded(
+        "connections waiting to be aborted",
+        node.exchanges().aborts().len(),
+        open + crate::transport::pool::MOST_DIALLED,
+    )?;
     for (_, peer) in knowledge.members.iter() {
         // The farewell key does not count towards the limits.
         let farewell = peer.state.get_versioned(LEFT_KEY);
@@ -124,7 +128,7 @@ pub fn check(node: &Node) -> Result<(), Violation> {
     }
     let max = knowledge.config.max_payload_size as u64;
     let sent = knowledge.stats.max_packet_bytes_sent;
-    ensure(7, sent <= max, || format!("{}: sent a packet of {sent} bytes, the limit is {max}", node.id()))
+    ensure(7, sent <= max, || format!("{}: sent a packet of {sent} bytes, but the limit is {max}", node.id()))
 }
 
 /// Invariant 1: everything that `replica` holds of `owner` was written by `owner`. There is no version beyond the
@@ -137,13 +141,13 @@ pub fn check(node: &Node) -> Result<(), Violation> {
 /// Returns the first key-value that the owner did not write.
 pub fn ownership(owner: &Node, replica: &Node) -> Result<(), Violation> {
     let Some((truth, copy)) = same_run(owner, replica) else { return Ok(()) };
-    let place = || format!("{} about {}", replica.id(), owner.id());
+    let place = || format!("{}'s copy of {}", replica.id(), owner.id());
     ensure(1, copy.max_version() <= truth.max_version(), || {
-        format!("{}: max_version {} is beyond the owner's {}", place(), copy.max_version(), truth.max_version())
+        format!("{}: max_version {} exceeds the owner's {}", place(), copy.max_version(), truth.max_version())
     })?;
     ensure(1, copy.last_gc_version() <= truth.last_gc_version(), || {
         let (copy, truth) = (copy.last_gc_version(), truth.last_gc_version());
-        format!("{}: last_gc_version {copy} is beyond the owner's {truth}", place())
+        format!("{}: last_gc_version {copy} exceeds the owner's {truth}", place())
     })?;
     for (key, held) in copy.iter_all() {
         let written = truth.get_versioned(key);
@@ -152,7 +156,9 @@ pub fn ownership(owner: &Node, replica: &Node) -> Result<(), Violation> {
             None => truth.last_gc_version() >= held.version,
         };
         let is_same = written.is_some_and(|written| written.version == held.version && is_same_value(written, held));
-        ensure(1, is_older || is_same, || format!("{}: key {key:?} is {held:?}, the owner has {written:?}", place()))?;
+        ensure(1, is_older || is_same, || {
+            format!("{}: key {key:?} is {held:?}, but the owner has {written:?}", place())
+        })?;
     }
     Ok(())
 }
@@ -182,13 +188,13 @@ fn is_same_value(a: &VersionedValue, b: &VersionedValue) -> bool {
 pub fn prefix_completeness(owner: &Node, replica: &Node) -> Result<(), Violation> {
     let Some((truth, copy)) = same_run(owner, replica) else { return Ok(()) };
     let version = copy.max_version();
-    let place = || format!("{} about {}, complete to {version}", replica.id(), owner.id());
+    let place = || format!("{}'s copy of {}, complete up to version {version}", replica.id(), owner.id());
     for (key, written) in truth.iter_all().filter(|(_, written)| written.version <= version) {
         let held = copy.get_versioned(key);
         let is_held = held.is_some_and(|held| held.version == written.version);
         let is_collected = !written.is_readable() && written.version <= copy.last_gc_version();
         ensure(2, is_held || is_collected, || {
-            format!("{}: key {key:?} of version {} is missing, held is {held:?}", place(), written.version)
+            format!("{}: key {key:?} of version {} is missing; the copy has {held:?}", place(), written.version)
         })?;
     }
     for (key, held) in copy.iter_all().filter(|(_, held)| held.version <= version) {
@@ -199,7 +205,11 @@ pub fn prefix_completeness(owner: &Node, replica: &Node) -> Result<(), Violation
             None => truth.last_gc_version(),
         };
         ensure(2, moved_on == held.version || moved_on > version, || {
-            format!("{}: key {key:?} of version {} is left over, it moved on at {moved_on}", place(), held.version)
+            format!(
+                "{}: key {key:?} of version {} is stale; the owner replaced or removed it at version {moved_on}",
+                place(),
+                held.version
+            )
         })?;
     }
     Ok(())
@@ -214,10 +224,10 @@ pub fn convergence(nodes: &[&Node]) -> Result<(), Violation> {
     for node in nodes {
         let live = node.live_nodes();
         for owner in nodes {
-            ensure(5, live.contains(owner.id()), || format!("{} does not take {} for live", node.id(), owner.id()))?;
+            ensure(5, live.contains(owner.id()), || format!("{} does not consider {} live", node.id(), owner.id()))?;
             let (truth, copy) = (readable(owner, owner.id()), readable(node, owner.id()));
             ensure(5, truth == copy, || {
-                format!("{} holds of {} {copy:?}, the owner has {truth:?}", node.id(), owner.id())
+                format!("{}'s copy of {} is {copy:?}, but the owner has {truth:?}", node.id(), owner.id())
             })?;
         }
     }
@@ -238,10 +248,10 @@ fn readable(node: &Node, id: &NodeId) -> Vec<(String, Arc<str>)> {
 pub fn accuracy(node: &Node, running: &[&NodeId]) -> Result<(), Violation> {
     let live = node.live_nodes();
     for id in running {
-        ensure(6, live.contains(id), || format!("{} does not take {id} for live, which runs", node.id()))?;
+        ensure(6, live.contains(id), || format!("{} does not consider {id} live, although it is running", node.id()))?;
     }
     for id in &live {
-        ensure(6, running.contains(&id), || format!("{} takes {id} for live, which does not run", node.id()))?;
+        ensure(6, running.contains(&id), || format!("{} considers {id} live, although it is not running", node.id()))?;
     }
     Ok(())
 }
@@ -252,7 +262,7 @@ pub fn accuracy(node: &Node, running: &[&NodeId]) -> Result<(), Violation> {
 /// Returns an error if the packet is larger.
 pub fn budget(node: &Node, packet: &[u8]) -> Result<(), Violation> {
     let (is, max) = (packet.len(), node.config().max_payload_size);
-    ensure(7, is <= max, || format!("{} gave out a packet of {is} bytes, the limit is {max}", node.id()))
+    ensure(7, is <= max, || format!("{} produced a packet of {is} bytes, but the limit is {max}", node.id()))
 }
 
 /// Invariant 8: two nodes of different clusters know nothing of each other.
@@ -263,7 +273,7 @@ pub fn isolation(a: &Node, b: &Node) -> Result<(), Violation> {
     let is_apart = a.config().cluster_id != b.config().cluster_id;
     for (node, other) in [(a, b), (b, a)] {
         ensure(8, !is_apart || node.node_state(other.id()).is_none(), || {
-            format!("{} knows {} of another cluster", node.id(), other.id())
+            format!("{} knows {}, which belongs to another cluster", node.id(), other.id())
         })?;
     }
     Ok(())
@@ -304,11 +314,13 @@ pub fn rejection(now: Instant, node: &Node, via: Via, packet: &[u8]) -> Result<(
         let view = |node: &Node| {
             let mut members = node.snapshot(now).members;
             // Ignore the node's own heartbeat: it rises with each message sent, and the node may have answered.
-            members.iter_mut().filter(|member| member.id == *node.id()).for_each(|own| own.heartbeat = 0);
+            for own in members.iter_mut().filter(|member| member.id == *node.id()) {
+                own.heartbeat = 0;
+            }
             members
         };
         let (was, is) = (view(node), view(&after));
-        ensure(10, was == is, || format!("a packet rejected ({rejected}) turned {was:?} into {is:?}"))?;
+        ensure(10, was == is, || format!("a rejected packet ({rejected}) changed the members from {was:?} to {is:?}"))?;
     }
     if let Some(answer) = &reply.packet {
         budget(&after, answer)?;
@@ -329,7 +341,11 @@ pub fn work(before: Work, node: &Node, bytes: usize) -> Result<(), Violation> {
     ensure(14, done.total() <= allowed, || {
         let Work { visited, bytes: touched } = done;
         let what = format!("looked at {visited} entries and {touched} bytes");
-        format!("{}: an input of {bytes} bytes, its answer included, {what}: {} of {allowed}", node.id(), done.total())
+        format!(
+            "{}: for {bytes} bytes of input and answer, it {what}: work {}, limit {allowed}",
+            node.id(),
+            done.total()
+        )
     })
 }
 
@@ -392,7 +408,7 @@ impl Monitor {
                 let is_newer = member.heartbeat > *heartbeat || lived_later || Run::differ(*run, member.run);
                 ensure(4, is_newer, || {
                     format!(
-                        "{observer} shows {id} again, which was gone, with no newer heartbeat than {heartbeat} and no \
+                        "{observer} lists the removed node {id} again, with no newer heartbeat than {heartbeat} and no \
                          later sign of life than {last_lived:?}"
                     )
                 })?;
@@ -413,7 +429,7 @@ impl Monitor {
 
 impl Seen {
     fn observe(&mut self, observer: &NodeId, member: &Member) -> Result<(), Violation> {
-        let place = || format!("{observer} about {}", member.id);
+        let place = || format!("{observer}'s view of {}", member.id);
         ensure(3, member.heartbeat >= self.heartbeat, || {
             format!("{}: the heartbeat went from {} to {}", place(), self.heartbeat, member.heartbeat)
         })?;
@@ -435,7 +451,10 @@ impl Seen {
         for (key, version) in &readable {
             if let Some(deleted) = self.deleted.remove(key) {
                 ensure(4, *version > deleted, || {
-                    format!("{}: key {key:?} of version {version} came back, deleted at {deleted}", place())
+                    format!(
+                        "{}: key {key:?} of version {version} reappeared after version {deleted} was deleted",
+                        place()
+                    )
                 })?;
             }
         }

@@ -4,7 +4,7 @@ pub(crate) mod agreement;
 mod catch_up;
 pub(crate) mod claims;
 pub(crate) mod confirmation;
-mod pace;
+mod replication_settings;
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -29,8 +29,8 @@ use crate::suspicion::{Detector, DigestCoverage, LocalHealth};
 use crate::transport::pool::Pool;
 pub(crate) use catch_up::CatchUp;
 use claims::Claims;
-pub use pace::EventRoom;
-use pace::Pace;
+pub use replication_settings::EventRoom;
+use replication_settings::ReplicationSettings;
 
 /// All that a node knows.
 #[derive(Clone, Debug)]
@@ -62,7 +62,7 @@ pub(crate) struct Knowledge {
     /// The outcome of peers' claims about this node's own key-values.
     pub(crate) claims: Claims,
     pub(crate) pacer: Pacer,
-    pub(crate) pace: Pace,
+    pub(crate) replication_settings: ReplicationSettings,
     pub(crate) catch_up: CatchUp,
     pub(crate) pool: Pool,
 }
@@ -88,7 +88,7 @@ impl Knowledge {
             messages: Messages::default(),
             claims: Claims::default(),
             pacer: Pacer::default(),
-            pace: Pace::default(),
+            replication_settings: ReplicationSettings::default(),
             catch_up: CatchUp::default(),
             pool: Pool::default(),
             config,

@@ -268,38 +268,38 @@ impl Members {
     /// Checks internal consistency, for `invariants`.
     pub(crate) fn check(&self, own: &NodeId) -> Result<(), &'static str> {
         if self.peers.position(own).is_some() {
-            return Err("this node stands among its own peers");
+            return Err("this node is listed as its own peer");
         }
         if self.peers.ids().enumerate().any(|(position, id)| self.peers.position(id) != Some(position)) {
-            return Err("a peer is not found by its id, or two nodes of one name count");
+            return Err("a peer cannot be found by its id, or two peers share a name");
         }
         if self.peers.ids().any(|id| self.ended.is_forgotten(id)) {
-            return Err("a known node is also a forgotten one");
+            return Err("a node is both known and forgotten");
         }
         let is_found =
             |(position, id): (usize, &NodeId)| self.addresses.at(id.gossip_advertise_addr()).any(|at| at == position);
         if self.addresses.len() != self.peers.len() || !self.peers.ids().enumerate().all(is_found) {
-            return Err("the addresses are not those of the peers");
+            return Err("the address index does not match the peers");
         }
         for (id, peer) in self.peers.iter() {
             let kept = (peer.complete_version, peer.last_gc_version, peer.is_leaving());
             if kept != (peer.state.max_version(), peer.state.last_gc_version(), peer.state.get(LEFT_KEY).is_some()) {
-                return Err("what is kept of a state is not what it says");
+                return Err("a peer's cached versions or farewell do not match its key-values");
             }
             if self.ending.get(id).is_some() != peer.state.next_end(Duration::ZERO).is_some() {
                 return Err("a peer's key-values and their timer disagree on whether one will expire");
             }
             if peer.challenger().is_some_and(|challenger| challenger.id.name() != id.name()) {
-                return Err("a challenger has another name");
+                return Err("a challenger's name differs from that of the member it challenges");
             }
             peer.state.check()?;
         }
         let is_placed = |(position, peer): (usize, &Peer)| self.unproven.contains(position) != peer.was_live();
         if !self.unproven.is_consistent() || !self.peers.peers().enumerate().all(is_placed) {
-            return Err("the unproven nodes are not those that were never live");
+            return Err("the set of unproven nodes does not match the nodes that were never live");
         }
         if self.state_bytes != self.peers.peers().map(|peer| peer.state.bytes()).sum::<usize>() {
-            return Err("the key-values are not as many bytes as are counted");
+            return Err("the byte count of the key-values is wrong");
         }
         if *self.no_state != NodeState::default() {
             return Err("the shared empty state is not empty");

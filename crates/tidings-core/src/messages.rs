@@ -128,7 +128,7 @@ impl Messages {
             return Ok(());
         }
         if let Some(query) = message.answers {
-            let answer = self.queries.answered(query, (hash, from), &message.body, limits);
+            let answer = self.queries.answered(query, hash, from, &message.body, limits);
             self.responses.extend(answer);
             return Ok(());
         }

@@ -19,11 +19,11 @@ use crate::dialect::tidings::Tidings;
 use crate::exchange::{Abort, Closed, ExchangeId, Exchanges, Outcome, Pending, Purpose, Stage, Timing, Transmit};
 use crate::knowledge::Knowledge;
 use crate::members::{ForgetError, Peer};
-use crate::node::isolation::Reach;
-use crate::node::leaving::Farewell;
-use crate::node::own_addresses::SelfReach;
+use crate::node::isolation::Isolation;
+use crate::node::leaving::Leaving;
+use crate::node::own_addresses::OwnAddresses;
 use crate::node::seed_search::SeedSearch;
-use crate::pacer::backoff::Dials;
+use crate::pacer::backoff::Backoff;
 use crate::pacer::{Carrier, LATE};
 use crate::status::event::{Event, EventKind};
 use crate::status::stats::Stats;
@@ -53,9 +53,9 @@ pub struct Node {
     transmits: VecDeque<(ExchangeId, Transmit)>,
     seeds: Vec<Address>,
     seed_search: SeedSearch,
-    self_reach: SelfReach,
-    reach: Reach,
-    dials: Dials,
+    own_addresses: OwnAddresses,
+    isolation: Isolation,
+    backoff: Backoff,
     /// The foreign cluster ids that were reported to the user.
     other_clusters: BTreeSet<Arc<str>>,
     started_at: Instant,
@@ -63,7 +63,7 @@ pub struct Node {
     clock: ActiveClock,
     input_gaps: InputGaps,
     next_round: Instant,
-    farewell: Option<Farewell>,
+    leaving: Option<Leaving>,
 }
 
 impl Node {
@@ -95,16 +95,16 @@ impl Node {
             transmits: VecDeque::new(),
             seeds,
             seed_search: SeedSearch::default(),
-            self_reach: SelfReach::default(),
-            reach: Reach::default(),
-            dials: Dials::default(),
+            own_addresses: OwnAddresses::default(),
+            isolation: Isolation::default(),
+            backoff: Backoff::default(),
             other_clusters: BTreeSet::new(),
             started_at: now,
             now,
             clock: ActiveClock::default(),
             input_gaps: InputGaps::default(),
             next_round: first_round,
-            farewell: None,
+            leaving: None,
         })
     }
 
@@ -219,7 +219,7 @@ impl Node {
             self.tidings.as_ref().and_then(|tidings| tidings.next_due(&self.knowledge, self.usual_carrier())),
             self.knowledge.pacer.due(last_input),
             self.seed_search.due(),
-            self.farewell.as_ref().map(Farewell::deadline),
+            self.leaving.as_ref().map(Leaving::deadline),
         ];
         deadlines.into_iter().flatten().min()
     }
@@ -446,7 +446,7 @@ impl Node {
             unanswered.filter(|address| !self.seeds.contains(address) && !self.failure_opens_case(address))
         {
             let Knowledge { config, random, .. } = &mut self.knowledge;
-            self.dials.failed(self.now, &address, config.gossip_interval, random);
+            self.backoff.failed(self.now, &address, config.gossip_interval, random);
         }
         if measures_reach {
             self.knowledge.health.exchange_over(outcome);

@@ -228,7 +228,8 @@ impl Pacer {
         &self,
         since: Instant,
         priority: Priority,
-        (count, carrier): (u32, Carrier),
+        count: u32,
+        carrier: Carrier,
         config: &Config,
     ) -> Instant {
         self.waves.due(since, self.pause_for(if priority == Priority::Vital { 0 } else { count }, carrier, config))

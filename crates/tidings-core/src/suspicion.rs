@@ -21,7 +21,7 @@ pub(crate) use coverage::DigestCoverage;
 pub(crate) use health::LocalHealth;
 pub(crate) use input_gaps::InputGaps;
 pub(crate) use stalls::Stalls;
-pub(crate) use suspects::{Suspects, time_to_refute};
+pub(crate) use suspects::{MemberStatus, Suspects, time_to_refute};
 pub use window::{Detector, HeartbeatWindow};
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Why a config is rejected.
+//! The error for a setting that is out of range. `wire` and `record` have the errors for bad packets and recordings.
 
 use alloc::format;
 use alloc::string::String;

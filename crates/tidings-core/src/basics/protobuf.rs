@@ -60,7 +60,9 @@ pub(crate) trait Sink: Sized {
     fn packed<const N: usize>(&mut self, tag: u32, numbers: impl ExactSizeIterator<Item = [u8; N]>) {
         if numbers.len() > 0 {
             self.head(tag, N * numbers.len());
-            numbers.for_each(|number| self.raw(&number));
+            for number in numbers {
+                self.raw(&number);
+            }
         }
     }
 

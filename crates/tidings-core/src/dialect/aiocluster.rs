@@ -44,6 +44,12 @@ const MOST_UNTOLD: usize = 1_024;
 /// peer.
 const MOST_TO_RELEASE_AT_ONCE: usize = 1_024;
 
+/// A received digest, and the nodes that its entries are about.
+pub(crate) struct ReceivedDigest<'a> {
+    pub(crate) digest: &'a Digest,
+    pub(crate) subjects: Subjects,
+}
+
 /// The state that the aiocluster dialect keeps in addition to `Knowledge`.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
@@ -65,7 +71,7 @@ impl Aiocluster {
             return packet(knowledge, at, Outgoing::Syn(&digest));
         }
         let whole = self.whole_digest(knowledge, at, Reader::At(to), room);
-        let digest = whole.unwrap_or_else(|| self.cut_digest(knowledge, at, Reader::At(to), (room, room)));
+        let digest = whole.unwrap_or_else(|| self.cut_digest(knowledge, at, Reader::At(to), room, room));
         packet(knowledge, at, Outgoing::Syn(&digest))
     }
 
@@ -92,7 +98,7 @@ impl Aiocluster {
         let Packed { delta, len, .. } = self.delta(knowledge, at, digest, &subjects, sender, budget);
         let left = room.saturating_sub(len);
         let whole = whole.filter(|whole| whole.len() <= left);
-        let own_digest = whole.unwrap_or_else(|| self.cut_digest(knowledge, at, reader, (left, room - delta_part)));
+        let own_digest = whole.unwrap_or_else(|| self.cut_digest(knowledge, at, reader, left, room - delta_part));
         packet(knowledge, at, Outgoing::SynAck(&own_digest, &delta))
     }
 
@@ -103,7 +109,7 @@ impl Aiocluster {
         knowledge: &mut Knowledge,
         at: Moment,
         dialled: &Address,
-        (digest, mut subjects): (&Digest, Subjects),
+        ReceivedDigest { digest, mut subjects }: ReceivedDigest<'_>,
         delta: &Delta,
         sender: Sender<'_>,
     ) -> (Bytes, Option<u64>) {

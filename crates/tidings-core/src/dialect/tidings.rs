@@ -48,7 +48,7 @@ use crate::pacer::Carrier;
 use crate::wire::tidings::{Extras, NodeHash, Versions};
 
 use detection::{Detection, Prober};
-pub(crate) use exchange::{Opened, Step};
+pub(crate) use exchange::{Opened, Progress, Step};
 pub(crate) use key_values::MOST_DATAGRAMS;
 use membership::{Membership, Moved};
 pub(crate) use messages::Messenger;
@@ -71,6 +71,13 @@ pub(crate) struct Tidings {
     pub(crate) detection: Detection,
     pub(crate) replication: Replication,
     news: News,
+}
+
+/// A member's hash together with its id.
+#[derive(Clone, Copy, Debug)]
+struct MemberRef<'a> {
+    hash: NodeHash,
+    id: &'a NodeId,
 }
 
 /// The sender of a message, and when it wrote the message.
@@ -131,7 +138,7 @@ impl Tidings {
     /// Checks the cached numbers against their sources, for `invariants`.
     pub(crate) fn check(&self, knowledge: &Knowledge) -> Result<(), &'static str> {
         if !self.news.rumours.is_consistent() {
-            return Err("the aged rumours are not as many as are counted");
+            return Err("the count of aged rumours is wrong");
         }
         self.membership.check(knowledge)
     }
@@ -223,7 +230,7 @@ impl Tidings {
         match knowledge.members.get(id) {
             Some(peer) => {
                 self.membership.obituaries.remove(&hash);
-                self.detection.follow_account(&mut self.news, &knowledge.config, at, (hash, peer), None);
+                self.detection.follow_account(&mut self.news, &knowledge.config, at, hash, peer, None);
                 let counted = self.membership.counted(at, peer);
                 self.membership.table.put(hash, id, counted);
                 if counted.is_none() || peer.heard_version <= peer.complete_version {

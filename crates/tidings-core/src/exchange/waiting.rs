@@ -63,7 +63,8 @@ impl Exchanges {
         &mut self,
         timing: Timing<'_>,
         to: Address,
-        (purpose, priority): (Purpose, Priority),
+        purpose: Purpose,
+        priority: Priority,
         is_announced: bool,
         late_at: Instant,
     ) -> ExchangeId {
@@ -164,6 +165,8 @@ impl Exchanges {
     /// Stops waiting for all first answers, because the cluster has changed to aiocluster's dialect.
     pub(crate) fn forget_pending(&mut self) {
         self.late = Timers::default();
-        self.open.values_mut().for_each(|exchange| exchange.wait = Wait::Over);
+        for exchange in self.open.values_mut() {
+            exchange.wait = Wait::Over;
+        }
     }
 }

@@ -304,10 +304,10 @@ impl EndedRuns {
     pub(super) fn check<'a>(&self, predecessors: impl Iterator<Item = &'a RunId>) -> Result<(), &'static str> {
         let forgotten = self.rows.values().filter(|row| row.signs().is_some()).count();
         if self.order.len() != forgotten || self.order.iter().any(|(_, id)| self.forgotten(id).is_none()) {
-            return Err("the forgotten nodes in order are not those that are remembered");
+            return Err("the ordered index of forgotten nodes does not match their rows");
         }
         if self.relayed.keys().any(|id| !self.is_forgotten(id)) {
-            return Err("a node that is relayed is not a forgotten one");
+            return Err("a node is marked as relayed but is not forgotten");
         }
         let mut unclaimed = self.rows.keys().filter(|run| !self.is_forgotten(&run.id)).count();
         for run in predecessors {

@@ -43,7 +43,9 @@ impl Listed {
 
     /// Mirrors a swap-remove in the table: the member at `position` is gone, and the one at `last` has moved there.
     pub(super) fn swap_removed(&mut self, position: usize, last: usize) {
-        self.all_mut().for_each(|positions| positions.swap_removed(position, last));
+        for positions in self.all_mut() {
+            positions.swap_removed(position, last);
+        }
     }
 
     fn contains(&self, position: usize) -> bool {
@@ -165,7 +167,7 @@ impl Members {
         }
         let of_nobody = |positions: &Positions| positions.iter().any(|position| position >= self.peers.len());
         if ranks.iter().chain([stateful, challenged, echoed]).any(of_nobody) {
-            return Err("somebody is told of who is not known");
+            return Err("a set holds a position at which there is no member");
         }
         for (position, peer) in self.peers.peers().enumerate() {
             if ranks.iter().filter(|positions| positions.contains(position)).count() > 1 {
@@ -173,13 +175,13 @@ impl Members {
             }
             let has_state = peer.complete_version > 0 || peer.last_gc_version > 0;
             if has_state && self.listed.contains(position) && !stateful.contains(position) {
-                return Err("a node with key-values is not among those");
+                return Err("a listed node has key-values but is missing from the stateful set");
             }
             if echoed.contains(position) && self.listed.contains(position) {
-                return Err("a node that is told of is echoed as well");
+                return Err("a node is both listed and echoed");
             }
             if peer.challenger().is_some() != challenged.contains(position) {
-                return Err("the challenged are not those that have a challenger");
+                return Err("the challenged set does not match the members that have a challenger");
             }
         }
         Ok(())

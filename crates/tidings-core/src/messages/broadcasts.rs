@@ -6,7 +6,7 @@ use core::time::Duration;
 use bytes::Bytes;
 
 use super::recent::{Bounds, Noted, Recent};
-use crate::basics::time::Instant;
+use crate::basics::time::{Instant, Moment};
 use crate::wire::tidings::{Broadcast, NodeHash};
 
 /// The age at which a broadcast is no longer relayed or accepted.
@@ -54,29 +54,17 @@ struct Passing {
 
 impl Broadcasts {
     /// Starts to spread a broadcast of this node. Returns `false` if the rate limit is reached.
-    pub(crate) fn send(
-        &mut self,
-        (now, active): (Instant, Instant),
-        own: NodeHash,
-        (id, body): (u64, Bytes),
-        until: Option<Instant>,
-    ) -> bool {
+    pub(crate) fn send(&mut self, at: Moment, own: NodeHash, id: u64, body: Bytes, until: Option<Instant>) -> bool {
         let bounds = Bounds { of_one: MOST_OWN, ..TAKEN };
-        if self.first_hand.note(active, &bounds, own, id) != Noted::New {
+        if self.first_hand.note(at.active, &bounds, own, id) != Noted::New {
             return false;
         }
-        self.pass_on(Passing { author: own, id, body, sent_at: now, until, told: 0 });
+        self.pass_on(Passing { author: own, id, body, sent_at: at.now, until, told: 0 });
         true
     }
 
     /// Handles a broadcast received from `teller`, and relays it if it is new. The packet has `waited` to be read.
-    pub(crate) fn hear(
-        &mut self,
-        (now, active): (Instant, Instant),
-        teller: NodeHash,
-        broadcast: &Broadcast,
-        waited: Duration,
-    ) -> Noted {
+    pub(crate) fn hear(&mut self, at: Moment, teller: NodeHash, broadcast: &Broadcast, waited: Duration) -> Noted {
         let Broadcast { author, id, age_ms, wait_ms, body } = broadcast;
         let age = Duration::from_millis((*age_ms).into()).saturating_add(waited);
         // Ignore duplicates, expired broadcasts, and queries whose author no longer waits for answers.
@@ -85,10 +73,17 @@ impl Broadcasts {
             return Noted::Known;
         }
         let taken = if teller == *author { &mut self.first_hand } else { &mut self.relayed };
-        let noted = taken.note(active, &TAKEN, *author, *id);
+        let noted = taken.note(at.active, &TAKEN, *author, *id);
         if noted == Noted::New {
-            let until = wait_ms.map(|wait_ms| now + Duration::from_millis(wait_ms.into()));
-            self.pass_on(Passing { author: *author, id: *id, body: body.clone(), sent_at: now - age, until, told: 0 });
+            let until = wait_ms.map(|wait_ms| at.now + Duration::from_millis(wait_ms.into()));
+            self.pass_on(Passing {
+                author: *author,
+                id: *id,
+                body: body.clone(),
+                sent_at: at.now - age,
+                until,
+                told: 0,
+            });
         }
         noted
     }
@@ -134,7 +129,7 @@ impl Broadcasts {
         self.first_hand.check(&TAKEN)?;
         self.relayed.check(&TAKEN)?;
         let is_within = self.on_their_way.len() <= MOST_ON_THEIR_WAY;
-        if is_within { Ok(()) } else { Err("too many broadcasts are on their way") }
+        if is_within { Ok(()) } else { Err("too many broadcasts are being relayed") }
     }
 }
 

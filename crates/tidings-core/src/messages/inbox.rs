@@ -51,7 +51,7 @@ impl Inbox {
     pub(super) fn check(&self, limits: &Limits) -> Result<(), &'static str> {
         let bytes: usize = self.queue.iter().map(bytes_of).sum();
         if bytes != self.bytes || self.bytes_of.values().copied().fold(0, usize::saturating_add) != bytes {
-            return Err("the inbox does not hold what is counted");
+            return Err("the inbox does not match its counters");
         }
         let is_within = self.queue.len() <= 1 || bytes <= limits.max_queued_message_bytes;
         if is_within { Ok(()) } else { Err("the inbox is over its limit") }

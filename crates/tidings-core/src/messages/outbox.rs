@@ -185,6 +185,10 @@ impl Outbox {
         let bytes: usize = self.of.values().flat_map(|queue| &queue.waiting).map(|message| weight(&message.body)).sum();
         let is_timed = |queue: &Queue| queue.waiting.iter().map(|message| message.due).min() == Some(queue.due);
         let is_sound = bytes == self.bytes && self.of.values().all(is_timed);
-        if is_sound && bytes <= MOST_BYTES { Ok(()) } else { Err("the outbox does not hold what is counted") }
+        if is_sound && bytes <= MOST_BYTES {
+            Ok(())
+        } else {
+            Err("the outbox does not match its counters, or is over its limit")
+        }
     }
 }

@@ -42,7 +42,8 @@ impl Queries {
     pub(super) fn answered(
         &mut self,
         id: u64,
-        (hash, from): (NodeHash, &NodeId),
+        hash: NodeHash,
+        from: &NodeId,
         body: &Bytes,
         limits: &Limits,
     ) -> Option<Response> {

@@ -67,6 +67,10 @@ impl Recent {
     pub(super) fn check(&self, bounds: &Bounds) -> Result<(), &'static str> {
         let is_sound = self.ids.len() == self.order.len() && self.ids.len() <= bounds.of_all;
         let is_counted = self.counts.values().map(|count| *count as usize).sum::<usize>() == self.ids.len();
-        if is_sound && is_counted { Ok(()) } else { Err("the messages taken lately are not those that are counted") }
+        if is_sound && is_counted {
+            Ok(())
+        } else {
+            Err("the record of recent messages does not match its counters, or is over its limit")
+        }
     }
 }

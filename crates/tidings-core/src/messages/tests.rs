@@ -9,11 +9,15 @@ use core::time::Duration;
 use proptest::prelude::*;
 
 use super::*;
-use crate::basics::time::Instant;
+use crate::basics::time::{Instant, Moment};
 use crate::testing::{id, secs};
 use crate::wire::tidings::Broadcast;
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
+
+fn moment(now: Instant) -> Moment {
+    Moment { now, active: now }
+}
 
 fn at(now: Instant) -> Moment {
     Moment { now, active: now }
@@ -71,7 +75,7 @@ proptest! {
                     let body = Bytes::from(vec![1, u8::try_from(number).unwrap()]);
                     let author = NodeHash(from as u64);
                     let broadcast = Broadcast { author, id: number, age_ms: 0, wait_ms: None, body: body.clone() };
-                    if messages.broadcasts.hear((now, now), author, &broadcast, Duration::ZERO) == Noted::New {
+                    if messages.broadcasts.hear(moment(now), author, &broadcast, Duration::ZERO) == Noted::New {
                         let message = Message { from: id(NAMES[from], 1), body, kind: MessageKind::Broadcast };
                         messages.deliver(message, &limits);
                     }
@@ -198,7 +202,7 @@ fn an_outbox_is_full_at_some_point() {
 fn a_broadcast_is_told_some_times_and_not_when_it_is_old() {
     let mut broadcasts = Broadcasts::default();
     let send = |broadcasts: &mut Broadcasts, id, len| {
-        broadcasts.send((secs(0), secs(0)), NodeHash(1), (id, Bytes::from(vec![0; len])), None)
+        broadcasts.send(moment(secs(0)), NodeHash(1), id, Bytes::from(vec![0; len]), None)
     };
     assert!(send(&mut broadcasts, 1, 1_200) && send(&mut broadcasts, 2, 900) && send(&mut broadcasts, 3, 100));
     let told = |broadcasts: &mut Broadcasts, now| {
@@ -213,7 +217,7 @@ fn a_broadcast_is_told_some_times_and_not_when_it_is_old() {
 #[test]
 fn nobody_sends_more_than_so_many_broadcasts_in_a_minute() {
     let mut broadcasts = Broadcasts::default();
-    let mut send = |id, now| broadcasts.send((secs(now), secs(now)), NodeHash(1), (id, Bytes::new()), None);
+    let mut send = |id, now| broadcasts.send(moment(secs(now)), NodeHash(1), id, Bytes::new(), None);
     assert_eq!((0..200).filter(|id| send(*id, 1)).count(), 100);
     assert!(!send(200, 61) && send(200, 62));
 }
@@ -223,7 +227,7 @@ fn what_others_invent_in_a_members_name_leaves_it_its_own_broadcasts() {
     let mut broadcasts = Broadcasts::default();
     let mut hear = |teller, author, id| {
         let broadcast = Broadcast { author: NodeHash(author), id, age_ms: 0, wait_ms: None, body: Bytes::new() };
-        broadcasts.hear((secs(1), secs(1)), NodeHash(teller), &broadcast, Duration::ZERO)
+        broadcasts.hear(moment(secs(1)), NodeHash(teller), &broadcast, Duration::ZERO)
     };
     let liar = 1_000;
     assert_eq!((0..200).filter(|id| hear(liar, 1, *id) == Noted::New).count(), 128);
@@ -233,18 +237,18 @@ fn what_others_invent_in_a_members_name_leaves_it_its_own_broadcasts() {
         assert_eq!((0..128).filter(|id| hear(liar, author, *id) == Noted::New).count(), 128);
     }
     assert_eq!(hear(liar, 129, 0), Noted::TooMany);
-    assert!(broadcasts.send((secs(1), secs(1)), NodeHash(0), (1, Bytes::new()), None));
+    assert!(broadcasts.send(moment(secs(1)), NodeHash(0), 1, Bytes::new(), None));
     assert_eq!(broadcasts.check(), Ok(()));
 }
 
 #[test]
 fn a_query_whose_time_is_over_is_neither_passed_on_nor_heard() {
     let mut broadcasts = Broadcasts::default();
-    assert!(broadcasts.send((secs(1), secs(1)), NodeHash(1), (1, Bytes::new()), Some(secs(3))));
+    assert!(broadcasts.send(moment(secs(1)), NodeHash(1), 1, Bytes::new(), Some(secs(3))));
     assert_eq!(broadcasts.tell(secs(2), 9).first().and_then(|query| query.wait_ms), Some(1_000));
     assert_eq!(broadcasts.tell(secs(3), 9), []);
     let late = |wait_ms| Broadcast { author: NodeHash(2), id: 1, age_ms: 0, wait_ms, body: Bytes::new() };
-    let mut hear = |wait_ms| broadcasts.hear((secs(3), secs(3)), NodeHash(2), &late(wait_ms), Duration::ZERO);
+    let mut hear = |wait_ms| broadcasts.hear(moment(secs(3)), NodeHash(2), &late(wait_ms), Duration::ZERO);
     assert_eq!((hear(Some(0)), hear(Some(1))), (Noted::Known, Noted::New));
 }
 
@@ -270,7 +274,7 @@ fn the_time_that_a_broadcast_has_waited_to_be_read_counts_towards_its_age() {
     let broadcast = Broadcast { author: NodeHash(1), id: 1, age_ms: 5_000, wait_ms: None, body: Bytes::new() };
     let hear = |waited| {
         let mut broadcasts = Broadcasts::default();
-        broadcasts.hear((secs(100), secs(100)), NodeHash(2), &broadcast, Duration::from_secs(waited));
+        broadcasts.hear(moment(secs(100)), NodeHash(2), &broadcast, Duration::from_secs(waited));
         broadcasts.tell(secs(100), 1).first().map(|told| told.age_ms)
     };
     assert_eq!([0, 14, 15].map(hear), [Some(5_000), Some(19_000), None]);

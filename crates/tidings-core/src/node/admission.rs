@@ -49,7 +49,7 @@ impl Node {
             if self.is_wrong_peer(to, id) {
                 return Err(Rejected::WrongPeer { dialled: to.clone(), got: id.clone() });
             }
-            self.self_reach.reached_another(to);
+            self.own_addresses.reached_another(to);
         }
         if is_certified {
             self.knowledge.members.bind(id, self.knowledge.config.limits.max_nodes);
@@ -65,7 +65,7 @@ impl Node {
             let (members, mut env) = self.knowledge.members(at);
             members.hear_of_namesake(&mut env, said);
         } else if let Some(to) = dialled {
-            self.self_reach.reached_itself(at.now, to, self.knowledge.config.gossip_interval);
+            self.own_addresses.reached_itself(at.now, to, self.knowledge.config.gossip_interval);
         }
     }
 
@@ -102,7 +102,7 @@ impl Node {
         if advertised.is_some_and(|ip| self.exchanges.accepted_from(via) == Some(ip))
             && self.knowledge.members.has_heard_of(id)
         {
-            self.dials.note_inbound(address);
+            self.backoff.note_inbound(address);
         }
     }
 }

@@ -74,7 +74,9 @@ impl Node {
                 members.go_by_heartbeats(&mut env);
                 // Every live member has answered some node's probe or exchange, so its address counts as proven.
                 let live = members.with_liveness(Liveness::Live);
-                live.for_each(|(id, _)| self.dials.answered(id.gossip_advertise_addr()));
+                for (id, _) in live {
+                    self.backoff.answered(id.gossip_advertise_addr());
+                }
                 members.note_changes(false);
                 self.tidings = None;
                 self.knowledge.pacer.clear();
@@ -108,8 +110,8 @@ impl Node {
     /// Rate-limited, because any peer can supply the address.
     pub(super) fn call_back(&mut self, at: Moment, to: Address) {
         let is_proven =
-            self.dials.is_proven(&to) || self.peer_at(&to).is_some_and(|(_, peer)| peer.has_proved_itself());
-        let may_dial = (is_proven || self.dials.allowance() > 0) && !self.dials.is_held_back(at.now, &to, false);
+            self.backoff.is_proven(&to) || self.peer_at(&to).is_some_and(|(_, peer)| peer.has_proved_itself());
+        let may_dial = (is_proven || self.backoff.allowance() > 0) && !self.backoff.is_held_back(at.now, &to, false);
         if !may_dial || !self.knowledge.agreement.may_ask(at.now) {
             return;
         }

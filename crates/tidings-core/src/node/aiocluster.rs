@@ -8,7 +8,7 @@ use super::packet::Incoming;
 use crate::basics::id::NodeId;
 use crate::basics::identity::Proof;
 use crate::basics::time::Moment;
-use crate::dialect::aiocluster::{self, Sender};
+use crate::dialect::aiocluster::{self, ReceivedDigest, Sender};
 use crate::exchange::{Rejected, Reply, Stage};
 use crate::wire::aiocluster::{Digest, Message, Packet, decode_known};
 
@@ -88,7 +88,7 @@ impl Node {
             (Stage::SynAck { asked_at }, Message::SynAck { digest, delta }, Some(to)) => {
                 let from = first_of(digest).ok_or(unexpected)?;
                 let proof = self.admit(dialled, from, is_certified)?;
-                self.dials.answered(to);
+                self.backoff.answered(to);
                 let (written, transit) = (asked_at, Duration::ZERO);
                 self.hear_claim(at, Claimant { id: from, proof, written, transit }, dialect);
                 if self.tidings.is_some() && dialect.is_some() {
@@ -96,8 +96,14 @@ impl Node {
                 }
                 let sender = Sender { id: from, source, protocol_revision, proof, written, transit };
                 self.exchanges.introduce(via, from);
-                let (answer, told_version) =
-                    self.aiocluster.answer_syn_ack(&mut self.knowledge, at, to, (digest, subjects), delta, sender);
+                let (answer, told_version) = self.aiocluster.answer_syn_ack(
+                    &mut self.knowledge,
+                    at,
+                    to,
+                    ReceivedDigest { digest, subjects },
+                    delta,
+                    sender,
+                );
                 let acknowledged = told_version.map(|version| (from.clone(), version));
                 self.knowledge.members.hear_settings(from, settings, proof);
                 self.exchanges.complete(via, acknowledged, Some(answer))

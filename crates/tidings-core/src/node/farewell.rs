@@ -1,11 +1,11 @@
-//! Leaves the cluster gracefully.
+//! `Node::leave` and its exchanges: dials the members that `leaving.rs` chooses, and emits `LeaveFinished`.
 
 use super::Node;
 use crate::basics::id::NodeId;
 use crate::basics::time::{Instant, Moment};
 use crate::exchange::Purpose;
 use crate::knowledge::Knowledge;
-use crate::node::leaving::Farewell;
+use crate::node::leaving::Leaving;
 use crate::pacer::Dial;
 use crate::status::event::EventKind;
 
@@ -21,7 +21,7 @@ impl Node {
             }
             let version = node.knowledge.own.mark_left(at.now);
             let watcher = node.tidings.as_ref().and_then(|tidings| tidings.view().watcher(&node.knowledge));
-            node.farewell = Some(Farewell::new(at.now, version, &node.knowledge.config, watcher));
+            node.leaving = Some(Leaving::new(at.now, version, &node.knowledge.config, watcher));
             node.follow_and_dial();
             node.dial_for_farewell(at);
             node.finish_farewell();
@@ -30,9 +30,9 @@ impl Node {
 
     pub(super) fn dial_for_farewell(&mut self, at: Moment) {
         let Knowledge { members, config, random, .. } = &mut self.knowledge;
-        let Some(farewell) = &mut self.farewell else { return };
-        let purpose = Purpose::Farewell { version: farewell.version() };
-        for target in farewell.targets(members, config, self.exchanges.opened_for(purpose), random) {
+        let Some(leaving) = &mut self.leaving else { return };
+        let purpose = Purpose::Farewell { version: leaving.version() };
+        for target in leaving.targets(members, config, self.exchanges.opened_for(purpose), random) {
             self.want(Dial::new(target, purpose));
         }
         // The next call counts the farewells that are open.
@@ -41,8 +41,8 @@ impl Node {
 
     pub(super) fn go_on_with_farewell(&mut self, acknowledged: Option<(NodeId, u64)>) {
         let at = self.last_moment();
-        if let Some(farewell) = &mut self.farewell {
-            farewell.exchange_over(acknowledged);
+        if let Some(leaving) = &mut self.leaving {
+            leaving.exchange_over(acknowledged);
             self.dial_for_farewell(at);
             self.finish_farewell();
         }
@@ -50,8 +50,8 @@ impl Node {
 
     pub(super) fn finish_farewell(&mut self) {
         let Knowledge { members, config, .. } = &self.knowledge;
-        if let Some(farewell) = self.farewell.take_if(|farewell| farewell.is_over(self.now, members, config)) {
-            let (notified, missing) = (farewell.notified(members, config), farewell.missing_live(members, config));
+        if let Some(leaving) = self.leaving.take_if(|leaving| leaving.is_over(self.now, members, config)) {
+            let (notified, missing) = (leaving.notified(members, config), leaving.missing_live(members, config));
             self.knowledge.emit(EventKind::LeaveFinished { notified, missing });
         }
     }

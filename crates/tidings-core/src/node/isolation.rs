@@ -10,14 +10,14 @@ use crate::status::event::EventKind;
 const TOGETHER_ROUNDS: u32 = 60;
 const TOGETHER: Duration = Duration::from_secs(60);
 
-/// How many members this node reaches.
+/// Whether this node is isolated, judged by how many members it reaches.
 ///
 /// Members that stop one after another and are replaced under other names do not indicate a broken network. So dead
 /// members count only for a while, unless so many died that this node may be cut off. Then they count until it reaches
 /// half of the members again. Members that were never live at the same time count as one.
 #[derive(Clone, Copy, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub(crate) struct Reach {
+pub(crate) struct Isolation {
     reachable: usize,
     known: usize,
     counts_from: Instant,
@@ -26,7 +26,7 @@ pub(crate) struct Reach {
     period_began: Instant,
 }
 
-impl Reach {
+impl Isolation {
     /// Returns the fraction of known members that are reachable, or 1 if none is known.
     pub(crate) fn share(self) -> f64 {
         if self.known == 0 { 1.0 } else { self.reachable as f64 / self.known as f64 }
@@ -56,7 +56,7 @@ impl Reach {
         self.most_live[1] = self.most_live[1].max(live);
         let [before, since] = self.most_live;
         (self.reachable, self.known) = (live, (live + lost).min(before.max(since)));
-        let Reach { reachable, known, .. } = *self;
+        let Isolation { reachable, known, .. } = *self;
         match (was_isolated, self.is_isolated()) {
             (false, true) => Some(EventKind::Isolated { reachable, known }),
             (true, false) => Some(EventKind::Reconnected { reachable, known }),
@@ -72,51 +72,51 @@ mod tests {
 
     #[test]
     fn it_is_told_once_that_fewer_than_half_are_reached_and_once_that_this_is_over() {
-        let mut reach = Reach::default();
-        assert_eq!((reach.share(), reach.note(0, 0)), (1.0, None), "it knew nobody");
-        reach.note(8, 0);
-        assert_eq!(reach.note(4, 4), None, "half of them is not fewer");
-        assert_eq!(reach.note(3, 5), Some(EventKind::Isolated { reachable: 3, known: 8 }));
-        assert_eq!((reach.note(0, 8), reach.share(), reach.is_isolated()), (None, 0.0, true));
-        assert_eq!(reach.note(4, 4), Some(EventKind::Reconnected { reachable: 4, known: 8 }));
-        assert_eq!(reach.note(0, 1), Some(EventKind::Isolated { reachable: 0, known: 1 }));
-        assert_eq!(reach.note(0, 0), Some(EventKind::Reconnected { reachable: 0, known: 0 }), "they are forgotten");
+        let mut isolation = Isolation::default();
+        assert_eq!((isolation.share(), isolation.note(0, 0)), (1.0, None), "it knew nobody");
+        isolation.note(8, 0);
+        assert_eq!(isolation.note(4, 4), None, "half of them is not fewer");
+        assert_eq!(isolation.note(3, 5), Some(EventKind::Isolated { reachable: 3, known: 8 }));
+        assert_eq!((isolation.note(0, 8), isolation.share(), isolation.is_isolated()), (None, 0.0, true));
+        assert_eq!(isolation.note(4, 4), Some(EventKind::Reconnected { reachable: 4, known: 8 }));
+        assert_eq!(isolation.note(0, 1), Some(EventKind::Isolated { reachable: 0, known: 1 }));
+        assert_eq!(isolation.note(0, 0), Some(EventKind::Reconnected { reachable: 0, known: 0 }), "they are forgotten");
     }
 
     /// Notes these numbers in each of these seconds, and returns the events.
-    fn events(reach: &mut Reach, seconds: core::ops::Range<u64>, live: usize, lost: usize) -> usize {
+    fn events(isolation: &mut Isolation, seconds: core::ops::Range<u64>, live: usize, lost: usize) -> usize {
         let note = |second| {
-            reach.counts_from(secs(second), &config("a"));
-            reach.note(live, lost)
+            isolation.counts_from(secs(second), &config("a"));
+            isolation.note(live, lost)
         };
         seconds.filter_map(note).count()
     }
 
     #[test]
     fn members_that_replace_each_other_cut_nobody_off_and_hide_no_split() {
-        let mut reach = Reach::default();
-        assert_eq!(events(&mut reach, 0..10, 5, 0) + events(&mut reach, 10..600, 4, 15), 0);
-        assert_eq!((events(&mut reach, 600..4_000, 1, 18), reach.is_isolated()), (1, true));
-        assert_eq!((events(&mut reach, 4_000..4_001, 4, 900), reach.share()), (1, 1.0));
+        let mut isolation = Isolation::default();
+        assert_eq!(events(&mut isolation, 0..10, 5, 0) + events(&mut isolation, 10..600, 4, 15), 0);
+        assert_eq!((events(&mut isolation, 600..4_000, 1, 18), isolation.is_isolated()), (1, true));
+        assert_eq!((events(&mut isolation, 4_000..4_001, 4, 900), isolation.share()), (1, 1.0));
     }
 
     #[test]
     fn a_crash_loop_is_not_measured_against_the_size_that_the_cluster_once_had() {
-        let mut reach = Reach::default();
-        assert_eq!(events(&mut reach, 0..10, 100, 0) + events(&mut reach, 10..200, 4, 0), 0);
-        assert_eq!(events(&mut reach, 200..600, 4, 15), 0);
+        let mut isolation = Isolation::default();
+        assert_eq!(events(&mut isolation, 0..10, 100, 0) + events(&mut isolation, 10..200, 4, 0), 0);
+        assert_eq!(events(&mut isolation, 200..600, 4, 15), 0);
     }
 
     #[test]
     fn the_dead_count_for_a_minute_and_longer_only_while_it_may_be_cut_off() {
-        let (mut reach, mut config) = (Reach::default(), config("a"));
-        assert_eq!(reach.counts_from(secs(100), &config), secs(40));
-        reach.note(4, 0);
-        reach.note(1, 3);
-        assert_eq!(reach.counts_from(secs(4_000), &config), secs(40));
-        reach.note(3, 3);
-        assert_eq!(reach.counts_from(secs(4_000), &config), secs(3_940));
+        let (mut isolation, mut config) = (Isolation::default(), config("a"));
+        assert_eq!(isolation.counts_from(secs(100), &config), secs(40));
+        isolation.note(4, 0);
+        isolation.note(1, 3);
+        assert_eq!(isolation.counts_from(secs(4_000), &config), secs(40));
+        isolation.note(3, 3);
+        assert_eq!(isolation.counts_from(secs(4_000), &config), secs(3_940));
         config.gossip_interval = Duration::from_secs(10);
-        assert_eq!(reach.counts_from(secs(5_000), &config), secs(4_400));
+        assert_eq!(isolation.counts_from(secs(5_000), &config), secs(4_400));
     }
 }

@@ -64,7 +64,9 @@ impl Node {
             }
             _ => return false,
         };
-        replaced.into_iter().for_each(|exchange| self.exchanges.abort_idle(exchange, LIFETIME));
+        if let Some(exchange) = replaced {
+            self.exchanges.abort_idle(exchange, LIFETIME);
+        }
         true
     }
 }

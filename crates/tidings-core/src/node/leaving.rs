@@ -1,4 +1,4 @@
-//! A graceful leave: notifies several of the remaining nodes, and reports when it is done.
+//! The state of a graceful leave: which members to notify next, and when enough of them know. `farewell.rs` drives it.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -21,7 +21,7 @@ const SHORTEST: Duration = Duration::from_secs(4);
 const MIN_TOLD: usize = 3;
 
 /// If at most this many members stay, all are notified, because any of them may be about to leave too.
-const FEW: usize = 4;
+const MAX_ALL_TOLD: usize = 4;
 
 /// One round tries at most this many times the number of members to notify. Otherwise, if every exchange fails at once,
 /// as during process shutdown, this node would dial the whole cluster.
@@ -34,14 +34,14 @@ impl Config {
     }
 }
 
-/// A farewell in progress.
+/// A graceful leave in progress.
 ///
 /// Only members that stay count. When many nodes leave at once, this node may first notify members that are leaving
 /// too, and learns that from their answers. It then notifies members that stay, and passes on the other farewells with
 /// its own.
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub(crate) struct Farewell {
+pub(crate) struct Leaving {
     /// The version of this node's farewell key.
     version: u64,
     /// The watcher, which is notified first: it would take the end of the process for a crash at once.
@@ -51,10 +51,10 @@ pub(crate) struct Farewell {
     deadline: Instant,
 }
 
-impl Farewell {
-    pub(crate) fn new(now: Instant, version: u64, config: &Config, watcher: Option<NodeId>) -> Farewell {
+impl Leaving {
+    pub(crate) fn new(now: Instant, version: u64, config: &Config, watcher: Option<NodeId>) -> Leaving {
         let (first, deadline) = (watcher.map(|id| id.gossip_advertise_addr().clone()), now + config.longest_farewell());
-        Farewell { version, first, notified: BTreeSet::new(), tried: BTreeSet::new(), deadline }
+        Leaving { version, first, notified: BTreeSet::new(), tried: BTreeSet::new(), deadline }
     }
 
     /// Returns the version of this node's farewell key.
@@ -124,7 +124,7 @@ impl Farewell {
     /// Returns how many of the members that stay still have to be notified.
     fn missing(&self, members: &Members, config: &Config) -> usize {
         let stay = candidates(members, config).len();
-        let wanted = if stay <= FEW { stay } else { stay.min(enough(config)) };
+        let wanted = if stay <= MAX_ALL_TOLD { stay } else { stay.min(enough(config)) };
         wanted.saturating_sub(self.notified(members, config))
     }
 }
@@ -157,15 +157,15 @@ mod tests {
     const VERSION: u64 = 7;
 
     /// A farewell, and what its node knows besides.
-    struct Leaving {
-        farewell: Farewell,
+    struct Fixture {
+        farewell: Leaving,
         config: Config,
         open: usize,
     }
 
-    impl Leaving {
-        fn new(config: &Config) -> Leaving {
-            Leaving { farewell: Farewell::new(NOW, VERSION, config, None), config: config.clone(), open: 0 }
+    impl Fixture {
+        fn new(config: &Config) -> Fixture {
+            Fixture { farewell: Leaving::new(NOW, VERSION, config, None), config: config.clone(), open: 0 }
         }
 
         fn targets(&mut self, members: &Members, random: &mut Random) -> Vec<Address> {
@@ -193,10 +193,10 @@ mod tests {
     }
 
     /// A farewell to so many live nodes; a dead one is about as well.
-    fn farewell_to(live: usize) -> (Leaving, Members) {
+    fn farewell_to(live: usize) -> (Fixture, Members) {
         let config = config("me");
         let members = testing::members(&config, &nodes(live), &[id("dead", 1)]);
-        (Leaving::new(&config), members)
+        (Fixture::new(&config), members)
     }
 
     fn at(address: &Address) -> NodeId {
@@ -223,7 +223,7 @@ mod tests {
     fn whom_this_node_may_not_dial_it_neither_tells_nor_misses() {
         let config = Config { dial_allowed: alloc::vec!["10.0.0.0/8:1".parse().unwrap()], ..config("me") };
         let members = testing::members(&config, &nodes(8), &[]);
-        let mut farewell = Leaving::new(&config);
+        let mut farewell = Fixture::new(&config);
         assert_eq!(farewell.targets(&members, &mut random(1)), []);
         assert!(!farewell.is_over(NOW, &members), "they may dial this one, and hear of it");
         assert!(
@@ -270,7 +270,7 @@ mod tests {
     fn it_is_over_at_once_with_nobody_known_and_after_four_rounds_at_the_latest() {
         let config = config("me");
         let nobody = testing::members(&config, &[], &[]);
-        assert!(Leaving::new(&config).is_over(NOW, &nobody));
+        assert!(Fixture::new(&config).is_over(NOW, &nobody));
         let (farewell, members) = farewell_to(2);
         assert_eq!(farewell.farewell.deadline(), NOW + Duration::from_secs(4));
         assert!(!farewell.is_over(NOW + Duration::from_millis(3_999), &members));
@@ -323,7 +323,7 @@ mod tests {
         let mut config = config("me");
         config.gossip_count = 6;
         let members = testing::members(&config, &nodes(8), &[]);
-        let mut farewell = Leaving::new(&config);
+        let mut farewell = Fixture::new(&config);
         assert_eq!(farewell.targets(&members, &mut random(1)).len(), 6);
     }
 }

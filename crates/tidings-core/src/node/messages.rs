@@ -115,7 +115,7 @@ impl Node {
         if !is_proven {
             self.learn_of_dialler(via, id);
             let to: Address = id.gossip_advertise_addr().clone();
-            self.dials.wait_no_longer(&to, at.now + self.knowledge.config.gossip_interval);
+            self.backoff.wait_no_longer(&to, at.now + self.knowledge.config.gossip_interval);
             self.call_back(at, to);
         }
     }

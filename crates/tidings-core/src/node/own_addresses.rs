@@ -19,7 +19,7 @@ const MAX_DOUBLINGS: u32 = 5;
 /// skips it for one round, then for two, and so on up to 32, until another node answers there.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub(crate) struct SelfReach {
+pub(crate) struct OwnAddresses {
     addresses: BTreeMap<Address, Wait>,
 }
 
@@ -30,7 +30,7 @@ struct Wait {
     doublings: u32,
 }
 
-impl SelfReach {
+impl OwnAddresses {
     /// Records that this node reached itself at `address`. Host names are ignored, because the caller chooses which of
     /// their addresses to dial.
     pub(crate) fn reached_itself(&mut self, now: Instant, address: &Address, gossip_interval: Duration) {
@@ -74,7 +74,7 @@ mod tests {
 
     #[test]
     fn the_wait_doubles_up_to_32_rounds_and_ends_when_another_answers() {
-        let mut reach = SelfReach::default();
+        let mut reach = OwnAddresses::default();
         let mut now = Instant::from_secs(10);
         for rounds in [1, 2, 4, 8, 16, 32, 32, 32] {
             reach.reached_itself(now, &virtual_ip(), SECOND);
@@ -91,7 +91,7 @@ mod tests {
 
     #[test]
     fn names_do_not_count_and_the_number_is_bounded() {
-        let mut reach = SelfReach::default();
+        let mut reach = OwnAddresses::default();
         let now = Instant::from_secs(10);
         reach.reached_itself(now, &Address::new("all-nodes.example", 7000), SECOND);
         assert_eq!(reach.avoided(now), vec![]);

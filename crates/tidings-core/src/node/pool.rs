@@ -59,7 +59,7 @@ impl Node {
         let view = tidings.as_ref().filter(|_| knowledge.pool.is_on).map(|tidings| tidings.view());
         let needs_connection = |member: &NodeId| !datagrams.may_reach(at.now, member.gossip_advertise_addr());
         let needs_partners = view.is_some_and(|view| {
-            !datagrams.is_used() || view.next_member(knowledge).is_some_and(|(_, next)| needs_connection(&next))
+            !datagrams.is_used() || view.successor(knowledge).is_some_and(|(_, next)| needs_connection(&next))
         });
         knowledge.pool.partners.begin_round(needs_partners, knowledge.members.live_len().saturating_add(1));
         let may_call = |member: &NodeId| view.is_some() && knowledge.members.is_live(member);
@@ -97,7 +97,7 @@ impl Node {
         if with_keep_field(&transmit.packet, LIFETIME).len() > most_bytes {
             return self.request_connection(at, transmit, priority);
         }
-        let Route::Reuse(connection) = route else { return self.offer(at, transmit, (peer, slow_at), priority) };
+        let Route::Reuse(connection) = route else { return self.offer(at, transmit, peer, slow_at, priority) };
         self.exchanges.move_to(transmit.exchange, connection);
         let idle = self.knowledge.pool.ask(at.now, connection, transmit.clone(), slow_at);
         self.knowledge.pacer.charge(at.now, priority, Carrier::Reused, &self.knowledge.config);
@@ -106,7 +106,7 @@ impl Node {
         self.queue_transmit(Transmit { exchange: connection, packet, ..transmit });
     }
 
-    fn offer(&mut self, at: Moment, transmit: Transmit, (peer, slow_at): (NodeId, Instant), priority: Priority) {
+    fn offer(&mut self, at: Moment, transmit: Transmit, peer: NodeId, slow_at: Instant, priority: Priority) {
         self.knowledge.pool.offer(at.now, transmit.exchange, peer, slow_at);
         let packet = self.with_keep_field(&transmit.packet, Duration::ZERO);
         self.request_connection(at, Transmit { packet, ..transmit }, priority);
@@ -142,7 +142,7 @@ impl Node {
         self.knowledge.pool.overtake(connection, exchange);
         let transmit = Transmit { exchange, connect_timeout: timeouts.connect, ..transmit };
         match self.knowledge.pool.has_room() {
-            true => self.offer(at, transmit, (peer, at.now), priority),
+            true => self.offer(at, transmit, peer, at.now, priority),
             false => self.request_connection(at, transmit, priority),
         }
         true
@@ -250,7 +250,7 @@ impl Node {
         let fits = with_keep_field(answer, Duration::ZERO).len() <= config.max_payload_size;
         let places = (config.limits.max_accepted_exchanges, config.limits.max_accepted_exchanges_per_ip);
         let from = self.exchanges.accepted_from(via).filter(|_| fits && self.knowledge.members.is_live(peer));
-        let agrees = from.is_some_and(|from| self.knowledge.pool.agree(at.now, connection, (peer, from), places));
+        let agrees = from.is_some_and(|from| self.knowledge.pool.agree(at.now, connection, peer, from, places));
         for lost in self.knowledge.pool.surplus(peer) {
             self.close_idle(lost);
         }

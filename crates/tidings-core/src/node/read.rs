@@ -137,7 +137,7 @@ impl Node {
     /// [`EventKind::Isolated`](crate::EventKind::Isolated).
     #[must_use]
     pub fn reachable_ratio(&self) -> f64 {
-        self.reach.share()
+        self.isolation.share()
     }
 
     /// The highest known heartbeat of every other node, for experiments with failure detectors. The order is that in

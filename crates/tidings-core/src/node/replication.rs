@@ -20,7 +20,7 @@ impl Node {
     /// Returns an error if the interval is out of range. Nothing changes in that case.
     pub fn set_replication_interval(&mut self, now: Instant, interval: Duration) -> Result<(), ConfigError> {
         within("replication_interval", interval, Duration::from_millis(10)..=Duration::from_secs(10))?;
-        self.input(now, |node, _| node.knowledge.pace.interval = interval);
+        self.input(now, |node, _| node.knowledge.replication_settings.interval = interval);
         Ok(())
     }
 
@@ -31,7 +31,7 @@ impl Node {
     /// Returns an error if the rate is out of range. Nothing changes in that case.
     pub fn set_transfer_rate(&mut self, now: Instant, bytes_per_second: u64) -> Result<(), ConfigError> {
         within("transfer_rate", bytes_per_second, 64 << 10..=64 << 30)?;
-        self.input(now, |node, _| node.knowledge.pace.transfer_rate = bytes_per_second);
+        self.input(now, |node, _| node.knowledge.replication_settings.transfer_rate = bytes_per_second);
         Ok(())
     }
 
@@ -40,7 +40,7 @@ impl Node {
     ///
     /// The node then pulls large states no faster than these readers read, but still 120 KiB a round if they stop.
     pub fn set_event_room(&mut self, now: Instant, room: Option<EventRoom>) {
-        self.input(now, |node, _| node.knowledge.pace.event_room = room);
+        self.input(now, |node, _| node.knowledge.replication_settings.event_room = room);
     }
 
     /// Whether this node holds, of each member that is still live, the version that its first partner held when it

@@ -28,9 +28,9 @@ impl Node {
             self.aiocluster.maintain(&mut self.knowledge, at);
             self.return_if_quiet(at);
         }
-        let mut avoided = self.self_reach.avoided(at.now);
+        let mut avoided = self.own_addresses.avoided(at.now);
         avoided.push(self.id().gossip_advertise_addr().clone());
-        self.dials
+        self.backoff
             .begin_round(at.now, self.knowledge.rounds, |address| self.knowledge.members.at(address).next().is_some());
         if let Some(tidings) = &mut self.tidings {
             if tidings.round(&mut self.knowledge, at, &self.seeds, &avoided) {
@@ -39,7 +39,7 @@ impl Node {
             self.follow_and_dial();
         } else {
             let (hanging, detector) = (self.exchanges.dialled(), self.knowledge.detector());
-            let dialling = round::Dialling { avoided: &avoided, dials: &self.dials, hanging, detector };
+            let dialling = round::Dialling { avoided: &avoided, backoff: &self.backoff, hanging, detector };
             let Knowledge { members, config, random, stats, .. } = &mut self.knowledge;
             let targets = round::targets(members, &self.seeds, dialling, at, config, random, stats);
             // The first targets spread this node's heartbeat, which is its only proof of life in this dialect.
@@ -54,8 +54,8 @@ impl Node {
                 self.begin_seed_search(at, &avoided, 1);
             }
         }
-        if let Some(farewell) = &mut self.farewell {
-            farewell.try_again();
+        if let Some(leaving) = &mut self.leaving {
+            leaving.try_again();
             self.dial_for_farewell(at);
         }
     }
@@ -81,11 +81,11 @@ impl Node {
 
     /// Checks whether this node is cut off from most of the members that it knew, and emits an event if that changed.
     pub(super) fn look_at_reach(&mut self) {
-        let (members, then) = (&self.knowledge.members, self.reach.counts_from(self.now, &self.knowledge.config));
+        let (members, then) = (&self.knowledge.members, self.isolation.counts_from(self.now, &self.knowledge.config));
         let by_heartbeats = || (members.live_len(), members.lost_since(then));
         let tidings = self.tidings.as_ref();
         let (live, lost) = tidings.map_or_else(by_heartbeats, |tidings| tidings.view().reach(&self.knowledge, then));
-        if let Some(news) = self.reach.note(live, lost).filter(|_| !self.knowledge.own.has_left()) {
+        if let Some(news) = self.isolation.note(live, lost).filter(|_| !self.knowledge.own.has_left()) {
             self.knowledge.emit(news);
         }
     }
@@ -98,7 +98,7 @@ impl Node {
         if is_full || (purpose == Purpose::Try && self.exchanges.is_dialling(&to)) {
             return None;
         }
-        let is_proven = self.seeds.contains(&to) || self.dials.is_proven(&to);
+        let is_proven = self.seeds.contains(&to) || self.backoff.is_proven(&to);
         let packet = self.aiocluster.syn(&mut self.knowledge, at, &to, is_proven);
         self.knowledge.stats.dials_unproven += u64::from(!is_proven);
         let peer = self.peer_at(&to);

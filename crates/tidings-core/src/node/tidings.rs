@@ -15,7 +15,7 @@ use crate::basics::identity::Proof;
 use crate::basics::time::Moment;
 use crate::config::ExchangeTimeouts;
 use crate::dialect::aiocluster;
-use crate::dialect::tidings::{MOST_DATAGRAMS, Opened, Sender, Step};
+use crate::dialect::tidings::{MOST_DATAGRAMS, Opened, Progress, Sender, Step};
 use crate::exchange::{Outcome, Priority, Purpose, Rejected, Reply, Stage, Timing, Transmit, Via};
 use crate::members::{NodeReport, Provenance};
 use crate::pacer::{Carrier, Dial};
@@ -70,7 +70,8 @@ impl Node {
             tidings.wake(&mut self.knowledge, at, carrier);
         }
         self.follow_and_dial();
-        if self.tidings.as_ref().is_some_and(|tidings| tidings.detection.is_isolated() && !self.reach.is_isolated()) {
+        if self.tidings.as_ref().is_some_and(|tidings| tidings.detection.is_isolated() && !self.isolation.is_isolated())
+        {
             self.look_at_reach();
         }
     }
@@ -137,7 +138,7 @@ impl Node {
         }
         let timing = Timing { now: at.now, active: at.active, timeouts: &timeouts };
         let late_at = at.now + waits.until_late;
-        let exchange = self.exchanges.dial_tidings(timing, to.clone(), (purpose, priority), is_announced, late_at);
+        let exchange = self.exchanges.dial_tidings(timing, to.clone(), purpose, priority, is_announced, late_at);
         self.exchanges.keep_fresh(exchange, at.now + fresh_for);
         Some(Opening {
             transmit: Transmit { exchange, to, tls_name, packet, connect_timeout: timeouts.connect },
@@ -174,7 +175,7 @@ impl Node {
             return Err(unexpected(message.kind));
         }
         if let Some(id) = self.sender_of_message(&stage, &message).map_err(Rejected::Malformed)? {
-            return self.take_tidings_from(at, incoming, stage, &id, (&message, &versions));
+            return self.take_tidings_from(at, incoming, stage, &id, &message, &versions);
         }
         // Ask the unknown sender for its id. A dialler may need to ask too: a different node than the known one may
         // have answered at the address. Drop this message; the sender repeats its content when it identifies itself.
@@ -194,7 +195,8 @@ impl Node {
         Incoming { via, source, dialled, packet, peer }: Incoming<'_>,
         stage: Stage,
         id: &NodeId,
-        (message, versions): (&Message, &Versions),
+        message: &Message,
+        versions: &Versions,
     ) -> Result<Reply, Rejected> {
         let is_certified = self.identify(at, id, peer)?;
         let is_first = matches!(stage, Stage::Syn { .. });
@@ -214,7 +216,9 @@ impl Node {
             _ => return Err(unexpected(message.kind)),
         };
         let proof = self.admit(dialled, id, is_certified)?;
-        dialled.into_iter().for_each(|to| self.dials.answered_again(to));
+        if let Some(to) = dialled {
+            self.backoff.answered_again(to);
+        }
         self.exchanges.introduce(via, id);
         // An answer was written after this node's question. An opening message may be older than its exchange.
         let (hash, extras) = (message.sender, Extras::of(packet));
@@ -257,9 +261,13 @@ impl Node {
         let step = match via {
             Via::Accepted(_) if is_opening => tidings.answer(knowledge, at, from, message),
             Via::Accepted(_) => tidings.continue_accepted(knowledge, at, from, message),
-            Via::Dialled(_) => {
-                tidings.continue_dialled(knowledge, at, from, message, (purpose, answered.is_some(), is_announced))
-            }
+            Via::Dialled(_) => tidings.continue_dialled(
+                knowledge,
+                at,
+                from,
+                message,
+                Progress { purpose, is_first: answered.is_some(), was_announced: is_announced },
+            ),
         };
         let Step { message: answer, versions, parts, reads_on, is_transfer } =
             tidings.replicate(knowledge, at, from, message, step);

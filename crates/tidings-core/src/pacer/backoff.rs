@@ -37,7 +37,7 @@ const ROUNDS_BETWEEN_PRUNES: u64 = 64;
 /// that fails backs off, twice as long each time. Seeds are exempt, because the user configured them.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub(crate) struct Dials {
+pub(crate) struct Backoff {
     records: BTreeMap<Address, Record>,
     /// How much of the allowance is used.
     spent: u32,
@@ -56,7 +56,7 @@ struct Record {
     not_before: Instant,
 }
 
-impl Dials {
+impl Backoff {
     /// Starts the round with this number. `is_known` says whether a node is known at an address; the records of other
     /// addresses are eventually dropped.
     pub(crate) fn begin_round(&mut self, now: Instant, round: u64, is_known: impl Fn(&Address) -> bool) {
@@ -156,12 +156,12 @@ mod tests {
     }
 
     /// How often a node that dials each second whatever is not held back has dialled after an hour.
-    fn dials_in_an_hour(dials: &mut Dials, address: &Address, is_live: bool) -> usize {
+    fn dials_in_an_hour(backoff: &mut Backoff, address: &Address, is_live: bool) -> usize {
         let mut random = random(1);
         let mut count = 0;
         for second in 0..3_600 {
-            if !dials.is_held_back(secs(second), address, is_live) {
-                dials.failed(secs(second), address, SECOND, &mut random);
+            if !backoff.is_held_back(secs(second), address, is_live) {
+                backoff.failed(secs(second), address, SECOND, &mut random);
                 count += 1;
             }
         }
@@ -170,64 +170,64 @@ mod tests {
 
     #[test]
     fn an_address_that_never_answers_is_dialled_ever_more_rarely() {
-        let dialled = dials_in_an_hour(&mut Dials::default(), &host(1), true);
+        let dialled = dials_in_an_hour(&mut Backoff::default(), &host(1), true);
         assert!((45..=75).contains(&dialled), "{dialled}");
     }
 
     #[test]
     fn one_that_has_answered_is_tried_more_often_and_a_live_one_spared_at_first() {
-        let mut dials = Dials::default();
-        dials.answered(&host(1));
+        let mut backoff = Backoff::default();
+        backoff.answered(&host(1));
         for _ in 1..PATIENCE {
-            dials.failed(secs(10), &host(1), SECOND, &mut random(1));
-            assert!(!dials.is_held_back(secs(10), &host(1), true));
-            assert!(dials.is_held_back(secs(10), &host(1), false));
+            backoff.failed(secs(10), &host(1), SECOND, &mut random(1));
+            assert!(!backoff.is_held_back(secs(10), &host(1), true));
+            assert!(backoff.is_held_back(secs(10), &host(1), false));
         }
-        dials.failed(secs(10), &host(1), SECOND, &mut random(1));
-        assert!(dials.is_held_back(secs(10), &host(1), true));
-        let dialled = dials_in_an_hour(&mut dials, &host(1), false);
+        backoff.failed(secs(10), &host(1), SECOND, &mut random(1));
+        assert!(backoff.is_held_back(secs(10), &host(1), true));
+        let dialled = dials_in_an_hour(&mut backoff, &host(1), false);
         assert!((400..=500).contains(&dialled), "{dialled}");
-        dials.answered(&host(1));
-        assert!(!dials.is_held_back(secs(3_600), &host(1), false));
+        backoff.answered(&host(1));
+        assert!(!backoff.is_held_back(secs(3_600), &host(1), false));
     }
 
     #[test]
     fn who_dials_from_its_address_is_not_waited_for_and_who_only_names_one_is() {
-        let mut dials = Dials::default();
+        let mut backoff = Backoff::default();
         (1..=2).for_each(|number| {
-            (0..8).for_each(|second| dials.failed(secs(second), &host(number), SECOND, &mut random(1)));
+            (0..8).for_each(|second| backoff.failed(secs(second), &host(number), SECOND, &mut random(1)));
         });
-        dials.note_inbound(&host(1));
-        (1..=2).for_each(|number| dials.wait_no_longer(&host(number), secs(9)));
-        let is_held_back = |second, number| dials.is_held_back(secs(second), &host(number), false);
+        backoff.note_inbound(&host(1));
+        (1..=2).for_each(|number| backoff.wait_no_longer(&host(number), secs(9)));
+        let is_held_back = |second, number| backoff.is_held_back(secs(second), &host(number), false);
         assert!(is_held_back(8, 1) && !is_held_back(9, 1) && is_held_back(9, 2));
     }
 
     #[test]
     fn whatever_is_invented_few_unproven_addresses_are_dialled() {
-        let (mut dials, mut random, mut dialled) = (Dials::default(), random(1), 0);
+        let (mut backoff, mut random, mut dialled) = (Backoff::default(), random(1), 0);
         for round in 0..3_600 {
-            dials.begin_round(secs(round), round, |_| false);
+            backoff.begin_round(secs(round), round, |_| false);
             // Addresses that nobody has heard of before, in each round.
-            for _ in 0..dials.allowance().min(3) {
+            for _ in 0..backoff.allowance().min(3) {
                 dialled += 1;
-                dials.failed(secs(round), &host(dialled), SECOND, &mut random);
+                backoff.failed(secs(round), &host(dialled), SECOND, &mut random);
             }
         }
         assert!(dialled <= ALLOWANCE + 3_600 / 16 + 3, "{dialled}");
-        assert!(dials.records.len() < 64, "{} are remembered", dials.records.len());
+        assert!(backoff.records.len() < 64, "{} are remembered", backoff.records.len());
     }
 
     #[test]
     fn who_dials_from_its_address_costs_nothing_and_what_fails_under_way_is_bounded() {
-        let mut dials = Dials::default();
-        dials.note_inbound(&host(1));
-        dials.failed(secs(1), &host(1), SECOND, &mut random(1));
-        assert_eq!(dials.allowance(), ALLOWANCE as usize);
-        assert!(dials.is_held_back(secs(1), &host(1), true), "it waits all the same");
+        let mut backoff = Backoff::default();
+        backoff.note_inbound(&host(1));
+        backoff.failed(secs(1), &host(1), SECOND, &mut random(1));
+        assert_eq!(backoff.allowance(), ALLOWANCE as usize);
+        assert!(backoff.is_held_back(secs(1), &host(1), true), "it waits all the same");
         for number in 2..1_000 {
-            dials.failed(secs(1), &host(number), SECOND, &mut random(1));
+            backoff.failed(secs(1), &host(number), SECOND, &mut random(1));
         }
-        assert_eq!((dials.allowance(), dials.spent), (0, MOST_SPENT));
+        assert_eq!((backoff.allowance(), backoff.spent), (0, MOST_SPENT));
     }
 }

@@ -281,7 +281,9 @@ impl fmt::Display for Output {
         }
         for Sent { exchange, to, tls_name, packet, .. } in transmits {
             write!(f, "opens {exchange} to {to}")?;
-            tls_name.iter().try_for_each(|name| write!(f, ", certified as {name:?}"))?;
+            if let Some(name) = tls_name {
+                write!(f, ", certified as {name:?}")?;
+            }
             writeln!(f, ", with {packet}")?;
         }
         for SentDatagram { to, payload } in datagrams {
@@ -293,7 +295,9 @@ impl fmt::Display for Output {
         for Event { sequence, kind } in events {
             writeln!(f, "event {sequence}: {kind}")?;
         }
-        responses.iter().try_for_each(|response| writeln!(f, "{response}"))?;
+        for response in responses {
+            writeln!(f, "{response}")?;
+        }
         match timeout {
             Some(timeout) => write!(f, "waits until {timeout:?}"),
             None => f.write_str("sets no timeout"),
@@ -318,7 +322,10 @@ impl fmt::Display for Answer {
                     Next::Read => ", reads on",
                     Next::Close => ", closes",
                 })?;
-                rejected.iter().try_for_each(|reason| write!(f, ", rejects: {reason}"))
+                if let Some(reason) = rejected {
+                    write!(f, ", rejects: {reason}")?;
+                }
+                Ok(())
             }
             Answer::Version(Ok(Some(version))) => write!(f, "gives version {version}"),
             Answer::Version(Ok(None)) => f.write_str("finds nothing to delete"),

@@ -469,23 +469,23 @@ impl NodeState {
     pub(crate) fn check(&self) -> Result<(), &'static str> {
         let by_key = |entry: &Arc<Entry>| self.by_key.get(&entry.key).is_some_and(|held| Arc::ptr_eq(held, entry));
         if self.by_version.len() != self.by_key.len() || !self.by_version.iter().all(by_key) {
-            return Err("the entries by version are not those by key");
+            return Err("the index by version does not match the index by key");
         }
         if !self.by_version.iter().is_sorted_by_key(|entry| entry.value.version) {
-            return Err("a version stands for two keys, or out of order");
+            return Err("the index by version is out of order");
         }
         let ending = |entry: &&Arc<Entry>| entry.value.status != ValueStatus::Set;
         if !self.by_version.iter().filter(ending).eq(self.ending.iter()) {
-            return Err("the entries that will end are not those that say so");
+            return Err("the index of expiring entries does not match the entries' statuses");
         }
         if !self.waiting.iter().all(|entry| self.ending.get(&entry.value.version) == Some(entry)) {
-            return Err("an entry waits for its end that has none");
+            return Err("an entry is queued for expiry but does not expire");
         }
         if self.bytes != self.by_key.iter().map(|entry| entry.bytes()).sum::<usize>() {
             return Err("the byte count is wrong");
         }
         if self.ending.iter().any(|entry| entry.value.version <= self.last_gc_version) {
-            return Err("a tombstone or a fading value at or below last_gc_version is still held");
+            return Err("a tombstone or an expiring value at or below last_gc_version is still held");
         }
         Ok(())
     }

@@ -409,11 +409,11 @@ impl EventQueue {
     /// Checks the byte count and the limits, for `invariants`.
     pub(crate) fn check(&self, limits: &Limits) -> Result<(), &'static str> {
         if self.bytes != self.queue.iter().map(Event::bytes).sum::<usize>() {
-            return Err("the bytes are not those of the events");
+            return Err("the byte count of the queued events is wrong");
         }
         let len = self.queue.len();
         if len > limits.max_queued_events || (len > 1 && self.bytes > limits.max_queued_event_bytes) {
-            return Err("more wait than may");
+            return Err("the event queue is over its limit");
         }
         Ok(())
     }

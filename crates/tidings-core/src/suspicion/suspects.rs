@@ -45,6 +45,13 @@ struct Suspicion {
     is_uncounted: bool,
 }
 
+/// A member's account, and whether this node has declared it dead.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct MemberStatus<'a> {
+    pub(crate) account: &'a Account,
+    pub(crate) is_dead: bool,
+}
+
 /// The members with a standing accusation.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
@@ -95,7 +102,7 @@ impl Suspects {
         cases: &mut Cases,
         now: Instant,
         who: NodeHash,
-        (account, is_dead): (&Account, bool),
+        MemberStatus { account, is_dead }: MemberStatus<'_>,
         by: Option<Accuser<'_>>,
         config: &Config,
     ) -> bool {

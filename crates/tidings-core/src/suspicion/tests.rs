@@ -52,17 +52,31 @@ impl Suspect {
     }
 
     /// X is said to have been silent since then, and to have failed to answer. True: that is news.
-    fn is_accused(&mut self, now: u64, (since, failed): (u64, u64), is_lone: bool) -> bool {
+    fn is_accused(&mut self, now: u64, since: u64, failed: u64, is_lone: bool) -> bool {
         let accusation = Some(Accusation::new(self.account.incarnation, lived(since), lived(failed)));
         self.account.merge(Account { accusation, ..self.account });
         let by = Accuser { id: &crate::testing::id("b", 1), strength: None, is_lone, port_refuses: false };
-        self.suspects.follow(&mut self.cases, at(now), X, (&self.account, false), Some(by), &self.config)
+        self.suspects.follow(
+            &mut self.cases,
+            at(now),
+            X,
+            MemberStatus { account: &self.account, is_dead: false },
+            Some(by),
+            &self.config,
+        )
     }
 
     /// X lived then. True: that refutes an accusation.
     fn is_seen(&mut self, millis: u64) -> bool {
         self.account.merge(Account { seen: lived(millis), ..self.account });
-        self.suspects.follow(&mut self.cases, at(millis), X, (&self.account, false), None, &self.config)
+        self.suspects.follow(
+            &mut self.cases,
+            at(millis),
+            X,
+            MemberStatus { account: &self.account, is_dead: false },
+            None,
+            &self.config,
+        )
     }
 
     fn is_dead(&mut self, now: u64) -> bool {
@@ -132,7 +146,7 @@ fn whom_nobody_answers_waits_twice_as_long_unless_there_are_only_two() {
         (0..12).for_each(|instant| suspect.cases.fail(X, at(10_000 + 250 * instant), None));
         let complete = suspect.cases.complete(at(13_500), X, live, false, &config()).expect("no other path can be had");
         assert_eq!(complete.is_lone, is_lone);
-        assert_eq!(suspect.is_accused(13_500, (10_000, 12_750), is_lone), !is_lone, "nobody else is told");
+        assert_eq!(suspect.is_accused(13_500, 10_000, 12_750, is_lone), !is_lone, "nobody else is told");
         let verdict = if is_lone { 18_000 } else { 15_000 };
         assert!(!suspect.is_dead(verdict - 1) && suspect.is_dead(verdict));
         assert_eq!(suspect.suspects.awaiting_verdict().count(), 0);
@@ -142,28 +156,28 @@ fn whom_nobody_answers_waits_twice_as_long_unless_there_are_only_two() {
 #[test]
 fn whom_nobody_answers_waits_no_longer_than_others_once_they_accuse_as_well() {
     let mut suspect = Suspect::seen_at(9_000);
-    suspect.is_accused(13_500, (10_000, 12_750), true);
-    suspect.is_accused(13_600, (10_000, 12_750), false);
+    suspect.is_accused(13_500, 10_000, 12_750, true);
+    suspect.is_accused(13_600, 10_000, 12_750, false);
     assert!(!suspect.is_dead(15_099) && suspect.is_dead(15_100), "time to refute, and no more");
 }
 
 #[test]
 fn the_verdict_waits_for_signs_of_life_and_not_for_later_accusations() {
     let mut suspect = Suspect::seen_at(11_000);
-    assert!(suspect.is_accused(12_500, (10_000, 12_000), false));
+    assert!(suspect.is_accused(12_500, 10_000, 12_000, false));
     assert!(!suspect.is_seen(11_900), "it failed to answer later");
     for later in 1..=20 {
-        let is_news = suspect.is_accused(12_500 + 100 * later, (10_000 + 100 * later, 12_000 + 100 * later), false);
+        let is_news = suspect.is_accused(12_500 + 100 * later, 10_000 + 100 * later, 12_000 + 100 * later, false);
         assert!(is_news, "whoever saw it live in between is to hear of that");
     }
-    assert!(!suspect.is_accused(14_600, (10_000, 14_050), false), "that is the same failure, told by another way");
+    assert!(!suspect.is_accused(14_600, 10_000, 14_050, false), "that is the same failure, told by another way");
     assert!(!suspect.is_dead(15_899) && suspect.is_dead(15_900));
 }
 
 #[test]
 fn a_suspect_that_is_seen_later_than_it_failed_to_answer_is_suspected_no_more() {
     let mut suspect = Suspect::seen_at(9_000);
-    suspect.is_accused(12_500, (10_000, 12_000), false);
+    suspect.is_accused(12_500, 10_000, 12_000, false);
     assert!(!suspect.is_seen(12_060) && suspect.is_seen(12_061));
     assert!(!suspect.is_dead(99_000));
 }
@@ -171,7 +185,7 @@ fn a_suspect_that_is_seen_later_than_it_failed_to_answer_is_suspected_no_more() 
 #[test]
 fn there_is_no_verdict_at_once_and_none_after_waking() {
     let mut suspect = Suspect::seen_at(9_000);
-    suspect.is_accused(20_000, (10_000, 12_000), false);
+    suspect.is_accused(20_000, 10_000, 12_000, false);
     assert!(!suspect.is_dead(21_499));
     suspect.cases.wake(at(21_400));
     assert!(!suspect.is_dead(22_899) && suspect.is_dead(22_900));
@@ -181,7 +195,7 @@ fn there_is_no_verdict_at_once_and_none_after_waking() {
 fn an_accusation_that_is_old_when_it_is_heard_leaves_more_time_to_refute_it() {
     for (heard_at, verdict) in [(22_000, 23_500), (22_001, 26_001)] {
         let mut suspect = Suspect::seen_at(9_000);
-        suspect.is_accused(heard_at, (10_000, 12_000), false);
+        suspect.is_accused(heard_at, 10_000, 12_000, false);
         assert!(!suspect.is_dead(verdict - 1) && suspect.is_dead(verdict));
     }
 }
@@ -191,7 +205,7 @@ fn who_was_declared_dead_wrongly_is_given_more_time_for_a_while() {
     let mut suspect = Suspect::seen_at(0);
     let mut verdict_after = |secs: u64, lives_after: u64| {
         let begin = secs * 1_000;
-        suspect.is_accused(begin, (begin, begin), false);
+        suspect.is_accused(begin, begin, begin, false);
         let verdict = (0..60).find(|secs| suspect.is_dead(begin + secs * 1_000)).expect("nobody refutes it");
         assert!(suspect.is_seen(begin + (verdict + lives_after) * 1_000));
         verdict
@@ -205,7 +219,7 @@ fn who_was_declared_dead_wrongly_is_given_more_time_for_a_while() {
 fn a_refutation_has_time_for_a_round_however_long_rounds_are() {
     let config = Config { gossip_interval: Duration::from_secs(10), ..config() };
     let mut suspect = Suspect { config, ..Suspect::seen_at(9_000) };
-    suspect.is_accused(20_000, (10_000, 12_000), false);
+    suspect.is_accused(20_000, 10_000, 12_000, false);
     assert!(!suspect.is_dead(34_999) && suspect.is_dead(35_000));
 }
 
@@ -226,7 +240,7 @@ fn that_an_ended_node_does_not_answer_says_nothing_of_the_links() {
     let quiet = suspect.cases.links.failure_ratio();
     suspect.cases.open(at(10_500), X, at(10_000), true);
     let doubtful = suspect.cases.links.failure_ratio();
-    suspect.is_accused(12_500, (10_000, 12_000), false);
+    suspect.is_accused(12_500, 10_000, 12_000, false);
     assert!(doubtful > quiet && suspect.cases.links.failure_ratio() < (quiet + doubtful) / 2.0);
     assert!(suspect.is_seen(12_100));
     assert!(suspect.cases.links.failure_ratio() > (quiet + doubtful) / 2.0, "it lives, so the link was bad");
@@ -258,7 +272,7 @@ fn probes_go_one_at_a_time_closer_together_under_loss_and_further_apart_for_a_bu
 fn a_busy_suspect_gets_the_longest_time_for_as_long_as_it_counts_as_busy() {
     let busy = || {
         let mut suspect = Suspect { is_busy: true, ..Suspect::seen_at(10_000) };
-        suspect.is_accused(12_500, (10_000, 12_000), false);
+        suspect.is_accused(12_500, 10_000, 12_000, false);
         suspect
     };
     let mut suspect = busy();
@@ -281,7 +295,7 @@ fn a_node_asks_others_before_a_verdict_if_it_may_have_missed_the_refutation() {
     let asked = |failures, has_unreachable| {
         let mut suspect = Suspect::seen_at(10_000);
         (0..failures).for_each(|_| suspect.cases.links.exchange_failed());
-        suspect.is_accused(13_000, (10_000, 12_900), false);
+        suspect.is_accused(13_000, 10_000, 12_900, false);
         assert!(!suspect.is_dead(14_000));
         suspect.suspects.next_last_call(&suspect.cases.links, at(14_000), has_unreachable).unwrap().1
     };

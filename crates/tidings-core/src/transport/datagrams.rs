@@ -462,10 +462,10 @@ impl Datagrams {
         if !sides.into_iter().all(|is_found| is_found)
             || self.dialled.len() + self.accepted.len() != self.open.len() + self.redialled.len()
         {
-            return Err("datagrams are not found by their numbers");
+            return Err("the indexes by datagram number do not match the exchanges");
         }
         if !self.open.keys().chain(self.redialled.keys()).all(|exchange| is_open(*exchange)) {
-            return Err("datagrams carry an exchange that is over");
+            return Err("a closed exchange is still registered for datagrams");
         }
         Ok(())
     }

@@ -265,7 +265,8 @@ impl Pool {
         &mut self,
         now: Instant,
         connection: ExchangeId,
-        (peer, from): (&NodeId, IpAddr),
+        peer: &NodeId,
+        from: IpAddr,
         places: (usize, usize),
     ) -> bool {
         let (all, of_caller) = self.count(from, |_| true);
@@ -321,10 +322,10 @@ impl Pool {
             State::Offered | State::Talking | State::Asking { .. } => is_open(*id),
         };
         if !self.dialled.iter().all(is_right) || self.accepted.iter().any(|(id, it)| it.is_idle == is_open(*id)) {
-            return Err("the connections in use are not those with open exchanges");
+            return Err("the connections in use do not match the open exchanges");
         }
         if self.dialled.len() > MOST_DIALLED || self.slow.iter().any(|(_, id)| !self.dialled.contains_key(id)) {
-            return Err("it has too many connections, or a timer without one");
+            return Err("there are too many connections, or a timer has no connection");
         }
         Ok(self.accepted.values().filter(|it| it.is_idle).count())
     }

@@ -61,7 +61,9 @@ impl Mixer {
     pub(crate) fn bytes(&mut self, bytes: &[u8]) {
         self.number(bytes.len() as u64);
         let (whole, rest) = bytes.as_chunks();
-        whole.iter().for_each(|chunk| self.number(u64::from_le_bytes(*chunk)));
+        for chunk in whole {
+            self.number(u64::from_le_bytes(*chunk));
+        }
         if !rest.is_empty() {
             self.number(rest.iter().rev().fold(0, |number, byte| number << 8 | u64::from(*byte)));
         }

@@ -71,7 +71,9 @@ impl<K: Ord + Clone> Timers<K> {
 
     /// Makes all deadlines later by `time`.
     pub(crate) fn postpone(&mut self, time: Duration) {
-        self.by_key.values_mut().for_each(|at| *at += time);
+        for at in self.by_key.values_mut() {
+            *at += time;
+        }
         self.by_time = self.by_key.iter().map(|(key, at)| (*at, key.clone())).collect();
     }
 

@@ -268,7 +268,8 @@ impl Aiocluster {
         knowledge: &mut Knowledge,
         at: Moment,
         reader: Reader<'_>,
-        (room, usual): (usize, usize),
+        room: usize,
+        usual: usize,
     ) -> EncodedDigest {
         let own_entry = self.own_entry(knowledge);
         // Draw from a copy of the generator while the members are borrowed.

@@ -8,7 +8,7 @@ use crate::basics::rng::Random;
 use crate::basics::time::Moment;
 use crate::config::Config;
 use crate::members::{Members, Peer, Question};
-use crate::pacer::backoff::Dials;
+use crate::pacer::backoff::Backoff;
 use crate::status::snapshot::Liveness;
 use crate::status::stats::Stats;
 use crate::suspicion::Detector;
@@ -48,7 +48,7 @@ pub(crate) fn targets(
     random: &mut Random,
     stats: &mut Stats,
 ) -> Vec<Address> {
-    let Dialling { avoided, dials, hanging, detector } = dialling;
+    let Dialling { avoided, backoff, hanging, detector } = dialling;
     let active = at.active;
     let (held_back, refused) = (Cell::new(0), Cell::new(0));
     let may_dial = |address: &Address| config.allows_dial(address);
@@ -61,7 +61,7 @@ pub(crate) fn targets(
             refused.set(refused.get() + (all - addresses.len()) as u64);
         }
         let all = addresses.len();
-        addresses.retain(|address| !dials.is_held_back(at.now, address, is_live));
+        addresses.retain(|address| !backoff.is_held_back(at.now, address, is_live));
         held_back.set(held_back.get() + (all - addresses.len()) as u64);
         addresses
     };
@@ -91,11 +91,11 @@ pub(crate) fn targets(
     let mut others = if live.is_empty() { dead.clone() } else { live.clone() };
     others.retain(|other| !targets.contains(other));
     let rest = count - targets.len();
-    ration(&mut others, rest, dials, random);
+    ration(&mut others, rest, backoff, random);
     random.keep(&mut others, rest);
     targets.extend(others);
     // If most live members are invented, a node that dials few would otherwise reach no real peer for several rounds.
-    if !targets.iter().any(|target| dials.is_proven(target)) {
+    if !targets.iter().any(|target| backoff.is_proven(target)) {
         targets.extend(reserve);
     }
 
@@ -113,7 +113,7 @@ pub(crate) fn targets(
         targets.push(seeds[random.index(seeds.len())]);
     }
     let mut in_question: Vec<_> = members.in_question(active, detector, config.max_interval()).collect();
-    in_question.retain(|(to, _)| !avoided.contains(to) && may_dial(to) && !dials.is_held_back(at.now, to, true));
+    in_question.retain(|(to, _)| !avoided.contains(to) && may_dial(to) && !backoff.is_held_back(at.now, to, true));
     random.keep(&mut in_question, MOST_IN_QUESTION);
     // Only a few of the nodes with the same question ask it, so that a large cluster does not dial one node all at once.
     in_question.retain(|(_, question)| match question {
@@ -129,11 +129,11 @@ pub(crate) fn targets(
     });
     targets.extend(in_question.into_iter().map(|(to, _)| to));
     let mut seen = Vec::with_capacity(targets.len());
-    let mut allowance = dials.allowance();
+    let mut allowance = backoff.allowance();
     targets.retain(|target| {
         let is_new = !seen.contains(target);
         seen.push(*target);
-        if !is_new || dials.is_proven(target) || seeds.contains(target) {
+        if !is_new || backoff.is_proven(target) || seeds.contains(target) {
             return is_new;
         }
         let is_allowed = allowance > 0;
@@ -150,7 +150,7 @@ pub(crate) struct Dialling<'a> {
     /// The addresses at which this node has just reached itself.
     pub(crate) avoided: &'a [Address],
     /// The results of earlier dials.
-    pub(crate) dials: &'a Dials,
+    pub(crate) backoff: &'a Backoff,
     /// The number of exchanges that earlier rounds opened and that are still open.
     pub(crate) hanging: usize,
     /// The detector that says which members have been silent for long.
@@ -158,12 +158,12 @@ pub(crate) struct Dialling<'a> {
 }
 
 /// Drops random unproven addresses beyond the allowance, if the allowance is less than `wanted`.
-fn ration(addresses: &mut Vec<&Address>, wanted: usize, dials: &Dials, random: &mut Random) {
-    let allowance = dials.allowance();
+fn ration(addresses: &mut Vec<&Address>, wanted: usize, backoff: &Backoff, random: &mut Random) {
+    let allowance = backoff.allowance();
     if allowance >= wanted {
         return;
     }
-    let (proven, mut unproven): (Vec<_>, Vec<_>) = addresses.drain(..).partition(|address| dials.is_proven(address));
+    let (proven, mut unproven): (Vec<_>, Vec<_>) = addresses.drain(..).partition(|address| backoff.is_proven(address));
     random.keep(&mut unproven, allowance);
     addresses.extend(proven.into_iter().chain(unproven));
 }

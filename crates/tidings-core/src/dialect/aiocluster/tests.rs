@@ -114,7 +114,14 @@ fn answer_syn_ack(
     let subjects = subjects(&gossip.members, &gossip.config.node_id, digest);
     let proof = if sender.id.gossip_advertise_addr() == dialled { Proof::Address } else { Proof::Presence };
     let sender = Sender { proof, written: at.now, ..sender };
-    gossip.dialect.answer_syn_ack(&mut gossip.knowledge, at, dialled, (digest, subjects), delta, sender)
+    gossip.dialect.answer_syn_ack(
+        &mut gossip.knowledge,
+        at,
+        dialled,
+        ReceivedDigest { digest, subjects },
+        delta,
+        sender,
+    )
 }
 
 /// The packet as the other side reads it; its length is within the sender's limit.

@@ -12,10 +12,9 @@ use crate::knowledge::Knowledge;
 use crate::members::Peer;
 use crate::pacer::{Carrier, Dial};
 use crate::status::snapshot::Liveness;
-use crate::suspicion::{Account, Accusation, Accuser, Cases, Stalls, Suspects};
+use crate::suspicion::{Account, Accusation, Accuser, Cases, MemberStatus, Stalls, Suspects};
 use crate::wire::tidings::{NodeHash, ProbeOutcome, Report};
 
-use super::Sender;
 use super::busy::Busy;
 use super::membership::{Drawn, Membership};
 use super::news::News;
@@ -24,6 +23,7 @@ use super::refusals::Refusals;
 use super::round_trips::RoundTrips;
 use super::rumours::Topic;
 use super::view::{NEVER, View};
+use super::{MemberRef, Sender};
 
 /// Unanswered news also opens a case once at least `MANY` members, and one in `MANY_OF` of all, do not answer.
 const MANY: usize = 4;
@@ -101,13 +101,14 @@ impl Detection {
         news: &mut News,
         config: &Config,
         at: Moment,
-        (hash, peer): (NodeHash, &Peer),
+        hash: NodeHash,
+        peer: &Peer,
         by: Option<Accuser<'_>>,
     ) {
-        let account = (&peer.account(), peer.liveness() == Liveness::Dead);
+        let status = MemberStatus { account: &peer.account(), is_dead: peer.liveness() == Liveness::Dead };
         if peer.liveness() == Liveness::Left {
             self.dismiss(hash);
-        } else if self.suspects.follow(&mut self.cases, at.now, hash, account, by, config) {
+        } else if self.suspects.follow(&mut self.cases, at.now, hash, status, by, config) {
             news.spread(at, hash, Topic::Silence);
         }
         if !self.suspects.is_suspected(hash) {
@@ -250,7 +251,10 @@ impl Prober<'_> {
                     if self.detection.one_way.is_unreachable(hash) {
                         let failures = self.detection.one_way.mark_unreachable(hash);
                         let id = self.membership.table.id_of(hash).cloned();
-                        return id.iter().for_each(|id| self.discount(id, failures.saturating_sub(1)));
+                        if let Some(id) = &id {
+                            self.discount(id, failures.saturating_sub(1));
+                        }
+                        return;
                     }
                 }
                 // Neither a refusal nor a busy member says anything about packet loss.
@@ -347,9 +351,11 @@ impl Prober<'_> {
         let failed_at = LastSeen::at(complete.failed_at);
         let accusation = Some(Accusation::new(known.incarnation, silent_since, failed_at));
         let by = Accuser { id: &own, strength: Some(complete.evidence), is_lone: complete.is_lone, port_refuses };
-        self.hear_account((hash, &id), Account { accusation, ..known }, None, Some(by));
+        self.hear_account(MemberRef { hash, id: &id }, Account { accusation, ..known }, None, Some(by));
         self.detection.cases.close(hash);
-        verdict_at.into_iter().for_each(|due| self.await_call(hash, due));
+        if let Some(due) = verdict_at {
+            self.await_call(hash, due);
+        }
     }
 
     /// Returns the start of the silence of a member that did not answer a message sent at `sent`. If this node saw the
@@ -450,7 +456,7 @@ impl Prober<'_> {
         self.detection.cases.answered(self.at.now, from.hash);
         let sent = match outcome {
             ProbeOutcome::Alive { age_ms } => {
-                self.hear_alive(from, (target, &id), from.instant(age_ms));
+                self.hear_alive(from, MemberRef { hash: target, id: &id }, from.instant(age_ms));
                 // The age in an opening message may be too vague to close the case. The one in an answer is exact.
                 if has_dialled && self.detection.is_in_doubt(target) && !self.view().is_dead(self.knowledge, target) {
                     self.ask_about(target, Some((from.hash, from.id.clone())));
@@ -480,7 +486,9 @@ impl Prober<'_> {
         while let Some((hash, helpers)) =
             self.detection.suspects.next_last_call(&self.detection.cases.links, self.at.now, is_left_out)
         {
-            (0..helpers).for_each(|_| self.ask_about(hash, None));
+            for _ in 0..helpers {
+                self.ask_about(hash, None);
+            }
         }
     }
 
@@ -510,10 +518,10 @@ impl Prober<'_> {
     }
 
     /// Records that a member was alive at `seen`, according to `from`.
-    pub(super) fn hear_alive(&mut self, from: Sender<'_>, node: (NodeHash, &NodeId), seen: LastSeen) {
-        if let Some(peer) = self.knowledge.members.get(node.1) {
+    pub(super) fn hear_alive(&mut self, from: Sender<'_>, member: MemberRef<'_>, seen: LastSeen) {
+        if let Some(peer) = self.knowledge.members.get(member.id) {
             let told = Account { seen, ..peer.account() };
-            self.hear_account(node, told, Some(from), None);
+            self.hear_account(member, told, Some(from), None);
         }
     }
 
@@ -521,7 +529,7 @@ impl Prober<'_> {
     /// the account brings a new accusation.
     pub(super) fn hear_account(
         &mut self,
-        (hash, id): (NodeHash, &NodeId),
+        MemberRef { hash, id }: MemberRef<'_>,
         told: Account,
         from: Option<Sender<'_>>,
         by: Option<Accuser<'_>>,
@@ -539,7 +547,7 @@ impl Prober<'_> {
             // The accuser has to learn that the member was seen after the failure.
             self.news.spread(self.at, hash, Topic::Silence);
         }
-        self.detection.follow_account(self.news, &self.knowledge.config, self.at, (hash, peer), by);
+        self.detection.follow_account(self.news, &self.knowledge.config, self.at, hash, peer, by);
         let shut_at =
             peer.shut_at().filter(|_| self.knowledge.detects_refusals && !self.detection.one_way.is_unreachable(hash));
         let was_shut = shut_at.is_some_and(|then| was_suspected || peer.pulse.last_seen() > LastSeen::at(then));

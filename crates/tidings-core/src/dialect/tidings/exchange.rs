@@ -20,6 +20,7 @@ use crate::wire::tidings::{
 };
 
 use super::hear::Heard;
+use super::key_values::Giver;
 use super::messages::longest_message;
 use super::news::{Missed, Reader};
 use super::table::Scope;
@@ -63,6 +64,16 @@ enum Asked {
     All,
     /// The sender's own short key-values. The sender may have skipped longer ones before them.
     ShortKeys,
+}
+
+/// The state of an exchange that this node opened, when a message arrives in it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Progress {
+    pub(crate) purpose: Option<Purpose>,
+    /// Whether the message is the first answer.
+    pub(crate) is_first: bool,
+    /// Whether the opening message announced that more would follow.
+    pub(crate) was_announced: bool,
 }
 
 /// The next step of an exchange: the message to send, if any, and whether to wait for another.
@@ -197,7 +208,7 @@ impl Tidings {
             answer.own = Some(self.membership.own_entry(knowledge, true));
         }
         if let Some(size) = from.versions.pull {
-            return self.serve_piece(knowledge, at, from, (message, size), answer);
+            return self.serve_piece(knowledge, at, from, message, size, answer);
         }
         let request = message.request(self.membership.own);
         if !matches!(request, Request::Probe { .. }) {
@@ -276,14 +287,14 @@ impl Tidings {
         Message { who: true, own: Some(own), ..self.blank(knowledge, kind) }
     }
 
-    /// Handles a message in an exchange that this node opened. `is_first` means that it is the first answer.
+    /// Handles a message in an exchange that this node opened.
     pub(crate) fn continue_dialled(
         &mut self,
         knowledge: &mut Knowledge,
         at: Moment,
         from: Sender<'_>,
         message: &Message,
-        (purpose, is_first, was_announced): (Option<Purpose>, bool, bool),
+        Progress { purpose, is_first, was_announced }: Progress,
     ) -> Step {
         let answered = purpose.filter(|_| is_first);
         if let Some(Purpose::Deliver(to)) = answered {
@@ -374,7 +385,7 @@ impl Tidings {
         self.take(knowledge, at, from, message, Asked::All);
         let mut more = self.blank(knowledge, Kind::More);
         if let Some(size) = from.versions.pull {
-            return self.serve_piece(knowledge, at, from, (message, size), more);
+            return self.serve_piece(knowledge, at, from, message, size, more);
         }
         self.replicator(knowledge, at).finish_serving(from);
         match message.follow_up_of_dialler() {
@@ -420,7 +431,14 @@ impl Tidings {
         self.doubt(knowledge, at, heard.other_runs.drain(..));
         for delta in &message.delta.node_deltas {
             let owner = knowledge.hash_of(&delta.node_id);
-            self.hear_delta(knowledge, at, (from.hash, from.proof), (owner, delta), asked == Asked::ShortKeys);
+            self.hear_delta(
+                knowledge,
+                at,
+                Giver { hash: from.hash, proof: from.proof },
+                owner,
+                delta,
+                asked == Asked::ShortKeys,
+            );
         }
         if let Some(target) = message.ask {
             heard.report = self.prober(knowledge, at).relay(target, from);

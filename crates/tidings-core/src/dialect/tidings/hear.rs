@@ -13,9 +13,9 @@ use crate::members::{self, NodeReport, Peer, Provenance};
 use crate::suspicion::{Account, Accusation, Accuser};
 use crate::wire::tidings::{Entry, Kind, Message, Named, NodeHash, Receipt, Report, Status};
 
-use super::replication::{Lacking, Shown};
+use super::replication::{Lacking, Shown, Witness};
 use super::rumours::Topic;
-use super::{Sender, Tidings};
+use super::{MemberRef, Sender, Tidings};
 
 /// The results of processing a message.
 #[derive(Debug, Default)]
@@ -30,6 +30,14 @@ pub(super) struct Heard {
     pub(super) other_runs: Vec<NodeHash>,
     /// The nodes whose incarnation this message has already raised.
     raised: BTreeSet<NodeHash>,
+}
+
+/// An entry about a node other than its sender.
+#[derive(Clone, Copy, Debug)]
+struct Relayed<'a> {
+    entry: &'a Entry,
+    /// Whether the entry came as news.
+    is_news: bool,
 }
 
 impl Tidings {
@@ -74,10 +82,10 @@ impl Tidings {
         self.hear_busy(at, from, message);
         if let Some(own) = &message.own {
             knowledge.members.hear_incarnation(from.id, own.incarnation, from.is_proved());
-            let source = (from.hash, from.is_proved());
-            self.replication.note_lacking(&self.membership, knowledge, at, from.hash, source, Shown::InPassing);
+            let witness = Witness { hash: from.hash, is_sure: from.is_proved() };
+            self.replication.note_lacking(&self.membership, knowledge, at, from.hash, witness, Shown::InPassing);
         }
-        self.prober(knowledge, at).hear_alive(from, (from.hash, from.id), from.seen());
+        self.prober(knowledge, at).hear_alive(from, MemberRef { hash: from.hash, id: from.id }, from.seen());
         if is_new && knowledge.members.is_live(from.id) {
             self.news.spread(at, from.hash, Topic::Member);
         }
@@ -167,7 +175,14 @@ impl Tidings {
         }
         if hash == from.hash {
             self.hear_own_entry(knowledge, at, from, entry, is_news);
-        } else if !self.hear_relayed_entry(knowledge, at, from, (hash, &id), (entry, is_news), heard) {
+        } else if !self.hear_relayed_entry(
+            knowledge,
+            at,
+            from,
+            MemberRef { hash, id: &id },
+            Relayed { entry, is_news },
+            heard,
+        ) {
             return;
         }
         let is_behind = || knowledge.members.get(&id).is_some_and(|peer| peer.complete_version < entry.max_version);
@@ -193,7 +208,7 @@ impl Tidings {
         }
         if knowledge.members.hear_incarnation(id, entry.incarnation, from.is_proved()) {
             if let Some(known) = knowledge.members.get(id).map(Peer::account) {
-                self.prober(knowledge, at).hear_account((hash, id), known, Some(from), None);
+                self.prober(knowledge, at).hear_account(MemberRef { hash, id }, known, Some(from), None);
             }
             if is_news {
                 self.news.spread(at, hash, Topic::Numbers);
@@ -209,7 +224,14 @@ impl Tidings {
             self.news.spread(at, hash, Topic::Numbers);
         }
         if from.is_proved() && knowledge.members.hear_own_version(id, entry.max_version) {
-            self.replication.note_lacking(&self.membership, knowledge, at, hash, (hash, true), shown(is_news));
+            self.replication.note_lacking(
+                &self.membership,
+                knowledge,
+                at,
+                hash,
+                Witness { hash, is_sure: true },
+                shown(is_news),
+            );
         }
     }
 
@@ -219,8 +241,8 @@ impl Tidings {
         knowledge: &mut Knowledge,
         at: Moment,
         from: Sender<'_>,
-        (hash, id): (NodeHash, &NodeId),
-        (entry, is_news): (&Entry, bool),
+        MemberRef { hash, id }: MemberRef<'_>,
+        Relayed { entry, is_news }: Relayed<'_>,
         heard: &mut Heard,
     ) -> bool {
         let was_known = knowledge.members.get(id).is_some();
@@ -266,13 +288,20 @@ impl Tidings {
         let by =
             Accuser { id: from.id, strength: None, is_lone: false, port_refuses: from.extras.refusing.contains(hash) };
         let accuser = (told.accusation != known.accusation).then_some(by);
-        self.prober(knowledge, at).hear_account((hash, id), told, Some(from), accuser);
+        self.prober(knowledge, at).hear_account(MemberRef { hash, id }, told, Some(from), accuser);
         if by.port_refuses && incarnation >= known.incarnation {
-            self.prober(knowledge, at).hear_of_refusal((hash, id), entry.status);
+            self.prober(knowledge, at).hear_of_refusal(MemberRef { hash, id }, entry.status);
         }
         if knowledge.members.get(id).is_some_and(|peer| peer.complete_version < entry.max_version) {
             let shown = shown(is_news && !matches!(entry.status, Status::Left { .. }));
-            self.replication.note_lacking(&self.membership, knowledge, at, hash, (from.hash, false), shown);
+            self.replication.note_lacking(
+                &self.membership,
+                knowledge,
+                at,
+                hash,
+                Witness { hash: from.hash, is_sure: false },
+                shown,
+            );
         }
         // The farewell is stuck behind key-values that do not arrive, and meanwhile this node tells newcomers that the
         // member is live.

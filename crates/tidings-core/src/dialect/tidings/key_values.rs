@@ -12,7 +12,7 @@ use crate::reconcile::{Known, NodeDelta};
 use crate::wire::tidings::{Hint, Kind, Lists, Message, NodeHash, Offer, PieceSize, Versions};
 
 use super::exchange::USUAL;
-use super::replication::{Reply, Room, Roster, Shown};
+use super::replication::{Reply, Room, Roster, Shown, Witness};
 use super::{Sender, Step, Tidings};
 
 /// The most datagrams of one reply.
@@ -25,7 +25,11 @@ const AROUND: usize = 64;
 const ROUNDS_WITHOUT_ROOM: u32 = 60;
 
 /// The peer that key-values came from, and the proof of its identity.
-pub(super) type Giver = (NodeHash, Proof);
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Giver {
+    pub(super) hash: NodeHash,
+    pub(super) proof: Proof,
+}
 
 impl Tidings {
     /// Returns what an opening message says about key-values. While they change, the two nodes compare only their
@@ -71,7 +75,7 @@ impl Tidings {
             }
         }
         if let Some(lists) = &from.versions.lists {
-            self.reply_to_lists(knowledge, at, from, (message, lists), &mut step);
+            self.reply_to_lists(knowledge, at, from, message, lists, &mut step);
         }
         let Some(reply) = &mut step.message else { return step };
         step.versions.short_table = reply.cursor.is_some() && self.membership.wants_short_table;
@@ -95,10 +99,11 @@ impl Tidings {
         knowledge: &mut Knowledge,
         at: Moment,
         from: Sender<'_>,
-        (message, lists): (&Message, &Lists),
+        message: &Message,
+        lists: &Lists,
         step: &mut Step,
     ) {
-        let roster = self.hear_lists(knowledge, at, (from.hash, from.proof), lists);
+        let roster = self.hear_lists(knowledge, at, Giver { hash: from.hash, proof: from.proof }, lists);
         let may_reply = if from.is_dialler { message.kind == Kind::Open } else { message.kind == Kind::Answer };
         if !may_reply || !lists.wants_reply() {
             return;
@@ -107,7 +112,7 @@ impl Tidings {
             // The dialler cannot ask any more, so it only notes what it lacks.
             for listed in listed.iter().filter(|_| roster.can_read(lists)) {
                 if let Some(((_, seat), Hint::Exact(version))) = roster.find(listed.name).zip(Some(listed.hint)) {
-                    self.hear_version(knowledge, at, (seat.hash, version), from.hash, Shown::InPassing);
+                    self.hear_version(knowledge, at, seat.hash, version, from.hash, Shown::InPassing);
                 }
             }
         }
@@ -125,7 +130,7 @@ impl Tidings {
             }
         };
         let Reply { lists, parts } =
-            self.replicator(knowledge, at).reply(&roster, (from.hash, lists), from.is_dialler, room);
+            self.replicator(knowledge, at).reply(&roster, from.hash, lists, from.is_dialler, room);
         if !is_trusted {
             let bytes = parts.iter().chain([&lists]).map(Lists::body_len).sum();
             self.replication.service.serve(from.source, bytes);
@@ -154,11 +159,11 @@ impl Tidings {
                 sender_complete_version: Some(update.as_of),
                 run: Some(seat.run),
             };
-            self.hear_delta(knowledge, at, giver, (seat.hash, &delta), false);
+            self.hear_delta(knowledge, at, giver, seat.hash, &delta, false);
         }
         for long in &lists.long {
             if let Some((_, seat)) = roster.find(long.name) {
-                self.hear_version(knowledge, at, (seat.hash, long.hint.resolve(0)), giver.0, Shown::AsLong);
+                self.hear_version(knowledge, at, seat.hash, long.hint.resolve(0), giver.hash, Shown::AsLong);
             }
         }
         self.follow(knowledge, at);
@@ -167,7 +172,7 @@ impl Tidings {
 
     /// Applies a further datagram of a reply from `giver`.
     pub(crate) fn hear_part(&mut self, knowledge: &mut Knowledge, at: Moment, giver: NodeHash, lists: &Lists) {
-        self.hear_lists(knowledge, at, (giver, Proof::Presence), lists);
+        self.hear_lists(knowledge, at, Giver { hash: giver, proof: Proof::Presence }, lists);
     }
 
     /// Records that `source` holds `version` of `owner`.
@@ -175,14 +180,22 @@ impl Tidings {
         &mut self,
         knowledge: &mut Knowledge,
         at: Moment,
-        (owner, version): (NodeHash, u64),
+        owner: NodeHash,
+        version: u64,
         source: NodeHash,
         shown: Shown,
     ) {
         let Some(id) = self.membership.table.id_of(owner) else { return };
         let (members, env) = knowledge.members(at);
         if members.hear_relayed_version(&env, id, version) {
-            self.replication.note_lacking(&self.membership, knowledge, at, owner, (source, false), shown);
+            self.replication.note_lacking(
+                &self.membership,
+                knowledge,
+                at,
+                owner,
+                Witness { hash: source, is_sure: false },
+                shown,
+            );
         }
     }
 
@@ -192,13 +205,14 @@ impl Tidings {
         &mut self,
         knowledge: &mut Knowledge,
         at: Moment,
-        (giver, proof): Giver,
-        (owner, delta): (NodeHash, &NodeDelta),
+        giver: Giver,
+        owner: NodeHash,
+        delta: &NodeDelta,
         are_short_keys: bool,
     ) {
         let id = &delta.node_id;
         let before = knowledge.members.get(id).filter(|peer| !peer.is_other_run(delta.run)).map(|peer| peer.replica());
-        let provenance = if owner == giver { Provenance::Own(proof) } else { Provenance::Relay };
+        let provenance = if owner == giver.hash { Provenance::Own(giver.proof) } else { Provenance::Relay };
         let mut claim = delta.claim();
         let follows = before.is_some_and(|before| claim.from <= before.complete_version);
         if are_short_keys && provenance.is_proved() && !follows {
@@ -238,7 +252,7 @@ impl Tidings {
         if claim.as_of > version {
             // Nothing else would bring the farewell soon: nodes that hold it no longer list its owner.
             let shown = if delta.has_farewell() { Shown::AsLong } else { Shown::InPassing };
-            self.hear_version(knowledge, at, (owner, claim.as_of), giver, shown);
+            self.hear_version(knowledge, at, owner, claim.as_of, giver.hash, shown);
         }
     }
 
@@ -248,7 +262,8 @@ impl Tidings {
         knowledge: &mut Knowledge,
         at: Moment,
         from: Sender<'_>,
-        (message, size): (&Message, PieceSize),
+        message: &Message,
+        size: PieceSize,
         mut reply: Message,
     ) -> Step {
         let mut replicator = self.replicator(knowledge, at);

@@ -237,21 +237,21 @@ impl Membership {
     /// Checks the table against the members, for `invariants`.
     pub(crate) fn check(&self, knowledge: &Knowledge) -> Result<(), &'static str> {
         if self.own != knowledge.hash_of(&knowledge.config.node_id) {
-            return Err("its own hash is not that of this node's id");
+            return Err("the cached hash of this node does not match its id");
         }
         let is_known = |id: &NodeId| *id == knowledge.config.node_id || knowledge.members.get(id).is_some();
         if !self.table.ids().all(is_known) {
-            return Err("it has a node that is no member");
+            return Err("the table holds a node that is not a member");
         }
         if !self.table.is_consistent() {
-            return Err("the live nodes are not as many as are counted");
+            return Err("the count of live nodes is wrong");
         }
         // A live member's part of the fingerprint does not depend on the time.
         let at = Moment { now: Instant::ZERO, active: Instant::ZERO };
         let is_up_to_date =
             |(id, peer): (&NodeId, &Peer)| self.table.has(knowledge.hash_of(id), self.counted(at, peer));
         let mut live = knowledge.members.with_liveness(Liveness::Live);
-        if live.all(is_up_to_date) { Ok(()) } else { Err("it says of a live member what is not so") }
+        if live.all(is_up_to_date) { Ok(()) } else { Err("the row of a live member is out of date") }
     }
 
     /// Returns a small delta of a node's key-values above `from`, and its length. Returns `None` if the delta would fit

@@ -75,9 +75,9 @@ impl Messenger<'_> {
         let id = self.knowledge.random.below(u64::MAX);
         let until = timeout.map(|timeout| self.at.now + timeout.min(LONGEST_QUERY));
         let messages = &mut self.knowledge.messages;
-        let message = (id, Bytes::copy_from_slice(body));
+        let body = Bytes::copy_from_slice(body);
         let has_room = until.is_none() || messages.queries.has_room();
-        if !has_room || !messages.broadcasts.send((self.at.now, self.at.active), self.membership.own, message, until) {
+        if !has_room || !messages.broadcasts.send(self.at, self.membership.own, id, body, until) {
             return Err(MessageError::TooMany);
         }
         if let Some(until) = until {
@@ -175,8 +175,7 @@ impl Messenger<'_> {
                 continue;
             };
             let from = author.clone();
-            let noted =
-                self.knowledge.messages.broadcasts.hear((self.at.now, self.at.active), teller, broadcast, waited);
+            let noted = self.knowledge.messages.broadcasts.hear(self.at, teller, broadcast, waited);
             self.knowledge.stats.broadcasts_dropped += u64::from(noted == Noted::TooMany);
             if noted != Noted::New {
                 continue;

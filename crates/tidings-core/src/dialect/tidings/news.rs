@@ -87,7 +87,7 @@ impl News {
     /// Returns when the next wave is due, if news waits. `carrier` is the usual one.
     pub(super) fn due(&self, knowledge: &Knowledge, carrier: Carrier) -> Option<Instant> {
         let (since, priority) = self.waiting?;
-        Some(knowledge.pacer.news_due(since, priority, (NEWS_TO, carrier), &knowledge.config))
+        Some(knowledge.pacer.news_due(since, priority, NEWS_TO, carrier, &knowledge.config))
     }
 
     /// Begins a wave if one is due, and returns its priority.

@@ -64,8 +64,8 @@ impl View<'_> {
             && !self.detection.is_in_doubt(member)
     }
 
-    /// Returns the member that this node calls in each round.
-    pub(crate) fn next_member(&self, knowledge: &Knowledge) -> Option<Drawn> {
+    /// Returns this node's successor: the member that it calls in each round.
+    pub(crate) fn successor(&self, knowledge: &Knowledge) -> Option<Drawn> {
         self.answering_successor(knowledge, self.membership.own, 0)
     }
 
@@ -73,7 +73,7 @@ impl View<'_> {
     pub(crate) fn is_regular(&self, knowledge: &Knowledge, now: Instant, member: NodeHash) -> bool {
         let is_it = |drawn: Option<Drawn>| drawn.is_some_and(|(hash, _)| hash == member);
         knowledge.pool.partners.contains(member)
-            || is_it(self.next_member(knowledge))
+            || is_it(self.successor(knowledge))
             || is_it(self.idle_successor(knowledge, now))
     }
 }

@@ -13,7 +13,6 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use crate::basics::id::NodeId;
 use crate::basics::time::{Instant, LastSeen, Timers};
 use crate::exchange::{Priority, Purpose};
 use crate::knowledge::Knowledge;
@@ -22,6 +21,7 @@ use crate::pacer::Dial;
 use crate::suspicion::{BATCH, time_to_refute};
 use crate::wire::tidings::{NodeHash, Status};
 
+use super::MemberRef;
 use super::detection::Prober;
 use super::rumours::Topic;
 
@@ -219,7 +219,7 @@ impl Prober<'_> {
     }
 
     /// Handles a peer's report that a member's port refuses connections.
-    pub(super) fn hear_of_refusal(&mut self, (member, id): (NodeHash, &NodeId), status: Status) {
+    pub(super) fn hear_of_refusal(&mut self, MemberRef { hash: member, id }: MemberRef<'_>, status: Status) {
         if let Status::Live { .. } = status {
             // The member is unreachable but calls the sender, which will notice if the calls stop.
             if self.detection.cases.unanswered(member) > 0

@@ -22,7 +22,7 @@ use crate::wire::tidings::NodeHash;
 
 use super::view::View;
 use changes::Changes;
-pub(super) use lacking::{Lacking, Shown};
+pub(super) use lacking::{Lacking, Shown, Witness};
 pub(super) use lists::{Reply, Room};
 pub(super) use roster::Roster;
 use service::Service;

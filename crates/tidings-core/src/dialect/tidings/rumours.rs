@@ -130,7 +130,9 @@ impl Rumours {
             self.put(hash, rumour);
         }
         let recent = self.recent.iter_mut().map(|(.., rumour)| rumour);
-        self.of.values_mut().chain(recent).for_each(|rumour| rumour.is_passed_on = true);
+        for rumour in self.of.values_mut().chain(recent) {
+            rumour.is_passed_on = true;
+        }
     }
 
     /// Counts all rumours as told a few more times, because a peer has the same fingerprint. A fingerprint has no ages,

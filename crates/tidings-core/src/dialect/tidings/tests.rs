@@ -112,7 +112,12 @@ impl World {
         };
         let by = Accuser { id: own, strength: None, is_lone: false, port_refuses: false };
         let at = Moment { now: self.now, active: self.now };
-        tidings.prober(knowledge, at).hear_account((hash, &id("x", 1)), told, None, (what > 1).then_some(by));
+        tidings.prober(knowledge, at).hear_account(
+            MemberRef { hash, id: &id("x", 1) },
+            told,
+            None,
+            (what > 1).then_some(by),
+        );
     }
 
     fn pass(&mut self, time: Duration) {
@@ -205,7 +210,7 @@ impl World {
                     at,
                     from_sender,
                     &message,
-                    (purpose, purpose.is_some(), is_announced.unwrap_or(false)),
+                    Progress { purpose, is_first: purpose.is_some(), was_announced: is_announced.unwrap_or(false) },
                 )
             }
         };

@@ -158,7 +158,7 @@ impl View<'_> {
 
     /// Returns this node's watcher: the member that it calls in each round, and that keeps a connection to it.
     pub(crate) fn watcher(&self, knowledge: &Knowledge) -> Option<NodeId> {
-        self.next_member(knowledge).filter(|_| knowledge.detects_refusals).map(|(_, id)| id)
+        self.successor(knowledge).filter(|_| knowledge.detects_refusals).map(|(_, id)| id)
     }
 
     /// Returns whether this node has the list of members. One that can dial nobody never fetches it, but its callers have

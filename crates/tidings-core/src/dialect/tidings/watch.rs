@@ -13,6 +13,7 @@ use crate::suspicion::{Account, Accusation, Accuser};
 use crate::transport::pool::Partners;
 use crate::wire::tidings::NodeHash;
 
+use super::MemberRef;
 use super::detection::Prober;
 use super::one_way::Missing;
 use super::round::{RANDOM_ROUNDS, SELDOM};
@@ -80,7 +81,7 @@ impl Prober<'_> {
             let own = self.knowledge.config.node_id.clone();
             let accusation = Some(Accusation::new(known.incarnation, known.seen, known.seen));
             let by = Accuser { id: &own, strength: None, is_lone: true, port_refuses: false };
-            self.hear_account((hash, id), Account { accusation, ..known }, None, Some(by));
+            self.hear_account(MemberRef { hash, id }, Account { accusation, ..known }, None, Some(by));
         }
         self.detection.suspects.decide(hash, self.at.now);
         self.declare_dead(id);

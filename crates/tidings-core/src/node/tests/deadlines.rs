@@ -105,12 +105,12 @@ fn a_packet_that_waited_in_a_stopped_process_is_not_sent() {
     let due = begin + node.config().exchange_timeouts.connect;
     assert!(node.clone().handle_connected(due, transmit.exchange), "in time");
     // The deadline leaves the stop out, and so the exchange is still open.
-    let before = (node.failure_ratio(), node.dials.failures(&transmit.to));
+    let before = (node.failure_ratio(), node.backoff.failures(&transmit.to));
     assert!(!node.handle_connected(due + Duration::from_secs(60), transmit.exchange));
     assert_eq!((aborts(&mut node), node.exchanges().dialled()), (vec![], 1));
     node.handle_closed(due + Duration::from_secs(60), transmit.exchange, Outcome::Failed);
     assert_eq!(node.exchanges().dialled(), 0);
-    assert_eq!((node.failure_ratio(), node.dials.failures(&transmit.to)), before, "it says nothing of the network");
+    assert_eq!((node.failure_ratio(), node.backoff.failures(&transmit.to)), before, "it says nothing of the network");
 }
 
 #[test]

@@ -46,7 +46,7 @@ fn a_node_that_dials_from_the_address_it_advertises_is_proven() {
         let reply = a.handle_packet(secs(1), Via::Accepted(accepted), &syn, &PeerIdentity::Plaintext);
         assert_eq!(reply.rejected, None);
     }
-    let is_proven = |id: &NodeId| a.dials.is_proven(id.gossip_advertise_addr());
+    let is_proven = |id: &NodeId| a.backoff.is_proven(id.gossip_advertise_addr());
     assert_eq!((is_proven(&at_its_ip), is_proven(&elsewhere)), (true, false));
 }
 
@@ -174,7 +174,7 @@ fn a_node_that_dials_one_per_round_dials_more_while_exchanges_hang() {
     net.run(30);
     // "a" is the only seed, so it dials nobody but live nodes. An unproven address would bring a second dial with it.
     let node = net.node("a");
-    names.iter().for_each(|name| node.dials.answered(&address(name)));
+    names.iter().for_each(|name| node.backoff.answered(&address(name)));
     let mut round = || {
         node.handle_timeout(node.next_round);
         core::iter::from_fn(|| node.poll_transmit()).count()

@@ -93,7 +93,9 @@ impl<D: Fields> Fields for Outgoing<'_, D> {
 
 impl Fields for Digest {
     fn write(&self, out: &mut impl Sink) {
-        self.entries.iter().for_each(|entry| out.nested(tag::digest::NODE_DIGESTS, entry));
+        for entry in &self.entries {
+            out.nested(tag::digest::NODE_DIGESTS, entry);
+        }
         out.uint(tag::digest::PARTIAL, self.partial);
     }
 }
@@ -114,7 +116,9 @@ impl Fields for NodeDigest {
 
 impl Fields for Delta {
     fn write(&self, out: &mut impl Sink) {
-        self.node_deltas.iter().for_each(|node_delta| out.nested(tag::delta::NODE_DELTAS, node_delta));
+        for node_delta in &self.node_deltas {
+            out.nested(tag::delta::NODE_DELTAS, node_delta);
+        }
     }
 }
 
@@ -136,7 +140,9 @@ pub(super) fn write_node_delta<'a>(
     out.raw(delta.node_id.encoded_field());
     out.uint(tag::node_delta::FROM_VERSION_EXCLUDED, delta.from_version_excluded);
     out.uint(tag::node_delta::LAST_GC_VERSION, delta.last_gc_version);
-    key_values.for_each(|key_value| out.nested(tag::node_delta::KEY_VALUES, &key_value));
+    for key_value in key_values {
+        out.nested(tag::node_delta::KEY_VALUES, &key_value);
+    }
     out.optional(tag::node_delta::MAX_VERSION, delta.max_version);
     out.optional(tag::node_delta::SENDER_COMPLETE_VERSION, delta.sender_complete_version);
     out.uint(tag::node_delta::RUN, delta.run.map_or(0, Run::number));

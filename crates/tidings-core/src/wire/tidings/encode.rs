@@ -57,16 +57,24 @@ impl Fields for Message {
         out.fixed64(tag::message::FINGERPRINT, self.fingerprint);
         out.uint(tag::message::VOID_AFTER_MS, self.void_after_ms);
         out.uint(tag::message::KNOWN, self.known);
-        self.own.iter().for_each(|own| out.nested(tag::message::OWN, own));
-        self.rumours.iter().for_each(|rumour| out.nested(tag::message::RUMOURS, rumour));
+        if let Some(own) = &self.own {
+            out.nested(tag::message::OWN, own);
+        }
+        for rumour in &self.rumours {
+            out.nested(tag::message::RUMOURS, rumour);
+        }
         out.packed(tag::message::SUMS, self.sums.iter().map(|sum| sum.to_le_bytes()));
-        self.ranges.iter().for_each(|range| out.nested(tag::message::RANGES, range));
+        for range in &self.ranges {
+            out.nested(tag::message::RANGES, range);
+        }
         out.packed(tag::message::WANTS, self.wants.iter().map(|hash| hash.0.to_le_bytes()));
         if !self.delta.node_deltas.is_empty() {
             out.nested(tag::message::DELTA, &self.delta);
         }
         out.fixed64(tag::message::ASK, self.ask.map(|hash| hash.0));
-        self.report.iter().for_each(|report| out.nested(tag::message::REPORT, report));
+        if let Some(report) = &self.report {
+            out.nested(tag::message::REPORT, report);
+        }
         out.fixed64(tag::message::CURSOR, self.cursor.map(|hash| hash.0));
         out.uint(tag::message::WHO, self.who);
         out.fixed64(tag::message::NEXT, self.next.map(|hash| hash.0));
@@ -75,9 +83,15 @@ impl Fields for Message {
         out.uint(tag::message::SUSPICION_MS, self.settings.suspicion_ms);
         out.uint(tag::message::DEAD_NODE_GRACE_PERIOD_MS, self.settings.grace_ms);
         out.uint(tag::message::DIALECT_CHANGES, self.dialect_changes);
-        self.messages.iter().for_each(|message| out.nested(tag::message::MESSAGES, message));
-        self.receipt.iter().for_each(|receipt| out.nested(tag::message::RECEIPT, receipt));
-        self.broadcasts.iter().for_each(|broadcast| out.nested(tag::message::BROADCASTS, broadcast));
+        for message in &self.messages {
+            out.nested(tag::message::MESSAGES, message);
+        }
+        if let Some(receipt) = &self.receipt {
+            out.nested(tag::message::RECEIPT, receipt);
+        }
+        for broadcast in &self.broadcasts {
+            out.nested(tag::message::BROADCASTS, broadcast);
+        }
     }
 }
 
@@ -138,7 +152,9 @@ impl Fields for Range {
     fn write(&self, out: &mut impl Sink) {
         out.fixed64(tag::range::FROM, self.from.0);
         out.fixed64(tag::range::TO, self.to.0);
-        self.entries.iter().for_each(|entry| out.nested(tag::range::ENTRIES, entry));
+        for entry in &self.entries {
+            out.nested(tag::range::ENTRIES, entry);
+        }
     }
 }
 

@@ -35,8 +35,12 @@ impl Counts {
         let own = [Address::new("me", 7000), Address::new("me-by-another-name", 7000)];
         let mut counts = Counts { by_host: BTreeMap::new(), by_number: BTreeMap::new() };
         for _ in 0..ROUNDS {
-            let dialling =
-                Dialling { avoided: &own, dials: &Dials::default(), hanging: 0, detector: Detector::new(config, 0.0) };
+            let dialling = Dialling {
+                avoided: &own,
+                backoff: &Backoff::default(),
+                hanging: 0,
+                detector: Detector::new(config, 0.0),
+            };
             let at = Moment { now: NOW, active: NOW };
             let targets = targets(members, seeds, dialling, at, config, &mut random, &mut Stats::default());
             let distinct: BTreeSet<&Address> = targets.iter().collect();
@@ -162,7 +166,7 @@ fn every_node_asks_a_silent_member_before_it_believes_its_relayed_farewell() {
     let mut asked_after = |silence| {
         let at = Moment { now: NOW + silence, active: NOW + silence };
         let dialling =
-            Dialling { avoided: &[], dials: &Dials::default(), hanging: 0, detector: Detector::new(&config, 0.0) };
+            Dialling { avoided: &[], backoff: &Backoff::default(), hanging: 0, detector: Detector::new(&config, 0.0) };
         let round = |_| targets(&members, &[], dialling, at, &config, &mut random, &mut Stats::default());
         (0..100).map(round).filter(|targets| targets.contains(leaving.gossip_advertise_addr())).count()
     };
@@ -229,7 +233,7 @@ fn a_silent_member_is_asked_however_many_invented_ones_beat() {
     let later = NOW + config.max_interval() * 2;
     for _ in 0..100 {
         let dialling =
-            Dialling { avoided: &[], dials: &Dials::default(), hanging: 0, detector: Detector::new(&config, 0.0) };
+            Dialling { avoided: &[], backoff: &Backoff::default(), hanging: 0, detector: Detector::new(&config, 0.0) };
         let at = Moment { now: later, active: later };
         let targets = targets(&members, &[], dialling, at, &config, &mut random, &mut Stats::default());
         assert!(nodes("real", 2).iter().all(|real| targets.contains(real.gossip_advertise_addr())), "{targets:?}");

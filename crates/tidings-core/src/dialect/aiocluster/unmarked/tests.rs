@@ -89,7 +89,8 @@ fn defect_1_a_relay_with_holes_is_shown_the_highest_version_heard_and_the_owner_
 /// News of a node at version 10 that collected up to 6, for a peer that shows these numbers of it.
 fn bounded(
     own: &OwnState,
-    (known_version, known_gc): (u64, u64),
+    known_version: u64,
+    known_gc: u64,
     from: u64,
     released: Option<u64>,
     is_owner: bool,
@@ -103,26 +104,26 @@ fn bounded(
 #[test]
 fn defect_3_an_unmarked_peer_is_told_of_no_collection_that_it_does_not_know() {
     let own = own_with(10);
-    assert_eq!(bounded(&own, (8, 2), 8, None, true), Some((8, 10, 2)));
-    assert_eq!(bounded(&own, (8, 9), 8, None, false), Some((8, 10, 6)), "nor of more than there was");
+    assert_eq!(bounded(&own, 8, 2, 8, None, true), Some((8, 10, 2)));
+    assert_eq!(bounded(&own, 8, 9, 8, None, false), Some((8, 10, 6)), "nor of more than there was");
     // One that knows nothing has nothing to lose.
-    assert_eq!(bounded(&own, (0, 0), 0, None, false), Some((0, 10, 6)));
+    assert_eq!(bounded(&own, 0, 0, 0, None, false), Some((0, 10, 6)));
 }
 
 #[test]
 fn defect_4_only_the_owner_starts_an_unmarked_peer_again() {
     let own = own_with(10);
-    assert_eq!(bounded(&own, (4, 0), 0, None, false), None);
-    assert_eq!(bounded(&own, (4, 0), 0, None, true), Some((0, 10, 6)));
+    assert_eq!(bounded(&own, 4, 0, 0, None, false), None);
+    assert_eq!(bounded(&own, 4, 0, 0, None, true), Some((0, 10, 6)));
 }
 
 #[test]
 fn defect_1_nothing_goes_out_beyond_the_released_version() {
     let own = own_with(10);
-    assert_eq!(bounded(&own, (3, 6), 3, Some(8), true), Some((3, 8, 6)));
-    assert_eq!(bounded(&own, (8, 6), 8, Some(8), true), None);
-    assert_eq!(bounded(&own, (4, 0), 0, Some(4), true), None, "nothing that would be new to it");
-    assert_eq!(bounded(&own, (3, 6), 3, None, false), Some((3, 10, 6)));
+    assert_eq!(bounded(&own, 3, 6, 3, Some(8), true), Some((3, 8, 6)));
+    assert_eq!(bounded(&own, 8, 6, 8, Some(8), true), None);
+    assert_eq!(bounded(&own, 4, 0, 0, Some(4), true), None, "nothing that would be new to it");
+    assert_eq!(bounded(&own, 3, 6, 3, None, false), Some((3, 10, 6)));
 }
 
 #[test]

@@ -59,12 +59,12 @@ pub(in super::super) struct Changes {
 
 /// Returns for how long a change is recent.
 pub(super) fn recent(knowledge: &Knowledge) -> Duration {
-    RECENT.max(knowledge.pace.interval * RECENT_INTERVALS)
+    RECENT.max(knowledge.replication_settings.interval * RECENT_INTERVALS)
 }
 
 /// Returns the time between two waves over `carrier`. Offers take at most half of a limited allowance.
 fn pause(knowledge: &Knowledge, carrier: Carrier) -> Duration {
-    knowledge.pace.interval.max(knowledge.pacer.pause_for(1, carrier, &knowledge.config))
+    knowledge.replication_settings.interval.max(knowledge.pacer.pause_for(1, carrier, &knowledge.config))
 }
 
 impl Changes {
@@ -117,7 +117,9 @@ impl Changes {
     /// Counts an offer of `slice` for each change in it.
     pub(super) fn offered(&mut self, slice: Slice) {
         let (first, last) = slice.range();
-        self.of.range_mut(first..=last).for_each(|(_, change)| change.offers = change.offers.saturating_sub(1));
+        for (_, change) in self.of.range_mut(first..=last) {
+            change.offers = change.offers.saturating_sub(1);
+        }
     }
 
     /// Records whether an offer in a datagram was answered in one.

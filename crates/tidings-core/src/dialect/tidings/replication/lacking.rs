@@ -52,16 +52,23 @@ pub(in super::super) enum Shown {
     AsLong,
 }
 
+/// The peer that has shown a newer version.
+#[derive(Clone, Copy, Debug)]
+pub(in super::super) struct Witness {
+    pub(in super::super) hash: NodeHash,
+    /// Whether the peer is the owner, and has proved it.
+    pub(in super::super) is_sure: bool,
+}
+
 impl Replication {
-    /// Records that this node lacks key-values of `owner`, if it does. `source` has shown a newer version, and `is_sure`
-    /// means that this is the owner's proved word.
+    /// Records that this node lacks key-values of `owner`, if it does.
     pub(in super::super) fn note_lacking(
         &mut self,
         membership: &Membership,
         knowledge: &Knowledge,
         at: Moment,
         owner: NodeHash,
-        (source, is_sure): (NodeHash, bool),
+        Witness { hash: source, is_sure }: Witness,
         shown: Shown,
     ) {
         let peer = membership.peer(knowledge, owner).filter(|peer| peer.heard_version > peer.complete_version);

@@ -144,7 +144,8 @@ impl Replicator<'_> {
     pub(in super::super) fn reply(
         &mut self,
         roster: &Roster,
-        (reader, theirs): (NodeHash, &Lists),
+        reader: NodeHash,
+        theirs: &Lists,
         is_acceptor: bool,
         room: Room,
     ) -> Reply {

@@ -12,7 +12,7 @@ pub(super) const A_ROUND: usize = 448 << 10;
 pub(super) const PART_OF_A_HOST: usize = 4;
 
 /// The most hosts that can ask in one round without this node counting as crowded.
-const FEW: usize = 4;
+const MAX_UNCROWDED_HOSTS: usize = 4;
 
 /// The budget that remains until the next round.
 #[derive(Clone, Debug)]
@@ -57,7 +57,7 @@ impl Service {
 
     /// Returns whether so many nodes are joining that this node leaves news out of its answers until the next round.
     pub(in super::super) fn is_crowded(&self) -> bool {
-        self.taken.len() > FEW && self.left <= A_ROUND / 2
+        self.taken.len() > MAX_UNCROWDED_HOSTS && self.left <= A_ROUND / 2
     }
 
     /// Records that a host made a request and was sent `bytes`.

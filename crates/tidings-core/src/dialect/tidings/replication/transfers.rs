@@ -177,7 +177,7 @@ impl Replicator<'_> {
     fn next_size(&self, most: usize) -> Option<PieceSize> {
         let (transfers, pulls) = (&self.replication.transfers, MOST_PULLS as usize);
         let bytes = transfers.piece.min(most);
-        match self.knowledge.pace.event_room {
+        match self.knowledge.replication_settings.event_room {
             None => Some(PieceSize { bytes, key_values: None }),
             Some(room) if room.events >= pulls && room.bytes >= pulls * SHORT_PIECE => {
                 Some(PieceSize { bytes: bytes.min(room.bytes / pulls), key_values: Some(room.events / pulls) })
@@ -207,7 +207,9 @@ impl Replicator<'_> {
         let pull = self.replication.transfers.pulls.get_mut(&server)?;
         pull.asked_at = self.at.now;
         let Pull { owners, size, key_values, .. } = pull.clone();
-        owners.iter().for_each(|(owner, _)| self.want(*owner, message));
+        for (owner, _) in &owners {
+            self.want(*owner, message);
+        }
         // A node of revision 1 would take a single want for a request for short key-values.
         if message.wants == [server] {
             message.wants.push(server);

@@ -34,7 +34,9 @@ impl Fields for Versions {
         }
         if let Some(referrals) = &self.referrals {
             out.head(tag::REFERRALS, 8 * referrals.len());
-            referrals.iter().for_each(|member| out.raw(&member.0.to_le_bytes()));
+            for member in referrals {
+                out.raw(&member.0.to_le_bytes());
+            }
         }
         out.uint(tag::SHORT_TABLE, u64::from(self.short_table));
     }
@@ -66,7 +68,9 @@ struct Hints<'a>(&'a [Hint]);
 
 impl Fields for Hints<'_> {
     fn write(&self, out: &mut impl Sink) {
-        self.0.iter().for_each(|hint| hint.write(out));
+        for hint in self.0 {
+            hint.write(out);
+        }
     }
 }
 

@@ -15,7 +15,7 @@ pub struct EventRoom {
 /// The settings of replication. They outlast a change of the dialect.
 #[derive(Clone, Copy, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub(crate) struct Pace {
+pub(crate) struct ReplicationSettings {
     /// The time between two waves of offers under steady writes.
     #[cfg_attr(feature = "record", serde(deserialize_with = "crate::basics::time::span"))]
     pub(crate) interval: Duration,
@@ -24,8 +24,8 @@ pub(crate) struct Pace {
     pub(crate) event_room: Option<EventRoom>,
 }
 
-impl Default for Pace {
-    fn default() -> Pace {
-        Pace { interval: Duration::from_millis(200), transfer_rate: 64 << 20, event_room: None }
+impl Default for ReplicationSettings {
+    fn default() -> ReplicationSettings {
+        ReplicationSettings { interval: Duration::from_millis(200), transfer_rate: 64 << 20, event_room: None }
     }
 }

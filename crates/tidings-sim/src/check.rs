@@ -157,8 +157,8 @@ impl Checker {
     }
 
     /// Checks the age rule at every watched node. This visits every member, so it runs only once a round.
-    pub(crate) fn ages(&self, world: &World) -> Result<(), Violation> {
-        let Some(ages) = &self.ages else { return Ok(()) };
+    pub(crate) fn ages(&mut self, world: &World) -> Result<(), Violation> {
+        let Some(ages) = &mut self.ages else { return Ok(()) };
         for index in self.watched.keys() {
             ages.check(world, &self.runs, *index).map_err(|message| violation(world, *index, (Rule::Age, message)))?;
         }

@@ -103,6 +103,7 @@ fn draw(repository: &Path, seed: u64) -> Result<Vec<Place>> {
     for folder in FOLDERS {
         let folder = repository.join("crates/tidings-core/src").join(folder);
         ensure!(folder.is_dir(), "{} is not a folder; update FOLDERS in {}", folder.display(), file!());
+        files.push(folder.with_extension("rs"));
         sources(&folder, &mut files)?;
     }
     files.sort();

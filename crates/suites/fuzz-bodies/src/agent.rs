@@ -4,6 +4,8 @@
 
 #[path = "../../../tidings/src/agent"]
 mod sources {
+    use super::{Settings, log};
+
     pub(crate) mod config;
     pub(crate) mod reload;
     pub(crate) mod server;

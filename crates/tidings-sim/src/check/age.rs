@@ -1,9 +1,10 @@
 //! The age rule: no node is reported to have lived later than it did, and dead nodes disappear everywhere within one
 //! grace period.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use tidings_core::NodeId;
+use tidings_core::{Instant, Liveness, NodeId};
 
 use super::runs::Runs;
 use crate::fault::FaultKind;
@@ -11,7 +12,7 @@ use crate::scenario::Scenario;
 use crate::world::World;
 
 /// Limits on how long nodes may remember a run after it has ended.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Ages {
     /// The maximum time. `None` if the loss is too high for the dialect, so that deaths may be detected late.
     longest: Option<Duration>,
@@ -19,6 +20,9 @@ pub(crate) struct Ages {
     news: Duration,
     /// Whether all clocks run at the same rate, so that the silences that nodes report can be checked exactly.
     is_exact: bool,
+    /// When a busy node last listed an ended run as live. A starved node may be unable to probe for minutes, and the grace
+    /// period begins only with its verdict.
+    undetected: BTreeMap<NodeId, Instant>,
 }
 
 impl Ages {
@@ -35,20 +39,26 @@ impl Ages {
         let grace = scenario.protocol.dead_grace.mul_f64(if has_slow_clocks { 1.6 } else { 1.0 });
         let news = scenario.protocol.interval * TRANSIT_ROUNDS + BROKEN_EXCHANGES;
         let longest = (scenario.link.loss <= MOST_LOSS).then_some(grace + news);
-        (!makes_up_runs).then_some(Ages { longest, news, is_exact: !has_slow_clocks })
+        (!makes_up_runs).then_some(Ages { longest, news, is_exact: !has_slow_clocks, undetected: BTreeMap::new() })
     }
 
     /// Checks the runs that the node `index` knows.
     ///
     /// # Errors
     /// Returns an error if the node knows a run that ended too long ago, or believes that a run was live after its end.
-    pub(crate) fn check(&self, world: &World, runs: &Runs, index: usize) -> Result<(), String> {
+    pub(crate) fn check(&mut self, world: &World, runs: &Runs, index: usize) -> Result<(), String> {
         let Some(node) = world.node(index) else { return Ok(()) };
+        if node.busy_since(world.local_now(index)).is_some() {
+            let members = node.snapshot(world.local_now(index)).members.into_iter();
+            let undetected =
+                members.filter(|member| member.liveness == Liveness::Live && runs.ended(&member.id).is_some());
+            self.undetected.extend(undetected.map(|member| (member.id, world.now())));
+        }
         // Skip a node whose timer is overdue, as after a pause: it has not expired its entries yet.
         if node.poll_timeout().is_some_and(|deadline| deadline <= world.local_now(index)) {
             return Ok(());
         }
-        let is_over = |id: &NodeId, longest: Duration| match runs.ended(id) {
+        let is_over = |id: &NodeId, longest: Duration| match self.undetected.get(id).copied().or(runs.ended(id)) {
             Some(ended) => world.now() > ended + longest,
             // The checker itself forgets runs long after their grace period.
             None => !runs.is_running(id),

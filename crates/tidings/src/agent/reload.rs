@@ -10,7 +10,7 @@ use super::Settings;
 
 /// Reloads the key file or the TLS files and logs the outcome. On error, the node keeps its current credentials.
 /// `is_forced` accepts new keys even if they cut off live members.
-pub(super) async fn reload(cluster: Cluster, is_forced: bool) -> Result<(), String> {
+pub(crate) async fn reload(cluster: Cluster, is_forced: bool) -> Result<(), String> {
     // Reading the files blocks.
     let read = tokio::task::spawn_blocking(move || read_again(&cluster, is_forced)).await;
     match read.unwrap_or_else(|error| Err(format!("the files cannot be read: {error}"))) {

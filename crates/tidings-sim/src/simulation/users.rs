@@ -119,6 +119,11 @@ impl Simulation<'_> {
         if self.scenario.faults.iter().any(is_forged) {
             self.advance(self.world.now() + self.scenario.protocol.interval * 20)?;
         }
+        // Peers send no news to a busy node. It stays busy for 5 s after its quota has ended, and is spared for 10 s more.
+        let busy_since = |index: &usize| self.world.node(*index)?.busy_since(self.world.local_now(*index));
+        if running.iter().find_map(busy_since).is_some() {
+            self.advance(self.world.now() + Duration::from_secs(15))?;
+        }
         self.await_versions(writer)?;
         self.set(writer, 0, Lifetime::Forever)?;
         self.news()?;

@@ -427,6 +427,8 @@ impl Node {
         self.end_exchange(exchange, outcome);
     }
 
+    /// Ends an exchange. If it was a dial that failed, records that for the member, hurries the search for seeds, backs
+    /// off from the address, lowers this node's health, and lets the prober open a case.
     fn end_exchange(&mut self, exchange: ExchangeId, outcome: Outcome) {
         self.end_transfer(exchange, outcome);
         let carrier = self.datagrams.carrier(exchange);

@@ -100,7 +100,7 @@ impl Checker {
         if let Err(place) = self.present.binary_search(&index) {
             self.present.insert(place, index);
         }
-        // Guests are watched only while there is room.
+        // Checking a node's events takes memory, so nodes that churn adds are checked only up to a limit.
         if self.watched.contains_key(&index) || (self.checks != Checks::Off && self.watched.len() < MAX_WATCHED) {
             self.watched.insert(index, Watched::default());
         }

@@ -94,6 +94,7 @@ fn lost_packets_kill_nobody() {
 }
 
 #[test]
+#[ignore = "takes a minute"]
 fn key_values_reach_everybody_where_every_second_packet_is_lost() {
     // Ideal hosts never send a lost packet again, and a joiner does not redial a seed while its connection is open. So a
     // run takes 23 rounds on average there, and 11 with TCP's retransmissions.

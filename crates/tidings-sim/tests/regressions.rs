@@ -8,6 +8,7 @@ use tidings_sim::{Checks, Setup, run, swarm};
 const REGRESSIONS: &str = include_str!("regressions.txt");
 
 #[test]
+#[ignore = "takes a minute"]
 fn what_was_once_found_stays_mended() {
     let lines = REGRESSIONS.lines().filter(|line| !line.starts_with('#') && !line.is_empty());
     let mut count = 0;

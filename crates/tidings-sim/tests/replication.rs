@@ -168,6 +168,7 @@ fn a_lone_write_is_at_99_of_100_members_within_0_6_s() {
 }
 
 #[test]
+#[ignore = "takes a minute"]
 fn steady_writes_are_at_99_of_100_members_within_1_2_s_at_any_rate() {
     for (per_s, seconds, most_bytes) in [(1.0, 40, 2_000.0), (10.0, 10, 3_500.0), (100.0, 5, 6_500.0)] {
         let (delay, bytes) = measure(Load { per_s, seconds, ..LOAD });

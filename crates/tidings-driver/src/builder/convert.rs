@@ -9,7 +9,7 @@ use tidings_core::{Address, ParseAddressError};
 
 use crate::builder::PlainValue;
 
-/// Marks the implementations for types that have no standard conversion.
+/// Selects the implementations of the builder's conversion traits for types that have no `From` or `TryFrom`.
 #[derive(Clone, Copy, Debug)]
 pub enum Plain {}
 

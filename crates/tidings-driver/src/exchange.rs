@@ -243,10 +243,14 @@ async fn converse(
             return Err(Failure::Trailing);
         }
         let (reply, is_kept) = shared.with_node(|node, now| {
+            // The core may have aborted the exchange since this task last looked, and would then reject a valid packet.
+            if let Some(abort) = open.control.abort() {
+                return Err(open.aborted(abort));
+            }
             let reply = node.handle_packet(now, via, &packet, &secured.identity);
             is_reusable = node.is_reusable(exchange);
-            (reply, node.is_kept(exchange))
-        });
+            Ok((reply, node.is_kept(exchange)))
+        })?;
         if let Some(reason) = &reply.rejected {
             shared.counters.packets_rejected.increment();
             match reason {

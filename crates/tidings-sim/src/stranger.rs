@@ -35,7 +35,7 @@ pub use lie::{ForgedAddress, ForgedGeneration, Lie};
 /// }
 /// world.run_until(Instant::from_secs(10));
 ///
-/// The stranger tells node 2, once, that node 1's heartbeat is 1,000 higher than it really is.
+/// // The stranger tells node 2, once, that node 1's heartbeat is 1,000 higher than it really is.
 /// let mut stranger = Stranger::new(NodeId::new("stranger", 1, address(99)), vec![address(2)]);
 /// stranger.about = vec!["node1".into()];
 /// stranger.lies = vec![Lie::Raise { heartbeat: 1_000, version: 0 }];

@@ -26,7 +26,7 @@ impl World {
     /// world.record(2);
     /// world.run_until(Instant::from_secs(10));
     ///
-    /// The replayed node learns of the other two from the recording alone.
+    /// // The replayed node learns of the other two from the recording alone.
     /// let replayed = replay(world.recording(2).expect("it is recorded"))?;
     /// assert_eq!(replayed.node.live_nodes().len(), 3);
     /// # Ok::<(), Box<dyn std::error::Error>>(())

@@ -146,7 +146,7 @@ fn a_certificate_that_no_peer_would_take_is_refused_at_the_start() {
     let authority = Authority::new("agents");
     let agent = ["agent", "--name", "one", "--listen", "127.0.0.1:0"];
     for (identity, words) in [
-        (authority.certify(&[]), &["no subject alternative name", "good for server and client"][..]),
+        (authority.certify(&[]), &["no subject alternative name", "valid for server and client"][..]),
         (authority.certify_until_2020(&["node1.example"]), &["expired at 2020-12-31T00:00:00Z", "renew it"]),
     ] {
         let files = Files::new(&identity, &[&authority]);

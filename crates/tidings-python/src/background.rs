@@ -22,6 +22,22 @@ use crate::owned::Owned;
 
 type Call = Box<dyn FnOnce(Python<'_>) + Send>;
 
+/// The messenger threads of stopped nodes. They may still be inside a call, even if their node is gone.
+static ENDING: Mutex<Vec<Owned<JoinHandle<()>>>> = Mutex::new(Vec::new());
+
+/// Waits until no stopped node uses the interpreter. Python ends a thread that takes the GIL during finalization by
+/// unwinding it, and the thread would then release Python objects without the GIL.
+#[pyfunction]
+pub(crate) fn join_threads(py: Python<'_>) {
+    let ending = mem::take(&mut *locked(&ENDING));
+    py.detach(|| {
+        for thread in ending.into_iter().filter_map(Owned::into_inner) {
+            // Ignore the result: exceptions from Python code do not panic this thread.
+            let _ = thread.join();
+        }
+    });
+}
+
 /// Owns a node's gossip thread and messenger thread. Both end on `stop` or on drop.
 pub(crate) struct Background {
     runtime: Mutex<Option<Runtime>>,
@@ -80,15 +96,10 @@ impl Background {
             runtime.shutdown_background();
         }
         drop(locked(&self.messenger.calls).take());
-    }
-
-    /// Stops both threads, and waits until the messenger thread no longer uses the interpreter.
-    pub(crate) fn end(&self, py: Python<'_>) {
-        self.stop();
-        let thread = locked(&self.messenger.thread).take();
-        if let Some(thread) = thread {
-            // Ignore the result: exceptions from Python code do not panic this thread.
-            let _ = py.detach(|| thread.join());
+        if let Some(thread) = locked(&self.messenger.thread).take() {
+            let mut ending = locked(&ENDING);
+            ending.retain(|thread| thread.get().is_ok_and(|thread| !thread.is_finished()));
+            ending.push(Owned::new(thread));
         }
     }
 

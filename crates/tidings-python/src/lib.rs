@@ -28,6 +28,8 @@ type Builder = tidings_driver::Builder<Runtime>;
 #[pyo3::pymodule]
 mod _native {
     #[pymodule_export]
+    use super::background::join_threads;
+    #[pymodule_export]
     use super::convert::Values;
     #[pymodule_export]
     use super::draft::Draft;

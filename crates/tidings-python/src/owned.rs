@@ -19,6 +19,12 @@ impl<T> Owned<T> {
     pub(crate) fn get(&self) -> Result<&T, Error> {
         self.value.as_ref().filter(|_| self.process == process::id()).ok_or_else(Error::forked)
     }
+
+    /// Returns the value, or `None` in a forked child.
+    pub(crate) fn into_inner(mut self) -> Option<T> {
+        let is_own = self.process == process::id();
+        self.value.take_if(|_| is_own)
+    }
 }
 
 impl<T> Drop for Owned<T> {

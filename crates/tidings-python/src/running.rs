@@ -496,13 +496,6 @@ impl Running {
             inner.background.stop();
         }
     }
-
-    /// Stops the node's threads, and waits until they no longer use the interpreter. Called at interpreter exit.
-    fn end(&self, py: Python<'_>) {
-        if let Ok(inner) = self.0.get() {
-            inner.background.end(py);
-        }
-    }
 }
 
 fn none(py: Python<'_>, (): ()) -> PyResult<Bound<'_, PyAny>> {

@@ -182,3 +182,31 @@ asyncio.run(main())
             await until(lambda: [node.name for node in one.left_nodes()] == ["two"], "the goodbye")
 
     asyncio.run(watch())
+
+
+LATE_CALL = """
+import asyncio, logging, threading, time, tidings
+
+entered = threading.Event()
+
+class Slow(logging.Handler):
+    def handle(self, record):
+        if threading.current_thread() is not threading.main_thread() and not entered.is_set():
+            entered.set()
+            time.sleep(1)
+            print("the call ended")
+
+async def main():
+    cluster = await tidings.Cluster("one", seeds=["127.0.0.1:%d"]).start()
+    await asyncio.to_thread(entered.wait)
+    del cluster
+
+logging.basicConfig(level=logging.DEBUG, handlers=[Slow()])
+asyncio.run(main())
+"""
+
+
+def test_the_interpreter_waits_for_a_call_from_a_node_that_is_gone() -> None:
+    program = [sys.executable, "-c", LATE_CALL % free_port()]
+    result = subprocess.run(program, capture_output=True, text=True, timeout=PATIENCE, check=False)
+    assert (result.returncode, result.stdout) == (0, "the call ended\n"), result.stderr

@@ -10,7 +10,7 @@ from weakref import WeakSet
 
 from tidings._errors import StoppedError
 from tidings._feeds import awaited
-from tidings._native import Running
+from tidings._native import Running, join_threads
 
 T = TypeVar("T")
 
@@ -41,7 +41,8 @@ _leases: WeakSet[Lease] = WeakSet()
 @atexit.register
 def _end_all() -> None:
     for lease in list(_leases):
-        lease.running.end()
+        lease.running.stop()
+    join_threads()
 
 
 async def _stop_with_loop(running: Running) -> AsyncGenerator[None]:

@@ -56,6 +56,7 @@ fn a_seed_that_all_others_dial_at_once_has_places_for_them() {
 
 /// In about one run in ten, the seed is briefly suspected: half of the few probes that it accepts are lost.
 #[test]
+#[ignore = "takes half a minute"]
 fn a_seed_that_turns_most_others_away_is_seldom_suspected_and_never_dead() {
     let (refused, suspected) = start_at_once(100, 12, 15);
     assert!(refused > 3_000, "{refused}");

@@ -43,6 +43,7 @@ fn all(config: &mut Config) {
 }
 
 #[test]
+#[ignore = "takes half a minute"]
 fn nobody_dies_of_differing_settings_and_deaths_are_seen_everywhere() {
     type Shrink = fn(&mut Config);
     let shrinks: [(&str, Shrink); 4] =

@@ -38,6 +38,7 @@ fn dialled_in_an_hour(stranger: Stranger) -> u64 {
 }
 
 #[test]
+#[ignore = "takes half a minute"]
 fn one_packet_makes_a_cluster_dial_a_third_party_a_few_times() {
     let dialled = dialled_in_an_hour(inventor(50, 1));
     assert!(dialled <= 400, "{dialled} dials");

@@ -6,7 +6,7 @@ from typing import Any, Final, Generic, TypeVar, final
 
 from tidings._types import Answer, Change, Conflict, Event, Exchange, Member, Message, NodeId, Snapshot, VersionedValue
 
-__all__ = ["VERSION", "Draft", "Feed", "Running", "Values", "check", "owners"]
+__all__ = ["VERSION", "Draft", "Feed", "Running", "Values", "check", "join_threads", "owners"]
 
 VERSION: Final[str]
 

@@ -49,6 +49,7 @@ const EMPTY_MESSAGES: &[&str] = &["BadClusterPb"];
 const OWN_TYPES: &[&str] = &[
     "TidingsPacketPb",
     "TidingsPb",
+    "VersionsPb",
     "KindPb",
     "StatusPb",
     "EntryPb",

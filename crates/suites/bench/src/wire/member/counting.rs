@@ -1,7 +1,7 @@
 //! A tokio runtime that counts the connections that tidings dials. The kernel counts them only per namespace.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -32,6 +32,23 @@ impl Runtime for Counting {
     fn connect(address: SocketAddr) -> impl Future<Output = io::Result<Self::Stream>> + Send {
         DIALLED.fetch_add(1, Ordering::Relaxed);
         Tokio::connect(address)
+    }
+
+    fn connect_from(source: SocketAddr, address: SocketAddr) -> impl Future<Output = io::Result<Self::Stream>> + Send {
+        DIALLED.fetch_add(1, Ordering::Relaxed);
+        Tokio::connect_from(source, address)
+    }
+
+    fn route_source(to: SocketAddr) -> io::Result<SocketAddr> {
+        Tokio::route_source(to)
+    }
+
+    fn interfaces() -> io::Result<Vec<(String, IpAddr)>> {
+        Tokio::interfaces()
+    }
+
+    fn resolve_srv(name: &str) -> Option<impl Future<Output = io::Result<Vec<SocketAddr>>> + Send> {
+        Tokio::resolve_srv(name)
     }
 
     fn available() -> io::Result<()> {

@@ -174,7 +174,7 @@ pub(super) mod tests {
         let told = |own| {
             let others = (0..4).filter(|other| *other != own);
             let verdicts = others.map(|subject| Verdict { subject, is_dead: false, at: at(1) }).collect();
-            Told { verdicts, place: None, connections: Some(own as u64), ages: vec![500, 600, 2_000] }
+            Told { verdicts, connections: Some(own as u64), ages: vec![500, 600, 2_000], ..Told::default() }
         };
         let during = Usage { bytes: 900.0, connections: 0.15, cores: vec![0.1, 0.1, 0.1, 0.009], ..Usage::default() };
         let afterwards = Some(Usage { bytes: 1_000.0, ..Usage::default() });

@@ -52,10 +52,9 @@ pub(crate) use exchange::{Opened, Progress, Step};
 pub(crate) use key_values::MOST_DATAGRAMS;
 use membership::{Membership, Moved};
 pub(crate) use messages::Messenger;
-use news::News;
+use news::{Change, News, Origin};
 use refusals::Refusals;
 use replication::{Replication, Replicator};
-use rumours::Topic;
 use table::Scope;
 use view::View;
 
@@ -199,13 +198,13 @@ impl Tidings {
         .min()
     }
 
-    /// Updates the table from this node's own state and from all members that may have changed. Members that are new to
-    /// the table are spread as news: they have taken another run's place.
+    /// Updates the table from this node's own state and from all members that may have changed. A member that is new to
+    /// the table has taken another run's place.
     pub(crate) fn follow(&mut self, knowledge: &mut Knowledge, at: Moment) {
         self.follow_own(knowledge, at);
         for id in knowledge.members.take_changed() {
             if self.sync_member(knowledge, at, &id) {
-                self.news.spread(at, knowledge.hash_of(&id), Topic::Member);
+                self.news.note(at, knowledge.hash_of(&id), Change::Appeared(Origin::Unasked));
             }
         }
     }
@@ -219,7 +218,7 @@ impl Tidings {
         self.replication.forget(self.membership.own);
         self.membership.own = knowledge.hash_of(&knowledge.config.node_id);
         self.membership.count_own(knowledge);
-        self.news.spread(at, self.membership.own, Topic::Member);
+        self.news.note(at, self.membership.own, Change::Appeared(Origin::Unasked));
     }
 
     /// Updates the table and the detection state for one node. Returns whether the node is a member that was not in the
@@ -247,7 +246,7 @@ impl Tidings {
                 self.detection.busy.forget(hash);
                 self.detection.refusals.forget(hash);
                 if is_told && self.membership.add_obituary(knowledge, at.now, hash, id) {
-                    self.news.spread(at, hash, Topic::Silence);
+                    self.news.note(at, hash, Change::Judged);
                 }
                 // Keep spreading the news that this run was replaced.
                 if !self.membership.obituaries.contains_key(&hash) {
@@ -269,14 +268,13 @@ impl Tidings {
         let own = self.membership.own;
         self.membership.count_own(knowledge);
         if now.0 != told_to && knowledge.own.has_left() {
-            self.news.rumours.add_farewell(own, self.replication.changes.earlier(own).unwrap_or(told_to));
-            self.news.hurry(at.now, Priority::Data);
+            let above = self.replication.changes.earlier(own).unwrap_or(told_to);
+            self.news.note(at, own, Change::OwnFarewell { above });
         } else if now.0 != told_to {
             self.replication.changes.note(knowledge, at.now, own, told_to);
         }
         if now.1 != told_gc {
-            self.news.rumours.add(own, Topic::Numbers);
-            self.news.hurry(at.now, Priority::Data);
+            self.news.note(at, own, Change::OwnCollection);
         }
     }
 

@@ -17,11 +17,10 @@ use crate::wire::tidings::{NodeHash, ProbeOutcome, Report};
 
 use super::busy::Busy;
 use super::membership::{Drawn, Membership};
-use super::news::News;
+use super::news::{Change, News};
 use super::one_way::OneWay;
 use super::refusals::Refusals;
 use super::round_trips::RoundTrips;
-use super::rumours::Topic;
 use super::view::{NEVER, View};
 use super::{MemberRef, Sender};
 
@@ -109,7 +108,7 @@ impl Detection {
         if peer.liveness() == Liveness::Left {
             self.dismiss(hash);
         } else if self.suspects.follow(&mut self.cases, at.now, hash, status, by, config) {
-            news.spread(at, hash, Topic::Silence);
+            news.note(at, hash, Change::Judged);
         }
         if !self.suspects.is_suspected(hash) {
             self.refusals.forget(hash);
@@ -545,7 +544,7 @@ impl Prober<'_> {
         let failed_at = told.accusation.filter(|_| by.is_some()).map(|accusation| accusation.failed_at);
         if failed_at.is_some_and(|failed_at| peer.pulse.last_seen().is_later_than(failed_at)) {
             // The accuser has to learn that the member was seen after the failure.
-            self.news.spread(self.at, hash, Topic::Silence);
+            self.news.note(self.at, hash, Change::Judged);
         }
         self.detection.follow_account(self.news, &self.knowledge.config, self.at, hash, peer, by);
         let shut_at =

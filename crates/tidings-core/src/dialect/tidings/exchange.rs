@@ -22,7 +22,7 @@ use crate::wire::tidings::{
 use super::hear::Heard;
 use super::key_values::Giver;
 use super::messages::longest_message;
-use super::news::{Missed, Reader};
+use super::news::{Missed, Origin, Reader};
 use super::table::Scope;
 use super::view::View;
 use super::{Sender, Tidings, rumours};
@@ -425,8 +425,9 @@ impl Tidings {
             self.news.rumours.known_elsewhere(at.now, rumours::times(self.membership.table.live()), is_dead);
         }
         let asked = if message.next.is_some() { Asked::All } else { asked };
+        let origin = if asked == Asked::All { Origin::Asked } else { Origin::Unasked };
         for entry in message.rumours.iter().filter(|_| !is_overtaken) {
-            self.hear_entry(knowledge, at, from, entry, asked != Asked::All, &mut heard);
+            self.hear_entry(knowledge, at, from, entry, origin, &mut heard);
         }
         self.doubt(knowledge, at, heard.other_runs.drain(..));
         for delta in &message.delta.node_deltas {

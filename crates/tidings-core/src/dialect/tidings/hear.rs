@@ -7,14 +7,13 @@ use core::time::Duration;
 use crate::basics::id::{NodeId, Run};
 use crate::basics::identity::Proof;
 use crate::basics::time::Moment;
-use crate::exchange::Priority;
 use crate::knowledge::Knowledge;
 use crate::members::{self, NodeReport, Peer, Provenance};
 use crate::suspicion::{Account, Accusation, Accuser};
 use crate::wire::tidings::{Entry, Kind, Message, Named, NodeHash, Receipt, Report, Status};
 
+use super::news::{Change, Origin};
 use super::replication::{Lacking, Shown, Witness};
-use super::rumours::Topic;
 use super::{MemberRef, Sender, Tidings};
 
 /// The results of processing a message.
@@ -36,8 +35,7 @@ pub(super) struct Heard {
 #[derive(Clone, Copy, Debug)]
 struct Relayed<'a> {
     entry: &'a Entry,
-    /// Whether the entry came as news.
-    is_news: bool,
+    origin: Origin,
 }
 
 impl Tidings {
@@ -87,7 +85,7 @@ impl Tidings {
         }
         self.prober(knowledge, at).hear_alive(from, MemberRef { hash: from.hash, id: from.id }, from.seen());
         if is_new && knowledge.members.is_live(from.id) {
-            self.news.spread(at, from.hash, Topic::Member);
+            self.news.note(at, from.hash, Change::Appeared(Origin::Unasked));
         }
     }
 
@@ -145,7 +143,7 @@ impl Tidings {
         if is_known && Run::differ(run_before, report.run) {
             self.detection.dismiss(hash);
         }
-        // Whether a reported member is news depends on the message, so the callers decide that.
+        // Only the callers know the origin of a new member, so `follow` must not report it.
         if knowledge.members.get(report.id).is_some() {
             self.membership.table.enter(hash, report.id);
         }
@@ -153,14 +151,14 @@ impl Tidings {
         is_known
     }
 
-    /// Processes the sender's entry about one node. With `is_news`, anything new in it is passed on.
+    /// Processes the sender's entry about one node.
     pub(super) fn hear_entry(
         &mut self,
         knowledge: &mut Knowledge,
         at: Moment,
         from: Sender<'_>,
         entry: &Entry,
-        is_news: bool,
+        origin: Origin,
         heard: &mut Heard,
     ) {
         let (hash, id) = match &entry.node {
@@ -174,19 +172,21 @@ impl Tidings {
             return self.refute(knowledge, at, from, entry, heard);
         }
         if hash == from.hash {
-            self.hear_own_entry(knowledge, at, from, entry, is_news);
+            self.hear_own_entry(knowledge, at, from, entry, origin);
         } else if !self.hear_relayed_entry(
             knowledge,
             at,
             from,
             MemberRef { hash, id: &id },
-            Relayed { entry, is_news },
+            Relayed { entry, origin },
             heard,
         ) {
             return;
         }
         let is_behind = || knowledge.members.get(&id).is_some_and(|peer| peer.complete_version < entry.max_version);
-        if !is_news && is_behind() && self.replication.declined_version(&self.membership, knowledge, at, hash).is_none()
+        if origin == Origin::Asked
+            && is_behind()
+            && self.replication.declined_version(&self.membership, knowledge, at, hash).is_none()
         {
             heard.wants.push(hash);
         }
@@ -200,7 +200,7 @@ impl Tidings {
         at: Moment,
         from: Sender<'_>,
         entry: &Entry,
-        is_news: bool,
+        origin: Origin,
     ) {
         let Sender { id, hash, .. } = from;
         if knowledge.members.get(id).is_none_or(|peer| peer.is_other_run(Some(entry.run))) {
@@ -210,9 +210,7 @@ impl Tidings {
             if let Some(known) = knowledge.members.get(id).map(Peer::account) {
                 self.prober(knowledge, at).hear_account(MemberRef { hash, id }, known, Some(from), None);
             }
-            if is_news {
-                self.news.spread(at, hash, Topic::Numbers);
-            }
+            self.news.note(at, hash, Change::Renumbered(origin));
         }
         let (members, mut env) = knowledge.members(at);
         let Some(position) = members.position_of(id) else { return };
@@ -220,8 +218,8 @@ impl Tidings {
             members.correct(&mut env, position, entry.max_version);
         }
         // This needs no proof, because `last_gc_version` is accepted from relays too.
-        if members.follow_gc(&mut env, position, entry.last_gc_version) && is_news {
-            self.news.spread(at, hash, Topic::Numbers);
+        if members.follow_gc(&mut env, position, entry.last_gc_version) {
+            self.news.note(at, hash, Change::Renumbered(origin));
         }
         if from.is_proved() && knowledge.members.hear_own_version(id, entry.max_version) {
             self.replication.note_lacking(
@@ -230,7 +228,7 @@ impl Tidings {
                 at,
                 hash,
                 Witness { hash, is_sure: true },
-                shown(is_news),
+                shown(origin),
             );
         }
     }
@@ -242,7 +240,7 @@ impl Tidings {
         at: Moment,
         from: Sender<'_>,
         MemberRef { hash, id }: MemberRef<'_>,
-        Relayed { entry, is_news }: Relayed<'_>,
+        Relayed { entry, origin }: Relayed<'_>,
         heard: &mut Heard,
     ) -> bool {
         let was_known = knowledge.members.get(id).is_some();
@@ -267,8 +265,8 @@ impl Tidings {
         let incarnation = if may_rise { incarnation } else { incarnation.min(known.incarnation) };
         if incarnation > known.incarnation {
             heard.raised.insert(hash);
-            if was_known && is_news {
-                self.news.spread(at, hash, Topic::Numbers);
+            if was_known {
+                self.news.note(at, hash, Change::Renumbered(origin));
             }
         }
         let accused = |silent_ms, failed_ms| {
@@ -293,7 +291,7 @@ impl Tidings {
             self.prober(knowledge, at).hear_of_refusal(MemberRef { hash, id }, entry.status);
         }
         if knowledge.members.get(id).is_some_and(|peer| peer.complete_version < entry.max_version) {
-            let shown = shown(is_news && !matches!(entry.status, Status::Left { .. }));
+            let shown = if matches!(entry.status, Status::Left { .. }) { Shown::InTable } else { shown(origin) };
             self.replication.note_lacking(
                 &self.membership,
                 knowledge,
@@ -313,8 +311,8 @@ impl Tidings {
             // Otherwise the grace period would begin here only with the case, long after the member has left.
             self.detection.cases.backdate(hash, known.seen.plus(knowledge.config.longest_farewell()).instant());
         }
-        if !was_known && is_news {
-            self.news.spread(at, hash, Topic::Member);
+        if !was_known {
+            self.news.note(at, hash, Change::Appeared(origin));
         }
         true
     }
@@ -337,14 +335,16 @@ impl Tidings {
             return;
         }
         self.membership.count_own(knowledge);
-        self.news.spread(at, self.membership.own, Topic::Numbers);
-        self.news.hurry(at.now, Priority::Vital);
+        self.news.note(at, self.membership.own, Change::OwnRefutation);
     }
 }
 
 /// Returns how an entry shows its version.
-fn shown(is_news: bool) -> Shown {
-    if is_news { Shown::InPassing } else { Shown::InTable }
+fn shown(origin: Origin) -> Shown {
+    match origin {
+        Origin::Unasked => Shown::InPassing,
+        Origin::Asked => Shown::InTable,
+    }
 }
 
 /// Converts the entry of `from` about the node `id` to a report. `seen_ms` is the age of that node's last sign of life.

@@ -5,13 +5,14 @@ use alloc::vec::Vec;
 use crate::basics::identity::Proof;
 use crate::basics::protobuf::Fields;
 use crate::basics::time::Moment;
-use crate::exchange::{Priority, Purpose};
+use crate::exchange::Purpose;
 use crate::knowledge::Knowledge;
 use crate::members::Provenance;
 use crate::reconcile::{Known, NodeDelta};
 use crate::wire::tidings::{Hint, Kind, Lists, Message, NodeHash, Offer, PieceSize, Versions};
 
 use super::exchange::USUAL;
+use super::news::Change;
 use super::replication::{Reply, Room, Roster, Shown, Witness};
 use super::{Sender, Step, Tidings};
 
@@ -235,9 +236,8 @@ impl Tidings {
                 return;
             }
         } else if peer.is_leaving() {
-            // A farewell is news of a member: a node that misses it declares the member dead.
-            self.news.rumours.add_farewell(owner, self.replication.changes.earlier(owner).unwrap_or(from).min(from));
-            self.news.hurry(at.now, Priority::Members);
+            let above = self.replication.changes.earlier(owner).unwrap_or(from).min(from);
+            self.news.note(at, owner, Change::Left { above });
         } else if from > 0 || knowledge.catch_up.is_done() {
             // What a joining node fetches is news to nobody else.
             self.replication.changes.note(knowledge, at.now, owner, from.min(version));

@@ -1,5 +1,7 @@
 //! The news that this node passes on, and how it is packed into messages.
 
+mod change;
+
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
@@ -13,8 +15,9 @@ use crate::wire::tidings::{Entry, Message, NodeHash, entry_len};
 use super::exchange::{ENVELOPE, USUAL, by_hash, says_the_same};
 use super::membership::NEWS_KEYS;
 use super::reconcile::range_len;
-use super::rumours::{self, Rumour, Rumours, Topic};
+use super::rumours::{self, Rumour, Rumours};
 use super::view::View;
+pub(super) use change::{Change, Origin};
 
 /// The number of members that a wave goes to. News of a killed process goes to one more.
 pub(super) const NEWS_TO: u32 = 3;
@@ -72,12 +75,6 @@ impl<'a> Reader<'a> {
 }
 
 impl News {
-    /// Queues news about a node, to be passed on soon.
-    pub(super) fn spread(&mut self, at: Moment, hash: NodeHash, topic: Topic) {
-        self.rumours.add(hash, topic);
-        self.hurry(at.now, Priority::Members);
-    }
-
     /// Asks for a wave of news.
     pub(super) fn hurry(&mut self, now: Instant, priority: Priority) {
         let (_, highest) = self.waiting.get_or_insert((now, priority));
@@ -166,8 +163,8 @@ impl Packer<'_> {
         let mut is_told = false;
         if rumour.is_entry && (self.heard.is_some() || !rumour.is_aged) {
             let entry = self.new_entry(knowledge, hash, rumour.is_in_full);
-            let successor = entry.as_ref().and_then(|_| self.view.successor_of(knowledge, self.at, hash));
-            is_told = self.add_entries(hash, [entry, successor]);
+            let replacement = entry.as_ref().and_then(|_| self.view.replacement_of(knowledge, self.at, hash));
+            is_told = self.add_entries(hash, [entry, replacement]);
         }
         let room = NEWS_KEYS.saturating_sub(self.keys_len).min(self.room);
         let keys = rumour.farewell_from.and_then(|from| self.view.membership.keys_above(knowledge, hash, from, room));
@@ -189,7 +186,7 @@ impl Packer<'_> {
             if self.named.contains(&hash) {
                 continue;
             }
-            let entries = [self.new_entry(knowledge, hash, false), self.view.successor_of(knowledge, self.at, hash)];
+            let entries = [self.new_entry(knowledge, hash, false), self.view.replacement_of(knowledge, self.at, hash)];
             if !self.add_entries(hash, entries) {
                 break;
             }

@@ -15,6 +15,7 @@ use crate::wire::tidings::{Entry, Message, NodeHash, Range, entry_len};
 use super::exchange::{ENVELOPE, USUAL, by_hash, says_the_same};
 use super::hear::Heard;
 use super::membership::is_wanted;
+use super::news::Origin;
 use super::replication::{SHORT_PART, SHORT_PIECE};
 use super::table::FADE;
 use super::view::NEVER;
@@ -133,7 +134,7 @@ impl Tidings {
             let theirs = by_hash(&range.entries);
             let wanted_before = heard.wants.len();
             for entry in theirs.values() {
-                self.hear_entry(knowledge, at, from, entry, false, &mut heard);
+                self.hear_entry(knowledge, at, from, entry, Origin::Asked, &mut heard);
             }
             let wanted: BTreeSet<NodeHash> = heard.wants.iter().skip(wanted_before).copied().collect();
             // Sorted by hash, for the binary search below.

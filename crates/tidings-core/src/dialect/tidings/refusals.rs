@@ -23,7 +23,7 @@ use crate::wire::tidings::{NodeHash, Status};
 
 use super::MemberRef;
 use super::detection::Prober;
-use super::rumours::Topic;
+use super::news::Change;
 
 /// The number of other nodes that must be refused before the watcher accuses. If fewer answer, all of them must be.
 const CONFIRMATIONS: usize = 4;
@@ -282,7 +282,7 @@ impl Prober<'_> {
             self.detection.suspects.decide(member, self.at.now);
             self.declare_dead(&id);
 
-            self.news.spread(self.at, member, Topic::Silence);
+            self.news.note(self.at, member, Change::Judged);
         }
     }
 }

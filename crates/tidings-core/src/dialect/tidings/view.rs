@@ -86,8 +86,8 @@ impl View<'_> {
     }
 
     /// Returns the entry of the run that has replaced this one, or is about to replace this suspect: the same process
-    /// at a new address, for example. A peer that did not know the successor would declare the old run dead.
-    pub(super) fn successor_of(&self, knowledge: &Knowledge, at: Moment, hash: NodeHash) -> Option<Entry> {
+    /// at a new address, for example. A peer that did not know the replacement would declare the old run dead.
+    pub(super) fn replacement_of(&self, knowledge: &Knowledge, at: Moment, hash: NodeHash) -> Option<Entry> {
         if let Some(RunId { id, .. }) = self.membership.obituaries.get(&hash) {
             return self.namesake_of(knowledge, at, id);
         }

@@ -1,0 +1,65 @@
+//! Decides which changes become news, and how urgent they are.
+
+use crate::basics::time::Moment;
+use crate::dialect::tidings::rumours::Topic;
+use crate::exchange::Priority;
+use crate::wire::tidings::NodeHash;
+
+use super::News;
+
+/// How this node has learned of a change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::dialect::tidings) enum Origin {
+    /// This node has observed the change, or a peer has passed it on as news.
+    Unasked,
+    /// This node has asked for it, by comparing tables or fetching one.
+    Asked,
+}
+
+/// A change of a member, or of this node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::dialect::tidings) enum Change {
+    /// The node is new here: it has joined, moved, or taken another run's place.
+    Appeared(Origin),
+    /// The member's incarnation or `last_gc_version` has risen.
+    Renumbered(Origin),
+    /// The member was accused, declared dead or replaced, or was seen after an accusation.
+    Judged,
+    /// The member's farewell has arrived. Its key-values `above` this version have not been passed on.
+    Left { above: u64 },
+    /// This node has refuted an accusation.
+    OwnRefutation,
+    /// This node has collected tombstones.
+    OwnCollection,
+    /// This node has written its farewell. Its key-values `above` this version have not been passed on.
+    OwnFarewell { above: u64 },
+}
+
+impl News {
+    /// Queues a change of the node `hash` if it is news, and asks for a wave.
+    pub(in crate::dialect::tidings) fn note(&mut self, at: Moment, hash: NodeHash, change: Change) {
+        match change {
+            // Other nodes ask for themselves. Otherwise each joining node would spread the whole table.
+            Change::Appeared(Origin::Asked) | Change::Renumbered(Origin::Asked) => return,
+            Change::Appeared(Origin::Unasked) => self.rumours.add(hash, Topic::Member),
+            Change::Renumbered(Origin::Unasked) | Change::OwnRefutation | Change::OwnCollection => {
+                self.rumours.add(hash, Topic::Numbers);
+            }
+            Change::Judged => self.rumours.add(hash, Topic::Silence),
+            Change::Left { above } | Change::OwnFarewell { above } => self.rumours.add_farewell(hash, above),
+        }
+        self.hurry(at.now, change.priority());
+    }
+}
+
+impl Change {
+    fn priority(self) -> Priority {
+        match self {
+            Change::OwnRefutation => Priority::Vital,
+            // A node that misses a farewell declares the member dead.
+            Change::Appeared(_) | Change::Renumbered(_) | Change::Judged | Change::Left { .. } => Priority::Members,
+            // A leaving node delivers its farewell in exchanges of their own.
+            Change::OwnCollection | Change::OwnFarewell { .. } => Priority::Data,
+        }
+    }
+}

@@ -1,24 +1,24 @@
 //! Runs a scenario: starts the nodes, applies writes and faults, heals, and checks the cluster throughout.
 
 mod days;
+mod equipment;
 mod guests;
+mod healing;
 mod machines;
 mod post;
 mod refusals;
+mod report;
 mod users;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
-use std::ops::RangeInclusive;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
-use tidings_core::{Dialect, EventKind, ForgetError, Instant, NodeId};
+use tidings_core::{Dialect, EventKind, Instant, NodeId};
 
 use crate::check::{Checker, Precedence, Rule, Violation, Words};
-use crate::fault::{FaultKind, Generation};
-use crate::host::Middlebox;
-use crate::link::{Detour, Latency, LinkConfig};
+use crate::fault::FaultKind;
 use crate::measure::Measure;
 use crate::outcome::Report;
 use crate::plan::{Action, Guest};
@@ -29,6 +29,7 @@ use crate::staleness::Staleness;
 use crate::usage::Meter;
 use crate::world::World;
 use days::Days;
+use equipment::equip;
 use guests::Visit;
 
 /// Runs the scenario.
@@ -81,50 +82,6 @@ pub(crate) fn run_with_tap<'a>(scenario: &'a Scenario, tap: Tap<'a>) -> Result<R
 
 /// A callback that inspects a node after each step.
 type Tap<'a> = &'a mut dyn FnMut(&World, usize);
-
-/// The largest datagram payload that still fits in 1,200 bytes after encryption.
-const MAX_DATAGRAM_BYTES: usize = 1_160;
-
-/// Configures the world's hosts and datagrams. With ideal hosts, one seed in four gets links that drop datagrams.
-fn equip(world: &mut World, scenario: &Scenario, hosts: Option<&Hosts>) {
-    if !scenario.tls && hosts.is_none_or(|hosts| hosts.datagrams) {
-        world.set_max_datagram_bytes(MAX_DATAGRAM_BYTES);
-    }
-    if let Some(hosts) = hosts {
-        world.use_realistic_hosts(hosts.key);
-        world.network().drop_datagrams(hosts.tcp_only_links, scenario.seed);
-        world.network().delay_datagrams(hosts.late_datagrams, LATE_BY);
-        misdirect(world, scenario, hosts.misdirected_hosts);
-        world.reuse_connections(hosts.reuse_connections);
-        place_middleboxes(world, scenario, hosts);
-    } else if scenario.seed % 4 == 3 {
-        let share = [0.1, 0.5, 1.0][usize::try_from(scenario.seed / 4 % 3).unwrap_or(0)];
-        world.network().drop_datagrams(share, scenario.seed);
-    }
-}
-
-fn place_middleboxes(world: &mut World, scenario: &Scenario, hosts: &Hosts) {
-    let (mut random, idle) = (Random::from_seed(scenario.seed.rotate_left(12) ^ 0x1d1e), hosts.idle_timeout);
-    for host in 0..scenario.nodes {
-        let proxy = random.chance(hosts.proxied_hosts).then_some(Middlebox::Proxy { idle });
-        world.set_middlebox(host, proxy.or(random.chance(hosts.nat_hosts).then_some(Middlebox::Nat { idle })));
-    }
-}
-
-/// The delay of a late datagram. With its latency, it stays within the two minutes that RFC 8085 says to expect.
-const LATE_BY: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(118);
-
-/// Misdirects the datagrams for this fraction of the hosts: a quarter back to the sender, the rest to another host.
-fn misdirect(world: &mut World, scenario: &Scenario, share: f64) {
-    let mut random = Random::from_seed(scenario.seed.rotate_left(8) ^ 0xd17e);
-    for host in 0..scenario.nodes {
-        if random.chance(share) {
-            let other = (host + 1 + random.index(scenario.nodes.max(2) - 1)) % scenario.nodes;
-            let detour = if random.chance(0.25) { Detour::Back } else { Detour::To(other) };
-            world.network().misdirect_datagrams(host, Some(detour));
-        }
-    }
-}
 
 struct Simulation<'a> {
     scenario: &'a Scenario,
@@ -316,107 +273,6 @@ impl<'a> Simulation<'a> {
         self.checker.sweep(&self.world)
     }
 
-    /// Ends all faults, and checks that the nodes agree within the time limit. Returns the number of rounds needed.
-    fn liveness(&mut self) -> Result<f64, Violation> {
-        (self.next_write, self.next_message) = (Instant::FAR_FUTURE, Instant::FAR_FUTURE);
-        let latency = Latency { tail: 0.0, ..self.scenario.link.latency };
-        let latency = Latency { min: latency.min.min(QUICK), max: latency.max.min(QUICK), ..latency };
-        self.world.heal(LinkConfig { latency, ..LinkConfig::default() });
-        for seed in 0..self.scenario.first_nodes() {
-            if self.world.node(seed).is_none() || self.leaving.remove(&seed) {
-                self.act(Action::Restart(seed, Generation::New))?;
-            }
-        }
-        for index in std::mem::take(&mut self.leaving) {
-            self.act(Action::Crash(index))?;
-        }
-        self.end_doubles_and_strangers()?;
-        let healed = self.world.now();
-        let end = healed + self.bound();
-        let interval = self.scenario.protocol.interval;
-        loop {
-            self.advance(self.world.now() + interval)?;
-            self.forget_usurpers()?;
-            match self.agreement() {
-                Ok(()) => {
-                    let took = self.world.now().saturating_duration_since(healed);
-                    return Ok(took.as_secs_f64() / interval.as_secs_f64());
-                }
-                Err(message) if self.world.now() >= end => {
-                    let message = format!("{message}, {:?} after all faults ended", self.bound());
-                    return Err(Violation { at: self.world.now(), rule: Rule::Agreement, message });
-                }
-                Err(_) => {}
-            }
-        }
-    }
-
-    /// Acts as an operator: where a stranger or an ended run holds a name that was refused, makes the node forget the
-    /// holder.
-    fn forget_usurpers(&mut self) -> Result<(), Violation> {
-        for (index, holder) in std::mem::take(&mut self.refusing) {
-            let is_one_of_us =
-                self.world.running().any(|other| self.world.node(other).is_some_and(|n| *n.id() == holder));
-            if !is_one_of_us && matches!(self.world.forget(index, &holder), Some(Err(ForgetError::Live { .. }))) {
-                self.refusing.insert((index, holder));
-            }
-        }
-        self.news()
-    }
-
-    /// Returns the time limit for agreement. It allows for failure detection, for grace periods to expire, and for
-    /// enough rounds to transfer all state.
-    fn bound(&self) -> Duration {
-        let Scenario { protocol, workload, .. } = self.scenario;
-        let nodes = self.scenario.nodes.max(self.world.running().count());
-        let config = self.scenario.config(0, 1);
-        let longest_interval = config.max_interval().max(config.initial_interval());
-        let detector = longest_interval.mul_f64(protocol.phi_threshold + 4.0);
-        let smallest = protocol.max_payload_size.iter().min().copied().unwrap_or(512);
-        let entry = 80 + workload.keys * (40 + workload.value_bytes);
-        let frames = u32::try_from(nodes * entry / (smallest / 4) + 1).unwrap_or(u32::MAX);
-        let rounds = (30 + 10 * nodes.ilog2()).saturating_mul(frames);
-        let longest_lifetime = Duration::from_secs(30);
-        let deletions = if workload.deletes { protocol.grace * 3 + longest_lifetime } else { Duration::ZERO };
-        detector + deletions + protocol.interval * rounds
-    }
-
-    /// Checks that every running node considers exactly the running nodes of its cluster live, and shows their
-    /// key-values as their users set them.
-    fn agreement(&self) -> Result<(), String> {
-        let running: Vec<usize> = self.world.running().collect();
-        for observer in &running {
-            let Some(node) = self.world.node(*observer) else { continue };
-            let mut live = node.live_nodes();
-            let cluster = self.scenario.cluster_of(*observer);
-            for owner in running.iter().filter(|owner| self.scenario.cluster_of(**owner) == cluster) {
-                let Some((id, run)) = self.world.node(*owner).map(|node| (node.id(), node.run())) else { continue };
-                let Some(position) = live.iter().position(|live| live == id) else {
-                    return Err(format!("node {observer} does not consider {id} live"));
-                };
-                live.swap_remove(position);
-                // If two processes had this id, the observer may still follow the other one and ignore this one's
-                // writes.
-                let counts = node.member(self.world.local_now(*observer), id.name()).and_then(|member| member.run);
-                if counts.is_some_and(|other| other != run) {
-                    return Err(format!("node {observer} follows another process with the id {id}"));
-                }
-                let shown = node.node_state(id).into_iter().flat_map(|state| state.iter());
-                let shown = shown.map(|(key, value)| (key, &*value.value));
-                // A key close to its expiry may be gone at the owner but not at the observer, or vice versa.
-                let slack = self.scenario.protocol.grace + Duration::from_secs(5);
-                let compared = self.checker.history.compare(id, self.world.local_now(*owner), slack, shown);
-                compared.map_err(|message| format!("node {observer}: {message}"))?;
-            }
-            if let Some(id) = live.first() {
-                return Err(format!("node {observer} considers {id} live, but it is not running"));
-            }
-        }
-        Ok(())
-    }
-
-    // ---- time ----
-
     /// Advances the time to `until`, with all events, writes, messages and samples on the way.
     fn advance(&mut self, until: Instant) -> Result<(), Violation> {
         loop {
@@ -556,61 +412,7 @@ impl<'a> Simulation<'a> {
         let live = self.measure.live(observer);
         meter.noticed(self.world.now(), observer, |id| live.is_none_or(|live| !live.contains(id)));
     }
-
-    // ---- the report ----
-
-    fn report(mut self, violation: Option<Violation>, rounds_to_heal: Option<f64>, cpu_s: f64) -> Report {
-        (0..self.world.len()).for_each(|index| self.world.note_view(index, true));
-        let virtual_s = self.world.now().saturating_duration_since(Instant::ZERO).as_secs_f64();
-        let node_s = (self.node_hours * 3600.0).max(f64::MIN_POSITIVE);
-        let traffic = self.world.traffic();
-        let interval = self.scenario.protocol.interval.as_secs_f64();
-        let false_positives = self.measure.false_positives();
-        let first_fault = self.scenario.faults.iter().map(|fault| fault.at).min();
-        let (quiet, peak) = self.measure.quiet_and_peak(first_fault);
-        let (revived, flaps) = self.measure.revived_and_flaps();
-        let (suspected_among_healthy, most_suspects) = self.measure.suspicions();
-        let rounds = |at: Instant| at.saturating_duration_since(Instant::ZERO).as_secs_f64() / interval;
-        Report {
-            name: self.scenario.name.clone(),
-            seed: self.scenario.seed,
-            dialect: self.scenario.protocol.dialect,
-            nodes: self.scenario.nodes,
-            virtual_s,
-            rounds_to_converge: self.converged_at.map(rounds),
-            rounds_to_heal,
-            detection_s: self.measure.detection(),
-            false_positives: false_positives.all,
-            false_positives_about_healthy: false_positives.about_healthy,
-            false_positives_among_healthy: false_positives.among_healthy,
-            bytes_per_node_per_s: traffic.bytes as f64 / node_s,
-            messages_per_node_per_s: traffic.packets as f64 / node_s,
-            quiet_bytes_per_node_per_s: quiet,
-            peak_bytes_per_node_per_s: peak,
-            busiest_node_bytes_per_s: self.measure.busiest(first_fault),
-            key_propagation_s: self.measure.key_propagation(),
-            suspected_among_healthy,
-            most_suspects,
-            isolated: self.measure.isolated(),
-            revived,
-            flaps,
-            max_packet_bytes: traffic.max_packet_bytes,
-            violated: violation.as_ref().map(|violation| violation.rule),
-            days: self.days.all,
-            hosts: self.meter.map(Meter::report),
-            violations: violation.iter().map(Violation::to_string).collect(),
-            trace_hash: format!("{:016x}", self.world.trace_hash()),
-            node_hours_per_cpu_s: self.node_hours / cpu_s.max(f64::MIN_POSITIVE),
-            node_hours: self.node_hours,
-            recording: self.recorded.and_then(|index| self.world.recording(index)).map(<[u8]>::to_vec),
-            samples: self.measure.samples().to_vec(),
-            staleness: self.staleness.clone(),
-        }
-    }
 }
-
-/// The maximum latency after healing.
-const QUICK: Duration = Duration::from_millis(20);
 
 #[cfg(test)]
 mod tests {

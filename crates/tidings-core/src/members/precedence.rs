@@ -88,8 +88,8 @@ pub(super) fn weigh<'a>(
     holder.beats |= history.is_holder_new && is_worth_waiting;
     // Without relayed heartbeats, a peer that reports the challenger as live may not have heard of the holder. So that
     // counts only if the challenger was seen later, or if it is the later generation and the holder is reported as
-    // replaced.
-    let is_successor = history.is_holder_said_replaced && rival > generation;
+    // replaced. The holder's own predecessor has the later generation if the clock was set back.
+    let is_successor = history.is_holder_said_replaced && rival > generation && !history.was_replaced;
     if history.is_by_verdict && challenger.seen <= holder.seen && !is_successor {
         // A replaced run's last messages arrive late, and prove nothing once the holder has been heard again.
         // So do those of an earlier run at the address where the holder has answered.
@@ -260,6 +260,7 @@ mod tests {
         assert!(!beats(&later, 10, probed) && beats(&later, 11, probed));
         let replaced = History { is_holder_said_replaced: true, ..probed };
         assert!(beats(&later, 10, replaced) && !beats(&earlier, 10, replaced));
+        assert!(!beats(&later, 10, History { was_replaced: true, ..replaced }), "a predecessor is no successor");
     }
 
     #[test]

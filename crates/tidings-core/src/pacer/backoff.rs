@@ -133,7 +133,6 @@ impl Backoff {
     }
 
     /// Returns how many dials to `address` have failed in a row.
-    #[cfg(test)]
     pub(crate) fn failures(&self, address: &Address) -> u32 {
         self.records.get(address).map_or(0, |record| record.failures)
     }

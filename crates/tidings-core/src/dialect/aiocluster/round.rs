@@ -114,6 +114,11 @@ pub(crate) fn targets(
     }
     let mut in_question: Vec<_> = members.in_question(active, detector, config.max_interval()).collect();
     in_question.retain(|(to, _)| !avoided.contains(to) && may_dial(to) && !backoff.is_held_back(at.now, to, true));
+    // Among silent members, prefer those whose last dial has not failed. After a mass failure, one of them may still run.
+    let is_silent = |question: &Question| matches!(question, Question::Silence);
+    if in_question.iter().any(|(to, question)| is_silent(question) && backoff.failures(to) == 0) {
+        in_question.retain(|(to, question)| !is_silent(question) || backoff.failures(to) == 0);
+    }
     random.keep(&mut in_question, MOST_IN_QUESTION);
     // Only a few of the nodes with the same question ask it, so that a large cluster does not dial one node all at once.
     in_question.retain(|(_, question)| match question {

@@ -230,7 +230,7 @@ fn among_invented() -> Members {
 fn a_silent_member_is_asked_however_many_invented_ones_beat() {
     let (config, members, mut random) = (config("me"), among_invented(), random(1));
     // Neither counts as answering any more, and both are overdue.
-    let later = NOW + config.max_interval() * 2;
+    let later = NOW + config.max_interval() * 4;
     for _ in 0..100 {
         let dialling =
             Dialling { avoided: &[], backoff: &Backoff::default(), hanging: 0, detector: Detector::new(&config, 0.0) };
@@ -238,6 +238,25 @@ fn a_silent_member_is_asked_however_many_invented_ones_beat() {
         let targets = targets(&members, &[], dialling, at, &config, &mut random, &mut Stats::default());
         assert!(nodes("real", 2).iter().all(|real| targets.contains(real.gossip_advertise_addr())), "{targets:?}");
     }
+}
+
+#[test]
+fn a_silent_member_whose_dial_has_failed_waits_for_those_not_yet_tried() {
+    let (config, members, mut random) = (config("me"), among_invented(), random(1));
+    let (real, later) = (nodes("real", 2), NOW + config.max_interval() * 4);
+    let [failed, untried] = [0, 1].map(|number| real[number].gossip_advertise_addr());
+    let mut backoff = Backoff::default();
+    backoff.answered(failed);
+    backoff.failed(later, failed, config.gossip_interval, &mut random);
+    let mut asked_again = 0;
+    for _ in 0..100 {
+        let dialling = Dialling { avoided: &[], backoff: &backoff, hanging: 0, detector: Detector::new(&config, 0.0) };
+        let at = Moment { now: later, active: later };
+        let targets = targets(&members, &[], dialling, at, &config, &mut random, &mut Stats::default());
+        assert!(targets.contains(untried), "{targets:?}");
+        asked_again += usize::from(targets.contains(failed));
+    }
+    assert!(asked_again < 10, "only as one of 152 live members, but it was dialled {asked_again} times");
 }
 
 #[test]

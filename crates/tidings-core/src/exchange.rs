@@ -542,6 +542,11 @@ impl Exchanges {
         }
     }
 
+    /// Returns when this node dialled the exchange.
+    pub(crate) fn dialled_at(&self, id: ExchangeId) -> Option<Instant> {
+        self.open.get(&id).map(|exchange| exchange.sent)
+    }
+
     /// Records an answer on a dialled exchange. Returns the peer and the round-trip time, if the peer has identified
     /// itself.
     pub(crate) fn answered(&mut self, id: ExchangeId, now: Instant) -> Option<(NodeId, Duration)> {

@@ -353,8 +353,18 @@ pub fn work(before: Work, node: &Node, bytes: usize) -> Result<(), Violation> {
 #[derive(Clone, Debug, Default)]
 pub struct Monitor {
     seen: BTreeMap<NodeId, Seen>,
-    /// The run, highest heartbeat and last sign of life of each node that is no longer in the snapshot.
-    gone: BTreeMap<NodeId, (Option<Run>, u64, LastSeen)>,
+    gone: BTreeMap<NodeId, Gone>,
+    observed_at: Instant,
+}
+
+/// What was last seen of a node that is no longer in the snapshot.
+#[derive(Clone, Debug)]
+struct Gone {
+    run: Option<Run>,
+    heartbeat: u64,
+    lived: LastSeen,
+    /// When the observer stops remembering the node, at the earliest.
+    remembered_until: Instant,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -375,38 +385,34 @@ struct Seen {
 
 impl Monitor {
     /// Invariant 3: every node's heartbeat and (`last_gc_version`, `max_version`) only grow. Invariant 4: no key or
-    /// node that is gone comes back unchanged.
+    /// node that is gone comes back unchanged, at least during the two grace periods in which a node is remembered.
     ///
     /// # Errors
     /// Returns what decreased or came back.
     pub fn observe(&mut self, now: Instant, node: &Node) -> Result<(), Violation> {
         let snapshot = node.snapshot(now);
+        let (observer, members) = (node.id(), &snapshot.members);
         // The tidings dialect relays no heartbeats, only how long ago a member was alive.
         let tells_lives = node.dialect() == Dialect::Tidings;
-        self.observe_members(node.id(), &snapshot.members, now, tells_lives)
-    }
-
-    fn observe_members(
-        &mut self,
-        observer: &NodeId,
-        members: &[Member],
-        now: Instant,
-        tells_lives: bool,
-    ) -> Result<(), Violation> {
+        let remembered_until = self.observed_at + node.config().failure_detector.dead_node_grace_period * 2;
+        self.observed_at = now;
         let absent: Vec<NodeId> =
             self.seen.keys().filter(|id| members.binary_search_by(|m| m.id.cmp(id)).is_err()).cloned().collect();
         for id in absent {
-            let seen = self.seen.remove(&id).unwrap_or_default();
-            self.gone.insert(id, (seen.run, seen.heartbeat, seen.lived));
+            let Seen { run, heartbeat, lived, .. } = self.seen.remove(&id).unwrap_or_default();
+            self.gone.insert(id, Gone { run, heartbeat, lived, remembered_until });
         }
         for member in members {
             let id = &member.id;
             let lived = LastSeen::reported(now, member.silent_for.unwrap_or_default());
             let since = now - member.unchanged_for;
-            if let Some((run, heartbeat, last_lived)) = self.gone.get(id) {
+            if let Some(Gone { run, heartbeat, lived: last_lived, remembered_until }) = self.gone.get(id) {
                 let lived_later = tells_lives && lived > *last_lived;
                 let is_newer = member.heartbeat > *heartbeat || lived_later || Run::differ(*run, member.run);
-                ensure(4, is_newer, || {
+                // A relay withholds the heartbeat of a member that it lists as dead. Such a member may have lived on, and
+                // an observer that no longer remembers it cannot tell.
+                let is_unknowable = !tells_lives && member.heartbeat == 0 && now >= *remembered_until;
+                ensure(4, is_newer || is_unknowable, || {
                     format!(
                         "{observer} lists the removed node {id} again, with no newer heartbeat than {heartbeat} and no \
                          later sign of life than {last_lived:?}"

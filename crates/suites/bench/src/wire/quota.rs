@@ -29,7 +29,9 @@ pub const QUIET_NODE: f64 = 0.0006;
 
 /// The delay between lifting the quota and measuring traffic again for `AFTERWARDS`.
 const RECOVERY: Duration = Duration::from_secs(10);
-const AFTERWARDS: Duration = Duration::from_secs(15);
+/// Nodes with TLS replace a partner every 30 rounds, and those that started together do so at the same time. A shorter
+/// window would include that traffic in one cluster, and miss it in another.
+const AFTERWARDS: Duration = Duration::from_secs(30);
 /// How long before the quotas begin the calibrating quiet cluster ends.
 const MARGIN: Duration = Duration::from_secs(2);
 

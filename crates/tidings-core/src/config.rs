@@ -182,7 +182,8 @@ pub struct ExchangeTimeouts {
     pub connect: Duration,
     /// Each later step: sending our packet and receiving the peer's complete answer. For an accepted exchange, the
     /// first step starts with [`Node::accept`](crate::Node::accept) and includes the TLS handshake. While peers have
-    /// half of [`Limits::max_accepted_exchanges`] open, each of their steps has a third of this time. Default: 3 s.
+    /// half of [`Limits::max_accepted_exchanges`] open, each of their steps has a third of this time. On Linux, the
+    /// drivers also end a dialled connection whose retransmissions fail for this long. Default: 3 s.
     #[cfg_attr(feature = "serde", serde(with = "crate::basics::readable::seconds"))]
     pub packet: Duration,
     /// The whole exchange, in either direction. Default: 10 s.

@@ -20,6 +20,8 @@
 //!   on. An exchange ends either with your call to [`handle_closed`](Node::handle_closed), or with an [`Abort`] from
 //!   the node, which enforces all deadlines ([`ExchangeTimeouts`]). The only timer you need is the one for
 //!   `poll_timeout`.
+//! - **Late packets.** The node dates the first packet of a connection by the call to `accept`. When you dial, stop the
+//!   kernel from retransmitting for longer than [`ExchangeTimeouts::packet`]; on Linux, set `TCP_USER_TIMEOUT`.
 //! - **Datagrams** are optional. After [`set_max_datagram_bytes`](Node::set_max_datagram_bytes), also drain
 //!   [`poll_datagram`](Node::poll_datagram), and pass what arrives to [`handle_datagram`](Node::handle_datagram). Most
 //!   exchanges then need no connection.

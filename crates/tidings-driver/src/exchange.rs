@@ -28,6 +28,7 @@ use crate::seeds::Dialled;
 use crate::stats::history::{Direction, ExchangeOutcome, RecentExchange};
 use crate::transport::connection::{Connection, Failure, Stream, Traffic, in_words};
 use crate::transport::read_ahead::ReadAhead;
+use crate::transport::retransmission::limit_retransmission;
 
 /// The time that a closing connection stays open for the peer to read a refusal and close its side.
 const LINGER: Duration = Duration::from_secs(1);
@@ -144,6 +145,7 @@ async fn dialled<R: Runtime>(open: &Open, transmit: &Transmit, left: &mut Left) 
     let shared = &*open.shared;
     let (stream, address) = connect::<R>(shared, transmit).await?;
     open.is_connected.store(true, Ordering::Relaxed);
+    limit_retransmission::<R>(&stream, shared.read(|node, _| node.config().exchange_timeouts.packet));
     if shared.protection.handshake() != Handshake::None {
         shared.with_node(|node, now| node.handle_established(now, transmit.exchange));
     }

@@ -11,6 +11,8 @@ pub(crate) mod signal;
 use std::future::{self, Future};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+#[cfg(unix)]
+use std::os::fd::BorrowedFd;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::thread;
@@ -50,9 +52,9 @@ pub trait DatagramSocket: Send + Sync {
 /// runtime's context, except [`now`](Runtime::now), [`suspended`](Runtime::suspended) and the function that
 /// [`timer`](Runtime::timer) returns. Every future may be dropped before it completes. If your runtime wraps another
 /// one, forward these three, and also [`spawn_blocking`](Runtime::spawn_blocking),
-/// [`bind_datagrams`](Runtime::bind_datagrams) and [`connect_from`](Runtime::connect_from). A runtime with its own
-/// network also overrides [`interfaces`](Runtime::interfaces), [`route_source`](Runtime::route_source) and
-/// [`resolve_srv`](Runtime::resolve_srv).
+/// [`bind_datagrams`](Runtime::bind_datagrams), [`connect_from`](Runtime::connect_from) and, on Unix, `stream_fd`. A
+/// runtime with its own network also overrides [`interfaces`](Runtime::interfaces),
+/// [`route_source`](Runtime::route_source) and [`resolve_srv`](Runtime::resolve_srv).
 pub trait Runtime: Send + Sync + 'static {
     /// A listening TCP socket. Dropping it frees its port.
     type Listener: Send + Sync + 'static;
@@ -108,6 +110,16 @@ pub trait Runtime: Send + Sync + 'static {
     fn connect_from(source: SocketAddr, address: SocketAddr) -> impl Future<Output = io::Result<Self::Stream>> + Send {
         let _ = (source, address);
         future::ready(Err(io::ErrorKind::Unsupported.into()))
+    }
+
+    /// Returns the socket of `stream`, so that the driver can set its options. Default: `None`.
+    ///
+    /// On Linux, the driver limits how long the kernel retransmits on a dialled connection. Without that limit, a
+    /// peer may read a message minutes late, and take its reports for recent ones.
+    #[cfg(unix)]
+    fn stream_fd(stream: &Self::Stream) -> Option<BorrowedFd<'_>> {
+        let _ = stream;
+        None
     }
 
     /// Returns the source address, with port 0, that [`connect`](Runtime::connect) would use to reach `to`. This sends

@@ -5,6 +5,7 @@ pub(crate) mod connection;
 pub(crate) mod datagrams;
 pub(crate) mod port;
 pub(crate) mod read_ahead;
+pub(crate) mod retransmission;
 pub(crate) mod source;
 
 use std::fmt;

@@ -46,6 +46,11 @@ impl Runtime for ClosedInForks {
         Ok(listed(async { Ok((Tokio::connect_from(source, address).await?, ())) }).await?.0)
     }
 
+    #[cfg(unix)]
+    fn stream_fd(stream: &Self::Stream) -> Option<std::os::fd::BorrowedFd<'_>> {
+        Tokio::stream_fd(stream)
+    }
+
     /// Binds the socket directly, because the one that `Tokio` returns hides its descriptor.
     async fn bind_datagrams(address: SocketAddr) -> io::Result<Box<dyn DatagramSocket>> {
         let (socket, ()) = listed(async { Ok((UdpSocket::bind(address).await?, ())) }).await?;

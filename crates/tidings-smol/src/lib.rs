@@ -47,6 +47,8 @@ mod datagrams;
 use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
+#[cfg(unix)]
+use std::os::fd::{AsFd, BorrowedFd};
 use std::time::Instant;
 
 use smol::net::{TcpListener, TcpStream};
@@ -139,6 +141,11 @@ impl Runtime for Smol {
         let stream = Async::new_nonblocking(tidings_driver::begin_connect(source, address)?)?;
         stream.writable().await?;
         stream.get_ref().take_error()?.map_or_else(|| Ok(prepared(stream.into())), Err)
+    }
+
+    #[cfg(unix)]
+    fn stream_fd(stream: &TcpStream) -> Option<BorrowedFd<'_>> {
+        Some(stream.as_fd())
     }
 
     async fn bind_datagrams(address: SocketAddr) -> io::Result<Box<dyn DatagramSocket>> {

@@ -45,6 +45,8 @@ mod stream;
 use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
+#[cfg(unix)]
+use std::os::fd::{AsFd, BorrowedFd};
 use std::thread;
 use std::time::Instant;
 
@@ -146,6 +148,11 @@ impl Runtime for Tokio {
         let socket = if source.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
         socket.bind(source)?;
         socket.connect(address).await.map(prepared)
+    }
+
+    #[cfg(unix)]
+    fn stream_fd(stream: &Stream) -> Option<BorrowedFd<'_>> {
+        Some(stream.as_fd())
     }
 
     async fn bind_datagrams(address: SocketAddr) -> io::Result<Box<dyn DatagramSocket>> {

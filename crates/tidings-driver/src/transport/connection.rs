@@ -89,6 +89,7 @@ impl Failure {
             Failure::Tls(_) => ExchangeOutcome::TlsRefused,
             Failure::Key(refusal) if refusal.is_silent() => ExchangeOutcome::Failed,
             Failure::Key(_) => ExchangeOutcome::KeyRefused,
+            Failure::Broken(error) if error.kind() == io::ErrorKind::TimedOut => ExchangeOutcome::TimedOut,
             Failure::Stale | Failure::Broken(_) | Failure::Closed => ExchangeOutcome::Failed,
             Failure::Frame(_) | Failure::Foreign(_) | Failure::Trailing => ExchangeOutcome::Rejected,
         }
@@ -117,6 +118,8 @@ impl Failure {
             Failure::Tls(_) => Outcome::TlsRefused,
             Failure::Key(refusal) if refusal.is_silent() => Outcome::Failed,
             Failure::Key(_) => Outcome::KeyRefused,
+            // The kernel has reached its limit for retransmissions.
+            Failure::Broken(error) if error.kind() == io::ErrorKind::TimedOut => Outcome::TimedOut,
             Failure::Stale | Failure::Broken(_) | Failure::Closed => Outcome::Failed,
             Failure::Frame(_) | Failure::Foreign(_) | Failure::Trailing => Outcome::Rejected,
         }

@@ -11,7 +11,7 @@ use crate::linux::name_server::{NameServer, Zone};
 use crate::linux::namespace::Namespace;
 use crate::linux::tool;
 
-const GOSSIP_PORT: u16 = 7000;
+pub(crate) const GOSSIP_PORT: u16 = 7000;
 const HTTP_PORT: u16 = 8000;
 /// The hosts' DNS domain, under a top-level name reserved for tests (RFC 6761).
 const DOMAIN: &str = "tidings.test";

@@ -5,6 +5,7 @@ mod certificates;
 mod cuts;
 mod forming;
 mod leaving;
+mod lost_openings;
 mod narrow_links;
 mod poor_links;
 mod simulated;
@@ -147,6 +148,12 @@ pub(crate) const ALL: &[Scenario] = &[
         about: "a host whose packets vanish, with no refusal, does not slow the rounds of the others",
         setup: Setup::default,
         play: poor_links::blackhole,
+    },
+    Scenario {
+        name: "lost-openings",
+        about: "an agent is killed while its packets are lost; its kernel soon stops retransmitting them",
+        setup: Setup::default,
+        play: lost_openings::lost_openings,
     },
     Scenario {
         name: "stopped",

@@ -39,6 +39,11 @@ impl Runtime for Counting {
         Tokio::connect_from(source, address)
     }
 
+    #[cfg(unix)]
+    fn stream_fd(stream: &Self::Stream) -> Option<std::os::fd::BorrowedFd<'_>> {
+        Tokio::stream_fd(stream)
+    }
+
     fn route_source(to: SocketAddr) -> io::Result<SocketAddr> {
         Tokio::route_source(to)
     }

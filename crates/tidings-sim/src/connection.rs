@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use tidings_core::{ExchangeId, Instant, NodeId, Via};
+use tidings_core::{Dialect, ExchangeId, ExchangeTimeouts, Instant, Node, NodeId, Via};
 
 use crate::costs::Handshake;
 
@@ -84,12 +84,12 @@ pub(crate) struct Connection {
     /// The handshake that the dialler has begun.
     pub(crate) handshake: Option<&'static Handshake>,
     /// The node that dialled. Only set on realistic hosts.
-    pub(crate) dialled_by: Option<NodeId>,
+    pub(crate) dialled_by: Option<Dialler>,
     /// When either end last wrote a packet.
     pub(crate) used_at: Option<Instant>,
     /// Whether the connection has carried more than one exchange.
     pub(crate) is_reused: bool,
-    /// Whether a NAT has lost its entry for the connection, and drops all its packets.
+    /// Whether a NAT or the dialler's kernel has forgotten the connection, so that all its packets are lost.
     pub(crate) is_forgotten: bool,
 }
 
@@ -100,6 +100,26 @@ pub(crate) struct Dial {
     pub(crate) exchange: Option<ExchangeId>,
     pub(crate) syn: Bytes,
     pub(crate) expects: Option<String>,
+}
+
+/// The node that dialled a connection, as it was at that time.
+#[derive(Clone, Debug)]
+pub(crate) struct Dialler {
+    pub(crate) id: NodeId,
+    pub(crate) at: Instant,
+    pub(crate) dialect: Dialect,
+    pub(crate) timeouts: ExchangeTimeouts,
+}
+
+impl Dialler {
+    pub(crate) fn of(node: &Node, at: Instant) -> Dialler {
+        Dialler {
+            id: node.id().clone(),
+            at,
+            dialect: node.dialect(),
+            timeouts: node.config().exchange_timeouts.clone(),
+        }
+    }
 }
 
 impl Connection {

@@ -3,6 +3,7 @@
 mod datagram;
 mod exchange;
 mod introduce;
+mod late_openings;
 mod listeners;
 mod machine;
 mod middlebox;
@@ -24,6 +25,7 @@ use std::time::Duration;
 use tidings_core::wire::aiocluster::NodeDigest;
 use tidings_core::{Address, Event, Instant, Node, NodeId, Outcome, Response, Transmit, invariants};
 
+use self::late_openings::LateOpenings;
 use crate::connection::{Connections, Dial, Side};
 use crate::costs;
 use crate::host::{Host, Middlebox, Process, Program};
@@ -97,11 +99,11 @@ pub struct World {
     detects_refusals: bool,
     reuses_connections: bool,
     middleboxes: BTreeMap<usize, Middlebox>,
+    nat_dropped_at: Option<Instant>,
     /// Whether hosts have processors and TCP; see [`World::use_realistic_hosts`].
     is_realistic: bool,
     has_key: bool,
-    /// See [`World::last_established`].
-    last_established: BTreeMap<NodeId, Instant>,
+    pub(crate) late_openings: LateOpenings,
     processors: Vec<Processor>,
     /// The node whose user got the processor in the last step.
     user: Option<usize>,
@@ -140,9 +142,10 @@ impl World {
             detects_refusals: false,
             reuses_connections: false,
             middleboxes: BTreeMap::new(),
+            nat_dropped_at: None,
             is_realistic: false,
             has_key: false,
-            last_established: BTreeMap::new(),
+            late_openings: LateOpenings::default(),
             processors: Vec::new(),
             user: None,
         }

@@ -74,10 +74,10 @@ impl Ages {
         }
         for member in node.snapshot(world.local_now(index)).members {
             let (Some(silent_for), Some(ended)) = (member.silent_for, runs.ended(&member.id)) else { continue };
-            // A kernel can complete a connection after its process has ended, and the acceptor cannot detect that.
-            let ended = world.last_established(&member.id).map_or(ended, |established| established.max(ended));
             let silence = world.now().saturating_duration_since(ended);
-            if silent_for < silence {
+            if silent_for < silence
+                && world.now() - silent_for > world.late_openings.seems_alive_until(&member.id, ended)
+            {
                 let id = &member.id;
                 return Err(format!("reports {id} as silent for {silent_for:?}, but that run ended {silence:?} ago"));
             }

@@ -88,7 +88,8 @@ impl Simulation<'_> {
             };
             match result {
                 Ok(()) => self.arrived(number, &to)?,
-                Err(error) if number >= self.must_arrive => {
+                // The last packets of a run may introduce it to a node after the others have agreed without it.
+                Err(error) if number >= self.must_arrive && self.checker.runs.is_running(&to) => {
                     self.wrong_message(
                         index,
                         &format!("message {number} to {to} failed although there is no fault: {error}"),

@@ -120,14 +120,24 @@ impl Simulation<'_> {
             self.advance(self.world.now() + self.scenario.protocol.interval * 20)?;
         }
         // Peers send no news to a busy node. It stays busy for 5 s after its quota has ended, and is spared for 10 s more.
-        let busy_since = |index: &usize| self.world.node(*index)?.busy_since(self.world.local_now(*index));
-        if running.iter().find_map(busy_since).is_some() {
+        let lists_busy = |index: &usize| {
+            let snapshot = self.world.node(*index).map(|node| node.snapshot(self.world.local_now(*index)));
+            snapshot.is_some_and(|snapshot| snapshot.members.iter().any(|member| member.busy_for.is_some()))
+        };
+        if running.iter().any(lists_busy) {
             self.advance(self.world.now() + Duration::from_secs(15))?;
         }
         self.await_versions(writer)?;
         self.set(writer, 0, Lifetime::Forever)?;
         self.news()?;
-        self.advance(self.world.now() + SOON)?;
+        let written = self.world.now();
+        self.advance(written + SOON)?;
+        // On a connection that a NAT has forgotten, the sender waits before it dials anew. After slow answers, that wait
+        // can be as long as the timeout of a packet.
+        if let Some(node) = self.world.node(writer).filter(|_| self.world.has_nat_dropped_since(written)) {
+            self.advance(self.world.now() + node.config().exchange_timeouts.packet)?;
+        }
+        let soon = self.world.now().saturating_duration_since(written);
         let Some(id) = self.world.node(writer).map(|node| node.id()) else { return Ok(()) };
         let value = |index: usize| self.world.node(index)?.node_state(id)?.get("key0");
         let is_behind = |index: &usize| {
@@ -138,7 +148,7 @@ impl Simulation<'_> {
         if behind.len() <= most {
             return Ok(());
         }
-        let message = format!("nodes {behind:?} lack the value that node {writer} wrote {SOON:?} ago");
+        let message = format!("nodes {behind:?} lack the value that node {writer} wrote {soon:?} ago");
         Err(Violation { at: self.world.now(), rule: Rule::Agreement, message })
     }
 

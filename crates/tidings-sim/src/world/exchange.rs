@@ -6,7 +6,7 @@ use bytes::Bytes;
 use tidings_core::{ExchangeId, Next, Outcome, PeerIdentity, Via, invariants};
 
 use super::World;
-use crate::connection::{ConnectionId, Dial, Side};
+use crate::connection::{ConnectionId, Dial, Dialler, Side};
 use crate::costs;
 use crate::host::Program;
 use crate::link::Delivery;
@@ -23,7 +23,7 @@ impl World {
         if self.is_realistic {
             self.hosts[from].spent.connections += 1;
             self.spend(from, costs::DIAL);
-            let dialled_by = self.node(from).map(|node| node.id().clone());
+            let dialled_by = self.node(from).map(|node| Dialler::of(node, self.now));
             if let Some(connection) = self.connections.get_mut(id) {
                 connection.dialled_by = dialled_by;
             }

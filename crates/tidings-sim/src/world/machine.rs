@@ -269,7 +269,7 @@ impl World {
         self.network.configure(links);
         self.network.heal();
         for index in 0..self.hosts.len() {
-            self.hosts[index].stalled_until = Instant::ZERO;
+            self.hosts[index].stalled_until = self.hosts[index].stalled_until.min(self.now);
             self.hosts[index].delay = Duration::ZERO;
             self.hosts[index].timers_late_by = Duration::ZERO;
             self.hosts[index].forged = None;

@@ -42,17 +42,24 @@ impl World {
         Some(())
     }
 
+    /// Returns whether a NAT has dropped a packet of a forgotten connection since `since`.
+    pub(crate) fn has_nat_dropped_since(&self, since: Instant) -> bool {
+        self.nat_dropped_at.is_some_and(|at| at >= since)
+    }
+
     /// Records activity on a connection at the middleboxes of both ends, which restarts their idle timeouts.
     pub(super) fn pass_middleboxes(&mut self, id: ConnectionId) -> Option<()> {
         let connection = self.connections.get_mut(id)?;
         let before = connection.used_at.replace(self.now).unwrap_or(self.now);
         for side in [Side::Dialler, Side::Acceptor] {
             match self.middleboxes.get(&connection.end(side).node) {
-                Some(Middlebox::Nat { idle }) => connection.is_forgotten |= self.now > before + *idle,
+                Some(Middlebox::Nat { idle }) if self.now > before + *idle => {
+                    (connection.is_forgotten, self.nat_dropped_at) = (true, Some(self.now));
+                }
                 Some(Middlebox::Proxy { idle }) => {
                     self.queue.push(self.now + *idle, SimEvent::Idle { connection: id, since: self.now });
                 }
-                None => {}
+                Some(Middlebox::Nat { .. }) | None => {}
             }
         }
         Some(())

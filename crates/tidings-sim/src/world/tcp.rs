@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use tidings_core::{Instant, NodeId};
+use tidings_core::Instant;
 
 use super::World;
 use crate::connection::{ConnectionId, Content, Flight, Side, State};
@@ -39,6 +39,8 @@ pub(crate) enum Tcp {
     RepeatData {
         repeats: u32,
     },
+    /// The dialler's retransmissions have reached their time limit.
+    UserTimeout,
     Syn,
     SynAck,
     /// The third segment of TCP's handshake.
@@ -66,6 +68,12 @@ impl World {
             Tcp::RepeatData { repeats } => {
                 self.trace.note(self.now, node, Note::Repeated { to: peer });
                 self.flush(id, side, repeats)?;
+            }
+            Tcp::UserTimeout => {
+                // The kernel sends no reset, so the peer learns nothing.
+                connection.is_forgotten = true;
+                self.hand_over(node, SimEvent::GivenUp { connection: id, side });
+                self.abandon_opening(id)?;
             }
             Tcp::Syn if is_opening => self.signal(id, side, SYN_HEADERS, Tcp::SynAck)?,
             Tcp::Syn if end.state == State::Unused => self.answer_syn(id, peer, node)?,
@@ -119,21 +127,16 @@ impl World {
     /// Completes TCP's handshake at the acceptor, and queues the connection for its process.
     fn establish(&mut self, id: ConnectionId) -> Option<()> {
         let connection = self.connections.get_mut(id)?;
-        let dialled_by = connection.dialled_by.clone();
+        let (dialled_by, from) = (connection.dialled_by.clone(), connection.end(Side::Dialler).node);
         let end = connection.end_mut(Side::Acceptor);
         if end.is_open && end.state == State::Opening {
             end.state = State::Established;
             let node = end.node;
             self.hand_over(node, SimEvent::Accept(id));
-            self.last_established.extend(dialled_by.map(|dialler| (dialler, self.now)));
+            let stalled_until = self.hosts[from].stalled_until.max(self.hosts[node].stalled_until);
+            self.late_openings.record(dialled_by?, stalled_until, self.now);
         }
         Some(())
-    }
-
-    /// Returns when a peer's kernel last completed a connection that `dialler` had opened. That can be after the node's
-    /// end, because its kernel keeps retransmitting lost segments.
-    pub(crate) fn last_established(&self, dialler: &NodeId) -> Option<Instant> {
-        self.last_established.get(dialler).copied()
     }
 
     fn deliver(&mut self, id: ConnectionId, side: Side, content: Content) -> Option<()> {
@@ -185,6 +188,16 @@ impl World {
         Some(())
     }
 
+    /// Drops the acceptor's end if it is still in TCP's handshake. Its process never sees such a connection.
+    fn abandon_opening(&mut self, id: ConnectionId) -> Option<()> {
+        let acceptor = self.connections.get_mut(id)?.end_mut(Side::Acceptor);
+        if acceptor.state == State::Opening {
+            (acceptor.is_open, acceptor.state) = (false, State::Finished);
+            self.connections.tidy(id);
+        }
+        Some(())
+    }
+
     /// Sends the queued writes of one end in order, until a segment is lost.
     fn flush(&mut self, id: ConnectionId, side: Side, mut repeats: u32) -> Option<()> {
         loop {
@@ -207,7 +220,11 @@ impl World {
                     self.count_on_wire(to, HEADERS);
                 }
             }
-            let end = self.connections.get_mut(id)?.end_mut(side);
+            let connection = self.connections.get_mut(id)?;
+            // The driver sets `TCP_USER_TIMEOUT` on the connections that it dials.
+            let dialler = connection.dialled_by.as_ref().filter(|_| side == Side::Dialler);
+            let user_timeout = dialler.map(|dialler| dialler.timeouts.packet);
+            let end = connection.end_mut(side);
             end.sent_until = arrives;
             if lost == 0 && !is_last_lost {
                 let event = Tcp::Data(content);
@@ -220,10 +237,15 @@ impl World {
             // If a later segment arrives, it reveals the gap after one round trip (fast retransmit).
             let round_trip = self.network.latency() * 2;
             let delay = if is_last_lost { (round_trip + DATA_DELAY) * (1 << repeats) } else { round_trip };
-            if repeats < DATA_REPEATS {
-                let event = Tcp::RepeatData { repeats: repeats + 1 };
-                self.queue.push(arrives.max(self.now) + delay, SimEvent::Tcp { connection: id, side, event });
-            }
+            // Linux counts the user timeout from the first retransmission.
+            let repeating_for = (round_trip + DATA_DELAY) * (1u32 << repeats).saturating_sub(2);
+            let time_left = user_timeout.filter(|_| repeats > 0).map(|limit| limit.saturating_sub(repeating_for));
+            let (event, delay) = match time_left {
+                Some(left) if left < delay => (Tcp::UserTimeout, left),
+                _ if repeats < DATA_REPEATS => (Tcp::RepeatData { repeats: repeats + 1 }, delay),
+                _ => return Some(()),
+            };
+            self.queue.push(arrives.max(self.now) + delay, SimEvent::Tcp { connection: id, side, event });
             return Some(());
         }
     }

@@ -233,6 +233,7 @@ impl<'a> Simulation<'a> {
         self.safety()?;
         if self.scenario.heal {
             *rounds_to_heal = Some(self.liveness()?);
+            self.await_recovery()?;
             self.last_write()?;
             self.last_messages()?;
         }

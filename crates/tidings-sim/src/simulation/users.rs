@@ -102,6 +102,19 @@ impl Simulation<'_> {
         }
     }
 
+    /// Waits until no node is spared. Peers send no news to a busy node, which stays busy for 5 s after its quota or pause
+    /// has ended, and is spared for 10 s more.
+    pub(super) fn await_recovery(&mut self) -> Result<(), Violation> {
+        let lists_busy = |index: usize| {
+            let snapshot = self.world.node(index).map(|node| node.snapshot(self.world.local_now(index)));
+            snapshot.is_some_and(|snapshot| snapshot.members.iter().any(|member| member.busy_for.is_some()))
+        };
+        if self.world.running().any(lists_busy) {
+            self.advance(self.world.now() + Duration::from_secs(15))?;
+        }
+        Ok(())
+    }
+
     /// Checks after healing that a write reaches nearly all nodes quickly. Skipped in aiocluster's dialect, which needs
     /// several rounds.
     pub(super) fn last_write(&mut self) -> Result<(), Violation> {
@@ -118,14 +131,6 @@ impl Simulation<'_> {
         let is_forged = |fault: &Fault| matches!(&fault.kind, FaultKind::Forge { claim, .. } if claim.raises_numbers());
         if self.scenario.faults.iter().any(is_forged) {
             self.advance(self.world.now() + self.scenario.protocol.interval * 20)?;
-        }
-        // Peers send no news to a busy node. It stays busy for 5 s after its quota has ended, and is spared for 10 s more.
-        let lists_busy = |index: &usize| {
-            let snapshot = self.world.node(*index).map(|node| node.snapshot(self.world.local_now(*index)));
-            snapshot.is_some_and(|snapshot| snapshot.members.iter().any(|member| member.busy_for.is_some()))
-        };
-        if running.iter().any(lists_busy) {
-            self.advance(self.world.now() + Duration::from_secs(15))?;
         }
         self.await_versions(writer)?;
         self.set(writer, 0, Lifetime::Forever)?;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tidings_core::{Config, Dialect, EventKind, Instant, NodeId};
+use tidings_core::{Config, Dialect, EventKind, Instant, Lifetime, NodeId};
 use tidings_sim::{Latency, LinkConfig, World, address};
 
 const RUNS: u64 = 40;
@@ -76,6 +76,27 @@ fn everybody_sees_soon_that_a_node_has_left() {
         died_until(&mut world, START + Duration::from_millis(within_ms), stay);
         let sees_it = |index: &usize| world.node(*index).is_some_and(|node| node.left_nodes().len() == 1);
         assert_eq!((0..stay).filter(sees_it).count(), stay, "seed {seed}, {nodes} nodes");
+    }
+}
+
+#[test]
+fn a_node_that_leaves_right_after_long_writes_hands_them_over_first() {
+    const STAY: usize = 5;
+    let value = "v".repeat(10_000);
+    let cases = [(Dialect::Tidings, 1), (Dialect::Tidings, 40), (Dialect::Aiocluster, 1), (Dialect::Aiocluster, 10)];
+    for (seed, (dialect, keys)) in (1..=RUNS).flat_map(|seed| cases.map(|case| (seed, case))) {
+        let mut world = cluster(seed, dialect, STAY + 1, (1, 20));
+        for key in 0..keys {
+            world.set(STAY, &format!("key{key}"), &value, Lifetime::Forever).expect("it runs").expect("it fits");
+        }
+        world.leave(STAY);
+        assert_eq!(
+            died_until(&mut world, START + Duration::from_secs(20), STAY),
+            0,
+            "{dialect:?}, {keys} keys, seed {seed}"
+        );
+        let sees_it = |index: &usize| world.node(*index).is_some_and(|node| node.left_nodes().len() == 1);
+        assert_eq!((0..STAY).filter(sees_it).count(), STAY, "{dialect:?}, {keys} keys, seed {seed}");
     }
 }
 

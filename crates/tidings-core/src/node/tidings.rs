@@ -271,6 +271,14 @@ impl Node {
         };
         let Step { message: answer, versions, parts, reads_on, is_transfer } =
             tidings.replicate(knowledge, at, from, message, step);
+        let acknowledged = match answered {
+            // A peer that had to ask for this node's id has dropped the farewell, so its answer acknowledges nothing.
+            Some(Purpose::Farewell { version }) if !message.who => Some(version),
+            _ => acknowledged,
+        };
+        // The farewell counts only behind all earlier key-values. If they do not fit, the peer fetches them in a transfer,
+        // and this node asks again in the next round.
+        let acknowledged = acknowledged.filter(|_| !tidings.withholds_farewell(knowledge, message, answer.as_ref()));
         self.send_parts(from.exchange, &parts);
         if versions.lists.as_ref().is_some_and(Lists::wants_reply) {
             self.datagrams.await_parts(at.now, from.exchange, from.hash, MOST_DATAGRAMS - 1);
@@ -285,11 +293,6 @@ impl Node {
         if !message.messages.is_empty() || !message.broadcasts.is_empty() {
             self.let_prove_itself(at, via, id);
         }
-        let acknowledged = match answered {
-            // A peer that had to ask for this node's id has dropped the farewell, so its answer acknowledges nothing.
-            Some(Purpose::Farewell { version }) if !message.who => Some(version),
-            _ => acknowledged,
-        };
         if !reads_on {
             return Ok(self.exchanges.complete(via, acknowledged.map(|version| (id.clone(), version)), answer));
         }

@@ -23,6 +23,7 @@ use super::hear::Heard;
 use super::key_values::Giver;
 use super::messages::longest_message;
 use super::news::{Missed, Origin, Reader};
+use super::replication::wants_of;
 use super::table::Scope;
 use super::view::View;
 use super::{Sender, Tidings, rumours};
@@ -242,6 +243,14 @@ impl Tidings {
         let Some(farewell) = knowledge.own.state().get_versioned(LEFT_KEY) else { return Delta::default() };
         let (above, room) = (farewell.version.saturating_sub(1), knowledge.config.max_payload_size / 2);
         self.membership.keys_above(knowledge, self.membership.own, above, room).unwrap_or_default().0
+    }
+
+    /// Returns whether `message` asks for key-values of this node that its sender lacks, and `reply` ends before the farewell.
+    pub(crate) fn withholds_farewell(&self, knowledge: &Knowledge, message: &Message, reply: Option<&Message>) -> bool {
+        let (own, version) = (self.membership.own, knowledge.own.state().max_version());
+        let mut deltas = reply.into_iter().flat_map(|reply| &reply.delta.node_deltas);
+        wants_of(message).iter().any(|(owner, held)| *owner == own && held.complete_version < version)
+            && !deltas.any(|delta| delta.node_id == knowledge.config.node_id && delta.has_farewell())
     }
 
     /// Adds the sums of the fingerprint's buckets to `answer`.

@@ -33,7 +33,7 @@ pub(super) fn news_for<'a>(
 }
 
 /// Returns the owners in a message's `wants`, each once, with the versions that its sender holds.
-pub(super) fn wants_of(message: &Message) -> Vec<(NodeHash, Known)> {
+pub(in super::super) fn wants_of(message: &Message) -> Vec<(NodeHash, Known)> {
     let shown = by_hash(&message.rumours);
     let wants: BTreeSet<NodeHash> = message.wants.iter().copied().collect();
     wants.into_iter().map(|hash| (hash, shown.get(&hash).copied().map(known_of).unwrap_or_default())).collect()

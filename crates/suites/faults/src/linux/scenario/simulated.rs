@@ -16,11 +16,10 @@ use crate::linux::scenario::slow;
 const SETTLING: Duration = Duration::from_secs(20);
 /// How long traffic is counted.
 const COUNTED: Duration = Duration::from_secs(20);
-/// The host that vanishes.
-const VICTIM: &str = "host-20";
 
-/// The percentages of packets that are lost.
-const LOSSES: [u8; 2] = [0, 30];
+/// The percentages of packets that are lost, each with the host that vanishes. No host vanishes twice: after a member
+/// has returned from the dead, its peers wait 4 s longer before the next verdict.
+const RUNS: [(u8, &str); 2] = [(0, "host-20"), (30, "host-19")];
 /// The factors by which a real run may differ from a simulated one. Detecting a single crash varies by a second by
 /// chance.
 const BYTES_FACTOR: f64 = 1.5;
@@ -32,7 +31,7 @@ pub(super) fn twenty_hosts() -> Setup {
 
 pub(super) fn as_simulated(cluster: &mut Cluster<'_>) -> Result<()> {
     cluster.everyone_is_live()?;
-    for percent in LOSSES {
+    for (percent, victim) in RUNS {
         let loss = Rule::Loss { percent };
         if percent > 0 {
             cluster.break_network(&format!("{percent} % of all packets are lost"), &[loss])?;
@@ -43,10 +42,10 @@ pub(super) fn as_simulated(cluster: &mut Cluster<'_>) -> Result<()> {
         let [after, _] = crashes::sent(cluster)?;
         let bytes = (after - before) as f64 / COUNTED.as_secs_f64() / f64::from(twenty_hosts().hosts);
 
-        let rules = [Rule::Blackhole(VICTIM), loss];
-        cluster.break_network(&format!("{VICTIM} vanishes"), &rules[..if percent > 0 { 2 } else { 1 }])?;
+        let rules = [Rule::Blackhole(victim), loss];
+        cluster.break_network(&format!("{victim} vanishes"), &rules[..if percent > 0 { 2 } else { 1 }])?;
         let vanished = Instant::now();
-        cluster.holds_dead(&cluster.others(&[VICTIM]), &[VICTIM], vanished + SOON)?;
+        cluster.holds_dead(&cluster.others(&[victim]), &[victim], vanished + SOON)?;
         let seen = vanished.elapsed().as_secs_f64();
         cluster.heal()?;
         cluster.everyone_is_live()?;

@@ -25,6 +25,9 @@ const MOST_OWNERS: usize = 64;
 /// The most lacking owners to examine at once.
 const MOST_CONSIDERED: usize = 1_024;
 
+/// The most members to examine for one piece, in search of those whose key-values nobody has shown.
+const MOST_GUESSED: usize = 256;
+
 /// The largest first piece of a transfer, whose path may be slower than the last.
 const FIRST_PIECE: usize = 16 << 10;
 
@@ -191,10 +194,30 @@ impl Replicator<'_> {
     fn claim(&mut self, server: NodeHash, owners: &[NodeHash], PieceSize { bytes, key_values }: PieceSize) {
         let free = (MOST_PULLS as usize).saturating_sub(self.replication.transfers.pulls.len()).max(1);
         let share = if owners.len() > MOST_OWNERS { MOST_OWNERS } else { owners.len().div_ceil(free) };
-        let owners = owners.iter().take(share).map(|owner| (*owner, self.versions_of(*owner))).collect();
+        let mut owners = owners[..share].to_vec();
+        owners.extend(self.uncopied_beside(&owners));
+        let owners = owners.into_iter().map(|owner| (owner, self.versions_of(owner))).collect();
         let transfers = &mut self.replication.transfers;
         transfers.asked_at = self.at.now;
         transfers.pulls.insert(server, Pull { owners, size: bytes, key_values, asked_at: self.at.now });
+    }
+
+    /// Returns further members to ask for with `owners`: those of which this node holds nothing, and no peer has shown
+    /// anything. When many nodes start at once, their entries spread far ahead of their key-values.
+    fn uncopied_beside(&mut self, owners: &[NodeHash]) -> Vec<NodeHash> {
+        let table = &self.view.membership.table;
+        // In a small cluster, one comparison shows all that is missing.
+        if table.live() <= MOST_OWNERS || owners.iter().all(|owner| self.versions_of(*owner).0 > 0) {
+            return Vec::new();
+        }
+        let from = NodeHash(self.knowledge.random.below(u64::MAX));
+        let members = table.successors(from, MOST_GUESSED).map(|(hash, _)| hash);
+        let is_uncopied = |member: &NodeHash| {
+            let peer = self.view.membership.peer(self.knowledge, *member);
+            peer.is_some_and(|peer| peer.complete_version == 0 && peer.heard_version == 0)
+                && !self.replication.transfers.is_under_way(*member)
+        };
+        members.filter(is_uncopied).take(MOST_OWNERS - owners.len()).collect()
     }
 
     fn versions_of(&self, owner: NodeHash) -> (u64, u64) {

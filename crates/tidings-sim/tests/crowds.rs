@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tidings_core::{Config, Dialect, EventKind, Instant, NodeId};
+use tidings_core::{Config, Dialect, EventKind, Instant, Lifetime, NodeId};
 use tidings_sim::{Checks, LinkConfig, Protocol, Scenario, Workload, World, address, run};
 
 /// Sixty nodes run with digests that hold only a fifth of them, and none may be declared dead. The negligible loss rate
@@ -21,6 +21,29 @@ fn nobody_is_declared_dead_because_digests_hold_a_fifth_of_the_nodes() {
     let report = run(&scenario).expect("a valid scenario");
     assert_eq!(report.false_positives, 0);
     assert!(report.rounds_to_converge.is_some(), "the cluster did not converge");
+}
+
+/// If nodes ask only for the key-values that peers have shown, half of the copies are still missing after 3 s.
+#[test]
+fn key_values_keep_up_with_membership_when_200_nodes_start_at_once() {
+    const NODES: usize = 200;
+    let mut world = World::new(1, LinkConfig::default());
+    for index in 0..NODES {
+        let mut config = Config::new(NodeId::new(format!("node{index}"), 1, address(index)));
+        (config.dialect, config.seeds) = (Some(Dialect::Tidings), vec![address(0)]);
+        world.add(config).expect("a valid config");
+        for key in 0..10 {
+            world
+                .set(index, &format!("key{key}"), "sixteen bytes...", Lifetime::Forever)
+                .expect("it runs")
+                .expect("it fits");
+        }
+    }
+    world.run_until(Instant::from_secs(3));
+    let nodes: Vec<_> = (0..NODES).filter_map(|index| world.node(index)).collect();
+    let pairs = nodes.iter().flat_map(|reader| nodes.iter().filter_map(|owner| reader.node_state(owner.id())));
+    let copies = pairs.filter(|state| state.max_version() == 10).count();
+    assert!(copies * 100 >= NODES * NODES * 80, "{copies} of {} copies after 3 s", NODES * NODES);
 }
 
 /// Starts all nodes at once with one seed node, at 50 % loss, in five runs. Returns how many exchanges the seed

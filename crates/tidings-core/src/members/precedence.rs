@@ -86,16 +86,18 @@ pub(super) fn weigh<'a>(
     // generation: the last heartbeats of its predecessor may still be spreading.
     let is_worth_waiting = holder.proof.is_some() || history.is_holder_successor || generation > rival;
     holder.beats |= history.is_holder_new && is_worth_waiting;
-    // Without relayed heartbeats, a peer that reports the challenger as live may not have heard of the holder. So that
-    // counts only if the challenger was seen later, or if it is the later generation and the holder is reported as
-    // replaced. The holder's own predecessor has the later generation if the clock was set back.
+    // A peer that relays the challenger may not have heard of the holder. So its report counts only if the challenger
+    // was seen later, or if it is the later generation and the holder is reported as replaced. The generation alone is
+    // not enough: the holder's own predecessor has the later one if the clock was set back.
     let is_successor = history.is_holder_said_replaced && rival > generation && !history.was_replaced;
-    if history.is_by_verdict && challenger.seen <= holder.seen && !is_successor {
-        // A replaced run's last messages arrive late, and prove nothing once the holder has been heard again.
-        // So do those of an earlier run at the address where the holder has answered.
-        let is_same_address = challenger.id.gossip_advertise_addr() == holder.id.gossip_advertise_addr();
-        let is_predecessor = is_same_address && rival < generation && holder.proof > Some(Proof::Presence);
-        challenger.proof = challenger.proof.filter(|_| !history.was_replaced && !is_predecessor);
+    if challenger.seen <= holder.seen && !is_successor {
+        if history.is_by_verdict {
+            // A replaced run's last messages arrive late, and prove nothing once the holder has been heard again.
+            // So do those of an earlier run at the address where the holder has answered.
+            let is_same_address = challenger.id.gossip_advertise_addr() == holder.id.gossip_advertise_addr();
+            let is_predecessor = is_same_address && rival < generation && holder.proof > Some(Proof::Presence);
+            challenger.proof = challenger.proof.filter(|_| !history.was_replaced && !is_predecessor);
+        }
         challenger.beats &= challenger.proof.is_some();
     }
     (holder, challenger)
@@ -250,14 +252,16 @@ mod tests {
     }
 
     #[test]
-    fn without_heartbeats_hearsay_of_a_challenger_counts_if_it_is_newer_or_names_a_successor() {
+    fn hearsay_of_a_challenger_counts_if_it_is_newer_or_names_a_successor() {
         let (earlier, holder, later) = (at("a", 1), at("a", 2), at("a", 3));
         let beats = |id, seen, history| {
             let challenger = Standing { seen: LastSeen::at(secs(seen)), ..standing(id, true, None) };
             weigh(standing(&holder, false, None), challenger, history).1.beats
         };
         let probed = History { is_by_verdict: true, ..NEW };
-        assert!(!beats(&later, 10, probed) && beats(&later, 11, probed));
+        for history in [NEW, probed] {
+            assert!(!beats(&later, 10, history) && beats(&later, 11, history), "{history:?}");
+        }
         let replaced = History { is_holder_said_replaced: true, ..probed };
         assert!(beats(&later, 10, replaced) && !beats(&earlier, 10, replaced));
         assert!(!beats(&later, 10, History { was_replaced: true, ..replaced }), "a predecessor is no successor");

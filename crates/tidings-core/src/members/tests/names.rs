@@ -56,6 +56,21 @@ fn the_last_heartbeats_of_an_earlier_run_do_not_replace_a_later_run_that_has_die
 }
 
 #[test]
+fn the_last_heartbeats_of_a_higher_generation_do_not_replace_a_run_that_was_alive_after_it() {
+    // The clock was set back before the restart, and this node hears of the new run first.
+    let (mut world, old, new) = (World::new(), id("a", 9), id("a", 1));
+    world.beat(20, 1, &[&new]);
+    world.silence(UNTIL_DEAD + 1);
+    world.events();
+    for (heartbeat, silence_ms) in [(104, 25_000), (116, 22_000), (128, 20_000)] {
+        world.hear(&NodeDigest { silence_ms: Some(silence_ms), ..entry(&old, heartbeat) });
+        world.silence(1);
+    }
+    assert!(world.members.get(&new).is_some_and(|holder| holder.challenger().is_some()));
+    assert_eq!(world.events(), NONE);
+}
+
+#[test]
 fn a_proof_without_heartbeats_holds_a_name_for_so_long_only() {
     let (mut world, old, new) = (World::new(), id("a", 1), id("a", 2));
     world.hear_proved(&entry(&new, 1), Proof::Address);

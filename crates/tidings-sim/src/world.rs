@@ -341,6 +341,11 @@ impl World {
 
     /// Makes a running process handle an input. Returns `node`, unless the input was stale.
     fn handle(&mut self, node: usize, event: SimEvent) -> Option<usize> {
+        // Any input can be the first after a stall, and it moves the overdue timer.
+        let host = &mut self.hosts[node];
+        if self.is_realistic && host.armed.is_some_and(|due| self.now > due + PAUSE) {
+            host.resumed_at = self.now;
+        }
         let has_happened = match event {
             SimEvent::Timer { setting, .. } => self.wake(node, setting),
             SimEvent::Connect(_) | SimEvent::Work(_) | SimEvent::Tcp { .. } | SimEvent::Idle { .. } => None,
@@ -370,9 +375,7 @@ impl World {
         if host.setting != setting {
             return None;
         }
-        if host.armed.take().is_some_and(|due| self.is_realistic && self.now > due + PAUSE) {
-            host.resumed_at = self.now;
-        }
+        host.armed = None;
         self.trace.note(self.now, node, Note::Timer);
         let now = host.clock.read(self.now);
         match &mut host.program {

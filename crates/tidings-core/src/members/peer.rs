@@ -391,7 +391,10 @@ impl Peer {
         self.proof.hear(env.active, env.detector.max_interval(), report.provenance);
         self.is_doubted &= !report.provenance.is_proved();
         self.run_is_proved |= report.provenance.is_proved();
-        if report.provenance.is_proved() || (is_own_word && !self.run_is_proved) {
+        // Only members with a run number are probed. One that lost it would wait for a verdict for ever. A real
+        // aiocluster node proves itself, which first ends all verdicts by changing the dialect.
+        let needs_proof = self.run_is_proved || self.pulse.is_by_verdict();
+        if report.provenance.is_proved() || (is_own_word && !needs_proof) {
             self.run = report.run;
         } else if !self.run_is_proved {
             self.run = self.run.or(report.run);

@@ -98,7 +98,10 @@ impl Peer {
                 // The silence counts from the last sign of life, or as an existing accusation states it.
                 let Account { incarnation, seen, accusation, .. } = self.account();
                 self.cold_mut().accusation = accusation.max(Some(Accusation::new(incarnation, seen, seen)));
-                self.pulse.go_by_verdicts();
+                // A member without a run number is never probed, so it must not become live without heartbeats.
+                if self.is_marked() {
+                    self.pulse.go_by_verdicts();
+                }
             }
             Finding::Cleared => {
                 self.clear_cold(|cold| (cold.accusation, cold.replaced, cold.evidence) = (None, None, None));

@@ -80,6 +80,28 @@ fn what_others_say_of_a_nodes_kind_ends_with_its_own_word() {
 }
 
 #[test]
+fn an_unproved_caller_cannot_take_the_run_number_from_a_member_that_probes_watch() {
+    let (mut world, a) = (World::new(), id("a", 1));
+    world.beat(3, 1, &[&a]);
+    world.is_asked_from_now_on();
+    world.hear_proved(&NodeDigest { run: None, ..entry(&a, 4) }, Proof::Presence);
+    assert_eq!(world.members.get(&a).unwrap().run(), Some(run(1)));
+}
+
+#[test]
+fn a_dead_member_without_a_run_number_does_not_stay_live_after_one_call() {
+    let (mut world, a) = (World::new(), id("a", 1));
+    let unmarked = |heartbeat| NodeDigest { run: None, ..entry(&a, heartbeat) };
+    world.hear(&unmarked(1));
+    let (members, mut env) = world.env();
+    members.declare_dead(&mut env, &a);
+    world.silence(20);
+    world.hear_proved(&NodeDigest { silence_ms: Some(0), ..unmarked(2) }, Proof::Presence);
+    world.silence(20);
+    assert_ne!(world.liveness(&a), Some(Liveness::Live));
+}
+
+#[test]
 fn only_a_trusted_word_collects_tombstones_and_sets_the_released_version() {
     let (mut world, a) = (World::new(), id("a", 1));
     world.hear(&entry(&a, 1));

@@ -58,10 +58,10 @@ impl Ages {
         if node.poll_timeout().is_some_and(|deadline| deadline <= world.local_now(index)) {
             return Ok(());
         }
-        let is_over = |id: &NodeId, longest: Duration| match self.undetected.get(id).copied().or(runs.ended(id)) {
-            Some(ended) => world.now() > ended + longest,
-            // The checker itself forgets runs long after their grace period.
-            None => !runs.is_running(id),
+        let is_over = |id: &NodeId, longest: Duration| {
+            // A restart can reuse the id. The checker itself forgets runs long after their grace period.
+            let ended = self.undetected.get(id).copied().max(runs.ended(id));
+            !runs.is_running(id) && ended.is_none_or(|ended| world.now() > ended + longest)
         };
         // After a long pause, a node first reads queued packets, whose senders may have ended since.
         if let Some(longest) = self.longest.filter(|_| world.now() > world.resumed_at(index) + self.news)

@@ -60,7 +60,7 @@ pub(crate) struct Peer {
     /// Whether the peer has proved its run number itself. If so, hearsay about the run number is ignored.
     run_is_proved: bool,
     /// Whether hearsay about the peer exceeded the limits, so that this node has to ask the peer itself.
-    pub(super) is_doubted: bool,
+    pub(crate) is_doubted: bool,
     farewell: Farewell,
     /// Whether this node first heard of the peer from the peer itself.
     pub(super) spoke: bool,

@@ -35,7 +35,7 @@ const BUSY_ROUNDS: u64 = 2;
 /// that is quiet opens its random exchanges as rarely.
 const UNSPARING_ROUNDS: u64 = 16;
 
-/// The most challengers that one round dials to check whether they are running.
+/// The most nodes that one round dials to check hearsay about them.
 const MOST_ASKED: usize = 2;
 
 /// A quiet node opens each of its random exchanges (`gossip_count` minus one) only once in this many rounds.
@@ -144,6 +144,11 @@ impl Tidings {
             }
             let id = id.clone();
             let hash = knowledge.hash_of(&id);
+            // Only the member can confirm an implausible version, and kept connections may never lead to it.
+            if peer.is_doubted && is_wanted(&knowledge.config, &id, peer) && asked < MOST_ASKED {
+                asked += 1;
+                knowledge.pacer.want(at.now, Dial::to(&id, Purpose::Round(hash)).with(Priority::Repair));
+            }
             // The first probe may have been lost, and the member may never call this node.
             if peer.is_to_confirm_farewell(&knowledge.config) {
                 self.prober(knowledge, at).probe_once(hash, &id);

@@ -50,6 +50,8 @@ pub(super) struct History {
     pub(super) was_replaced: bool,
     /// The holder was never live, but has not been known for long enough to count as silent.
     pub(super) is_holder_new: bool,
+    /// The holder is listed as live.
+    pub(super) is_holder_live: bool,
     /// The holder has replaced another run.
     pub(super) is_holder_successor: bool,
     /// Other nodes report the holder as replaced.
@@ -90,7 +92,10 @@ pub(super) fn weigh<'a>(
     // was seen later, or if it is the later generation and the holder is reported as replaced. The generation alone is
     // not enough: the holder's own predecessor has the later one if the clock was set back.
     let is_successor = history.is_holder_said_replaced && rival > generation && !history.was_replaced;
-    if challenger.seen <= holder.seen && !is_successor {
+    // Ages that come with heartbeats can be seconds too high. To wait for a better one would report the death of a
+    // holder that has only restarted or moved.
+    let goes_by_ages = history.is_by_verdict || !history.is_holder_live;
+    if goes_by_ages && challenger.seen <= holder.seen && !is_successor {
         if history.is_by_verdict {
             // A replaced run's last messages arrive late, and prove nothing once the holder has been heard again.
             // So do those of an earlier run at the address where the holder has answered.
@@ -163,6 +168,7 @@ mod tests {
         has_stayed_alive: false,
         both_stayed_alive: false,
         is_holder_new: false,
+        is_holder_live: false,
         is_holder_successor: false,
         is_holder_said_replaced: false,
         is_by_verdict: false,
@@ -262,6 +268,7 @@ mod tests {
         for history in [NEW, probed] {
             assert!(!beats(&later, 10, history) && beats(&later, 11, history), "{history:?}");
         }
+        assert!(beats(&later, 10, History { is_holder_live: true, ..NEW }), "heartbeats suffice to prevent a death");
         let replaced = History { is_holder_said_replaced: true, ..probed };
         assert!(beats(&later, 10, replaced) && !beats(&earlier, 10, replaced));
         assert!(!beats(&later, 10, History { was_replaced: true, ..replaced }), "a predecessor is no successor");

@@ -228,3 +228,22 @@ fn key_values_that_do_not_follow_on_those_held_are_ignored() {
     assert_eq!(hear(delta(1, 5)), (5, 1, 5), "what is held already is not taken again");
     assert_eq!(hear(delta(5, 7)), (7, 1, 7));
 }
+
+/// The peer may have missed the member's end, and it dials a long-silent member that it is asked for.
+#[test]
+fn a_member_that_this_node_declared_dead_alone_is_asked_for_if_a_peer_lists_it_as_live() {
+    let mut world = World::new(vec![Peer::new(id("caller", 1), 1), Peer::new(id("gone", 1), 2)]);
+    let (gone, hash, run) = (world.peers[1].id.clone(), world.peers[1].hash(), world.peers[1].run);
+    world.peers.iter_mut().for_each(|peer| peer.is_silent = true);
+    world.pass(Duration::from_secs(60));
+    assert!(!world.node.is_live(&gone));
+    assert_eq!(world.ask(0, &gone), [], "a verdict without witnesses is not spread");
+
+    let exchange = world.node.accept(world.now, LOCALHOST).expect("there is room for an exchange");
+    let opening = Message { known: 3, ..world.peers[0].message(Kind::Open) };
+    world.give(Via::Accepted(exchange), opening).expect("an answer");
+    let listed = Entry { node: Named::Hash(hash), ..entry(&gone, run, 0, Status::Live { seen_ms: 70_000 }) };
+    let ranges = vec![Range { from: hash, to: hash, entries: vec![listed] }];
+    let more = Message { own: None, ranges, ..world.peers[0].message(Kind::More) };
+    assert_eq!(world.give(Via::Accepted(exchange), more).expect("a reply").wants, [hash]);
+}

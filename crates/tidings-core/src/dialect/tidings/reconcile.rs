@@ -10,7 +10,7 @@ use crate::exchange::{Priority, Purpose};
 use crate::knowledge::Knowledge;
 use crate::pacer::Dial;
 use crate::reconcile::Known;
-use crate::wire::tidings::{Entry, Message, NodeHash, Range, entry_len};
+use crate::wire::tidings::{Entry, Message, NodeHash, Range, Status, entry_len};
 
 use super::exchange::{ENVELOPE, USUAL, by_hash, says_the_same};
 use super::hear::Heard;
@@ -148,7 +148,13 @@ impl Tidings {
                 .filter(|hash| own.binary_search(hash).is_err() && self.membership.id_of(knowledge, **hash).is_some());
             for hash in own.iter().copied().chain(faded.copied()) {
                 let entry_of_theirs = theirs.get(&hash);
-                let Some(ours) = self.view().entry(knowledge, at, hash, entry_of_theirs.is_none()) else { continue };
+                let Some(ours) = self.view().entry(knowledge, at, hash, entry_of_theirs.is_none()) else {
+                    // This node may not speak of the member. Ask for it as for an unknown one, so that the sender checks it.
+                    let is_listed_live =
+                        entry_of_theirs.is_some_and(|theirs| matches!(theirs.status, Status::Live { .. }));
+                    heard.wants.extend((is_listed_live && !wanted.contains(&hash)).then_some(hash));
+                    continue;
+                };
                 let differs = entry_of_theirs.is_none_or(|theirs| !says_the_same(theirs, &ours));
                 let is_ahead = |known: &Known| {
                     ours.max_version > known.complete_version || ours.last_gc_version > known.last_gc_version

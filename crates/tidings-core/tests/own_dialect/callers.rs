@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tidings_core::MessageKind;
-use tidings_core::wire::tidings::{Broadcast, Kind, Message, Refusal, UserMessage};
+use tidings_core::wire::tidings::{Broadcast, Kind, Message, ProbeOutcome, Refusal, Report, UserMessage};
 
 use crate::peers::*;
 
@@ -96,5 +96,22 @@ fn after_a_pause_of_a_grace_period_a_node_that_can_dial_nobody_soon_forgets_a_me
         pass_with_calls(&mut world, 10);
         assert_eq!(world.node.node_state(&gone).is_some(), is_kept, "after a pause of {pause:?}");
         assert_eq!((world.node.is_live(&gone), world.node.is_live(&caller)), (is_kept, true));
+    }
+}
+
+/// The network may hold an opening message for longer than its reader allows for.
+#[test]
+fn a_successful_probe_revives_no_member_if_a_later_message_has_overtaken_the_report() {
+    for is_overtaken in [false, true] {
+        let mut world = World::new(vec![Peer::new(id("helper", 1), 1), Peer::new(id("gone", 1), 2)]);
+        let (gone, target) = (world.peers[1].id.clone(), world.peers[1].hash());
+        let held = world.peers[0].message(Kind::Open);
+        world.peers[1].is_silent = true;
+        world.pass(Duration::from_secs(40));
+        assert!(!world.node.is_live(&gone));
+        let opening = if is_overtaken { held } else { world.peers[0].message(Kind::Open) };
+        let report = Some(Report { target, outcome: ProbeOutcome::Alive { age_ms: 0 } });
+        world.exchange(Message { report, ..opening });
+        assert_eq!(world.node.is_live(&gone), !is_overtaken);
     }
 }

@@ -444,18 +444,22 @@ impl Prober<'_> {
         }
     }
 
-    /// Handles the result of a probe that the sender made for this node.
+    /// Handles the result of a probe that the sender made for this node. If the message `is_overtaken`, it may be minutes
+    /// old, so a success in it only prompts a question.
     pub(super) fn hear_report_of_probe(
         &mut self,
         from: Sender<'_>,
         Report { target, outcome }: Report,
         has_dialled: bool,
+        is_overtaken: bool,
     ) {
         let Some(id) = self.membership.table.id_of(target).cloned() else { return };
         self.detection.cases.answered(self.at.now, from.hash);
         let sent = match outcome {
             ProbeOutcome::Alive { age_ms } => {
-                self.hear_alive(from, MemberRef { hash: target, id: &id }, from.instant(age_ms));
+                if !is_overtaken {
+                    self.hear_alive(from, MemberRef { hash: target, id: &id }, from.instant(age_ms));
+                }
                 // The age in an opening message may be too vague to close the case. The one in an answer is exact.
                 if has_dialled && self.detection.is_in_doubt(target) && !self.view().is_dead(self.knowledge, target) {
                     self.ask_about(target, Some((from.hash, from.id.clone())));

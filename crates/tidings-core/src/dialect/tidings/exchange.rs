@@ -454,7 +454,7 @@ impl Tidings {
             heard.report = self.prober(knowledge, at).relay(target, from);
         }
         if let Some(report) = message.report {
-            self.prober(knowledge, at).hear_report_of_probe(from, report, message.kind == Kind::Open);
+            self.prober(knowledge, at).hear_report_of_probe(from, report, message.kind == Kind::Open, is_overtaken);
         }
         heard.receipt = self.messenger(knowledge, at).hear_messages(from, message);
         self.follow(knowledge, at);

@@ -247,3 +247,19 @@ fn a_member_that_this_node_declared_dead_alone_is_asked_for_if_a_peer_lists_it_a
     let more = Message { own: None, ranges, ..world.peers[0].message(Kind::More) };
     assert_eq!(world.give(Via::Accepted(exchange), more).expect("a reply").wants, [hash]);
 }
+
+#[test]
+fn a_lone_node_fetches_the_table_from_the_first_member_that_calls() {
+    for (cursor, is_fetched) in [(None, true), (Some(NodeHash(0)), false)] {
+        let mut world = World::with(Vec::new(), |config| config.gossip_interval = Duration::from_secs(8));
+        while world.node.poll_timeout().is_some_and(|round| round < world.now + Duration::from_secs(2)) {
+            world.pass(Duration::from_secs(1));
+        }
+        world.peers.push(Peer::new(id("caller", 1), 1));
+        let opening = Message { cursor, known: 2, ..world.peers[0].message(Kind::Open) };
+        world.exchange(opening);
+        world.pass(Duration::from_millis(100));
+        let asks = world.peers[0].heard.iter().any(|message| message.cursor.is_some());
+        assert_eq!(asks, is_fetched, "a caller with a cursor is itself still joining");
+    }
+}

@@ -420,8 +420,12 @@ impl Tidings {
         // TCP may deliver an opening message minutes after its exchange has failed, and the ages in it are then too low.
         let last_counter = self.membership.last_counter(knowledge, from.hash, message.run);
         let is_overtaken = message.kind == Kind::Open && last_counter.is_some_and(|last| message.counter <= last);
+        let was_alone = self.membership.table.live() == 1;
         self.hear_sender(knowledge, at, from, message);
         self.follow(knowledge, at);
+        if was_alone && from.is_dialler && message.cursor.is_none() {
+            self.join_through(knowledge, at, from);
+        }
         if message.fingerprint == self.membership.table.fingerprint() {
             // Hearsay about newer versions may have been a lie. If it is true, some peer's table will differ.
             self.replication.lacking.retain(|_, lacking| lacking.is_sure);

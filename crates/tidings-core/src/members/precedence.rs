@@ -98,9 +98,11 @@ pub(super) fn weigh<'a>(
     if goes_by_ages && challenger.seen <= holder.seen && !is_successor {
         if history.is_by_verdict {
             // A replaced run's last messages arrive late, and prove nothing once the holder has been heard again.
-            // So do those of an earlier run at the address where the holder has answered.
+            // So do those of an earlier run at the address of a holder that has proved itself. Clocks can be set back,
+            // so the generations only break a tie.
             let is_same_address = challenger.id.gossip_advertise_addr() == holder.id.gossip_advertise_addr();
-            let is_predecessor = is_same_address && rival < generation && holder.proof > Some(Proof::Presence);
+            let is_earlier = (challenger.seen, rival) < (holder.seen, generation);
+            let is_predecessor = is_same_address && is_earlier && holder.proof > Some(Proof::Presence);
             challenger.proof = challenger.proof.filter(|_| !history.was_replaced && !is_predecessor);
         }
         challenger.beats &= challenger.proof.is_some();
@@ -272,6 +274,20 @@ mod tests {
         let replaced = History { is_holder_said_replaced: true, ..probed };
         assert!(beats(&later, 10, replaced) && !beats(&earlier, 10, replaced));
         assert!(!beats(&later, 10, History { was_replaced: true, ..replaced }), "a predecessor is no successor");
+    }
+
+    #[test]
+    fn an_answer_from_before_the_holder_was_seen_at_that_address_proves_nothing() {
+        let (holder, history) = (at("a", 2), History { is_by_verdict: true, ..NEW });
+        for generation in [1, 3] {
+            let id = at("a", generation);
+            let ruling = |seen| {
+                let challenger = Standing { seen: LastSeen::at(secs(seen)), ..standing(&id, true, PROVED) };
+                let (holder, challenger) = weigh(standing(&holder, true, PROVED), challenger, history);
+                rule(holder, challenger, history)
+            };
+            assert_eq!((ruling(9), ruling(11)), (Ruling::Holds, Ruling::Yields), "generation {generation}");
+        }
     }
 
     #[test]

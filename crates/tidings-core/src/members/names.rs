@@ -50,6 +50,7 @@ impl Peer {
             was_replaced: challenger.was_replaced,
             is_holder_new: self.is_new(env),
             is_holder_live: self.liveness() == Liveness::Live,
+            is_holder_shown: self.keys_reported,
             is_holder_successor: self.predecessor().is_some(),
             is_holder_said_replaced: self.account().is_replaced(),
             is_by_verdict: challenger.pulse.is_by_verdict(),

@@ -52,6 +52,8 @@ pub(super) struct History {
     pub(super) is_holder_new: bool,
     /// The holder is listed as live.
     pub(super) is_holder_live: bool,
+    /// The user has seen key-values of the holder.
+    pub(super) is_holder_shown: bool,
     /// The holder has replaced another run.
     pub(super) is_holder_successor: bool,
     /// Other nodes report the holder as replaced.
@@ -84,9 +86,10 @@ pub(super) fn weigh<'a>(
     history: History,
 ) -> (Standing<'a>, Standing<'a>) {
     let (generation, rival) = (holder.id.generation_id(), challenger.id.generation_id());
-    // A new holder gets time to show signs of life if it has spoken for itself, replaced another run, or is the later
-    // generation: the last heartbeats of its predecessor may still be spreading.
-    let is_worth_waiting = holder.proof.is_some() || history.is_holder_successor || generation > rival;
+    // The last heartbeats of a new holder's predecessor may still be spreading. So the holder gets time to show signs of
+    // life if anything suggests that it is the later run, or if the user would notice a wrong replacement.
+    let seems_later = holder.proof.is_some() || history.is_holder_successor || generation > rival;
+    let is_worth_waiting = seems_later || history.is_holder_shown;
     holder.beats |= history.is_holder_new && is_worth_waiting;
     // A peer that relays the challenger may not have heard of the holder. So its report counts only if the challenger
     // was seen later, or if it is the later generation and the holder is reported as replaced. The generation alone is
@@ -171,6 +174,7 @@ mod tests {
         both_stayed_alive: false,
         is_holder_new: false,
         is_holder_live: false,
+        is_holder_shown: false,
         is_holder_successor: false,
         is_holder_said_replaced: false,
         is_by_verdict: false,
@@ -256,6 +260,7 @@ mod tests {
         assert!(beats(&earlier, Some(Proof::Presence), &later, new));
         assert!(beats(&earlier, None, &later, History { is_holder_successor: true, ..new }));
         assert!(beats(&later, None, &earlier, new));
+        assert!(beats(&earlier, None, &later, History { is_holder_shown: true, ..new }));
         assert!(!beats(&later, PROVED, &earlier, NEW), "it has had its time");
     }
 

@@ -53,6 +53,7 @@ impl Peer {
             is_holder_shown: self.keys_reported,
             is_holder_successor: self.predecessor().is_some(),
             is_holder_said_replaced: self.account().is_replaced(),
+            predates_holder: env.active - challenger.pulse.silence(env.now) < self.pulse.first_heard(),
             is_by_verdict: challenger.pulse.is_by_verdict(),
             has_stayed_alive,
             both_stayed_alive,

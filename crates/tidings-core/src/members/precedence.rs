@@ -58,6 +58,8 @@ pub(super) struct History {
     pub(super) is_holder_successor: bool,
     /// Other nodes report the holder as replaced.
     pub(super) is_holder_said_replaced: bool,
+    /// The challenger was last seen before this node first heard of the holder.
+    pub(super) predates_holder: bool,
     /// Probes decide the challenger's liveness, so no heartbeats are relayed and no votes are cast.
     pub(super) is_by_verdict: bool,
     /// The challenger has kept showing signs of life for a long time.
@@ -91,6 +93,9 @@ pub(super) fn weigh<'a>(
     let seems_later = holder.proof.is_some() || history.is_holder_successor || generation > rival;
     let is_worth_waiting = seems_later || history.is_holder_shown;
     holder.beats |= history.is_holder_new && is_worth_waiting;
+    // A kernel retransmits an answer after its process has ended. Only a later question shows who is there now.
+    let is_same_address = challenger.id.gossip_advertise_addr() == holder.id.gossip_advertise_addr();
+    challenger.proof.take_if(|_| is_same_address && rival < generation && history.predates_holder);
     // A peer that relays the challenger may not have heard of the holder. So its report counts only if the challenger
     // was seen later, or if it is the later generation and the holder is reported as replaced. The generation alone is
     // not enough: the holder's own predecessor has the later one if the clock was set back.
@@ -103,7 +108,6 @@ pub(super) fn weigh<'a>(
             // A replaced run's last messages arrive late, and prove nothing once the holder has been heard again.
             // So do those of an earlier run at the address of a holder that has proved itself. Clocks can be set back,
             // so the generations only break a tie.
-            let is_same_address = challenger.id.gossip_advertise_addr() == holder.id.gossip_advertise_addr();
             let is_earlier = (challenger.seen, rival) < (holder.seen, generation);
             let is_predecessor = is_same_address && is_earlier && holder.proof > Some(Proof::Presence);
             challenger.proof = challenger.proof.filter(|_| !history.was_replaced && !is_predecessor);
@@ -177,6 +181,7 @@ mod tests {
         is_holder_shown: false,
         is_holder_successor: false,
         is_holder_said_replaced: false,
+        predates_holder: false,
         is_by_verdict: false,
         is_conflict_known: false,
         has_majority: false,
@@ -293,6 +298,18 @@ mod tests {
             };
             assert_eq!((ruling(9), ruling(11)), (Ruling::Holds, Ruling::Yields), "generation {generation}");
         }
+    }
+
+    #[test]
+    fn an_earlier_run_must_answer_a_question_asked_after_the_holder_appeared() {
+        let (earlier, holder, later) = (at("a", 1), at("a", 2), at("a", 3));
+        let ruling = |id, predates_holder| {
+            let history = History { is_holder_new: true, predates_holder, ..NEW };
+            let (holder, challenger) = weigh(standing(&holder, false, None), standing(id, false, PROVED), history);
+            rule(holder, challenger, history)
+        };
+        assert_eq!((ruling(&earlier, true), ruling(&earlier, false)), (Ruling::Holds, Ruling::Yields));
+        assert_eq!(ruling(&later, true), Ruling::Yields);
     }
 
     #[test]

@@ -51,7 +51,7 @@
 //!   its connections are reset.
 //! - **UDP**: each datagram arrives on its own, late, twice or not at all.
 //! - **Names**: a host's name resolves to its address, and `localhost` to the host itself. The address is that of the
-//!   interface `eth0`. There are no SRV records.
+//!   interface `eth0`. [`Sim::set_name`] adds a name for several hosts. There are no SRV records.
 //! - **Processes**: a host runs one process. It ends with its main task, and takes all spawned tasks with it.
 //! - **Task order**: if several tasks can run, the next one is chosen at random, so each seed tests a different
 //!   order. [`Sim::set_task_delay`] also makes tasks late.
@@ -73,6 +73,7 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::{Duration, Instant, SystemTime};
 
+pub use engine::Carrier;
 pub use sim::Sim;
 pub use socket::{Listener, Stream};
 use tidings_driver::DatagramSocket;
@@ -129,8 +130,8 @@ impl Runtime for Simulated {
     }
 
     async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
-        let ip = engine::with(|engine| engine.resolve(host)).unwrap_or_else(|| Err(engine::outside()))?;
-        Ok(vec![SocketAddr::new(ip, port)])
+        let ips = engine::with(|engine| engine.resolve(host)).unwrap_or_else(|| Err(engine::outside()))?;
+        Ok(ips.into_iter().map(|ip| SocketAddr::new(ip, port)).collect())
     }
 
     fn resolve_srv(_: &str) -> Option<impl Future<Output = io::Result<Vec<SocketAddr>>> + Send> {

@@ -1,7 +1,7 @@
 //! The state of a simulation: the clock, timers, randomness, and the hosts with their network.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::mem;
 use std::pin::Pin;
@@ -13,7 +13,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::tcp::{Connection, Flight, Host};
 use super::udp::Datagram;
-use crate::link::{LinkConfig, Network};
+use crate::link::{Delivery, LinkConfig, Network};
 use crate::queue::Queue;
 use crate::random::Random;
 
@@ -29,6 +29,16 @@ const BEGINNING: Duration = Duration::from_secs(1_767_225_600);
 /// The future of a host's main task or of a spawned task.
 pub(super) type Program = Pin<Box<dyn Future<Output = ()>>>;
 
+/// A transport protocol, which [`Sim::block`](super::Sim::block) can block on its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Carrier {
+    /// Connections.
+    Tcp,
+    /// Datagrams.
+    Udp,
+}
+
 pub(super) struct Engine {
     is_over: bool,
     pub(super) at: Instant,
@@ -42,7 +52,11 @@ pub(super) struct Engine {
     spawned: Vec<(usize, Program)>,
     random: Random,
     pub(super) network: Network,
+    /// The links that drop one carrier, with their sender and receiver.
+    pub(super) blocked: BTreeSet<(Carrier, usize, usize)>,
     pub(super) hosts: Vec<Host>,
+    /// The names that stand for any number of hosts.
+    pub(super) names: BTreeMap<String, Vec<usize>>,
     pub(super) connections: BTreeMap<u64, Connection>,
     /// The number of packets in transit or awaiting retransmission.
     pub(super) flights: usize,
@@ -132,7 +146,9 @@ impl Engine {
                 spawned: Vec::new(),
                 random,
                 network,
+                blocked: BTreeSet::new(),
                 hosts: Vec::new(),
+                names: BTreeMap::new(),
                 connections: BTreeMap::new(),
                 flights: 0,
                 woken: Vec::new(),
@@ -224,6 +240,17 @@ impl Engine {
             SimEvent::Datagram(datagram) => self.deliver(datagram),
         }
         true
+    }
+
+    /// Sends a packet of `bytes` bytes from one host to another, or to itself.
+    pub(super) fn carry(&mut self, carrier: Carrier, from: usize, to: usize, bytes: usize) -> Delivery {
+        if from == to {
+            return Delivery::Arrives { at: self.at, again: None };
+        }
+        if self.blocked.contains(&(carrier, from, to)) {
+            return Delivery::Lost;
+        }
+        self.network.carry(self.at, from, to, bytes)
     }
 
     /// Adds an event to the hash behind `Sim::fingerprint`.

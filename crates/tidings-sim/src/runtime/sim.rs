@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use tidings_core::Instant;
 
-use super::engine::{self, Engine, Program};
+use super::engine::{self, Carrier, Engine, Program};
 use super::executor::{Crash, Delay, Executor};
 use crate::link::{Latency, LinkConfig};
 use crate::random::Random;
@@ -81,6 +81,23 @@ impl Sim {
             })
         }));
         self.executor.start(host, self.software[host]());
+    }
+
+    /// Makes `name` resolve to the addresses of these hosts, in this order, like a headless service of Kubernetes.
+    /// Another call replaces the list. With an empty list, the name is not found.
+    ///
+    /// # Panics
+    ///
+    /// Panics if one of the hosts does not exist, or if `name` is that of a host or is an address.
+    pub fn set_name<'a>(&mut self, name: &str, hosts: impl IntoIterator<Item = &'a str>) {
+        let hosts: Vec<usize> = hosts.into_iter().map(|host| self.index(host)).collect();
+        engine::existing(|engine| {
+            engine.names.remove(name);
+            assert!(engine.resolve(name).is_err(), "name {name:?}: it is a host or an address; choose another one");
+            if !hosts.is_empty() {
+                engine.names.insert(name.to_owned(), hosts);
+            }
+        });
     }
 
     /// Kills the process on a host. Its connections are reset, and new ones are refused until a
@@ -154,9 +171,35 @@ impl Sim {
         }
     }
 
-    /// Ends all partitions. The loss rate does not change.
+    /// Drops the packets of one carrier between the hosts in `one` and those in `other`, in both directions, until
+    /// [`heal`](Sim::heal), as a firewall does. Connections hang; they are not refused. The groups may overlap.
+    ///
+    /// # Panics
+    ///
+    /// Panics if there is no such host.
+    pub fn block<'a>(
+        &mut self,
+        carrier: Carrier,
+        one: impl IntoIterator<Item = &'a str>,
+        other: impl IntoIterator<Item = &'a str>,
+    ) {
+        let other: Vec<usize> = other.into_iter().map(|name| self.index(name)).collect();
+        for one in one.into_iter().map(|name| self.index(name)) {
+            engine::existing(|engine| {
+                for other in &other {
+                    engine.blocked.insert((carrier, one, *other));
+                    engine.blocked.insert((carrier, *other, one));
+                }
+            });
+        }
+    }
+
+    /// Ends all partitions and blocks. The loss rate does not change.
     pub fn heal(&mut self) {
-        engine::existing(|engine| engine.network.heal());
+        engine::existing(|engine| {
+            engine.network.heal();
+            engine.blocked.clear();
+        });
     }
 
     /// Sets the probability that a packet is lost, from 0 to 1. TCP sends lost packets again, so they arrive late.

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 
-use super::engine::{Engine, SimEvent, Waiting};
+use super::engine::{Carrier, Engine, SimEvent, Waiting};
 use super::udp::Bound;
 use crate::connection::Side;
 use crate::link::Delivery;
@@ -166,16 +166,19 @@ impl Engine {
         index
     }
 
-    pub(super) fn resolve(&self, name: &str) -> io::Result<IpAddr> {
+    pub(super) fn resolve(&self, name: &str) -> io::Result<Vec<IpAddr>> {
         if let Ok(ip) = name.parse() {
-            return Ok(ip);
+            return Ok(vec![ip]);
         }
         if name == "localhost" {
-            return Ok(Ipv4Addr::LOCALHOST.into());
+            return Ok(vec![Ipv4Addr::LOCALHOST.into()]);
+        }
+        if let Some(hosts) = self.names.get(name) {
+            return Ok(hosts.iter().map(|host| self.hosts[*host].ip.into()).collect());
         }
         let host = self.hosts.iter().find(|host| host.name == name);
         let unknown = || io::Error::new(ErrorKind::NotFound, format!("the simulation has no host {name:?}"));
-        host.map(|host| host.ip.into()).ok_or_else(unknown)
+        host.map(|host| vec![host.ip.into()]).ok_or_else(unknown)
     }
 
     /// Returns the address of the current host.
@@ -396,9 +399,8 @@ impl Engine {
         let Some(connection) = self.connections.get_mut(&id) else { return };
         let [sender, receiver] = [from, from.other()].map(|side| connection.end(side).host);
         let fate = match (sender, receiver) {
-            (Some(sender), Some(receiver)) if sender == receiver => Delivery::Arrives { at: self.at, again: None },
             (Some(sender), Some(receiver)) => {
-                self.network.carry(self.at, sender, receiver, HEADERS + parcel.bytes().len())
+                self.carry(Carrier::Tcp, sender, receiver, HEADERS + parcel.bytes().len())
             }
             _ => Delivery::Lost,
         };
@@ -410,7 +412,9 @@ impl Engine {
             (Delivery::Lost, Some(pause)) => (self.at + pause, SimEvent::Again(flight)),
             (Delivery::Lost, None) => return self.give_up(id, from),
         };
-        connection.flights += 1;
+        if let Some(connection) = self.connections.get_mut(&id) {
+            connection.flights += 1;
+        }
         self.flights += 1;
         self.queue.push(at, event);
     }

@@ -8,7 +8,7 @@ use std::task::{Context, Poll, Waker};
 use bytes::Bytes;
 use tidings_driver::DatagramSocket;
 
-use super::engine::{self, Engine, SimEvent, Waiting};
+use super::engine::{self, Carrier, Engine, SimEvent, Waiting};
 use crate::link::Delivery;
 
 /// The size of the IP and UDP headers.
@@ -111,10 +111,7 @@ impl Engine {
             let own = if to.ip().is_loopback() { Ipv4Addr::LOCALHOST } else { self.hosts[sender].ip };
             from.set_ip(IpAddr::V4(own));
         }
-        let fate = match sender == receiver {
-            true => Delivery::Arrives { at: self.at, again: None },
-            false => self.network.carry(self.at, sender, receiver, HEADERS + bytes.len()),
-        };
+        let fate = self.carry(Carrier::Udp, sender, receiver, HEADERS + bytes.len());
         let Delivery::Arrives { at, again } = fate else { return };
         let datagram = Datagram { hosts: [sender, receiver], from, to, bytes };
         for at in [Some(at), again].into_iter().flatten() {

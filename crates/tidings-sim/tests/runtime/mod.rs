@@ -5,6 +5,7 @@ mod conformance;
 mod delays;
 mod ending;
 mod key;
+mod network;
 mod tcp;
 
 use std::time::Duration;

@@ -1,0 +1,69 @@
+//! Names with several addresses, and blocks of one carrier.
+
+use std::future::{pending, poll_fn};
+use std::io::{self, ErrorKind};
+
+use tidings_sim::runtime::{Carrier, Runtime, Sim, Simulated};
+
+use super::{MINUTE, SECOND};
+
+fn resolve(sim: &mut Sim, name: &'static str) -> io::Result<Vec<String>> {
+    let addresses = sim.block_on(MINUTE, Simulated::resolve(name, 7))?;
+    Ok(addresses.iter().map(ToString::to_string).collect())
+}
+
+#[test]
+fn name_resolves_to_the_hosts_that_it_lists_now() {
+    let mut sim = Sim::new(1);
+    sim.host("a", pending::<()>);
+    sim.host("b", pending::<()>);
+    sim.set_name("all", ["b", "a"]);
+    assert_eq!(resolve(&mut sim, "all").unwrap(), ["10.0.0.3:7", "10.0.0.2:7"]);
+    sim.set_name("all", ["a"]);
+    assert_eq!(resolve(&mut sim, "all").unwrap(), ["10.0.0.2:7"]);
+    sim.set_name("all", []);
+    assert_eq!(resolve(&mut sim, "all").unwrap_err().kind(), ErrorKind::NotFound);
+}
+
+#[test]
+#[should_panic(expected = "name \"test\": it is a host or an address")]
+fn name_of_a_host_is_refused() {
+    Sim::new(1).set_name("test", []);
+}
+
+async fn echo() -> io::Result<()> {
+    let address = Simulated::resolve("echo", 7).await?[0];
+    let _listener = Simulated::bind(address).await?;
+    let socket = Simulated::bind_datagrams(address).await?;
+    loop {
+        let (_, from) = poll_fn(|context| socket.poll_receive(context, &mut [0])).await?;
+        socket.send(b"x", from)?;
+    }
+}
+
+async fn carriers_that_reach_echo() -> io::Result<Vec<Carrier>> {
+    let address = Simulated::resolve("echo", 7).await?[0];
+    let mut carriers = Vec::new();
+    if let Some(stream) = Simulated::timeout(SECOND, Simulated::connect(address)).await {
+        stream?;
+        carriers.push(Carrier::Tcp);
+    }
+    let socket = Simulated::bind_datagrams(([0, 0, 0, 0], 0).into()).await?;
+    socket.send(b"x", address)?;
+    if Simulated::timeout(SECOND, poll_fn(|context| socket.poll_receive(context, &mut [0]))).await.is_some() {
+        carriers.push(Carrier::Udp);
+    }
+    Ok(carriers)
+}
+
+#[test]
+fn block_drops_one_carrier_until_it_is_healed() {
+    let mut sim = Sim::new(1);
+    sim.host("echo", echo);
+    for (blocked, open) in [(Carrier::Tcp, Carrier::Udp), (Carrier::Udp, Carrier::Tcp)] {
+        sim.block(blocked, ["echo"], ["test"]);
+        assert_eq!(sim.block_on(MINUTE, carriers_that_reach_echo()).unwrap(), [open]);
+        sim.heal();
+    }
+    assert_eq!(sim.block_on(MINUTE, carriers_that_reach_echo()).unwrap(), [Carrier::Tcp, Carrier::Udp]);
+}

@@ -7,6 +7,7 @@ mod error;
 mod field;
 mod file;
 mod key_values;
+mod preset;
 mod print;
 mod settings;
 mod table;
@@ -100,6 +101,7 @@ impl Loaded {
             format!("the variable {variable} is not a setting and has no effect; did you mean {meant}?")
         };
         loaded.doubts.extend(environment.slips().map(slip));
+        loaded.apply_preset();
         loaded.doubt_ends();
         loaded.doubt_published_settings();
         loaded.doubt_relative_paths();

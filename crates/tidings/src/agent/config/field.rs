@@ -11,6 +11,7 @@ use tidings_tokio::core::ParseDialRuleError;
 use tidings_tokio::{Address, Advertise, DialRule, Transport};
 use toml::Value;
 
+use super::preset::Preset;
 use super::settings::{LogFormat, Settings};
 use crate::words::{duration, key_value, list, plain, seed};
 
@@ -43,6 +44,7 @@ pub(crate) enum Field {
     File(Place<Option<PathBuf>>),
     Socket(Place<Option<SocketAddr>>),
     LogFormat(Place<LogFormat>),
+    Preset(Place<Preset>),
     Dialect(Place<Option<Dialect>>),
     Transport(Place<Transport>),
 }
@@ -91,6 +93,7 @@ impl Field {
             Field::File(place) => *place(settings) = Some(file(given)?),
             Field::Socket(place) => *place(settings) = Some(socket(text(given)?)?),
             Field::LogFormat(place) => *place(settings) = log_format(given)?,
+            Field::Preset(place) => *place(settings) = scalar(given).parse()?,
             Field::Dialect(place) => *place(settings) = Some(dialect(given)?),
             Field::Transport(place) => *place(settings) = transport(given)?,
         }
@@ -123,6 +126,7 @@ impl Field {
             Field::File(place) => quoted(&place(settings).as_ref()?.display().to_string()),
             Field::Socket(place) => quoted(&(*place(settings))?.to_string()),
             Field::LogFormat(place) => quoted(&place(settings).to_string()),
+            Field::Preset(place) => quoted(&place(settings).to_string()),
             Field::Dialect(place) => quoted(&(*place(settings))?.to_string()),
             Field::Transport(place) => quoted(&place(settings).to_string()),
         })

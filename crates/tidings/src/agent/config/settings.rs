@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tidings_tokio::{Address, Advertise, Config, NodeId, Transport};
 
+use super::preset::Preset;
 use crate::agent::server::Patience;
 
 /// All settings of an agent.
@@ -20,6 +21,7 @@ pub(crate) struct Settings {
     pub(crate) generation: Option<u64>,
     pub(crate) seeds: Vec<String>,
     pub(crate) dials_from_listen: bool,
+    pub(crate) preset: Preset,
     pub(crate) transport: Transport,
     pub(crate) max_datagram_bytes: usize,
     pub(crate) detects_refusals: bool,
@@ -113,6 +115,7 @@ impl Default for Settings {
             generation: None,
             seeds: Vec::new(),
             dials_from_listen: true,
+            preset: Preset::Lan,
             transport: Transport::Auto,
             max_datagram_bytes: 1_200,
             detects_refusals: true,

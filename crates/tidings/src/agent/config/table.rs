@@ -102,6 +102,7 @@ impl Setting {
             File(_) => "FILE",
             Socket(_) => "IP:PORT",
             Field::LogFormat(_) => "text|json",
+            Field::Preset(_) => "local|lan|wan",
             Field::Dialect(_) => "tidings|aiocluster",
             Field::Transport(_) => "auto|tcp|udp",
         }
@@ -126,6 +127,8 @@ pub(crate) const SETTINGS: &[Setting] = &[
         r#""node1.example:7000""#, Advertise(|s| &mut s.advertise)),
     row("seeds", "Nodes to contact first. A host name may resolve to many nodes, as with a Kubernetes headless service. Without a port, it has this node's. dnssrv+NAME looks up SRV records.",
         Seeds(|s| &mut s.seeds)),
+    row("preset", "The defaults of all timing settings: local for one machine, lan for one data centre, wan for slow or distant links.",
+        Field::Preset(|s| &mut s.preset)),
     row("transport", "What carries gossip. auto: UDP for short packets, where it gets through, and TCP for all else. tcp: only TCP. udp: as auto, and the port must be free for UDP.",
         Field::Transport(|s| &mut s.transport)),
     row("dial_allowed", "Networks and ports that this node may dial, including seeds, such as 10.0.0.0/8:7000. Empty allows all.",

@@ -88,6 +88,24 @@ fn what_is_printed_is_read_again_as_the_same() {
 }
 
 #[test]
+fn preset_equals_that_of_the_library() {
+    let default = Settings::default().protocol;
+    assert_eq!(load(&["--preset", "wan"], &[]).unwrap().settings.protocol, default.clone().wan());
+    assert_eq!(load(&[], &[("TIDINGS_PRESET", "Local")]).unwrap().settings.protocol, default.local());
+    assert!(load(&["--preset", "slow"], &[]).unwrap_err().contains("local, lan or wan"));
+}
+
+#[test]
+fn single_setting_overrides_the_preset_and_a_copied_default_is_doubted() {
+    let file = TemporaryFile::new("preset", "[detection]\nsuspicion_time = '20s'\nprobe_timeout = '500ms'");
+    let loaded = load(&["--config", file.path(), "--preset", "wan"], &[]).unwrap();
+    assert_eq!(loaded.settings.protocol.detection.suspicion_time, Duration::from_secs(20));
+    assert_eq!(loaded.settings.protocol.exchange_timeouts.connect, Duration::from_secs(8));
+    let [doubt] = &loaded.doubts[..] else { panic!("{:?}", loaded.doubts) };
+    assert!(doubt.contains("detection.probe_timeout overrides the preset wan"), "{doubt}");
+}
+
+#[test]
 fn flags_win_over_the_environment_and_that_over_the_file() {
     let file =
         TemporaryFile::new("order", "cluster_id = 'file'\nname = 'file'\nseeds = ['file:1']\n[http]\nmax_streams = 7");

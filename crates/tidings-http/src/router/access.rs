@@ -48,6 +48,12 @@ pub(super) async fn guard(State(api): State<ClusterApi>, request: Request, next:
             authorized(api.cluster.id().name(), token, &request).and_then(|()| well_formed(&request))?;
         }
     }
+    // A browser never adds the token by itself, so a request that has it is not forged. Its `Origin` may differ from
+    // its `Host`, which proxies rewrite.
+    let has_token = api.access.token().is_some_and(|token| token.is_shown(request.headers()) == Some(true));
+    if !has_token {
+        own_origin(&request)?;
+    }
     // Check the method rather than the route, so that no write route can be overlooked.
     if !(api.is_writable || request.method().is_safe()) {
         let detail =
@@ -61,6 +67,7 @@ pub(super) async fn guard(State(api): State<ClusterApi>, request: Request, next:
 pub fn for_this_machine(router: Router) -> Router {
     router.layer(middleware::from_fn(async |request: Request, next: Next| {
         well_formed(&request).and_then(|()| named_host(&request))?;
+        own_origin(&request)?;
         Ok::<_, Problem>(next.run(request).await)
     }))
 }
@@ -81,10 +88,9 @@ fn authorized(name: &str, token: &Token, request: &Request) -> Result<(), Proble
     }
 }
 
-/// Checks that the request names exactly one host, is not a cross-origin write, and has a decodable path and query.
+/// Checks that the request names exactly one host, and has a decodable path and query.
 fn well_formed(request: &Request) -> Result<(), Problem> {
     one_host(request)?;
-    own_origin(request)?;
     let uri = request.uri();
     match [uri.path(), uri.query().unwrap_or_default()].into_iter().find(|part| !is_percent_encoded(part)) {
         None => Ok(()),
@@ -166,7 +172,9 @@ fn own_origin(request: &Request) -> Result<(), Problem> {
         _ => Err(Problem::new(
             StatusCode::FORBIDDEN,
             "foreign-origin",
-            format!("pages from {origin:?} can change nothing here; use this agent's own page, or a program"),
+            format!(
+                "pages from {origin:?} can change nothing here; use this agent's own page, or a program. Behind a proxy, give the API a token"
+            ),
         )),
     }
 }

@@ -64,8 +64,6 @@ fn with_a_token_nothing_of_the_cluster_is_told_without_it() {
     assert_eq!(agent.get("/v1/nodes/one/keys/k")["value"], "v", "nothing was changed");
     // With a token, any `Host` is accepted.
     assert_eq!(agent.call_with("GET", "/v1/members", b"", &[("host", "one.example:80")]).status, 200);
-    let foreign = [("origin", "http://evil.example")];
-    agent.call_with("PUT", "/v1/keys/k", b"w", &foreign).is_problem(403, "foreign-origin", "change nothing");
     agent.set("k", "w");
 }
 
@@ -100,4 +98,22 @@ fn a_bad_token_file_is_named_and_the_token_is_not_shown() {
     let (code, _, err) = with("/none/token");
     assert_eq!(code, Some(2));
     assert!(err.contains("/none/token") && err.contains("can read"), "{err}");
+}
+
+/// By default, nginx replaces `Host` with the agent's address, and passes the page's `Origin` on.
+#[test]
+fn write_through_a_proxy_needs_the_valid_token() {
+    let bearer = format!("Bearer {TOKEN}");
+    let guarded = Agent::start_with("one", &[], &[("TIDINGS_HTTP_TOKEN", TOKEN)]);
+    let open = Agent::start("two", &[]);
+    for origin in ["https://cluster.example", "https://127.0.0.1:8443", "null"] {
+        let put = |agent: &Agent, authorization: &str| {
+            agent.call_with("PUT", "/v1/keys/k", b"v", &[("origin", origin), ("authorization", authorization)])
+        };
+        assert_eq!(put(&guarded, &bearer).status, 200, "{origin}");
+        put(&guarded, "Bearer wrong").is_problem(401, "wrong-token", "token");
+        // A browser adds a proxy's basic authentication to forged requests too.
+        put(&guarded, "Basic dXNlcjpwYXNz").is_problem(401, "missing-token", "token");
+        put(&open, &bearer).is_problem(403, "foreign-origin", "give the API a token");
+    }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
-use tidings_core::{Address, Config, Instant, Liveness, Member, Node, NodeId, Snapshot};
+use tidings_core::{Address, Config, Instant, Lifetime, Liveness, Member, Node, NodeId, Snapshot};
 
 const KEYS: usize = 100_000;
 
@@ -19,6 +19,21 @@ fn cluster(names: impl IntoIterator<Item = impl Into<String>>) -> Snapshot {
         snapshot.members.push(member);
     }
     snapshot.members.sort_by(|a, b| a.id.cmp(&b.id));
+    snapshot
+}
+
+/// Replaces the member's key-values with this zone.
+fn put_in_zone(member: &mut Member, zone: &str) {
+    let mut node = Node::new(Config::new(member.id.clone()), Instant::ZERO, [1; 32]).expect("the config is valid");
+    node.set(Instant::ZERO, "zone", zone, Lifetime::Forever).expect("the value is short");
+    member.state = node.snapshot(Instant::ZERO).members.remove(0).state;
+}
+
+fn in_three_zones() -> Snapshot {
+    let mut snapshot = numbered(6);
+    for (member, zone) in snapshot.members.iter_mut().zip(["a", "b", "c"].repeat(2)) {
+        put_in_zone(member, zone);
+    }
     snapshot
 }
 
@@ -41,11 +56,20 @@ fn the_test_vectors_hold() {
     assert!(vectors.len() >= 30);
     for vector in vectors {
         let (key, weights) = (vector["key"].as_str().unwrap(), vector["weights"].as_object().unwrap());
-        let snapshot = cluster(weights.keys());
+        let mut snapshot = cluster(weights.keys());
+        for member in &mut snapshot.members {
+            if let Some(zone) = vector["zones"][member.name()].as_str() {
+                put_in_zone(member, zone);
+            }
+        }
         let weight = |member: &Member| u32::try_from(weights[member.name()].as_u64().unwrap()).unwrap();
         assert_eq!(Value::from(names(snapshot.owners(key, usize::MAX))), vector["owners"], "{vector}");
         let weighted = names(snapshot.owners_weighted(key, usize::MAX, weight));
         assert_eq!(Value::from(weighted), vector["weighted_owners"], "{vector}");
+        let distinct = names(snapshot.owners_distinct(key, usize::MAX, "zone", |_| 1));
+        assert_eq!(Value::from(distinct), vector["distinct_owners"], "{vector}");
+        let both = names(snapshot.owners_distinct(key, usize::MAX, "zone", weight));
+        assert_eq!(Value::from(both), vector["distinct_weighted_owners"], "{vector}");
     }
 }
 
@@ -107,4 +131,40 @@ fn suspects_own_keys_and_members_that_died_or_left_do_not() {
     assert_eq!(names(snapshot.owners("key", 3)), ["suspect"]);
     assert_eq!(names(snapshot.owners_weighted("key", 3, |_| 1)), ["suspect"]);
     assert!(snapshot.owners_where("key", 3, |_| false).is_empty());
+}
+
+#[test]
+fn distinct_owners_share_no_zone_and_keep_the_primary() {
+    let snapshot = in_three_zones();
+    for key in keys(1_000) {
+        let owners = snapshot.owners_distinct(&key, 2, "zone", |_| 1);
+        assert_ne!(owners[0].get("zone"), owners[1].get("zone"), "{key}");
+        assert_eq!(owners[..1], snapshot.owners(&key, 1));
+        let more = snapshot.owners_distinct(&key, 5, "zone", |_| 1);
+        assert!(more.len() == 3 && more[..2] == owners, "{key}");
+    }
+}
+
+#[test]
+fn lost_zone_moves_only_its_own_copies() {
+    let before = in_three_zones();
+    let mut after = before.clone();
+    after.members.retain(|member| member.get("zone") != Some("a"));
+    for key in keys(1_000) {
+        let owners = after.owners_distinct(&key, 2, "zone", |_| 1);
+        assert_eq!(owners.len(), 2);
+        for former in before.owners_distinct(&key, 2, "zone", |_| 1) {
+            assert!(former.get("zone") == Some("a") || owners.contains(&former), "{key}");
+        }
+    }
+}
+
+#[test]
+#[cfg(feature = "json")]
+fn member_decodes_json_values() {
+    let mut member = numbered(1).members.remove(0);
+    put_in_zone(&mut member, "[1, 2]");
+    assert_eq!(member.get_json("zone"), Ok(Some([1, 2])));
+    assert_eq!(member.get_json::<u32>("weight"), Ok(None));
+    assert_eq!(member.get_json::<u32>("zone").unwrap_err().key, "zone");
 }

@@ -56,6 +56,7 @@ BUILDER_LACKS = {
 }
 
 SNAPSHOT_LACKS = {
+    "owners_distinct": "owners(distinct=..)",
     "owners_weighted": "owners(weight=..)",
     "owners_where": "owners(where=..)",
     "settings_range": "the node logs it if members' settings do not fit each other",

@@ -4,7 +4,7 @@
 //! "Placement" in `docs/protocol.md` specifies the result, and `proto/placement.json` has test vectors. The result must
 //! never change: members of different versions have to agree on it.
 
-use alloc::collections::BinaryHeap;
+use alloc::collections::{BTreeSet, BinaryHeap};
 use alloc::vec::Vec;
 use core::cmp::{Ordering, Reverse};
 
@@ -64,6 +64,30 @@ impl Snapshot {
         mut weight: impl FnMut(&Member) -> u32,
     ) -> Vec<&Member> {
         first(key.as_ref(), count, self.candidates(), |member, score| weighted(score, weight(member)))
+    }
+
+    /// Like [`owners_weighted`](Snapshot::owners_weighted), but no two owners publish the same value in the key
+    /// `distinct`, such as their zone or rack. Values are compared byte for byte.
+    ///
+    /// A member without that key owns nothing. Returns fewer than `count` owners if there are fewer different values.
+    ///
+    /// ```
+    /// # fn example(snapshot: &tidings_core::Snapshot) {
+    /// let in_two_zones = snapshot.owners_distinct("user:42", 2, "zone", |_| 1);
+    /// let stores = snapshot.owners_distinct("user:42", 2, "zone", |member| member.get("store").is_some().into());
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn owners_distinct(
+        &self,
+        key: impl AsRef<[u8]>,
+        count: usize,
+        distinct: &str,
+        weight: impl FnMut(&Member) -> u32,
+    ) -> Vec<&Member> {
+        let mut taken = BTreeSet::new();
+        let ranked = self.owners_weighted(key, usize::MAX, weight).into_iter();
+        ranked.filter(|&member| member.get(distinct).is_some_and(|value| taken.insert(value))).take(count).collect()
     }
 
     /// The live members with their names, in order of name.

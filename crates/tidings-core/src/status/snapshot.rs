@@ -169,6 +169,15 @@ impl Member {
     pub fn get(&self, key: &str) -> Option<&str> {
         self.state.get(key)
     }
+
+    /// Decodes the value of one of the member's keys from JSON. `None` if the key does not exist or is deleted.
+    ///
+    /// # Errors
+    /// Returns an error if the value is not valid JSON or does not match the type.
+    #[cfg(feature = "json")]
+    pub fn get_json<T: serde::de::DeserializeOwned>(&self, key: &str) -> Result<Option<T>, crate::state::JsonError> {
+        self.state.get_json(key)
+    }
 }
 
 /// Whether a member takes part in the cluster. The `Display` form is a lower-case word.

@@ -236,23 +236,33 @@ class Snapshot:
         *,
         where: Callable[[Member], object] | None = None,
         weight: Callable[[Member], int] | None = None,
+        distinct: str | None = None,
     ) -> tuple[Member, ...]:
         """Returns the `count` live members that own an application key, primary owner first.
 
         The Rust library and the agent compute the same placement. Only members that satisfy `where` are considered.
-        With `weight`, each member owns a share of the keys in proportion to its weight.
+        With `weight`, each member owns a share of the keys in proportion to its weight. With `distinct`, no two
+        owners have the same value in that key, such as `"zone"`, and a member without the key owns nothing.
         """
         if not isinstance(key, str | bytes):
             raise TypeError(f"key is {key!r}; allowed: text or bytes")
         if not isinstance(count, int) or count < 0:
             raise ValueError(f"count is {count!r}; allowed: a whole number, 0 or more")
-        members = {member.name: member for member in self.live() if where is None or where(member)}
+        if not isinstance(distinct, str | None):
+            raise TypeError(f'distinct is {distinct!r}; allowed: a key, such as "zone"')
+        live = self.live() if distinct is None else self.with_key(distinct)
+        members = {member.name: member for member in live if where is None or where(member)}
         weights = [(name, 1 if weight is None else weight(members[name])) for name in sorted(members)]
         for name, given in weights:
             if not isinstance(given, int) or not 0 <= given < 2**32:
                 raise ValueError(f"the weight of {name!r} is {given!r}; allowed: a whole number from 0 to 4294967295")
-        names = owners(key.encode() if isinstance(key, str) else key, min(count, len(members)), weights)
-        return tuple(members[name] for name in names)
+        encoded = key.encode() if isinstance(key, str) else key
+        if distinct is None:
+            return tuple(members[name] for name in owners(encoded, min(count, len(members)), weights))
+        best: dict[str, Member] = {}
+        for name in owners(encoded, len(members), weights):
+            best.setdefault(members[name][distinct], members[name])
+        return tuple(best.values())[:count]
 
 
 @dataclass(frozen=True, slots=True)

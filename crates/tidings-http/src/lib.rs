@@ -16,6 +16,9 @@ mod router;
 
 /// The version of prometheus-client whose registry [`Metrics::register`] accepts.
 pub use prometheus_client;
+/// The version of prometheus-client whose registry [`Metrics::register_0_26`] accepts.
+#[cfg(feature = "prometheus-client-0_26")]
+pub use prometheus_client_0_26;
 
 pub use self::metrics::Metrics;
 #[cfg(feature = "router")]

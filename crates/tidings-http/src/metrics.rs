@@ -1,24 +1,21 @@
 //! A node's metrics for Prometheus.
 
+mod output;
+
+use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::SystemTime;
 
-use prometheus_client::collector::Collector;
 use prometheus_client::encoding::text::encode;
-use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelSet, EncodeMetric};
-use prometheus_client::metrics::MetricType;
-use prometheus_client::metrics::counter::{ConstCounter, Counter};
-use prometheus_client::metrics::family::Family;
-use prometheus_client::metrics::gauge::ConstGauge;
-use prometheus_client::metrics::info::Info;
-use prometheus_client::registry::{Registry, Unit};
+use prometheus_client::registry::Registry;
 use tidings_driver::core::PacketCounts;
 use tidings_driver::{
     Cluster, ClusterStats, Dialect, Encryption, Liveness, Member, NodeState, OutcomeCounts, Runtime, ValueStatus,
 };
 
+use self::output::{Output, Registered};
 use crate::exposition::prometheus_text;
 
 /// Phi is exported for at most this many members, those with the highest values, to bound the number of series.
@@ -58,19 +55,19 @@ pub struct Metrics {
 /// The HTTP API's own counters. They stay zero if no API is built.
 #[derive(Debug, Default)]
 pub(crate) struct ApiCounts {
-    pub(crate) requests: Family<RequestLabels, Counter>,
+    pub(crate) requests: Mutex<BTreeMap<RequestLabels, u64>>,
     /// Open event streams.
     pub(crate) streams: AtomicU64,
     /// Events that were evicted before a stream read them, summed over all streams.
     pub(crate) events_missed: AtomicU64,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[cfg_attr(not(feature = "router"), allow(dead_code, reason = "only the router counts requests"))]
 pub(crate) struct RequestLabels {
     pub(crate) route: String,
     pub(crate) method: String,
-    pub(crate) status: u16,
+    pub(crate) status: String,
 }
 
 impl Metrics {
@@ -83,7 +80,16 @@ impl Metrics {
     }
 
     /// Adds the metrics to `registry`, with the prefix `tidings`. The alerts and the dashboard expect no other prefix.
+    ///
+    /// This takes a registry of prometheus-client 0.25. For 0.26, turn on the feature `prometheus-client-0_26`, and call
+    /// `register_0_26`.
     pub fn register(&self, registry: &mut Registry) {
+        registry.sub_registry_with_prefix("tidings").register_collector(Box::new(Registered(self.clone())));
+    }
+
+    /// Like [`register`](Metrics::register), for a registry of prometheus-client 0.26.
+    #[cfg(feature = "prometheus-client-0_26")]
+    pub fn register_0_26(&self, registry: &mut prometheus_client_0_26::registry::Registry) {
         registry.sub_registry_with_prefix("tidings").register_collector(Box::new(Registered(self.clone())));
     }
 
@@ -109,18 +115,16 @@ impl fmt::Debug for Metrics {
     }
 }
 
-/// Keeps [`Collector`] private, so that the metrics cannot be registered without their prefix.
-#[derive(Debug)]
-struct Registered(Metrics);
-
-impl Collector for Registered {
-    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let Metrics { scrape, api, log_lines_lost } = &self.0;
-        let mut out = Output(encoder);
+impl Metrics {
+    fn collect(&self, mut out: Output<'_>) -> fmt::Result {
+        let Metrics { scrape, api, log_lines_lost } = self;
         let scrape = scrape();
         scrape.encode(&mut out)?;
-        let help = "HTTP requests answered";
-        api.requests.encode(out.0.encode_descriptor("http_requests", help, None, MetricType::Counter)?)?;
+        let requests = api.requests.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let requests = requests.iter().map(|(request, count)| {
+            ([("route", &*request.route), ("method", &*request.method), ("status", &*request.status)], *count)
+        });
+        out.counters("http_requests", "HTTP requests answered", requests)?;
         out.gauge("event_streams", "Open event streams", api.streams.load(Ordering::Relaxed))?;
         let lost = scrape.stats.events.lost + api.events_missed.load(Ordering::Relaxed);
         out.counter("events_lost", "Events that readers missed, summed over all readers", lost)?;
@@ -211,24 +215,20 @@ fn certificate_expiry<R: Runtime>(cluster: &Cluster<R>) -> u64 {
 
 impl Scrape {
     fn encode(&self, out: &mut Output<'_>) -> fmt::Result {
-        let build = Info::new([("version", env!("CARGO_PKG_VERSION"))]);
-        build.encode(out.0.encode_descriptor("build", "The version of tidings", None, MetricType::Info)?)?;
-        Info::new(self.node.clone()).encode(out.0.encode_descriptor("node", "This node", None, MetricType::Info)?)?;
+        out.info("build", "The version of tidings", [("version", env!("CARGO_PKG_VERSION"))])?;
+        out.info("node", "This node", self.node.each_ref().map(|(label, value)| (*label, value.as_str())))?;
         self.gossip(out)?;
         self.members(out)?;
         self.load(out)?;
         self.news(out)?;
         self.events(out)?;
-        let unit = Some(&Unit::Seconds);
         let help = "Fraction of the known members that are still live";
-        let share = ConstGauge::new(self.reachable_ratio);
-        share.encode(out.0.encode_descriptor("reachable_ratio", help, None, MetricType::Gauge)?)?;
+        out.gauge_f64("reachable_ratio", help, self.reachable_ratio)?;
         let help = "1 while the cluster speaks aiocluster's dialect for an aiocluster node, else 0";
         out.gauge("speaks_aiocluster", help, self.speaks_aiocluster.into())?;
         let help = "Expiry of the node's certificate in seconds since 1970; 0 without TLS";
         out.gauge("certificate_expiry_timestamp_seconds", help, self.certificate_expiry)?;
-        let uptime = ConstGauge::new(self.uptime_s);
-        uptime.encode(out.0.encode_descriptor("uptime", "Time since the start", unit, MetricType::Gauge)?)
+        out.seconds("uptime", "Time since the start", self.uptime_s)
     }
 
     fn gossip(&self, out: &mut Output<'_>) -> fmt::Result {
@@ -310,8 +310,7 @@ impl Scrape {
     fn load(&self, out: &mut Output<'_>) -> fmt::Result {
         let core = &self.stats.core;
         let help = "For how long this node has been short of processor time, or 0";
-        let busy = ConstGauge::new(self.busy_s);
-        busy.encode(out.0.encode_descriptor("busy_seconds", help, None, MetricType::Gauge)?)?;
+        out.gauge_f64("busy_seconds", help, self.busy_s)?;
         out.gauge("members_busy", "Members that are short of processor time, including this one", self.busy_members)?;
         out.counter("timers_late", "Timers that ran at least 50 ms late", core.timers_late)?;
         out.counter("dials_shed", "Dials that were dropped after waiting for seconds", core.dials_shed)?;
@@ -324,17 +323,15 @@ impl Scrape {
         let help = "Writes of this node that another node confirmed, sampled if they are frequent";
         out.counter("writes_confirmed", help, core.writes_confirmed)?;
         #[expect(clippy::cast_precision_loss, reason = "285 years are exact")]
-        let took = ConstCounter::new(core.confirmation_micros as f64 / 1e6);
+        let took = core.confirmation_micros as f64 / 1e6;
         let help = "Total time from these writes to their confirmation";
-        took.encode(out.0.encode_descriptor("write_confirmation_seconds", help, None, MetricType::Counter)?)?;
+        out.counter_f64("write_confirmation_seconds", help, took)?;
         let help = "Versions that live members have reportedly written and this node does not hold yet";
         out.gauge("versions_behind", help, self.versions_behind)?;
         let help = "Longest time for which none of a live member's newer key-values has arrived, or 0";
-        let missing = ConstGauge::new(self.missing_s);
-        missing.encode(out.0.encode_descriptor("key_values_missing_seconds", help, None, MetricType::Gauge)?)?;
+        out.gauge_f64("key_values_missing_seconds", help, self.missing_s)?;
         let help = "Age of the oldest unconfirmed write of this node, or 0";
-        let waits = ConstGauge::new(self.unconfirmed_s);
-        waits.encode(out.0.encode_descriptor("write_unconfirmed_seconds", help, None, MetricType::Gauge)?)
+        out.gauge_f64("write_unconfirmed_seconds", help, self.unconfirmed_s)
     }
 
     fn members(&self, out: &mut Output<'_>) -> fmt::Result {
@@ -346,16 +343,9 @@ impl Scrape {
         let phi = self.phi.iter().map(|(name, phi)| ([("member", name.as_str())], *phi));
         out.gauges_f64("member_phi", "Phi of the most suspected members; while no aiocluster node is in the cluster, the strength of the evidence against them", phi)?;
         let highest = self.phi.first().map_or(0.0, |(_, phi)| *phi);
-        let metric =
-            out.0.encode_descriptor("member_phi_max", "The highest phi of any member", None, MetricType::Gauge)?;
-        ConstGauge::new(highest).encode(metric)?;
-        let metric = out.0.encode_descriptor(
-            "phi_threshold",
-            "While an aiocluster node is in the cluster, members with a higher phi are dead",
-            None,
-            MetricType::Gauge,
-        )?;
-        ConstGauge::new(self.phi_threshold).encode(metric)?;
+        out.gauge_f64("member_phi_max", "The highest phi of any member", highest)?;
+        let help = "While an aiocluster node is in the cluster, members with a higher phi are dead";
+        out.gauge_f64("phi_threshold", help, self.phi_threshold)?;
         out.gauge("key_values", "Key-values of all members", self.key_values)?;
         out.gauge("tombstones", "Tombstones of deleted keys, of all members", self.tombstones)
     }
@@ -401,59 +391,4 @@ fn outcomes(direction: &'static str, counts: &OutcomeCounts) -> [([(&'static str
 fn packets(direction: &'static str, counts: &PacketCounts) -> [([(&'static str, &'static str); 2], u64); 4] {
     [("syn", counts.syn), ("syn-ack", counts.syn_ack), ("ack", counts.ack), ("bad-cluster", counts.bad_cluster)]
         .map(|(kind, count)| ([("direction", direction), ("kind", kind)], count))
-}
-
-/// An encoder with shorthands for constant counters and gauges.
-struct Output<'a>(DescriptorEncoder<'a>);
-
-impl Output<'_> {
-    fn counter(&mut self, name: &str, help: &str, count: u64) -> fmt::Result {
-        let counter = ConstCounter::new(count);
-        counter.encode(self.0.encode_descriptor(name, help, None, MetricType::Counter)?)
-    }
-
-    fn counters<L: EncodeLabelSet>(
-        &mut self,
-        name: &str,
-        help: &str,
-        rows: impl IntoIterator<Item = (L, u64)>,
-    ) -> fmt::Result {
-        let mut metric = self.0.encode_descriptor(name, help, None, MetricType::Counter)?;
-        for (labels, count) in rows {
-            ConstCounter::new(count).encode(metric.encode_family(&labels)?)?;
-        }
-        Ok(())
-    }
-
-    fn gauge(&mut self, name: &str, help: &str, count: u64) -> fmt::Result {
-        let gauge = ConstGauge::new(i64::try_from(count).unwrap_or(i64::MAX));
-        gauge.encode(self.0.encode_descriptor(name, help, None, MetricType::Gauge)?)
-    }
-
-    fn gauges<L: EncodeLabelSet>(
-        &mut self,
-        name: &str,
-        help: &str,
-        rows: impl IntoIterator<Item = (L, u64)>,
-    ) -> fmt::Result {
-        let rows = rows.into_iter().map(|(labels, count)| (labels, i64::try_from(count).unwrap_or(i64::MAX)));
-        let mut metric = self.0.encode_descriptor(name, help, None, MetricType::Gauge)?;
-        for (labels, count) in rows {
-            ConstGauge::new(count).encode(metric.encode_family(&labels)?)?;
-        }
-        Ok(())
-    }
-
-    fn gauges_f64<L: EncodeLabelSet>(
-        &mut self,
-        name: &str,
-        help: &str,
-        rows: impl IntoIterator<Item = (L, f64)>,
-    ) -> fmt::Result {
-        let mut metric = self.0.encode_descriptor(name, help, None, MetricType::Gauge)?;
-        for (labels, value) in rows {
-            ConstGauge::new(value).encode(metric.encode_family(&labels)?)?;
-        }
-        Ok(())
-    }
 }

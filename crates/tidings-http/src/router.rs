@@ -15,6 +15,7 @@ mod large;
 mod mount;
 mod owners;
 mod page;
+mod path;
 mod problem;
 mod runtime;
 mod scrape;
@@ -37,9 +38,8 @@ pub mod internal {
 
 use std::time::Duration;
 
-use axum::extract::rejection::PathRejection;
 use axum::extract::rejection::QueryRejection;
-use axum::extract::{DefaultBodyLimit, Path, Query, RawQuery, State};
+use axum::extract::{DefaultBodyLimit, Query, RawQuery, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post, put};
@@ -52,6 +52,7 @@ use self::api::ClusterApi;
 use self::choice::Choice;
 use self::json::ValueJson;
 pub use self::mount::{Api, ApiBuilder};
+use self::path::OwnPath;
 use self::problem::Problem;
 pub use self::token::{Token, TokenError};
 use self::view::View;
@@ -99,29 +100,13 @@ async fn state(State(api): State<ClusterApi>) -> Result<Response, Problem> {
     api.large.json(View::of(&api), |view, out| out.write(&json::state(view))).await
 }
 
-async fn node_keys(
-    State(api): State<ClusterApi>,
-    name: Result<Path<String>, PathRejection>,
-) -> Result<Response, Problem> {
-    let Path(name) = name?;
+async fn node_keys(State(api): State<ClusterApi>, OwnPath([name]): OwnPath<1>) -> Result<Response, Problem> {
     let snapshot = api.cluster.snapshot();
     let member = snapshot.member(&name).ok_or_else(|| Problem::unknown_node(&name))?;
     Ok(Json(json::keys(&member.state)).into_response())
 }
 
-/// The path parameters of `/v1/nodes/{name}/keys/{key}`. A missing key means the empty key.
-#[derive(serde::Deserialize)]
-struct NodeKey {
-    name: String,
-    #[serde(default)]
-    key: String,
-}
-
-async fn node_key(
-    State(api): State<ClusterApi>,
-    path: Result<Path<NodeKey>, PathRejection>,
-) -> Result<Response, Problem> {
-    let Path(NodeKey { name, key }) = path?;
+async fn node_key(State(api): State<ClusterApi>, OwnPath([name, key]): OwnPath<2>) -> Result<Response, Problem> {
     let snapshot = api.cluster.snapshot();
     let member = snapshot.member(&name).ok_or_else(|| Problem::unknown_node(&name))?;
     match member.state.get_versioned(&key).filter(|held| held.is_readable()) {
@@ -135,8 +120,7 @@ async fn node_key(
 }
 
 /// Forgets a node that is not live. Also releases a name that is still bound to a certificate after its node is gone.
-async fn forget(State(api): State<ClusterApi>, name: Result<Path<String>, PathRejection>) -> Result<Response, Problem> {
-    let Path(name) = name?;
+async fn forget(State(api): State<ClusterApi>, OwnPath([name]): OwnPath<1>) -> Result<Response, Problem> {
     let snapshot = api.cluster.snapshot();
     let id = snapshot.member(&name).map_or_else(
         || NodeId::new(&*name, 0, api.cluster.id().gossip_advertise_addr().clone()),

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::body::Bytes;
-use axum::extract::rejection::{BytesRejection, PathRejection, QueryRejection};
-use axum::extract::{Path, Query, State};
+use axum::extract::rejection::{BytesRejection, QueryRejection};
+use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
@@ -14,13 +14,11 @@ use tidings_tokio::{Lifetime, VersionedValue};
 
 use super::api::ClusterApi;
 use super::json::{self, ValueJson};
+use super::path::OwnPath;
 use super::problem::Problem;
 
 /// The longest lifetime of a key, in seconds: a year.
 const MAX_TTL_S: f64 = 365.0 * 86_400.0;
-
-/// The extractor for the key in the request path. A missing segment means the empty key.
-pub(crate) type KeyPath = Result<Option<Path<String>>, PathRejection>;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -30,11 +28,10 @@ pub(crate) struct Parameters {
 
 pub(crate) async fn set(
     State(api): State<ClusterApi>,
-    key: KeyPath,
+    OwnPath([key]): OwnPath<1>,
     parameters: Result<Query<Parameters>, QueryRejection>,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Response, Problem> {
-    let key = key_of(key)?;
     if key.trim().is_empty() {
         let detail = "the key is empty; name it in the path, as in PUT /v1/keys/role";
         return Err(Problem::new(StatusCode::BAD_REQUEST, "bad-key", detail).field("key"));
@@ -57,8 +54,7 @@ pub(crate) async fn all(State(api): State<ClusterApi>) -> Response {
     Json(json::keys(&own)).into_response()
 }
 
-pub(crate) async fn get(State(api): State<ClusterApi>, key: KeyPath) -> Result<Response, Problem> {
-    let key = key_of(key)?;
+pub(crate) async fn get(State(api): State<ClusterApi>, OwnPath([key]): OwnPath<1>) -> Result<Response, Problem> {
     match api.cluster.get_versioned(&key).filter(VersionedValue::is_readable) {
         Some(held) => Ok(Json(ValueJson::of(&held)).into_response()),
         None => {
@@ -68,17 +64,12 @@ pub(crate) async fn get(State(api): State<ClusterApi>, key: KeyPath) -> Result<R
     }
 }
 
-pub(crate) async fn delete(State(api): State<ClusterApi>, key: KeyPath) -> Result<Response, Problem> {
-    let key = key_of(key)?;
+pub(crate) async fn delete(State(api): State<ClusterApi>, OwnPath([key]): OwnPath<1>) -> Result<Response, Problem> {
     not_leaving(&api)?;
     match api.cluster.delete(&key)? {
         Some(_) => held(&api, &key),
         None => Err(unknown_own_key(&key)),
     }
-}
-
-pub(crate) fn key_of(path: KeyPath) -> Result<String, Problem> {
-    Ok(path?.map(|Path(key)| key).unwrap_or_default())
 }
 
 fn not_leaving(api: &ClusterApi) -> Result<(), Problem> {

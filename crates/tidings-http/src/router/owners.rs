@@ -10,12 +10,21 @@ use serde::Serialize;
 use tidings_tokio::{Member, Snapshot};
 
 use super::api::ClusterApi;
-use super::keys::{KeyPath, key_of};
+use super::path::OwnPath;
 use super::problem::Problem;
 
 #[derive(Serialize)]
 struct OwnersJson<'a> {
     owners: Vec<OwnerJson<'a>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    excluded: Vec<ExcludedJson<'a>>,
+}
+
+/// A member that satisfies the conditions, but owns nothing because of what it publishes.
+#[derive(Serialize)]
+struct ExcludedJson<'a> {
+    name: &'a str,
+    reason: String,
 }
 
 #[derive(Serialize)]
@@ -28,10 +37,10 @@ struct OwnerJson<'a> {
 
 pub(crate) async fn owners(
     State(api): State<ClusterApi>,
-    key: KeyPath,
+    OwnPath([key]): OwnPath<1>,
     RawQuery(query): RawQuery,
 ) -> Result<Response, Problem> {
-    let (key, query) = (key_of(key)?, Query::parse(&query.unwrap_or_default())?);
+    let query = Query::parse(&query.unwrap_or_default())?;
     let snapshot = api.cluster.snapshot();
     let owners = query.owners(&snapshot, &key).into_iter().map(|member| OwnerJson {
         name: member.name(),
@@ -39,7 +48,10 @@ pub(crate) async fn owners(
         state: member.liveness.to_string(),
         values: query.show.iter().filter_map(|key| Some((key.as_str(), member.get(key)?))).collect(),
     });
-    Ok(Json(OwnersJson { owners: owners.collect() }).into_response())
+    let admitted = snapshot.live().filter(|member| query.admits(member));
+    let excluded =
+        admitted.filter_map(|member| Some(ExcludedJson { name: member.name(), reason: query.weigh(member).err()? }));
+    Ok(Json(OwnersJson { owners: owners.collect(), excluded: excluded.collect() }).into_response())
 }
 
 #[derive(Default)]
@@ -49,6 +61,8 @@ struct Query {
     having: Vec<(String, Option<String>)>,
     /// The key in which members publish their weights.
     weight: Option<String>,
+    /// The key in which owners must differ.
+    distinct: Option<String>,
     show: Vec<String>,
 }
 
@@ -63,14 +77,15 @@ impl Query {
                     query.count = Some(value.parse().map_err(|_| refuse(detail()))?);
                 }
                 "weight" if query.weight.is_none() => query.weight = Some(value.into_owned()),
-                "count" | "weight" => return Err(refuse(format!("{name} is given twice; give it once"))),
+                "distinct" if query.distinct.is_none() => query.distinct = Some(value.into_owned()),
+                "count" | "weight" | "distinct" => return Err(refuse(format!("{name} is given twice; give it once"))),
                 "having" => query.having.push(match value.split_once('=') {
                     Some((key, value)) => (key.to_owned(), Some(value.to_owned())),
                     None => (value.into_owned(), None),
                 }),
                 "show" => query.show.push(value.into_owned()),
                 _ => {
-                    let known = "?count=NUMBER, ?having=KEY=VALUE, ?weight=KEY or ?show=KEY";
+                    let known = "?count=NUMBER, ?having=KEY=VALUE, ?weight=KEY, ?distinct=KEY or ?show=KEY";
                     return Err(refuse(format!("unknown parameter {name:?}; use {known}")));
                 }
             }
@@ -80,13 +95,28 @@ impl Query {
 
     fn owners<'a>(&self, snapshot: &'a Snapshot, key: &str) -> Vec<&'a Member> {
         let count = self.count.unwrap_or(1);
-        match &self.weight {
-            None => snapshot.owners_where(key, count, |member| self.admits(member)),
-            Some(weight) => snapshot.owners_weighted(key, count, |member| {
-                let weight = member.get(weight).filter(|_| self.admits(member));
-                weight.and_then(|weight| weight.parse().ok()).unwrap_or(0)
-            }),
+        let weight = |member: &Member| if self.admits(member) { self.weigh(member).unwrap_or(0) } else { 0 };
+        match (&self.distinct, &self.weight) {
+            (Some(distinct), _) => snapshot.owners_distinct(key, count, distinct, weight),
+            (None, Some(_)) => snapshot.owners_weighted(key, count, weight),
+            (None, None) => snapshot.owners_where(key, count, |member| self.admits(member)),
         }
+    }
+
+    /// Returns the member's weight, or why it cannot own anything.
+    fn weigh(&self, member: &Member) -> Result<u32, String> {
+        let value_of = |key: &str| member.get(key).ok_or_else(|| format!("it has no key {key:?}"));
+        if let Some(key) = &self.distinct {
+            value_of(key)?;
+        }
+        let Some(key) = &self.weight else { return Ok(1) };
+        let value = value_of(key)?;
+        // Accepting more forms would make this version choose other owners than the released ones.
+        value.parse().map_err(|_| {
+            let shown: String = value.chars().take(40).collect();
+            let fault = if value.trim() == value { "is not" } else { "has white space, and must be only" };
+            format!("its {key:?} is {shown:?}, which {fault} an integer from 0 to {}", u32::MAX)
+        })
     }
 
     fn admits(&self, member: &Member) -> bool {

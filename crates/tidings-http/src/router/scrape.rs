@@ -1,6 +1,7 @@
 //! Serves `GET /metrics` with content negotiation, and counts requests.
 
 use std::fmt;
+use std::sync::PoisonError;
 
 use axum::extract::{MatchedPath, Request, State};
 use axum::http::{HeaderMap, Method, StatusCode, header};
@@ -23,8 +24,8 @@ pub(super) async fn count(State(api): State<ClusterApi>, request: Request, next:
     let path = request.uri().path().to_string();
     let response = next.run(request).await;
     debug!(method, path, status = response.status().as_u16(), "answered");
-    let labels = RequestLabels { route, method, status: response.status().as_u16() };
-    api.metrics.api.requests.get_or_create(&labels).inc();
+    let labels = RequestLabels { route, method, status: response.status().as_str().to_owned() };
+    *api.metrics.api.requests.lock().unwrap_or_else(PoisonError::into_inner).entry(labels).or_default() += 1;
     response
 }
 

@@ -88,9 +88,14 @@ impl OpenStream {
     /// Reserves a stream slot, or returns `None` if the limit is reached.
     fn take(api: &ClusterApi) -> Option<OpenStream> {
         let counts = &api.metrics.api;
-        let one_more = |open| (open < api.max_streams as u64).then_some(open + 1);
-        counts.streams.fetch_update(Relaxed, Relaxed, one_more).ok()?;
-        Some(OpenStream(Arc::clone(counts)))
+        let mut open = counts.streams.load(Relaxed);
+        while open < api.max_streams as u64 {
+            match counts.streams.compare_exchange(open, open + 1, Relaxed, Relaxed) {
+                Ok(_) => return Some(OpenStream(Arc::clone(counts))),
+                Err(changed) => open = changed,
+            }
+        }
+        None
     }
 }
 

@@ -182,6 +182,10 @@ pub(crate) struct OwnersArgs {
     #[arg(long, value_name = "KEY", value_parser = key)]
     pub(crate) weight: Option<String>,
 
+    /// Choose owners that differ in the value of this key, such as zone. A member without it owns nothing.
+    #[arg(long, value_name = "KEY", value_parser = key)]
+    pub(crate) distinct: Option<String>,
+
     /// Add a column for each of these keys, such as address,zone.
     #[arg(long, value_name = "KEYS", value_delimiter = ',', value_parser = key)]
     pub(crate) show: Vec<String>,

@@ -181,3 +181,56 @@ fn a_services_registry_has_the_metrics_of_an_agent() {
         assert_eq!(families(&text), expected, "{accept}");
     }
 }
+
+#[test]
+fn routes_ignore_the_parameters_of_their_mount() {
+    let mounts: [fn(Router, &Api) -> Router; 4] = [
+        |own, api| own.nest("/acme/{region}", api.router()),
+        |own, api| own.nest("/{name}/{key}", api.router()),
+        |own, api| own.nest("/{tenant}", Router::new().nest("/{region}", api.router())),
+        |own, api| own.nest_service("/acme/{key}", api.standalone()),
+    ];
+    for (number, mount) in mounts.into_iter().enumerate() {
+        let service = Service::mounting(ApiBuilder::writable, mount);
+        for (method, path, status, words) in [
+            ("GET", "nodes/shop/keys", 200, "web"),
+            ("GET", "nodes/shop/keys/role", 200, "web"),
+            ("POST", "nodes/shop/forget", 409, "still-live"),
+            ("GET", "owners/user/42", 200, "shop"),
+            ("GET", "keys/role", 200, "web"),
+            ("PUT", "keys/a/b%20c", 200, "a/b c"),
+            ("DELETE", "keys/a/b%20c", 200, "deleted"),
+            ("PUT", "keys/", 400, "the key is empty"),
+        ] {
+            let answer = service.call(method, &format!("/acme/eu/v1/{path}"));
+            assert!(answer.0 == status && answer.1.contains(words), "mount {number}, {method} {path}: {answer:?}");
+        }
+    }
+}
+
+#[test]
+fn both_versions_of_prometheus_client_get_the_same_series() {
+    use tidings_http::prometheus_client_0_26 as newer;
+
+    fn without_values(text: &str) -> Vec<&str> {
+        text.lines().map(|line| line.trim_end_matches(|c: char| c.is_ascii_digit() || ".e-".contains(c))).collect()
+    }
+
+    let service = Service::start(|api| api);
+    service.call("GET", "/cluster/healthz");
+    let mut registry = Registry::default();
+    service.api.metrics().register(&mut registry);
+    let mut expected = String::new();
+    encode(&mut expected, &registry).unwrap();
+
+    let mut registry = newer::registry::Registry::default();
+    service.api.metrics().register_0_26(&mut registry);
+    let mut text = String::new();
+    newer::encoding::text::encode(&mut text, &registry).unwrap();
+    assert_eq!(without_values(&text), without_values(&expected));
+
+    let mut plain = String::new();
+    newer::encoding::prometheus_text::encode(&mut plain, &registry).unwrap();
+    let request = r#"tidings_http_requests_total{route="/cluster/healthz",method="GET",status="200"} 1"#;
+    assert!(text.contains(request) && plain.contains(request), "{plain}");
+}

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::with_agents::Agent;
 use crate::agent::specification::check;
-use crate::support::{eventually, field, http_client};
+use crate::support::{eventually, field, http_client, run};
 
 fn names(answer: &Value) -> Value {
     answer["owners"].as_array().unwrap().iter().map(|owner| owner["name"].clone()).collect()
@@ -20,10 +20,10 @@ fn get(agent: &Agent, path: &str) -> (u16, Value) {
 
 #[test]
 fn the_command_agrees_with_the_test_vectors_and_applies_conditions() {
-    let one = Agent::start("one", &["--set", "weight=1", "--set", "role=store"]);
+    let one = Agent::start("one", &["--set", "zone=a", "--set", "weight=1", "--set", "role=store"]);
     let seed = field(&one.ready, "address");
-    let _two = Agent::start("two", &["--set", "weight=2", "--set", "role=a=b", "--seed", seed]);
-    let _three = Agent::start("three", &["--set", "weight=3", "--seed", seed]);
+    let _two = Agent::start("two", &["--set", "zone=b", "--set", "weight=2", "--set", "role=a=b", "--seed", seed]);
+    let _three = Agent::start("three", &["--set", "zone=b", "--set", "weight=3", "--seed", seed]);
     let owners = |more: &[&str]| names(&one.json(&[&["owners"], more].concat()));
     eventually("all weights", || {
         (owners(&["a", "--count=9", "--weight=weight"]) == json!(["two", "three", "one"])).then_some(())
@@ -37,6 +37,9 @@ fn the_command_agrees_with_the_test_vectors_and_applies_conditions() {
         let key = vector["key"].as_str().unwrap();
         assert_eq!(owners(&[key, "--count=3"]), vector["owners"], "{key:?}");
         assert_eq!(owners(&[key, "--count=3", "--weight=weight"]), vector["weighted_owners"], "{key:?}");
+        assert_eq!(owners(&[key, "--count=3", "--distinct=zone"]), vector["distinct_owners"], "{key:?}");
+        let both = owners(&[key, "--count=3", "--distinct=zone", "--weight=weight"]);
+        assert_eq!(both, vector["distinct_weighted_owners"], "{key:?}");
     }
 
     eventually("the roles", || (owners(&["a", "--count=3", "--having=role"]) == json!(["two", "one"])).then_some(()));
@@ -63,4 +66,31 @@ fn the_answers_are_as_documented_and_a_bad_query_is_explained() {
         let (status, problem) = get(&one, &format!("/v1/owners/key?{query}"));
         assert!(status == 400 && problem["detail"].as_str().unwrap().contains(words), "{query}: {problem}");
     }
+}
+
+#[test]
+fn member_without_a_usable_weight_or_zone_is_named_with_the_cause() {
+    let one = crate::agent::Agent::start("one", &[]);
+    let is_excluded = |parameter: &str, cause: &str| {
+        let answer = one.get(&format!("/v1/owners/key?{parameter}"));
+        assert_eq!((names(&answer), &answer["excluded"][0]["name"]), (json!([]), &json!("one")), "{cause}");
+        assert!(answer["excluded"][0]["reason"].as_str().unwrap().contains(cause), "{answer}");
+        let (code, _, err) = run(&["owners", "key", &format!("--{parameter}"), "--api", &one.http()]);
+        assert!(code == Some(0) && err.contains("\"one\" owns nothing") && err.contains(cause), "{err}");
+    };
+    is_excluded("weight=disk", "no key \"disk\"");
+    is_excluded("distinct=zone", "no key \"zone\"");
+    for weight in ["100\n", " 100", "100\u{a0}"] {
+        one.set("disk", weight);
+        is_excluded("weight=disk", &format!("{weight:?}, which has white space"));
+    }
+    for weight in ["100.0", "-1", "4294967296", "\"100\"", "\u{feff}100", ""] {
+        one.set("disk", weight);
+        is_excluded("weight=disk", &format!("{weight:?}, which is not an integer"));
+    }
+    assert_eq!(one.get("/v1/owners/key?weight=disk&having=store"), json!({"owners": []}), "it is no candidate");
+    one.set("disk", "0");
+    assert_eq!(one.get("/v1/owners/key?weight=disk"), json!({"owners": []}), "a weight of 0 is deliberate");
+    one.set("disk", "+007");
+    assert_eq!(names(&one.get("/v1/owners/key?weight=disk")), json!(["one"]));
 }

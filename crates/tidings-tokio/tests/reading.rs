@@ -62,6 +62,8 @@ async fn who_is_not_reached_has_the_reason_beside_its_name() {
     });
     waited.await.expect("dials to the stopped peer fail");
     let failure = reason().expect("dials to the stopped peer fail");
-    assert_eq!(failure.outcome, tidings_tokio::Outcome::Refused);
+    // Windows retries a refused connection, for longer than a dial may take.
+    let is_late_refusal = cfg!(windows) && failure.outcome == tidings_tokio::Outcome::TimedOut;
+    assert!(failure.outcome == tidings_tokio::Outcome::Refused || is_late_refusal, "{failure:?}");
     one.shutdown().await;
 }

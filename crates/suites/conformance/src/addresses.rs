@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use tidings_driver::core::{Address, NodeId};
 use tidings_driver::{Cluster, Runtime, StartError};
 
-use crate::peer::silent_listener;
+use crate::peer::{nobody, silent_listener};
 use crate::wait::{soon, until};
 use crate::{node, sees, start, started, value_at};
 
@@ -44,19 +44,22 @@ pub async fn the_advertised_address_is_chosen<R: Runtime>() {
     }
     until::<R>("both are alive", || sees(&first, &second) && sees(&second, &first)).await;
     let error = expect_refusal(node::<R>("a").advertise("interface:none")).await;
-    assert!(error.contains("interface:none") && error.contains("127.0.0.1 (lo"), "{error}");
+    assert!(error.contains("interface:none") && error.contains("127.0.0.1 ("), "{error}");
 }
 
 /// The peer sees the requested source address, and a failed dial returns its error.
 pub async fn a_connection_has_the_chosen_source<R: Runtime>() {
     let listener = R::bind(crate::peer::ANY_PORT).await.expect("a free port");
     let address = R::local_addr(&listener).expect("its address");
-    let source = SocketAddr::from(([127, 0, 0, 4], 0));
+    let mut source = SocketAddr::from(([127, 0, 0, 4], 0));
+    if R::bind(source).await.is_err() {
+        // macOS has only one loopback address.
+        source.set_ip(address.ip());
+    }
     let _stream = soon::<R, _>("the dial", R::connect_from(source, address)).await.expect("a connection");
     let (_, peer) = soon::<R, _>("the connection", R::accept(&listener)).await.expect("a connection");
     assert_eq!(peer.ip(), source.ip());
-    // The listener has this port number, but on another IP address.
-    let refused = R::connect_from(source, SocketAddr::from(([127, 0, 0, 5], address.port()))).await;
+    let refused = R::connect_from(source, nobody()).await;
     assert_eq!(refused.err().map(|error| error.kind()), Some(io::ErrorKind::ConnectionRefused));
 }
 
@@ -97,7 +100,7 @@ pub async fn the_advertised_address_changes_while_the_node_runs<R: Runtime>() {
     until::<R>("the key is there", || value_at(&stays, &moves, "kept").is_some()).await;
     let before = stays.stats().events;
 
-    let address = Address::new("127.0.0.2", moves.local_addr().port());
+    let address = Address::new("localhost", moves.local_addr().port());
     let former = moves.id();
     let id = moves.set_advertise_addr(address.clone()).expect("a valid address");
     assert_eq!((id.gossip_advertise_addr(), id.generation_id()), (&address, former.generation_id() + 1));

@@ -31,7 +31,9 @@ pub async fn joining_in_vain_says_why<R: Runtime>() {
     for address in tried {
         assert!(text.contains(&address.to_string()), "{text}");
     }
-    assert!(text.contains("connection refused") && text.contains("another cluster"), "{text}");
+    // Windows retries a refused connection, for longer than a dial may take.
+    let is_closed = text.contains("connection refused") || (cfg!(windows) && text.contains("timed out"));
+    assert!(is_closed && text.contains("another cluster"), "{text}");
 
     let error = cluster.join(["127.0.0.1:1", "nowhere"]).await.expect_err("the second address is invalid").to_string();
     assert!(error.contains("\"nowhere\"") && error.contains("host:port"), "{error}");

@@ -218,13 +218,21 @@ async fn rounds<R: Runtime>(node: &Cluster<R>, count: u64) {
 /// A host without a port gets the node's own port in `seed`, `set_seeds` and `join`, unless the system chose that port.
 pub async fn a_seed_without_a_port_has_the_nodes_own<R: Runtime>() {
     let first = started::<R>("first").await;
-    let beside = |name, ip| node::<R>(name).listen((ip, first.local_addr().port()));
-    let second = start(beside("second", "127.0.0.2").seed("127.0.0.1")).await;
-    until::<R>("both are alive", || sees(&first, &second) && sees(&second, &first)).await;
-    let third = start(beside("third", "127.0.0.3")).await;
-    assert_eq!(third.join(["127.0.0.1"]).await, Ok(first.id()));
-    third.set_seeds(["127.0.0.2"]).expect("a host");
-    assert_eq!(third.seeds()[0].address, *second.id().gossip_advertise_addr());
+    // Names lead to the real ports, since two nodes cannot share a port on a system with one loopback address.
+    let own = Zone("own.portless.example");
+    own.leads_to([crate::peer::ANY_PORT]);
+    let other = Zone("other.portless.example");
+    other.leads_to([first.local_addr()]);
+    let second = start(node::<Named<R>>("second").listen((own.0, 7123)).advertise("127.0.0.1:0").seed(other.0)).await;
+    assert_eq!(second.seeds()[0].address.to_string(), "other.portless.example:7123");
+    assert_eq!(second.join([other.0]).await, Ok(first.id()));
+
+    let gone = Zone("gone.portless.example");
+    gone.answers(Answer::Fails);
+    let error = second.join([gone.0]).await.expect_err("it does not resolve").to_string();
+    assert!(error.contains("gone.portless.example:7123"), "{error}");
+    second.set_seeds([gone.0]).expect("a host");
+    assert_eq!(second.seeds()[0].address.to_string(), "gone.portless.example:7123");
 
     let error = node::<R>("any-port").seed("127.0.0.1").check().expect_err("no port").to_string();
     assert!(error.contains("host:port"), "{error}");

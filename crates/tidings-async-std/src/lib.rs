@@ -162,6 +162,10 @@ impl Runtime for AsyncStd {
         Ok((host, port).to_socket_addrs().await?.collect())
     }
 
+    async fn resolve_ipv4(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+        tidings_driver::resolve_ipv4::<Self>(host, port).await
+    }
+
     async fn sleep_until(deadline: Instant) {
         task::sleep(deadline.saturating_duration_since(Instant::now())).await;
     }

@@ -167,7 +167,8 @@ pub use pacer::Handshake;
 #[cfg(feature = "json")]
 pub use state::JsonError;
 pub use state::{
-    Batch, ENTRY_OVERHEAD, KeyValueUpdate, Lifetime, NodeState, RESERVED_PREFIX, SetError, ValueStatus, VersionedValue,
+    AUTHORITIES_KEY, Batch, ENTRY_OVERHEAD, KeyValueUpdate, Lifetime, NodeState, RESERVED_PREFIX, SetError,
+    ValueStatus, VersionedValue,
 };
 pub use status::event::{Event, EventKind};
 pub use status::placement::owners_among;

@@ -16,8 +16,8 @@ pub(crate) use claim::Claim;
 pub use entry::ENTRY_OVERHEAD;
 #[cfg(feature = "json")]
 pub use json::JsonError;
+pub use node_state::{AUTHORITIES_KEY, NodeState, RESERVED_PREFIX};
 pub(crate) use node_state::{Applied, KeyChange, LEFT_KEY, LONGEST_FAREWELL};
-pub use node_state::{NodeState, RESERVED_PREFIX};
 pub use own::{Lifetime, SetError};
 pub(crate) use own::{OwnState, check_key};
 pub use value::{KeyValueUpdate, ValueStatus, VersionedValue};

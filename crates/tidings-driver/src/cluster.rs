@@ -4,9 +4,12 @@ mod join;
 #[cfg(feature = "key")]
 mod key;
 mod messages;
+mod notices;
 mod read;
 pub(crate) mod report;
 pub(crate) mod responses;
+#[cfg(feature = "tls-no-provider")]
+mod tls;
 mod wait;
 mod write;
 
@@ -288,7 +291,8 @@ impl<R: Runtime> Cluster<R> {
 
     /// Changes the address that the node advertises, for example after its machine got a new one, and returns the new
     /// identity. The generation increases by one; the run and the key-values stay the same. The listening address
-    /// does not change, so listen on all interfaces if addresses come and go.
+    /// does not change, so listen on all interfaces if addresses come and go. A node that has
+    /// [chosen its address](Builder::advertise) no longer moves by itself once you give it another.
     ///
     /// Peers that run tidings do not report a death. They accept the new address at once if both sides use TLS, and
     /// otherwise once the old address has been silent for about as long as a death takes. All of them, and this node,
@@ -299,15 +303,7 @@ impl<R: Runtime> Cluster<R> {
     ///
     /// Returns an error if the address is invalid. Nothing changes in that case.
     pub fn set_advertise_addr<Via>(&self, address: impl IntoAddress<Via>) -> Result<NodeId, ConfigError> {
-        let shared = self.shared();
-        let address = address.into_address()?;
-        let new = address.clone();
-        let (old, id) = shared.with_node(|node, now| {
-            let old = node.id().gossip_advertise_addr().clone();
-            node.set_advertise_addr(now, address).map(|id| (old, id))
-        })?;
-        shared.names.advertises(&old, &new, shared.local_addr);
-        Ok(id)
+        self.shared().move_to(address.into_address()?)
     }
 
     /// Replaces the seeds from the next round on. Accepts the same forms as [`Builder::seed`].
@@ -324,25 +320,9 @@ impl<R: Runtime> Cluster<R> {
         Ok(())
     }
 
-    /// Reads the TLS files again, to renew certificates or change authorities without a restart. New connections use
-    /// the new files, and open ones end after their current exchange. The call blocks while it reads the files.
-    ///
-    /// To replace an authority, first make every node trust both, then renew the certificates, then remove the old
-    /// authority.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if a file is invalid, or if the settings do not come from files. The node then keeps its
-    /// current certificates.
-    #[cfg(feature = "tls-no-provider")]
-    pub fn reload_tls(&self) -> Result<(), crate::TlsError> {
-        let shared = self.shared();
-        shared.protection.tls().ok_or(crate::TlsError::NotConfigured)?.reload().inspect(|()| shared.leases.revoke())
-    }
-
     /// When the first certificate in the node's own chain expires. After that, peers reject the node. `None` without
-    /// TLS, or if you supplied your own rustls configurations. The node logs a warning at its start and at every
-    /// `reload_tls` if less than 30 days remain, or less than a tenth of the certificate's lifetime.
+    /// TLS, or if you supplied your own rustls configurations. The node logs a warning in the last tenth of the
+    /// certificate's lifetime, at most 30 days ahead.
     #[must_use]
     pub fn certificate_expiry(&self) -> Option<std::time::SystemTime> {
         self.shared().protection.tls()?.certificate_expiry()

@@ -3,6 +3,7 @@
 pub(crate) mod control;
 pub(crate) mod kept;
 pub(crate) mod log_limiter;
+pub(crate) mod unconnected;
 
 use std::fmt::Display;
 use std::future::Future;
@@ -56,6 +57,11 @@ pub(crate) fn dial<R: Runtime>(shared: &Arc<Shared>, Dial { transmit, control }:
         let end = unless_aborted(&open, dialled::<R>(&open, &transmit, &mut left)).await;
         if matches!(&end, Some(Err(failure)) if failure.concerns_peer()) {
             open.shared.names.distrust(&transmit.to);
+        }
+        if open.is_connected.load(Ordering::Relaxed) {
+            open.shared.unconnected.remove(&transmit.to);
+        } else if matches!(end, Some(Err(Failure::ConnectTimedOut))) {
+            open.shared.unconnected.insert(&transmit.to);
         }
         go_on::<R>(open, end, left).await;
     };
@@ -484,11 +490,9 @@ impl Open {
             )
         {
             let name = owner.name();
-            let cause = match self.shared.read(|node, now| node.member(now, name)?.failing_connections()) {
-                Some(outcome) if outcome != Outcome::TimedOut => {
-                    format!("TCP to it fails ({outcome}); check its firewall")
-                }
-                _ => "long messages may not get through; check the MTU of the path".to_owned(),
+            let cause = match self.shared.tcp_failure(name) {
+                Some(outcome) => format!("TCP to it fails ({outcome}); check its firewall and this host's"),
+                None => "long messages may not get through; check the MTU of the path".to_owned(),
             };
             warn!(parent: &self.shared.span, "key-values of {name} do not arrive: {cause}");
         }

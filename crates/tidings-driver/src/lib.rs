@@ -25,6 +25,7 @@ mod events;
 mod exchange;
 mod names;
 mod node;
+mod notices;
 pub mod prelude;
 #[cfg_attr(not(feature = "record"), path = "record/disabled.rs")]
 mod record;
@@ -57,7 +58,11 @@ pub use events::watch::LiveNodes;
 pub use events::watch::Watch;
 pub use events::{Lagged, Subscription};
 #[doc(hidden)]
-pub use runtime::host::begin_connect;
+pub use notices::{Notice, Topic};
+#[doc(hidden)]
+pub use runtime::flaws::AddressFlaw;
+#[doc(hidden)]
+pub use runtime::host::{begin_connect, resolve_ipv4};
 pub use runtime::{DatagramSocket, Runtime, Sleep};
 pub use seeds::{Seed, SeedState};
 pub use stats::history::{Direction, ExchangeOutcome, RecentExchange};

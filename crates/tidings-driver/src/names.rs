@@ -148,7 +148,7 @@ impl Names {
     fn learn<R: Runtime>(
         &self,
         to: &Address,
-    ) -> impl FnOnce(io::Result<Vec<SocketAddr>>) -> Result<(), Failure> + Send + 'static {
+    ) -> impl Fn(io::Result<Vec<SocketAddr>>) -> Result<(), Failure> + Send + Sync + 'static {
         let (known, is_allowed) = (Arc::clone(&self.known), Arc::clone(&self.is_allowed));
         let (to, resolve_interval) = (to.clone(), self.resolve_interval);
         move |resolved| {

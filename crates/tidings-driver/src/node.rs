@@ -26,8 +26,10 @@ use crate::events::EventBus;
 use crate::exchange::control::Control;
 use crate::exchange::kept::Leases;
 use crate::exchange::log_limiter::LogLimiter;
+use crate::exchange::unconnected::Unconnected;
 use crate::names::Names;
 use crate::node::background::BackgroundTasks;
+use crate::notices::Notices;
 use crate::record::{Machine, Recording};
 use crate::runtime::Sleep;
 use crate::runtime::clock::Clock;
@@ -71,6 +73,8 @@ pub(crate) struct Shared {
     timer: Timer,
     pub(crate) counters: Counters,
     pub(crate) history: History,
+    pub(crate) notices: Notices,
+    pub(crate) unconnected: Unconnected,
     pub(crate) seeds: Seeds,
     pub(crate) names: Names,
     pub(crate) bus: EventBus,
@@ -182,6 +186,8 @@ impl Shared {
             timer: settings.timer,
             counters: Counters::default(),
             history: History::default(),
+            notices: Notices::default(),
+            unconnected: Unconnected::default(),
             seeds: Seeds::default(),
             names: settings.names,
             bus: EventBus::new(settings.event_buffer, node.config().limits.max_queued_event_bytes),

@@ -3,11 +3,13 @@
 pub(crate) mod blocking;
 pub(crate) mod clock;
 pub(crate) mod deadline;
+pub(crate) mod flaws;
 pub(crate) mod host;
 #[cfg(test)]
 pub(crate) mod mock;
 pub(crate) mod signal;
 
+use std::collections::BTreeMap;
 use std::future::{self, Future};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -141,6 +143,13 @@ pub trait Runtime: Send + Sync + 'static {
         host::interfaces()
     }
 
+    /// The entries of [`interfaces`](Runtime::interfaces) that are a poor choice to advertise. Default: the system's.
+    #[doc(hidden)]
+    #[must_use]
+    fn address_flaws() -> BTreeMap<(String, IpAddr), flaws::AddressFlaw> {
+        flaws::of_this_host()
+    }
+
     /// Binds a UDP socket to `address`, for short packets. Default: an error, and nodes use TCP only.
     ///
     /// # Errors
@@ -157,6 +166,17 @@ pub trait Runtime: Send + Sync + 'static {
     ///
     /// Returns the system resolver's error. For an unknown name the result may be an error or an empty list.
     fn resolve(host: &str, port: u16) -> impl Future<Output = io::Result<Vec<SocketAddr>>> + Send;
+
+    /// Like [`resolve`](Runtime::resolve), but asks only for IPv4 addresses. A node also calls this if `resolve` takes
+    /// more than a second, as it does where queries for IPv6 addresses are dropped. Default: an error, and nodes wait.
+    ///
+    /// # Errors
+    ///
+    /// Returns the resolver's error, or one of kind [`Unsupported`](io::ErrorKind::Unsupported).
+    fn resolve_ipv4(host: &str, port: u16) -> impl Future<Output = io::Result<Vec<SocketAddr>>> + Send {
+        let _ = (host, port);
+        future::ready(Err(io::ErrorKind::Unsupported.into()))
+    }
 
     /// Returns a future that resolves the SRV records of `name` to the addresses and ports of all their targets, or `None`
     /// if the runtime cannot look up such records. Nothing is sent before the future is polled. Default: asks the system's

@@ -25,6 +25,22 @@ pub fn plain(text: &str) -> &str {
     }
 }
 
+/// The end of the refusal of a step in a change of keys or authorities.
+#[cfg(any(feature = "key", feature = "tls-no-provider"))]
+pub(crate) const WAIT_OR_FORCE: &str = "If these members have just taken the previous step, wait a few seconds and try \
+                                        again. To shut them out, force the change";
+
+/// Lists the first few names, and counts the others.
+#[cfg(any(feature = "key", feature = "tls-no-provider"))]
+pub(crate) fn some_names(names: &[String]) -> String {
+    const SHOWN: usize = 8;
+    let shown = names.iter().take(SHOWN).map(|name| format!("{name:?}")).collect::<Vec<_>>().join(", ");
+    match names.len().saturating_sub(SHOWN) {
+        0 => shown,
+        more => format!("{shown} and {more} more"),
+    }
+}
+
 /// Reads a text file and strips its byte order mark. A file with a UTF-16 byte order mark is converted to UTF-8.
 ///
 /// # Errors

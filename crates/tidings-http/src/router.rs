@@ -19,6 +19,7 @@ mod path;
 mod problem;
 mod runtime;
 mod scrape;
+mod slow_links;
 mod stats;
 mod stream;
 mod token;
@@ -32,6 +33,7 @@ pub mod internal {
     pub use super::call::call;
     pub use super::page::{PageNode, router as page};
     pub use super::problem::Problem;
+    pub use super::slow_links::slow_links;
     pub use super::warnings::{Warning, open_to_all};
     pub use super::{unknown_path, wrong_method};
 }

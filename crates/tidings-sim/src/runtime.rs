@@ -68,6 +68,7 @@ mod socket;
 mod tcp;
 mod udp;
 
+use std::collections::BTreeMap;
 use std::future::{Future, Ready};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -123,6 +124,10 @@ impl Runtime for Simulated {
     fn interfaces() -> io::Result<Vec<(String, IpAddr)>> {
         let own = engine::with(|engine| engine.own_ip()).ok_or_else(engine::outside)?;
         Ok(vec![("lo".to_owned(), Ipv4Addr::LOCALHOST.into()), ("eth0".to_owned(), own)])
+    }
+
+    fn address_flaws() -> BTreeMap<(String, IpAddr), tidings_driver::AddressFlaw> {
+        BTreeMap::new()
     }
 
     async fn bind_datagrams(address: SocketAddr) -> io::Result<Box<dyn DatagramSocket>> {

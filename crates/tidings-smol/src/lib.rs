@@ -156,6 +156,10 @@ impl Runtime for Smol {
         net::resolve((host, port)).await
     }
 
+    async fn resolve_ipv4(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+        tidings_driver::resolve_ipv4::<Self>(host, port).await
+    }
+
     async fn sleep_until(deadline: Instant) {
         Timer::at(deadline).await;
     }

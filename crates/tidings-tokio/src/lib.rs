@@ -165,6 +165,10 @@ impl Runtime for Tokio {
         Ok(tokio::net::lookup_host((host, port)).await?.collect())
     }
 
+    async fn resolve_ipv4(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+        tidings_driver::resolve_ipv4::<Self>(host, port).await
+    }
+
     async fn sleep_until(deadline: Instant) {
         tokio::time::sleep_until(deadline.into()).await;
     }

@@ -8,6 +8,7 @@ mod open_files;
 mod reload;
 pub(crate) mod server;
 mod service;
+mod slow_links;
 mod start;
 
 use std::io::{self, Write};
@@ -89,6 +90,7 @@ async fn run_node(mut loaded: Loaded, token: Option<Token>) -> Result<ExitCode, 
     }
     let mut beside = JoinSet::new();
     beside.spawn(service::keep_alive(cluster.clone(), api.clone()));
+    beside.spawn(slow_links::log(cluster.clone()));
     if let Some(reloads) = reload::on_hangup(settings, cluster.clone()).map_err(AgentError::Signals)? {
         beside.spawn(reloads);
     }

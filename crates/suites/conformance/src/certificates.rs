@@ -80,6 +80,19 @@ impl Authority {
         self.sign(params)
     }
 
+    /// Issues a certificate that is valid from `begin` to `end`.
+    ///
+    /// # Panics
+    ///
+    /// Panics if a name is not valid in a certificate.
+    #[must_use]
+    pub fn certify_between(&self, names: &[&str], begin: SystemTime, end: SystemTime) -> Identity {
+        let mut params = params(names);
+        params.not_before = begin.into();
+        params.not_after = end.into();
+        self.sign(params)
+    }
+
     fn sign(&self, params: CertificateParams) -> Identity {
         let key = KeyPair::generate().expect("a key");
         let certificate = params.signed_by(&key, &self.issuer).expect("a certificate").pem();
@@ -122,13 +135,13 @@ impl Files {
     }
 
     /// Replaces the certificate and its key.
-    pub(crate) fn certify(&self, identity: &Identity) {
+    pub fn certify(&self, identity: &Identity) {
         self.write("certificates.pem", &identity.certificate);
         self.write("key.pem", &identity.key);
     }
 
     /// Replaces the authorities.
-    pub(crate) fn trust(&self, authorities: &[&Authority]) {
+    pub fn trust(&self, authorities: &[&Authority]) {
         let pem: Vec<&str> = authorities.iter().map(|authority| authority.pem()).collect();
         self.write("authorities.pem", &pem.concat());
     }

@@ -30,7 +30,10 @@ pub(crate) fn check(program: &Path, folder: &Path) -> Result<()> {
         agent(program, name, &[&tls[..], &["--tls-name", name], more].concat())
     };
     let (_one, gossip, _) = start("node1.example", &[])?;
-    let seed = ["--seed", &gossip, "--tls-default-server-name", "node1.example"];
+    // Expect the name that a node expects behind the manual's SRV seed.
+    let settings = read("../settings.md")?;
+    let domain = settings.split("dnssrv+_gossip._tcp.").nth(1).and_then(|rest| rest.split('"').next());
+    let seed = ["--seed", &gossip, "--tls-default-server-name", domain.context("settings.md has no SRV seed")?];
     let (_two, _, http) = start("node2.example", &seed)?;
     eventually("the two agents to form a cluster", || {
         let metrics = ureq::get(format!("http://{http}/metrics")).call()?.body_mut().read_to_string()?;

@@ -16,6 +16,9 @@ use crate::config::limits::Limits;
 /// [`NodeState::iter`] skips them.
 pub const RESERVED_PREFIX: &str = "tidings.";
 
+/// The only reserved key that a caller may write. A driver with TLS publishes the ids of its authorities there.
+pub const AUTHORITIES_KEY: &str = "tidings.tls";
+
 /// The reserved key with which a node announces that it leaves. A key survives Python relays, which drop unknown
 /// fields.
 pub(crate) const LEFT_KEY: &str = "tidings.left";

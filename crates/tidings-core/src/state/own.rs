@@ -7,7 +7,7 @@ use core::fmt;
 use core::time::Duration;
 
 use super::entry::{ENTRY_OVERHEAD, entry_bytes};
-use super::node_state::{KeyChange, LEFT_KEY, NodeState, RESERVED_PREFIX};
+use super::node_state::{AUTHORITIES_KEY, KeyChange, LEFT_KEY, NodeState, RESERVED_PREFIX};
 use super::value::ValueStatus;
 use crate::basics::time::{Instant, Timers};
 use crate::config::limits::Limits;
@@ -335,7 +335,7 @@ impl OwnState {
 
 /// Returns an error if the key is reserved for the protocol.
 pub(crate) fn check_key(key: &str) -> Result<(), SetError> {
-    if key.starts_with(RESERVED_PREFIX) {
+    if key.starts_with(RESERVED_PREFIX) && key != AUTHORITIES_KEY {
         return Err(SetError::ReservedKey { key: key.to_string() });
     }
     Ok(())

@@ -32,7 +32,7 @@ impl<R: Runtime> Builder<R> {
     /// Sets the address where other nodes dial this one. Port 0 stands for the port that the node listens on.
     /// Default: the listening address.
     ///
-    /// With one of these texts, the node chooses an address of its host at the start, and adds its listening port. This
+    /// With one of these texts, the node chooses an address of its host, and adds its listening port. This
     /// lets all hosts share the same settings:
     ///
     /// | text | address |
@@ -41,10 +41,13 @@ impl<R: Runtime> Builder<R> {
     /// | `interface:eth0` | the address of this interface |
     /// | `network:10.0.0.0/8` | the host's address in this network |
     ///
-    /// The node considers only addresses on which it listens, prefers the listening address's IP version, and logs its
-    /// choice. If no address fits, or several do, [`start`](Builder::start) fails with an
-    /// [`AdvertiseError`](crate::AdvertiseError) that lists the candidates. With `auto`, `start` waits up to 5 s for
-    /// the seeds' names to resolve.
+    /// The node considers only addresses on which it listens. It prefers interfaces that are up, the listening address's
+    /// IP version, and stable addresses to temporary or floating ones, and logs its choice. If no address fits, or those of
+    /// several interfaces do, [`start`](Builder::start) fails with an [`AdvertiseError`](crate::AdvertiseError) that lists
+    /// the candidates. With `auto`, `start` waits up to 5 s for the seeds' names to resolve.
+    ///
+    /// The node looks again every 2 s. If another address fits better, it moves there, as with
+    /// [`set_advertise_addr`](crate::Cluster::set_advertise_addr). If its own is gone and none fits, it logs a warning.
     ///
     /// ```
     /// # use tidings_driver::{Cluster, Runtime};

@@ -1,8 +1,11 @@
 //! The address that a node advertises: set by the user, or chosen among the addresses of its host.
 
 mod choose;
+mod follow;
 mod host_name;
 pub(super) mod loopback;
+#[cfg(test)]
+mod tests;
 
 use std::fmt;
 use std::str::FromStr;
@@ -110,33 +113,3 @@ impl fmt::Display for AdvertiseError {
 }
 
 impl std::error::Error for AdvertiseError {}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_form_reads_back_as_it_prints() {
-        for text in ["auto", "interface:eth0", "interface:eth0:1", "network:10.0.0.0/8", "network:fd00::/8", "a:1"] {
-            assert_eq!(text.parse::<Advertise>().unwrap().to_string(), text);
-        }
-        assert_eq!("AUTO".parse(), Ok(Advertise::Auto));
-        assert_eq!("Interface: Ethernet 2".parse(), Ok(Advertise::Interface("Ethernet 2".into())));
-        assert_eq!("network:7000".parse(), Ok(Advertise::Address(Address::new("network", 7000))), "a host's name");
-    }
-
-    #[test]
-    fn other_text_is_refused_with_the_forms() {
-        for (text, way_out) in [
-            ("eth0", "interface:eth0"),
-            ("10.0.0.0/8", "network:10.0.0.0/8"),
-            ("interface:", "names no interface"),
-            ("network:10.0.0.7/8", "its first address"),
-            ("network:10.0.0.0/8:7000", "without a port"),
-            ("network:[fd00::/8]:7000", "without a port"),
-        ] {
-            let error = text.parse::<Advertise>().unwrap_err();
-            assert!(error.contains(text) && error.contains(way_out), "{error}");
-        }
-    }
-}

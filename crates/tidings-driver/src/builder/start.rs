@@ -20,7 +20,7 @@ use crate::encryption::tls::Endpoint;
 use crate::events::Subscription;
 use crate::names::Names;
 use crate::names::lookups::check_seeds;
-use crate::node::background::BackgroundTasks;
+use crate::node::background::{BackgroundTasks, while_running};
 use crate::node::task::{accept, run};
 use crate::node::{Shared, SharedSettings};
 use crate::record::{self, RecordFile};
@@ -70,9 +70,9 @@ impl<R: Runtime> Builder<R> {
         R::available().map_err(StartError::Runtime)?;
         let transport = if tls.is_some() { Transport::Tcp } else { self.transport };
         let Bound { listener, local_addr, datagrams } = Bound::<R>::new(&listen, transport).await?;
-        let advertised = match &advertise {
+        let (advertised, follower) = match &advertise {
             Some(advertise) => advertise.choose::<R>(local_addr, &seeds).await.map_err(StartError::Advertise)?,
-            None => listen.clone(),
+            None => (listen.clone(), None),
         };
         let advertised = advertised_address(&advertised, local_addr.port())?;
         let clock = Clock::start(R::now, R::suspended);
@@ -116,6 +116,11 @@ impl<R: Runtime> Builder<R> {
         }
         if let Some(path) = self.remembered {
             BackgroundTasks::spawn::<R>(&shared, remember::<R>(Arc::clone(&shared), path));
+        }
+        #[cfg(feature = "tls-no-provider")]
+        crate::encryption::tls::renewal::start::<R>(&shared);
+        if let Some(follower) = follower {
+            while_running::<R>(&shared, follower.run::<R>(Arc::clone(&shared)));
         }
         R::spawn(run.instrument(shared.span.clone()));
         shared.read(|node, _| loopback::warn(node.id().gossip_advertise_addr(), node.seeds()));

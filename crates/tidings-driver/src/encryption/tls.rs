@@ -9,9 +9,11 @@ mod error;
 mod peer_authorities;
 mod pem;
 mod refusal;
+pub(crate) mod renewal;
 mod sessions;
 #[cfg(test)]
 mod tests;
+mod trust;
 
 use std::fmt;
 use std::path::PathBuf;
@@ -45,6 +47,7 @@ pub struct Tls {
     source: Source,
     default_server_name: Option<String>,
     server_auth_only: bool,
+    is_watched: bool,
 }
 
 #[derive(Clone)]
@@ -91,7 +94,18 @@ impl Tls {
     }
 
     fn new(source: Source) -> Tls {
-        Tls { source, default_server_name: None, server_auth_only: false }
+        Tls { source, default_server_name: None, server_auth_only: false, is_watched: false }
+    }
+
+    /// Sets whether the node loads its PEM files by itself, within about 3 s of a change. This also works if a symbolic
+    /// link on their path is swapped, as Kubernetes does. Default: off.
+    ///
+    /// The checks of [`Cluster::reload_tls`](crate::Cluster::reload_tls) apply. While they fail, for example because
+    /// the key is not written yet or a member is a step behind, the node keeps its certificates and tries again. It logs
+    /// a warning after a few seconds. This has no effect on [`from_configs`](Tls::from_configs).
+    pub fn watch(mut self, is_on: bool) -> Tls {
+        self.is_watched = is_on;
+        self
     }
 
     /// Sets the name that this node expects in the certificate of a node whose `tls_name` it does not know yet, such
@@ -129,6 +143,7 @@ impl fmt::Debug for Tls {
             .field("source", source)
             .field("default_server_name", &self.default_server_name)
             .field("server_auth_only", &self.server_auth_only)
+            .field("watch", &self.is_watched)
             .finish()
     }
 }

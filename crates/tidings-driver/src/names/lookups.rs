@@ -2,10 +2,11 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use event_listener::{Event, IntoNotification};
+use futures_lite::future::zip;
 use tidings_core::{Address, ConfigError};
 
 use crate::runtime::Runtime;
@@ -15,31 +16,39 @@ use crate::transport::connection::Failure;
 /// The maximum number of simultaneous lookups. The system's resolver uses a thread for each, and continues even if
 /// the caller gives up.
 const MOST_AT_ONCE: usize = 8;
+/// How long a lookup may take before the IPv4 addresses are asked for separately.
+const IPV4_ALONE_AFTER: Duration = Duration::from_secs(1);
 
 /// Limits concurrent lookups. Each counts until the resolver has finished, even if its dial gave up earlier. Otherwise
 /// an attacker could exhaust the machine's threads by advertising invented names.
 #[derive(Debug, Default)]
 pub(crate) struct Lookups {
-    running: AtomicUsize,
+    running: Mutex<usize>,
     ended: Event,
 }
 
 impl Lookups {
     /// Waits for a free slot, resolves `to`, and returns the result of calling `learn` with the answer. `learn` is also
-    /// called if the answer arrives after this future was dropped.
+    /// called if the answer arrives after this future was dropped, and twice if the IPv4 addresses arrive ahead of it.
     pub(crate) async fn resolve<R: Runtime, T: Send + 'static>(
         self: &Arc<Self>,
         to: &Address,
-        learn: impl FnOnce(io::Result<Vec<SocketAddr>>) -> Result<T, Failure> + Send + 'static,
+        learn: impl Fn(io::Result<Vec<SocketAddr>>) -> Result<T, Failure> + Send + Sync + 'static,
     ) -> Result<T, Failure> {
         let place = self.place().await;
         let answer = Arc::new(Answer { learned: Mutex::new(None), is_there: Signal::default() });
         let (to, answered) = (to.clone(), Arc::clone(&answer));
         R::spawn(async move {
             let _place = place;
-            let learned = learn(look_up::<R>(&to).await);
-            *answered.learned.lock().unwrap_or_else(PoisonError::into_inner) = Some(learned);
-            answered.is_there.raise();
+            let whole = async { answered.give(learn(look_up::<R>(&to).await)) };
+            let ahead = async {
+                if let Some(addresses) = ipv4_ahead::<R>(&to, &answered.is_there).await
+                    && let Ok(learned) = learn(Ok(addresses))
+                {
+                    answered.give(Ok(learned));
+                }
+            };
+            zip(whole, ahead).await;
         });
         answer.is_there.wait().await;
         let learned = answer.learned.lock().unwrap_or_else(PoisonError::into_inner).take();
@@ -49,11 +58,12 @@ impl Lookups {
     async fn place(self: &Arc<Self>) -> Place {
         loop {
             let ended = self.ended.listen();
-            let taken = self.running.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |running| {
-                (running < MOST_AT_ONCE).then_some(running + 1)
-            });
-            if taken.is_ok() {
-                return Place(Arc::clone(self));
+            {
+                let mut running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
+                if *running < MOST_AT_ONCE {
+                    *running += 1;
+                    return Place(Arc::clone(self));
+                }
             }
             ended.await;
         }
@@ -77,9 +87,25 @@ async fn look_up<R: Runtime>(to: &Address) -> io::Result<Vec<SocketAddr>> {
     R::resolve_srv(name).ok_or_else(unsupported)?.await
 }
 
+/// Returns the IPv4 addresses of a host name, if the whole answer is late and they arrive before it.
+async fn ipv4_ahead<R: Runtime>(to: &Address, answered: &Signal) -> Option<Vec<SocketAddr>> {
+    if to.srv_name().is_some() || R::timeout(IPV4_ALONE_AFTER, answered.wait()).await.is_some() {
+        return None;
+    }
+    let addresses = R::resolve_ipv4(to.host(), to.port()).await.ok()?;
+    if answered.is_raised() { None } else { Some(addresses) }
+}
+
 struct Answer<T> {
     learned: Mutex<Option<Result<T, Failure>>>,
     is_there: Signal,
+}
+
+impl<T> Answer<T> {
+    fn give(&self, learned: Result<T, Failure>) {
+        self.learned.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(learned);
+        self.is_there.raise();
+    }
 }
 
 /// The slot of one running lookup. Dropping it frees the slot.
@@ -87,7 +113,7 @@ struct Place(Arc<Lookups>);
 
 impl Drop for Place {
     fn drop(&mut self) {
-        self.0.running.fetch_sub(1, Ordering::SeqCst);
+        *self.0.running.lock().unwrap_or_else(PoisonError::into_inner) -= 1;
         // Wake an additional waiter, even if an earlier notification is still pending.
         self.0.ended.notify(1.additional());
     }

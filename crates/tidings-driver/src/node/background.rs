@@ -6,10 +6,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use event_listener::Event;
+use futures_lite::future::or;
 use tracing::Instrument;
 
 use crate::node::Shared;
 use crate::runtime::Runtime;
+
+/// Spawns a task that is dropped when the node begins to leave or to stop. The shutdown does not wait for it.
+pub(crate) fn while_running<R: Runtime>(shared: &Arc<Shared>, task: impl Future<Output = ()> + Send + 'static) {
+    let span = shared.span.clone();
+    let shared = Arc::clone(shared);
+    R::spawn(async move { or(or(shared.leaving.wait(), shared.stopping.wait()), task).await }.instrument(span));
+}
 
 /// Spawns background tasks and counts those that are running.
 #[derive(Debug, Default)]

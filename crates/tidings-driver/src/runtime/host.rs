@@ -3,7 +3,11 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, UdpSocket};
 
+use dns_lookup::{AddrInfoHints, getaddrinfo};
 use socket2::{Domain, Socket, Type};
+
+use crate::runtime::Runtime;
+use crate::runtime::blocking::blocking;
 
 /// Each address of this host, with the name of its interface.
 pub(crate) fn interfaces() -> io::Result<Vec<(String, IpAddr)>> {
@@ -18,6 +22,21 @@ pub(crate) fn route_source(to: SocketAddr) -> io::Result<SocketAddr> {
     let mut source = socket.local_addr()?;
     source.set_port(0);
     Ok(source)
+}
+
+/// Implements [`Runtime::resolve_ipv4`] with the system's resolver.
+///
+/// # Errors
+///
+/// Returns the resolver's error.
+pub async fn resolve_ipv4<R: Runtime>(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+    let host = host.to_owned();
+    let hints = AddrInfoHints { address: Domain::IPV4.into(), socktype: Type::STREAM.into(), ..Default::default() };
+    blocking::<R, _>(move || {
+        let found = getaddrinfo(Some(&host), None, Some(hints))?;
+        found.map(|info| Ok(SocketAddr::new(info?.sockaddr.ip(), port))).collect()
+    })
+    .await
 }
 
 /// Starts a non-blocking connect from `source`, for runtimes that cannot bind a stream. The stream becomes writable

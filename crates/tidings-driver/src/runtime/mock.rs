@@ -1,6 +1,7 @@
 //! A mock runtime for unit tests, whose interfaces, routes and dial results the test sets. It opens no socket.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::future::pending;
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, SocketAddr};
@@ -10,6 +11,7 @@ use futures_lite::io::Cursor;
 use tidings_core::DialRule;
 
 use crate::runtime::Runtime;
+use crate::runtime::flaws::AddressFlaw;
 
 pub(crate) struct MockRuntime;
 
@@ -19,6 +21,7 @@ pub(crate) type Dial = Option<Result<(), ErrorKind>>;
 #[derive(Default)]
 pub(crate) struct Host {
     pub(crate) interfaces: Vec<(String, IpAddr)>,
+    pub(crate) flaws: BTreeMap<(String, IpAddr), AddressFlaw>,
     /// Each network with the source address of its route. The first match applies.
     pub(crate) routes: Vec<(DialRule, IpAddr)>,
     pub(crate) bound: Dial,
@@ -74,6 +77,10 @@ impl Runtime for MockRuntime {
 
     fn interfaces() -> io::Result<Vec<(String, IpAddr)>> {
         Ok(HOST.with_borrow(|host| host.interfaces.clone()))
+    }
+
+    fn address_flaws() -> BTreeMap<(String, IpAddr), AddressFlaw> {
+        HOST.with_borrow(|host| host.flaws.clone())
     }
 
     async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {

@@ -3,10 +3,11 @@
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
-use tidings_tokio::{Cluster, Liveness, Outcome, Seed, SeedState, SettingsRange, Snapshot};
+use tidings_tokio::{Cluster, Liveness, Seed, SeedState, SettingsRange, Snapshot};
 
 use super::api::ClusterApi;
 use super::json::seconds;
+use super::slow_links::slow_links;
 
 /// Consecutive failed dials after which a seed is reported. Fewer are normal while a cluster starts up.
 const SILENT_AFTER: u32 = 3;
@@ -40,7 +41,24 @@ pub(crate) fn warnings(api: &ClusterApi, snapshot: &Snapshot, seeds: &[Seed]) ->
 /// Returns the problems with the host, the network or the settings. They are separate from the warnings because clients
 /// of the first release expect a fixed set of warning codes.
 pub(crate) fn notices(api: &ClusterApi) -> Vec<Warning> {
-    busy(&api.cluster).into_iter().chain(missing_values(api)).chain(open_to_all(&api.cluster)).collect()
+    busy(&api.cluster)
+        .into_iter()
+        .chain(missing_values(api))
+        .chain(of_the_host(api))
+        .chain(slow_links(&api.cluster))
+        .chain(open_to_all(&api.cluster))
+        .collect()
+}
+
+/// Returns the problems with this node's address and certificates.
+fn of_the_host(api: &ClusterApi) -> impl Iterator<Item = Warning> {
+    let now = (api.runtime.now)();
+    api.cluster.notices().into_iter().map(move |notice| Warning {
+        code: notice.topic.code,
+        text: notice.text,
+        since: Some(seconds(now.saturating_duration_since(notice.since))),
+        advice: notice.topic.advice,
+    })
 }
 
 fn conflicts(api: &ClusterApi) -> Vec<Warning> {
@@ -116,12 +134,10 @@ fn busy(cluster: &Cluster) -> Option<Warning> {
 fn missing_values(api: &ClusterApi) -> Option<Warning> {
     const UNDER_WAY: Duration = Duration::from_secs(15);
     let (owner, missing_for) = api.cluster.missing_key_values().filter(|(_, time)| *time >= UNDER_WAY)?;
-    // A timeout may be due to a small MTU, so it gets the MTU advice.
-    let failure = api.cluster.member(owner.name()).and_then(|member| member.failing_connections());
-    let (cause, advice) = match failure.filter(|outcome| *outcome != Outcome::TimedOut) {
+    let (cause, advice) = match api.cluster.tcp_failure(owner.name()) {
         Some(outcome) => (
             format!("long values need TCP, which fails with that member: {outcome}"),
-            "open that member's port for TCP as well as UDP",
+            "open that member's port for TCP as well as UDP, in its firewall and in this host's",
         ),
         None => (
             "long messages may not get through to this node".to_string(),

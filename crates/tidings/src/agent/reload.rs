@@ -9,7 +9,7 @@ use tracing::{error, info};
 use super::Settings;
 
 /// Reloads the key file or the TLS files and logs the outcome. On error, the node keeps its current credentials.
-/// `is_forced` accepts new keys even if they cut off live members.
+/// `is_forced` accepts new files even if they cut off live members.
 pub(crate) async fn reload(cluster: Cluster, is_forced: bool) -> Result<(), String> {
     // Reading the files blocks.
     let read = tokio::task::spawn_blocking(move || read_again(&cluster, is_forced)).await;
@@ -46,9 +46,18 @@ fn read_again(cluster: &Cluster, is_forced: bool) -> Result<bool, String> {
         Err(error) => return Err(error.to_string()),
     }
     #[cfg(feature = "tls")]
-    match cluster.reload_tls() {
+    match if is_forced { cluster.force_reload_tls() } else { cluster.reload_tls().map(|()| Vec::new()) } {
+        Ok(cut_off) => {
+            if !cut_off.is_empty() {
+                tracing::warn!("the forced change of certificates cuts this node off from {cut_off:?}");
+            }
+            return Ok(true);
+        }
         Err(tidings_tokio::TlsError::NotConfigured) => {}
-        read => return read.map(|()| true).map_err(|error| error.to_string()),
+        Err(error @ tidings_tokio::TlsError::CutsOff { .. }) => {
+            return Err(format!("{error} with 'tidings reload --force'"));
+        }
+        Err(error) => return Err(error.to_string()),
     }
     let _ = (cluster, is_forced);
     Ok(false)

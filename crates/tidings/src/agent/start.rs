@@ -72,7 +72,7 @@ fn with_tls(builder: Builder, loaded: &Loaded) -> Result<Builder, ConfigError> {
             None => Ok(builder),
         };
     };
-    let mut files = tidings_tokio::Tls::from_pem_files(certificates, key, authorities);
+    let mut files = tidings_tokio::Tls::from_pem_files(certificates, key, authorities).watch(tls.is_watched);
     if let Some(name) = &tls.default_server_name {
         files = files.default_server_name(name);
     }

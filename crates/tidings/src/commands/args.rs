@@ -104,7 +104,7 @@ pub(crate) enum AgentCommand {
     },
     /// Make the agent read its certificates or its key file again, and fail if it keeps the old ones.
     Reload {
-        /// Take the new keys even if live members lack them, to shut those members out. It has no effect on certificates.
+        /// Take the new keys or certificates even if that cuts off live members, to shut those members out.
         #[arg(long)]
         force: bool,
         #[command(flatten)]

@@ -37,12 +37,13 @@ impl Agent {
         let name = host.name();
         let mut command = host.namespace().command(program.path());
         command.args(["agent", "--name", name, "--set", &format!("host={name}")]);
-        match host.settings() {
-            Some(file) => command.arg("--config").arg(file),
-            None => command
-                .args(["--listen", &host.listen_address(), "--advertise", &host.gossip_address()])
-                .args(seeds.iter().flat_map(|seed| ["--seed", seed])),
-        };
+        if let Some(file) = host.settings() {
+            command.arg("--config").arg(file);
+        } else {
+            // As variables, so that `flags` can override them.
+            command.env("TIDINGS_LISTEN", host.listen_address()).env("TIDINGS_ADVERTISE", host.gossip_address());
+            command.args(seeds.iter().flat_map(|seed| ["--seed", seed]));
+        }
         command.args(["--http", &host.http_address()]);
         command.args(["--gossip-interval", &format!("{}ms", gossip_interval.as_millis())]);
         command.args(flags);

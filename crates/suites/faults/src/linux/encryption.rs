@@ -6,6 +6,8 @@ use anyhow::{Context as _, Result, ensure};
 use tidings_conformance::certificates::{Authority, Files};
 use tidings_harness::Program;
 
+use crate::linux::network::DOMAIN;
+
 /// How connections between agents are encrypted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Encryption {
@@ -47,7 +49,7 @@ impl Secrets {
             Secrets::Key(KeyFile(path)) => file("--key-file", path.clone()).to_vec(),
             Secrets::Tls { authority, files } => {
                 let tls_name = format!("{name}.example");
-                let new = Files::new(&authority.certify(&[&tls_name, host]), &[authority]);
+                let new = Files::new(&authority.certify(&[&tls_name, host, DOMAIN]), &[authority]);
                 let mut flags = vec!["--tls-name".to_owned(), tls_name];
                 flags.extend(file("--tls-certificates", new.path("certificates.pem")));
                 flags.extend(file("--tls-key", new.path("key.pem")));

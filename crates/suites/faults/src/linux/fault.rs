@@ -25,6 +25,8 @@ pub(crate) enum Rule<'a> {
     Long { host: &'a str, bytes: u16 },
     /// UDP between the two groups of hosts, as with a firewall that passes only TCP.
     OnlyTcp { between: &'a [&'a str], and: &'a [&'a str] },
+    /// All TCP from and to the host, as with a firewall that passes only UDP.
+    NoTcp(&'a str),
     /// The host's datagrams and TCP SYNs, so that it cannot open an exchange. Connections that others open to it still
     /// work in both directions.
     NoDialling(&'a str),
@@ -87,6 +89,9 @@ impl Rule<'_> {
             Rule::OnlyTcp { between, and } => [(between, and), (and, between)]
                 .map(|(from, to)| format!("iifname {} oifname {} meta l4proto udp", set(from), set(to)))
                 .to_vec(),
+            Rule::NoTcp(host) => {
+                ["iifname", "oifname"].map(|side| format!("{side} {} meta l4proto tcp", set(&[host]))).to_vec()
+            }
             Rule::NoDialling(host) => ["tcp flags & (syn | ack) == syn", "meta l4proto udp"]
                 .map(|opening| format!("iifname {} {opening}", set(&[host])))
                 .to_vec(),

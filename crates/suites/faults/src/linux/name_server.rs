@@ -11,6 +11,7 @@ use crate::linux::namespace::Namespace;
 
 const HEADER: usize = 12;
 const A: u16 = 1;
+const AAAA: u16 = 28;
 const SRV: u16 = 33;
 
 /// The name of the SRV records, and the name, address and port of each target.
@@ -18,6 +19,8 @@ const SRV: u16 = 33;
 pub(crate) struct Zone {
     pub(crate) service: String,
     pub(crate) targets: Vec<(String, Ipv4Addr, u16)>,
+    /// Whether queries for IPv6 addresses get no answer at all.
+    pub(crate) drops_aaaa: bool,
 }
 
 /// A DNS server that runs until it is dropped.
@@ -52,6 +55,9 @@ impl Zone {
         let name_length = query.get(HEADER..)?.iter().position(|byte| *byte == 0)? + 1;
         let question = query.get(HEADER..HEADER + name_length + 4)?;
         let (name, kind_and_class) = question.split_at(name_length);
+        if self.drops_aaaa && kind_and_class.starts_with(&AAAA.to_be_bytes()) {
+            return None;
+        }
         let is_asked = |own: &str| name.eq_ignore_ascii_case(&encoded(own));
         let data = self.targets.iter().filter_map(|(target, address, port)| {
             match u16::from_be_bytes([kind_and_class[0], kind_and_class[1]]) {

@@ -14,7 +14,7 @@ use crate::linux::tool;
 pub(crate) const GOSSIP_PORT: u16 = 7000;
 const HTTP_PORT: u16 = 8000;
 /// The hosts' DNS domain, under a top-level name reserved for tests (RFC 6761).
-const DOMAIN: &str = "tidings.test";
+pub(crate) const DOMAIN: &str = "tidings.test";
 
 /// How hosts address each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -90,7 +90,8 @@ impl Network {
                 targets.push((format!("{}.{DOMAIN}", host.name), address, GOSSIP_PORT));
             }
         }
-        self.name_server = Some(NameServer::start(&self.switch, NAME_SERVER, Zone { service, targets })?);
+        self.name_server =
+            Some(NameServer::start(&self.switch, NAME_SERVER, Zone { service, targets, drops_aaaa: false })?);
         self.accept_only(&self.hosts.iter().map(Host::address).collect::<Vec<_>>())
     }
 

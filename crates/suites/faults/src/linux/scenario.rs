@@ -6,6 +6,8 @@ mod cuts;
 mod forming;
 mod leaving;
 mod lost_openings;
+mod moving;
+mod name_servers;
 mod narrow_links;
 mod poor_links;
 mod simulated;
@@ -69,6 +71,24 @@ pub(crate) const ALL: &[Scenario] = &[
         play: addresses::one_file,
     },
     Scenario {
+        name: "moving",
+        about: "agents that choose their address follow a new lease and a late network, and ignore floating addresses",
+        setup: || Setup { hosts: 3, addressing: Addressing::Chosen, ..with_key() },
+        play: moving::ipv4,
+    },
+    Scenario {
+        name: "moving-ipv6",
+        about: "agents that choose their address ignore temporary and floating ones, and leave one that is withdrawn",
+        setup: || Setup { hosts: 3, addressing: Addressing::Ipv6, ..Setup::default() },
+        play: moving::ipv6,
+    },
+    Scenario {
+        name: "name-servers",
+        about: "with certificates, an agent joins by SRV records and by name through silent and partial name servers",
+        setup: || Setup { hosts: 3, addressing: Addressing::Chosen, encryption: Encryption::Tls, ..Setup::default() },
+        play: name_servers::silent_and_partial,
+    },
+    Scenario {
         name: "ipv6",
         about: "hosts without any IPv4 address form a cluster",
         setup: || Setup { addressing: Addressing::Ipv6, ..Setup::default() },
@@ -117,6 +137,12 @@ pub(crate) const ALL: &[Scenario] = &[
              the rest",
         setup: || Setup { hosts: 3, ..slow::usual_interval() },
         play: poor_links::long_packets,
+    },
+    Scenario {
+        name: "only-udp",
+        about: "all TCP of a host is dropped: agents on both sides blame a firewall, and not the MTU",
+        setup: || Setup { hosts: 3, ..slow::usual_interval() },
+        play: poor_links::only_udp,
     },
     Scenario {
         name: "256-kbit",

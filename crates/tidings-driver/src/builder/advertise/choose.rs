@@ -1,126 +1,179 @@
-//! Chooses the address to advertise among those of this host.
+//! Chooses the address to advertise among those that this host has now.
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::sync::Arc;
-use std::time::Duration;
-
-use tidings_core::Address;
-use tracing::{info, warn};
 
 use super::{Advertise, AdvertiseError};
-use crate::names::lookups::Lookups;
 use crate::runtime::Runtime;
-use crate::runtime::deadline::{after, by, next};
-use crate::transport::connection::Failure;
+use crate::runtime::flaws::AddressFlaw;
 
-/// How long a start waits for the addresses of its seeds.
-const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Addresses that only a default route leads to: the former anycast address of 6to4 relays, and an IPv6 documentation
 /// address. They serve to look up that route; nothing is sent to them.
 const ELSEWHERE: [IpAddr; 2] =
     [IpAddr::V4(Ipv4Addr::new(192, 88, 99, 1)), IpAddr::V6(Ipv6Addr::new(0x3fff, 0, 0, 0, 0, 0, 0, 1))];
+pub(super) const WAY_OUT: &str = "choose one with interface:NAME, network:NETWORK or host:port";
 
-impl Advertise {
-    /// Returns the address to advertise for a node that is bound to `listening`, and logs an automatic choice.
-    pub(crate) async fn choose<R: Runtime>(
-        &self,
-        listening: SocketAddr,
-        seeds: &[Address],
-    ) -> Result<Address, AdvertiseError> {
-        let unlisted = |error| AdvertiseError {
-            reason: format!(
-                "{self} needs the addresses of this host, which cannot be listed ({error}); write host:port"
-            ),
-            candidates: Vec::new(),
-        };
-        let host = |interfaces| Host { setting: self, listening, interfaces };
-        let (mut chosen, why) = match self {
-            Advertise::Address(address) => return Ok(address.clone()),
-            // Some sandboxes forbid listing the interfaces but allow route lookups.
-            Advertise::Auto => host(R::interfaces().unwrap_or_default()).auto::<R>(seeds).await?,
-            Advertise::Interface(name) => {
-                let host = host(R::interfaces().map_err(unlisted)?);
-                (host.one_that(|interface, _| interface == name)?, "the address of that interface")
-            }
-            Advertise::Network(network) => {
-                let host = host(R::interfaces().map_err(unlisted)?);
-                (host.one_that(|_, ip| network.contains((ip, 0).into()))?, "this host's address in that network")
-            }
-        };
-        chosen.set_port(listening.port());
-        info!("advertise: {self} chose {chosen}, {why}");
-        if *self == Advertise::Auto && chosen.ip().is_loopback() {
-            warn!("advertise: other hosts cannot dial {chosen}; if they should, {}", way_off_loopback(listening));
+/// An address of this host, and why it was chosen.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Choice {
+    pub(super) address: SocketAddr,
+    pub(super) interface: Option<String>,
+    pub(super) basis: Basis,
+}
+
+/// The reason for a choice, the weakest first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Basis {
+    Guess,
+    DefaultRoute,
+    Seeds,
+    Listening,
+    Setting,
+}
+
+impl Basis {
+    pub(super) fn in_words(self) -> &'static str {
+        match self {
+            Basis::Guess => "the likeliest address of this host, which has no route to a seed and no default route",
+            Basis::DefaultRoute => "the source address of the default route",
+            Basis::Seeds => "the address from which this host reaches its seeds",
+            Basis::Listening => "the only address on which this node listens",
+            Basis::Setting => "the most stable address that fits",
         }
-        Ok(chosen.into())
     }
 }
 
-/// Returns advice for the case that `auto` chose a loopback address. If the node listens on all addresses, its seeds
-/// caused that choice.
-fn way_off_loopback(listening: SocketAddr) -> String {
-    if listening.ip().to_canonical().is_unspecified() {
-        format!("name a seed by an address other than loopback, or {WAY_OUT}")
-    } else {
-        format!("set listen to 0.0.0.0:{}", listening.port())
-    }
-}
-
-struct Host<'a> {
+/// The addresses of this host at one moment.
+pub(super) struct Host<'a> {
     setting: &'a Advertise,
     listening: SocketAddr,
     interfaces: Vec<(String, IpAddr)>,
+    flaws: BTreeMap<(String, IpAddr), AddressFlaw>,
 }
 
 impl Host<'_> {
-    /// Chooses the address for `auto`, and returns it with the reason for the choice.
-    async fn auto<R: Runtime>(&self, seeds: &[Address]) -> Result<(SocketAddr, &'static str), AdvertiseError> {
-        const LISTENS: &str = "the only address on which this node listens";
-        const REACHES: &str = "the address from which this host reaches its seeds";
-
-        let ip = self.listening.ip().to_canonical();
-        if !ip.is_unspecified() && !ip.is_loopback() {
-            return Ok((self.listening, LISTENS));
-        }
-        // Many hosts resolve their own name to a loopback address, which reveals nothing about the route to peers.
-        let is_itself = |seed: &SocketAddr| seed.ip().is_loopback() && seed.port() == self.listening.port();
-        let others = resolve::<R>(seeds).await.into_iter().filter(|seed| !is_itself(seed));
-        let (loopback, outward): (Vec<_>, Vec<_>) =
-            others.filter_map(|seed| R::route_source(seed).ok()).partition(|source| source.ip().is_loopback());
-        if !outward.is_empty() {
-            return Ok((self.one_of(outward, "this host reaches its seeds from several addresses")?, REACHES));
-        }
-        if ip.is_loopback() {
-            return Ok((self.listening, LISTENS));
-        }
-        if let Some(source) = loopback.into_iter().find(|source| self.listens_at(source.ip())) {
-            return Ok((source, REACHES));
-        }
-        let defaults = ELSEWHERE.into_iter().filter_map(|ip| R::route_source((ip, self.listening.port()).into()).ok());
-        let defaults: Vec<_> = defaults.filter(|source| self.listens_at(source.ip())).collect();
-        if !defaults.is_empty() {
-            return Ok((
-                self.one_of(defaults, "this host has several default routes")?,
-                "the source address of the default route",
-            ));
-        }
-        let only = self.one_that(|_, ip| !ip.is_loopback())?;
-        Ok((only, "the only address of this host, which has no route to a seed and no default route"))
+    pub(super) fn read<R: Runtime>(setting: &Advertise, listening: SocketAddr) -> Result<Host<'_>, AdvertiseError> {
+        let (interfaces, flaws) = match R::interfaces() {
+            Ok(interfaces) => (interfaces, R::address_flaws()),
+            // Some sandboxes forbid listing the interfaces but allow route lookups.
+            Err(_) if *setting == Advertise::Auto => Default::default(),
+            Err(error) => {
+                let reason = format!(
+                    "{setting} needs the addresses of this host, which cannot be listed ({error}); write host:port"
+                );
+                return Err(AdvertiseError { reason, candidates: Vec::new() });
+            }
+        };
+        Ok(Host { setting, listening, interfaces, flaws })
     }
 
-    /// Returns the only interface address for which `fits` holds. Link-local addresses count only if no other one fits.
-    fn one_that(&self, fits: impl Fn(&str, IpAddr) -> bool) -> Result<SocketAddr, AdvertiseError> {
-        let fitting =
-            self.interfaces.iter().filter(|(name, ip)| fits(name, *ip)).map(|(_, ip)| SocketAddr::new(*ip, 0));
-        let (link_local, others): (Vec<_>, Vec<_>) = fitting.partition(|address| match address.ip() {
-            IpAddr::V4(ip) => ip.is_link_local(),
-            IpAddr::V6(ip) => ip.is_unicast_link_local(),
+    /// Chooses an address. Among equally good ones of an interface, that is `current`.
+    pub(super) fn choose<R: Runtime>(
+        &self,
+        seeds: &[SocketAddr],
+        current: Option<IpAddr>,
+    ) -> Result<Choice, AdvertiseError> {
+        // Many hosts resolve their own name to a loopback address, which reveals nothing about the route to peers.
+        let others = seeds.iter().filter(|seed| !seed.ip().is_loopback() || seed.port() != self.listening.port());
+        let sources = self.sources::<R>(others.copied());
+        let preferred: Vec<IpAddr> = current.into_iter().chain(sources.iter().map(SocketAddr::ip)).collect();
+        let (mut address, basis) = match self.setting {
+            Advertise::Interface(name) => (self.best(&preferred, |interface, _| interface == name)?, Basis::Setting),
+            Advertise::Network(network) => {
+                (self.best(&preferred, |_, ip| network.contains((ip, 0).into()))?, Basis::Setting)
+            }
+            Advertise::Auto | Advertise::Address(_) => self.auto::<R>(sources, &preferred)?,
+        };
+        address.set_port(self.listening.port());
+        Ok(Choice { address, interface: self.entry(address.ip()).map(|(name, _)| name.clone()), basis })
+    }
+
+    /// Returns whether the host no longer has an address that it had.
+    pub(super) fn has_lost(&self, choice: &Choice) -> bool {
+        choice.interface.is_some() && !self.interfaces.is_empty() && self.entry(choice.address.ip()).is_none()
+    }
+
+    pub(super) fn is_down(&self, choice: &Choice) -> bool {
+        self.entry(choice.address.ip()).is_some_and(|entry| self.flaws.get(entry) == Some(&AddressFlaw::Down))
+    }
+
+    /// Chooses the address for `auto`, given the `sources` of the routes to the seeds.
+    fn auto<R: Runtime>(
+        &self,
+        sources: Vec<SocketAddr>,
+        preferred: &[IpAddr],
+    ) -> Result<(SocketAddr, Basis), AdvertiseError> {
+        let ip = self.listening.ip().to_canonical();
+        if !ip.is_unspecified() && !ip.is_loopback() {
+            return Ok((self.listening, Basis::Listening));
+        }
+        let (loopback, outward): (Vec<_>, Vec<_>) = sources.into_iter().partition(|source| source.ip().is_loopback());
+        if !outward.is_empty() {
+            return Ok((self.one_of(outward, "this host reaches its seeds from several addresses")?, Basis::Seeds));
+        }
+        if ip.is_loopback() {
+            return Ok((self.listening, Basis::Listening));
+        }
+        if let Some(source) = loopback.into_iter().find(|source| self.listens_at(source.ip())) {
+            return Ok((source, Basis::Seeds));
+        }
+        let mut defaults = self.sources::<R>(ELSEWHERE.into_iter().map(|ip| (ip, self.listening.port()).into()));
+        defaults.retain(|source| self.listens_at(source.ip()));
+        if !defaults.is_empty() {
+            return Ok((self.one_of(defaults, "this host has several default routes")?, Basis::DefaultRoute));
+        }
+        Ok((self.best(preferred, |_, ip| !ip.is_loopback())?, Basis::Guess))
+    }
+
+    /// Returns the addresses from which this host reaches the `destinations`.
+    fn sources<R: Runtime>(&self, destinations: impl Iterator<Item = SocketAddr>) -> Vec<SocketAddr> {
+        let mut sources: Vec<_> = destinations.filter_map(|to| R::route_source(to).ok()).collect();
+        for source in &mut sources {
+            source.set_ip(self.stable_beside(source.ip()).unwrap_or(source.ip()));
+        }
+        sources
+    }
+
+    /// Returns a better address of the same interface and /64, since systems dial from their newest or temporary IPv6
+    /// address.
+    fn stable_beside(&self, source: IpAddr) -> Option<IpAddr> {
+        let IpAddr::V6(v6) = source else { return None };
+        let own = self.entry(source)?;
+        let beside = self.interfaces.iter().filter(|(name, ip)| {
+            *name == own.0 && matches!(ip, IpAddr::V6(other) if other.segments()[..4] == v6.segments()[..4])
         });
+        beside.min_by_key(|entry| (self.flaws.get(*entry), *entry != own)).map(|(_, ip)| *ip)
+    }
+
+    /// Returns the best address for which `fits` holds. Equally good ones are an error, unless they belong to one
+    /// interface: then `preferred` decides, or else their order.
+    fn best(&self, preferred: &[IpAddr], fits: impl Fn(&str, IpAddr) -> bool) -> Result<SocketAddr, AdvertiseError> {
+        let mut best: Vec<_> = self.interfaces.iter().filter(|(name, ip)| fits(name, *ip)).collect();
+        let lowest = best.iter().map(|entry| self.rank(entry)).min();
+        best.retain(|entry| Some(self.rank(entry)) == lowest);
+        if best.windows(2).all(|pair| pair[0].0 == pair[1].0) {
+            best.sort_by_key(|(_, ip)| preferred.iter().position(|other| other == ip).unwrap_or(usize::MAX));
+            best.truncate(1);
+        }
         let several = match self.setting {
             Advertise::Auto => "this host has several addresses, no route to a seed and no default route",
-            _ => "several addresses of this host fit",
+            _ => "addresses of several interfaces fit",
         };
-        self.one_of(if others.is_empty() { link_local } else { others }, several)
+        self.one_of(best.iter().map(|(_, ip)| SocketAddr::new(*ip, 0)).collect(), several)
+    }
+
+    /// What speaks against an address, the weightiest first.
+    fn rank(&self, entry: &(String, IpAddr)) -> ([bool; 5], Option<AddressFlaw>) {
+        let (name, ip) = entry;
+        let flaw = self.flaws.get(entry).copied();
+        let is_down = flaw == Some(AddressFlaw::Down);
+        let is_other_version = ip.is_ipv4() != self.listening.is_ipv4();
+        ([is_link_local(*ip), !self.listens_at(*ip), is_for_guests(name), is_down, is_other_version], flaw)
+    }
+
+    /// Returns the address with its interface: the best one, if several have it.
+    fn entry(&self, ip: IpAddr) -> Option<&(String, IpAddr)> {
+        self.interfaces.iter().filter(|(_, own)| *own == ip).min_by_key(|entry| self.flaws.get(*entry))
     }
 
     /// Returns the only address in `fitting` on which the node listens, preferring the listening address's IP version.
@@ -157,124 +210,22 @@ impl Host<'_> {
     }
 
     fn named(&self, addresses: &[SocketAddr]) -> Vec<(String, IpAddr)> {
-        let name =
-            |ip| self.interfaces.iter().find(|(_, own)| *own == ip).map_or("unknown interface", |(name, _)| name);
+        let name = |ip| self.entry(ip).map_or("unknown interface", |(name, _)| name);
         addresses.iter().map(|address| (name(address.ip()).to_owned(), address.ip())).collect()
     }
 }
 
-const WAY_OUT: &str = "choose one with interface:NAME, network:NETWORK or host:port";
-
-/// Resolves the seeds, leaving out those that fail or exceed [`LOOKUP_TIMEOUT`].
-async fn resolve<R: Runtime>(seeds: &[Address]) -> Vec<SocketAddr> {
-    let (lookups, deadline) = (&Arc::new(Lookups::default()), after::<R>(LOOKUP_TIMEOUT));
-    let resolve = |seed| async move {
-        let lookup = lookups.resolve::<R, _>(seed, |answer| answer.map_err(Failure::Unresolved));
-        let reason = match by::<R, _>(deadline, lookup).await {
-            Some(Ok(addresses)) => return addresses,
-            Some(Err(failure)) => failure.to_string(),
-            None => format!("no answer within {LOOKUP_TIMEOUT:?}"),
-        };
-        warn!("advertise: auto chooses without the seed {seed}, which is not resolved: {reason}");
-        Vec::new()
-    };
-    let mut found: Vec<_> = seeds.iter().filter_map(Address::to_socket_addr).collect();
-    let mut open = Vec::new();
-    for seed in seeds.iter().filter(|seed| seed.to_socket_addr().is_none()) {
-        open.push(Box::pin(resolve(seed)));
+pub(super) fn is_link_local(ip: IpAddr) -> bool {
+    match ip {
+        IpAddr::V4(ip) => ip.is_link_local(),
+        IpAddr::V6(ip) => ip.is_unicast_link_local(),
     }
-    while let Some(addresses) = next(&mut open).await {
-        found.extend(addresses);
-    }
-    found.iter_mut().for_each(|address| address.set_ip(address.ip().to_canonical()));
-    found
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::runtime::mock::{self, HOST, MockRuntime, pairs};
-
-    const INTERFACES: &str =
-        "lo=127.0.0.1 eth0=192.168.0.5 eth0=169.254.0.5 eth1=10.1.0.5 eth1=fd00::5 two=10.2.0.5 two=10.2.0.6";
-    const ROUTES: &str =
-        "127.0.0.0/8=127.0.0.1 10.1.0.0/16=10.1.0.5 fd00::/64=fd00::5 10.2.0.0/16=10.2.0.5 0.0.0.0/0=192.168.0.5";
-
-    fn on(interfaces: &str, routes: &str) {
-        HOST.set(mock::Host { interfaces: pairs(interfaces), routes: pairs(routes), ..Default::default() });
-    }
-
-    fn chosen(setting: &str, listening: &str, seeds: &str) -> Result<String, String> {
-        let seeds: Vec<_> =
-            seeds.split_whitespace().map(|seed| Address::parse_seed(seed, Some(7000)).unwrap()).collect();
-        let (setting, listening): (Advertise, _) =
-            (setting.parse().unwrap(), format!("{listening}:7000").parse().unwrap());
-        let chosen = smol::block_on(setting.choose::<MockRuntime>(listening, &seeds));
-        chosen.map(|address| address.to_string()).map_err(|error| error.to_string())
-    }
-
-    #[test]
-    fn the_one_address_that_fits_is_chosen() {
-        on(INTERFACES, ROUTES);
-        for (setting, listening, seeds, expected) in [
-            ("auto", "0.0.0.0", "10.1.0.9 10.1.0.5", "10.1.0.5"),
-            ("auto", "0.0.0.0", "both.example unknown.example", "10.1.0.5"),
-            ("auto", "[::]", "both.example", "[fd00::5]"),
-            ("auto", "[::]", "10.1.0.9", "10.1.0.5"),
-            ("auto", "0.0.0.0", "", "192.168.0.5"),
-            ("auto", "0.0.0.0", "unknown.example", "192.168.0.5"),
-            ("auto", "0.0.0.0", "myself.example", "192.168.0.5"),
-            ("auto", "0.0.0.0", "127.0.0.1:7001 10.1.0.9", "10.1.0.5"),
-            ("auto", "0.0.0.0", "127.0.0.1:7001", "127.0.0.1"),
-            ("auto", "127.0.0.1", "", "127.0.0.1"),
-            ("auto", "10.2.0.6", "10.1.0.9", "10.2.0.6"),
-            ("interface:eth0", "0.0.0.0", "10.1.0.9", "192.168.0.5"),
-            ("interface:eth1", "0.0.0.0", "", "10.1.0.5"),
-            ("interface:eth1", "[::]", "", "[fd00::5]"),
-            ("interface:two", "10.2.0.6", "", "10.2.0.6"),
-            ("network:10.1.0.0/16", "[::]", "", "10.1.0.5"),
-            ("network:169.254.0.0/16", "0.0.0.0", "", "169.254.0.5"),
-        ] {
-            assert_eq!(
-                chosen(setting, listening, seeds),
-                Ok(format!("{expected}:7000")),
-                "{setting} {listening} {seeds}"
-            );
-        }
-    }
-
-    #[test]
-    fn a_refusal_lists_the_candidates() {
-        on(INTERFACES, ROUTES);
-        for (setting, listening, seeds, cause, candidates) in [
-            (
-                "auto",
-                "0.0.0.0",
-                "10.1.0.9 10.2.0.9",
-                "reaches its seeds from several",
-                "10.1.0.5 (eth1), 10.2.0.5 (two)",
-            ),
-            ("auto", "127.0.0.1", "10.1.0.9", "set listen to 0.0.0.0:7000", "10.1.0.5 (eth1)"),
-            ("auto", "0.0.0.0", "fd00::9", "set listen to [::]:7000", "fd00::5 (eth1)"),
-            ("interface:two", "0.0.0.0", "", "is ambiguous", "10.2.0.5 (two), 10.2.0.6 (two)"),
-            ("interface:eth0", "127.0.0.1", "", "set listen to 0.0.0.0:7000", "192.168.0.5 (eth0)"),
-            ("network:10.0.0.0/8", "0.0.0.0", "", "is ambiguous", "10.1.0.5 (eth1), 10.2.0.5 (two), 10.2.0.6 (two)"),
-        ] {
-            let error = chosen(setting, listening, seeds).unwrap_err();
-            assert!(error.contains(cause) && error.ends_with(&format!("; candidates: {candidates}")), "{error}");
-        }
-        for setting in ["interface:eth9", "network:172.16.0.0/12"] {
-            let error = chosen(setting, "0.0.0.0", "").unwrap_err();
-            assert!(error.contains(&format!("fits {setting}")) && error.contains("192.168.0.5 (eth0)"), "{error}");
-        }
-    }
-
-    #[test]
-    fn without_any_route_auto_takes_the_only_address() {
-        on("lo=127.0.0.1 eth0=10.1.0.5", "");
-        assert_eq!(chosen("auto", "0.0.0.0", "10.9.0.9").unwrap(), "10.1.0.5:7000");
-        on("lo=127.0.0.1 eth0=10.1.0.5 eth1=10.2.0.5", "");
-        let error = chosen("auto", "0.0.0.0", "").unwrap_err();
-        assert!(error.contains("no default route") && error.ends_with("10.1.0.5 (eth0), 10.2.0.5 (eth1)"), "{error}");
-    }
+/// Returns whether the name is one that container engines and hypervisors give to a bridge within the host.
+pub(super) fn is_for_guests(interface: &str) -> bool {
+    let is_docker_network =
+        interface.strip_prefix("br-").is_some_and(|id| id.len() == 12 && id.bytes().all(|it| it.is_ascii_hexdigit()));
+    is_docker_network
+        || ["docker", "podman", "cni", "virbr", "lxcbr", "lxdbr"].iter().any(|it| interface.starts_with(it))
 }

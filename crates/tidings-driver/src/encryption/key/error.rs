@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use tidings_core::SetError;
 
-use crate::text::shown_path;
+use crate::text::{WAIT_OR_FORCE, shown_path, some_names};
 
 /// Why [`Builder::start`](crate::Builder::start) or [`Cluster::reload_key`](crate::Cluster::reload_key) rejected the
 /// key file, or why keys in memory were rejected. Error texts never contain a key.
@@ -110,15 +110,12 @@ impl fmt::Display for KeyError {
             KeyError::NoKey { path } => {
                 write!(f, "key_file: {} holds no key; 'openssl rand -hex 32' makes one", shown_path(path))
             }
-            KeyError::CutsOff { members } => {
-                const SHOWN: usize = 8;
-                let names: Vec<_> = members.iter().take(SHOWN).map(|name| format!("{name:?}")).collect();
-                write!(f, "the new keys would cut this node off from {}", names.join(", "))?;
-                if let Some(more @ 1..) = members.len().checked_sub(SHOWN) {
-                    write!(f, " and {more} more")?;
-                }
-                f.write_str("; let every member accept a key before any uses it, and use a new one before you remove the old one. To shut these members out, force the change")
-            }
+            KeyError::CutsOff { members } => write!(
+                f,
+                "the new keys would cut this node off from {}; let every member accept a key before any uses it, and use \
+                 a new one before you remove the old one. {WAIT_OR_FORCE}",
+                some_names(members)
+            ),
             KeyError::Publish(source) => write!(f, "the ids of the keys cannot be published: {source}"),
             KeyError::Tls => f.write_str("key_file: TLS already encrypts this node's connections; set either TLS or a key"),
             KeyError::NotConfigured => f.write_str("key_file: not set; configure it with Builder::key_file, or give keys with Builder::keys and change them with Cluster::set_keys"),

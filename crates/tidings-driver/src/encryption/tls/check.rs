@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use rustls::RootCertStore;
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::pki_types::{CertificateDer, TrustAnchor, UnixTime};
 use webpki::{EndEntityCert, Error, KeyUsage};
 
 /// A reason for peers to reject a certificate.
@@ -56,4 +56,25 @@ pub(super) fn fault_of(
     });
     // Prefer a fault of the certificate itself to an unknown issuer.
     faults.reduce(|first, second| if first == Fault::UnknownIssuer { second } else { first })
+}
+
+/// Returns the authorities of which a peer must trust one to accept the chain `certificates`: each of `roots` that
+/// verifies it, and the intermediate ones. Returns none if no root does, since the real issuer is then unknown.
+pub(super) fn issuers_of<'a>(
+    certificates: &'a [CertificateDer<'a>],
+    roots: &RootCertStore,
+    provider: &CryptoProvider,
+    at: SystemTime,
+) -> Vec<TrustAnchor<'a>> {
+    let mut issuers = Vec::new();
+    for root in &roots.roots {
+        let alone = RootCertStore { roots: vec![root.clone()] };
+        if fault_of(certificates, &alone, false, provider, at).is_none() {
+            issuers.push(root.clone());
+        }
+    }
+    if !issuers.is_empty() {
+        issuers.extend(certificates.iter().skip(1).filter_map(|it| webpki::anchor_from_trusted_cert(it).ok()));
+    }
+    issuers
 }

@@ -1,5 +1,7 @@
 //! Builds the TLS configurations of both sides from PEM files.
 
+use std::fs;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -14,10 +16,11 @@ use x509_cert::der::Error;
 
 use super::Configs;
 use super::certificate::{issuer_of, names_of, unfit, validity_of};
-use super::check::{Fault, fault_of};
+use super::check::{Fault, fault_of, issuers_of};
 use super::error::TlsError;
 use super::peer_authorities::{PeerAuthorities, Shown};
 use super::pem::{certificates_in, private_key_in};
+use super::trust::Trust;
 
 /// The paths of a node's certificates and key.
 #[derive(Clone, Debug)]
@@ -36,6 +39,7 @@ pub(super) struct Loaded {
     /// The validity of the certificate that expires first: its start and end.
     pub(super) validity: Option<[SystemTime; 2]>,
     pub(super) own: Own,
+    pub(super) stamp: Option<u64>,
 }
 
 /// The properties of the node's own certificate that decide whether peers accept it.
@@ -47,6 +51,7 @@ pub(super) struct Own {
     pub(super) issuers: Vec<Vec<u8>>,
     /// Why a peer that trusts the same authorities as this node would reject the certificate, if it would.
     pub(super) doubt: Option<String>,
+    pub(super) trust: Trust,
 }
 
 impl PemFiles {
@@ -57,6 +62,8 @@ impl PemFiles {
         now: SystemTime,
         peer_authorities: &Arc<PeerAuthorities>,
     ) -> Result<Loaded, TlsError> {
+        // Taken first, so that a change during the load counts as not loaded.
+        let stamp = self.stamp();
         let chain = certificates_in(&self.certificates)?;
         let key = private_key_in(&self.key)?;
         let provider = provider()?;
@@ -76,6 +83,7 @@ impl PemFiles {
             issuers: chain.iter().map(issuer_of).collect::<Result<_, _>>().map_err(unreadable)?,
             // Check a certificate that is not valid yet as of its start: it will become valid, or this clock is wrong.
             doubt: self.doubt(fault_of(&chain, &roots, !server_auth_only, &provider, now.max(begin)))?,
+            trust: Trust::new(&issuers_of(&chain, &roots, &provider, now.max(begin)), &roots.roots),
         };
         let configs = configs(chain, key, roots, server_auth_only, provider, peer_authorities);
         Ok(Loaded {
@@ -83,7 +91,21 @@ impl PemFiles {
             names,
             validity: validities.into_iter().min_by_key(|[_, end]| *end),
             own,
+            stamp,
         })
+    }
+
+    /// Returns a hash of the files' contents, since renewals may keep their sizes and times. Returns `None` if one of
+    /// them is a pipe or a device, which reading would empty or wait for.
+    pub(super) fn stamp(&self) -> Option<u64> {
+        let mut hasher = DefaultHasher::new();
+        for path in [&self.certificates, &self.key, &self.authorities] {
+            if fs::metadata(path).is_ok_and(|metadata| !metadata.is_file()) {
+                return None;
+            }
+            fs::read(path).ok().hash(&mut hasher);
+        }
+        Some(hasher.finish())
     }
 
     /// Returns an error if the certificate that matches the key is in the chain, but not first.
@@ -164,16 +186,7 @@ fn configs(
 fn provider() -> Result<Arc<CryptoProvider>, TlsError> {
     let installed = CryptoProvider::get_default().cloned();
     #[cfg(feature = "tls")]
-    let installed = installed.or_else(|| Some(Arc::new(ring())));
+    #[allow(deprecated, reason = "rustls 0.23.48 prefers a provider that needs a C compiler")]
+    let installed = installed.or_else(|| Some(Arc::new(rustls::crypto::ring::default_provider())));
     installed.ok_or(TlsError::NoProvider)
-}
-
-/// Returns the ring provider with X25519 first. rustls 0.23.49 prefers P-384, which triples the processor time of a
-/// handshake.
-#[cfg(feature = "tls")]
-#[allow(deprecated, reason = "rustls 0.23.48 prefers a provider that needs a C compiler")]
-fn ring() -> CryptoProvider {
-    let mut provider = rustls::crypto::ring::default_provider();
-    provider.kx_groups.sort_by_key(|group| group.name() != rustls::NamedGroup::X25519);
-    provider
 }

@@ -1,6 +1,6 @@
 //! A node's TLS endpoint: it runs both sides of the handshake and derives the peer's identity.
 
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, SystemTime};
 
 use futures_io::{AsyncRead, AsyncWrite};
@@ -15,7 +15,9 @@ use super::certificate::{names_of, validity_of};
 use super::coalescing::Coalescing;
 use super::configs::{Loaded, Own, PemFiles};
 use super::peer_authorities::PeerAuthorities;
+use super::renewal::{EXPIRY, Occasion};
 use super::sessions::{RECENT, Span};
+use super::trust::Trust;
 use super::{Configs, Refusal, Source, Tls, TlsError};
 use crate::encryption::Greeted;
 use crate::stats::Counter;
@@ -31,6 +33,8 @@ pub(crate) struct Endpoint {
     default_server_name: Option<ServerName<'static>>,
     peer_authorities: Arc<PeerAuthorities>,
     current: RwLock<Current>,
+    /// Held throughout a reload, so that the published ids are those of the files in use.
+    pub(super) reloading: Mutex<()>,
     full_handshakes: Counter,
     resumed_handshakes: Counter,
 }
@@ -39,12 +43,21 @@ pub(crate) struct Endpoint {
 #[derive(Clone)]
 struct Current {
     configs: Configs,
-    /// When the first of the node's certificates expires, if known.
-    end: Option<SystemTime>,
+    /// The start and end of that certificate of the node which expires first, if known.
+    validity: Option<[SystemTime; 2]>,
+    /// The [stamp](PemFiles::stamp) of the files when they were loaded.
+    stamp: Option<u64>,
     /// The node's own certificate, if known.
     own: Option<Own>,
     /// The period in which the sessions of `configs` may be resumed. `None` if the user supplied the configurations.
     sessions: Option<Span>,
+}
+
+impl Current {
+    fn expiry_warning(&self) -> Option<String> {
+        let [begin, end] = self.validity?;
+        warning(begin, end, now())
+    }
 }
 
 /// Strips the service and protocol labels from an SRV name. The peer's certificate must contain the result, not the
@@ -75,9 +88,14 @@ impl Endpoint {
                 if let Some(error) = current.own.as_ref().and_then(|own| doubtful(own, files)) {
                     warn!("{error}");
                 }
+                if let Some(warning) = current.expiry_warning() {
+                    warn!("{warning}; {}", EXPIRY.advice);
+                }
                 current
             }
-            Source::Configs(configs) => Current { configs: configs.clone(), end: None, own: None, sessions: None },
+            Source::Configs(configs) => {
+                Current { configs: configs.clone(), validity: None, stamp: None, own: None, sessions: None }
+            }
         };
         Ok(Endpoint {
             tls,
@@ -85,28 +103,54 @@ impl Endpoint {
             default_server_name,
             peer_authorities,
             current: RwLock::new(current),
+            reloading: Mutex::default(),
             full_handshakes: Counter::default(),
             resumed_handshakes: Counter::default(),
         })
     }
 
     /// Reads the files again, for new connections. After an error, the old settings stay in use: a new certificate must not
-    /// take a node out of its cluster.
-    pub(crate) fn reload(&self) -> Result<(), TlsError> {
+    /// take a node out of its cluster. Returns the names of the `peers` that a forced reload cuts off.
+    pub(super) fn reload(&self, occasion: Occasion, peers: &[(String, Trust)]) -> Result<Vec<String>, TlsError> {
         let Source::Files(files) = &self.tls.source else { return Err(TlsError::NotReloadable) };
         let new =
             checked(files.load(self.tls.server_auth_only, now(), &self.peer_authorities)?, self.tls_name.as_deref())?;
         let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
-        if let (Some(old), Some(own)) = (&current.own, &new.own) {
-            self.compare(old, own, files)?;
+        let (Some(old), Some(own)) = (&current.own, &new.own) else { return Err(TlsError::NotReloadable) };
+        let lost = peers.iter().filter(|(_, peer)| old.trust.would_lose(&own.trust, peer));
+        let members: Vec<String> = lost.map(|(name, _)| name.clone()).collect();
+        if occasion != Occasion::Forced && !members.is_empty() {
+            return Err(TlsError::CutsOff { members });
         }
+        self.compare(old, own, files, occasion)?;
         *current = new;
-        Ok(())
+        Ok(members)
+    }
+
+    pub(super) fn is_watched(&self) -> bool {
+        self.tls.is_watched
+    }
+
+    /// Reads the files, and returns their stamp if they are not the ones in use.
+    pub(super) fn changed_stamp(&self) -> Option<u64> {
+        let Source::Files(files) = &self.tls.source else { return None };
+        let in_use = self.current.read().unwrap_or_else(PoisonError::into_inner).stamp?;
+        files.stamp().filter(|stamp| *stamp != in_use)
+    }
+
+    /// The ids of the authorities in use. `None` if the user supplied the configurations.
+    pub(super) fn trust(&self) -> Option<Trust> {
+        Some(self.current.read().unwrap_or_else(PoisonError::into_inner).own.as_ref()?.trust.clone())
+    }
+
+    pub(super) fn expiry_warning(&self) -> Option<String> {
+        self.current.read().unwrap_or_else(PoisonError::into_inner).expiry_warning()
     }
 
     /// Rejects a new certificate that peers would probably refuse although they accept the old one.
-    fn compare(&self, old: &Own, new: &Own, files: &PemFiles) -> Result<(), TlsError> {
-        let soon = now() + CLOCK_SKEW;
+    fn compare(&self, old: &Own, new: &Own, files: &PemFiles, occasion: Occasion) -> Result<(), TlsError> {
+        // A node that tries again by itself can wait until the certificate is valid.
+        let soon = if occasion == Occasion::Changed { now() } else { now() + CLOCK_SKEW };
         if new.begin > soon && old.begin <= soon {
             return Err(TlsError::CertificateNotYetValid { path: files.certificates.clone(), begin: new.begin });
         }
@@ -122,7 +166,7 @@ impl Endpoint {
 
     /// When the first of the node's certificates expires.
     pub(crate) fn certificate_expiry(&self) -> Option<SystemTime> {
-        self.current.read().unwrap_or_else(PoisonError::into_inner).end
+        self.current.read().unwrap_or_else(PoisonError::into_inner).validity.map(|[_, end]| end)
     }
 
     /// Returns whether peers that dial this node need no certificate.
@@ -250,16 +294,13 @@ impl Endpoint {
     }
 }
 
-/// Rejects this node's own certificate if it is unusable, and logs a warning if it soon will be.
+/// Rejects this node's own certificate if it lacks the node's name.
 fn checked(loaded: Loaded, tls_name: Option<&str>) -> Result<Current, TlsError> {
-    let Loaded { configs, names, validity, own } = loaded;
+    let Loaded { configs, names, validity, own, stamp } = loaded;
     if let Some(tls_name) = tls_name.filter(|tls_name| !names.is_valid_for(tls_name)) {
         return Err(TlsError::TlsNameMismatch { tls_name: tls_name.into(), held: names });
     }
-    if let Some(warning) = validity.and_then(|[begin, end]| warning(begin, end, now())) {
-        warn!("{warning}");
-    }
-    Ok(Current { configs, end: validity.map(|[_, end]| end), own: Some(own), sessions: Some(Span::default()) })
+    Ok(Current { configs, validity, stamp, own: Some(own), sessions: Some(Span::default()) })
 }
 
 /// Returns the error for a certificate that peers would reject if they trust the same authorities as this node.
@@ -287,15 +328,18 @@ fn time_left(validities: &[[SystemTime; 2]], now: SystemTime) -> Option<Duration
 fn warning(begin: SystemTime, end: SystemTime, now: SystemTime) -> Option<String> {
     const MOST: Duration = Duration::from_secs(30 * 86_400);
     if now < begin {
-        return Some("this node's certificate is not valid yet, so peers reject it; check the clock".to_string());
+        return Some("this node's certificate is not valid yet, so peers reject it".to_string());
     }
     let Ok(left) = end.duration_since(now) else {
-        return Some("this node's certificate has expired, so peers reject it; renew it".to_string());
+        return Some("this node's certificate has expired, so peers reject it".to_string());
     };
-    let is_near = left < MOST.min(end.duration_since(begin).unwrap_or_default() / 10);
-    let hours = left.as_secs() / 3_600;
-    is_near
-        .then(|| format!("this node's certificate expires in {} days and {} hours; renew it", hours / 24, hours % 24))
+    if left >= MOST.min(end.duration_since(begin).unwrap_or_default() / 10) {
+        return None;
+    }
+    Some(match left.as_secs() / 3_600 {
+        0 => "this node's certificate expires in less than an hour".to_string(),
+        hours => format!("this node's certificate expires in {} days and {} hours", hours / 24, hours % 24),
+    })
 }
 
 fn server_name(field: &'static str, name: &str) -> Result<ServerName<'static>, TlsError> {

@@ -9,7 +9,7 @@ use rustls::pki_types::pem;
 use tidings_core::CertificateNames;
 use x509_cert::der::DateTime;
 
-use crate::text::shown_path;
+use crate::text::{WAIT_OR_FORCE, shown_path, some_names};
 
 /// Why [`Builder::start`](crate::Builder::start) or [`Cluster::reload_tls`](crate::Cluster::reload_tls) rejected the
 /// TLS settings.
@@ -113,6 +113,12 @@ pub enum TlsError {
     NotConfigured,
     /// rustls has no cryptography provider, which the feature `tls-no-provider` leaves to the program.
     NoProvider,
+    /// With the new files, this node and these live members would refuse each other: they have not taken the previous
+    /// step of a change of authority, or the news of it is still under way.
+    CutsOff {
+        /// The names of the members.
+        members: Vec<String>,
+    },
 }
 
 impl fmt::Display for TlsError {
@@ -140,7 +146,7 @@ impl fmt::Display for TlsError {
             TlsError::Certificate { certificates, key, source } => write!(
                 f,
                 "tls: the certificate in {} with the key in {} cannot be used: {source}; configure a certificate \
-                 and the key that belongs to it",
+                 and the key that belongs to it, or wait until both are replaced",
                 certificates.display(),
                 key.display()
             ),
@@ -183,6 +189,12 @@ impl fmt::Display for TlsError {
                 authorities.display(),
                 certificates.display()
             ),
+            TlsError::CutsOff { members } => write!(
+                f,
+                "tls: the new files would cut this node off from {}; let every member trust an authority before any has \
+                 a certificate from it, and renew all certificates before you remove the old one. {WAIT_OR_FORCE}",
+                some_names(members)
+            ),
             TlsError::NoTlsName => f.write_str(
                 "tls_name: not set; set it to a name in the node's certificate, because peers identify the node by it \
                  (with server_auth_only it is optional)",
@@ -221,6 +233,7 @@ impl Error for TlsError {
             | TlsError::CertificateExpired { .. }
             | TlsError::CertificateNotYetValid { .. }
             | TlsError::UntrustedCertificate { .. }
+            | TlsError::CutsOff { .. }
             | TlsError::KeyAsPath
             | TlsError::NoTlsName
             | TlsError::TlsNameMismatch { .. }

@@ -18,6 +18,7 @@ use smol::net::{TcpListener, TcpStream};
 use tidings_core::{Address, PeerIdentity};
 
 use super::certificate::issuer_of;
+use super::renewal::Occasion::Asked;
 use super::{Endpoint, Tls, TlsError};
 use crate::encryption::Greeted;
 
@@ -163,10 +164,10 @@ fn what_every_peer_would_refuse_is_refused() {
         let endpoint = files.start().unwrap();
         let end = endpoint.certificate_expiry();
         files.identify(&identity);
-        refused(endpoint.reload().expect_err(case));
+        refused(endpoint.reload(Asked, &[]).expect_err(case));
         assert_eq!(endpoint.certificate_expiry(), end);
         files.identify(&good);
-        endpoint.reload().expect("a valid certificate still reloads");
+        endpoint.reload(Asked, &[]).expect("a valid certificate still reloads");
     }
 }
 
@@ -188,13 +189,13 @@ fn what_some_peers_would_take_starts_but_replaces_nothing_that_all_take() {
         let files = Files::new(&identity, &pem);
         let endpoint = files.start().expect(case);
         files.trust(&(pem.clone() + &pem));
-        endpoint.reload().expect("the certificate is unchanged");
+        endpoint.reload(Asked, &[]).expect("the certificate is unchanged");
 
         let good = issue(&authority, node_params());
         files.identify(&good);
-        endpoint.reload().expect("the new certificate is valid");
+        endpoint.reload(Asked, &[]).expect("the new certificate is valid");
         files.identify(&identity);
-        let error = endpoint.reload().expect_err(case).to_string();
+        let error = endpoint.reload(Asked, &[]).expect_err(case).to_string();
         assert!(error.contains(reason), "{case}: {error}");
     }
 }
@@ -210,7 +211,7 @@ fn what_peers_say_they_take_is_taken() {
     // The peers switch to the new authority first, while this node still trusts only the old one.
     let renewed = issue(&new, node_params());
     files.identify(&renewed);
-    assert!(matches!(endpoint.reload(), Err(TlsError::UntrustedCertificate { .. })));
+    assert!(matches!(endpoint.reload(Asked, &[]), Err(TlsError::UntrustedCertificate { .. })));
     let configs = endpoint.configs(SystemTime::now());
     let asked = |authority: &str| {
         // A root certificate is self-signed, so its issuer is its own name.
@@ -218,13 +219,13 @@ fn what_peers_say_they_take_is_taken() {
         configs.client.client_auth_cert_resolver.resolve(&[&name], &[]);
     };
     asked(&old_pem);
-    assert!(endpoint.reload().is_err(), "the peer trusts only the old authority");
+    assert!(endpoint.reload(Asked, &[]).is_err(), "the peer trusts only the old authority");
     asked(&new_pem);
-    endpoint.reload().expect("a peer trusts the new authority");
+    endpoint.reload(Asked, &[]).expect("a peer trusts the new authority");
 
     // The node need not trust its own issuer, as when each node trusts a list of its peers.
     files.trust(&old_pem);
-    endpoint.reload().expect("the node's certificate is unchanged");
+    endpoint.reload(Asked, &[]).expect("the node's certificate is unchanged");
 }
 
 /// A self-signed certificate works if the peers trust it directly.
@@ -240,7 +241,7 @@ fn a_certificate_of_its_own_making_is_taken() {
         let endpoint = files.start().unwrap();
         files.identify(&renewed);
         files.trust(&(trusted + &renewed.certificate));
-        endpoint.reload().unwrap();
+        endpoint.reload(Asked, &[]).unwrap();
     }
 }
 
@@ -330,7 +331,7 @@ fn who_reads_its_files_again_resumes_nothing() {
     let [one, two] = files.each_ref().map(Node::new);
     assert!(!one.resumes(&two) && one.resumes(&two));
     for node in [&one, &two] {
-        node.endpoint.reload().unwrap();
+        node.endpoint.reload(Asked, &[]).unwrap();
         assert!(!one.resumes(&two) && one.resumes(&two));
     }
 
@@ -338,7 +339,7 @@ fn who_reads_its_files_again_resumes_nothing() {
     assert!(!two.resumes(&one) && two.resumes(&one));
     files[0].identify(&issue(&new, node_params()));
     files[0].trust(&new_pem);
-    one.endpoint.reload().unwrap();
+    one.endpoint.reload(Asked, &[]).unwrap();
     assert!(one.meet(&two).is_none() && two.meet(&one).is_none());
 }
 
@@ -379,4 +380,41 @@ fn a_peer_with_the_older_version_is_answered() {
     let tls = Tls::from_configs(configs.server, client.into());
     let endpoint = Endpoint::new(tls, Some("n1.example".into())).unwrap();
     assert!(Node { endpoint, address: other.address }.meet(&dialled).is_some());
+}
+
+/// Renewals often come from a new intermediate authority, and an authority's own certificate is renewed with its key.
+#[test]
+fn new_intermediate_or_renewed_root_cuts_nobody_off() {
+    let (authority, pem) = root("authority");
+    let through = |name| {
+        let (issuer, issuer_pem) = intermediate(&authority, authority_params(name));
+        issue(&issuer, node_params()).followed_by(&issuer_pem)
+    };
+    let files = Files::new(&through("first"), &pem);
+    let endpoint = files.start().unwrap();
+    let peers = [("peer".to_owned(), endpoint.trust().unwrap())];
+    files.identify(&through("second"));
+    endpoint.reload(Asked, &peers).unwrap();
+
+    let mut renewed = authority_params("authority");
+    renewed.not_after = date_time_ymd(2300, 1, 1);
+    files.trust(&renewed.self_signed(authority.key()).unwrap().pem());
+    endpoint.reload(Asked, &peers).unwrap();
+
+    files.trust(&root("authority").1);
+    assert!(matches!(endpoint.reload(Asked, &peers), Err(TlsError::CutsOff { .. })), "it has another key");
+}
+
+/// An order of groups that differs from rustls' own makes the dialled side ask for a second hello.
+#[test]
+fn handshake_needs_no_second_hello() {
+    let (authority, pem) = root("authority");
+    let configs = Files::new(&issue(&authority, node_params()), &pem).start().unwrap().configs(SystemTime::now());
+    let mut client = rustls::ClientConnection::new(configs.client, "n1.example".try_into().unwrap()).unwrap();
+    let mut server = rustls::ServerConnection::new(configs.server).unwrap();
+    let mut hello = Vec::new();
+    client.write_tls(&mut hello).unwrap();
+    server.read_tls(&mut &hello[..]).unwrap();
+    server.process_new_packets().unwrap();
+    assert_eq!(server.handshake_kind(), Some(rustls::HandshakeKind::Full));
 }

@@ -52,6 +52,7 @@ pub(crate) struct TlsSettings {
     pub(crate) name: Option<String>,
     pub(crate) default_server_name: Option<String>,
     pub(crate) server_auth_only: bool,
+    pub(crate) is_watched: bool,
 }
 
 impl TlsSettings {
@@ -131,7 +132,7 @@ impl Default for Settings {
             replication_interval: second / 5,
             transfer_rate: 64 << 20,
             reuses_connections: true,
-            tls: TlsSettings::default(),
+            tls: TlsSettings { is_watched: true, ..TlsSettings::default() },
             http: HttpSettings {
                 listen: None,
                 token_file: None,

@@ -236,6 +236,7 @@ pub(crate) const SETTINGS: &[Setting] = &[
     without_default("tls.default_server_name", "The certificate name expected from nodes whose own is unknown, such as seeds. By default, the host that is dialled.",
         r#""nodes.example""#, OptionalText(|s| &mut s.tls.default_server_name)),
     row("tls.server_auth_only", "Require a certificate only from the side that is dialled.", Switch(|s| &mut s.tls.server_auth_only)),
+    row("tls.watch", "Load the three files within seconds of a change, without a reload.", Switch(|s| &mut s.tls.is_watched)),
 
     without_default("http.listen", "Address of the HTTP API and the web page. Addresses other than loopback require a token.",
         r#""127.0.0.1:8000""#, Socket(|s| &mut s.http.listen)),

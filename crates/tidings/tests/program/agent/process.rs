@@ -100,6 +100,13 @@ impl Agent {
     }
 
     /// Sets one of the agent's keys through the API.
+    /// Returns the text of the notice with this code, if the agent has one.
+    pub(crate) fn notice(&self, code: &str) -> Option<String> {
+        let members = self.get("/v1/members");
+        let notice = members["notices"].as_array().unwrap().iter().find(|notice| notice["code"] == code)?;
+        Some(notice["text"].as_str().unwrap().to_owned())
+    }
+
     pub(crate) fn set(&self, key: &str, value: &str) {
         let answer = self.call("PUT", &format!("/v1/keys/{key}"), value.as_bytes());
         assert_eq!(answer.status, 200, "{key}: {}", answer.json);

@@ -10,12 +10,12 @@ use super::Agent;
 use super::stream::Stream;
 use crate::support::{eventually, field, run};
 
-fn flags<'a>(paths: &'a [String; 3], name: &'a str) -> Vec<&'a str> {
+pub(super) fn flags<'a>(paths: &'a [String; 3], name: &'a str) -> Vec<&'a str> {
     let [certificates, key, authorities] = paths;
     vec!["--tls-certificates", certificates, "--tls-key", key, "--tls-authorities", authorities, "--tls-name", name]
 }
 
-fn paths(files: &Files) -> [String; 3] {
+pub(super) fn paths(files: &Files) -> [String; 3] {
     ["certificates.pem", "key.pem", "authorities.pem"].map(|name| files.path(name).to_str().unwrap().to_string())
 }
 
@@ -97,7 +97,7 @@ fn a_hangup_reads_the_files_again_and_bad_ones_change_nothing() {
     let files = Files::new(&old.certify(&["node1.example", "127.0.0.1"]), &[&old]);
     let others = Files::new(&new.certify(&["node2.example", "127.0.0.1"]), &[&new]);
     let (own, other) = (paths(&files), paths(&others));
-    let mut one = Agent::start("one", &flags(&own, "node1.example"));
+    let mut one = Agent::start("one", &[&flags(&own, "node1.example")[..], &["--tls-watch=false"]].concat());
 
     fs::write(&own[0], "no certificate").unwrap();
     one.process.signal(Signal::HUP);

@@ -72,7 +72,7 @@ pub(super) fn one_file(cluster: &mut Cluster<'_>) -> Result<()> {
     cluster.everyone_is_live()
 }
 
-fn is_live_at(cluster: &Cluster<'_>, name: &str, address: &str) -> Result<()> {
+pub(super) fn is_live_at(cluster: &Cluster<'_>, name: &str, address: &str) -> Result<()> {
     cluster.until(&format!("{name} is live at {address}"), &cluster.others(&[]), SOON, |view| {
         view.member(name).is_some_and(|member| member.state == Liveness::Live && member.address == address)
     })

@@ -118,8 +118,25 @@ const JOINING: Duration = Duration::from_secs(40);
 /// The deadline for a warning that the agent delays in case the data is merely in flight.
 const WARNED: Duration = Duration::from_secs(90);
 
+pub(super) fn only_udp(cluster: &mut Cluster<'_>) -> Result<()> {
+    cluster.everyone_is_live()?;
+    cluster.break_network("all TCP from and to host-3 vanishes", &[Rule::NoTcp("host-3")])?;
+    for name in ["host-1", "host-3"] {
+        cluster.set(name, "long", &"v".repeat(5_000))?;
+    }
+    for name in cluster.others(&[]) {
+        cluster.says("that TCP fails", name, WARNED, |host| {
+            Ok(notices(host)?.iter().any(|(_, text)| text.contains("TCP, which fails with that member: timed out")))
+        })?;
+        cluster.says("the same in its log", name, WARNED, |_| cluster.log_has(name, "TCP to it fails"))?;
+        ensure!(!cluster.log_has(name, "MTU")?, "{name} blames the MTU");
+    }
+    cluster.heal()?;
+    cluster.nobody_was_declared_dead()
+}
+
 pub(super) fn long_packets(cluster: &mut Cluster<'_>) -> Result<()> {
-    const PROBLEM: &str = "key-values of host-1 do not arrive";
+    const PROBLEM: &str = "key-values of host-1 do not arrive: long messages may not get through";
     cluster.everyone_is_live()?;
     cluster.live_together_for(JOINING)?;
     let vanish = |cluster: &mut Cluster<'_>| {

@@ -1,0 +1,231 @@
+//! Makes the first choice of an address, and moves the node when its host's addresses or routes change.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_lite::future::zip;
+use tidings_core::{Address, ConfigError, NodeId};
+use tracing::{info, warn};
+
+use super::choose::{Basis, Choice, Host, WAY_OUT, is_for_guests, is_link_local};
+use super::{Advertise, AdvertiseError};
+use crate::names::lookups::Lookups;
+use crate::node::Shared;
+use crate::notices::Topic;
+use crate::runtime::Runtime;
+use crate::runtime::deadline::{after, by, next};
+use crate::transport::connection::Failure;
+
+/// How long a choice waits for the addresses of the seeds.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
+const BETWEEN_LOOKS: Duration = Duration::from_secs(2);
+/// How long a new choice must hold before the node moves. Addresses and routes are configured in several steps.
+const SETTLING: Duration = Duration::from_millis(500);
+/// Seeds that do not resolve are looked up ever less often, and at last once in this many looks.
+const LOOKS_PER_LOOKUP: u64 = 16;
+/// The maximum number of addresses of one seed whose routes count.
+const MOST_ROUTES: usize = 32;
+
+const UNUSABLE: Topic = Topic {
+    code: "address-unusable",
+    advice: "check this host's network; a node that listens on all addresses moves as soon as a better one fits advertise",
+};
+
+impl Advertise {
+    /// Returns the address to advertise for a node that is bound to `listening`. An automatic choice is logged, and
+    /// comes with the follower that keeps it current.
+    pub(crate) async fn choose<R: Runtime>(
+        &self,
+        listening: SocketAddr,
+        seeds: &[Address],
+    ) -> Result<(Address, Option<Follower>), AdvertiseError> {
+        if let Advertise::Address(address) = self {
+            return Ok((address.clone(), None));
+        }
+        let ip = listening.ip().to_canonical();
+        let mut seeds = Seeds::new(seeds);
+        if *self != Advertise::Auto || !(ip.is_unspecified() || ip.is_loopback()) {
+            // Routes decide at most a tie, which is not worth waiting for a name server.
+            seeds.unresolved.clear();
+        }
+        for (seed, reason) in seeds.resolve::<R>().await {
+            warn!("advertise: auto chooses without the seed {seed}, which is not resolved: {reason}");
+        }
+        let current = Host::read::<R>(self, listening)?.choose::<R>(&seeds.addresses, None)?;
+        let chosen = current.address;
+        info!("advertise: {self} chose {chosen}, {}", current.basis.in_words());
+        if *self == Advertise::Auto && chosen.ip().is_loopback() {
+            warn!("advertise: other hosts cannot dial {chosen}; if they should, {}", way_off_loopback(listening));
+        }
+        Ok((chosen.into(), Some(Follower { setting: self.clone(), listening, seeds, current })))
+    }
+}
+
+/// Repeats the choice of an address while the node runs.
+pub(crate) struct Follower {
+    setting: Advertise,
+    listening: SocketAddr,
+    seeds: Seeds,
+    current: Choice,
+}
+
+/// The result of a look at the host.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Verdict {
+    Stay,
+    Move(Choice),
+    /// Peers probably cannot dial the address, for this reason, and there is no better one.
+    Stranded(&'static str),
+}
+
+impl Follower {
+    /// Runs until the user gives the node another address.
+    pub(crate) async fn run<R: Runtime>(mut self, shared: Arc<Shared>) {
+        for looks in 1_u64.. {
+            let verdict = self.look::<R>();
+            if matches!(verdict, Verdict::Move(_)) {
+                R::sleep(SETTLING).await;
+                if self.look::<R>() != verdict {
+                    continue;
+                }
+            }
+            let advertised = Address::from(self.current.address);
+            if shared.read(|node, _| *node.id().gossip_advertise_addr() != advertised) {
+                break;
+            }
+            let problem = match verdict {
+                Verdict::Stay => None,
+                Verdict::Stranded(reason) => Some(reason.to_owned()),
+                Verdict::Move(choice) => self.take(&shared, choice).err().map(|error| error.to_string()),
+            };
+            let problem = problem.map(|reason| format!("other hosts cannot dial this node at {advertised}: {reason}"));
+            shared.notices.set(R::now(), UNUSABLE, problem);
+
+            if self.seeds.lead_nowhere() && (looks.is_power_of_two() || looks.is_multiple_of(LOOKS_PER_LOOKUP)) {
+                zip(self.seeds.resolve::<R>(), R::sleep(BETWEEN_LOOKS)).await;
+            } else {
+                R::sleep(BETWEEN_LOOKS).await;
+            }
+        }
+        shared.notices.set(R::now(), UNUSABLE, None);
+    }
+
+    pub(super) fn look<R: Runtime>(&mut self) -> Verdict {
+        let Ok(host) = Host::read::<R>(&self.setting, self.listening) else { return Verdict::Stay };
+        match host.choose::<R>(&self.seeds.addresses, Some(self.current.address.ip())) {
+            Ok(choice) if choice.address == self.current.address => {
+                self.current.basis = self.current.basis.max(choice.basis);
+            }
+            Ok(choice) if is_better(&host, &self.current, &choice) => return Verdict::Move(choice),
+            _ => {}
+        }
+        if host.has_lost(&self.current) {
+            Verdict::Stranded("this host no longer has that address")
+        } else if host.is_down(&self.current) {
+            Verdict::Stranded("its interface is down, or another host has the same address")
+        } else if self.current.basis == Basis::Guess && self.current.interface.as_deref().is_some_and(is_for_guests) {
+            Verdict::Stranded("it belongs to a bridge for containers, and this host has no other network yet")
+        } else {
+            Verdict::Stay
+        }
+    }
+
+    fn take(&mut self, shared: &Shared, choice: Choice) -> Result<(), ConfigError> {
+        shared.move_to(choice.address.into())?;
+        info!("advertise: {} chose {}, {}", self.setting, choice.address, choice.basis.in_words());
+        self.current = choice;
+        Ok(())
+    }
+}
+
+/// Returns whether the node should move. An outage must not send it to whatever address is left.
+fn is_better(host: &Host<'_>, current: &Choice, new: &Choice) -> bool {
+    let ip = new.address.ip();
+    if host.is_down(new) || ip.is_loopback() || (is_link_local(ip) && !is_link_local(current.address.ip())) {
+        return false;
+    }
+    if host.has_lost(current) && new.interface == current.interface {
+        return true;
+    }
+    if new.basis == Basis::Guess && new.interface.as_deref().is_some_and(is_for_guests) {
+        return false;
+    }
+    new.basis >= current.basis
+}
+
+impl Shared {
+    /// Changes the address that the node advertises, and returns its new identity.
+    pub(crate) fn move_to(&self, address: Address) -> Result<NodeId, ConfigError> {
+        let (old, id) = self.with_node(|node, now| {
+            let old = node.id().gossip_advertise_addr().clone();
+            node.set_advertise_addr(now, address).map(|id| (old, id))
+        })?;
+        self.names.advertises(&old, id.gossip_advertise_addr(), self.local_addr);
+        Ok(id)
+    }
+}
+
+/// The seeds of the node's start. Their addresses are kept, so that a failing name server moves no node.
+struct Seeds {
+    addresses: Vec<SocketAddr>,
+    unresolved: Vec<Address>,
+    lookups: Arc<Lookups>,
+}
+
+impl Seeds {
+    fn new(given: &[Address]) -> Seeds {
+        let unresolved = given.iter().filter(|seed| seed.to_socket_addr().is_none()).cloned().collect();
+        let mut seeds = Seeds { addresses: Vec::new(), unresolved, lookups: Arc::default() };
+        for address in given.iter().filter_map(Address::to_socket_addr) {
+            seeds.add(vec![address]);
+        }
+        seeds
+    }
+
+    fn add(&mut self, addresses: Vec<SocketAddr>) {
+        for mut address in addresses.into_iter().take(MOST_ROUTES) {
+            address.set_ip(address.ip().to_canonical());
+            self.addresses.push(address);
+        }
+    }
+
+    fn lead_nowhere(&self) -> bool {
+        self.addresses.iter().all(|address| address.ip().is_loopback())
+    }
+
+    /// Looks up the unresolved seeds. Returns those that fail or exceed [`LOOKUP_TIMEOUT`], each with the reason.
+    async fn resolve<R: Runtime>(&mut self) -> Vec<(Address, String)> {
+        let deadline = after::<R>(LOOKUP_TIMEOUT);
+        let mut open = Vec::new();
+        for seed in self.unresolved.drain(..) {
+            let lookups = Arc::clone(&self.lookups);
+            open.push(Box::pin(async move {
+                let lookup = lookups.resolve::<R, _>(&seed, |answer| answer.map_err(Failure::Unresolved));
+                let answer = by::<R, _>(deadline, lookup).await;
+                (seed, answer)
+            }));
+        }
+        let mut failed = Vec::new();
+        while let Some((seed, answer)) = next(&mut open).await {
+            match answer {
+                Some(Ok(addresses)) if addresses.is_empty() => failed.push((seed, "it has no address".to_owned())),
+                Some(Ok(addresses)) => self.add(addresses),
+                Some(Err(failure)) => failed.push((seed, failure.to_string())),
+                None => failed.push((seed, format!("no answer within {LOOKUP_TIMEOUT:?}"))),
+            }
+        }
+        self.unresolved = failed.iter().map(|(seed, _)| seed.clone()).collect();
+        failed
+    }
+}
+
+/// Returns advice for the case that `auto` chose a loopback address. If the node listens on all addresses, its seeds
+/// caused that choice.
+fn way_off_loopback(listening: SocketAddr) -> String {
+    if listening.ip().to_canonical().is_unspecified() {
+        format!("name a seed by an address other than loopback, or {WAY_OUT}")
+    } else {
+        format!("set listen to 0.0.0.0:{}", listening.port())
+    }
+}

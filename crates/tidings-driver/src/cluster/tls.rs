@@ -1,0 +1,36 @@
+//! Changing certificates and authorities while the node runs.
+
+use super::Cluster;
+use crate::encryption::tls::TlsError;
+use crate::encryption::tls::renewal::{Occasion, reload};
+use crate::runtime::Runtime;
+
+impl<R: Runtime> Cluster<R> {
+    /// Reads the TLS files again, to renew certificates or change authorities without a restart. New connections use
+    /// the new files, and open ones end after their current exchange. The call blocks while it reads the files. With
+    /// [`Tls::watch`](crate::Tls::watch), the node does this by itself.
+    ///
+    /// To replace an authority, first make every node trust both, then renew the certificates, then remove the old
+    /// authority.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a file is invalid, if the settings do not come from files, or if the new files would [cut
+    /// this node off](TlsError::CutsOff) from a live member. The node then keeps its current certificates.
+    pub fn reload_tls(&self) -> Result<(), TlsError> {
+        reload(self.shared(), Occasion::Asked).map(drop)
+    }
+
+    /// Like [`reload_tls`](Cluster::reload_tls), but applies the files even if that cuts this node off from live
+    /// members. Returns the names of those members.
+    ///
+    /// To shut a member out, change the authority in the usual three steps on all other nodes, and force the last two.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a file is invalid, or if the settings do not come from files. The node then keeps its
+    /// current certificates.
+    pub fn force_reload_tls(&self) -> Result<Vec<String>, TlsError> {
+        reload(self.shared(), Occasion::Forced)
+    }
+}

@@ -1,0 +1,120 @@
+//! Keeps a running node's certificates current: reloads them, follows their files, and warns of their end.
+
+use std::sync::{Arc, PoisonError};
+use std::time::Duration;
+
+use tidings_core::{AUTHORITIES_KEY, Lifetime, Node};
+use tracing::{debug, info};
+
+use super::trust::Trust;
+use super::{Endpoint, TlsError};
+use crate::node::Shared;
+use crate::node::background::while_running;
+use crate::notices::Topic;
+use crate::runtime::Runtime;
+use crate::runtime::blocking::blocking;
+
+/// The files are polled, which also works through swapped links, and on file systems that report no changes.
+const BETWEEN_LOOKS: Duration = Duration::from_secs(2);
+/// How long changed files must stay the same before they are loaded. Half a chain or bundle is still valid PEM.
+const SETTLING: Duration = Duration::from_millis(500);
+/// How often loading may fail without a warning, since a certificate and its key are seldom replaced at one instant.
+const QUIET_FAILURES: u32 = 2;
+
+pub(super) const EXPIRY: Topic =
+    Topic { code: "certificate-expiry", advice: "renew it, or set this machine's clock if that is wrong" };
+const NOT_LOADED: Topic = Topic {
+    code: "certificate-not-loaded",
+    advice: "the node keeps its current certificates, and loads the files as soon as it can",
+};
+
+/// Why the files are read again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Occasion {
+    Asked,
+    /// The user accepts that members are cut off.
+    Forced,
+    /// The files have changed. After a failure, they are tried again.
+    Changed,
+}
+
+/// Publishes the authorities of a node with TLS files, and starts to look after these.
+pub(crate) fn start<R: Runtime>(shared: &Arc<Shared>) {
+    let Some(tls) = shared.protection.tls().filter(|tls| tls.trust().is_some()) else { return };
+    publish(shared, tls);
+    while_running::<R>(shared, look_after::<R>(Arc::clone(shared)));
+}
+
+/// Reads the files again, and returns the names of the live members that this cuts off.
+pub(crate) fn reload(shared: &Shared, occasion: Occasion) -> Result<Vec<String>, TlsError> {
+    let tls = shared.protection.tls().ok_or(TlsError::NotConfigured)?;
+    let _alone = tls.reloading.lock().unwrap_or_else(PoisonError::into_inner);
+    let cut_off = tls.reload(occasion, &shared.read(|node, _| authorities_of_peers(node)))?;
+    shared.leases.revoke();
+    publish(shared, tls);
+    shared.notices.set(shared.clock.system_now(), NOT_LOADED, None);
+    shared.notices.set(shared.clock.system_now(), EXPIRY, tls.expiry_warning());
+    Ok(cut_off)
+}
+
+fn authorities_of_peers(node: &Node) -> Vec<(String, Trust)> {
+    let peers = node.live_nodes().into_iter().filter(|id| id != node.id());
+    peers
+        .filter_map(|id| Some((id.name().to_owned(), Trust::parse(node.node_state(&id)?.get(AUTHORITIES_KEY)?))))
+        .collect()
+}
+
+fn publish(shared: &Shared, tls: &Endpoint) {
+    let Some(trust) = tls.trust() else { return };
+    let text = trust.to_string();
+    if let Err(error) = shared.with_node(|node, now| node.set(now, AUTHORITIES_KEY, &text, Lifetime::Forever)) {
+        // Tight limits must not prevent a renewal. Without the key, peers only lack their check.
+        debug!(%error, "the ids of the authorities are not published");
+        let _ = shared.with_node(|node, now| node.delete(now, AUTHORITIES_KEY));
+    }
+}
+
+async fn look_after<R: Runtime>(shared: Arc<Shared>) {
+    let Some(tls) = shared.protection.tls() else { return };
+    let mut failures = 0;
+    loop {
+        R::sleep(BETWEEN_LOOKS).await;
+        shared.notices.set(R::now(), EXPIRY, tls.expiry_warning());
+        if !tls.is_watched() {
+            continue;
+        }
+        match load_changes::<R>(&shared).await {
+            Ok(()) => {
+                failures = 0;
+                shared.notices.set(R::now(), NOT_LOADED, None);
+            }
+            Err(_) if failures < QUIET_FAILURES => failures += 1,
+            Err(error) => {
+                let text = format!("the changed TLS files are not in use: {error}");
+                shared.notices.set(R::now(), NOT_LOADED, Some(text));
+            }
+        }
+    }
+}
+
+async fn load_changes<R: Runtime>(shared: &Arc<Shared>) -> Result<(), String> {
+    let Some(stamp) = on_disk::<R, _>(shared, changed_stamp).await? else { return Ok(()) };
+    R::sleep(SETTLING).await;
+    if on_disk::<R, _>(shared, changed_stamp).await? != Some(stamp) {
+        return Err("they keep changing".to_owned());
+    }
+    on_disk::<R, _>(shared, |shared| reload(shared, Occasion::Changed)).await?.map_err(|error| error.to_string())?;
+    info!("the TLS files have changed; new connections use them");
+    Ok(())
+}
+
+fn changed_stamp(shared: &Shared) -> Option<u64> {
+    shared.protection.tls()?.changed_stamp()
+}
+
+/// Runs `work` on a thread that may block.
+async fn on_disk<R: Runtime, T: Send + 'static>(shared: &Arc<Shared>, work: fn(&Shared) -> T) -> Result<T, String> {
+    let shared = Arc::clone(shared);
+    let done = blocking::<R, _>(move || Ok(shared.span.in_scope(|| work(&shared))));
+    done.await.map_err(|error| format!("they cannot be read: {error}"))
+}

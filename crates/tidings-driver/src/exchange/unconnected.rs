@@ -1,0 +1,44 @@
+//! Tells a firewall that drops all TCP from a path that drops long packets. To the core, both are timeouts.
+
+use std::collections::VecDeque;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use tidings_core::{Address, Outcome};
+
+use crate::node::Shared;
+
+const MOST_ADDRESSES: usize = 256;
+
+/// The addresses whose last dial timed out before TCP had connected, which takes only short packets.
+#[derive(Debug, Default)]
+pub(crate) struct Unconnected(Mutex<VecDeque<Address>>);
+
+impl Unconnected {
+    pub(crate) fn insert(&self, address: &Address) {
+        let mut addresses = self.lock();
+        if !addresses.contains(address) {
+            addresses.truncate(MOST_ADDRESSES - 1);
+            addresses.push_front(address.clone());
+        }
+    }
+
+    pub(crate) fn remove(&self, address: &Address) {
+        self.lock().retain(|other| other != address);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, VecDeque<Address>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Shared {
+    /// Returns why TCP to a member fails whatever the length of the packets, if it does.
+    pub(crate) fn tcp_failure(&self, name: &str) -> Option<Outcome> {
+        let member = self.read(|node, now| node.member(now, name))?;
+        match member.failing_connections() {
+            Some(outcome) if outcome != Outcome::TimedOut => Some(outcome),
+            _ if self.unconnected.lock().contains(member.address()) => Some(Outcome::TimedOut),
+            _ => None,
+        }
+    }
+}

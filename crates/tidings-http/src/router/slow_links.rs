@@ -1,0 +1,51 @@
+//! Notices links that are too slow for the node's timing.
+
+use tidings_tokio::{Cluster, Direction, ExchangeOutcome, Member, RecentExchange};
+
+use super::warnings::Warning;
+
+/// How many exchanges with a member are compared, so that one late answer does not count as a slow link.
+const SAMPLES: usize = 3;
+
+/// Returns a warning if a quarter of the members that have answered take longer than a probe may.
+pub fn slow_links(cluster: &Cluster) -> Option<Warning> {
+    if cluster.busy_for().is_some() {
+        return None;
+    }
+    let limit = cluster.config().detection.probe_timeout;
+    let exchanges = cluster.recent_exchanges();
+    let mut measured = 0;
+    let mut slow = Vec::new();
+    for member in cluster.snapshot().live().filter(|member| member.busy_for.is_none()) {
+        let Some(round_trip) = member.contact.round_trip else { continue };
+        measured += 1;
+        let latest = exchanges.iter().rev().filter(|exchange| is_answered_by(exchange, member));
+        if round_trip > limit && latest.take(SAMPLES).all(|exchange| exchange.duration > limit) {
+            slow.push(round_trip);
+        }
+    }
+    if slow.len() * 4 < measured {
+        return None;
+    }
+    slow.sort_unstable();
+    let median = slow.get(slow.len() / 2)?;
+    Some(Warning {
+        code: "slow-links",
+        text: format!(
+            "the links are slow: a round trip to {} of {measured} members takes about {} ms, but \
+             detection.probe_timeout is {} ms, so healthy members may be suspected",
+            slow.len(),
+            median.as_millis(),
+            limit.as_millis()
+        ),
+        since: None,
+        advice: "set preset to wan on all members; if they have it, raise detection.probe_timeout and \
+                 detection.suspicion_time",
+    })
+}
+
+fn is_answered_by(exchange: &RecentExchange, member: &Member) -> bool {
+    exchange.direction == Direction::Dialled
+        && exchange.outcome == ExchangeOutcome::Completed
+        && exchange.peer.as_ref() == Some(&member.id)
+}

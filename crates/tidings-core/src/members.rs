@@ -114,7 +114,7 @@ pub(crate) struct Members {
     ending: Timers<NodeId>,
     /// The members that were never live here.
     unproven: Unproven,
-    /// The number of live members at the last `refresh_all`.
+    /// The number of live members. The door keeps it up to date.
     live: usize,
     /// Whether a newcomer was refused for lack of a place since the last `free_places`.
     is_crowded: bool,
@@ -201,7 +201,7 @@ impl Members {
         self.peers.len()
     }
 
-    /// Returns the number of live members at the last `refresh_all`.
+    /// Returns the number of live members.
     pub(crate) fn live_len(&self) -> usize {
         self.live
     }
@@ -297,6 +297,9 @@ impl Members {
         let is_placed = |(position, peer): (usize, &Peer)| self.unproven.contains(position) != peer.was_live();
         if !self.unproven.is_consistent() || !self.peers.peers().enumerate().all(is_placed) {
             return Err("the set of unproven nodes does not match the nodes that were never live");
+        }
+        if self.live != self.with_liveness(Liveness::Live).count() {
+            return Err("the count of live members is wrong");
         }
         if self.state_bytes != self.peers.peers().map(|peer| peer.state.bytes()).sum::<usize>() {
             return Err("the byte count of the key-values is wrong");

@@ -83,12 +83,9 @@ impl Members {
         self.due = Timers::default();
         env.stats.work.visit(self.peers.len());
         self.expire(env);
-        self.live = 0;
         for position in 0..self.peers.len() {
             over.extend(self.sweep(env, position));
             self.watch(env, position);
-            let Some((_, peer)) = self.peers.at(position) else { continue };
-            self.live += usize::from(peer.liveness() == Liveness::Live);
         }
         for id in &over {
             self.forget(env, id);

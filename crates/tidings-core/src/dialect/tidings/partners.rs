@@ -45,7 +45,7 @@ impl View<'_> {
         for lost in partners.extract_if(.., |partner| !self.answers(knowledge, *partner)).collect::<Vec<_>>() {
             knowledge.pool.partners.remove(lost);
         }
-        if knowledge.pool.partners.adopt(drawn.0, self.membership.table.live()) {
+        if knowledge.pool.partners.adopt(drawn.0, knowledge.members.live_len() + 1) {
             return drawn;
         }
         let is_idle = |member: &NodeHash| !self.detection.busy.is_spared(now, *member);

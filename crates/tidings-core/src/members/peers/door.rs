@@ -9,6 +9,13 @@ use alloc::vec::Vec;
 use crate::basics::id::NodeId;
 use crate::members::{Env, Members, Peer};
 use crate::state::{KeyChange, NodeState};
+use crate::status::snapshot::Liveness;
+
+/// Returns a member's share of the count of live members.
+#[inline]
+fn count_live(peer: &Peer) -> usize {
+    usize::from(peer.liveness() == Liveness::Live)
+}
 
 impl Members {
     /// Changes the member at `position`. Returns `None` if there is no such member.
@@ -19,7 +26,10 @@ impl Members {
         change: impl FnOnce(&NodeId, &mut Peer) -> T,
     ) -> Option<T> {
         let (id, peer) = self.peers.at_mut(position)?;
-        Some(change(id, peer))
+        self.live -= count_live(peer);
+        let result = change(id, peer);
+        self.live += count_live(peer);
+        Some(result)
     }
 
     /// Like `change`, for the member `id`.
@@ -69,6 +79,7 @@ impl Members {
     pub(in crate::members) fn push(&mut self, env: &Env<'_>, id: NodeId, peer: Peer) {
         let position = self.peers.len();
         self.addresses.insert(id.gossip_advertise_addr(), position);
+        self.live += count_live(&peer);
         self.peers.push(id, peer);
         self.count_keys(env, position);
     }
@@ -82,7 +93,9 @@ impl Members {
         peer: Peer,
     ) -> Option<(NodeId, Peer)> {
         let address = id.gossip_advertise_addr().clone();
+        let live = count_live(&peer);
         let (old_id, old) = self.peers.replace(position, id, peer)?;
+        self.live += live;
         self.unlist(position, &old_id, &old);
         self.addresses.insert(&address, position);
         self.count_keys(env, position);
@@ -116,6 +129,7 @@ impl Members {
     /// Removes the member that was at `position` from the totals, timers and indexes.
     fn unlist(&mut self, position: usize, id: &NodeId, peer: &Peer) {
         self.state_bytes -= peer.state.bytes();
+        self.live -= count_live(peer);
         self.conflicts.remove(id);
         self.ending.cancel(id);
         self.addresses.remove(id.gossip_advertise_addr(), position);

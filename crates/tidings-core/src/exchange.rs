@@ -15,6 +15,7 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
+use crate::basics::id::hash::NodeHash;
 use crate::basics::id::{Address, NodeId};
 use crate::basics::identity::Proof;
 use crate::basics::time::{Instant, Timers};
@@ -54,7 +55,14 @@ pub(crate) enum Stage {
     /// - `from`: the peer, once it has identified itself.
     /// - `is_announced`: this node, as the dialler, announced that it has more to send.
     /// - `acknowledged`: the version up to which the peer has this node's key-values. Only tracked for farewells.
-    Message { asked_at: Instant, from: Option<NodeId>, is_announced: bool, acknowledged: Option<u64> },
+    /// - `table_request`: the hash from which this node's last message asked for the peer's table.
+    Message {
+        asked_at: Instant,
+        from: Option<NodeId>,
+        is_announced: bool,
+        acknowledged: Option<u64>,
+        table_request: Option<NodeHash>,
+    },
     /// Waits only to be closed. `acknowledged`: the peer, and the version up to which it has this node's key-values
     /// once the last packet is sent.
     Close { completed: bool, acknowledged: Option<(NodeId, u64)> },
@@ -63,7 +71,7 @@ pub(crate) enum Stage {
 impl Stage {
     /// Returns the stage of an exchange in the tidings dialect whose peer has yet to identify itself.
     pub(crate) fn unintroduced(asked_at: Instant) -> Stage {
-        Stage::Message { asked_at, from: None, is_announced: false, acknowledged: None }
+        Stage::Message { asked_at, from: None, is_announced: false, acknowledged: None, table_request: None }
     }
 }
 
@@ -213,9 +221,10 @@ impl Exchanges {
         self.insert(timing, exchange)
     }
 
-    /// Returns the number of open exchanges with this purpose.
-    pub(crate) fn opened_for(&self, purpose: Purpose) -> usize {
-        self.open.values().filter(|exchange| exchange.purpose == Some(purpose)).count()
+    /// Returns the number of open exchanges with this purpose that have an answer, or have waited less than `patience`.
+    pub(crate) fn under_way(&self, purpose: Purpose, now: Instant, patience: Duration) -> usize {
+        let open = self.open.values().filter(|exchange| exchange.purpose == Some(purpose));
+        open.filter(|exchange| !exchange.is_unanswered || now < exchange.sent + patience).count()
     }
 
     /// Returns why an open exchange was dialled, and with which priority.

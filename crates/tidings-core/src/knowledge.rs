@@ -1,7 +1,7 @@
 //! Everything that a node knows, independent of the dialect.
 
 pub(crate) mod agreement;
-mod catch_up;
+pub(crate) mod catch_up;
 pub(crate) mod claims;
 pub(crate) mod confirmation;
 mod replication_settings;
@@ -27,7 +27,7 @@ use crate::status::snapshot::Liveness;
 use crate::status::stats::Stats;
 use crate::suspicion::{Detector, DigestCoverage, LocalHealth};
 use crate::transport::pool::Pool;
-pub(crate) use catch_up::CatchUp;
+use catch_up::CatchUp;
 use claims::Claims;
 pub use replication_settings::EventRoom;
 use replication_settings::ReplicationSettings;
@@ -89,7 +89,7 @@ impl Knowledge {
             claims: Claims::default(),
             pacer: Pacer::default(),
             replication_settings: ReplicationSettings::default(),
-            catch_up: CatchUp::default(),
+            catch_up: CatchUp::new(),
             pool: Pool::default(),
             config,
         }

@@ -19,6 +19,7 @@ use crate::dialect::tidings::Tidings;
 use crate::exchange::{Abort, Closed, ExchangeId, Exchanges, Outcome, Pending, Purpose, Stage, Timing, Transmit};
 use crate::knowledge::Knowledge;
 use crate::members::{ForgetError, Peer};
+use crate::node::founding::Founding;
 use crate::node::isolation::Isolation;
 use crate::node::leaving::Leaving;
 use crate::node::own_addresses::OwnAddresses;
@@ -53,6 +54,7 @@ pub struct Node {
     transmits: VecDeque<(ExchangeId, Transmit)>,
     seeds: Vec<Address>,
     seed_search: SeedSearch,
+    founding: Founding,
     own_addresses: OwnAddresses,
     isolation: Isolation,
     backoff: Backoff,
@@ -67,8 +69,8 @@ pub struct Node {
 }
 
 impl Node {
-    /// Creates a node that knows no other node yet. Its first round starts at a random time within the first
-    /// interval.
+    /// Creates a node that knows no other node yet. It dials its seeds within 50 ms. Its first round starts at a random
+    /// time within the first interval.
     ///
     /// All randomness is derived from `seed`. In production, use 32 random bytes from the operating system. Every node
     /// needs a different seed; otherwise, two processes could get the same run number, which tells them apart.
@@ -84,7 +86,7 @@ impl Node {
         // aiocluster's first heartbeat is 1, and 0 means that none was heard.
         knowledge.own.heartbeat = 1;
         let tidings = dialect::tidings_of(&mut knowledge);
-        Ok(Node {
+        let mut node = Node {
             knowledge,
             tidings,
             aiocluster: Aiocluster::default(),
@@ -93,8 +95,9 @@ impl Node {
             datagrams: Datagrams::new(Random::from_seed(seed.map(|byte| !byte))),
             kept: Kept::default(),
             transmits: VecDeque::new(),
-            seeds,
+            seeds: Vec::new(),
             seed_search: SeedSearch::default(),
+            founding: Founding::default(),
             own_addresses: OwnAddresses::default(),
             isolation: Isolation::default(),
             backoff: Backoff::default(),
@@ -105,7 +108,10 @@ impl Node {
             input_gaps: InputGaps::default(),
             next_round: first_round,
             leaving: None,
-        })
+        };
+        node.set_seeds(seeds)?;
+        node.plan_first_dial();
+        Ok(node)
     }
 
     // ---- inputs ----
@@ -220,6 +226,7 @@ impl Node {
             self.knowledge.pacer.due(last_input),
             self.seed_search.due(),
             self.leaving.as_ref().map(Leaving::deadline),
+            self.next_hanging_at(last_input),
         ];
         deadlines.into_iter().flatten().min()
     }
@@ -232,6 +239,9 @@ impl Node {
     /// Returns an error if an address would be invalid in the [`Config`]. The seeds then stay as they were.
     pub fn set_seeds(&mut self, seeds: Vec<Address>) -> Result<(), ConfigError> {
         self.knowledge.config.check_seeds(&seeds)?;
+        let is_first = seeds.iter().all(|seed| seed == self.id().gossip_advertise_addr());
+        self.knowledge.catch_up.set_first(is_first);
+        self.seed_search.keep(&seeds);
         self.seeds = seeds;
         Ok(())
     }
@@ -361,6 +371,7 @@ impl Node {
         let at = self.moment(now);
         let done = act(self, at);
         self.follow_and_dial();
+        self.pass_over_hanging(at);
         done
     }
 
@@ -531,6 +542,7 @@ mod aiocluster;
 mod datagrams;
 mod dial;
 mod farewell;
+mod founding;
 mod isolation;
 mod kept;
 mod leaving;

@@ -316,6 +316,11 @@ impl Recorder {
         self.step(now, || Input::DetectLateness { is_on }, |node| node.detect_lateness(now, is_on));
     }
 
+    /// See [`Node::set_first`].
+    pub fn set_first(&mut self, now: Instant, is_first: bool) {
+        self.step(now, || Input::SetFirst { is_first }, |node| node.set_first(now, is_first));
+    }
+
     /// See [`Node::set_handshake`].
     pub fn set_handshake(&mut self, now: Instant, handshake: Handshake) {
         self.step(now, || Input::SetHandshake { handshake }, |node| node.set_handshake(now, handshake));

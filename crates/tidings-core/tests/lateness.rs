@@ -246,7 +246,8 @@ fn all_members_hear_that_a_node_is_busy_and_spare_it_until_it_has_recovered() {
         assert!(net.alarms().is_empty(), "{:?}", net.alarms());
         net.hosts[3].dialled_by_others
     };
-    let usual = dialled_in_ten_seconds(&mut net);
+    dialled_in_ten_seconds(&mut net);
+    let usual = net.hosts.iter().map(|host| host.dialled_by_others).sum::<usize>() / net.hosts.len();
     assert_eq!(net.busy_for(3), [None; 12]);
 
     net.hosts[3].stall = SECOND * 3 / 2;

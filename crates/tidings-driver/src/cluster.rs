@@ -1,6 +1,6 @@
 //! The handle to a running node.
 
-mod join;
+pub(crate) mod join;
 #[cfg(feature = "key")]
 mod key;
 mod messages;
@@ -33,7 +33,7 @@ use crate::events::watch::Watch;
 use crate::names::lookups::check_seeds;
 use crate::node::Shared;
 use crate::runtime::Runtime;
-use crate::seeds::{Seed, SeedState};
+use crate::seeds::Seed;
 use crate::stats::ClusterStats;
 use crate::stats::history::RecentExchange;
 use crate::transport::port::Port;
@@ -212,13 +212,7 @@ impl<R: Runtime> Cluster<R> {
     #[must_use]
     pub fn seeds(&self) -> Vec<Seed> {
         let shared = self.shared();
-        let (seeds, advertised) =
-            shared.read(|node, _| (node.seeds().to_vec(), node.id().gossip_advertise_addr().clone()));
-        let mut seeds = shared.seeds.read(shared.clock.system_now(), &seeds);
-        // This node's own address is never dialled.
-        let own = seeds.iter_mut().filter(|seed| seed.address == advertised || shared.names.is_own(&seed.address));
-        own.for_each(|seed| (seed.state, seed.failure) = (SeedState::ThisNode, None));
-        seeds
+        shared.read(|node, _| shared.seeds_of(node))
     }
 
     /// The names that are currently in use by two running processes.
@@ -315,9 +309,13 @@ impl<R: Runtime> Cluster<R> {
         let shared = self.shared();
         let seeds = convert::seeds(seeds.into_addresses(), shared.seed_port)?;
         check_seeds::<R>(&seeds)?;
-        shared.with_node(|node, _| node.set_seeds(seeds.clone()))?;
-        shared.seeds.keep(&seeds);
-        Ok(())
+        shared.with_node(|node, now| {
+            node.set_seeds(seeds)?;
+            shared.seeds.keep(node.seeds());
+            let is_first = shared.is_first(node);
+            node.set_first(now, is_first);
+            Ok(())
+        })
     }
 
     /// When the first certificate in the node's own chain expires. After that, peers reject the node. `None` without

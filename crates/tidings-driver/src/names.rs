@@ -189,6 +189,11 @@ impl Names {
         address.to_socket_addr().is_some_and(own)
     }
 
+    /// Returns whether `name` has an address that is not known to lead to this node.
+    pub(crate) fn has_other_addresses(&self, name: &Address) -> bool {
+        !self.known().others(self.clock.system_now(), name).is_empty()
+    }
+
     /// Records that a dial to `address` reached this node, so that the address is skipped for a while.
     pub(crate) fn reached_itself(&self, address: SocketAddr) {
         self.known().reached_itself(self.clock.system_now(), address);
@@ -266,7 +271,12 @@ impl Known {
         // Resolvers shuffle their answers. Sort them, so that the rotation visits every address.
         addresses.sort_unstable();
         addresses.dedup();
-        addresses.truncate(MOST_ADDRESSES);
+        if addresses.len() > MOST_ADDRESSES {
+            // Each node keeps other ones, or nobody would dial the last.
+            let first = self.first_turn % addresses.len();
+            addresses.rotate_left(first);
+            addresses.truncate(MOST_ADDRESSES);
+        }
         let turn = self.names.get(name).map_or(self.first_turn, |known| known.turn);
         if self.names.len() >= MOST_NAMES && !self.names.contains_key(name) {
             let oldest = self.names.iter().min_by_key(|(_, name)| name.fresh_until).map(|(name, _)| name.clone());

@@ -439,12 +439,20 @@ impl Shared {
 
     /// Records how a dial of a seed ended, and logs repeated failures and recoveries.
     pub(crate) fn note_seed(&self, seed: &Address, dialled: Dialled<'_>) {
+        let is_this_node = matches!(dialled, Dialled::ThisNode);
+        // A name that stands for all members leads to this node too.
+        if is_this_node && self.names.has_other_addresses(seed) {
+            return;
+        }
         match self.seeds.dialled(self.clock.system_now(), seed, dialled) {
             Some(seeds::News::Unreachable { reason, consecutive_failures }) => {
                 warn!(parent: &self.span, "seed {seed} does not answer ({consecutive_failures} tries): {reason}");
             }
             Some(seeds::News::ReachableAgain) => info!(parent: &self.span, "seed {seed} answers again"),
             None => {}
+        }
+        if is_this_node {
+            self.begin_cluster_if_first();
         }
     }
 

@@ -1,8 +1,10 @@
 //! Tracks whether each seed answers.
 
+mod first;
 pub(crate) mod remembered;
 
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
@@ -75,7 +77,11 @@ pub(crate) enum News {
 
 /// The results of dialling seeds, by address.
 #[derive(Debug, Default)]
-pub(crate) struct Seeds(Mutex<BTreeMap<Address, Record>>);
+pub(crate) struct Seeds {
+    records: Mutex<BTreeMap<Address, Record>>,
+    /// Whether members that an earlier run knew may still answer.
+    expects_members: AtomicBool,
+}
 
 #[derive(Clone, Debug, Default)]
 struct Record {
@@ -131,7 +137,7 @@ impl Seeds {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Address, Record>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.records.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

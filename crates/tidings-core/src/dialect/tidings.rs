@@ -31,6 +31,7 @@ mod replication;
 mod round;
 mod round_trips;
 mod rumours;
+mod syncing;
 mod table;
 mod view;
 mod waits;
@@ -108,6 +109,11 @@ impl Sender<'_> {
     /// Returns whether the sender has proved its identity.
     fn is_proved(&self) -> bool {
         Provenance::Own(self.proof).is_proved()
+    }
+
+    /// Returns whether the sender is synced. Versions of tidings that do not say so count as synced.
+    fn is_synced(&self) -> bool {
+        self.extras.unsynced.is_none()
     }
 
     /// Returns what the exchange compares. Its dialler has chosen that.

@@ -65,10 +65,9 @@ impl Exchanges {
         to: Address,
         purpose: Purpose,
         priority: Priority,
-        is_announced: bool,
+        stage: Stage,
         late_at: Instant,
     ) -> ExchangeId {
-        let stage = Stage::Message { asked_at: timing.now, from: None, is_announced, acknowledged: None };
         let id = self.dial(timing, to, purpose, matches!(purpose, Purpose::Round(_)));
         if let Some(exchange) = self.open.get_mut(&id) {
             (exchange.stage, exchange.priority, exchange.wait) = (stage, priority, Wait::InTime);
@@ -96,6 +95,13 @@ impl Exchanges {
                 is_established: exchange.is_established,
             })
         })
+    }
+
+    /// Returns the exchanges of either dialect that no node has answered yet, with their addresses and the times of their
+    /// dials.
+    pub(crate) fn silent(&self) -> impl Iterator<Item = (ExchangeId, &Address, Instant)> {
+        let silent = self.open.iter().filter(|(_, exchange)| exchange.is_unanswered);
+        silent.filter_map(|(id, exchange)| Some((*id, exchange.to.as_ref()?, exchange.sent)))
     }
 
     /// Returns whether the exchange waits for its first answer.

@@ -1,57 +1,143 @@
-//! Tracks whether a node that has joined holds the key-values that its first partner held.
+//! Decides when a node is *synced*: when it holds the key-values that its cluster held when it joined.
+//!
+//! Only a synced member can say what that is. So a node seeks one, takes the versions in that member's table as its
+//! goal, and fetches them. Nodes that find no synced member found a cluster, and take each other's versions instead.
 
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use crate::basics::id::NodeId;
-use crate::basics::time::Instant;
+use crate::basics::id::hash::NodeHash;
+use crate::basics::time::{Instant, LastSeen};
 use crate::config::Config;
-use crate::members::Members;
+use crate::members::{Members, Peer};
 use crate::status::snapshot::Liveness;
 
+/// How long a node that is not synced waits for a member that may only be paused or cut off.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+
 /// How far a node has caught up with its cluster.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
-pub(crate) enum CatchUp {
-    /// The node does not have the list of members yet.
-    #[default]
-    Joining,
-    /// It got that list at `since`, and still has to reach these versions.
+pub(crate) struct CatchUp {
+    phase: Phase,
+    /// Whether this node has no other node to join. It then calls itself synced in every phase.
+    is_first: bool,
+    pub(crate) lead: Option<Lead>,
+}
+
+#[derive(Clone, Debug)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+enum Phase {
+    /// Synced members have shown their tables below `cursor`.
+    Seeking {
+        cursor: NodeHash,
+    },
+    /// The node has had its goal since `since`, and still has to reach these versions.
     Fetching {
         since: Instant,
-        versions: Vec<(NodeId, u64)>,
+        goal: Vec<(NodeId, u64)>,
     },
     Done,
 }
 
+/// The latest word of a synced member.
+#[derive(Clone, Copy, Debug)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(crate) struct Lead {
+    pub(crate) member: NodeHash,
+    /// When that member sent a message as a synced one.
+    pub(crate) seen: LastSeen,
+}
+
 impl CatchUp {
-    /// Updates the state after an input. `has_joined` is whether the node has the list of members.
-    pub(crate) fn follow(&mut self, now: Instant, members: &Members, config: &Config, has_joined: bool) {
-        if has_joined && self.is_joining() {
-            let behind = members.iter().filter(|(_, peer)| peer.heard_version > peer.complete_version);
-            let versions = behind.map(|(id, peer)| (id.clone(), peer.heard_version)).collect();
-            *self = CatchUp::Fetching { since: now, versions };
-        }
-        let CatchUp::Fetching { since, versions } = self else { return };
-        let is_awaited = |(id, version): &(NodeId, u64)| {
-            members.get(id).is_some_and(|peer| {
-                // In aiocluster's dialect, a member counts as live only after some heartbeats.
-                let may_be_live = !peer.was_live() && now < *since + config.max_interval();
-                // The owner may have corrected a false report of its version.
-                peer.complete_version < peer.heard_version.min(*version)
-                    && (peer.liveness() == Liveness::Live || may_be_live)
-            })
-        };
-        while versions.pop_if(|last| !is_awaited(last)).is_some() {}
-        if versions.is_empty() {
-            *self = CatchUp::Done;
+    pub(crate) fn new() -> CatchUp {
+        CatchUp { phase: Phase::Seeking { cursor: NodeHash(0) }, is_first: false, lead: None }
+    }
+
+    /// Records whether this node has no other node to join, unless it has found its cluster already.
+    pub(crate) fn set_first(&mut self, is_first: bool) {
+        if self.is_seeking() && self.lead.is_none() {
+            self.is_first = is_first;
         }
     }
 
-    pub(crate) fn is_joining(&self) -> bool {
-        matches!(self, CatchUp::Joining)
+    /// Returns the hash from which this node still needs a synced member's table, or `None` if it has its goal.
+    pub(crate) fn cursor(&self) -> Option<NodeHash> {
+        match self.phase {
+            Phase::Seeking { cursor } => Some(cursor),
+            Phase::Fetching { .. } | Phase::Done => None,
+        }
+    }
+
+    /// Records that synced members have shown their tables below `cursor`.
+    pub(crate) fn advance(&mut self, cursor: NodeHash) {
+        debug_assert!(self.is_seeking());
+        self.phase = Phase::Seeking { cursor };
+    }
+
+    /// Ends the search, and takes the versions that this node has heard of as its goal.
+    pub(crate) fn set_goal(&mut self, now: Instant, members: &Members) {
+        debug_assert!(self.is_seeking());
+        let behind = members.iter().filter(|(_, peer)| peer.heard_version > peer.complete_version);
+        let goal = behind.map(|(id, peer)| (id.clone(), peer.heard_version)).collect();
+        self.phase = Phase::Fetching { since: now, goal };
+    }
+
+    /// Returns the owners whose key-values this node may still be waiting for.
+    pub(crate) fn owners(&self) -> impl Iterator<Item = &NodeId> {
+        let goal = if let Phase::Fetching { goal, .. } = &self.phase { goal.as_slice() } else { &[] };
+        goal.iter().map(|(owner, _)| owner)
+    }
+
+    /// Drops from the goal what has arrived, and what cannot arrive any more.
+    pub(crate) fn follow(&mut self, now: Instant, members: &Members, config: &Config, is_isolated: bool) {
+        let Phase::Fetching { since, goal } = &mut self.phase else { return };
+        while let Some((owner, version)) = goal.last() {
+            // An owner that has moved keeps its name and its key-values.
+            if let Some(peer) = members.holder(owner.name()).and_then(|id| members.get(id)) {
+                // The owner may have corrected a false report of its version.
+                let is_behind = peer.complete_version < peer.heard_version.min(*version);
+                // In aiocluster's dialect, a member counts as live only after some heartbeats.
+                let is_new = !peer.was_live() && now < *since + config.max_interval();
+                if is_behind && (is_new || may_be_running(peer, now, is_isolated)) {
+                    return;
+                }
+            }
+            goal.pop();
+        }
+        self.phase = Phase::Done;
+        self.lead = None;
+    }
+
+    pub(crate) fn is_first(&self) -> bool {
+        self.is_first
+    }
+
+    pub(crate) fn is_seeking(&self) -> bool {
+        self.cursor().is_some()
     }
 
     pub(crate) fn is_done(&self) -> bool {
-        matches!(self, CatchUp::Done)
+        matches!(self.phase, Phase::Done)
+    }
+
+    /// See [`Node::is_synced`](crate::Node::is_synced).
+    pub(crate) fn is_synced(&self) -> bool {
+        self.is_done() || self.is_first
+    }
+}
+
+/// Returns whether a member is worth waiting for: it is live, or has lately fallen silent for an unknown reason.
+pub(crate) fn may_be_running(peer: &Peer, now: Instant, is_isolated: bool) -> bool {
+    match peer.liveness() {
+        Liveness::Live | Liveness::Suspect => true,
+        Liveness::Left => false,
+        Liveness::Dead => {
+            let refuses = peer.refused_at().is_some() || peer.evidence().is_some_and(|evidence| evidence.port_refuses);
+            // A firewall that isolates this node may refuse its connections too.
+            let is_killed = refuses && !is_isolated;
+            peer.was_live() && !is_killed && now < peer.since() + PATIENCE
+        }
     }
 }

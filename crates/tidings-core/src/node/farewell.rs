@@ -1,12 +1,15 @@
 //! `Node::leave` and its exchanges: dials the members that `leaving.rs` chooses, and emits `LeaveFinished`.
 
+use alloc::vec::Vec;
+use core::time::Duration;
+
 use super::Node;
-use crate::basics::id::NodeId;
+use crate::basics::id::{Address, NodeId};
 use crate::basics::time::{Instant, Moment};
-use crate::exchange::Purpose;
+use crate::exchange::{ExchangeId, Outcome, Purpose};
 use crate::knowledge::Knowledge;
 use crate::node::leaving::Leaving;
-use crate::pacer::Dial;
+use crate::pacer::{Carrier, Dial};
 use crate::status::event::EventKind;
 
 impl Node {
@@ -28,11 +31,50 @@ impl Node {
         });
     }
 
+    /// Returns after how long without an answer a leaving node stops counting on a dial.
+    fn farewell_patience(&self) -> Duration {
+        match &self.tidings {
+            Some(tidings) => tidings.detection.timeout(&self.knowledge, Carrier::Connection),
+            None => self.config().detection.probe_timeout,
+        }
+    }
+
+    /// Returns when the next dial of a leaving node counts as hanging, if that is after `last_input`.
+    pub(super) fn next_hanging_at(&self, last_input: Instant) -> Option<Instant> {
+        if !self.knowledge.own.has_left() {
+            return None;
+        }
+        let patience = self.farewell_patience();
+        self.exchanges.silent().map(|(_, _, sent)| sent + patience).filter(|at| *at > last_input).min()
+    }
+
+    /// Turns to other members in place of those that hang. After the farewell, cuts the dials that hang instead: the
+    /// caller would wait for them before it stops.
+    pub(super) fn pass_over_hanging(&mut self, at: Moment) {
+        if !self.knowledge.own.has_left() {
+            return;
+        }
+        if self.leaving.is_some() {
+            return self.dial_for_farewell(at);
+        }
+        let patience = self.farewell_patience();
+        let hanging = self.exchanges.silent().filter(|(_, _, sent)| *sent + patience <= at.now);
+        let hanging: Vec<ExchangeId> = hanging.map(|(exchange, ..)| exchange).collect();
+        for exchange in hanging {
+            self.give_up_connection(exchange);
+            self.close(exchange, Outcome::Cancelled);
+        }
+    }
+
     pub(super) fn dial_for_farewell(&mut self, at: Moment) {
+        let patience = self.farewell_patience();
         let Knowledge { members, config, random, .. } = &mut self.knowledge;
         let Some(leaving) = &mut self.leaving else { return };
         let purpose = Purpose::Farewell { version: leaving.version() };
-        for target in leaving.targets(members, config, self.exchanges.opened_for(purpose), random) {
+        let open = self.exchanges.under_way(purpose, at.now, patience);
+        let hanging = self.exchanges.silent().filter(|(_, _, sent)| *sent + patience <= at.now);
+        let hanging: Vec<&Address> = hanging.map(|(_, to, _)| to).collect();
+        for target in leaving.targets(members, config, open, &hanging, random) {
             self.want(Dial::new(target, purpose));
         }
         // The next call counts the farewells that are open.

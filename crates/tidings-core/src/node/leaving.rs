@@ -72,12 +72,13 @@ impl Leaving {
     }
 
     /// Returns the addresses to dial now: members that stay and were not tried yet, as many as still have to be
-    /// notified. `open` is the number of open farewell exchanges.
+    /// notified. `open` is the number of farewells that are under way. The addresses in `hanging` come last.
     pub(crate) fn targets(
         &mut self,
         members: &Members,
         config: &Config,
         open: usize,
+        hanging: &[&Address],
         random: &mut Random,
     ) -> Vec<Address> {
         let tries_left = enough(config).saturating_mul(TRIES).saturating_sub(self.tried.len());
@@ -89,7 +90,7 @@ impl Leaving {
         let mut targets: Vec<Address> = untold.map(|id| id.gossip_advertise_addr().clone()).collect();
         targets.retain(|address| !self.tried.contains(address));
         random.choose(&mut targets, missing);
-        targets.sort_by_key(|address| Some(address) != self.first.as_ref());
+        targets.sort_by_key(|address| (hanging.contains(&address), Some(address) != self.first.as_ref()));
         targets.truncate(missing);
         self.tried.extend(targets.iter().cloned());
         targets
@@ -169,7 +170,7 @@ mod tests {
         }
 
         fn targets(&mut self, members: &Members, random: &mut Random) -> Vec<Address> {
-            let targets = self.farewell.targets(members, &self.config, self.open, random);
+            let targets = self.farewell.targets(members, &self.config, self.open, &[], random);
             self.open += targets.len();
             targets
         }

@@ -7,7 +7,7 @@ use crate::basics::error::{ConfigError, within};
 use crate::basics::protobuf::Fields;
 use crate::basics::time::{Instant, Moment};
 use crate::exchange::{ExchangeId, Outcome, Purpose};
-use crate::knowledge::{CatchUp, EventRoom};
+use crate::knowledge::EventRoom;
 use crate::status::snapshot::Liveness;
 use crate::wire::tidings::{Lists, Versions};
 
@@ -43,17 +43,24 @@ impl Node {
         self.input(now, |node, _| node.knowledge.replication_settings.event_room = room);
     }
 
-    /// Whether this node holds, of each member that is still live, the version that its first partner held when it
-    /// joined. A node without seeds, or whose only seed is its own address, is synced at once. Once a node has joined and
-    /// is synced, it stays so.
+    /// Whether this node holds, of each live member, the version that a synced member held when this node joined. Once a
+    /// node has joined and is synced, it stays so.
+    ///
+    /// Nodes that find no synced member through their seeds within two rounds found a cluster, and sync with each other.
+    /// A node that no peer answers is not synced, unless it is the [first](Node::set_first). An owner that falls silent
+    /// is awaited for 60 s after its death. In [`Dialect::Aiocluster`](crate::Dialect), every peer counts as synced.
     #[must_use]
     pub fn is_synced(&self) -> bool {
-        self.knowledge.catch_up.is_done() || (self.knowledge.catch_up.is_joining() && self.is_first())
+        self.knowledge.catch_up.is_synced()
     }
 
-    /// Returns whether this node has no other node to join.
-    fn is_first(&self) -> bool {
-        self.seeds.iter().all(|seed| seed == self.id().gossip_advertise_addr())
+    /// Declares whether this node has no other node to join, and so is synced at once. This has no effect once it has
+    /// found its cluster.
+    ///
+    /// [`Node::new`] and [`Node::set_seeds`] assume so if there is no seed but the advertised address. Call this if you
+    /// know better: a seed's name may resolve only to this node, or you may remember members of an earlier run.
+    pub fn set_first(&mut self, now: Instant, is_first: bool) {
+        self.input(now, |node, _| node.knowledge.catch_up.set_first(is_first));
     }
 
     /// The version of this node's latest change of its own key-values.
@@ -77,20 +84,6 @@ impl Node {
         live.map(|(_, peer)| peer.heard_version.saturating_sub(peer.complete_version)).fold(0, u64::saturating_add)
     }
 
-    pub(super) fn follow_catch_up(&mut self, at: Moment) {
-        if self.knowledge.catch_up.is_done() {
-            return;
-        }
-        let has_joined = match &self.tidings {
-            Some(tidings) => tidings.view().has_table(&self.knowledge, at.now),
-            None => self.knowledge.members.live_len() > 0,
-        };
-        if has_joined && self.is_synced() {
-            self.knowledge.catch_up = CatchUp::Done;
-        }
-        self.knowledge.catch_up.follow(at.now, &self.knowledge.members, &self.knowledge.config, has_joined);
-    }
-
     /// Releases what a transfer holds on either side, because its exchange is about to be closed. After a timeout, the
     /// next pieces are shorter.
     pub(super) fn end_transfer(&mut self, exchange: ExchangeId, outcome: Outcome) {
@@ -101,7 +94,7 @@ impl Node {
                 tidings.replicator(&mut self.knowledge, at).end_transfer(server, outcome == Outcome::TimedOut);
             }
             Some((purpose, _)) if outcome == Outcome::TimedOut && !self.exchanges.is_connecting(exchange) => {
-                tidings.membership.note_timeout(purpose);
+                tidings.membership.note_timeout(&self.knowledge, purpose);
             }
             _ => tidings.replication.stop_serving(exchange),
         }

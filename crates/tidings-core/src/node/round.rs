@@ -2,10 +2,11 @@
 
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use super::{Node, timing};
 use crate::basics::id::{Address, NodeId};
-use crate::basics::time::Moment;
+use crate::basics::time::{Instant, Moment};
 use crate::dialect::aiocluster::round;
 use crate::exchange::{Priority, Purpose, Transmit};
 use crate::knowledge::Knowledge;
@@ -13,7 +14,22 @@ use crate::members::Peer;
 use crate::pacer::Dial;
 use crate::status::snapshot::Liveness;
 
+/// The least wait before a new node dials. Its user may subscribe and write first.
+const FIRST_DIAL: Duration = Duration::from_millis(10);
+
+/// The most that is added to that wait, so that nodes which start together do not reach a seed in one instant.
+const FIRST_DIAL_SPREAD: Duration = Duration::from_millis(40);
+
 impl Node {
+    /// Has a new node search its seeds without waiting for a round.
+    pub(super) fn plan_first_dial(&mut self) {
+        let own = [self.id().gossip_advertise_addr().clone()];
+        if !self.knowledge.catch_up.is_first() {
+            let wait = FIRST_DIAL + self.knowledge.random.within(FIRST_DIAL_SPREAD);
+            self.begin_seed_search(self.now + wait, &own, 0);
+        }
+    }
+
     pub(super) fn run_round(&mut self, at: Moment) {
         let interval = self.knowledge.config.gossip_interval;
         self.next_round += interval;
@@ -34,8 +50,9 @@ impl Node {
             .begin_round(at.now, self.knowledge.rounds, |address| self.knowledge.members.at(address).next().is_some());
         if let Some(tidings) = &mut self.tidings {
             if tidings.round(&mut self.knowledge, at, &self.seeds, &avoided) {
-                self.begin_seed_search(at, &avoided, 0);
+                self.begin_seed_search(at.now, &avoided, 0);
             }
+            self.found_or_ask_seeds(at);
             self.follow_and_dial();
         } else {
             let (hanging, detector) = (self.exchanges.dialled(), self.knowledge.detector());
@@ -51,7 +68,7 @@ impl Node {
             self.release_dials(at);
             if self.knowledge.members.live_len() == 0 {
                 // The targets already include one seed.
-                self.begin_seed_search(at, &avoided, 1);
+                self.begin_seed_search(at.now, &avoided, 1);
             }
         }
         if let Some(leaving) = &mut self.leaving {
@@ -62,14 +79,14 @@ impl Node {
 
     /// Starts to dial seeds until one answers, because no member is live. `dialled` is the number of seeds that this
     /// round has already dialled.
-    fn begin_seed_search(&mut self, at: Moment, avoided: &[Address], dialled: usize) {
+    fn begin_seed_search(&mut self, from: Instant, avoided: &[Address], dialled: usize) {
         let mut seeds: Vec<Address> = self.seeds.iter().filter(|seed| !avoided.contains(seed)).cloned().collect();
         let others = seeds.len().saturating_sub(1);
         self.knowledge.random.choose(&mut seeds, others);
         // A seed whose dial hangs may have lost a packet or restarted. In the tidings dialect, dial it again, last.
         seeds.sort_by_key(|seed| self.exchanges.is_dialling(seed));
         seeds.retain(|seed| self.tidings.is_some() || !self.exchanges.is_dialling(seed));
-        self.seed_search.begin(at.now, dialled, seeds);
+        self.seed_search.begin(from, dialled, seeds);
     }
 
     /// Dials the next seeds if they are due and no node has answered yet.

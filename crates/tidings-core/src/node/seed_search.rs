@@ -31,6 +31,11 @@ impl SeedSearch {
         *self = SeedSearch { waiting: seeds, next_at, dialled };
     }
 
+    /// Drops the waiting seeds that are not among `seeds`.
+    pub(crate) fn keep(&mut self, seeds: &[Address]) {
+        self.waiting.retain(|seed| seeds.contains(seed));
+    }
+
     /// Ends the search, because a node has answered.
     pub(crate) fn end(&mut self) {
         self.waiting.clear();

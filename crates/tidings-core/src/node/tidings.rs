@@ -128,7 +128,13 @@ impl Node {
             // Comparing tables often needs a connection, which a busy node cannot afford in every round.
             is_brief: waits.is_for_busy && carrier == Carrier::Datagrams && priority == Priority::Vital,
         };
-        let is_announced = tidings.has_more(purpose);
+        let stage = Stage::Message {
+            asked_at: at.now,
+            from: None,
+            is_announced: tidings.has_more(purpose),
+            acknowledged: None,
+            table_request: tidings.membership.table_request(purpose),
+        };
         let tls_name = peer.and_then(|(id, _)| id.tls_name()).map(String::from);
         let tls_name = self.knowledge.demanded(tls_name, is_live);
         let mut packet = self.tidings.as_mut()?.open(&mut self.knowledge, at, opened);
@@ -138,7 +144,7 @@ impl Node {
         }
         let timing = Timing { now: at.now, active: at.active, timeouts: &timeouts };
         let late_at = at.now + waits.until_late;
-        let exchange = self.exchanges.dial_tidings(timing, to.clone(), purpose, priority, is_announced, late_at);
+        let exchange = self.exchanges.dial_tidings(timing, to.clone(), purpose, priority, stage, late_at);
         self.exchanges.keep_fresh(exchange, at.now + fresh_for);
         Some(Opening {
             transmit: Transmit { exchange, to, tls_name, packet, connect_timeout: timeouts.connect },
@@ -208,10 +214,12 @@ impl Node {
                 is_first.then(|| self.who_are_you(Kind::Answer)).flatten(),
             ));
         }
-        let (lived, is_opening, is_announced, acknowledged) = match stage {
-            Stage::Syn { accepted_at, .. } => (accepted_at, true, false, None),
-            Stage::Message { asked_at, ref from, is_announced, acknowledged } if from.iter().all(|from| from == id) => {
-                (asked_at, from.is_none(), is_announced, acknowledged)
+        let (lived, is_opening, is_announced, acknowledged, table_request) = match stage {
+            Stage::Syn { accepted_at, .. } => (accepted_at, true, false, None, None),
+            Stage::Message { asked_at, ref from, is_announced, acknowledged, table_request }
+                if from.iter().all(|from| from == id) =>
+            {
+                (asked_at, from.is_none(), is_announced, acknowledged, table_request)
             }
             _ => return Err(unexpected(message.kind)),
         };
@@ -266,7 +274,7 @@ impl Node {
                 at,
                 from,
                 message,
-                Progress { purpose, is_first: answered.is_some(), was_announced: is_announced },
+                Progress { purpose, is_first: answered.is_some(), was_announced: is_announced, table_request },
             ),
         };
         let Step { message: answer, versions, parts, reads_on, is_transfer } =
@@ -279,6 +287,8 @@ impl Node {
         // The farewell counts only behind all earlier key-values. If they do not fit, the peer fetches them in a transfer,
         // and this node asks again in the next round.
         let acknowledged = acknowledged.filter(|_| !tidings.withholds_farewell(knowledge, message, answer.as_ref()));
+        let table_request = answer.as_ref().and_then(|answer| answer.cursor);
+        self.hear_while_founding(at, hash, if answered == Some(Purpose::Try) { dialled } else { None });
         self.send_parts(from.exchange, &parts);
         if versions.lists.as_ref().is_some_and(Lists::wants_reply) {
             self.datagrams.await_parts(at.now, from.exchange, from.hash, MOST_DATAGRAMS - 1);
@@ -299,7 +309,8 @@ impl Node {
         // The next message may be a copy of an earlier one, so it only proves that the peer was alive when this node
         // sent its first packet.
         let asked_at = if is_first { at.now } else { lived };
-        let stage = Stage::Message { asked_at, from: Some(id.clone()), is_announced: false, acknowledged };
+        let stage =
+            Stage::Message { asked_at, from: Some(id.clone()), is_announced: false, acknowledged, table_request };
         Ok(self.exchanges.wait_for(via, stage, answer))
     }
 

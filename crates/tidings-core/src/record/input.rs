@@ -189,6 +189,11 @@ pub enum Input<'a> {
         /// Whether a connection may carry many exchanges.
         is_on: bool,
     },
+    /// [`Node::set_first`].
+    SetFirst {
+        /// Whether the node has no other node to join.
+        is_first: bool,
+    },
 }
 
 fn as_bytes<S: Serializer>(bytes: &&[u8], serializer: S) -> Result<S::Ok, S::Error> {
@@ -230,6 +235,7 @@ impl Input<'_> {
             Input::Datagram { from, datagram } => Answer::from(&node.handle_datagram(now, *from, datagram)),
             Input::DetectRefusals { is_on } => Answer::from(&node.detect_refusals(now, *is_on)),
             Input::DetectLateness { is_on } => Answer::from(&node.detect_lateness(now, *is_on)),
+            Input::SetFirst { is_first } => Answer::from(&node.set_first(now, *is_first)),
             Input::SetHandshake { handshake } => Answer::from(&node.set_handshake(now, *handshake)),
             Input::Established { exchange } => Answer::from(&node.handle_established(now, *exchange)),
             Input::SetReplicationInterval { interval } => Answer::from(&node.set_replication_interval(now, *interval)),
@@ -277,6 +283,7 @@ impl fmt::Display for Input<'_> {
             Input::Datagram { from, datagram } => write!(f, "a datagram of {} bytes comes from {from}", datagram.len()),
             Input::DetectRefusals { is_on } => write!(f, "detect refusals: {is_on}"),
             Input::ReuseConnections { is_on } => write!(f, "reuse connections: {is_on}"),
+            Input::SetFirst { is_first } => write!(f, "the node is the first: {is_first}"),
             Input::DetectLateness { is_on } => write!(f, "detect lateness: {is_on}"),
             Input::SetReplicationInterval { interval } => write!(f, "set the replication interval to {interval:?}"),
             Input::SetTransferRate { rate } => write!(f, "set the transfer rate to {rate} bytes a second"),

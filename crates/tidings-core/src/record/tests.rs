@@ -203,6 +203,7 @@ fn each_input_and_output_is_read_as_it_was() {
         let accepted = net.nodes[0].accept(now, LOCALHOST).unwrap();
         assert!(!net.nodes[0].handle_connected(now, accepted));
         net.nodes[0].handle_established(now, accepted);
+        net.nodes[0].set_first(now, true);
         net.nodes[0].detect_lateness(now, true);
         net.nodes[0].set_handshake(now, Handshake::Tls);
         net.nodes[0].set_replication_interval(now, Duration::from_secs(1)).unwrap();
@@ -213,7 +214,7 @@ fn each_input_and_output_is_read_as_it_was() {
         net.take(&mut bytes);
 
         let mut recording = Recording::new(&bytes).unwrap();
-        let mut kinds = [false; 31];
+        let mut kinds = [false; 32];
         while let Some(step) = recording.next_step().unwrap() {
             kinds[match &step.input {
                 Input::Accept { from } => {
@@ -226,6 +227,7 @@ fn each_input_and_output_is_read_as_it_was() {
                 }
                 Input::Closed { .. } => 2,
                 Input::Timeout => 3,
+                Input::SetFirst { .. } => 31,
                 Input::DetectLateness { .. } => 24,
                 Input::SetHandshake { .. } => 25,
                 Input::Established { .. } => 26,
@@ -308,7 +310,7 @@ fn each_input_and_output_is_read_as_it_was() {
             }] = true;
             assert!(step.output.is_some());
         }
-        assert_eq!(kinds, [true; 31]);
+        assert_eq!(kinds, [true; 32]);
     }
 }
 

@@ -30,7 +30,7 @@ pub use decode::{Decoded, decode};
 pub(crate) use decode::{decode_known, holds_message};
 pub use encode::encode;
 pub(crate) use encode::{encode_with, entry_len};
-pub(crate) use extras::{BusyMember, Extras, MOST_BUSY, Told};
+pub(crate) use extras::{BusyMember, Extras, MOST_BUSY, SyncedMember, Told, Unsynced};
 pub(crate) use keep::{keep_field, with_keep_field};
 pub(crate) use origin::{CLOCK_LEN, Origin, with_clock};
 pub(crate) use request::{FollowUp, Request};

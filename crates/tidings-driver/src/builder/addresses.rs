@@ -89,8 +89,10 @@ impl<R: Runtime> Builder<R> {
     }
 
     /// Stores the addresses of members in the file at `path`, so that the node can find its cluster again after all
-    /// its seeds are gone. The node dials stored addresses only while no other member is live and no seed answers,
-    /// and trusts them no more than addresses learned by gossip. Default: no file.
+    /// its seeds are gone. The node dials stored addresses if its seeds have not synced it after one round, and
+    /// later while no other member is live. If it has no seed but itself, it dials them at once, and is not
+    /// [synced](crate::Cluster::wait_until_synced) before it has asked them. It trusts them no more than addresses
+    /// learned by gossip. Default: no file.
     ///
     /// The file is text and holds up to 128 addresses. It is replaced atomically when members have changed, by
     /// default every 30 s at most, and at shutdown. A damaged file is logged and renamed with the suffix `.damaged`.

@@ -26,7 +26,7 @@ use crate::node::{Shared, SharedSettings};
 use crate::record::{self, RecordFile};
 use crate::runtime::Runtime;
 use crate::runtime::clock::Clock;
-use crate::seeds::remembered::remember;
+use crate::seeds::remembered::{Remembered, remember};
 use crate::transport::Transport;
 use crate::transport::bind::Bound;
 use crate::transport::port::Port;
@@ -75,6 +75,10 @@ impl<R: Runtime> Builder<R> {
             None => (listen.clone(), None),
         };
         let advertised = advertised_address(&advertised, local_addr.port())?;
+        let remembered = match self.remembered.take() {
+            Some(path) => Some(Remembered::read::<R>(path).await),
+            None => None,
+        };
         let clock = Clock::start(R::now, R::suspended);
         let (node, protection, seed) = self.node(advertised, seeds, tls, clock)?;
 
@@ -96,7 +100,8 @@ impl<R: Runtime> Builder<R> {
             source: if self.dials_from_listen { Source::listening_at(local_addr) } else { Source::default() },
             seed_port: seed_port(&listen),
             timer: Box::new(R::timer()),
-            names: Names::new(clock, self.resolve_interval, own, usize::from(seed[0])).allowing(is_allowed),
+            names: Names::new(clock, self.resolve_interval, own, u16::from_le_bytes([seed[0], seed[1]]).into())
+                .allowing(is_allowed),
             timeouts: self.timeouts,
             protection,
             predicate: self.predicate,
@@ -114,8 +119,9 @@ impl<R: Runtime> Builder<R> {
             let hooks = self.hooks.run(Subscription::new(&shared, None));
             BackgroundTasks::spawn_blocking::<R>(&shared, hooks).map_err(StartError::Hooks)?;
         }
-        if let Some(path) = self.remembered {
-            BackgroundTasks::spawn::<R>(&shared, remember::<R>(Arc::clone(&shared), path));
+        shared.expect_members(remembered.as_ref().is_some_and(Remembered::has_members));
+        if let Some(remembered) = remembered {
+            BackgroundTasks::spawn::<R>(&shared, remember::<R>(Arc::clone(&shared), remembered));
         }
         #[cfg(feature = "tls-no-provider")]
         crate::encryption::tls::renewal::start::<R>(&shared);

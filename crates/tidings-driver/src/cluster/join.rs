@@ -79,38 +79,41 @@ impl<R: Runtime> Cluster<R> {
     /// Returns an error if no address answers, or only nodes of other clusters do. Each dial may take up to the
     /// builder's `exchange_timeout`. The error gives the reason for each address.
     pub fn join<A>(&self, addresses: impl IntoAddresses<A>) -> impl Future<Output = Result<NodeId, JoinError>> + Send {
-        self.join_one_of(convert::seeds(addresses.into_addresses(), self.shared().seed_port))
+        join_one_of(self.shared(), convert::seeds(addresses.into_addresses(), self.shared().seed_port))
     }
+}
 
-    async fn join_one_of(&self, addresses: Result<Vec<Address>, ParseAddressError>) -> Result<NodeId, JoinError> {
-        let shared = self.shared();
-        if shared.leaving.is_raised() || shared.stopping.is_raised() {
-            return Err(JoinError::Stopped);
-        }
-        let mut waiting = VecDeque::from(addresses.map_err(JoinError::Address)?);
-        // Leave half of the concurrent exchanges to this node's regular gossip.
-        let (timeout, most) = shared
-            .read(|node, _| (node.config().exchange_timeouts.total, node.config().max_concurrent_gossip.div_ceil(2)));
-        let (mut tried, mut open) = (Vec::new(), Vec::new());
-        loop {
-            while open.len() < most
-                && let Some(address) = waiting.pop_front()
-            {
-                match shared.dial(&address) {
-                    Ok(exchange) => open.push(Box::pin(answer(shared, address, exchange, shared.clock.after(timeout)))),
-                    // Retry this address when one of the open exchanges has ended.
-                    Err(DialError::Busy) if !open.is_empty() => {
-                        waiting.push_front(address);
-                        break;
-                    }
-                    Err(error) => tried.push((address, error.to_string())),
+/// Implements [`Cluster::join`].
+pub(crate) async fn join_one_of(
+    shared: &Shared,
+    addresses: Result<Vec<Address>, ParseAddressError>,
+) -> Result<NodeId, JoinError> {
+    if shared.leaving.is_raised() || shared.stopping.is_raised() {
+        return Err(JoinError::Stopped);
+    }
+    let mut waiting = VecDeque::from(addresses.map_err(JoinError::Address)?);
+    // Leave half of the concurrent exchanges to this node's regular gossip.
+    let (timeout, most) =
+        shared.read(|node, _| (node.config().exchange_timeouts.total, node.config().max_concurrent_gossip.div_ceil(2)));
+    let (mut tried, mut open) = (Vec::new(), Vec::new());
+    loop {
+        while open.len() < most
+            && let Some(address) = waiting.pop_front()
+        {
+            match shared.dial(&address) {
+                Ok(exchange) => open.push(Box::pin(answer(shared, address, exchange, shared.clock.after(timeout)))),
+                // Retry this address when one of the open exchanges has ended.
+                Err(DialError::Busy) if !open.is_empty() => {
+                    waiting.push_front(address);
+                    break;
                 }
+                Err(error) => tried.push((address, error.to_string())),
             }
-            match next(&mut open).await {
-                Some(Ok(peer)) => return Ok(peer),
-                Some(Err(failed)) => tried.push(failed),
-                None => return Err(JoinError::NoAnswer { tried }),
-            }
+        }
+        match next(&mut open).await {
+            Some(Ok(peer)) => return Ok(peer),
+            Some(Err(failed)) => tried.push(failed),
+            None => return Err(JoinError::NoAnswer { tried }),
         }
     }
 }

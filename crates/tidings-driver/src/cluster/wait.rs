@@ -12,7 +12,6 @@ use tidings_core::{Liveness, Member, NodeId, Snapshot};
 use super::Cluster;
 use crate::runtime::Runtime;
 use crate::runtime::deadline::LONGEST_TIMEOUT;
-use crate::seeds::SeedState;
 
 /// Why a wait ended without its result.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -128,8 +127,14 @@ impl<R: Runtime> Cluster<R> {
     }
 
     /// Waits until this node has caught up with the cluster: it holds each live member's key-values at least up to the
-    /// version that its first peer held when this node joined. Call it before serving requests that depend on other
-    /// members' keys. A node without seeds, or whose seeds all lead to itself, is synced at once.
+    /// version that a synced member held when this node joined. Call it before serving requests that depend on other
+    /// members' keys.
+    ///
+    /// - Nodes that start together and find no synced member found a cluster after two rounds.
+    /// - A node without seeds, or whose seeds all lead to itself, is synced at once. If it
+    ///   [remembers members](crate::Builder::remember_members), it asks them first.
+    /// - A node that no seed answers is not synced, because it may be cut off. So the first node of a cluster with several
+    ///   seeds waits for the second: start them together, or serve alone after the timeout.
     ///
     /// # Errors
     ///
@@ -137,7 +142,8 @@ impl<R: Runtime> Cluster<R> {
     pub async fn wait_until_synced(&self, timeout: Duration) -> Result<(), WaitError> {
         let explain = |snapshot: &Snapshot| {
             let awaited = match self.versions_behind() {
-                0 => "the list of members from a seed".to_owned(),
+                0 if live(snapshot).count() > 1 => "the key-values that a synced member holds".to_owned(),
+                0 => "the list of members from a seed (the first node of a cluster waits for a second one)".to_owned(),
                 behind => format!("{behind} versions of other members' key-values"),
             };
             (awaited, describe(&snapshot.members))
@@ -164,9 +170,7 @@ impl<R: Runtime> Cluster<R> {
 
     /// Returns whether [`wait_until_synced`](Cluster::wait_until_synced) would return at once.
     pub fn is_synced(&self) -> bool {
-        // If all nodes share one list of seeds, the only seed has no other node to sync with.
-        let is_first = || self.seeds().iter().all(|seed| seed.state == SeedState::ThisNode);
-        self.shared().read(|node, _| node.is_synced()) || is_first()
+        self.shared().read(|node, _| node.is_synced())
     }
 
     /// The version of the latest change of this node's own keys.

@@ -6,9 +6,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_lite::future::or;
 use tidings_core::Address;
 use tracing::{info, warn};
 
+use crate::cluster::join::join_one_of;
 use crate::cluster::live;
 use crate::node::Shared;
 use crate::runtime::Runtime;
@@ -32,7 +34,7 @@ const DIALS_A_LOOK: usize = 3;
 const LONGEST_PAUSE: u32 = 64;
 
 /// The file, its contents, and the state of the search for other members.
-struct Remembered {
+pub(crate) struct Remembered {
     path: PathBuf,
     addresses: Vec<Address>,
     looks_since_write: u32,
@@ -43,10 +45,12 @@ struct Remembered {
 
 /// Keeps the file up to date. While no other member is live, it dials the remembered ones. It runs until the node
 /// stops.
-pub(crate) async fn remember<R: Runtime>(shared: Arc<Shared>, path: PathBuf) {
+pub(crate) async fn remember<R: Runtime>(shared: Arc<Shared>, mut remembered: Remembered) {
     let round = shared.read(|node, _| node.config().gossip_interval).max(SHORTEST_ROUND);
     let interval = round * ROUNDS_A_LOOK;
-    let mut remembered = Remembered::read::<R>(path).await;
+    if remembered.has_members() {
+        or(shared.stopping.wait(), remembered.rejoin::<R>(&shared, round)).await;
+    }
     loop {
         let is_last = within::<R, _>(interval, shared.stopping.wait()).await.is_some();
         remembered.look::<R>(&shared, is_last).await;
@@ -57,13 +61,27 @@ pub(crate) async fn remember<R: Runtime>(shared: Arc<Shared>, path: PathBuf) {
 }
 
 impl Remembered {
-    async fn read<R: Runtime>(path: PathBuf) -> Remembered {
+    pub(crate) async fn read<R: Runtime>(path: PathBuf) -> Remembered {
         let from = path.clone();
         let addresses = blocking::<R, _>(move || file::read(&from)).await.unwrap_or_else(|error| {
             warn!(path = %shown_path(&path), %error, "cannot load remembered members; the node uses only its seeds");
             Vec::new()
         });
         Remembered { path, addresses, looks_since_write: LOOKS_A_WRITE, looks_alone: 0, next: 0, pause: 1 }
+    }
+
+    pub(crate) fn has_members(&self) -> bool {
+        !self.addresses.is_empty()
+    }
+
+    /// Dials the remembered members at the start, until one answers. Other seeds than this node get one round first.
+    async fn rejoin<R: Runtime>(&self, shared: &Shared, round: Duration) {
+        if !shared.read(|node, _| shared.is_sole_seed(node)) {
+            R::sleep(round).await;
+        }
+        if !shared.read(|node, _| node.is_synced()) && join_one_of(shared, Ok(self.addresses.clone())).await.is_err() {
+            shared.expect_members(false);
+        }
     }
 
     async fn look<R: Runtime>(&mut self, shared: &Shared, is_last: bool) {
@@ -73,6 +91,7 @@ impl Remembered {
             // Leave the file unchanged, because its addresses are needed to find the cluster again.
             self.looks_alone = self.looks_alone.saturating_add(1);
             if !is_last {
+                shared.expect_members(false);
                 self.search(shared);
             }
             return;

@@ -6,6 +6,9 @@ mod delays;
 mod ending;
 mod key;
 mod network;
+mod pods;
+mod resizing;
+mod synced;
 mod tcp;
 
 use std::time::Duration;

@@ -75,6 +75,8 @@ pub(crate) struct Progress {
     pub(crate) is_first: bool,
     /// Whether the opening message announced that more would follow.
     pub(crate) was_announced: bool,
+    /// The hash from which this node's last message asked for the peer's table, if it did.
+    pub(crate) table_request: Option<NodeHash>,
 }
 
 /// The next step of an exchange: the message to send, if any, and whether to wait for another.
@@ -124,7 +126,7 @@ impl Tidings {
             || message.counter.is_multiple_of(TELLS_SETTINGS);
         let settings = if tells_settings { knowledge.settings() } else { Settings::default() };
         let mut packet = Packet { cluster_id, message: Message { settings, ..message } };
-        let told = self.view().extras(knowledge, at, &packet.message);
+        let told = self.view().extras(knowledge, at, &packet.message, self.unsynced(knowledge, at));
         let mut bytes = encode_with(&packet, versions, &told, USUAL - ENVELOPE);
         // Each list is sized on its own, so a large value may leave no room for the others.
         while bytes.len() > knowledge.config.max_payload_size && shorten(&mut packet.message) {
@@ -168,8 +170,8 @@ impl Tidings {
         }
         if purpose.reconciles() && !is_brief {
             message.known = u32::try_from(self.membership.table.live()).unwrap_or(u32::MAX);
-            message.cursor = self.membership.cursor;
         }
+        message.cursor = self.membership.table_request(purpose);
         let versions = self.open_versions(knowledge, at, purpose, &mut message);
         if let Purpose::Deliver(to) = purpose {
             let room = longest_message(knowledge) + WIRE_OVERHEAD;
@@ -303,7 +305,7 @@ impl Tidings {
         at: Moment,
         from: Sender<'_>,
         message: &Message,
-        Progress { purpose, is_first, was_announced }: Progress,
+        Progress { purpose, is_first, was_announced, table_request }: Progress,
     ) -> Step {
         let answered = purpose.filter(|_| is_first);
         if let Some(Purpose::Deliver(to)) = answered {
@@ -326,12 +328,17 @@ impl Tidings {
         let follow_up = message.follow_up_of_acceptor();
         match follow_up {
             FollowUp::Introduction => return self.introduce_and_repeat(knowledge, at, message, more),
+            FollowUp::Ranges if from.is_synced() && knowledge.catch_up.is_seeking() && !knowledge.own.has_left() => {
+                // A comparison may be cut short, so only the table gives this node its goal.
+                return Step::new(Message { cursor: knowledge.catch_up.cursor(), ..more }, true);
+            }
             FollowUp::Ranges => return self.show_ranges(knowledge, at, from, message, more),
             _ => {}
         }
-        let may_bring_piece = message.kind == Kind::More || answered.is_some_and(Purpose::reconciles);
-        if may_bring_piece && self.membership.advance_cursor(message.next) {
-            return Step::new(Message { cursor: self.membership.cursor, ..more }, true);
+        if let Some(first) = table_request
+            && let Some(next) = self.hear_table_piece(knowledge, at, from, first, message.next)
+        {
+            return Step::new(Message { cursor: Some(next), ..more }, true);
         }
         if follow_up == FollowUp::Entries {
             self.give(knowledge, at, from, message, &mut more);
@@ -462,6 +469,7 @@ impl Tidings {
         }
         heard.receipt = self.messenger(knowledge, at).hear_messages(from, message);
         self.follow(knowledge, at);
+        self.hear_of_synced(knowledge, at, from, message);
         heard
     }
 }

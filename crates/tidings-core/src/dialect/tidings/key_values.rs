@@ -48,6 +48,8 @@ impl Tidings {
         match purpose {
             Purpose::Transfer(server) => versions.pull = self.replicator(knowledge, at).ask_for_piece(server, message),
             Purpose::Farewell { .. } => versions.members = None,
+            // If anything differs, the acceptor then reads on, and this node can ask for its table.
+            _ if purpose.reconciles() && knowledge.catch_up.is_seeking() => versions.members = None,
             _ if is_changing => versions.lists = self.replicator(knowledge, at).offer(purpose, message),
             _ => versions.members = None,
         }
@@ -238,7 +240,7 @@ impl Tidings {
         } else if peer.is_leaving() {
             let above = self.replication.changes.earlier(owner).unwrap_or(from).min(from);
             self.news.note(at, owner, Change::Left { above });
-        } else if from > 0 || knowledge.catch_up.is_done() {
+        } else if from > 0 || knowledge.catch_up.is_synced() {
             // What a joining node fetches is news to nobody else.
             self.replication.changes.note(knowledge, at.now, owner, from.min(version));
         }

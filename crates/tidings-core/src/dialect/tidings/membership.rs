@@ -97,17 +97,14 @@ impl Membership {
         self.has_joined() && self.moved.is_none()
     }
 
-    /// Moves the cursor past a table piece that continues at `next`. Returns whether to ask for another piece.
-    pub(super) fn advance_cursor(&mut self, next: Option<NodeHash>) -> bool {
-        let Some(cursor) = self.cursor else { return false };
-        self.cursor = next.map(|next| next.max(cursor));
-        self.wants_short_table &= next.is_some();
-        next > Some(cursor)
+    /// Returns the hash from which an exchange for `purpose` asks for the peer's table, if it does.
+    pub(crate) fn table_request(&self, purpose: Purpose) -> Option<NodeHash> {
+        if purpose.reconciles() { self.cursor } else { None }
     }
 
     /// Records that a peer has accepted a connection for `purpose`, and that its next message did not arrive in time.
-    pub(crate) fn note_timeout(&mut self, purpose: Purpose) {
-        self.wants_short_table |= purpose.reconciles() && !self.has_joined();
+    pub(crate) fn note_timeout(&mut self, knowledge: &Knowledge, purpose: Purpose) {
+        self.wants_short_table |= purpose.reconciles() && (!self.has_joined() || knowledge.catch_up.is_seeking());
     }
 
     /// Returns whether this node has fetched the list of members.
@@ -197,7 +194,7 @@ impl Membership {
     /// they are heard of again.
     pub(super) fn known_live(&self, knowledge: &Knowledge) -> usize {
         match self.stopped_at {
-            Some(_) => knowledge.members.with_liveness(Liveness::Live).count() + 1,
+            Some(_) => knowledge.members.live_len() + 1,
             None => self.table.live(),
         }
     }

@@ -74,6 +74,7 @@ impl Tidings {
                 .pacer
                 .want(at.now, Dial::to(watcher, Purpose::News(knowledge.hash_of(watcher))).with(Priority::Vital));
         }
+        self.follow_lead(knowledge, at);
         self.prober(knowledge, at).try_dead();
         self.prober(knowledge, at).try_next_unreachable();
         let is_alone =

@@ -38,6 +38,8 @@ struct Letter {
     /// When each side first spoke: the dialler, then the other.
     asked_at: [Instant; 2],
     is_reply_read: bool,
+    /// The table request in the message that this one replies to.
+    table_request: Option<NodeHash>,
 }
 
 struct World {
@@ -169,6 +171,7 @@ impl World {
             is_to_dialler: false,
             asked_at,
             is_reply_read: true,
+            table_request: None,
         };
         self.letters.push(letter);
     }
@@ -210,7 +213,12 @@ impl World {
                     at,
                     from_sender,
                     &message,
-                    Progress { purpose, is_first: purpose.is_some(), was_announced: is_announced.unwrap_or(false) },
+                    Progress {
+                        purpose,
+                        is_first: purpose.is_some(),
+                        was_announced: is_announced.unwrap_or(false),
+                        table_request: letter.table_request,
+                    },
                 )
             }
         };
@@ -229,6 +237,7 @@ impl World {
             is_to_dialler: !is_to_dialler,
             asked_at,
             is_reply_read: reads_on,
+            table_request: message.cursor,
         });
     }
 

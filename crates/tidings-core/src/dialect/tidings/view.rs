@@ -7,7 +7,7 @@ use crate::basics::time::{Instant, Moment, millis};
 use crate::knowledge::Knowledge;
 use crate::members::{Peer, RunId};
 use crate::status::snapshot::Liveness;
-use crate::wire::tidings::{Entry, Kind, MOST_BUSY, Message, Named, NodeHash, ProbeOutcome, Status, Told};
+use crate::wire::tidings::{Entry, Kind, MOST_BUSY, Message, Named, NodeHash, ProbeOutcome, Status, Told, Unsynced};
 
 use super::detection::Detection;
 use super::membership::{Drawn, MOST_LOOKED_AT, Membership, is_wanted};
@@ -98,13 +98,19 @@ impl View<'_> {
     }
 
     /// Returns what a packet says beside `message`. A busy node spends no bytes on other busy members.
-    pub(super) fn extras(&self, knowledge: &Knowledge, at: Moment, message: &Message) -> Told {
+    pub(super) fn extras(
+        &self,
+        knowledge: &Knowledge,
+        at: Moment,
+        message: &Message,
+        unsynced: Option<Unsynced>,
+    ) -> Told {
         let busy_for = knowledge.pacer.busy_since(at.now).map(|since| at.now.saturating_duration_since(since));
         let is_relayed = busy_for.is_none() && matches!(message.kind, Kind::Answer | Kind::More);
         // Each message starts elsewhere in the order of hashes, so that all members get their turn.
         let first = NodeHash(message.counter.wrapping_mul(0x9e37_79b9_7f4a_7c15));
         let busy_members = self.detection.busy.spared(at.now, first, if is_relayed { MOST_BUSY } else { 0 }).collect();
-        Told { refusing: self.refusing(knowledge, message), busy_for, busy_members }
+        Told { refusing: self.refusing(knowledge, message), busy_for, busy_members, unsynced }
     }
 
     /// Returns the members to flag as refusing in a message: accused or probed members whose ports refuse connections,

@@ -186,6 +186,10 @@ pub struct TidingsPacketPb {
     /// Only in a datagram that opens an exchange: the low 32 bits of the sender's monotonic clock when it sent the datagram.
     #[prost(fixed32, optional, tag = "115")]
     pub clock_ms: ::core::option::Option<u32>,
+    /// Present while the sender is not synced, so that a newcomer must not take its table as the goal. It is empty, or names
+    /// a synced member in little-endian numbers: its hash (8 bytes), and the milliseconds since it was heard (4).
+    #[prost(bytes = "vec", optional, tag = "116")]
+    pub unsynced: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
     /// Negotiates reuse of the connection. A value of 1 offers reuse in a connection's first packet, and accepts it in the
     /// answer. In each later packet that opens an exchange, the value is 1 plus the milliseconds, rounded down, since the
     /// sender read the peer's last packet.

@@ -27,6 +27,21 @@ pub(crate) struct Extras<'a> {
     /// For how long the sender has been short of processor time, if it is.
     pub(crate) busy_for: Option<Duration>,
     pub(crate) busy_members: BusyMembers<'a>,
+    pub(crate) unsynced: Option<Unsynced>,
+}
+
+/// Says that the sender is not synced, so that its table is no goal for a newcomer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Unsynced {
+    pub(crate) lead: Option<SyncedMember>,
+}
+
+/// A synced member that the sender has heard of.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct SyncedMember {
+    pub(crate) member: NodeHash,
+    /// The time since that member sent a message as a synced one.
+    pub(crate) age_ms: u64,
 }
 
 /// The nodes whose ports refuse connections, according to the sender.
@@ -55,6 +70,9 @@ impl<'a> Extras<'a> {
                 (tag::REFUSING, Value::Bytes(hashes)) => found.refusing = Refusing(hashes),
                 (tag::BUSY_MS, Value::Varint(ms)) => found.busy_for = (ms > 0).then(|| Duration::from_millis(ms)),
                 (tag::BUSY_MEMBERS, Value::Bytes(list)) => found.busy_members = BusyMembers(list),
+                (tag::UNSYNCED, Value::Bytes(lead)) => {
+                    found.unsynced = Some(Unsynced { lead: SyncedMember::decode(lead) })
+                }
                 _ => {}
             }
             Ok(())
@@ -66,6 +84,11 @@ impl<'a> Extras<'a> {
     pub(super) fn put(packet: &mut Vec<u8>, told: &Told, room: usize) {
         packet.packed(tag::REFUSING, told.refusing.iter().take(MOST_REFUSING).map(|node| node.0.to_le_bytes()));
         packet.uint(tag::BUSY_MS, told.busy_for.map_or(0, |time| millis(time).max(1)));
+        if let Some(Unsynced { lead }) = told.unsynced {
+            let lead = lead.map(SyncedMember::encode).unwrap_or_default();
+            packet.head(tag::UNSYNCED, lead.len());
+            packet.raw(&lead);
+        }
         let fitting = room.saturating_sub(packet.len() + BUSY_HEAD) / BUSY_LEN;
         packet.packed(tag::BUSY_MEMBERS, told.busy_members.iter().take(fitting.min(MOST_BUSY)).map(BusyMember::encode));
     }
@@ -77,6 +100,20 @@ pub(crate) struct Told {
     pub(crate) refusing: Vec<NodeHash>,
     pub(crate) busy_for: Option<Duration>,
     pub(crate) busy_members: Vec<BusyMember>,
+    pub(crate) unsynced: Option<Unsynced>,
+}
+
+impl SyncedMember {
+    fn encode(self) -> Vec<u8> {
+        let age_ms = u32::try_from(self.age_ms).unwrap_or(u32::MAX);
+        [self.member.0.to_le_bytes().as_slice(), &age_ms.to_le_bytes()].concat()
+    }
+
+    fn decode(bytes: &[u8]) -> Option<SyncedMember> {
+        let (member, rest) = bytes.split_first_chunk()?;
+        let age_ms = u32::from_le_bytes(*rest.first_chunk()?).into();
+        Some(SyncedMember { member: NodeHash(u64::from_le_bytes(*member)), age_ms })
+    }
 }
 
 impl Refusing<'_> {
@@ -113,6 +150,16 @@ mod tests {
     use super::*;
 
     #[test]
+    fn unsynced_survives_encoding_with_and_without_a_lead() {
+        let lead = Some(SyncedMember { member: NodeHash(u64::MAX - 1), age_ms: 70_000 });
+        for unsynced in [None, Some(Unsynced { lead: None }), Some(Unsynced { lead })] {
+            let mut packet = Vec::new();
+            Extras::put(&mut packet, &Told { unsynced, ..Told::default() }, 0);
+            assert_eq!(Extras::of(&packet).unsynced, unsynced);
+        }
+    }
+
+    #[test]
     fn extras_are_read_as_they_were_written_and_busy_members_only_fill_the_room_that_is_left() {
         let busy = |number| BusyMember {
             member: NodeHash(u64::MAX - number),
@@ -120,7 +167,12 @@ mod tests {
             busy_for: Duration::from_secs(100_000),
         };
         let busy_for = Some(Duration::from_millis(1_500));
-        let told = Told { refusing: [NodeHash(3)].into(), busy_for, busy_members: (0..20).map(busy).collect() };
+        let told = Told {
+            refusing: [NodeHash(3)].into(),
+            busy_for,
+            busy_members: (0..20).map(busy).collect(),
+            unsynced: None,
+        };
         for (room, expected) in [(0, 0), (50, 2), (1_000, MOST_BUSY)] {
             let mut packet = Vec::new();
             Extras::put(&mut packet, &told, room);

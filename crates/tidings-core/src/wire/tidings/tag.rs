@@ -8,6 +8,7 @@ pub(super) const BUSY_MS: u32 = 112;
 pub(super) const BUSY_MEMBERS: u32 = 113;
 pub(super) const VERSIONS: u32 = 114;
 pub(super) const CLOCK_MS: u32 = 115;
+pub(super) const UNSYNCED: u32 = 116;
 pub(super) const KEEP: u32 = 120;
 
 pub(super) mod versions {

@@ -129,6 +129,11 @@ pub(crate) fn unready(host: &Host) -> Result<Option<String>> {
     Ok(Some(answer(host, "GET", "/readyz", "")?).filter(|(status, _)| *status != 200).map(|(_, text)| text))
 }
 
+/// Returns whether the host's agent says that it is synced.
+pub(crate) fn is_synced(host: &Host) -> Result<bool> {
+    Ok(answer(host, "GET", "/readyz?synced", "")?.0 == 200)
+}
+
 /// Sets a key on the host's agent. The key must not need percent-encoding.
 pub(crate) fn set(host: &Host, key: &str, value: &str) -> Result<()> {
     request(host, "PUT", &format!("/v1/keys/{key}"), value).map(drop)

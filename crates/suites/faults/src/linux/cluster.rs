@@ -16,7 +16,7 @@ use crate::linux::detector::longest_silence;
 use crate::linux::encryption::{Encryption, Secrets};
 use crate::linux::fault::{Drops, Rule};
 use crate::linux::interrupt;
-use crate::linux::network::{Addressing, Host, Network};
+use crate::linux::network::{ALL_HOSTS, Addressing, Host, Network};
 use crate::linux::view::{Liveness, View};
 
 /// The agents' gossip interval, unless a scenario overrides it.
@@ -102,6 +102,21 @@ impl<'a> Cluster<'a> {
         flags.extend(more.iter().map(|flag| flag.to_string()));
         let agent = Agent::start(self.program, host, &seeds, self.gossip_interval, &flags)?;
         self.agents.insert(name.to_owned(), agent);
+        Ok(())
+    }
+
+    /// Starts the agents of these hosts at the same time. Their seed is the name that stands for all hosts.
+    pub(crate) fn start_behind_one_name(&mut self, names: &[String]) -> Result<()> {
+        let start = |name: &str| {
+            let host = self.network.host(name)?;
+            let flags = self.secrets.flags(name, &host.address().to_string());
+            Agent::start(self.program, host, &[ALL_HOSTS.to_owned()], self.gossip_interval, &flags)
+        };
+        let agents: Vec<Agent> = thread::scope(|scope| {
+            let starting: Vec<_> = names.iter().map(|name| scope.spawn(|| start(name))).collect();
+            starting.into_iter().map(|it| it.join().map_err(|_| anyhow!("a start panicked"))?).collect::<Result<_>>()
+        })?;
+        self.agents.extend(names.iter().cloned().zip(agents));
         Ok(())
     }
 

@@ -15,6 +15,8 @@ pub(crate) const GOSSIP_PORT: u16 = 7000;
 const HTTP_PORT: u16 = 8000;
 /// The hosts' DNS domain, under a top-level name reserved for tests (RFC 6761).
 pub(crate) const DOMAIN: &str = "tidings.test";
+/// With [`Addressing::Names`], this name has the addresses of all hosts.
+pub(crate) const ALL_HOSTS: &str = "all-hosts.test";
 
 /// How hosts address each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -153,7 +155,7 @@ impl Network {
     fn write_hosts_files(&self) -> Result<()> {
         let mut content = "127.0.0.1 localhost\n".to_owned();
         for host in self.hosts.iter().filter(|host| host.addressing == Addressing::Names) {
-            let _ = writeln!(content, "{} {}.{DOMAIN}", host.address, host.name);
+            let _ = writeln!(content, "{} {}.{DOMAIN} {ALL_HOSTS}", host.address, host.name);
         }
         let mut named = self.hosts.iter().filter(|host| host.addressing == Addressing::Names);
         named.try_for_each(|host| host.namespace.write_file("hosts", &content).map(drop))

@@ -12,9 +12,10 @@ mod narrow_links;
 mod poor_links;
 mod simulated;
 mod slow;
+mod syncing;
 
 use std::io::Write as _;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use tidings_harness::Program;
@@ -51,6 +52,24 @@ pub(crate) const ALL: &[Scenario] = &[
         about: "4 hosts wait for their seed, which comes up last",
         setup: || Setup { seed_is_up: false, ..Setup::default() },
         play: forming::late_seed,
+    },
+    Scenario {
+        name: "scale-up",
+        about: "9 agents start beside 3 behind one seed name, ten times: all are synced within 3 s, and none early",
+        setup: || syncing::setup(12),
+        play: syncing::scale_up,
+    },
+    Scenario {
+        name: "cold-start",
+        about: "12 agents start behind one seed name: all are synced within 5 s, or 10 s if an address hangs",
+        setup: || syncing::setup(13),
+        play: syncing::cold_start,
+    },
+    Scenario {
+        name: "silent-member",
+        about: "one of 6 agents has just gone silent: another still stops within 2 s, and exits with 0",
+        setup: || Setup { hosts: 6, gossip_interval: Duration::from_secs(1), ..Setup::default() },
+        play: leaving::beside_a_silent_member,
     },
     Scenario {
         name: "twenty-hosts",

@@ -1,8 +1,9 @@
 //! A scenario in which an agent leaves gracefully and comes back.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
+use rustix::process::Signal;
 
 use crate::linux::cluster::{Cluster, SOON};
 use crate::linux::view::Liveness;
@@ -29,4 +30,25 @@ pub(super) fn and_coming_back(cluster: &mut Cluster<'_>) -> Result<()> {
     cluster.until("all agents see the new generation of host-4", &cluster.others(&[]), SOON, |view| {
         view.member("host-4").is_some_and(|member| member.generation_id == after)
     })
+}
+
+pub(super) fn beside_a_silent_member(cluster: &mut Cluster<'_>) -> Result<()> {
+    for is_paused in [true, false].repeat(4) {
+        cluster.everyone_is_live()?;
+        if is_paused {
+            cluster.signal("host-6", Signal::STOP)?;
+        } else {
+            cluster.unplug("host-6")?;
+        }
+        let start = Instant::now();
+        cluster.leave("host-4")?;
+        ensure!(start.elapsed() <= Duration::from_secs(2), "the stop took {:?}", start.elapsed());
+        if is_paused {
+            cluster.signal("host-6", Signal::CONT)?;
+        } else {
+            cluster.plug_in("host-6")?;
+        }
+        cluster.start_agent("host-4")?;
+    }
+    Ok(())
 }

@@ -1,114 +1,113 @@
 //! The protocol core of tidings: cluster membership, failure detection and replicated key-values by gossip, as a pure
 //! state machine without I/O.
 //!
-//! A [`Node`] holds the complete protocol state of one member. It reads no clock, opens no socket, starts no thread
-//! and uses no global random numbers. The caller passes in the time and the packets, and takes out packets and
-//! events. So the same code runs on any async runtime, in a simulator and in a fuzzer. Unless you write your own
-//! driver, use `tidings-tokio` or `tidings-smol`.
+//! An [`Endpoint`] is one member of a cluster. It reads no clock, opens no socket, starts no thread and uses no global
+//! random numbers. You pass in the time and the bytes that arrive, and it tells you what to send. So the same code runs
+//! in any event loop, without std, in a simulator and in a fuzzer. Unless you write your own driver, use
+//! `tidings-tokio` or `tidings-smol`.
 //!
-//! # The contract
+//! # The loop
 //!
-//! - **Inputs** are the `handle_*` methods and [`accept`](Node::accept). They take the current time first. If it runs
-//!   backwards, the latest time counts.
-//! - **Outputs** are the `poll_*` methods. After any input or command, drain [`poll_transmit`](Node::poll_transmit),
-//!   [`poll_abort`](Node::poll_abort), [`poll_event`](Node::poll_event) and [`poll_response`](Node::poll_response), in this
-//!   order, then read [`poll_timeout`](Node::poll_timeout) again.
-//! - **An exchange** is a short conversation on one connection, in which the peers take turns. On the wire, each packet
-//!   follows its length ([`wire::frame`]). The node opens an exchange by returning a [`Transmit`]. Once the connection
-//!   is established, call [`handle_connected`](Node::handle_connected), which tells you whether to send the packet. If
-//!   a peer connects, call [`accept`](Node::accept). The [`Reply`] to each packet says what to send and whether to read
-//!   on. An exchange ends either with your call to [`handle_closed`](Node::handle_closed), or with an [`Abort`] from
-//!   the node, which enforces all deadlines ([`ExchangeTimeouts`]). The only timer you need is the one for
-//!   `poll_timeout`.
-//! - **Late packets.** The node dates the first packet of a connection by the call to `accept`. When you dial, stop the
-//!   kernel from retransmitting for longer than [`ExchangeTimeouts::packet`]; on Linux, set `TCP_USER_TIMEOUT`.
-//! - **Datagrams** are optional. After [`set_max_datagram_bytes`](Node::set_max_datagram_bytes), also drain
-//!   [`poll_datagram`](Node::poll_datagram), and pass what arrives to [`handle_datagram`](Node::handle_datagram). Most
-//!   exchanges then need no connection.
-//! - **Killed processes** are found sooner after [`detect_refusals`](Node::detect_refusals), which keeps a few
-//!   connections open.
-//! - **Without datagrams**, [`reuse_connections`](Node::reuse_connections) saves a handshake for nearly every exchange.
-//! - **Determinism**: the same config, seed and inputs produce the same outputs, byte for byte.
+//! Listen for TCP and UDP on the port that the node advertises. Then repeat:
 //!
-//! # A whole run loop
+//! 1. Call [`poll_output`](Endpoint::poll_output) until it returns `None`, and carry out each [`Output`] without blocking.
+//! 2. Wait for a socket, or until [`poll_timeout`](Endpoint::poll_timeout). You need no other timer.
+//! 3. Report what has happened:
 //!
-//! Three nodes exchange packets without any runtime. The network is a function call, and time is a number.
+//! | when | call |
+//! |---|---|
+//! | a datagram arrives | [`handle_datagram`](Endpoint::handle_datagram) |
+//! | a peer connects | [`accept`](Endpoint::accept) |
+//! | an [`Output::Connect`] succeeds | [`handle_connected`](Endpoint::handle_connected) |
+//! | a read returns bytes, or none at the end of the stream | [`handle_read`](Endpoint::handle_read) |
+//! | an [`Output::Write`] is complete | [`handle_written`](Endpoint::handle_written) |
+//! | connecting, reading or writing fails | [`handle_failed`](Endpoint::handle_failed) |
+//! | the time has come | [`handle_timeout`](Endpoint::handle_timeout) |
+//!
+//! Each call takes the current [`Instant`] of a monotonic clock, such as `Instant::ZERO + start.elapsed()`. Set
+//! `TCP_NODELAY` on all connections. On Linux, also set `TCP_USER_TIMEOUT` to [`ExchangeTimeouts::packet`] on those that you
+//! dial, or the kernel may deliver an old packet minutes late.
+//!
+//! Read the cluster through [`Endpoint::node`], and write through [`Endpoint::node_mut`]. To stop, call [`Node::leave`] and
+//! run the loop until [`EventKind::LeaveFinished`].
+//!
+//! # Example
+//!
+//! Two members form a cluster. The network is a function call, and time is a number. The crate's example `mio` is a
+//! complete driver with real sockets and a key.
 //!
 //! ```
-//! use std::{collections::BTreeMap, net::IpAddr, time::Duration};
-//! use tidings_core::{Address, Config, Instant, Lifetime, Next, Node, NodeId, Outcome, PeerIdentity, Transmit, Via};
+//! use std::collections::BTreeMap;
+//! use std::net::SocketAddr;
 //!
-//! const LOCALHOST: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
-//!
-//! // One exchange: what a driver does with sockets, from the Syn to the close of both sides.
-//! fn exchange(now: Instant, nodes: &mut BTreeMap<Address, Node>, dialler: &Address, syn: Transmit) {
-//!     let peer = PeerIdentity::default();
-//!     let dialled = syn.exchange;
-//!     let Some(accepted) = nodes.get_mut(&syn.to).and_then(|node| node.accept(now, LOCALHOST)) else {
-//!         nodes.get_mut(dialler).unwrap().handle_closed(now, dialled, Outcome::Refused);
-//!         return;
-//!     };
-//!     assert!(nodes.get_mut(dialler).unwrap().handle_connected(now, dialled));
-//!     let (mut packet, mut at_dialler) = (syn.packet, false);
-//!     loop {
-//!         let (address, via) = match at_dialler {
-//!             true => (dialler, Via::Dialled(dialled)),
-//!             false => (&syn.to, Via::Accepted(accepted)),
-//!         };
-//!         let reply = nodes.get_mut(address).unwrap().handle_packet(now, via, &packet, &peer);
-//!         at_dialler = !at_dialler;
-//!         match (reply.packet, reply.next) {
-//!             (Some(answer), _) => packet = answer,
-//!             (None, Next::Read) => unreachable!("a side that reads on has said something"),
-//!             (None, Next::Close) => break,
-//!         }
-//!     }
-//!     nodes.get_mut(dialler).unwrap().handle_closed(now, dialled, Outcome::Done);
-//!     nodes.get_mut(&syn.to).unwrap().handle_closed(now, accepted, Outcome::Done);
-//! }
+//! use tidings_core::rand_core::UnwrapErr;
+//! use tidings_core::{Config, Endpoint, EndpointConfig, Instant, Lifetime, NodeId, Outcome, Output};
 //!
 //! # fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! let mut nodes = BTreeMap::new();
-//! for number in 1..=3_u8 {
-//!     let address = Address::new("127.0.0.1", 7000 + u16::from(number));
-//!     let mut config = Config::new(NodeId::new(format!("simple{number}"), 1, address.clone()));
-//!     config.cluster_id = "simple".into();
-//!     config.seeds = vec![Address::new("127.0.0.1", 7001)];
-//!     let mut node = Node::new(config, Instant::ZERO, [number; 32])?;
-//!     node.set(Instant::ZERO, "number", &number.to_string(), Lifetime::Forever)?;
-//!     nodes.insert(address, node);
-//! }
-//!
-//! // The loop: sleep until the earliest deadline, wake that node, carry its packets.
+//! let addresses: [SocketAddr; 2] = ["192.0.2.1:7000".parse()?, "192.0.2.2:7000".parse()?];
 //! let mut now = Instant::ZERO;
-//! while now < Instant::ZERO + Duration::from_secs(10) {
-//!     let due = nodes.iter().filter_map(|(address, node)| Some((node.poll_timeout()?, address.clone()))).min();
-//!     let Some((deadline, address)) = due else { break };
-//!     now = deadline;
-//!     nodes.get_mut(&address).unwrap().handle_timeout(now);
-//!     // Each input may have made any node want to open exchanges, so this goes on until none of them does.
-//!     while let Some((dialler, syn)) =
-//!         nodes.iter_mut().find_map(|(address, node)| Some((address.clone(), node.poll_transmit()?)))
-//!     {
-//!         exchange(now, &mut nodes, &dialler, syn);
+//! let mut members = Vec::new();
+//! for (name, address, seed) in [("a", addresses[0], addresses[1]), ("b", addresses[1], addresses[0])] {
+//!     // The generation must be higher at each start. A real driver takes the wall clock.
+//!     let generation = 1;
+//!     let mut config = Config::new(NodeId::new(name, generation, address.into()));
+//!     config.seeds = vec![seed.into()];
+//!     members.push(Endpoint::new(EndpointConfig::new(config), now, UnwrapErr(getrandom::SysRng))?);
+//! }
+//! members[0].node_mut().set(now, "role", "web", Lifetime::Forever)?;
+//!
+//! // For each member and connection, the id of that connection at the other member.
+//! let mut far_ends = BTreeMap::new();
+//! while now < Instant::from_secs(10) {
+//!     while let Some((this, output)) = (0..2).find_map(|this| Some((this, members[this].poll_output(now)?))) {
+//!         let other = 1 - this;
+//!         match output {
+//!             Output::Datagram { bytes, .. } => members[other].handle_datagram(now, addresses[this], &mut bytes.to_vec()),
+//!             Output::Connect { connection, .. } => match members[other].accept(now, addresses[this]) {
+//!                 Some(accepted) => {
+//!                     far_ends.insert((this, connection), accepted);
+//!                     far_ends.insert((other, accepted), connection);
+//!                     members[this].handle_connected(now, connection);
+//!                 }
+//!                 None => members[this].handle_failed(now, connection, Outcome::Failed),
+//!             },
+//!             Output::Write { connection, bytes } => {
+//!                 members[other].handle_read(now, far_ends[&(this, connection)], &bytes);
+//!                 members[this].handle_written(now, connection);
+//!             }
+//!             Output::Finish { connection } | Output::Close { connection } => {
+//!                 if let Some(far_end) = far_ends.remove(&(this, connection)) {
+//!                     members[other].handle_read(now, far_end, &[]);
+//!                 }
+//!             }
+//!             Output::Event(event) => println!("{}", event.kind),
+//!             Output::Warning { peer, reason } => eprintln!("{peer}: {reason}"),
+//!             _ => {}
+//!         }
 //!     }
-//!     // A real network may be slow; this one is not.
-//!     assert!(nodes.values_mut().all(|node| node.poll_abort().is_none()));
+//!     now = members[0].poll_timeout().min(members[1].poll_timeout());
+//!     for member in &mut members {
+//!         member.handle_timeout(now);
+//!     }
 //! }
 //!
-//! for node in nodes.values_mut() {
-//!     assert_eq!(node.live_nodes().len(), 3);
-//!     for id in node.live_nodes() {
-//!         let state = node.node_state(&id).unwrap();
-//!         assert_eq!(state.get("number"), Some(&id.name()["simple".len()..]));
-//!     }
-//!     while let Some(event) = node.poll_event() {
-//!         println!("{:>3} {}", event.sequence, event.kind);
-//!     }
-//! }
+//! let a = members[1].node().member(now, "a").ok_or("b does not know a")?;
+//! assert!(a.is_live());
+//! assert_eq!(a.get("role"), Some("web"));
 //! # Ok(())
 //! # }
 //! ```
+//!
+//! # Encryption
+//!
+//! With the feature `key`, put the cluster's `Keys` into the [`EndpointConfig`]; the loop stays the same.
+//! `Endpoint::set_keys` rotates them. TLS stays outside: see [`Channels::SecuredStreams`].
+//!
+//! # The layer below
+//!
+//! A [`Node`] is the protocol alone, in whole packets without encryption. A [`Link`] turns the bytes of one connection
+//! into such packets. The simulator drives nodes directly, and the async driver runs each link in its own task. On every
+//! layer, the same settings, random numbers and inputs produce the same outputs, byte for byte.
 //!
 //! # Recording
 //!
@@ -152,6 +151,8 @@ pub mod wire;
 pub use basics::error::ConfigError;
 pub use basics::id::{Address, DialRule, HostNameError, NodeId, ParseAddressError, ParseDialRuleError, Run};
 pub use basics::identity::{CertificateNames, PeerIdentity};
+#[doc(hidden)]
+pub use basics::pasted;
 pub use basics::time::Instant;
 pub use basics::work::Work;
 pub use config::limits::{DecodeLimits, Limits, MAX_BROADCAST_BYTES, MAX_VERSION};
@@ -162,6 +163,7 @@ pub use knowledge::EventRoom;
 pub use members::ForgetError;
 pub use members::conflict::Conflict;
 pub use messages::{Message, MessageError, MessageId, MessageKind, Response};
+pub use node::endpoint::{Channels, ConnectionId, Endpoint, EndpointConfig, Output, Warning};
 pub use node::{DialError, Node};
 pub use pacer::Handshake;
 #[cfg(feature = "json")]
@@ -176,4 +178,12 @@ pub use status::snapshot::{Contact, DialFailure, Liveness, Member, Snapshot};
 pub use status::stats::{PacketCounts, RejectedCounts, Stats};
 pub use suspicion::evidence::Evidence;
 pub use transport::datagrams::{Carried, Datagram, Recipient};
+#[cfg(feature = "key")]
+pub use transport::keys::{Keys, KeysError, RotationError};
+pub use transport::link::{Keeping, Link, LinkError, LinkPhase};
 pub use wire::claim::DialectClaim;
+
+/// The buffer in which outputs hold their bytes.
+pub use bytes::Bytes;
+/// The version of `rand_core` whose generators [`Endpoint::new`] accepts.
+pub use rand_core;

@@ -38,8 +38,12 @@ const MIN_PAUSE: Duration = Duration::from_millis(250);
 /// The longest pause after which a node that detects its lateness keeps the evidence that it has gathered.
 const LONGEST_STALL: Duration = Duration::from_secs(1);
 
-/// One member of a cluster. It takes in the time and packets, and puts out packets and events. The crate's
-/// documentation shows the loop that drives it.
+/// The protocol state of one member. It takes in the time and packets, and puts out packets and events.
+///
+/// If you have an [`Endpoint`](crate::Endpoint), use its node only to read the cluster and to give commands. The endpoint
+/// keeps the contract below for you.
+///
+#[doc = include_str!("node/contract.md")]
 #[derive(Clone, Debug)]
 #[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
 pub struct Node {
@@ -541,6 +545,7 @@ mod agreement;
 mod aiocluster;
 mod datagrams;
 mod dial;
+pub(crate) mod endpoint;
 mod farewell;
 mod founding;
 mod isolation;

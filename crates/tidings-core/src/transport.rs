@@ -2,4 +2,7 @@
 
 pub(crate) mod datagrams;
 pub(crate) mod kept;
+#[cfg(feature = "key")]
+pub(crate) mod keys;
+pub(crate) mod link;
 pub(crate) mod pool;

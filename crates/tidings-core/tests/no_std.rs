@@ -18,6 +18,13 @@ fn recording_needs_no_std() {
     assert!(passed, "something links std:\n{output}");
 }
 
+#[test]
+#[ignore = "compiles the core for half a minute"]
+fn the_cluster_key_needs_no_std() {
+    let (passed, output) = check_probe("key", &["--features", "key"]);
+    assert!(passed, "something links std:\n{output}");
+}
+
 /// The negative control: the check above would notice std.
 #[test]
 #[ignore = "compiles the core for half a minute"]

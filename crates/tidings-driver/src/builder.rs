@@ -42,9 +42,6 @@ const DEFAULT_RESOLVE_INTERVAL: Duration = Duration::from_secs(30);
 /// The size of aiocluster's hook queue.
 const DEFAULT_EVENT_BUFFER: usize = 10_000;
 
-/// Fits the smallest packet that every IPv6 path carries, 1,280 bytes, with the headers of IP and UDP.
-const DEFAULT_DATAGRAM_BYTES: usize = 1_200;
-
 type ChangeConfig = Box<dyn FnOnce(&mut Config) + Send>;
 
 /// An address as the user gave it. `start` reports the error if it is invalid.
@@ -103,7 +100,7 @@ impl<R: Runtime> Builder<R> {
             former_packet_timeout: None,
             resolve_interval: DEFAULT_RESOLVE_INTERVAL,
             transport: Transport::default(),
-            max_datagram_bytes: DEFAULT_DATAGRAM_BYTES,
+            max_datagram_bytes: tidings_core::EndpointConfig::DEFAULT_DATAGRAM_BYTES,
             detects_refusals: true,
             reuses_connections: true,
             event_buffer: DEFAULT_EVENT_BUFFER,

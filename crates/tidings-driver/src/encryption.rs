@@ -10,9 +10,9 @@ use std::io;
 use std::time::Duration;
 
 use futures_io::{AsyncRead, AsyncWrite};
-use tidings_core::{Handshake, PeerIdentity, Transmit};
+use tidings_core::{Handshake, Link, PeerIdentity, Transmit};
 
-use crate::encryption::key::{DATAGRAM_OVERHEAD, Keyring, PUBLISHED};
+use crate::encryption::key::{DATAGRAM_OVERHEAD, Keyring};
 use crate::encryption::tls::Endpoint;
 use crate::transport::connection::{Failure, Stream};
 
@@ -63,20 +63,15 @@ pub(crate) enum Protection {
 }
 
 impl Protection {
-    /// Runs the handshake with the peer that was dialled for `transmit`. After a refusal, the error may include the
+    /// Runs any TLS handshake with the peer that was dialled for `transmit`. After a refusal, the error may include the
     /// stream, which must stay open for the peer to read the reason.
     pub(crate) async fn connect<S>(&self, stream: S, transmit: &Transmit) -> Result<Greeted, (Failure, Option<Stream>)>
     where
         S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
     {
         match self {
-            Protection::None => Ok(Greeted::anybody(Box::new(stream))),
+            Protection::None | Protection::Key(_) => Ok(Greeted::anybody(Box::new(stream))),
             Protection::Tls(tls) => tls.connect(stream, &transmit.to, transmit.tls_name.as_deref()).await,
-            // The key proves membership, not identity: its holder may claim to be any member.
-            Protection::Key(keys) => match keys.connect(stream).await {
-                Ok(stream) => Ok(Greeted::anybody(stream)),
-                Err(failure) => Err((failure, None)),
-            },
         }
     }
 
@@ -86,9 +81,17 @@ impl Protection {
         S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
     {
         match self {
-            Protection::None => Ok(Greeted::anybody(Box::new(stream))),
+            Protection::None | Protection::Key(_) => Ok(Greeted::anybody(Box::new(stream))),
             Protection::Tls(tls) => tls.accept(stream).await,
-            Protection::Key(keys) => Ok(Greeted::anybody(keys.accept(stream).await?)),
+        }
+    }
+
+    /// Makes a new link use the cluster's key, if there is one. The key proves membership, not identity: its holder may
+    /// claim to be any member.
+    pub(crate) fn protect(&self, link: &mut Link) -> io::Result<()> {
+        match self {
+            Protection::Key(keys) => keys.protect(link),
+            Protection::None | Protection::Tls(_) => Ok(()),
         }
     }
 
@@ -165,7 +168,7 @@ impl Protection {
     /// Returns the key-value that publishes the node's key ids, if it has a cluster key.
     pub(crate) fn published(&self) -> Option<(String, String)> {
         match self {
-            Protection::Key(keys) => Some((PUBLISHED.to_owned(), keys.published())),
+            Protection::Key(keys) => Some(keys.published()),
             _ => None,
         }
     }

@@ -15,7 +15,8 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures_lite::{AsyncReadExt, AsyncWriteExt, future};
 use tidings_core::{
-    Abort, Address, Deadline, ExchangeId, Handshake, Member, Next, Node, Outcome, Rejected, Transmit, Via,
+    Abort, Address, Deadline, ExchangeId, Handshake, Link, LinkError, LinkPhase, Member, Node, Outcome, Rejected,
+    Transmit, Via,
 };
 use tracing::{Instrument, debug, debug_span, warn};
 
@@ -111,12 +112,11 @@ async fn go_on<R: Runtime>(mut open: Open, mut end: Option<Result<Option<Rejecte
             Left::Nothing => return open.close(end),
         };
         open.close(end);
-        let takes_openings = direction == Direction::Accepted && shared.read(|node, _| node.is_reusable(exchange));
         let cancelled = async {
             shared.cancelled.wait().await;
             Turn::End(Outcome::Cancelled)
         };
-        let turn = future::or(cancelled, next_turn::<R>(&shared, &mut secured, &control, takes_openings)).await;
+        let turn = future::or(cancelled, next_turn::<R>(&shared, &mut secured, &control)).await;
         let next = || Open::new(&shared, exchange, Arc::clone(&control), direction, address.clone());
         match turn {
             Turn::Ask(transmit) => {
@@ -155,7 +155,8 @@ async fn dialled<R: Runtime>(open: &Open, transmit: &Transmit, left: &mut Left) 
     if shared.protection.handshake() != Handshake::None {
         shared.with_node(|node, now| node.handle_established(now, transmit.exchange));
     }
-    let secured = secure::<R>(shared, shared.protection.connect(stream, transmit), left).await?;
+    let secured =
+        secure::<R>(shared, shared.protection.connect(stream, transmit), Link::dialled(shared.max_frame), left).await?;
     let rejected = ask(open, secured, transmit, left).await?;
     match rejected {
         Some(Rejected::OwnPacket) => shared.names.reached_itself(address),
@@ -178,7 +179,7 @@ async fn ask(
     if !open.shared.with_node(|node, now| node.handle_connected(now, transmit.exchange)) {
         return Err(open.control.abort().map_or(Failure::Stale, |abort| open.aborted(abort)));
     }
-    secured.connection.send(&open.shared, &open.traffic, &transmit.packet).await?;
+    secured.connection.open(&open.shared, &open.traffic, &transmit.packet).await?;
     converse(open, secured, None, left).await
 }
 
@@ -194,27 +195,36 @@ async fn accepted<R: Runtime>(open: &Open, stream: R::Stream, left: &mut Left) -
             return Err(Failure::Abandoned);
         }
     }
-    let secured = secure::<R>(shared, shared.protection.accept(stream), left).await?;
+    let secured = secure::<R>(shared, shared.protection.accept(stream), Link::accepted(shared.max_frame), left).await?;
     converse(open, secured, None, left).await
 }
 
-/// Runs a handshake. If TLS or the cluster's key refuses the peer, its stream is put in `left`.
+/// Runs `handshake`, then that of `link`. If TLS or the cluster's key refuses the peer, its stream is put in `left`.
 async fn secure<R: Runtime>(
     shared: &Shared,
     handshake: impl Future<Output = Result<Greeted, (Failure, Option<Stream>)>>,
+    mut link: Link,
     left: &mut Left,
 ) -> Result<Secured, Failure> {
     let lease = shared.leases.grant();
-    match handshake.await {
-        Ok(Greeted { stream, identity, valid_for }) => {
-            Ok(Secured { connection: Connection::new(stream, shared), identity, lease: lease.within::<R>(valid_for) })
-        }
+    let Greeted { stream, identity, valid_for } = match handshake.await {
+        Ok(greeted) => greeted,
         Err((failure, stream)) => {
-            let stream = stream.filter(|_| matches!(failure, Failure::Tls(_) | Failure::Key(_)));
-            *left = stream.map_or(Left::Nothing, Left::Closing);
-            Err(failure)
+            if let (Failure::Tls(_), Some(stream)) = (&failure, stream) {
+                *left = Left::Closing(stream);
+            }
+            return Err(failure);
         }
+    };
+    shared.protection.protect(&mut link).map_err(Failure::Broken)?;
+    let mut connection = Connection::new(stream, link);
+    if let Err(failure) = connection.handshake().await {
+        if matches!(failure, Failure::Link(LinkError::KeyUnknown)) {
+            *left = Left::Closing(connection.into_stream());
+        }
+        return Err(failure);
     }
+    Ok(Secured { connection, identity, lease: lease.within::<R>(valid_for) })
 }
 
 /// Closes the sending side, and waits up to [`LINGER`] for the peer to close too. Dropping a connection with unread
@@ -239,25 +249,18 @@ async fn converse(
 ) -> Result<Option<Rejected>, Failure> {
     let (shared, peer, exchange) = (&*open.shared, &open.address, open.exchange);
     let via = if open.direction == Direction::Dialled { Via::Dialled(exchange) } else { Via::Accepted(exchange) };
-    let mut is_reusable = opening.is_some();
     loop {
         let packet = match opening.take() {
             Some(packet) => packet,
             None => secured.connection.receive(shared, &open.traffic).await?,
         };
-        // The two sides alternate, so further data is an error, unless it opens the next exchange on a reusable
-        // connection.
-        if !is_reusable && secured.connection.has_more().await {
-            return Err(Failure::Trailing);
-        }
-        let (reply, is_kept) = shared.with_node(|node, now| {
+        let (reply, keeping) = shared.with_node(|node, now| {
             // The core may have aborted the exchange since this task last looked, and would then reject a valid packet.
             if let Some(abort) = open.control.abort() {
                 return Err(open.aborted(abort));
             }
             let reply = node.handle_packet(now, via, &packet, &secured.identity);
-            is_reusable = node.is_reusable(exchange);
-            Ok((reply, node.is_kept(exchange)))
+            Ok((reply, node.keeping(exchange)))
         })?;
         if let Some(reason) = &reply.rejected {
             shared.counters.packets_rejected.increment();
@@ -268,14 +271,13 @@ async fn converse(
                 _ => debug!(%peer, %reason, "packet rejected"),
             }
         }
-        if let Some(packet) = &reply.packet {
-            secured.connection.send(shared, &open.traffic, packet).await?;
-        }
-        if reply.next == Next::Close {
+        secured.connection.reply(shared, &open.traffic, &reply, keeping).await?;
+        let phase = secured.connection.link().phase();
+        if phase == LinkPhase::Finished {
             *left = secured.connection.finish(shared).await.map_or(Left::Nothing, Left::Closing);
             return Ok(reply.rejected);
         }
-        if is_kept {
+        if phase == LinkPhase::Idle {
             open.is_kept.store(true, Ordering::Relaxed);
             *left = Left::Kept(Box::new(secured));
             return Ok(None);
@@ -422,7 +424,7 @@ impl Open {
         let peer = &self.address;
         match end {
             Some(Ok(_)) => debug!("exchange done"),
-            Some(Err(reason @ (Failure::Frame(_) | Failure::Foreign(_) | Failure::Trailing))) => {
+            Some(Err(reason)) if reason.reason() == Outcome::Rejected => {
                 self.shared.counters.frames_rejected.increment();
                 if self.is_news(&reason) {
                     warn!(%peer, %reason, "packet rejected");
@@ -431,7 +433,7 @@ impl Open {
                 }
             }
             Some(Err(reason @ Failure::Tls(_))) if self.is_news(&reason) => warn!(%peer, %reason, "TLS refused"),
-            Some(Err(reason @ Failure::Key(_))) if self.is_news(&reason) => warn!(%peer, %reason, "key refused"),
+            Some(Err(reason)) if reason.concerns_key() && self.is_news(&reason) => warn!(%peer, %reason, "key refused"),
             Some(Err(reason @ (Failure::Superseded | Failure::Abandoned))) => {
                 debug!(%peer, %reason, "exchange cancelled");
             }

@@ -39,8 +39,9 @@
 //! ```
 //!
 //! All tasks run on smol's global executor, which starts its own threads (`SMOL_THREADS` sets their number). So you
-//! can use a [`Cluster`] from any executor, and from a program without one: call `smol::block_on` to wait for its
-//! start, its events and its leave. All other calls return at once.
+//! can use a [`Cluster`] from any executor whose tasks can be woken from another thread; monoio needs its feature
+//! `sync` for that. In a program without an executor, call `smol::block_on` to wait for the start, for events and for the
+//! leave. All other calls return at once.
 
 mod datagrams;
 

@@ -20,10 +20,15 @@ mod conversation;
 pub mod corpus;
 pub mod crowd;
 mod datagrams;
+mod endpoint;
 #[allow(missing_docs, unreachable_pub, reason = "it is generated")]
 #[path = "../../../tidings-core/src/wire/aiocluster/generated.rs"]
 mod generated;
 mod key_file;
+mod link;
+#[allow(dead_code, reason = "the tests of the core need the rest")]
+#[path = "../../../tidings-core/tests/endpoint/net.rs"]
+mod net;
 pub mod recordings;
 mod scenario;
 mod sealed_datagrams;
@@ -43,7 +48,9 @@ pub use agent::{agent_events, agent_http, agent_settings};
 pub use cluster::cluster;
 pub use crowd::dearest_packet;
 pub use datagrams::datagrams;
+pub use endpoint::endpoint;
 pub use key_file::key_file;
+pub use link::link;
 pub use scenario::scenario;
 pub use sealed_datagrams::sealed_datagrams;
 
@@ -53,7 +60,7 @@ pub type Body = fn(&[u8]);
 
 /// The name and body of each fuzz target.
 #[cfg(not(test))]
-pub const TARGETS: [(&str, Body); 14] = [
+pub const TARGETS: [(&str, Body); 16] = [
     ("against_prost", against_prost),
     ("agent_events", agent_events),
     ("agent_http", agent_http),
@@ -63,8 +70,10 @@ pub const TARGETS: [(&str, Body); 14] = [
     ("dearest_packet", |data| {
         dearest_packet(data);
     }),
+    ("endpoint", endpoint),
     ("frame_decode", frame_decode),
     ("key_file", key_file),
+    ("link", link),
     ("message_decode", message_decode),
     ("packet_decode", packet_decode),
     ("recording", recording),

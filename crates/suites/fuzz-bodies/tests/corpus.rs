@@ -58,6 +58,12 @@ fn our_reader_takes_from_any_fields_what_prosts_takes() {
     }
 }
 
+#[test]
+fn link_and_endpoint_hold_for_their_seeds() {
+    replay("link", &seeds::of("link"), tidings_fuzz_bodies::link);
+    replay("endpoint", &seeds::of("endpoint"), tidings_fuzz_bodies::endpoint);
+}
+
 /// Sets each number of a recorded state to its maximum in turn, which a fuzzer would do only by chance.
 #[test]
 fn no_number_in_a_recorded_state_is_too_high_to_play() {

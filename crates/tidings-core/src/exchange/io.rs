@@ -20,7 +20,6 @@ impl ExchangeId {
     pub(crate) const FIRST: ExchangeId = ExchangeId(1);
 }
 
-#[cfg(feature = "record")]
 impl ExchangeId {
     /// Returns the exchange's sequence number, starting at 1.
     pub(crate) fn number(self) -> u64 {

@@ -55,6 +55,25 @@ impl Outcome {
         }
     }
 
+    /// Returns the outcome of a dial that failed with `error`. [`Endpoint::handle_failed`](crate::Endpoint::handle_failed)
+    /// also takes it for a failed read or write.
+    #[cfg(feature = "std")]
+    #[must_use]
+    pub fn from_io_error(error: &std::io::Error) -> Outcome {
+        use std::io::ErrorKind;
+        /// "Permission denied", on all Unix systems.
+        const EACCES: i32 = 13;
+        match error.kind() {
+            ErrorKind::TimedOut => Outcome::TimedOut,
+            ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable | ErrorKind::NetworkDown => Outcome::Unreachable,
+            ErrorKind::ConnectionRefused => Outcome::Refused,
+            // Over IPv6, a firewall on the path rejects a connection with this error.
+            ErrorKind::PermissionDenied if error.raw_os_error() == Some(EACCES) => Outcome::Unreachable,
+            // Any other error is local, and the peer never saw the attempt.
+            _ => Outcome::NotOpened,
+        }
+    }
+
     /// Returns whether the outcome suggests lost or late packets, as in a bad network. Returns `None` if it says
     /// nothing about the network, because all packets may have been delivered, or none was sent.
     pub(crate) fn shows_loss(self) -> Option<bool> {

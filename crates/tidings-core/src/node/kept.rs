@@ -6,6 +6,7 @@ use crate::basics::time::{Instant, Moment};
 use crate::exchange::{ExchangeId, Purpose, Via};
 use crate::pacer::Dial;
 use crate::transport::kept::LIFETIME;
+use crate::transport::link::Keeping;
 use crate::wire::tidings::{Message, Request};
 
 impl Node {
@@ -24,6 +25,12 @@ impl Node {
     #[must_use]
     pub fn is_kept(&self, exchange: ExchangeId) -> bool {
         self.kept.peer(exchange).or_else(|| self.knowledge.pool.idle_peer(exchange)).is_some()
+    }
+
+    /// Returns what [`Link::reply`](crate::Link::reply) needs to know about the connection of this exchange.
+    #[must_use]
+    pub fn keeping(&self, exchange: ExchangeId) -> Keeping {
+        Keeping { is_kept: self.is_kept(exchange), is_reusable: self.is_reusable(exchange) }
     }
 
     /// Closes kept connections that are obsolete or expired, and dials the watched member if that is due. Called once

@@ -44,6 +44,17 @@ pub enum Recipient {
     Source(SocketAddr),
 }
 
+impl Recipient {
+    /// The recipient's socket address, or `None` if its host is a name.
+    #[must_use]
+    pub fn to_socket_addr(&self) -> Option<SocketAddr> {
+        match self {
+            Recipient::Node(address) => address.to_socket_addr(),
+            Recipient::Source(address) => Some(*address),
+        }
+    }
+}
+
 impl fmt::Display for Recipient {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

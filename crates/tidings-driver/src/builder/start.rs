@@ -7,7 +7,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use tidings_core::{Address, Config, Lifetime, Node, NodeId};
+use tidings_core::{Address, Config, EndpointConfig, Lifetime, Node, NodeId};
 use tracing::Instrument;
 
 use super::advertise::{self, Advertise, loopback};
@@ -32,9 +32,6 @@ use crate::transport::bind::Bound;
 use crate::transport::port::Port;
 use crate::transport::source::Source;
 
-/// The maximum UDP payload over IPv4.
-const LONGEST_DATAGRAM: usize = 65_507;
-const SHORTEST_DATAGRAM: usize = 256;
 const LONGEST_TIMEOUT: Duration = Duration::from_secs(86_400);
 const LARGEST_EVENT_BUFFER: usize = 1 << 24;
 
@@ -223,7 +220,7 @@ impl<R: Runtime> Builder<R> {
             let value = self.event_buffer.to_string();
             return Err(StartError::Setting { field: "event_buffer", value, allowed: "from 1 to 16777216 events" });
         }
-        if !(SHORTEST_DATAGRAM..=LONGEST_DATAGRAM).contains(&self.max_datagram_bytes) {
+        if !EndpointConfig::DATAGRAM_BYTES.contains(&self.max_datagram_bytes) {
             let value = self.max_datagram_bytes.to_string();
             return Err(StartError::Setting { field: "max_datagram_bytes", value, allowed: "from 256 to 65507 bytes" });
         }

@@ -1,58 +1,23 @@
-//! Encryption with a shared cluster key. Only peers that have the key can take part in the cluster.
-//!
-//! A connection begins with the `NNpsk0` handshake of the [Noise protocol
-//! framework](https://noiseprotocol.org/noise.html). It proves to each side that the other has the key, without sending
-//! it. It also derives session keys with forward secrecy: the cluster key does not decrypt a recorded connection.
-//!
-//! Noise is used because it needs one round trip and no certificates, and rustls does not support pre-shared keys.
+//! The cluster keys of a running node: where they come from, and how they change. The core has the cryptography.
 
-mod datagram;
 mod error;
 mod file;
-mod refusal;
-mod ring;
-mod stream;
-mod text;
+mod list;
 
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::{Mutex, PoisonError, RwLock};
 
-use futures_io::{AsyncRead, AsyncWrite};
-use futures_lite::io::BufReader;
-use futures_lite::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
-use snow::Builder;
-use snow::resolvers::{BoxedCryptoResolver, CryptoResolver, DefaultResolver, FallbackResolver};
-use snow::types::{Cipher, Dh, Hash, Random};
-
-use tidings_core::{Lifetime, NodeId};
+use tidings_core::rand_core::{TryCryptoRng, TryRng, utils};
+use tidings_core::{Keys, Lifetime, Link};
 
 pub use error::KeyError;
-pub use ring::ClusterKeys;
-
-pub(crate) use datagram::OVERHEAD as DATAGRAM_OVERHEAD;
-pub(crate) use refusal::Refusal;
+pub use list::ClusterKeys;
 
 use crate::node::Shared;
-use crate::transport::connection::{Failure, Stream};
 use file::KeyFile;
-use ring::Key;
-use stream::Sealed;
 
-/// The key under which a node publishes the ids of its accepted keys. The id of the key in use comes first.
-pub(crate) const PUBLISHED: &str = "cluster.key";
-
-/// The first bytes of an encrypted connection. No plaintext frame starts with them, because as a length they are far
-/// over the limit.
-pub(crate) const GREETING: [u8; 4] = *b"tdk1";
-const PATTERN: &str = "Noise_NNpsk0_25519_ChaChaPoly_BLAKE2s";
-/// The length of a handshake message: an ephemeral public key and an authentication tag.
-const HANDSHAKE: usize = 32 + 16;
-/// The accepting side's first byte if the dialler's key is accepted. Otherwise it sends [`REFUSED`].
-const WELCOME: u8 = 1;
-const REFUSED: u8 = 0;
-/// The size of the read buffer, which fits a handshake or a typical packet.
-const BUFFER: usize = 1_024;
+pub(crate) const DATAGRAM_OVERHEAD: usize = Keys::DATAGRAM_OVERHEAD;
 
 /// Where a node gets its first keys.
 pub(crate) enum KeySource {
@@ -75,7 +40,7 @@ pub(crate) struct Keyring {
     /// Part of the authenticated data, so that nodes of different clusters reject each other even with the same key.
     cluster_id: String,
     random: RandomSeed,
-    current: RwLock<Arc<ClusterKeys>>,
+    current: RwLock<Keys>,
     /// Held during a reload, so that the keys in use are those that were published last.
     reloading: Mutex<()>,
 }
@@ -96,19 +61,19 @@ impl Keyring {
                 let file = KeyFile { path, allows_world_readable };
                 (file.read()?, Some(file))
             }
-            KeySource::Memory(keys) => (keys, None),
+            KeySource::Memory(keys) => (keys.0, None),
         };
-        Ok(Keyring { file, cluster_id, random, current: RwLock::new(Arc::new(keys)), reloading: Mutex::default() })
+        Ok(Keyring { file, cluster_id, random, current: RwLock::new(keys), reloading: Mutex::default() })
     }
 
-    /// Returns the key ids that the node publishes under [`PUBLISHED`].
-    pub(crate) fn published(&self) -> String {
-        self.current().ids()
+    /// Returns the key-value in which the node publishes the ids of its keys.
+    pub(crate) fn published(&self) -> (String, String) {
+        (Keys::PUBLISHED_AS.to_owned(), self.current().ids())
     }
 
     /// Returns whether connections that the node opens are encrypted.
     pub(crate) fn encrypts(&self) -> bool {
-        self.current().used().is_some()
+        self.current().encrypts()
     }
 
     /// Returns whether the node accepts connections without a key.
@@ -126,141 +91,64 @@ impl Keyring {
     ) -> Result<Vec<String>, KeyError> {
         let _alone = self.reloading.lock().unwrap_or_else(PoisonError::into_inner);
         let keys = match keys {
-            Some(keys) => keys,
+            Some(keys) => keys.0,
             None => self.file.as_ref().ok_or(KeyError::NotConfigured)?.read()?,
         };
-        let members = shared.read(|node, _| {
-            let others = node.live_nodes().into_iter().filter(|id| id != node.id());
-            let reaches = |id: &NodeId| keys.reaches(node.node_state(id).and_then(|state| state.get(PUBLISHED)));
-            others.filter(|id| !reaches(id)).map(|id| id.name().to_owned()).collect::<Vec<_>>()
-        });
+        let members = shared.read(|node, _| node.members_cut_off_by(&keys));
         if check == Check::Members && !members.is_empty() {
             return Err(KeyError::CutsOff { members });
         }
         let published = keys.ids();
         shared
-            .with_node(|node, now| node.set(now, PUBLISHED, &published, Lifetime::Forever))
+            .with_node(|node, now| node.set(now, Keys::PUBLISHED_AS, &published, Lifetime::Forever))
             .map_err(KeyError::Publish)?;
-        *self.current.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(keys);
+        *self.current.write().unwrap_or_else(PoisonError::into_inner) = keys;
+        let handshake = shared.protection.handshake();
+        shared.with_node(|node, now| node.set_handshake(now, handshake));
         shared.leases.revoke();
         Ok(members)
     }
 
-    /// Performs the dialler's side of the handshake, in which both sides prove that they have the key.
-    pub(crate) async fn connect<S>(&self, stream: S) -> Result<Stream, Failure>
-    where
-        S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
-    {
-        let keys = self.current();
-        let Some(key) = keys.used() else { return Ok(Box::new(stream)) };
-        let mut stream = BufReader::with_capacity(BUFFER, stream);
-        let mut noise = self.handshake(key).and_then(Builder::build_initiator).map_err(broken)?;
-        let mut hello = [0; GREETING.len() + HANDSHAKE];
-        hello[..GREETING.len()].copy_from_slice(&GREETING);
-        noise.write_message(&[], &mut hello[GREETING.len()..]).map_err(broken)?;
-
-        let mut answer = [0; HANDSHAKE];
-        let answered = async {
-            stream.write_all(&hello).await?;
-            stream.flush().await?;
-            let mut verdict = [REFUSED];
-            stream.read_exact(&mut verdict).await?;
-            if verdict == [WELCOME] {
-                stream.read_exact(&mut answer).await?;
-            }
-            Ok(verdict == [WELCOME])
-        };
-        if !answered.await.map_err(ended)? {
-            return Err(Failure::Key(Refusal::ByPeer));
-        }
-        noise.read_message(&answer, &mut []).map_err(broken)?;
-        Ok(Box::new(Sealed::new(stream, noise.into_transport_mode().map_err(broken)?)))
+    /// Makes a new link use the current keys.
+    pub(crate) fn protect(&self, link: &mut Link) -> io::Result<()> {
+        link.use_keys(&self.current(), &self.cluster_id, &mut RuntimeRandom(self.random))
     }
 
-    /// Performs the accepting side of the handshake. If the peer's key is unknown, the error includes the stream, which
-    /// must stay open for the peer to read the refusal.
-    pub(crate) async fn accept<S>(&self, stream: S) -> Result<Stream, (Failure, Option<Stream>)>
-    where
-        S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
-    {
-        let alone = |failure| (failure, None);
-        let keys = self.current();
-        let mut stream = BufReader::with_capacity(BUFFER, stream);
-        let first = stream.fill_buf().await.map_err(|error| alone(error.into()))?.first().copied();
-        match first {
-            None => return Err(alone(Failure::Closed)),
-            Some(first) if first == GREETING[0] => {}
-            Some(_) if keys.accepts_plaintext() => return Ok(Box::new(stream)),
-            Some(_) => return Err(alone(Failure::Key(Refusal::Plaintext))),
-        }
-        let mut hello = [0; GREETING.len() + HANDSHAKE];
-        stream.read_exact(&mut hello).await.map_err(|error| alone(ended(error)))?;
-        let proved = keys.accepted().find_map(|key| {
-            let mut noise = self.handshake(key).and_then(Builder::build_responder).ok()?;
-            noise.read_message(hello.strip_prefix(&GREETING)?, &mut []).ok()?;
-            Some(noise)
-        });
-        let Some(mut noise) = proved else {
-            let told = stream.write_all(&[REFUSED]).await;
-            let stream = told.is_ok().then(|| Box::new(stream) as Stream);
-            return Err((Failure::Key(Refusal::UnknownKey), stream));
-        };
-        let mut answer = [WELCOME; 1 + HANDSHAKE];
-        let sealed = async {
-            noise.write_message(&[], &mut answer[1..]).map_err(broken)?;
-            stream.write_all(&answer).await.map_err(ended)?;
-            Ok(Sealed::new(stream, noise.into_transport_mode().map_err(broken)?))
-        };
-        Ok(Box::new(sealed.await.map_err(alone)?))
+    /// See [`Keys::seal`].
+    pub(crate) fn seal(&self, payload: &[u8], datagram: &mut Vec<u8>) -> io::Result<()> {
+        self.current().seal(&self.cluster_id, payload, &mut RuntimeRandom(self.random), datagram)
     }
 
-    fn current(&self) -> Arc<ClusterKeys> {
-        Arc::clone(&self.current.read().unwrap_or_else(PoisonError::into_inner))
+    /// See [`Keys::open`].
+    pub(crate) fn open<'a>(&self, datagram: &'a mut [u8]) -> Option<&'a [u8]> {
+        self.current().open(&self.cluster_id, datagram)
     }
 
-    fn handshake<'a>(&'a self, key: &'a Key) -> Result<Builder<'a>, snow::Error> {
-        let random: BoxedCryptoResolver = Box::new(RuntimeRandom(self.random));
-        let resolver = FallbackResolver::new(random, Box::new(DefaultResolver));
-        let builder = Builder::with_resolver(PATTERN.parse()?, Box::new(resolver));
-        builder.prologue(self.cluster_id.as_bytes())?.psk(0, &key.connections)
+    fn current(&self) -> Keys {
+        self.current.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 
-fn ended(error: io::Error) -> Failure {
-    Failure::Key(Refusal::Ended(error))
-}
-
-fn broken(error: snow::Error) -> Failure {
-    Failure::Broken(io::Error::new(io::ErrorKind::InvalidData, error))
-}
-
-/// Supplies the runtime's random numbers to Noise, for ephemeral keys.
+/// The runtime's random source, for nonces and ephemeral keys.
 struct RuntimeRandom(RandomSeed);
 
-impl CryptoResolver for RuntimeRandom {
-    fn resolve_rng(&self) -> Option<Box<dyn Random>> {
-        Some(Box::new(RuntimeRandom(self.0)))
+impl TryRng for RuntimeRandom {
+    type Error = io::Error;
+
+    fn try_next_u32(&mut self) -> io::Result<u32> {
+        utils::next_word_via_fill(self)
     }
 
-    fn resolve_dh(&self, _: &snow::params::DHChoice) -> Option<Box<dyn Dh>> {
-        None
+    fn try_next_u64(&mut self) -> io::Result<u64> {
+        utils::next_word_via_fill(self)
     }
 
-    fn resolve_hash(&self, _: &snow::params::HashChoice) -> Option<Box<dyn Hash>> {
-        None
-    }
-
-    fn resolve_cipher(&self, _: &snow::params::CipherChoice) -> Option<Box<dyn Cipher>> {
-        None
-    }
-}
-
-impl Random for RuntimeRandom {
-    fn try_fill_bytes(&mut self, bytes: &mut [u8]) -> Result<(), snow::Error> {
+    fn try_fill_bytes(&mut self, bytes: &mut [u8]) -> io::Result<()> {
         for part in bytes.chunks_mut(32) {
-            let random = (self.0)().map_err(|_| snow::Error::Rng)?;
-            part.copy_from_slice(&random[..part.len()]);
+            part.copy_from_slice(&(self.0)()?[..part.len()]);
         }
         Ok(())
     }
 }
+
+impl TryCryptoRng for RuntimeRandom {}

@@ -74,14 +74,8 @@ pub(crate) enum Turn {
     End(Outcome),
 }
 
-/// Waits for the next exchange on an idle connection, or for its end. With `takes_openings`, the peer may open
-/// exchanges too.
-pub(crate) async fn next_turn<R: Runtime>(
-    shared: &Shared,
-    secured: &mut Secured,
-    control: &Control,
-    takes_openings: bool,
-) -> Turn {
+/// Waits for the next exchange on an idle connection, or for its end.
+pub(crate) async fn next_turn<R: Runtime>(shared: &Shared, secured: &mut Secured, control: &Control) -> Turn {
     let Secured { connection, lease, .. } = secured;
     let given_up = async {
         or(lease.end::<R>(), async {
@@ -91,15 +85,11 @@ pub(crate) async fn next_turn<R: Runtime>(
         Turn::End(Outcome::Cancelled)
     };
     let read = async {
-        if !takes_openings {
-            connection.wait_for_anything().await;
-            return Turn::End(Outcome::Done);
-        }
         let traffic = Traffic::default();
         match connection.receive(shared, &traffic).await {
             Ok(_) if shared.stopping.is_raised() => Turn::End(Outcome::Cancelled),
             Ok(packet) => Turn::Answer(packet, traffic),
-            Err(_) => Turn::End(Outcome::Done),
+            Err(failure) => Turn::End(connection.link().outcome(failure.reason())),
         }
     };
     or(given_up, or(read, async { Turn::Ask(control.next_transmit().await) })).await

@@ -7,18 +7,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_io::{AsyncRead, AsyncWrite};
-use futures_lite::{AsyncReadExt, AsyncWriteExt, future};
-use tidings_core::wire::frame::{self, FrameDecoder, FrameError};
-use tidings_core::{Deadline, Outcome};
+use futures_lite::{AsyncReadExt, AsyncWriteExt};
+use tidings_core::wire::frame::HEADER_LEN;
+use tidings_core::{Deadline, Keeping, Link, LinkError, LinkPhase, Outcome, Reply};
 
-use crate::encryption::key;
 use crate::encryption::tls::Refusal;
 use crate::node::Shared;
 use crate::stats::Counter;
 use crate::stats::history::ExchangeOutcome;
-
-/// "Permission denied", on all Unix systems.
-const EACCES: i32 = 13;
 
 /// "Too many open files" in the system and in the process, on all Unix systems.
 const NO_DESCRIPTORS: [i32; 2] = [23, 24];
@@ -46,19 +42,10 @@ pub(crate) enum Failure {
     Stale,
     /// One side refused the other over TLS.
     Tls(Refusal),
-    /// One side refused the other's cluster key.
-    #[cfg_attr(not(feature = "key"), expect(dead_code, reason = "only the feature `key` constructs this variant"))]
-    Key(key::Refusal),
     /// The connection broke.
     Broken(io::Error),
-    /// The peer closed the connection when it should have sent a packet.
-    Closed,
-    /// The received data is not a frame.
-    Frame(FrameError),
-    /// The peer speaks another protocol, which the text names.
-    Foreign(&'static str),
-    /// The peer sent more than it was allowed to at this point.
-    Trailing,
+    /// One side refused the other's key, or the peer did not send a packet.
+    Link(LinkError),
 }
 
 impl Failure {
@@ -78,6 +65,11 @@ impl Failure {
         !matches!(self.reason(), Outcome::Cancelled | Outcome::NotOpened)
     }
 
+    /// Returns whether the handshake with the cluster's key has failed.
+    pub(crate) fn concerns_key(&self) -> bool {
+        self.reason() == Outcome::KeyRefused || matches!(self, Failure::Link(LinkError::HandshakeEnded))
+    }
+
     /// The category under which the failure is counted and remembered.
     pub(crate) fn outcome(&self) -> ExchangeOutcome {
         match self {
@@ -87,11 +79,13 @@ impl Failure {
             Failure::Superseded | Failure::Abandoned => ExchangeOutcome::Cancelled,
             // This includes a handshake that ended without an alert, as it does with a peer that has no TLS.
             Failure::Tls(_) => ExchangeOutcome::TlsRefused,
-            Failure::Key(refusal) if refusal.is_silent() => ExchangeOutcome::Failed,
-            Failure::Key(_) => ExchangeOutcome::KeyRefused,
             Failure::Broken(error) if error.kind() == io::ErrorKind::TimedOut => ExchangeOutcome::TimedOut,
-            Failure::Stale | Failure::Broken(_) | Failure::Closed => ExchangeOutcome::Failed,
-            Failure::Frame(_) | Failure::Foreign(_) | Failure::Trailing => ExchangeOutcome::Rejected,
+            Failure::Stale | Failure::Broken(_) => ExchangeOutcome::Failed,
+            Failure::Link(error) => match error.outcome() {
+                Outcome::KeyRefused => ExchangeOutcome::KeyRefused,
+                Outcome::Rejected => ExchangeOutcome::Rejected,
+                _ => ExchangeOutcome::Failed,
+            },
         }
     }
 
@@ -99,29 +93,17 @@ impl Failure {
     pub(crate) fn reason(&self) -> Outcome {
         match self {
             Failure::Unresolved(_) => Outcome::Unresolved,
-            Failure::Unreached(error) => match error.kind() {
-                io::ErrorKind::TimedOut => Outcome::TimedOut,
-                io::ErrorKind::HostUnreachable | io::ErrorKind::NetworkUnreachable | io::ErrorKind::NetworkDown => {
-                    Outcome::Unreachable
-                }
-                io::ErrorKind::ConnectionRefused => Outcome::Refused,
-                // Over IPv6, a firewall on the path rejects a connection with this error.
-                io::ErrorKind::PermissionDenied if error.raw_os_error() == Some(EACCES) => Outcome::Unreachable,
-                // Any other error is local, and the peer never saw the attempt.
-                _ => Outcome::NotOpened,
-            },
+            Failure::Unreached(error) => Outcome::from_io_error(error),
             Failure::OnlyItself | Failure::NotAllowed => Outcome::Skipped,
             Failure::ConnectTimedOut | Failure::TimedOut { .. } => Outcome::TimedOut,
             Failure::Superseded | Failure::Abandoned => Outcome::Cancelled,
             // A node at its connection limit also closes without an alert, as does a proxy whose node is down.
             Failure::Tls(refusal) if refusal.is_silent() => Outcome::Failed,
             Failure::Tls(_) => Outcome::TlsRefused,
-            Failure::Key(refusal) if refusal.is_silent() => Outcome::Failed,
-            Failure::Key(_) => Outcome::KeyRefused,
             // The kernel has reached its limit for retransmissions.
             Failure::Broken(error) if error.kind() == io::ErrorKind::TimedOut => Outcome::TimedOut,
-            Failure::Stale | Failure::Broken(_) | Failure::Closed => Outcome::Failed,
-            Failure::Frame(_) | Failure::Foreign(_) | Failure::Trailing => Outcome::Rejected,
+            Failure::Stale | Failure::Broken(_) => Outcome::Failed,
+            Failure::Link(error) => error.outcome(),
         }
     }
 }
@@ -154,38 +136,15 @@ impl fmt::Display for Failure {
                 write!(f, "{step} took longer than {after:.1?}")
             }
             Failure::Tls(refusal) => refusal.fmt(f),
-            Failure::Key(refusal) => refusal.fmt(f),
+            Failure::Link(error) => error.fmt(f),
             Failure::Broken(error) => error.fmt(f),
-            Failure::Closed => f.write_str(
-                "the peer closed the connection before it had sent a complete packet; it may demand a key or TLS",
-            ),
-            Failure::Frame(error) => error.fmt(f),
-            Failure::Foreign(problem) => f.write_str(problem),
-            Failure::Trailing => f.write_str("the packet was followed by more bytes and is rejected"),
         }
     }
 }
 
-impl From<FrameError> for Failure {
-    fn from(error: FrameError) -> Failure {
-        match error {
-            FrameError::TooLong { len, .. } => foreign(len).map_or(Failure::Frame(error), Failure::Foreign),
-            error => Failure::Frame(error),
-        }
-    }
-}
-
-/// Recognises a frame length that is really the start of another protocol, and returns the error text. As a real
-/// length, each of these would exceed 320 MB, far above any accepted frame.
-fn foreign(len: usize) -> Option<&'static str> {
-    match &u32::try_from(len).ok()?.to_be_bytes() {
-        // A TLS record header: the content type, version 3.x, and the high byte of the length.
-        [0x14..=0x17, 3, 0..=4, _] => Some("the peer speaks TLS, and this node does not"),
-        &key::GREETING => Some("the peer uses a cluster key, and this node has none; set key_file"),
-        b"HTTP" | b"GET " | b"HEAD" | b"PUT " | b"POST" | b"DELE" | b"OPTI" => {
-            Some("the peer speaks HTTP, and this is gossip; HTTP and gossip use different ports")
-        }
-        _ => None,
+impl From<LinkError> for Failure {
+    fn from(error: LinkError) -> Failure {
+        Failure::Link(error)
     }
 }
 
@@ -195,7 +154,7 @@ impl From<io::Error> for Failure {
     fn from(error: io::Error) -> Failure {
         match Refusal::within(&error) {
             Some(refusal) => Failure::Tls(refusal),
-            None if error.kind() == io::ErrorKind::UnexpectedEof => Failure::Closed,
+            None if error.kind() == io::ErrorKind::UnexpectedEof => Failure::Link(LinkError::Closed),
             None => Failure::Broken(error),
         }
     }
@@ -215,25 +174,54 @@ pub(crate) struct Traffic {
     pub(crate) received: Counter,
 }
 
-/// A connection that carries packets. The caller handles timeouts.
+/// A stream and its [`Link`]. The caller handles timeouts.
 pub(crate) struct Connection {
     stream: Stream,
-    decoder: FrameDecoder,
+    link: Link,
 }
 
 impl Connection {
-    pub(crate) fn new(stream: Stream, shared: &Shared) -> Connection {
-        Connection { stream, decoder: FrameDecoder::new(shared.max_frame) }
+    pub(crate) fn new(stream: Stream, link: Link) -> Connection {
+        Connection { stream, link }
     }
 
-    /// Sends one packet.
-    pub(crate) async fn send(&mut self, shared: &Shared, traffic: &Traffic, packet: &[u8]) -> Result<(), Failure> {
-        let framed = frame::encode(packet)?;
-        self.stream.write_all(&framed).await?;
-        self.stream.flush().await?;
-        shared.counters.bytes_sent.add(framed.len() as u64);
-        traffic.sent.add(framed.len() as u64);
-        Ok(())
+    pub(crate) fn link(&self) -> &Link {
+        &self.link
+    }
+
+    /// Runs the handshake with the cluster's key, if the link has one.
+    pub(crate) async fn handshake(&mut self) -> Result<(), Failure> {
+        loop {
+            let progress = self.link.handshake();
+            let written = self.write().await;
+            progress?;
+            written.map_err(|_| LinkError::HandshakeEnded)?;
+            if self.link.phase() != LinkPhase::Handshake {
+                return Ok(());
+            }
+            self.read().await.map_err(|_| self.link.end_of_stream())?;
+        }
+    }
+
+    /// Sends the packet that opens an exchange.
+    pub(crate) async fn open(&mut self, shared: &Shared, traffic: &Traffic, packet: &[u8]) -> Result<(), Failure> {
+        self.link.open(packet)?;
+        self.write_packet(shared, traffic, packet).await
+    }
+
+    /// Sends the node's reply to the last packet.
+    pub(crate) async fn reply(
+        &mut self,
+        shared: &Shared,
+        traffic: &Traffic,
+        reply: &Reply,
+        keeping: Keeping,
+    ) -> Result<(), Failure> {
+        self.link.reply(reply, keeping)?;
+        match &reply.packet {
+            Some(packet) => self.write_packet(shared, traffic, packet).await,
+            None => Ok(()),
+        }
     }
 
     /// Closes the sending side, so that the peer does not wait for its deadline. Errors are ignored, because everything
@@ -251,26 +239,42 @@ impl Connection {
     /// Receives the peer's next packet. If the future is dropped, the next call continues with the same packet.
     pub(crate) async fn receive(&mut self, shared: &Shared, traffic: &Traffic) -> Result<Bytes, Failure> {
         loop {
-            let count = self.stream.read(self.decoder.space()).await?;
-            if count == 0 {
-                return Err(Failure::Closed);
-            }
-            shared.counters.bytes_received.add(count as u64);
-            traffic.received.add(count as u64);
-            if let Some(packet) = self.decoder.advance(count)? {
+            let before = self.link.bytes_received();
+            let packet = self.link.poll_packet();
+            let count = self.link.bytes_received() - before;
+            shared.counters.bytes_received.add(count);
+            traffic.received.add(count);
+            if let Some(packet) = packet? {
                 return Ok(packet);
             }
+            self.read().await?;
         }
     }
 
-    /// Returns whether more data has already arrived. If so, one byte of it is consumed.
-    pub(crate) async fn has_more(&mut self) -> bool {
-        matches!(future::poll_once(self.stream.read(&mut [0])).await, Some(Ok(1..)))
+    async fn read(&mut self) -> Result<(), Failure> {
+        let count = self.stream.read(self.link.space()).await?;
+        if count == 0 {
+            return Err(self.link.end_of_stream().into());
+        }
+        self.link.advance(count);
+        Ok(())
     }
 
-    /// Waits until the connection ends or the peer sends data, of which one byte is discarded.
-    pub(crate) async fn wait_for_anything(&mut self) {
-        let _ = self.stream.read(&mut [0]).await;
+    /// Writes what the link has made of `packet`, and counts it.
+    async fn write_packet(&mut self, shared: &Shared, traffic: &Traffic, packet: &[u8]) -> Result<(), Failure> {
+        self.write().await?;
+        let count = (HEADER_LEN + packet.len()) as u64;
+        shared.counters.bytes_sent.add(count);
+        traffic.sent.add(count);
+        Ok(())
+    }
+
+    async fn write(&mut self) -> io::Result<()> {
+        if let Some(bytes) = self.link.poll_write() {
+            self.stream.write_all(&bytes).await?;
+            self.stream.flush().await?;
+        }
+        Ok(())
     }
 }
 
@@ -285,7 +289,7 @@ mod tests {
         let unreached = |kind: io::ErrorKind| Failure::Unreached(kind.into()).reason();
         assert_eq!(unreached(io::ErrorKind::ConnectionRefused), Outcome::Refused);
         assert_eq!(unreached(io::ErrorKind::PermissionDenied), Outcome::NotOpened);
-        assert_eq!(Failure::Unreached(io::Error::from_raw_os_error(EACCES)).reason(), Outcome::Unreachable);
+        assert_eq!(Failure::Unreached(io::Error::from_raw_os_error(13)).reason(), Outcome::Unreachable);
         assert_eq!(unreached(io::ErrorKind::AddrNotAvailable), Outcome::NotOpened);
     }
 
@@ -305,27 +309,9 @@ mod tests {
         assert_eq!(told(Failure::Unreached(refused)), "connection refused");
         assert_eq!(told(Failure::ConnectTimedOut), "timed out while connecting");
         assert_eq!(told(Failure::NotAllowed), "not dialled: dial_allowed excludes all addresses of the host");
-        let foreign = Failure::Foreign("the peer speaks TLS, and this node does not");
+        let foreign = Failure::Link(LinkError::Foreign("the peer speaks TLS, and this node does not"));
         assert_eq!(told(foreign), "answer rejected: the peer speaks TLS, and this node does not");
         let unknown = io::Error::other("no such host");
         assert_eq!(told(Failure::Unresolved(unknown)), "host name not resolved: no such host");
-    }
-
-    #[test]
-    fn another_protocol_is_told_from_a_long_frame() {
-        let beginning = |bytes| {
-            let len = usize::try_from(u32::from_be_bytes(bytes)).unwrap();
-            Failure::from(FrameError::TooLong { len, limit: 131_014 }).to_string()
-        };
-        // An alert, and a ClientHello.
-        for tls in [[0x15, 3, 3, 0], [0x16, 3, 1, 2]] {
-            assert!(beginning(tls).contains("speaks TLS"), "{tls:x?}");
-        }
-        for http in [b"GET ", b"HTTP", b"POST"] {
-            assert!(beginning(*http).contains("speaks HTTP"), "{http:?}");
-        }
-        for other in [*b"SSH-", [0x16, 4, 1, 2], [0, 3, 3, 0]] {
-            assert!(beginning(other).contains("over the limit"), "{other:x?}");
-        }
     }
 }

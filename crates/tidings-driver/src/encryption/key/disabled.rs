@@ -1,19 +1,15 @@
 //! Replaces `key` when that feature is off. No keyring can exist, so none of this code is ever called.
 
-use std::fmt;
 use std::io;
 
-use crate::transport::connection::{Failure, Stream};
-
-pub(crate) const PUBLISHED: &str = "cluster.key";
-pub(crate) const GREETING: [u8; 4] = *b"tdk1";
+use tidings_core::Link;
 
 pub(crate) const DATAGRAM_OVERHEAD: usize = 0;
 
 pub(crate) enum Keyring {}
 
 impl Keyring {
-    pub(crate) fn published(&self) -> String {
+    pub(crate) fn published(&self) -> (String, String) {
         match *self {}
     }
 
@@ -25,11 +21,7 @@ impl Keyring {
         match *self {}
     }
 
-    pub(crate) async fn connect<S>(&self, _: S) -> Result<Stream, Failure> {
-        match *self {}
-    }
-
-    pub(crate) async fn accept<S>(&self, _: S) -> Result<Stream, (Failure, Option<Stream>)> {
+    pub(crate) fn protect(&self, _: &mut Link) -> io::Result<()> {
         match *self {}
     }
 
@@ -38,21 +30,6 @@ impl Keyring {
     }
 
     pub(crate) fn open<'a>(&self, _: &'a mut [u8]) -> Option<&'a [u8]> {
-        match *self {}
-    }
-}
-
-#[derive(Debug)]
-pub(crate) enum Refusal {}
-
-impl Refusal {
-    pub(crate) fn is_silent(&self) -> bool {
-        match *self {}
-    }
-}
-
-impl fmt::Display for Refusal {
-    fn fmt(&self, _: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {}
     }
 }

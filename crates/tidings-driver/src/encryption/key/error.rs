@@ -5,7 +5,7 @@ use std::fmt;
 use std::io;
 use std::path::PathBuf;
 
-use tidings_core::SetError;
+use tidings_core::{KeysError, SetError};
 
 use crate::text::{WAIT_OR_FORCE, shown_path, some_names};
 
@@ -101,8 +101,8 @@ impl fmt::Display for KeyError {
                  everybody can read, but not change",
                 shown_path(path)
             ),
-            KeyError::Invalid { line, fault } => write!(f, "keys: line {line} {fault}"),
-            KeyError::Empty => f.write_str("keys: there is no key; 'openssl rand -hex 32' makes one"),
+            &KeyError::Invalid { line, fault } => KeysError::Invalid { line, fault }.fmt(f),
+            KeyError::Empty => KeysError::Empty.fmt(f),
             KeyError::TooMuch { path } => {
                 write!(f, "key_file: {} is longer than 64 KiB; a key is one line", shown_path(path))
             }
@@ -119,6 +119,15 @@ impl fmt::Display for KeyError {
             KeyError::Publish(source) => write!(f, "the ids of the keys cannot be published: {source}"),
             KeyError::Tls => f.write_str("key_file: TLS already encrypts this node's connections; set either TLS or a key"),
             KeyError::NotConfigured => f.write_str("key_file: not set; configure it with Builder::key_file, or give keys with Builder::keys and change them with Cluster::set_keys"),
+        }
+    }
+}
+
+impl From<KeysError> for KeyError {
+    fn from(error: KeysError) -> KeyError {
+        match error {
+            KeysError::Invalid { line, fault } => KeyError::Invalid { line, fault },
+            KeysError::Empty => KeyError::Empty,
         }
     }
 }

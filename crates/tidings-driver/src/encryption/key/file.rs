@@ -5,11 +5,10 @@ use std::fs::{self, File, Metadata};
 use std::io::{self, Read};
 use std::path::PathBuf;
 
+use tidings_core::{Keys, KeysError};
 use zeroize::{Zeroize, Zeroizing};
 
 use super::error::KeyError;
-use super::ring::{ClusterKeys, Fault};
-use super::text;
 use crate::text::{decode, is_secret_path};
 
 /// The maximum size of a key file, far more than eight keys with comments need.
@@ -22,7 +21,7 @@ pub(super) struct KeyFile {
 
 impl KeyFile {
     /// Reads the keys, and wipes the text.
-    pub(super) fn read(&self) -> Result<ClusterKeys, KeyError> {
+    pub(super) fn read(&self) -> Result<Keys, KeyError> {
         let path = || self.path.clone();
         let unreadable = |source| match is_secret_path(&self.path) {
             true => KeyError::KeyAsPath,
@@ -42,11 +41,11 @@ impl KeyFile {
             return Err(KeyError::TooMuch { path: path() });
         }
         parse(&bytes).map_err(unreadable)?.map_err(|fault| match fault {
-            Fault::At(line, _) if bytes.len() == 32 && str::from_utf8(&bytes).is_err() => {
+            KeysError::Invalid { line, .. } if bytes.len() == 32 && str::from_utf8(&bytes).is_err() => {
                 KeyError::Line { path: path(), line, fault: "is not text; write the key's 32 bytes in base64" }
             }
-            Fault::At(line, fault) => KeyError::Line { path: path(), line, fault },
-            Fault::NoKey => KeyError::NoKey { path: path() },
+            KeysError::Invalid { line, fault } => KeyError::Line { path: path(), line, fault },
+            KeysError::Empty => KeyError::NoKey { path: path() },
         })
     }
 
@@ -65,10 +64,10 @@ impl KeyFile {
 }
 
 /// Parses a file's content, and wipes the copies that decoding has made.
-fn parse(bytes: &[u8]) -> io::Result<Result<ClusterKeys, Fault>> {
+fn parse(bytes: &[u8]) -> io::Result<Result<Keys, KeysError>> {
     let decoded = decode(bytes)?;
     let text = String::from_utf8_lossy(&decoded);
-    let keys = text::parse(&text);
+    let keys = text.parse();
     if let Cow::Owned(mut copy) = text {
         copy.zeroize();
     }

@@ -1,14 +1,22 @@
 //! The keys that a node uses and accepts.
 
-use std::fmt;
-use std::str::FromStr;
+mod datagram;
+mod error;
+mod text;
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::fmt;
+use core::str::FromStr;
 
 use blake2::Blake2sMac256;
 use blake2::digest::{FixedOutput, KeyInit, Mac};
 use zeroize::Zeroizing;
 
-use super::error::KeyError;
-use super::text;
+pub use error::{KeysError, RotationError};
 
 /// The maximum number of keys. It bounds the work for an incoming connection, on which every key may be tried.
 const MOST_KEYS: usize = 8;
@@ -20,20 +28,23 @@ const MOST_KEYS: usize = 8;
 /// connections without encryption, while a cluster gets its first key.
 ///
 /// ```
-/// use tidings_driver::ClusterKeys;
+/// use tidings_core::Keys;
 ///
-/// let keys: ClusterKeys = "plaintext\nAAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8= # an example".parse()?;
+/// let keys: Keys = "plaintext\nAAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8= # an example".parse()?;
 /// assert!(keys.ids().starts_with("plaintext "));
-/// # Ok::<(), tidings_driver::KeyError>(())
+/// # Ok::<(), tidings_core::KeysError>(())
 /// ```
 ///
-/// The value holds only keys that are derived from the given ones, and wipes them when it is dropped. `Debug` shows
-/// the ids. Wiping the text or the bytes that it was made from is up to you.
+/// To rotate the key of a running cluster, take three steps, each on all nodes before the next: `old, new`, then
+/// `new, old`, then `new`. For a cluster's first key, `plaintext` takes the place of `old`.
+///
+/// The value holds only keys that are derived from the given ones, and wipes them when its last clone is dropped.
+/// `Debug` shows the ids. Wiping the text or the bytes that it was made from is up to you.
 #[derive(Clone)]
-pub struct ClusterKeys(pub(super) Vec<Entry>);
+pub struct Keys(Arc<[Entry]>);
 
 #[derive(Clone)]
-pub(super) enum Entry {
+enum Entry {
     /// Connections without encryption.
     Plaintext,
     /// In a box, so that moving the entry leaves no copy of the key behind.
@@ -46,13 +57,13 @@ pub(super) struct Key {
     /// The pre-shared key of connections.
     pub(super) connections: Zeroizing<[u8; 32]>,
     /// Encrypts datagrams.
-    pub(super) datagrams: Zeroizing<[u8; 32]>,
+    datagrams: Zeroizing<[u8; 32]>,
     /// A public identifier that reveals nothing about the key.
     id: String,
 }
 
 impl Key {
-    pub(super) fn new(secret: &[u8; 32]) -> Box<Key> {
+    fn new(secret: &[u8; 32]) -> Box<Key> {
         let mut id = [0; 32];
         derive(secret, "tidings key id", &mut id);
         let id = id[..4].iter().map(|byte| format!("{byte:02x}")).collect();
@@ -70,14 +81,14 @@ fn derive(secret: &[u8; 32], purpose: &str, derived: &mut [u8; 32]) {
 
 impl Entry {
     /// Creates the entry for a key. Rejects a key whose bytes are all equal, because it cannot be random.
-    pub(super) fn of(secret: &[u8; 32]) -> Result<Entry, &'static str> {
+    fn of(secret: &[u8; 32]) -> Result<Entry, &'static str> {
         if secret.iter().all(|byte| *byte == secret[0]) {
             return Err("is not a random key; 'openssl rand -hex 32' makes one");
         }
         Ok(Entry::Key(Key::new(secret)))
     }
 
-    pub(super) fn id(&self) -> &str {
+    fn id(&self) -> &str {
         match self {
             Entry::Plaintext => PLAINTEXT_ID,
             Entry::Key(key) => &key.id,
@@ -85,60 +96,44 @@ impl Entry {
     }
 }
 
-pub(super) const PLAINTEXT_ID: &str = "plaintext";
+const PLAINTEXT_ID: &str = "plaintext";
 
-/// A fault in a list of keys. Its text never contains a key.
-#[derive(Debug)]
-pub(super) enum Fault {
-    /// The number of a line or of a key, starting at 1, and a description of the fault.
-    At(usize, &'static str),
-    NoKey,
-}
+impl FromStr for Keys {
+    type Err = KeysError;
 
-impl From<Fault> for KeyError {
-    fn from(fault: Fault) -> KeyError {
-        match fault {
-            Fault::At(line, fault) => KeyError::Invalid { line, fault },
-            Fault::NoKey => KeyError::Empty,
-        }
+    fn from_str(text: &str) -> Result<Keys, KeysError> {
+        text::parse(text)
     }
 }
 
-impl FromStr for ClusterKeys {
-    type Err = KeyError;
+impl Keys {
+    /// The key-value in which a node publishes its [`ids`](Keys::ids).
+    pub const PUBLISHED_AS: &str = "cluster.key";
 
-    fn from_str(text: &str) -> Result<ClusterKeys, KeyError> {
-        Ok(text::parse(text)?)
-    }
-}
-
-impl ClusterKeys {
     /// Creates the list from keys of 32 random bytes each.
     ///
     /// # Errors
     ///
     /// Returns an error if there are no keys or more than 8, if one is repeated, or if all bytes of one are the same.
-    pub fn from_bytes<'a>(keys: impl IntoIterator<Item = &'a [u8; 32]>) -> Result<ClusterKeys, KeyError> {
-        Ok(ClusterKeys::collect((1..).zip(keys.into_iter().map(Entry::of)))?)
+    pub fn from_bytes<'a>(keys: impl IntoIterator<Item = &'a [u8; 32]>) -> Result<Keys, KeysError> {
+        Keys::collect((1..).zip(keys.into_iter().map(Entry::of)))
     }
 
     /// Validates and collects entries. Each comes with the line number or position to report in an error.
-    pub(super) fn collect(
-        numbered: impl Iterator<Item = (usize, Result<Entry, &'static str>)>,
-    ) -> Result<ClusterKeys, Fault> {
+    fn collect(numbered: impl Iterator<Item = (usize, Result<Entry, &'static str>)>) -> Result<Keys, KeysError> {
         let mut entries: Vec<Entry> = Vec::new();
         for (number, entry) in numbered {
-            let entry = entry.map_err(|fault| Fault::At(number, fault))?;
+            let entry = entry.map_err(|fault| KeysError::Invalid { line: number, fault })?;
             if entries.iter().any(|other| other.id() == entry.id()) {
-                return Err(Fault::At(number, "repeats an earlier key"));
+                return Err(KeysError::Invalid { line: number, fault: "repeats an earlier key" });
             }
             if entries.len() == MOST_KEYS {
-                return Err(Fault::At(number, "is one too many; a node holds at most 8 keys"));
+                return Err(KeysError::Invalid { line: number, fault: "is one too many; a node holds at most 8 keys" });
             }
             entries.push(entry);
         }
-        let keys = ClusterKeys(entries);
-        if keys.accepted().next().is_some() { Ok(keys) } else { Err(Fault::NoKey) }
+        let keys = Keys(entries.into());
+        if keys.accepted().next().is_some() { Ok(keys) } else { Err(KeysError::Empty) }
     }
 
     /// Returns the ids of the keys, separated by spaces, as a node publishes them under `cluster.key`. An id reveals
@@ -164,13 +159,22 @@ impl ClusterKeys {
         })
     }
 
-    pub(super) fn accepts_plaintext(&self) -> bool {
+    /// Whether the node encrypts what it sends. It does unless the first entry is `plaintext`.
+    #[must_use]
+    pub fn encrypts(&self) -> bool {
+        self.used().is_some()
+    }
+
+    /// Whether the node admits peers without a key.
+    #[must_use]
+    pub fn accepts_plaintext(&self) -> bool {
         self.0.iter().any(|entry| matches!(entry, Entry::Plaintext))
     }
 
     /// Returns whether a node with these keys and a peer that publishes the ids `theirs` can connect in both
     /// directions. A peer that publishes no ids uses plaintext.
-    pub(super) fn reaches(&self, theirs: Option<&str>) -> bool {
+    #[must_use]
+    pub fn reaches(&self, theirs: Option<&str>) -> bool {
         let mut theirs = theirs.unwrap_or(PLAINTEXT_ID).split(' ').peekable();
         let Some(used_by_them) = theirs.peek().copied() else { return false };
         let mut ours = self.0.iter().map(Entry::id);
@@ -179,46 +183,8 @@ impl ClusterKeys {
     }
 }
 
-impl fmt::Debug for ClusterKeys {
+impl fmt::Debug for Keys {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("ClusterKeys").field(&self.ids()).finish()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn keys(entries: &str) -> ClusterKeys {
-        let entry = |number: &str| match number.parse() {
-            Ok(number) => Entry::Key(Key::new(&[number; 32])),
-            Err(_) => Entry::Plaintext,
-        };
-        ClusterKeys(entries.split(' ').map(entry).collect())
-    }
-
-    /// Covers the three steps from no key to a key, and from one key to the next. Nodes that are one step apart stay
-    /// connected.
-    #[test]
-    fn neighbouring_steps_of_a_change_reach_each_other() {
-        let reach = |ours: &str, theirs: Option<&str>| {
-            let theirs = theirs.map(|theirs| keys(theirs).ids());
-            keys(ours).reaches(theirs.as_deref())
-        };
-        for steps in [["- 1", "1 -", "1"], ["1 2", "2 1", "2"]] {
-            for pair in steps.windows(2) {
-                assert!(reach(pair[0], Some(pair[1])) && reach(pair[1], Some(pair[0])), "{pair:?}");
-            }
-            assert!(!reach(steps[0], Some(steps[2])) && !reach(steps[2], Some(steps[0])), "{steps:?}");
-        }
-        assert!(reach("- 1", None) && !reach("1 -", None) && !reach("1", None));
-        assert!(reach("1 2", Some("1")) && !reach("2 1", Some("1")));
-    }
-
-    #[test]
-    fn an_id_tells_keys_apart() {
-        assert_eq!(keys("1").ids(), keys("1").ids());
-        assert_ne!(keys("1").ids(), keys("2").ids());
-        assert_eq!(keys("1").ids().len(), 8);
+        f.debug_tuple("Keys").field(&self.ids()).finish()
     }
 }

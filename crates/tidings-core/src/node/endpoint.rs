@@ -1,0 +1,340 @@
+//! A node together with its connections and keys: bytes in, bytes out.
+
+mod connection;
+mod io;
+#[cfg_attr(not(feature = "key"), path = "endpoint/disabled.rs")]
+mod key;
+
+use alloc::boxed::Box;
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use core::fmt;
+use core::net::SocketAddr;
+
+use rand_core::CryptoRng;
+
+pub use io::{Channels, ConnectionId, EndpointConfig, Output, Warning};
+
+use super::Node;
+use crate::basics::error::{ConfigError, within};
+use crate::basics::identity::PeerIdentity;
+use crate::basics::time::Instant;
+use crate::exchange::{Outcome, Transmit, Via};
+use crate::pacer::Handshake;
+use crate::transport::datagrams::Datagram;
+use crate::transport::link::Link;
+use connection::{Connection, Context, Stage};
+use key::Encryption;
+
+/// One member of a cluster, for any event loop: it takes the time and bytes, and says what to do with the sockets. The
+/// [crate's documentation](crate) shows the loop.
+///
+/// An endpoint is a [`Node`] with a [`Link`] for each connection. It encrypts, frames, enforces all deadlines and
+/// limits, keeps and reuses connections, and detects killed processes and its own lateness.
+///
+/// Calls that name a connection which has been closed do nothing, so late results of I/O need no special care.
+pub struct Endpoint {
+    node: Node,
+    encryption: Encryption,
+    channels: Channels,
+    max_datagram_bytes: usize,
+    connections: BTreeMap<ConnectionId, Connection>,
+    /// The connections that may be able to take a step.
+    ready: BTreeSet<ConnectionId>,
+    /// The outputs about connections. All others wait in the node.
+    outputs: VecDeque<Output>,
+    datagrams_refused: u64,
+}
+
+impl Endpoint {
+    /// Creates a member that knows only its seeds.
+    ///
+    /// `random` supplies the node's seed, every nonce and every ephemeral key. In production, pass the system's source:
+    /// `rand_core::UnwrapErr(getrandom::SysRng)`, from getrandom 0.4 with its feature `sys_rng`. A seeded generator makes a
+    /// test repeat byte for byte, but using a seed twice with a real key breaks the encryption.
+    ///
+    /// # Errors
+    /// Returns the first setting that is out of range.
+    pub fn new(
+        config: EndpointConfig,
+        now: Instant,
+        random: impl CryptoRng + Send + 'static,
+    ) -> Result<Endpoint, ConfigError> {
+        within("max_datagram_bytes", config.max_datagram_bytes, EndpointConfig::DATAGRAM_BYTES)?;
+        let mut random: Box<dyn CryptoRng + Send> = Box::new(random);
+        let mut seed = [0; 32];
+        random.fill_bytes(&mut seed);
+        let mut node = Node::new(config.node, now, seed)?;
+        node.detect_refusals(now, true);
+        node.detect_lateness(now, true);
+        node.reuse_connections(now, true);
+        let mut endpoint = Endpoint {
+            node,
+            encryption: Encryption::new(random),
+            channels: config.channels,
+            max_datagram_bytes: config.max_datagram_bytes,
+            connections: BTreeMap::new(),
+            ready: BTreeSet::new(),
+            outputs: VecDeque::new(),
+            datagrams_refused: 0,
+        };
+        endpoint.declare_channels(now);
+        #[cfg(feature = "key")]
+        if let Some(keys) = config.keys {
+            endpoint.set_first_keys(now, keys)?;
+        }
+        Ok(endpoint)
+    }
+
+    // ---- inputs ----
+
+    /// Runs the timers that are due. Call it at the time that [`Endpoint::poll_timeout`] returned; earlier calls do no
+    /// harm. If sockets are ready too, read them first.
+    ///
+    /// A call that comes late tells the node that it is short of processor time; see [`Node::detect_lateness`].
+    pub fn handle_timeout(&mut self, now: Instant) {
+        if self.node.poll_timeout().is_some_and(|due| due <= now) {
+            self.node.handle_timeout(now);
+        }
+        for (id, connection) in &self.connections {
+            if connection.deadline().is_some_and(|due| due <= now) {
+                self.ready.insert(*id);
+            }
+        }
+        self.settle(now);
+    }
+
+    /// Handles a datagram, which it decrypts in place. Receive into a buffer of 65,536 bytes: the sender's
+    /// `max_datagram_bytes` decides the size, not this node's.
+    pub fn handle_datagram(&mut self, now: Instant, from: SocketAddr, datagram: &mut [u8]) {
+        if self.channels == Channels::StreamsAndDatagrams
+            && let Some(payload) = self.encryption.open(self.node.config(), datagram)
+        {
+            self.node.handle_datagram(now, canonical(from), payload);
+            self.settle(now);
+        } else {
+            self.datagrams_refused += 1;
+        }
+    }
+
+    /// Registers a connection that a peer has opened; start reading from it. Returns `None` if a limit is reached. Drop
+    /// the connection then.
+    #[must_use]
+    pub fn accept(&mut self, now: Instant, from: SocketAddr) -> Option<ConnectionId> {
+        let from = canonical(from);
+        let exchange = self.node.accept(now, from.ip())?;
+        let id = ConnectionId::of(exchange);
+        let link = Link::accepted(self.node.config().limits.decode.max_packet_bytes);
+        self.connections.insert(id, Connection::new(Via::Accepted(exchange), from.into(), link));
+        self.handle_connected(now, id);
+        Some(id)
+    }
+
+    /// Reports that an [`Output::Connect`] has succeeded; start reading from the connection. Further calls do nothing.
+    pub fn handle_connected(&mut self, now: Instant, connection: ConnectionId) {
+        let has_handshake = self.handshake() != Handshake::None;
+        let is_secured = self.channels == Channels::SecuredStreams;
+        self.update(now, connection, |connection, cx, encryption| {
+            if connection.stage != Stage::Connecting {
+                return;
+            }
+            if has_handshake && let Via::Dialled(exchange) = connection.via() {
+                cx.node.handle_established(now, exchange);
+            }
+            if is_secured {
+                connection.stage = Stage::Securing;
+            } else {
+                begin(connection, cx, encryption);
+            }
+        });
+    }
+
+    /// With [`Channels::SecuredStreams`], reports that your own handshake is complete, and what it proves about the peer.
+    /// Call it once, after [`Endpoint::accept`] or [`Endpoint::handle_connected`]. From then on, pass the decrypted bytes
+    /// to [`Endpoint::handle_read`].
+    ///
+    /// With other channels, or with [`PeerIdentity::Plaintext`], the connection is closed with a [`Warning::Misuse`].
+    pub fn handle_secured(&mut self, now: Instant, connection: ConnectionId, identity: PeerIdentity) {
+        self.update(now, connection, |connection, cx, encryption| {
+            if connection.stage != Stage::Securing {
+                connection.misuse(
+                    cx,
+                    "handle_secured needs SecuredStreams, and comes once, after accept or handle_connected",
+                );
+            } else if identity == PeerIdentity::Plaintext {
+                connection.misuse(
+                    cx,
+                    "a secured stream is not Plaintext; pass Anonymous to admit a peer without a certificate",
+                );
+            } else {
+                connection.identity = identity;
+                begin(connection, cx, encryption);
+            }
+        });
+    }
+
+    /// Handles the result of one read, of any size. As with `read`, **no bytes mean the end of the stream**; stop reading
+    /// then. Until then, always keep reading, without a timeout: a connection may be idle for minutes, and its end
+    /// reveals a killed process.
+    pub fn handle_read(&mut self, now: Instant, connection: ConnectionId, bytes: &[u8]) {
+        self.update(now, connection, |connection, cx, _| connection.read(cx, bytes));
+    }
+
+    /// Reports that all bytes of an [`Output::Write`] are written. The connection makes no progress until then.
+    pub fn handle_written(&mut self, now: Instant, connection: ConnectionId) {
+        self.update(now, connection, |connection, _, _| connection.is_writing = false);
+    }
+
+    /// Reports that connecting, reading or writing has failed. [`Output::Close`] follows.
+    ///
+    /// With std, `Outcome::from_io_error` gives the `outcome`. Otherwise, pass [`Outcome::Refused`] only if the peer's host
+    /// has refused the connection, because that counts as evidence of a killed process. Pass [`Outcome::Cancelled`] to
+    /// close a connection for a reason of your own, such as an expired certificate.
+    pub fn handle_failed(&mut self, now: Instant, connection: ConnectionId, outcome: Outcome) {
+        self.update(now, connection, |connection, cx, _| connection.break_off(cx, outcome));
+    }
+
+    // ---- outputs ----
+
+    /// Returns the next thing to do. After any input or command, call it until it returns `None` before you wait. You may
+    /// pass inputs between two calls.
+    pub fn poll_output(&mut self, now: Instant) -> Option<Output> {
+        self.settle(now);
+        if let Some(Datagram { to, payload }) = self.node.poll_datagram() {
+            return Some(Output::Datagram { to, bytes: self.encryption.seal(self.node.config(), payload) });
+        }
+        if let Some(output) = self.outputs.pop_front() {
+            return Some(output);
+        }
+        if let Some(event) = self.node.poll_event() {
+            return Some(Output::Event(event));
+        }
+        self.node.poll_response().map(Output::Response)
+    }
+
+    /// When to call [`Endpoint::handle_timeout`] next. Ask again each time that you have drained the outputs.
+    #[must_use]
+    pub fn poll_timeout(&self) -> Instant {
+        let lingering = self.connections.values().filter_map(Connection::deadline);
+        lingering.chain(self.node.poll_timeout()).min().unwrap_or(Instant::FAR_FUTURE)
+    }
+
+    // ---- the node ----
+
+    /// The node, for reading members, key-values and counters.
+    #[must_use]
+    pub fn node(&self) -> &Node {
+        &self.node
+    }
+
+    /// The node, for commands such as [`set`](Node::set), [`send`](Node::send), [`receive`](Node::receive) and
+    /// [`leave`](Node::leave). Drain [`Endpoint::poll_output`] afterwards.
+    ///
+    /// Leave `accept`, `handle_*`, `poll_*`, `set_handshake` and `set_max_datagram_bytes` to the endpoint.
+    pub fn node_mut(&mut self) -> &mut Node {
+        &mut self.node
+    }
+
+    /// The number of datagrams that were dropped because no key decrypts them, or because datagrams are off.
+    #[must_use]
+    pub fn datagrams_refused(&self) -> u64 {
+        self.datagrams_refused
+    }
+
+    // ---- wiring ----
+
+    fn handshake(&self) -> Handshake {
+        if self.channels == Channels::SecuredStreams { Handshake::Tls } else { self.encryption.handshake() }
+    }
+
+    /// Tells the node what a connection costs and what a datagram holds. Both depend on the keys.
+    fn declare_channels(&mut self, now: Instant) {
+        self.node.set_handshake(now, self.handshake());
+        if self.channels == Channels::StreamsAndDatagrams {
+            self.node.set_max_datagram_bytes(now, self.max_datagram_bytes - self.encryption.datagram_overhead());
+        }
+    }
+
+    /// Applies an input to a connection, unless the connection is closed.
+    fn update(
+        &mut self,
+        now: Instant,
+        id: ConnectionId,
+        input: impl FnOnce(&mut Connection, &mut Context<'_>, &mut Encryption),
+    ) {
+        // A command may have made the node give up the connection.
+        self.settle(now);
+        if let Some(connection) = self.connections.get_mut(&id) {
+            input(
+                connection,
+                &mut Context { now, node: &mut self.node, outputs: &mut self.outputs },
+                &mut self.encryption,
+            );
+            self.ready.insert(id);
+            self.settle(now);
+        }
+    }
+
+    /// Lets the node and the connections act on each other until neither has more to do.
+    fn settle(&mut self, now: Instant) {
+        loop {
+            while let Some(transmit) = self.node.poll_transmit() {
+                self.dial(transmit);
+            }
+            while let Some(abort) = self.node.poll_abort() {
+                self.remove(ConnectionId::of(abort.exchange));
+            }
+            let Some(id) = self.ready.pop_first() else { return };
+            let Some(connection) = self.connections.get_mut(&id) else { continue };
+            if connection.step(&mut Context { now, node: &mut self.node, outputs: &mut self.outputs }) {
+                self.ready.insert(id);
+            } else if connection.stage == Stage::Closed {
+                self.remove(id);
+            }
+        }
+    }
+
+    /// Opens an exchange on its kept connection, or on a new one.
+    fn dial(&mut self, Transmit { exchange, to, tls_name, packet, .. }: Transmit) {
+        let id = ConnectionId::of(exchange);
+        if let Some(kept) = self.connections.get_mut(&id) {
+            kept.opening = Some(packet);
+            self.ready.insert(id);
+            return;
+        }
+        debug_assert!(!self.node.is_kept(exchange), "the node has been told of every connection that was closed");
+        let link = Link::dialled(self.node.config().limits.decode.max_packet_bytes);
+        let mut connection = Connection::new(Via::Dialled(exchange), to.clone(), link);
+        connection.opening = Some(packet);
+        self.connections.insert(id, connection);
+        self.outputs.push_back(Output::Connect { connection: id, to, tls_name });
+    }
+
+    fn remove(&mut self, connection: ConnectionId) {
+        if self.connections.remove(&connection).is_some() {
+            self.outputs.push_back(Output::Close { connection });
+        }
+    }
+}
+
+/// Starts the link, with the keys of this moment. A dial that fails thus costs no cryptography.
+fn begin(connection: &mut Connection, cx: &Context<'_>, encryption: &mut Encryption) {
+    encryption.protect(cx.node.config(), &mut connection.link);
+    connection.is_revoked = false;
+    connection.stage = Stage::Open;
+}
+
+/// On a socket of both IP versions, an IPv4 peer has a mapped address. Returns the real one.
+fn canonical(mut address: SocketAddr) -> SocketAddr {
+    address.set_ip(address.ip().to_canonical());
+    address
+}
+
+impl fmt::Debug for Endpoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Endpoint")
+            .field("id", self.node.id())
+            .field("channels", &self.channels)
+            .field("connections", &self.connections.len())
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,240 @@
+//! Carries the packets of one connection between its link and the node.
+
+use alloc::collections::VecDeque;
+use core::time::Duration;
+
+use bytes::Bytes;
+
+use super::io::{ConnectionId, Output, Warning};
+use crate::basics::id::Address;
+use crate::basics::identity::PeerIdentity;
+use crate::basics::time::Instant;
+use crate::exchange::{Outcome, Rejected, Via};
+use crate::node::Node;
+use crate::transport::link::{Link, LinkError, LinkPhase};
+
+/// How long a finished connection waits for the peer to close its side. Closing with unread data would reset the
+/// connection, and the peer might lose the last packet.
+const LINGER: Duration = Duration::from_secs(1);
+/// How many packets of the greatest length may wait while a write is in progress. An honest peer sends at most the last
+/// packet of one exchange and the first of the next; the third allows for framing and encryption.
+const MOST_UNREAD_PACKETS: usize = 3;
+
+/// What a connection acts on.
+pub(super) struct Context<'a> {
+    pub(super) now: Instant,
+    pub(super) node: &'a mut Node,
+    pub(super) outputs: &'a mut VecDeque<Output>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Stage {
+    /// The caller is connecting.
+    Connecting,
+    /// The caller is verifying the peer's certificate.
+    Securing,
+    Open,
+    /// The exchange has this outcome, and its last bytes are being written.
+    Finishing(Outcome),
+    /// The peer has yet to close its side. `unreported` is the outcome that the node gets then.
+    Lingering {
+        until: Instant,
+        unreported: Option<Outcome>,
+    },
+    Closed,
+}
+
+pub(super) struct Connection {
+    via: Via,
+    peer: Address,
+    pub(super) stage: Stage,
+    pub(super) link: Link,
+    pub(super) identity: PeerIdentity,
+    /// The packet that opens the next exchange.
+    pub(super) opening: Option<Bytes>,
+    /// The caller has not confirmed the last write.
+    pub(super) is_writing: bool,
+    /// The peer has closed its side.
+    pub(super) is_at_end: bool,
+    /// The keys have changed since the handshake began, so no further exchange may begin.
+    pub(super) is_revoked: bool,
+}
+
+impl Connection {
+    pub(super) fn new(via: Via, peer: Address, link: Link) -> Connection {
+        Connection {
+            via,
+            peer,
+            stage: Stage::Connecting,
+            link,
+            identity: PeerIdentity::Plaintext,
+            opening: None,
+            is_writing: false,
+            is_at_end: false,
+            is_revoked: false,
+        }
+    }
+
+    pub(super) fn via(&self) -> Via {
+        self.via
+    }
+
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        match self.stage {
+            Stage::Lingering { until, .. } => Some(until),
+            _ => None,
+        }
+    }
+
+    /// Takes bytes from the stream. No bytes mean its end.
+    pub(super) fn read(&mut self, cx: &mut Context<'_>, bytes: &[u8]) {
+        let most_unread = cx.node.config().limits.decode.max_packet_bytes.saturating_mul(MOST_UNREAD_PACKETS);
+        match self.stage {
+            Stage::Connecting | Stage::Securing if bytes.is_empty() => self.close(cx, Outcome::Failed),
+            Stage::Connecting => self.misuse(cx, "call handle_connected before handle_read"),
+            Stage::Securing => self.misuse(cx, "with SecuredStreams, call handle_secured before handle_read"),
+            _ if bytes.is_empty() => self.is_at_end = true,
+            Stage::Open if self.is_writing && self.link.unread() + bytes.len() > most_unread => {
+                self.fail(cx, LinkError::Trailing);
+            }
+            Stage::Open => self.link.receive(bytes),
+            Stage::Finishing(_) | Stage::Lingering { .. } | Stage::Closed => {}
+        }
+    }
+
+    /// Ends the connection after the caller has reported `outcome`.
+    pub(super) fn break_off(&mut self, cx: &mut Context<'_>, outcome: Outcome) {
+        // Once the peer has accepted the connection, an error no longer means that it could not be reached.
+        let is_specific = matches!(outcome, Outcome::TimedOut | Outcome::TlsRefused | Outcome::Cancelled);
+        match self.stage {
+            Stage::Connecting => self.close(cx, outcome),
+            _ if is_specific => self.close(cx, self.link.outcome(outcome)),
+            Stage::Open => self.fail(cx, self.link.end_of_stream()),
+            _ => self.close(cx, Outcome::Failed),
+        }
+    }
+
+    pub(super) fn misuse(&mut self, cx: &mut Context<'_>, problem: &'static str) {
+        if matches!(self.stage, Stage::Connecting | Stage::Securing | Stage::Open) {
+            self.warn(cx, Warning::Misuse(problem));
+        }
+        self.close(cx, Outcome::Cancelled);
+    }
+
+    /// Takes one step, and returns whether another may be possible.
+    pub(super) fn step(&mut self, cx: &mut Context<'_>) -> bool {
+        // No packet is read while a reply is unwritten, so a peer that does not read cannot make replies pile up.
+        if self.is_writing || self.stage == Stage::Closed {
+            return false;
+        }
+        if let Some(bytes) = self.link.poll_write() {
+            self.is_writing = true;
+            cx.outputs.push_back(Output::Write { connection: self.id(), bytes });
+            return false;
+        }
+        match self.stage {
+            Stage::Open => match self.converse(cx) {
+                Ok(true) => {}
+                Ok(false) if self.is_at_end => self.fail(cx, self.link.end_of_stream()),
+                Ok(false) => return false,
+                Err(error) => self.fail(cx, error),
+            },
+            Stage::Finishing(outcome) => self.finish(cx, outcome),
+            Stage::Lingering { until, .. } if self.is_at_end || cx.now >= until => self.close(cx, Outcome::Done),
+            _ => return false,
+        }
+        true
+    }
+
+    /// Moves the link on, and returns whether anything happened.
+    fn converse(&mut self, cx: &mut Context<'_>) -> Result<bool, LinkError> {
+        if self.link.phase() == LinkPhase::Handshake {
+            self.link.handshake()?;
+            return Ok(self.link.phase() != LinkPhase::Handshake);
+        }
+        if self.link.phase() == LinkPhase::Idle && self.is_revoked {
+            self.close(cx, Outcome::Cancelled);
+        } else if let Some(packet) = self.link.poll_packet()? {
+            self.answer(cx, &packet)?;
+        } else if let Some(packet) = self.opening.take() {
+            self.ask(cx, &packet)?;
+        } else {
+            return Ok(false);
+        }
+        Ok(true)
+    }
+
+    /// Opens an exchange, unless its packet is out of date.
+    fn ask(&mut self, cx: &mut Context<'_>, packet: &[u8]) -> Result<(), LinkError> {
+        if cx.node.handle_connected(cx.now, self.via.exchange()) {
+            return self.link.open(packet);
+        }
+        self.close(cx, Outcome::Failed);
+        Ok(())
+    }
+
+    fn answer(&mut self, cx: &mut Context<'_>, packet: &[u8]) -> Result<(), LinkError> {
+        let reply = cx.node.handle_packet(cx.now, self.via, packet, &self.identity);
+        self.link.reply(&reply, cx.node.keeping(self.via.exchange()))?;
+        if self.link.phase() == LinkPhase::Finished {
+            self.stage = Stage::Finishing(if reply.rejected.is_some() { Outcome::Rejected } else { Outcome::Done });
+        }
+        match reply.rejected {
+            // Reaching itself is normal for a node that is among its own seeds.
+            None | Some(Rejected::OwnPacket) => {}
+            Some(rejected) => self.warn(cx, Warning::Packet(rejected)),
+        }
+        Ok(())
+    }
+
+    fn fail(&mut self, cx: &mut Context<'_>, error: LinkError) {
+        let outcome = self.link.outcome(error.outcome());
+        // Diallers often hang up, when a datagram has brought the answer. An acceptor that says nothing may lack the key.
+        let is_hangup = matches!(error, LinkError::Closed | LinkError::HandshakeEnded);
+        let is_unanswered = matches!(self.via, Via::Dialled(_)) && self.link.bytes_received() == 0;
+        if outcome != Outcome::Done && (!is_hangup || is_unanswered) {
+            self.warn(cx, Warning::Link(error));
+        }
+        if error == LinkError::KeyUnknown {
+            // The peer has yet to read the refusal.
+            self.stage = Stage::Finishing(outcome);
+        } else {
+            self.close(cx, outcome);
+        }
+    }
+
+    fn finish(&mut self, cx: &mut Context<'_>, outcome: Outcome) {
+        let unreported = match self.via {
+            // A slow close must not count against the peer's health.
+            Via::Dialled(exchange) => {
+                cx.node.handle_closed(cx.now, exchange, outcome);
+                None
+            }
+            // The connection counts against the node's limits until it is closed.
+            Via::Accepted(_) => Some(outcome),
+        };
+        self.stage = Stage::Lingering { until: cx.now + LINGER, unreported };
+        cx.outputs.push_back(Output::Finish { connection: self.id() });
+    }
+
+    /// Ends the connection. `outcome` counts only if the exchange has not finished.
+    fn close(&mut self, cx: &mut Context<'_>, outcome: Outcome) {
+        debug_assert_ne!(self.stage, Stage::Closed);
+        let unreported = match self.stage {
+            Stage::Lingering { unreported, .. } => unreported,
+            _ => Some(outcome),
+        };
+        if let Some(outcome) = unreported {
+            cx.node.handle_closed(cx.now, self.via.exchange(), outcome);
+        }
+        self.stage = Stage::Closed;
+    }
+
+    fn warn(&self, cx: &mut Context<'_>, reason: Warning) {
+        cx.outputs.push_back(Output::Warning { peer: self.peer.clone(), reason });
+    }
+
+    fn id(&self) -> ConnectionId {
+        ConnectionId::of(self.via.exchange())
+    }
+}

@@ -1,0 +1,164 @@
+//! The settings and outputs of an endpoint.
+
+use alloc::string::String;
+use core::fmt;
+use core::ops::RangeInclusive;
+
+use bytes::Bytes;
+
+use crate::basics::id::Address;
+use crate::config::Config;
+use crate::exchange::{ExchangeId, Rejected};
+use crate::messages::Response;
+use crate::status::event::Event;
+use crate::transport::datagrams::Recipient;
+#[cfg(feature = "key")]
+use crate::transport::keys::Keys;
+use crate::transport::link::LinkError;
+
+/// The settings of an [`Endpoint`](crate::Endpoint).
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct EndpointConfig {
+    /// The settings of the protocol.
+    pub node: Config,
+    /// The cluster's keys. They apply to all connections and datagrams. Default: none.
+    #[cfg(feature = "key")]
+    pub keys: Option<Keys>,
+    /// What your network offers. Default: [`Channels::StreamsAndDatagrams`].
+    pub channels: Channels,
+    /// The size of the longest datagram to send, with encryption and without the headers of IP and UDP: 256 to 65,507
+    /// bytes. It does not limit what peers send. Default: 1,200.
+    pub max_datagram_bytes: usize,
+}
+
+impl EndpointConfig {
+    /// The default of `max_datagram_bytes`. With the headers, it fits the 1,280 bytes that every IPv6 path carries.
+    pub const DEFAULT_DATAGRAM_BYTES: usize = 1_200;
+    /// The range of `max_datagram_bytes`. It ends at the longest UDP payload over IPv4.
+    pub const DATAGRAM_BYTES: RangeInclusive<usize> = 256..=65_507;
+
+    /// Creates the settings for a node on TCP and UDP, without a key.
+    #[must_use]
+    pub fn new(node: Config) -> EndpointConfig {
+        EndpointConfig {
+            node,
+            #[cfg(feature = "key")]
+            keys: None,
+            channels: Channels::StreamsAndDatagrams,
+            max_datagram_bytes: EndpointConfig::DEFAULT_DATAGRAM_BYTES,
+        }
+    }
+}
+
+/// What the network below an [`Endpoint`](crate::Endpoint) offers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum Channels {
+    /// Streams and datagrams at the same address, such as TCP and UDP on one port.
+    StreamsAndDatagrams,
+    /// Only streams.
+    Streams,
+    /// Streams that you secure with certificates, as TLS and QUIC do. Report each peer's identity with
+    /// [`Endpoint::handle_secured`](crate::Endpoint::handle_secured).
+    ///
+    /// The endpoint sends no datagrams and ignores those that arrive: a datagram has no identity, so it would admit
+    /// strangers.
+    SecuredStreams,
+}
+
+/// Identifies a connection of an [`Endpoint`](crate::Endpoint). The numbers begin at 1, have gaps, and are never used
+/// again, so they can serve as the tokens of an event loop.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ConnectionId(pub u64);
+
+impl ConnectionId {
+    pub(super) fn of(exchange: ExchangeId) -> ConnectionId {
+        ConnectionId(exchange.number())
+    }
+}
+
+impl fmt::Display for ConnectionId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "connection {}", self.0)
+    }
+}
+
+/// Something to do or to know, from [`Endpoint::poll_output`](crate::Endpoint::poll_output). A driver must carry out the
+/// first five variants. It may ignore the others, and any that later versions add.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub enum Output {
+    /// Send a datagram from the socket on which the node receives. If that fails or would block, drop it.
+    Datagram {
+        /// Where to send it.
+        to: Recipient,
+        /// What to send.
+        bytes: Bytes,
+    },
+    /// Open a connection, then call [`handle_connected`](crate::Endpoint::handle_connected) or
+    /// [`handle_failed`](crate::Endpoint::handle_failed). Set no timeout: if it takes too long, [`Output::Close`] follows.
+    Connect {
+        /// The new connection.
+        connection: ConnectionId,
+        /// Where to connect. If the host is a name, resolve it without blocking, and skip the addresses that
+        /// [`Config::allows_dial_to`] refuses.
+        to: Address,
+        /// With [`Channels::SecuredStreams`], the name that the peer's certificate must contain. `None` for a seed, whose
+        /// name is not known yet.
+        tls_name: Option<String>,
+    },
+    /// Write and flush all these bytes, then call [`handle_written`](crate::Endpoint::handle_written). Until then, the
+    /// connection gets no other `Write` and no `Finish`.
+    Write {
+        /// The connection.
+        connection: ConnectionId,
+        /// What to write. Never empty.
+        bytes: Bytes,
+    },
+    /// Shut down the sending side, and keep reading. Ignore errors. [`Output::Close`] follows within a second.
+    Finish {
+        /// The connection.
+        connection: ConnectionId,
+    },
+    /// Drop the connection at once, even if it is still connecting or writing. Every connection ends with exactly one
+    /// `Close`, also one that has failed.
+    Close {
+        /// The connection.
+        connection: ConnectionId,
+    },
+    /// The cluster has changed.
+    Event(Event),
+    /// A message was delivered or lost, or a query has an answer or has ended.
+    Response(Response),
+    /// A connection has ended for a reason that an operator should see, such as a refused key. There is at most one
+    /// warning per connection, but anybody can connect, so limit the rate at which you log them.
+    Warning {
+        /// The address that was dialled, or from which the peer connected.
+        peer: Address,
+        /// What went wrong.
+        reason: Warning,
+    },
+}
+
+/// The reason in an [`Output::Warning`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Warning {
+    /// One side refused the other's key, or the peer's bytes are not packets.
+    Link(LinkError),
+    /// The node rejected a packet.
+    Packet(Rejected),
+    /// The driver has a bug, which the text describes.
+    Misuse(&'static str),
+}
+
+impl fmt::Display for Warning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Warning::Link(error) => error.fmt(f),
+            Warning::Packet(rejected) => rejected.fmt(f),
+            Warning::Misuse(problem) => f.write_str(problem),
+        }
+    }
+}

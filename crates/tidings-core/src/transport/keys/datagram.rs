@@ -1,0 +1,83 @@
+//! Encrypted datagrams: a random nonce, the payload under XChaCha20-Poly1305, and its tag.
+//!
+//! Datagrams have no handshake, so all use the same key and lack forward secrecy. Each nonce is drawn at random when
+//! its datagram is sent, so that a machine restored from a snapshot does not reuse one. At 24 bytes, random nonces do
+//! not collide.
+
+use alloc::vec::Vec;
+
+use chacha20poly1305::aead::AeadInOut;
+use chacha20poly1305::{KeyInit, XChaCha20Poly1305};
+use rand_core::TryCryptoRng;
+
+use super::{Key, Keys};
+
+const NONCE: usize = 24;
+const TAG: usize = 16;
+
+impl Keys {
+    /// The number of bytes that [`Keys::seal`] adds to a datagram.
+    pub const DATAGRAM_OVERHEAD: usize = NONCE + TAG;
+
+    /// Replaces the contents of `datagram` with `payload`, encrypted for the cluster `cluster_id` under a nonce from
+    /// `random`. If the first entry is `plaintext`, the payload is copied unchanged.
+    ///
+    /// # Errors
+    /// Returns the error of `random`. `datagram` is empty then.
+    pub fn seal<R>(
+        &self,
+        cluster_id: &str,
+        payload: &[u8],
+        random: &mut R,
+        datagram: &mut Vec<u8>,
+    ) -> Result<(), R::Error>
+    where
+        R: TryCryptoRng + ?Sized,
+    {
+        datagram.clear();
+        let Some(key) = self.used() else {
+            datagram.extend_from_slice(payload);
+            return Ok(());
+        };
+        let mut nonce = [0; NONCE];
+        random.try_fill_bytes(&mut nonce)?;
+        key.encrypt(cluster_id, nonce, payload, datagram);
+        Ok(())
+    }
+
+    /// Decrypts a datagram in place and returns its payload. Returns `None` if it was sealed with none of these keys or
+    /// for another cluster, unless plaintext is accepted.
+    pub fn open<'a>(&self, cluster_id: &str, datagram: &'a mut [u8]) -> Option<&'a [u8]> {
+        if self.accepted().any(|key| key.decrypt(cluster_id, datagram)) {
+            return datagram.get(NONCE..datagram.len() - TAG);
+        }
+        if self.accepts_plaintext() { Some(datagram) } else { None }
+    }
+}
+
+impl Key {
+    fn encrypt(&self, cluster_id: &str, nonce: [u8; NONCE], payload: &[u8], datagram: &mut Vec<u8>) {
+        datagram.reserve(payload.len() + Keys::DATAGRAM_OVERHEAD);
+        datagram.extend_from_slice(&nonce);
+        datagram.extend_from_slice(payload);
+        let content = &mut datagram[NONCE..];
+        match self.cipher().encrypt_inout_detached(&nonce.into(), cluster_id.as_bytes(), content.into()) {
+            Ok(tag) => datagram.extend_from_slice(&tag),
+            // Only a payload of 256 GiB fails. It must not leave as plaintext.
+            Err(_) => datagram.clear(),
+        }
+    }
+
+    /// Returns whether this key fits. If not, the datagram is unchanged, so the next key can be tried.
+    fn decrypt(&self, cluster_id: &str, datagram: &mut [u8]) -> bool {
+        let Some((nonce, rest)) = datagram.split_first_chunk_mut::<NONCE>() else { return false };
+        let Some((content, tag)) = rest.split_last_chunk_mut::<TAG>() else { return false };
+        self.cipher()
+            .decrypt_inout_detached(&(*nonce).into(), cluster_id.as_bytes(), content.into(), &(*tag).into())
+            .is_ok()
+    }
+
+    fn cipher(&self) -> XChaCha20Poly1305 {
+        XChaCha20Poly1305::new((&*self.datagrams).into())
+    }
+}

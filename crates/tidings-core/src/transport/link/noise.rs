@@ -1,0 +1,220 @@
+//! The handshake and the records of a connection with a cluster key.
+//!
+//! A connection begins with the `NNpsk0` handshake of the [Noise protocol
+//! framework](https://noiseprotocol.org/noise.html). It proves to each side that the other has the key, without sending
+//! it. It also derives session keys with forward secrecy: the cluster key does not decrypt a recorded connection.
+//!
+//! Noise is used because it needs one round trip and no certificates, and rustls does not support pre-shared keys.
+
+use alloc::boxed::Box;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use rand_core::TryCryptoRng;
+use snow::params::{CipherChoice, DHChoice, HashChoice};
+use snow::resolvers::{CryptoResolver, DefaultResolver};
+use snow::types::{Cipher, Dh, Hash, Random};
+use snow::{Builder, HandshakeState, TransportState};
+use zeroize::Zeroizing;
+
+use super::{Buffer, GREETING, Layer, Link, LinkError};
+use crate::transport::keys::{Key, Keys};
+
+const PATTERN: &str = "Noise_NNpsk0_25519_ChaChaPoly_BLAKE2s";
+/// The length of an authentication tag.
+const TAG: usize = 16;
+/// The length of a handshake message: an ephemeral public key and a tag.
+const MESSAGE: usize = 32 + TAG;
+/// The acceptor's first byte if it has the dialler's key. Otherwise it sends [`REFUSED`].
+const WELCOME: u8 = 1;
+const REFUSED: u8 = 0;
+/// The length of a record's length prefix.
+const HEADER: usize = 2;
+const LONGEST_CONTENT: usize = u16::MAX as usize - TAG;
+
+/// The private key that one side uses for one handshake. It is boxed, so that moving it leaves no copy behind.
+type Ephemeral = Box<Zeroizing<[u8; 32]>>;
+
+impl Link {
+    /// Makes a new link begin with a handshake, in which both sides prove that they have one of `keys` and the same
+    /// `cluster_id`. The link's ephemeral key comes from `random`. Call this before anything else.
+    ///
+    /// # Errors
+    /// Returns the error of `random`. The link has failed then, so it never falls back to plaintext.
+    pub fn use_keys<R>(&mut self, keys: &Keys, cluster_id: &str, random: &mut R) -> Result<(), R::Error>
+    where
+        R: TryCryptoRng + ?Sized,
+    {
+        let mut ephemeral = Ephemeral::default();
+        if let Err(error) = random.try_fill_bytes(ephemeral.as_mut_slice()) {
+            self.fail(LinkError::HandshakeEnded);
+            return Err(error);
+        }
+        if !self.is_dialler {
+            let acceptor = Acceptor { keys: keys.clone(), cluster_id: cluster_id.into(), ephemeral };
+            self.layer = Layer::Greeting(Greeting::Acceptor(acceptor));
+        } else if let Some(key) = keys.used() {
+            self.layer = greet(key, cluster_id, ephemeral, &mut self.outgoing).unwrap_or_else(Layer::Failed);
+        }
+        Ok(())
+    }
+}
+
+/// A handshake that waits for the peer's message.
+pub(super) enum Greeting {
+    Dialler(Box<HandshakeState>),
+    Acceptor(Acceptor),
+}
+
+impl Greeting {
+    /// Reads the peer's message if it is complete, and returns the link's next layer.
+    pub(super) fn read(self, incoming: &mut Buffer, outgoing: &mut Vec<u8>) -> Result<Layer, LinkError> {
+        match self {
+            Greeting::Dialler(noise) => read_verdict(noise, incoming),
+            Greeting::Acceptor(acceptor) => acceptor.read_hello(incoming, outgoing),
+        }
+    }
+}
+
+fn greet(key: &Key, cluster_id: &str, ephemeral: Ephemeral, outgoing: &mut Vec<u8>) -> Result<Layer, LinkError> {
+    let mut noise = builder(key, cluster_id, ephemeral).and_then(Builder::build_initiator).map_err(corrupt)?;
+    write_message(&mut noise, &GREETING, outgoing)?;
+    Ok(Layer::Greeting(Greeting::Dialler(Box::new(noise))))
+}
+
+fn read_verdict(mut noise: Box<HandshakeState>, incoming: &mut Buffer) -> Result<Layer, LinkError> {
+    if incoming.bytes().first().is_some_and(|verdict| *verdict != WELCOME) {
+        return Err(LinkError::KeyRefused);
+    }
+    let Some(message) = incoming.bytes().get(1..=MESSAGE) else {
+        return Ok(Layer::Greeting(Greeting::Dialler(noise)));
+    };
+    noise.read_message(message, &mut []).map_err(corrupt)?;
+    incoming.consume(1 + MESSAGE);
+    sealed(*noise)
+}
+
+pub(super) struct Acceptor {
+    keys: Keys,
+    cluster_id: String,
+    ephemeral: Ephemeral,
+}
+
+impl Acceptor {
+    fn read_hello(self, incoming: &mut Buffer, outgoing: &mut Vec<u8>) -> Result<Layer, LinkError> {
+        if incoming.bytes().first().is_some_and(|first| *first != GREETING[0]) {
+            return if self.keys.accepts_plaintext() { Ok(Layer::Plaintext) } else { Err(LinkError::KeyMissing) };
+        }
+        let Some(hello) = incoming.bytes().get(..GREETING.len() + MESSAGE) else {
+            return Ok(Layer::Greeting(Greeting::Acceptor(self)));
+        };
+        let Some(mut noise) = self.keys.accepted().find_map(|key| self.try_key(key, hello)) else {
+            outgoing.push(REFUSED);
+            return Err(LinkError::KeyUnknown);
+        };
+        incoming.consume(hello.len());
+        write_message(&mut noise, &[WELCOME], outgoing)?;
+        sealed(noise)
+    }
+
+    fn try_key(&self, key: &Key, hello: &[u8]) -> Option<HandshakeState> {
+        let message = hello.strip_prefix(&GREETING)?;
+        let mut noise = builder(key, &self.cluster_id, self.ephemeral.clone()).ok()?.build_responder().ok()?;
+        noise.read_message(message, &mut []).ok()?;
+        Some(noise)
+    }
+}
+
+/// The cluster id is authenticated, so that nodes of different clusters reject each other even with the same key.
+fn builder<'a>(key: &'a Key, cluster_id: &'a str, ephemeral: Ephemeral) -> Result<Builder<'a>, snow::Error> {
+    let builder = Builder::with_resolver(PATTERN.parse()?, Box::new(Resolver(ephemeral)));
+    builder.prologue(cluster_id.as_bytes())?.psk(0, &key.connections)
+}
+
+fn write_message(noise: &mut HandshakeState, prefix: &[u8], outgoing: &mut Vec<u8>) -> Result<(), LinkError> {
+    let mut message = [0; MESSAGE];
+    noise.write_message(&[], &mut message).map_err(corrupt)?;
+    outgoing.extend_from_slice(prefix);
+    outgoing.extend_from_slice(&message);
+    Ok(())
+}
+
+fn sealed(noise: HandshakeState) -> Result<Layer, LinkError> {
+    Ok(Layer::Sealed(Box::new(Session(noise.into_transport_mode().map_err(corrupt)?))))
+}
+
+fn corrupt(_: snow::Error) -> LinkError {
+    LinkError::Corrupt
+}
+
+/// The encryption of a connection after its handshake. A record is a Noise message behind its length.
+pub(super) struct Session(TransportState);
+
+impl Session {
+    /// Decrypts complete records until `decrypted` holds something.
+    pub(super) fn decrypt(&mut self, incoming: &mut Buffer, decrypted: &mut Buffer) -> Result<(), LinkError> {
+        while decrypted.bytes().is_empty() {
+            let len = record_len(incoming.bytes());
+            let Some(message) = incoming.bytes().get(HEADER..len) else { break };
+            let count = self.0.read_message(message, decrypted.space(message.len())).map_err(corrupt)?;
+            decrypted.advance(count);
+            incoming.consume(len);
+        }
+        Ok(())
+    }
+
+    /// Appends `bytes` to `outgoing`, as records.
+    pub(super) fn encrypt(&mut self, bytes: &[u8], outgoing: &mut Vec<u8>) -> Result<(), LinkError> {
+        outgoing.reserve(bytes.len() + bytes.len().div_ceil(LONGEST_CONTENT) * (HEADER + TAG));
+        for content in bytes.chunks(LONGEST_CONTENT) {
+            let len = u16::try_from(content.len() + TAG).map_err(|_| LinkError::Corrupt)?;
+            outgoing.extend_from_slice(&len.to_be_bytes());
+            let start = outgoing.len();
+            outgoing.resize(start + usize::from(len), 0);
+            self.0.write_message(content, &mut outgoing[start..]).map_err(corrupt)?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns how many bytes are known to be missing from the record that begins with `bytes`.
+pub(super) fn missing_of_record(bytes: &[u8]) -> usize {
+    record_len(bytes).saturating_sub(bytes.len())
+}
+
+/// Returns the length of the record that begins with `bytes`, with its header, as far as it is known.
+fn record_len(bytes: &[u8]) -> usize {
+    HEADER + bytes.first_chunk().map_or(0, |header| usize::from(u16::from_be_bytes(*header)))
+}
+
+/// Gives snow its usual algorithms, and the ephemeral key in place of a random source, which snow would have to own.
+struct Resolver(Ephemeral);
+
+impl CryptoResolver for Resolver {
+    fn resolve_rng(&self) -> Option<Box<dyn Random>> {
+        Some(Box::new(Drawn(Some(self.0.clone()))))
+    }
+
+    fn resolve_dh(&self, choice: &DHChoice) -> Option<Box<dyn Dh>> {
+        DefaultResolver.resolve_dh(choice)
+    }
+
+    fn resolve_hash(&self, choice: &HashChoice) -> Option<Box<dyn Hash>> {
+        DefaultResolver.resolve_hash(choice)
+    }
+
+    fn resolve_cipher(&self, choice: &CipherChoice) -> Option<Box<dyn Cipher>> {
+        DefaultResolver.resolve_cipher(choice)
+    }
+}
+
+/// Random bytes that were drawn in advance. They are handed out once.
+struct Drawn(Option<Ephemeral>);
+
+impl Random for Drawn {
+    fn try_fill_bytes(&mut self, bytes: &mut [u8]) -> Result<(), snow::Error> {
+        let drawn = self.0.take().ok_or(snow::Error::Rng)?;
+        bytes.copy_from_slice(drawn.get(..bytes.len()).ok_or(snow::Error::Rng)?);
+        Ok(())
+    }
+}

@@ -1,0 +1,8 @@
+//! Tests of `Endpoint`, `Link` and `Keys`, through their public calls.
+#![cfg(test)]
+
+mod cluster;
+mod keys;
+mod link;
+mod net;
+mod strangers;

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use crate::common::{live, time_until};
 use tidings_core::{Config, Dialect, EventKind, Instant, NodeId};
 use tidings_sim::{LinkConfig, World, address};
 
@@ -37,8 +38,13 @@ fn detection(preset: &Preset, dialect: Dialect, nodes: usize, rounds: u32, seed:
         interval = config.gossip_interval;
         world.add(config).expect("a valid config");
     }
-    let crash = Instant::ZERO + interval * rounds;
-    world.run_until(crash);
+    world.run_until(Instant::ZERO + interval * rounds);
+    // Lost packets can delay a join by many rounds, and only a live member can die.
+    let is_formed = |world: &World| (0..nodes).all(|index| live(world, index).len() == nodes);
+    if !is_formed(&world) {
+        time_until(&mut world, interval * 10, is_formed).expect("the cluster forms");
+    }
+    let crash = world.now();
     world.take_events();
     world.crash(nodes - 1);
     let (mut seen, mut now) = (Vec::new(), crash);

@@ -25,13 +25,21 @@ impl Node {
     }
 
     /// Sets the bytes per second that this node serves to members that join or are far behind, 64 KiB to 64 GiB, from the
-    /// next round on. Default: 64 MiB. Only in [`Dialect::Tidings`](crate::Dialect).
+    /// next round on, or at once before the first. Default: 64 MiB. Only in [`Dialect::Tidings`](crate::Dialect).
     ///
     /// # Errors
     /// Returns an error if the rate is out of range. Nothing changes in that case.
     pub fn set_transfer_rate(&mut self, now: Instant, bytes_per_second: u64) -> Result<(), ConfigError> {
         within("transfer_rate", bytes_per_second, 64 << 10..=64 << 30)?;
-        self.input(now, |node, _| node.knowledge.replication_settings.transfer_rate = bytes_per_second);
+        self.input(now, |node, _| {
+            node.knowledge.replication_settings.transfer_rate = bytes_per_second;
+            // Newcomers may ask before the first round.
+            if let Some(tidings) = &mut node.tidings
+                && node.knowledge.rounds == 0
+            {
+                tidings.replication.follow_transfer_rate(&node.knowledge);
+            }
+        });
         Ok(())
     }
 

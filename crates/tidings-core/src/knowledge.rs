@@ -21,7 +21,7 @@ use crate::knowledge::confirmation::{Confirmation, REPLICAS};
 use crate::members::{Env, Members, Provenance};
 use crate::messages::Messages;
 use crate::pacer::Pacer;
-use crate::state::{Claim, KeyChange, KeyValueUpdate, OwnState};
+use crate::state::{Claim, Complete, KeyChange, KeyValueUpdate, OwnState};
 use crate::status::event::{EventKind, EventQueue};
 use crate::status::snapshot::Liveness;
 use crate::status::stats::Stats;
@@ -161,14 +161,20 @@ impl Knowledge {
     }
 
     /// Records that `holder` has this node's key-values up to `version`.
-    pub(crate) fn own_is_confirmed(&mut self, at: Moment, holder: &NodeId, version: u64) {
-        self.confirmation.heard(at.now, version, &mut self.stats);
-        self.confirmation.held_by(holder, version, |holder| self.members.is_live(holder));
+    pub(crate) fn own_is_confirmed(&mut self, at: Moment, holder: &NodeId, version: Complete) {
+        self.confirmation.heard(at.now, version.0, &mut self.stats);
+        self.confirmation.held_by(&self.members, holder, version);
+    }
+
+    /// Returns up to `MAX_COPIES` live members that have shown this node's key-values up to `version`.
+    pub(crate) fn holders_of(&self, version: u64) -> impl Iterator<Item = &NodeId> {
+        let holders = self.confirmation.live_holders(&self.members);
+        holders.filter(move |(held, _)| *held >= Complete(version)).map(|(_, holder)| holder)
     }
 
     /// See [`Node::replicated_version`](crate::Node::replicated_version).
     pub(crate) fn replicated_version(&self) -> u64 {
-        let mut held = self.confirmation.versions_held(|holder| self.members.is_live(holder));
+        let mut held = self.confirmation.live_holders(&self.members).map(|(Complete(version), _)| version);
         match self.members.with_liveness(Liveness::Live).take(REPLICAS).count().checked_sub(1) {
             Some(last) => held.nth(last).unwrap_or(0),
             None => self.own.state().max_version(),
@@ -192,7 +198,7 @@ impl Knowledge {
         members.refresh_due(&mut env);
     }
 
-    /// Applies a peer's delta for one owner. Returns whether any of it exceeded a local limit.
+    /// Applies a peer's delta for one owner.
     pub(crate) fn apply_claim(
         &mut self,
         at: Moment,
@@ -201,33 +207,36 @@ impl Knowledge {
         claim: Claim,
         key_values: &[KeyValueUpdate],
         provenance: Provenance,
-    ) -> bool {
+    ) {
         if *id == self.config.node_id {
             self.stats.own_deltas_rejected += 1;
-            return false;
+            return;
         }
         let (members, mut env) = self.members(at);
         let found = members.position_of(id).and_then(|position| Some((position, members.at_position(position)?.1)));
         let Some((position, peer)) = found.filter(|(_, peer)| !peer.is_other_run(run)) else {
             self.stats.deltas_ignored += 1;
-            return false;
+            return;
         };
         let last = key_values.last().map_or(0, |last| last.version);
         let highest = last.max(claim.as_of).max(claim.last_gc).max(claim.complete_to.unwrap_or(0));
         if !provenance.is_proved() && !peer.believes_delta(highest, &env) {
             self.stats.versions_refused += 1;
-            return false;
+            return;
         }
         // If the sender is not proved and its delta may have holes, accept only versions that were reported before.
         // Otherwise the owner would never hear of a forged one.
         let may_lie = claim.complete_to.is_none() && !provenance.is_proved();
         let shown = if may_lie { peer.heard_version } else { u64::MAX };
         let key_values = &key_values[..key_values.partition_point(|update| update.version <= shown)];
-        let Some(applied) = members.apply(&mut env, position, claim, key_values, provenance) else { return false };
+        let complete_before = peer.complete_version;
+        let Some(applied) = members.apply(&mut env, position, claim, key_values, provenance) else { return };
+        let is_stuck = members.at_position(position).is_some_and(|(_, peer)| peer.complete_version == complete_before);
+        let declined = if is_stuck { Some(claim.as_of) } else { None };
+        members.note_excess(&mut env, id, applied.excess, declined);
         self.stats.deltas_ignored += u64::from(applied.ignored);
         self.stats.resets += u64::from(applied.reset);
         self.stats.key_values_applied += applied.taken;
         self.stats.entries_skipped += applied.over_limit;
-        applied.over_limit > 0
     }
 }

@@ -160,8 +160,9 @@ pub use config::settings::{Settings, SettingsRange};
 pub use config::{Config, DetectionConfig, Dialect, ExchangeTimeouts, FailureDetectorConfig};
 pub use exchange::{Abort, Deadline, ExchangeId, Next, Outcome, Rejected, Reply, Transmit, Via, caller_network};
 pub use knowledge::EventRoom;
-pub use members::ForgetError;
+pub use knowledge::confirmation::MAX_COPIES;
 pub use members::conflict::Conflict;
+pub use members::{ForgetError, KeptOut};
 pub use messages::{Message, MessageError, MessageId, MessageKind, Response};
 pub use node::endpoint::{Channels, ConnectionId, Endpoint, EndpointConfig, Output, Warning};
 pub use node::{DialError, Node};
@@ -169,7 +170,7 @@ pub use pacer::Handshake;
 #[cfg(feature = "json")]
 pub use state::JsonError;
 pub use state::{
-    AUTHORITIES_KEY, Batch, ENTRY_OVERHEAD, KeyValueUpdate, Lifetime, NodeState, RESERVED_PREFIX, SetError,
+    AUTHORITIES_KEY, Batch, ENTRY_OVERHEAD, KeyValueUpdate, Lifetime, Limit, NodeState, RESERVED_PREFIX, SetError,
     ValueStatus, VersionedValue,
 };
 pub use status::event::{Event, EventKind};

@@ -41,6 +41,7 @@ mod proof;
 mod pulse;
 mod rank;
 mod report;
+mod room;
 mod unproven;
 mod upkeep;
 mod verdict;
@@ -60,6 +61,8 @@ use peers::Peers;
 pub(crate) use precedence::Provenance;
 pub(crate) use rank::Rank;
 pub(crate) use report::NodeReport;
+pub use room::KeptOut;
+use room::Room;
 use unproven::Unproven;
 pub(crate) use verdict::followed;
 
@@ -110,6 +113,7 @@ pub(crate) struct Members {
     due: Timers<NodeId>,
     /// Bytes of all peers' keys and values.
     state_bytes: usize,
+    room: Room,
     /// When each peer's next key-value expires. Most peers have no entry.
     ending: Timers<NodeId>,
     /// The members that were never live here.
@@ -137,6 +141,7 @@ impl Members {
             conflicts: BTreeSet::new(),
             due: Timers::default(),
             state_bytes: 0,
+            room: Room::default(),
             ending: Timers::default(),
             unproven: Unproven::default(),
             live: 0,
@@ -228,8 +233,7 @@ impl Members {
     ) -> Option<Applied> {
         let limits = &env.config.limits;
         let taken = self.peers.at(position)?.1.state.bytes();
-        let room = taken.saturating_add(limits.max_state_bytes.saturating_sub(self.state_bytes));
-        let limits = Limits { max_state_bytes_per_node: limits.max_state_bytes_per_node.min(room), ..limits.clone() };
+        let limits = Limits { max_state_bytes: taken.saturating_add(self.unused_bytes(limits)), ..limits.clone() };
         let now = env.now;
         let last = key_values.last().filter(|_| provenance.is_proved()).map_or(0, |last| last.version);
         let says_so = |update: &KeyValueUpdate| *update.key == *LEFT_KEY && update.status != ValueStatus::Deleted;

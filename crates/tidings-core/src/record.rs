@@ -346,6 +346,11 @@ impl Recorder {
         self.step(now, || Input::SetTransferRate { rate }, |node| node.set_transfer_rate(now, rate))
     }
 
+    /// See [`Node::ask_for_copies`].
+    pub fn ask_for_copies(&mut self, now: Instant, version: u64, count: usize) {
+        self.step(now, || Input::AskForCopies { version, count }, |node| node.ask_for_copies(now, version, count));
+    }
+
     /// See [`Node::set_event_room`].
     pub fn set_event_room(&mut self, now: Instant, room: Option<EventRoom>) {
         self.step(now, || Input::SetEventRoom { room }, |node| node.set_event_room(now, room));

@@ -5,10 +5,12 @@ mod claim;
 mod entry;
 #[cfg(feature = "json")]
 mod json;
+mod limit;
 mod node_state;
 mod own;
 mod tree;
 mod value;
+mod version;
 
 pub use batch::Batch;
 pub(crate) use batch::Change;
@@ -16,8 +18,11 @@ pub(crate) use claim::Claim;
 pub use entry::ENTRY_OVERHEAD;
 #[cfg(feature = "json")]
 pub use json::JsonError;
+pub(crate) use limit::Excess;
+pub use limit::Limit;
 pub use node_state::{AUTHORITIES_KEY, NodeState, RESERVED_PREFIX};
 pub(crate) use node_state::{Applied, KeyChange, LEFT_KEY, LONGEST_FAREWELL};
 pub use own::{Lifetime, SetError};
 pub(crate) use own::{OwnState, check_key};
 pub use value::{KeyValueUpdate, ValueStatus, VersionedValue};
+pub(crate) use version::{Complete, LastHeld};

@@ -21,7 +21,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_lite::future::or;
-use tidings_core::{Config, ConfigError, Conflict, Dialect, ForgetError, Member, NodeId, NodeState, Run, Snapshot};
+use tidings_core::{
+    Config, ConfigError, Conflict, Dialect, ForgetError, KeptOut, Member, NodeId, NodeState, Run, Snapshot,
+};
 
 use crate::builder::Builder;
 use crate::builder::convert::{self, IntoAddress, IntoAddresses};
@@ -247,6 +249,13 @@ impl<R: Runtime> Cluster<R> {
     #[must_use]
     pub fn missing_key_values(&self) -> Option<(NodeId, Duration)> {
         self.shared().read(|node, now| node.missing_key_values(now))
+    }
+
+    /// Returns the live members whose key-values are incomplete here because they exceed one of this node's limits, in
+    /// order of name. The rest arrives as soon as there is room.
+    #[must_use]
+    pub fn kept_out(&self) -> Vec<KeptOut> {
+        self.shared().read(|node, now| node.kept_out(now))
     }
 
     /// Returns whether the connections that this node opens are encrypted, with TLS or with the cluster's key.

@@ -2,20 +2,22 @@
 
 pub(crate) mod death;
 pub(crate) mod hooks;
+mod pace;
 pub(crate) mod watch;
 
 use std::collections::VecDeque;
 use std::fmt;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 
 use async_broadcast::{InactiveReceiver, Receiver, RecvError, Sender, TryRecvError};
 use futures_core::Stream;
 use futures_lite::stream;
-use tidings_core::{Event, EventKind, EventRoom, Member, NodeId, Snapshot};
+use tidings_core::{Event, EventKind, EventRoom, Instant, Member, NodeId, Snapshot};
 
 use crate::changes::Readers;
+use crate::events::pace::{Cursor, Pace};
 use crate::node::Shared;
 use crate::stats::{Counter, EventStats, HookCounters};
 
@@ -31,30 +33,34 @@ pub(crate) struct EventBus {
     waiting: Mutex<Waiting>,
 }
 
-/// The sizes of the buffered events that the slowest subscriber has not read, oldest first.
+/// The buffered events that the slowest subscriber has not read.
 #[derive(Default)]
 struct Waiting {
-    sizes: VecDeque<usize>,
-    bytes: usize,
+    /// For each event, oldest first, the value of `total_bytes` before it.
+    offsets: VecDeque<usize>,
+    /// The size of all events so far. It wraps.
+    total_bytes: usize,
     max_bytes: usize,
+    pace: Pace,
 }
 
 impl Waiting {
-    /// Records a new event of `size` bytes; the channel now holds `len` events. Returns how many of them fit the byte
-    /// limit, which is at least one.
-    fn add(&mut self, size: usize, len: usize) -> usize {
-        self.sizes.push_back(size);
-        self.bytes += size;
-        self.keep(len)
+    /// Records a new event; the channel now holds `len` events. Returns how many of them fit the byte limit, which is at
+    /// least one.
+    fn add(&mut self, event: &Event, len: usize) -> usize {
+        self.pace.published = event.sequence;
+        self.offsets.push_back(self.total_bytes);
+        self.total_bytes = self.total_bytes.wrapping_add(event.bytes());
+        while self.offsets.len() > len || (self.bytes_of_last(len) > self.max_bytes && self.offsets.len() > 1) {
+            self.offsets.pop_front();
+        }
+        self.offsets.len()
     }
 
-    /// Forgets the events that were read or exceed the byte limit; the channel holds `len` events. Returns how many
-    /// remain.
-    fn keep(&mut self, len: usize) -> usize {
-        while self.sizes.len() > len || (self.bytes > self.max_bytes && self.sizes.len() > 1) {
-            self.bytes -= self.sizes.pop_front().unwrap_or(0);
-        }
-        self.sizes.len()
+    /// Returns the size of the latest `count` events, or of all if there are fewer.
+    fn bytes_of_last(&self, count: usize) -> usize {
+        let first = self.offsets.get(self.offsets.len().saturating_sub(count));
+        first.map_or(0, |offset| self.total_bytes.wrapping_sub(*offset))
     }
 }
 
@@ -115,14 +121,14 @@ impl EventBus {
         // With overflow enabled, this fails only if there is no subscriber or the bus is closed, so no reader misses
         // the event.
         if self.sender.try_broadcast(Arc::clone(event)).is_ok() {
-            self.drop_oldest(event.bytes());
+            self.drop_oldest(event);
         }
     }
 
-    /// Accounts for a new event of `size` bytes, and drops the oldest events if the buffer exceeds its byte limit.
-    fn drop_oldest(&self, size: usize) {
+    /// Accounts for a new event, and drops the oldest events if the buffer exceeds its byte limit.
+    fn drop_oldest(&self, event: &Event) {
         let len = self.sender.len();
-        let kept = self.waiting.lock().unwrap_or_else(PoisonError::into_inner).add(size, len);
+        let kept = self.waiting().add(event, len);
         if kept < len {
             // A channel drops its oldest messages when its capacity is lowered.
             let mut sender = self.sender.clone();
@@ -132,20 +138,21 @@ impl EventBus {
         }
     }
 
-    /// Returns the events and bytes that fit before the buffer is half full, or `None` without subscribers. The other
-    /// half is reserved for events that do not come from key-value transfers. The numbers are rounded down to powers of
-    /// two, so that they seldom change.
-    pub(crate) fn room(&self) -> Option<EventRoom> {
+    fn waiting(&self) -> MutexGuard<'_, Waiting> {
+        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the events and bytes that fit before a subscriber is half the buffer behind, or `None` if no subscriber is
+    /// worth waiting for. The other half is reserved for events that do not come from key-value transfers. The numbers
+    /// are rounded down to powers of two, so that they seldom change.
+    pub(crate) fn room(&self, now: Instant) -> Option<EventRoom> {
         /// An upper bound on the size of an event, excluding its key and values.
         const OVERHEAD: usize = 512;
-        if self.sender.receiver_count() == 0 {
-            return None;
-        }
-        let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
-        let len = waiting.keep(self.sender.len());
+        let mut waiting = self.waiting();
+        let len = usize::try_from(waiting.pace.longest_backlog(now)?).unwrap_or(usize::MAX).min(waiting.offsets.len());
         let free =
             |most: usize, taken: usize| (most / 2).saturating_sub(taken + 1).checked_ilog2().map_or(0, |log| 1 << log);
-        let bytes = free(waiting.max_bytes, waiting.bytes);
+        let bytes = free(waiting.max_bytes, waiting.bytes_of_last(len));
         Some(EventRoom { events: free(self.sender.capacity(), len).min(bytes / OVERHEAD), bytes })
     }
 
@@ -199,16 +206,18 @@ impl std::error::Error for Lagged {}
 
 /// A snapshot of the cluster and a stream of all events after it, with no gap in between.
 ///
-/// If the subscriber reads too slowly and loses events, the stream yields `Err(`[`Lagged`]`)`; gossip never waits for
-/// subscribers. When the node stops, the remaining events can still be read, then the stream ends. A subscription
-/// does not keep the node running.
+/// If the subscriber reads too slowly and loses events, the stream yields `Err(`[`Lagged`]`)`. When the node stops,
+/// the remaining events can still be read, then the stream ends. A subscription does not keep the node running.
+///
+/// Membership and short writes never wait for a subscriber. A transfer of many key-values slows down for one that keeps
+/// reading, to no less than 120 KiB a round. It does not wait for one that has read none of its events for a second, nor
+/// for one that has lost events and has not caught up or resubscribed since.
 #[must_use = "a subscription that is dropped reads nothing"]
 pub struct Subscription {
     snapshot: Snapshot,
     prefix: Option<String>,
     receiver: Receiver<Arc<Event>>,
-    /// The sequence number of the last event that was read or reported as lost.
-    seen: u64,
+    cursor: Arc<Cursor>,
     /// The event after a gap. The gap is reported first.
     after_gap: Option<Arc<Event>>,
     shared: Arc<Shared>,
@@ -216,9 +225,8 @@ pub struct Subscription {
 
 impl Subscription {
     pub(crate) fn new(shared: &Arc<Shared>, prefix: Option<String>) -> Subscription {
-        let (snapshot, receiver) = start(shared);
-        let seen = snapshot.sequence;
-        Subscription { snapshot, prefix, receiver, seen, after_gap: None, shared: Arc::clone(shared) }
+        let (snapshot, receiver, cursor) = start(shared);
+        Subscription { snapshot, prefix, receiver, cursor, after_gap: None, shared: Arc::clone(shared) }
     }
 
     /// The state immediately before the first event of the stream.
@@ -252,8 +260,8 @@ impl Subscription {
 
     /// Discards unread events and takes a new [`snapshot`](Subscription::snapshot); the stream continues from there.
     pub fn resubscribe(&mut self) {
-        (self.snapshot, self.receiver) = start(&self.shared);
-        (self.seen, self.after_gap) = (self.snapshot.sequence, None);
+        (self.snapshot, self.receiver, self.cursor) = start(&self.shared);
+        self.after_gap = None;
     }
 
     fn unread(&self) -> usize {
@@ -262,7 +270,7 @@ impl Subscription {
 
     /// The sequence number of the last event that was read or lost.
     pub(crate) fn position(&self) -> u64 {
-        self.seen
+        self.cursor.position()
     }
 
     /// Takes a new snapshot, which reflects all events up to its sequence number.
@@ -283,14 +291,18 @@ impl Subscription {
     /// Converts a received event into the subscriber's item, if there is one. Events are missing if this subscriber is
     /// slow, or if one call has caused more of them than the node queues.
     fn item(&mut self, event: Arc<Event>) -> Option<Result<Event, Lagged>> {
-        let missed = event.sequence.saturating_sub(self.seen + 1);
+        let missed = event.sequence.saturating_sub(self.position() + 1);
         if missed > 0 {
-            self.seen += missed;
+            self.cursor.advance_to(event.sequence - 1);
+            self.cursor.set_lagging(true);
             self.after_gap = Some(event);
             self.shared.bus.counters.lost.add(missed);
             return Some(Err(Lagged(missed)));
         }
-        self.seen = event.sequence;
+        self.cursor.advance_to(event.sequence);
+        if self.cursor.is_lagging() && event.sequence >= self.shared.bus.waiting().pace.published {
+            self.cursor.set_lagging(false);
+        }
         self.wants(&event).then(|| Ok(Arc::unwrap_or_clone(event)))
     }
 
@@ -302,8 +314,12 @@ impl Subscription {
     }
 }
 
-fn start(shared: &Shared) -> (Snapshot, Receiver<Arc<Event>>) {
-    shared.between_events(|node, now| (node.snapshot(now), shared.bus.sender.new_receiver()))
+fn start(shared: &Shared) -> (Snapshot, Receiver<Arc<Event>>, Arc<Cursor>) {
+    shared.between_events(|node, now| {
+        let snapshot = node.snapshot(now);
+        let cursor = shared.bus.waiting().pace.add(now, snapshot.sequence);
+        (snapshot, shared.bus.sender.new_receiver(), cursor)
+    })
 }
 
 impl Stream for Subscription {
@@ -360,6 +376,6 @@ mod tests {
         assert_eq!(read, (21..=30).collect::<Vec<_>>());
         // Events that every subscriber has read are released.
         bus.publish(&event(31));
-        assert_eq!((bus.sender.len(), bus.waiting.lock().unwrap().bytes), (1, event(31).bytes()));
+        assert_eq!((bus.sender.len(), bus.waiting().bytes_of_last(usize::MAX)), (1, event(31).bytes()));
     }
 }

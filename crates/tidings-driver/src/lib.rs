@@ -77,9 +77,9 @@ pub use tidings_core as core;
 pub use tidings_core::JsonError;
 pub use tidings_core::{
     Address, Batch, Config, ConfigError, Conflict, Contact, DetectionConfig, DialFailure, DialRule, Dialect, Event,
-    EventKind, Evidence, FailureDetectorConfig, ForgetError, Lifetime, Limits, Liveness, Member, Message, MessageError,
-    MessageKind, NodeId, NodeState, Outcome, Run, SetError, Settings, SettingsRange, Snapshot, Stats, ValueStatus,
-    VersionedValue,
+    EventKind, Evidence, FailureDetectorConfig, ForgetError, KeptOut, Lifetime, Limit, Limits, Liveness, MAX_COPIES,
+    Member, Message, MessageError, MessageKind, NodeId, NodeState, Outcome, Run, SetError, Settings, SettingsRange,
+    Snapshot, Stats, ValueStatus, VersionedValue,
 };
 
 /// The version of rustls that [`Tls::from_configs`] accepts.

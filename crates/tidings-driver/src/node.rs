@@ -2,6 +2,7 @@
 
 pub(crate) mod background;
 mod busy;
+mod limits;
 pub(crate) mod task;
 
 use std::collections::BTreeMap;
@@ -348,7 +349,7 @@ impl Shared {
     /// Reports the free space in the event buffer to the core, which then pulls key-values no faster than subscribers
     /// read.
     fn tell_event_room(&self, core: &mut Core, now: tidings_core::Instant) {
-        let room = self.bus.room();
+        let room = self.bus.room(now);
         if std::mem::replace(&mut core.event_room, room) != room {
             core.node.set_event_room(now, room);
         }

@@ -60,7 +60,7 @@ fn a_value_that_does_not_pass_holds_back_no_later_ones_and_is_shown_as_missing()
     assert!((0..4).all(|index| missing(&world, index).is_none()));
     world.network().heal();
     let took = time_until(&mut world, Duration::from_secs(120), |world| shows(world, 4, 0, "long") == Some(5_000));
-    assert!(took.is_some_and(|took| took <= Duration::from_secs(61)), "{took:?}");
+    assert!(took.is_some_and(|took| took <= Duration::from_secs(12)), "{took:?}");
     world.run_until(world.now() + Duration::from_secs(5));
     assert_eq!((missing(&world, 4), wrong_values(&world, &[0, 1, 2, 3, 4])), (None, None));
 }

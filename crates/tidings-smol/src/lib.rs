@@ -62,9 +62,9 @@ pub use tidings_driver::LiveNodes;
 pub use tidings_driver::core::JsonError;
 pub use tidings_driver::core::{
     Address, Batch, Config, ConfigError, Conflict, Contact, DetectionConfig, DialFailure, DialRule, Dialect, Event,
-    EventKind, Evidence, FailureDetectorConfig, ForgetError, Lifetime, Limits, Liveness, Member, Message, MessageError,
-    MessageKind, NodeId, NodeState, Outcome, Run, SetError, Settings, SettingsRange, Snapshot, Stats, ValueStatus,
-    VersionedValue,
+    EventKind, Evidence, FailureDetectorConfig, ForgetError, KeptOut, Lifetime, Limit, Limits, Liveness, MAX_COPIES,
+    Member, Message, MessageError, MessageKind, NodeId, NodeState, Outcome, Run, SetError, Settings, SettingsRange,
+    Snapshot, Stats, ValueStatus, VersionedValue,
 };
 pub use tidings_driver::{
     AdvertiseError, Answer, Answers, Change, Changes, ClusterStats, Death, Direction, DriverStats, Encryption,

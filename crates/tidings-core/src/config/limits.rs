@@ -46,7 +46,8 @@ pub struct Limits {
     /// The size of one node's keys and values in bytes, plus [`ENTRY_OVERHEAD`](crate::ENTRY_OVERHEAD) for each, up
     /// to 16 GiB. Default: 64 MiB.
     pub max_state_bytes_per_node: usize,
-    /// The same for all other nodes together, up to 64 GiB. Default: 1 GiB.
+    /// The same for all other nodes together, up to 64 GiB. Members that are dead or have left are forgotten early
+    /// if a live one needs their room. Default: 1 GiB.
     pub max_state_bytes: usize,
     /// The number of exchanges that peers may have open to this node, 1 to 65,536. The last quarter is reserved for
     /// peers that have none open yet. Default: 512.
@@ -133,8 +134,8 @@ pub struct DecodeLimits {
     pub max_name_bytes: usize,
     /// The length of a key in bytes. Default: 65,507.
     ///
-    /// A key or value above the limit also blocks all newer updates from its node. So the default accepts everything
-    /// that fits in an aiocluster node's packet.
+    /// A key or value above the limit leaves the copy of its node incomplete, and can hold up newer updates. So the
+    /// default accepts everything that fits in an aiocluster node's packet.
     pub max_key_bytes: usize,
     /// The length of a value in bytes. Default: 65,507, for the same reason.
     pub max_value_bytes: usize,
@@ -144,6 +145,14 @@ pub struct DecodeLimits {
     pub max_node_deltas: usize,
     /// The number of key-values in a delta, for all nodes together. Default: 32,768.
     pub max_key_values: usize,
+}
+
+impl DecodeLimits {
+    /// Returns the limits with which a node decodes. It checks the lengths of keys and values when it stores them, where
+    /// it can report whose they are.
+    pub(crate) fn with_any_length(&self) -> DecodeLimits {
+        DecodeLimits { max_key_bytes: usize::MAX, max_value_bytes: usize::MAX, ..*self }
+    }
 }
 
 impl Default for DecodeLimits {

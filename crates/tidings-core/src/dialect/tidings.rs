@@ -194,6 +194,7 @@ impl Tidings {
             news_due,
             offers_due,
             transfers_due,
+            self.replication.copies_due(),
             cases.next_due(),
             suspects.next_due(),
             refusals.next_due(),

@@ -7,6 +7,7 @@ use crate::config::limits::{FARTHEST_CLAIM, OWN_VERSIONS_STEP};
 use crate::knowledge::Knowledge;
 use crate::members::NodeReport;
 use crate::reconcile::Known;
+use crate::state::Complete;
 use crate::status::event::EventKind;
 
 /// The margin added when moving past a claim. Another peer may know an earlier run of this node up to a higher version
@@ -34,7 +35,7 @@ impl Knowledge {
     /// past the claim, in steps that all peers believe, which supersedes the false data. `is_of_earlier_run` means that
     /// the peer knows an earlier run of this node and cannot tell the two apart.
     pub(crate) fn own_is_held(&mut self, at: Moment, by: &NodeId, held: &NodeReport<'_>, is_of_earlier_run: bool) {
-        let known = Known { complete_version: held.complete_version, last_gc_version: held.last_gc_version };
+        let known = Known::new(held.complete_version, held.last_gc_version);
         self.own_version_is_held(at, by, held.max_version, known, is_of_earlier_run);
     }
 
@@ -51,7 +52,7 @@ impl Knowledge {
         let version = heard.max(held.complete_version).max(held.last_gc_version);
         let (own_version, own_gc) = (state.max_version(), state.last_gc_version());
         if !is_of_earlier_run && version <= own_version {
-            self.own_is_confirmed(at, by, held.complete_version);
+            self.own_is_confirmed(at, by, Complete(held.complete_version));
         }
         if version.saturating_sub(own_version) > FARTHEST_CLAIM {
             self.refuse_claim(own_version, version);

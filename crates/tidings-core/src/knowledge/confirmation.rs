@@ -6,13 +6,16 @@ use core::time::Duration;
 
 use crate::basics::id::NodeId;
 use crate::basics::time::Instant;
+use crate::members::{Members, RunId};
+use crate::state::Complete;
+use crate::status::snapshot::Liveness;
 use crate::status::stats::Stats;
 
 /// A write counts as replicated once this many members hold it.
 pub(crate) const REPLICAS: usize = 3;
 
-/// The most holders that are remembered. Some may end.
-const MOST_HOLDERS: usize = 2 * REPLICAS;
+/// The most copies of a write that a node keeps track of, and that a caller can wait for.
+pub const MAX_COPIES: usize = 6;
 
 /// A change of this node's own key-values.
 #[derive(Clone, Copy, Debug)]
@@ -30,7 +33,7 @@ pub(crate) struct Confirmation {
     waiting: Option<Write>,
     last: Option<Write>,
     /// The members that have shown the highest versions, highest first.
-    holders: Vec<(u64, NodeId)>,
+    holders: Vec<(Complete, RunId)>,
 }
 
 impl Confirmation {
@@ -51,25 +54,33 @@ impl Confirmation {
     }
 
     /// Records that `holder` has this node's key-values up to `version`.
-    pub(crate) fn held_by(&mut self, holder: &NodeId, version: u64, is_live: impl Fn(&NodeId) -> bool) {
-        if self.holders.iter().any(|(held, other)| other == holder && *held >= version) {
+    pub(crate) fn held_by(&mut self, members: &Members, holder: &NodeId, version: Complete) {
+        let Some(peer) = members.get(holder) else { return };
+        let is_holder = |other: &RunId| other.id == *holder && other.run == peer.run();
+        if self.holders.iter().any(|(held, other)| is_holder(other) && *held >= version) {
             return;
         }
-        self.holders.retain(|(_, other)| other != holder && is_live(other));
-        self.holders.push((version, holder.clone()));
+        self.holders.retain(|(_, other)| !is_holder(other) && is_live(members, other));
+        self.holders.push((version, RunId { id: holder.clone(), run: peer.run() }));
         self.holders.sort_by_key(|(version, _)| Reverse(*version));
-        self.holders.truncate(MOST_HOLDERS);
+        self.holders.truncate(MAX_COPIES);
     }
 
-    /// Returns the versions that live members have shown, highest first.
-    pub(crate) fn versions_held(&self, is_live: impl Fn(&NodeId) -> bool) -> impl Iterator<Item = u64> {
-        self.holders.iter().filter(move |(_, holder)| is_live(holder)).map(|(version, _)| *version)
+    /// Returns the live members that have shown the highest versions, highest first.
+    pub(crate) fn live_holders<'a>(&'a self, members: &'a Members) -> impl Iterator<Item = (Complete, &'a NodeId)> {
+        let live = self.holders.iter().filter(|(_, holder)| is_live(members, holder));
+        live.map(|(version, holder)| (*version, &holder.id))
     }
 
     /// Returns how long the measured write has been waiting for confirmation.
     pub(crate) fn waits_for(&self, now: Instant) -> Option<Duration> {
         self.waiting.map(|write| now.saturating_duration_since(write.at))
     }
+}
+
+/// Returns whether this very process is live. One that was restarted under the same id has lost its copies.
+fn is_live(members: &Members, holder: &RunId) -> bool {
+    members.get(&holder.id).is_some_and(|peer| peer.run() == holder.run && peer.liveness() == Liveness::Live)
 }
 
 #[cfg(test)]

@@ -346,7 +346,7 @@ impl Peer {
 
     /// Returns the versions of the replica.
     pub(crate) fn replica(&self) -> Known {
-        Known { complete_version: self.complete_version, last_gc_version: self.last_gc_version }
+        Known::new(self.complete_version, self.last_gc_version)
     }
 
     /// Returns whether the peer has ever answered at its advertised address, or shown its certificate.

@@ -92,6 +92,7 @@ impl Members {
         }
         self.free_places(env);
         self.free_names(env);
+        self.free_bytes(env);
         self.settle_namesake(env);
         self.ended.expire(env);
     }
@@ -114,6 +115,7 @@ impl Members {
         if from == 0 {
             self.free_names(env);
         }
+        self.free_bytes(env);
         self.settle_namesake(env);
         self.ended.expire(env);
     }

@@ -1,5 +1,6 @@
 //! The settings of replication, and how far it has come.
 
+use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::Node;
@@ -8,6 +9,8 @@ use crate::basics::protobuf::Fields;
 use crate::basics::time::{Instant, Moment};
 use crate::exchange::{ExchangeId, Outcome, Purpose};
 use crate::knowledge::EventRoom;
+use crate::knowledge::confirmation::MAX_COPIES;
+use crate::members::KeptOut;
 use crate::status::snapshot::Liveness;
 use crate::wire::tidings::{Lists, Versions};
 
@@ -46,7 +49,8 @@ impl Node {
     /// Reports how many more events the caller can queue for their readers, or `None`, the default, for any number. Call
     /// it before an input if that has changed.
     ///
-    /// The node then pulls large states no faster than these readers read, but still 120 KiB a round if they stop.
+    /// The node then pulls large states no faster than these readers read, but at least 120 KiB a round. Leave out
+    /// readers that have stopped or have lost events, because waiting does not help them.
     pub fn set_event_room(&mut self, now: Instant, room: Option<EventRoom>) {
         self.input(now, |node, _| node.knowledge.replication_settings.event_room = room);
     }
@@ -78,10 +82,38 @@ impl Node {
     }
 
     /// The highest version of this node's own key-values that three live members have shown to hold, or all of them if
-    /// there are fewer. Without live members, it is [`Node::version`].
+    /// there are fewer. It suits flow control, and proves no copy: a node that is alone, cut off or still joining lists
+    /// no member as live, and returns [`Node::version`]. For writes that must outlive this node, use [`Node::copies`].
     #[must_use]
     pub fn replicated_version(&self) -> u64 {
         self.knowledge.replicated_version()
+    }
+
+    /// The number of other live members that have shown a copy of this node's key-values that is complete up to
+    /// `version`. It is at most [`MAX_COPIES`], and may stay below the true number without [`Node::ask_for_copies`].
+    #[must_use]
+    pub fn copies(&self, version: u64) -> usize {
+        self.knowledge.holders_of(version).count()
+    }
+
+    /// Asks members whether they hold `version` of this node's key-values, until [`Node::copies`] reaches `count` or 2 s
+    /// have passed. Call it again every second while you wait. A count above [`MAX_COPIES`] means that number.
+    ///
+    /// It has no effect in [`Dialect::Aiocluster`](crate::Dialect), where every exchange shows what the peer holds.
+    pub fn ask_for_copies(&mut self, now: Instant, version: u64, count: usize) {
+        self.input(now, |node, at| {
+            let written = version.min(node.version());
+            if let Some(tidings) = &mut node.tidings {
+                tidings.replication.want_copies(at.now, written, count.min(MAX_COPIES));
+            }
+        });
+    }
+
+    /// The live members whose key-values are incomplete here because they exceed one of this node's limits, in order of
+    /// id.
+    #[must_use]
+    pub fn kept_out(&self, now: Instant) -> Vec<KeptOut> {
+        self.knowledge.members.kept_out(now.max(self.now)).collect()
     }
 
     /// The number of versions that live members have reportedly written and this node does not hold yet. Takes time in

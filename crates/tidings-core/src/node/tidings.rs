@@ -156,8 +156,8 @@ impl Node {
     /// Handles one packet of this dialect, and finds its sender.
     pub(super) fn take_tidings(&mut self, at: Moment, incoming: Incoming<'_>, stage: Stage) -> Result<Reply, Rejected> {
         let known = |encoded: &[u8]| aiocluster::known_id(&self.knowledge.members, self.id(), encoded);
-        let decoded =
-            decode_known(incoming.packet, &self.config().limits.decode, &known).map_err(Rejected::Malformed)?;
+        let decoded = decode_known(incoming.packet, &self.config().limits.decode.with_any_length(), &known)
+            .map_err(Rejected::Malformed)?;
         let Packet { cluster_id, message } = decoded.packet;
         let opens = matches!(stage, Stage::Syn { .. });
         if message.own.is_some() && *cluster_id != *self.config().cluster_id {

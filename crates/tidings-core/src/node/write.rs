@@ -54,10 +54,9 @@ impl Node {
     }
 
     /// Applies all changes of a batch, or none of them, and returns this node's new version. Every node that has this
-    /// node's keys up to that version has all the changes.
+    /// node's keys up to that version has all the changes, except to keys that were written again since.
     ///
-    /// Other nodes receive a batch in one step if its keys and values total at most about 200 bytes. They may see a
-    /// longer batch in parts.
+    /// Other nodes do not always show a batch whole: [`Batch`] says when they do.
     ///
     /// # Errors
     /// Returns an error if a key's version differs from the expected one, or if [`Node::set`] or [`Node::delete`]

@@ -13,6 +13,15 @@ pub(crate) struct Known {
     pub(crate) complete_version: u64,
     /// The version up to which the replica's tombstones have been collected.
     pub(crate) last_gc_version: u64,
+    /// The replica holds no key that was deleted up to this version, because it is being fetched from a copy that had
+    /// come so far. 0 if the reader does not say.
+    pub(crate) knows_deletions_to: u64,
+}
+
+impl Known {
+    pub(crate) fn new(complete_version: u64, last_gc_version: u64) -> Known {
+        Known { complete_version, last_gc_version, knows_deletions_to: 0 }
+    }
 }
 
 /// The key-values of one node that a peer lacks, before they are truncated to fit a packet.
@@ -40,11 +49,11 @@ pub(crate) fn news_of<'a>(
     state: &'a NodeState,
     known: Option<Known>,
 ) -> Option<News<'a>> {
-    let Known { complete_version: version, last_gc_version: last_gc } = known.unwrap_or_default();
+    let Known { complete_version: version, last_gc_version: last_gc, knows_deletions_to } = known.unwrap_or_default();
     if state.as_of() < last_gc {
         return None;
     }
-    let is_reset = state.last_gc_version() > version.max(last_gc);
+    let is_reset = state.last_gc_version() > version.max(last_gc).max(knows_deletions_to);
     if !is_reset && state.max_version() <= version {
         return None;
     }

@@ -194,6 +194,13 @@ pub enum Input<'a> {
         /// Whether the node has no other node to join.
         is_first: bool,
     },
+    /// [`Node::ask_for_copies`].
+    AskForCopies {
+        /// The version of the node's own key-values.
+        version: u64,
+        /// The number of copies.
+        count: usize,
+    },
 }
 
 fn as_bytes<S: Serializer>(bytes: &&[u8], serializer: S) -> Result<S::Ok, S::Error> {
@@ -240,6 +247,7 @@ impl Input<'_> {
             Input::Established { exchange } => Answer::from(&node.handle_established(now, *exchange)),
             Input::SetReplicationInterval { interval } => Answer::from(&node.set_replication_interval(now, *interval)),
             Input::SetTransferRate { rate } => Answer::from(&node.set_transfer_rate(now, *rate)),
+            Input::AskForCopies { version, count } => Answer::from(&node.ask_for_copies(now, *version, *count)),
             Input::SetEventRoom { room } => Answer::from(&node.set_event_room(now, *room)),
             Input::ReuseConnections { is_on } => Answer::from(&node.reuse_connections(now, *is_on)),
         };
@@ -287,6 +295,7 @@ impl fmt::Display for Input<'_> {
             Input::DetectLateness { is_on } => write!(f, "detect lateness: {is_on}"),
             Input::SetReplicationInterval { interval } => write!(f, "set the replication interval to {interval:?}"),
             Input::SetTransferRate { rate } => write!(f, "set the transfer rate to {rate} bytes a second"),
+            Input::AskForCopies { version, count } => write!(f, "ask for {count} copies of version {version}"),
             Input::SetEventRoom { room } => write!(f, "the room for events is {room:?}"),
             Input::SetHandshake { handshake } => write!(f, "the handshake of connections is {handshake:?}"),
             Input::Established { exchange } => write!(f, "{exchange} is accepted by the peer's host"),

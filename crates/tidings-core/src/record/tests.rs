@@ -210,11 +210,12 @@ fn each_input_and_output_is_read_as_it_was() {
         net.nodes[0].set_transfer_rate(now, 0).unwrap_err();
         net.nodes[0].set_event_room(now, Some(EventRoom { events: 1, bytes: 2 }));
         net.nodes[0].reuse_connections(now, true);
+        net.nodes[0].ask_for_copies(now, 1, 2);
         net.nodes[0].leave(now);
         net.take(&mut bytes);
 
         let mut recording = Recording::new(&bytes).unwrap();
-        let mut kinds = [false; 32];
+        let mut kinds = [false; 33];
         while let Some(step) = recording.next_step().unwrap() {
             kinds[match &step.input {
                 Input::Accept { from } => {
@@ -235,6 +236,7 @@ fn each_input_and_output_is_read_as_it_was() {
                 Input::SetTransferRate { .. } => 28,
                 Input::SetEventRoom { .. } => 29,
                 Input::ReuseConnections { .. } => 30,
+                Input::AskForCopies { .. } => 32,
                 Input::Set { key, value, .. } => {
                     assert!(["kept", "fading", "short", "tidings.no", "gone"].contains(key) && value.len() == 1);
                     4
@@ -310,7 +312,7 @@ fn each_input_and_output_is_read_as_it_was() {
             }] = true;
             assert!(step.output.is_some());
         }
-        assert_eq!(kinds, [true; 32]);
+        assert_eq!(kinds, [true; 33]);
     }
 }
 

@@ -11,6 +11,19 @@ use super::own::Lifetime;
 /// [`Node::write`](crate::Node::write) applies them in the given order. Values are strings; the methods accept
 /// anything that implements `Display`.
 ///
+/// # What other members see
+///
+/// The writer's own reads show all of a batch or none. So do the snapshots of other members, as long as no member lacks
+/// more than 400 bytes of the writer's changes, the batch included. Count keys and values, 16 bytes for each change, and
+/// once the writer's name, host and `tls_name`.
+///
+/// A longer backlog travels in pieces that may end anywhere, and members pass on what they have. So after a burst of
+/// writes or a fault, or while a member joins, a reader may show part of a batch until it has caught up. The same holds
+/// if a member's limits keep key-values out, while the writer leaves, and in aiocluster's dialect. Events always report
+/// one key at a time. **Put facts that must never be seen apart into one value.**
+///
+/// # Example
+///
 /// ```
 /// use tidings_core::Batch;
 ///

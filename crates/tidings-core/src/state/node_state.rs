@@ -7,8 +7,10 @@ use core::time::Duration;
 
 use super::claim::Claim;
 use super::entry::{ByAge, ByKey, ByVersion, Entry, entry_bytes};
+use super::limit::{Excess, Limit};
 use super::tree::Tree;
 use super::value::{KeyValueUpdate, ValueStatus, VersionedValue};
+use super::version::LastHeld;
 use crate::basics::time::Instant;
 use crate::config::limits::Limits;
 
@@ -42,7 +44,8 @@ pub struct NodeState {
     waiting: Tree<ByAge>,
     max_version: u64,
     last_gc_version: u64,
-    /// After a reset: all entries up to `max_version` reflect the owner's state at this version or later.
+    /// After a reset or a first delta: all entries up to `max_version` reflect the owner's state at this version or
+    /// later.
     prefix_as_of: u64,
     /// The highest `max_version` so far. A reset lowers `max_version`, but normally not this. The replica has received
     /// everything that the owner held up to here, so a missing entry is gone for good, and an older copy must not bring
@@ -81,6 +84,8 @@ pub(crate) struct Applied {
     pub(crate) taken: u64,
     /// The number of key-values skipped because of a limit.
     pub(crate) over_limit: u64,
+    /// The first of these.
+    pub(crate) excess: Option<Excess>,
 }
 
 impl NodeState {
@@ -164,15 +169,15 @@ impl NodeState {
     }
 
     /// Returns the version up to which this copy reflects all deletions, so that it can follow a collection without
-    /// having seen the tombstones. During a reset it can exceed `as_of`: a second reset from an older copy would bring
-    /// back keys that the newer copy no longer had.
+    /// having seen the tombstones. During a first transfer or a reset it can exceed `as_of`. Another reset would then
+    /// start the transfer again, and one from an older copy would bring back keys that the newer copy no longer had.
     pub(crate) fn knows_deletions_to(&self) -> u64 {
         self.prefix_as_of.max(self.as_of())
     }
 
     /// Returns the highest version held, including entries that arrived ahead of the complete prefix.
-    pub(crate) fn last_held(&self) -> u64 {
-        self.news(self.max_version, u64::MAX).last().map_or(self.max_version, |entry| entry.value.version)
+    pub(crate) fn last_held(&self) -> LastHeld {
+        LastHeld(self.news(self.max_version, u64::MAX).last().map_or(self.max_version, |entry| entry.value.version))
     }
 
     /// Returns the entries with versions in `(from, up_to]`, in order of version.
@@ -195,7 +200,8 @@ impl NodeState {
         version
     }
 
-    /// Applies a delta that a peer sent about this state's owner.
+    /// Applies a delta that a peer sent about this state's owner. `limits.max_state_bytes` is what the copies of other
+    /// owners leave of that limit.
     pub(crate) fn apply(
         &mut self,
         now: Instant,
@@ -228,7 +234,8 @@ impl NodeState {
                 continue;
             }
             let held = self.by_key.get(&update.key).map(|held| &**held);
-            if !self.has_room_for(update, held, limits) {
+            if let Some(excess) = self.excess(update, held, limits) {
+                applied.excess.get_or_insert(excess);
                 applied.over_limit += 1;
                 complete_to = complete_to.map(|version| version.min(update.version - 1));
                 continue;
@@ -241,7 +248,8 @@ impl NodeState {
 
         if let Some(complete_to) = complete_to {
             if complete_to > self.max_version {
-                self.prefix_as_of = self.prefix_as_of.min(claim.as_of);
+                let is_first = self.max_version == 0 && claim.marks_truncation;
+                self.prefix_as_of = if is_first { claim.as_of } else { self.prefix_as_of.min(claim.as_of) };
             }
             self.advance(now, complete_to, key_values, changes);
             self.follow_gc(now, claim.last_gc, changes);
@@ -395,14 +403,29 @@ impl NodeState {
         (self.max_version, self.last_gc_version, self.prefix_as_of, self.known_to) = (0, 0, 0, 0);
     }
 
-    fn has_room_for(&self, update: &KeyValueUpdate, held: Option<&Entry>, limits: &Limits) -> bool {
-        // Accept a farewell even if the owner's state is at its limits, but not an oversized value hidden in it.
-        if &*update.key == LEFT_KEY {
-            return update.value.len() <= LONGEST_FAREWELL;
-        }
-        let has_place = held.is_some() || self.by_key.len() < limits.max_keys_per_node;
-        let others = self.bytes - held.map_or(0, Entry::bytes);
-        has_place && others + entry_bytes(&update.key, &update.value) <= limits.max_state_bytes_per_node
+    /// Checks `update`, which would replace `held`, against the limits.
+    fn excess(&self, update: &KeyValueUpdate, held: Option<&Entry>, limits: &Limits) -> Option<Excess> {
+        let bytes = self.bytes - held.map_or(0, Entry::bytes) + entry_bytes(&update.key, &update.value);
+        let limit = if &*update.key == LEFT_KEY {
+            // Accept a farewell even if the owner's state is at its limits, but not an oversized value hidden in it.
+            if update.value.len() <= LONGEST_FAREWELL {
+                return None;
+            }
+            Limit::ValueBytes
+        } else if update.key.len() > limits.decode.max_key_bytes {
+            Limit::KeyBytes
+        } else if update.value.len() > limits.decode.max_value_bytes {
+            Limit::ValueBytes
+        } else if held.is_none() && self.by_key.len() >= limits.max_keys_per_node {
+            Limit::KeysPerNode
+        } else if bytes > limits.max_state_bytes_per_node {
+            Limit::StateBytesPerNode
+        } else if bytes > limits.max_state_bytes {
+            Limit::StateBytes
+        } else {
+            return None;
+        };
+        Some(Excess { limit, version: update.version, growth: bytes.saturating_sub(self.bytes) })
     }
 
     /// Stores one received key-value. If the owner has already collected it (a tombstone, or a value whose grace period

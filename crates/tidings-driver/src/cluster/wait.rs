@@ -1,17 +1,21 @@
 //! Waiting for a state of the cluster.
 
 use std::fmt;
-use std::future::Future;
+use std::future::{Future, pending};
 use std::panic::Location;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidings_core::{Liveness, Member, NodeId, Snapshot};
+use futures_lite::future::or;
+use tidings_core::{Liveness, MAX_COPIES, Member, NodeId, Snapshot};
 
 use super::Cluster;
 use crate::runtime::Runtime;
 use crate::runtime::deadline::LONGEST_TIMEOUT;
+
+/// How often a wait for copies repeats its request, which the core drops after 2 s.
+const ASK_AGAIN_AFTER: Duration = Duration::from_secs(1);
 
 /// Why a wait ended without its result.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,6 +37,11 @@ pub enum WaitError {
         /// The members at the end of the wait, and the seeds that could not be reached.
         found: String,
     },
+    /// [`wait_for_copies`](Cluster::wait_for_copies) got a count outside 1 to [`MAX_COPIES`], and did not wait.
+    InvalidCount {
+        /// The count.
+        count: usize,
+    },
 }
 
 impl fmt::Display for WaitError {
@@ -44,6 +53,7 @@ impl fmt::Display for WaitError {
             WaitError::Stopped { awaited, found } => {
                 write!(f, "the node stopped while waiting for {awaited}; {found}")
             }
+            WaitError::InvalidCount { count } => write!(f, "count is {count}; wait for 1 to {MAX_COPIES} copies"),
         }
     }
 }
@@ -155,6 +165,10 @@ impl<R: Runtime> Cluster<R> {
     /// node's keys. [`set`](Cluster::set) and [`write`](Cluster::write) return that version. Waiting after each write
     /// limits a writer to the rate at which the cluster replicates.
     ///
+    /// **Success does not prove that a copy exists.** A node that is alone, cut off or still joining lists no other
+    /// member as live, and waits for none. For a write that must outlive this node, use
+    /// [`wait_for_copies`](Cluster::wait_for_copies).
+    ///
     /// # Errors
     ///
     /// Returns an error if the timeout passes or the node stops. The error says which version is replicated.
@@ -168,6 +182,55 @@ impl<R: Runtime> Cluster<R> {
         self.after_each(&self.shared().progress, timeout, look, explain).await
     }
 
+    /// Waits until `count` other live members have confirmed that they hold this node's keys up to `version`, which
+    /// [`set`](Cluster::set) and [`write`](Cluster::write) return. The count is 1 to [`MAX_COPIES`], and is never lowered:
+    /// with too few members, the wait goes on until more join.
+    ///
+    /// Members keep their copies in memory, until they forget this node or it restarts. A copy may lack a key that was
+    /// written again after `version`, until the newer value arrives.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # use tidings_driver::{Cluster, Runtime};
+    /// # async fn example<R: Runtime>(cluster: &Cluster<R>) -> Result<(), Box<dyn std::error::Error>> {
+    /// let version = cluster.set("checkpoint", 4_711)?;
+    /// cluster.wait_for_copies(version, 2, Duration::from_secs(5)).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the count is out of range, the timeout passes or the node stops. The write is not undone, and
+    /// may still spread.
+    pub async fn wait_for_copies(&self, version: u64, count: usize, timeout: Duration) -> Result<(), WaitError> {
+        if !(1..=MAX_COPIES).contains(&count) {
+            return Err(WaitError::InvalidCount { count });
+        }
+        let shared = self.shared();
+        let explain = |snapshot: &Snapshot| {
+            let noun = if count == 1 { "copy" } else { "copies" };
+            let found =
+                format!("{} confirmed, and this node has written version {}", self.copies(version), self.version());
+            (format!("{count} {noun} of version {version}"), format!("{found}; {}", describe(&snapshot.members)))
+        };
+        let look = || if self.copies(version) >= count { Some(()) } else { None };
+        let keep_asking = async {
+            while !shared.stopped.is_raised() {
+                shared.with_node(|node, now| node.ask_for_copies(now, version, count));
+                shared.by(shared.clock.after(ASK_AGAIN_AFTER), pending::<()>()).await;
+            }
+            pending().await
+        };
+        or(self.after_each(&shared.progress, timeout, look, explain), keep_asking).await
+    }
+
+    /// The highest count for which [`wait_for_copies`](Cluster::wait_for_copies) would return at once, or 0. More members
+    /// may hold `version` without having confirmed it.
+    pub fn copies(&self, version: u64) -> usize {
+        self.shared().read(|node, _| node.copies(version))
+    }
+
     /// Returns whether [`wait_until_synced`](Cluster::wait_until_synced) would return at once.
     pub fn is_synced(&self) -> bool {
         self.shared().read(|node, _| node.is_synced())
@@ -179,6 +242,7 @@ impl<R: Runtime> Cluster<R> {
     }
 
     /// The highest version for which [`wait_until_replicated`](Cluster::wait_until_replicated) would return at once.
+    /// While no other member is live, that is this node's own [`version`](Cluster::version).
     pub fn replicated_version(&self) -> u64 {
         self.shared().read(|node, _| node.replicated_version())
     }

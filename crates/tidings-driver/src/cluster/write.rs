@@ -63,7 +63,7 @@ impl std::error::Error for WriteError {
 /// cluster.set("port", 8080)?;
 /// cluster.set(String::from("zone"), String::from("b"))?;
 ///
-/// // Peers see these changes atomically, because the batch is short.
+/// // Peers see a short batch whole, unless a member is far behind.
 /// cluster.write(Batch::new().set("host", "10.0.0.7").set("port", 8081).delete("draining"))?;
 ///
 /// // Fails if another task writes the key between the read and the write.
@@ -97,9 +97,8 @@ impl<R: Runtime> Cluster<R> {
 
     /// Applies all changes of a batch, or none of them, and returns the node's new version.
     ///
-    /// Readers on this node see all of the changes or none. Other nodes also receive a batch atomically if its keys and
-    /// values have about 200 bytes at most. With a longer batch, they may see one part first and the rest about a
-    /// second later; to rule that out, put the data under one key. aiocluster nodes may receive the changes one by one.
+    /// Readers on this node see all of the changes or none. Other members do only while none of them is far behind:
+    /// [`Batch`] has the exact condition. Put facts that must never be seen apart into one value.
     ///
     /// # Errors
     ///

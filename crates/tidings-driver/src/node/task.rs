@@ -11,6 +11,7 @@ use tracing::{debug, error, info};
 use crate::cluster::report::ShutdownReport;
 use crate::exchange;
 use crate::node::busy::BusyLog;
+use crate::node::limits::LimitLog;
 use crate::node::{Shared, Turn};
 use crate::runtime::Runtime;
 use crate::runtime::deadline::by;
@@ -81,6 +82,7 @@ async fn flushes<R: Runtime>(shared: &Shared) {
 async fn turns<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
     let mut carrier = Carrier::new::<R>(shared, port);
     let mut busy_log = BusyLog::default();
+    let mut limit_log = LimitLog::default();
     let (mut held_turns, mut has_slept) = (0, false);
     loop {
         // Register the listener before polling the core, so that no wake-up is missed.
@@ -95,6 +97,7 @@ async fn turns<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
             exchange::dial::<R>(shared, dial);
         }
         busy_log.note(R::now(), is_busy);
+        limit_log.check(R::now(), shared);
         has_slept = false;
         let due = async {
             match deadline {

@@ -7,6 +7,7 @@ mod ending;
 mod key;
 mod network;
 mod pods;
+mod replication;
 mod resizing;
 mod synced;
 mod tcp;

@@ -76,7 +76,7 @@ pub(crate) fn known_id(members: &Members, own: &NodeId, encoded: &[u8]) -> Optio
 impl NodeDigest {
     /// Returns the versions of the node that the entry's sender holds.
     pub(crate) fn known(&self) -> Known {
-        Known { complete_version: self.complete_version(), last_gc_version: self.last_gc_version }
+        Known::new(self.complete_version(), self.last_gc_version)
     }
 
     /// Converts the entry to a report for the members.

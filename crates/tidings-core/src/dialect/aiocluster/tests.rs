@@ -341,7 +341,7 @@ fn a_copy_older_than_what_a_peer_collected_has_nothing_to_tell_it() {
     let owner = id("owner", 1);
     let mut a = node("a");
     a.apply_known(&owner);
-    let known = |complete_version, last_gc_version| Known { complete_version, last_gc_version };
+    let known = Known::new;
     let state = &a.members.get(&owner).unwrap().state;
     assert!(news_of(&owner, None, state, None).is_some());
     assert!(news_of(&owner, None, state, Some(known(0, 1))).is_some(), "as far as it knows itself");

@@ -95,7 +95,7 @@ pub(crate) fn bound_news<'a>(
     released: Option<u64>,
     is_owner: bool,
 ) -> Option<News<'a>> {
-    let Known { complete_version: known_version, last_gc_version: known_gc } = known.unwrap_or_default();
+    let Known { complete_version: known_version, last_gc_version: known_gc, .. } = known.unwrap_or_default();
     let is_reset = news.from < known_version;
     if is_reset && !is_owner {
         return None;

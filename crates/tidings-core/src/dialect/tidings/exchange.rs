@@ -14,7 +14,7 @@ use crate::exchange::Purpose;
 use crate::knowledge::Knowledge;
 use crate::messages::WIRE_OVERHEAD;
 use crate::reconcile::Delta;
-use crate::state::LEFT_KEY;
+use crate::state::{Complete, LEFT_KEY};
 use crate::wire::tidings::{
     Entry, FollowUp, Kind, Lists, Message, Named, NodeHash, Packet, REVISION, Report, Request, Versions, encode_with,
 };
@@ -381,7 +381,7 @@ impl Tidings {
         let differing = self.membership.table.differing(from.scope(), &message.sums);
         self.show_differing(knowledge, at, from.hash, differing.clone(), &mut more);
         if from.scope() == Scope::All && !differing.contains(&self.membership.own.bucket()) {
-            knowledge.own_is_confirmed(at, from.id, knowledge.own.state().max_version());
+            knowledge.own_is_confirmed(at, from.id, Complete(knowledge.own.state().max_version()));
         }
         let reader = Reader { may_have_missed: Missed::Buckets(&differing), ..Reader::of(message, USUAL) };
         self.tell_news(knowledge, at, reader, &mut more);
@@ -436,7 +436,7 @@ impl Tidings {
         if message.fingerprint == self.membership.table.fingerprint() {
             // Hearsay about newer versions may have been a lie. If it is true, some peer's table will differ.
             self.replication.lacking.retain(|_, lacking| lacking.is_sure);
-            knowledge.own_is_confirmed(at, from.id, knowledge.own.state().max_version());
+            knowledge.own_is_confirmed(at, from.id, Complete(knowledge.own.state().max_version()));
         }
         if self.membership.agrees(from, message) {
             // An early verdict has to reach the nodes that wait for it, however many know it already.
@@ -446,8 +446,13 @@ impl Tidings {
         }
         let asked = if message.next.is_some() { Asked::All } else { asked };
         let origin = if asked == Asked::All { Origin::Asked } else { Origin::Unasked };
-        for entry in message.rumours.iter().filter(|_| !is_overtaken) {
-            self.hear_entry(knowledge, at, from, entry, origin, &mut heard);
+        // The entry in a request for short key-values is no report: its version may lie beyond a gap.
+        let wants_short_keys =
+            message.kind == Kind::Open && matches!(message.request(self.membership.own), Request::ShortKeys { .. });
+        if !is_overtaken && !wants_short_keys {
+            for entry in &message.rumours {
+                self.hear_entry(knowledge, at, from, entry, origin, &mut heard);
+            }
         }
         self.doubt(knowledge, at, heard.other_runs.drain(..));
         for delta in &message.delta.node_deltas {

@@ -184,10 +184,7 @@ impl Tidings {
             return;
         }
         let is_behind = || knowledge.members.get(&id).is_some_and(|peer| peer.complete_version < entry.max_version);
-        if origin == Origin::Asked
-            && is_behind()
-            && self.replication.declined_version(&self.membership, knowledge, at, hash).is_none()
-        {
+        if origin == Origin::Asked && is_behind() && self.membership.declined_version(knowledge, at, hash).is_none() {
             heard.wants.push(hash);
         }
     }

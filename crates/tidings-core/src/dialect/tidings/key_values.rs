@@ -22,9 +22,6 @@ pub(crate) const MOST_DATAGRAMS: usize = 8;
 /// The most bytes that a packet has beside its message and its lists, without busy members.
 const AROUND: usize = 64;
 
-/// The rounds to wait before asking again for key-values that exceeded this node's limits.
-const ROUNDS_WITHOUT_ROOM: u32 = 60;
-
 /// The peer that key-values came from, and the proof of its identity.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Giver {
@@ -44,13 +41,19 @@ impl Tidings {
     ) -> Versions {
         let mut versions =
             Versions { members: Some(self.membership.table.members_fingerprint()), ..Versions::default() };
-        let is_changing = self.replication.changes.has_any() && self.membership.has_joined();
+        let has_offer = self.replication.changes.has_any() || matches!(purpose, Purpose::Offer { .. });
         match purpose {
-            Purpose::Transfer(server) => versions.pull = self.replicator(knowledge, at).ask_for_piece(server, message),
+            Purpose::Transfer(server) => {
+                let mut replicator = self.replicator(knowledge, at);
+                versions.pull = replicator.ask_for_piece(server, message);
+                versions.deletions_known = replicator.deletions_known(message);
+            }
             Purpose::Farewell { .. } => versions.members = None,
             // If anything differs, the acceptor then reads on, and this node can ask for its table.
             _ if purpose.reconciles() && knowledge.catch_up.is_seeking() => versions.members = None,
-            _ if is_changing => versions.lists = self.replicator(knowledge, at).offer(purpose, message),
+            _ if has_offer && self.membership.has_joined() => {
+                versions.lists = self.replicator(knowledge, at).offer(purpose, message)
+            }
             _ => versions.members = None,
         }
         versions.short_table = message.cursor.is_some() && self.membership.wants_short_table;
@@ -73,7 +76,7 @@ impl Tidings {
         if is_member {
             self.replication.hear_revision(from.hash, from.reads_lists);
             if from.versions.your_version > 0 {
-                let held = Known { complete_version: from.versions.your_version, last_gc_version: 0 };
+                let held = Known::new(from.versions.your_version, 0);
                 knowledge.own_version_is_held(at, from.id, held.complete_version, held, false);
             }
         }
@@ -85,6 +88,9 @@ impl Tidings {
         if from.is_dialler && message.kind != Kind::Probe && from.versions.pull.is_none() && reply.sums.is_empty() {
             step.versions.pull = self.replicator(knowledge, at).invite(from.hash, reply);
             step.reads_on |= step.versions.pull.is_some();
+        }
+        if step.versions.pull.is_some() {
+            step.versions.deletions_known = self.replicator(knowledge, at).deletions_known(reply);
         }
         if !from.reads_lists && message.kind == Kind::Open && message.wants.is_empty() && reply.next.is_none() {
             self.replicator(knowledge, at).add_changes(from.hash, reply);
@@ -221,20 +227,17 @@ impl Tidings {
         if are_short_keys && provenance.is_proved() && !follows {
             claim.complete_to = None;
         }
-        let is_over_limit = knowledge.apply_claim(at, id, delta.run, claim, &delta.key_values, provenance);
+        knowledge.apply_claim(at, id, delta.run, claim, &delta.key_values, provenance);
         let Some((before, peer)) = before.zip(knowledge.members.get(id)) else { return };
         let (from, version) = (before.complete_version, peer.complete_version);
         let is_doubtful = peer.has_doubtful_farewell();
         if version == from {
-            if follows && claim.complete_to > Some(version) {
-                // The delta connects but was not accepted. Stop asking, or peers would resend it for ever.
+            let is_declined = self.membership.declined_version(knowledge, at, owner).is_some();
+            if is_declined || (follows && claim.complete_to > Some(version)) {
+                // The delta was not accepted. Stop asking, or peers would resend it for ever.
                 self.replication.lacking.remove(&owner);
             }
-            if is_over_limit {
-                let until = at.now + knowledge.config.gossip_interval * ROUNDS_WITHOUT_ROOM;
-                self.replication.without_room.insert(owner, (until, claim.as_of));
-            }
-            if follows {
+            if follows && !knowledge.members.waits_for_room(id) {
                 return;
             }
         } else if peer.is_leaving() {
@@ -252,8 +255,10 @@ impl Tidings {
             }
         }
         if claim.as_of > version {
-            // Nothing else would bring the farewell soon: nodes that hold it no longer list its owner.
-            let shown = if delta.has_farewell() { Shown::AsLong } else { Shown::InPassing };
+            // Nothing else would bring the farewell soon: nodes that hold it no longer list its owner. And what
+            // was left out is requested at once if room has been made for it.
+            let is_urgent = delta.has_farewell() || (follows && knowledge.members.waits_for_room(id));
+            let shown = if is_urgent { Shown::AsLong } else { Shown::InPassing };
             self.hear_version(knowledge, at, owner, claim.as_of, giver.hash, shown);
         }
     }

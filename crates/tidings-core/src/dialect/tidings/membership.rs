@@ -80,6 +80,11 @@ impl Membership {
         knowledge.members.get(self.table.id_of(hash)?)
     }
 
+    /// Returns the version up to which this node declines a member's key-values, because they exceed its limits.
+    pub(super) fn declined_version(&self, knowledge: &Knowledge, at: Moment, hash: NodeHash) -> Option<u64> {
+        knowledge.members.declined_version(at.now, &knowledge.config, self.table.id_of(hash)?)
+    }
+
     /// Returns the counter of the last message received from the given run of a member, or `None` if there was none.
     pub(crate) fn last_counter(&self, knowledge: &Knowledge, hash: NodeHash, run: Run) -> Option<u64> {
         let peer = self.peer(knowledge, hash)?;
@@ -270,7 +275,7 @@ impl Membership {
             };
             (id, peer.run(), &*peer.state)
         };
-        let known = Known { complete_version: from, last_gc_version: state.last_gc_version() };
+        let known = Known::new(from, state.last_gc_version());
         let Some(news) = news_of(id, run, state, Some(known)) else { return Some((Delta::default(), 0)) };
         if let Some((whole, len)) = pack_whole(&news, NEWS_KEYS, &Sizes) {
             return (len <= room).then(|| (Delta { node_deltas: vec![whole] }, len));

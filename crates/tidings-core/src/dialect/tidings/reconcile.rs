@@ -86,9 +86,7 @@ impl Tidings {
             let mut entry = self.view().entry(knowledge, at, hash, false)?;
             // Claim to hold declined versions, so that peers do not send them. Only the owner has to know that they did
             // not arrive.
-            if let Some(refused) =
-                self.replication.declined_version(&self.membership, knowledge, at, hash).filter(|_| hash != reader)
-            {
+            if let Some(refused) = self.membership.declined_version(knowledge, at, hash).filter(|_| hash != reader) {
                 entry.max_version = refused;
             }
             Some((hash, entry))
@@ -282,7 +280,7 @@ fn fitting(nodes: &[(NodeHash, Entry)], from: NodeHash, to: NodeHash, room: usiz
 
 /// Returns the versions of a node's key-values that the entry's sender holds.
 pub(super) fn known_of(entry: &Entry) -> Known {
-    Known { complete_version: entry.max_version, last_gc_version: entry.last_gc_version }
+    Known::new(entry.max_version, entry.last_gc_version)
 }
 
 /// Returns the encoded size of a range.

@@ -5,6 +5,7 @@
 //! [`serving`]). Once nothing has changed for a while, comparing tables finds whatever is still missing.
 
 mod changes;
+mod copies;
 mod giving;
 mod lacking;
 mod lists;
@@ -22,6 +23,7 @@ use crate::wire::tidings::NodeHash;
 
 use super::view::View;
 use changes::Changes;
+use copies::WantedCopies;
 pub(super) use giving::wants_of;
 pub(super) use lacking::{Lacking, Shown, Witness};
 pub(super) use lists::{Reply, Room};
@@ -38,13 +40,11 @@ pub(crate) struct Replication {
     pub(super) changes: Changes,
     /// The members that reportedly have newer key-values than this node holds.
     pub(super) lacking: BTreeMap<NodeHash, Lacking>,
-    /// The members whose key-values exceed this node's limits: until when, and up to which version, this node declines
-    /// them.
-    pub(super) without_room: BTreeMap<NodeHash, (Instant, u64)>,
     /// The members that speak revision 1, and so read no lists.
     without_lists: BTreeSet<NodeHash>,
     transfers: Transfers,
     serving: Serving,
+    wanted_copies: Option<WantedCopies>,
     /// This round's byte budget for tables, and for the key-values of peers that are not trusted or pull no pieces.
     pub(super) service: Service,
 }
@@ -89,7 +89,6 @@ impl Replication {
     pub(super) fn forget(&mut self, member: NodeHash) {
         self.changes.forget(member);
         self.lacking.remove(&member);
-        self.without_room.remove(&member);
         self.without_lists.remove(&member);
     }
 

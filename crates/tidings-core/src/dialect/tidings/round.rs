@@ -223,6 +223,7 @@ impl Tidings {
             self.pass_news_on(knowledge, at, priority);
         }
         self.replicator(knowledge, at).offer_changes(carrier);
+        self.replicator(knowledge, at).ask_for_copies();
         self.replicator(knowledge, at).begin_transfers();
     }
 

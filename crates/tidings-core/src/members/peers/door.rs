@@ -130,6 +130,7 @@ impl Members {
     fn unlist(&mut self, position: usize, id: &NodeId, peer: &Peer) {
         self.state_bytes -= peer.state.bytes();
         self.live -= count_live(peer);
+        self.room.forget(id);
         self.conflicts.remove(id);
         self.ending.cancel(id);
         self.addresses.remove(id.gossip_advertise_addr(), position);

@@ -253,6 +253,10 @@ pub struct VersionsPb {
     /// Asks for a piece of the table that fits into one packet of any path. A joiner sets this after a request timed out.
     #[prost(bool, tag = "13")]
     pub short_table: bool,
+    /// With pull_bytes: for owners in `wants` whose transfer has begun, an 8-byte hash and a version. The sender's copy
+    /// holds no key that was deleted up to that version, so a collection up to there need not start the transfer again.
+    #[prost(bytes = "vec", tag = "14")]
+    pub deletions_known: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TidingsPb {

@@ -2,6 +2,7 @@
 //!
 //! The wire has a single message type with optional fields. This is the only code that tells the request from them.
 
+use crate::state::LastHeld;
 use crate::wire::tidings::{Kind, Message, Named, NodeHash};
 
 /// What a dialler asks for in the message that opens an exchange.
@@ -9,8 +10,9 @@ use crate::wire::tidings::{Kind, Message, Named, NodeHash};
 pub(crate) enum Request {
     /// A sign of life. With `keeps`, the dialler wants to keep the connection open.
     Probe { keeps: bool },
-    /// The reader's own short key-values above the version that the dialler holds.
-    ShortKeys { above: u64 },
+    /// The reader's own short key-values above the last one that the dialler holds. The message's only entry carries that
+    /// version, in the field that otherwise means a complete copy.
+    ShortKeys { above: LastHeld },
     /// A piece of the reader's table.
     Table { from: NodeHash },
     /// The sums of the reader's buckets, if the fingerprints differ.
@@ -46,7 +48,7 @@ impl Message {
             (Kind::Probe, ..) => Request::Probe { keeps: self.more },
             (_, 0, _) if *self.wants == [reader] => {
                 let held = self.rumours.iter().find(|entry| matches!(entry.node, Named::Hash(hash) if hash == reader));
-                Request::ShortKeys { above: held.map_or(0, |entry| entry.max_version) }
+                Request::ShortKeys { above: LastHeld(held.map_or(0, |entry| entry.max_version)) }
             }
             (_, 0, _) => Request::News,
             (_, _, Some(from)) => Request::Table { from },

@@ -25,6 +25,7 @@ pub(super) mod versions {
     pub(crate) const PULL_KEY_VALUES: u32 = 11;
     pub(crate) const REFERRALS: u32 = 12;
     pub(crate) const SHORT_TABLE: u32 = 13;
+    pub(crate) const DELETIONS_KNOWN: u32 = 14;
 }
 
 pub(super) mod message {

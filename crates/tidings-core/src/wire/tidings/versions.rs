@@ -26,6 +26,9 @@ pub(crate) struct Versions {
     pub(crate) lists: Option<Lists>,
     /// Asks for the key-values of the message's `wants` as one piece of a transfer.
     pub(crate) pull: Option<PieceSize>,
+    /// With `pull`: the owners whose deletions the sender knows beyond the versions in its entries, and up to which
+    /// version.
+    pub(crate) deletions_known: Vec<(NodeHash, u64)>,
     /// Refuses a piece for now, and names members that may serve it.
     pub(crate) referrals: Option<Vec<NodeHash>>,
     /// Asks for a piece of the table that fits into one packet of any path.
@@ -33,8 +36,15 @@ pub(crate) struct Versions {
 }
 
 impl Versions {
-    pub(crate) const NONE: Versions =
-        Versions { members: None, your_version: 0, lists: None, pull: None, referrals: None, short_table: false };
+    pub(crate) const NONE: Versions = Versions {
+        members: None,
+        your_version: 0,
+        lists: None,
+        pull: None,
+        deletions_known: Vec::new(),
+        referrals: None,
+        short_table: false,
+    };
 }
 
 /// The most that a piece of a transfer should hold.

@@ -96,7 +96,7 @@ fn bounded(
     is_owner: bool,
 ) -> Option<(u64, u64, u64)> {
     let owner = id("owner", 1);
-    let known = Known { complete_version: known_version, last_gc_version: known_gc };
+    let known = Known::new(known_version, known_gc);
     let news = News { node_id: &owner, run: None, state: own.state(), from, up_to: 10, last_gc: 6 };
     bound_news(news, Some(known), released, is_owner).map(|news| (news.from, news.up_to, news.last_gc))
 }

@@ -1,6 +1,6 @@
 //! Packs the key-values that a peer has asked for by their owners' hashes.
 
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::knowledge::Knowledge;
@@ -59,7 +59,7 @@ impl Replicator<'_> {
             None if reader.reads_lists || self.knowledge.random.chance(1, SHORT_PART) => None,
             None => Some(PieceSize { bytes: room, key_values: None }),
         };
-        let (delta, len) = self.pack(lacking, size);
+        let (delta, len) = self.pack(reader, lacking, size);
         if len > 0 {
             self.replication.service.serve(reader.source, len);
         }
@@ -68,14 +68,23 @@ impl Replicator<'_> {
 
     /// Packs a piece of `size`, or only short key-values if that is `None`, and returns it with its length. Small owners
     /// come first, and whole: key-values that were written in one step must arrive in one step.
-    pub(super) fn pack(&mut self, lacking: &[(NodeHash, Known)], size: Option<PieceSize>) -> (Delta, usize) {
+    pub(super) fn pack(
+        &mut self,
+        reader: Sender<'_>,
+        lacking: &[(NodeHash, Known)],
+        size: Option<PieceSize>,
+    ) -> (Delta, usize) {
         // A single value may be as large as a packet that holds nothing else.
         let single = self.knowledge.config.max_payload_size.saturating_sub(ENVELOPE);
         let room = size.map_or(SHORT, |size| size.bytes.clamp(SHORT, single.max(SHORT)));
         let mut random = self.knowledge.random.clone();
         let (before, behind) = lacking.split_at(random.index(lacking.len()));
         let news = behind.iter().chain(before);
-        let news = news.filter_map(|(owner, known)| news_for(self.view.membership, self.knowledge, *owner, *known));
+        let deletions_known: BTreeMap<NodeHash, u64> = reader.versions.deletions_known.iter().copied().collect();
+        let news = news.filter_map(|(owner, known)| {
+            let knows_deletions_to = deletions_known.get(owner).copied().unwrap_or(0);
+            news_for(self.view.membership, self.knowledge, *owner, Known { knows_deletions_to, ..*known })
+        });
         let (mut delta, mut len, mut large, mut left_out) = (Delta::default(), 0, Vec::new(), 0);
         for news in news {
             if room - len < NEWS_KEYS / 8 {

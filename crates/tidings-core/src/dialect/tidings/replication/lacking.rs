@@ -74,7 +74,7 @@ impl Replication {
         let peer = membership.peer(knowledge, owner).filter(|peer| peer.heard_version > peer.complete_version);
         if peer.is_none()
             || !membership.table.is_counted(owner)
-            || self.declined_version(membership, knowledge, at, owner).is_some()
+            || membership.declined_version(knowledge, at, owner).is_some()
         {
             return;
         }
@@ -95,24 +95,6 @@ impl Replication {
             lacking.source = source;
         }
         self.transfers.look_at(lacking.due);
-    }
-
-    /// Returns the version up to which this node declines a member's key-values, because they exceed its limits or do
-    /// not arrive. Returns `None` if it declines none, or if later versions exist, which may be small or be the
-    /// member's farewell.
-    pub(in super::super) fn declined_version(
-        &self,
-        membership: &Membership,
-        knowledge: &Knowledge,
-        at: Moment,
-        hash: NodeHash,
-    ) -> Option<u64> {
-        if self.is_given_up(knowledge, at, hash) {
-            return membership.peer(knowledge, hash).map(|peer| peer.heard_version);
-        }
-        let (_, refused) = *self.without_room.get(&hash).filter(|(until, _)| *until > at.now)?;
-        let peer = membership.peer(knowledge, hash)?;
-        (peer.heard_version.max(peer.complete_version) <= refused).then_some(refused)
     }
 
     /// Returns the live member whose newer key-values this node has awaited longest, and for how long.

@@ -96,7 +96,7 @@ impl Replicator<'_> {
         let mut room = NEWS_KEYS.saturating_sub(message.delta.body_len());
         for (owner, change) in all.take(MOST_CONSIDERED).filter(|(owner, change)| change.offers > 0 && *owner != reader)
         {
-            let known = Known { complete_version: change.untold, last_gc_version: 0 };
+            let known = Known::new(change.untold, 0);
             let news = news_for(membership, self.knowledge, owner, known);
             if let Some((delta, len)) = news.and_then(|news| pack_whole(&news, room, &Sizes)) {
                 message.delta.node_deltas.push(delta);
@@ -121,7 +121,7 @@ impl Replicator<'_> {
     /// Returns the version that this node shows of an owner. It claims to hold declined versions, so that peers do not
     /// send them.
     fn shown_version(&self, seat: &Seat) -> u64 {
-        let declined = self.replication.declined_version(self.view.membership, self.knowledge, self.at, seat.hash);
+        let declined = self.view.membership.declined_version(self.knowledge, self.at, seat.hash);
         declined.unwrap_or(seat.version)
     }
 
@@ -219,7 +219,7 @@ impl Replicator<'_> {
         let mut misfits = 0;
         for &(place, held) in behind {
             let (name, seat) = (roster.name(place), roster.seats[place]);
-            let known = Known { complete_version: held, last_gc_version: 0 };
+            let known = Known::new(held, 0);
             let Some(news) = news_for(self.view.membership, self.knowledge, seat.hash, known) else { continue };
             // The peer may be in the middle of a reset, which only a transfer can continue.
             let whole = (news.from == held).then(|| pack_whole(&news, 2 * in_part, &Sizes)).flatten();

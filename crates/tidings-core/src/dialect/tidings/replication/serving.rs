@@ -122,7 +122,8 @@ impl Replicator<'_> {
             self.budget(is_trusted).serve(host, 0);
             return Err(self.replication.serving.refer(now, reader.hash));
         }
-        let (delta, len) = self.pack(&wants_of(message), Some(PieceSize { bytes: size.bytes.min(left), ..size }));
+        let (delta, len) =
+            self.pack(reader, &wants_of(message), Some(PieceSize { bytes: size.bytes.min(left), ..size }));
         self.budget(is_trusted).serve(host, len);
         let is_fast = last.is_some_and(|last| now < last.sent_at + FAST);
         let place =

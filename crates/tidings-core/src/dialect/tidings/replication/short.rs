@@ -4,17 +4,16 @@
 //! and asks the owner directly for its short key-values if none of them arrive otherwise.
 
 use alloc::vec;
-use core::time::Duration;
 
-use crate::basics::time::{Instant, Moment};
+use crate::basics::time::Instant;
 use crate::config::Config;
 use crate::exchange::Purpose;
-use crate::knowledge::Knowledge;
 use crate::pacer::Dial;
 use crate::reconcile::Delta;
+use crate::state::LastHeld;
 use crate::wire::tidings::{Entry, Message, NodeHash, Status};
 
-use super::{Lacking, Replication, Replicator};
+use super::{Lacking, Replicator};
 
 /// One in this many long answers to a node of revision 1 is kept short, because such a node cannot ask for that.
 pub(in super::super) const SHORT_PART: usize = 6;
@@ -33,27 +32,10 @@ const AROUND: usize = 200;
 /// After this many rounds without any of a member's newer key-values, this node asks the owner directly.
 const PATIENCE: u32 = 3;
 
-/// After this many rounds, a member's key-values are requested only in the first `TRIED_FOR` rounds of each `PERIOD`.
-/// Peers would otherwise send them with every exchange. Rounds shorter than a second count as a second.
-const GIVEN_UP_AFTER: u128 = 20;
-const PERIOD: u128 = 60;
-const TRIED_FOR: u128 = 10;
-
 impl Lacking {
     /// Returns whether the key-values should have arrived by now.
     pub(in super::super) fn is_overdue(&self, now: Instant, config: &Config) -> bool {
         self.since + config.gossip_interval * PATIENCE <= now
-    }
-}
-
-impl Replication {
-    /// Returns whether a member's key-values have been overdue for so long that this node currently declines them.
-    pub(in super::super) fn is_given_up(&self, knowledge: &Knowledge, at: Moment, hash: NodeHash) -> bool {
-        let round = knowledge.config.gossip_interval.max(Duration::from_secs(1));
-        self.lacking.get(&hash).is_some_and(|lacking| {
-            let rounds = at.now.saturating_duration_since(lacking.since).as_nanos() / round.as_nanos();
-            rounds >= GIVEN_UP_AFTER && rounds % PERIOD >= TRIED_FOR
-        })
     }
 }
 
@@ -79,7 +61,7 @@ impl Replicator<'_> {
             self.view
                 .membership
                 .peer(self.knowledge, *hash)
-                .is_some_and(|peer| peer.heard_version > peer.state.last_held())
+                .is_some_and(|peer| peer.heard_version > peer.state.last_held().0)
         };
         let chosen = waiting().skip(first).chain(waiting().take(first)).find(has_more);
         if let Some((hash, id)) = chosen.and_then(|hash| Some((hash, self.view.membership.table.id_of(hash)?))) {
@@ -94,11 +76,11 @@ impl Replicator<'_> {
         // An opening message must not carry an accusation.
         let entry = self.view.entry(self.knowledge, self.at, owner, false);
         let entry = entry.filter(|entry| matches!(entry.status, Status::Live { .. })).zip(held);
-        message.rumours.extend(entry.map(|(entry, held)| Entry { max_version: held, ..entry }));
+        message.rumours.extend(entry.map(|(entry, LastHeld(held))| Entry { max_version: held, ..entry }));
     }
 
     /// Returns this node's own key-values above the version that the sender holds, starting at the first short one.
-    pub(in super::super) fn short_own(&mut self, held: u64) -> Delta {
+    pub(in super::super) fn short_own(&mut self, LastHeld(held): LastHeld) -> Delta {
         let state = self.knowledge.own.state();
         let long = state
             .news(held, state.max_version())

@@ -139,7 +139,7 @@ impl Replicator<'_> {
             if lacking.due > now {
                 next = Some(next.map_or(lacking.due, |next| next.min(lacking.due)));
             } else if !self.replication.transfers.is_under_way(*owner)
-                && self.replication.declined_version(membership, self.knowledge, self.at, *owner).is_none()
+                && membership.declined_version(self.knowledge, self.at, *owner).is_none()
                 && let Some(peer) = membership.peer(self.knowledge, *owner)
             {
                 owners.push((peer.heard_version.saturating_sub(peer.complete_version), *owner));
@@ -248,13 +248,29 @@ impl Replicator<'_> {
         else {
             return;
         };
-        let Known { complete_version: max_version, last_gc_version } = peer.replica();
+        let Known { complete_version: max_version, last_gc_version, .. } = peer.replica();
         let status = Status::Live { seen_ms: millis(peer.silence(self.at.now)) };
         let (node, incarnation) = (Named::Hash(owner), peer.incarnation);
         message.wants.push(owner);
         if !message.rumours.iter().any(|entry| entry.node == node) {
             message.rumours.push(Entry { node, run, incarnation, status, max_version, last_gc_version });
         }
+    }
+
+    /// Returns the owners that `request` wants whose copies here know of later deletions than their entries show, each with
+    /// that version.
+    pub(in super::super) fn deletions_known(&self, request: &Message) -> Vec<(NodeHash, u64)> {
+        let mut known = Vec::new();
+        for owner in &request.wants {
+            if let Some(peer) = self.view.membership.peer(self.knowledge, *owner)
+                && peer.state.knows_deletions_to() > peer.state.as_of()
+            {
+                known.push((*owner, peer.state.knows_deletions_to()));
+            }
+        }
+        known.dedup();
+        known.truncate(MOST_OWNERS);
+        known
     }
 
     /// Handles a reply of `server`, after its key-values were applied. `referrals` are those of a refusal. Returns whether
@@ -328,7 +344,6 @@ impl Replicator<'_> {
                 && (lacking.is_unreached || !is_dialable)
                 && lacking.invited_until <= now
                 && !self.replication.transfers.is_under_way(**owner)
-                && !self.replication.is_given_up(self.knowledge, self.at, **owner)
         });
         let invited: Vec<NodeHash> = invited.map(|(owner, _)| *owner).take(MOST_OWNERS / 4).collect();
         let size = self.next_size(LEAST_PIECE).filter(|_| is_unproved || !invited.is_empty())?;

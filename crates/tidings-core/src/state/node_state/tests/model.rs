@@ -226,7 +226,11 @@ impl World {
 
     fn delta(&self, from: usize, to: usize, budget: usize) -> Option<NodeDelta> {
         let known = self.state(to);
-        let known = Known { complete_version: known.max_version(), last_gc_version: known.last_gc_version() };
+        let known = Known {
+            complete_version: known.max_version(),
+            last_gc_version: known.last_gc_version(),
+            knows_deletions_to: known.knows_deletions_to(),
+        };
         let news = news_of(&self.node, None, self.state(from), Some(known))?;
         let packed = reconcile::pack(&[news], reconcile::Budget::of(budget), &Sizes, &mut random(1));
         assert!(packed.len <= budget);

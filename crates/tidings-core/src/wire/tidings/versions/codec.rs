@@ -39,6 +39,9 @@ impl Fields for Versions {
             }
         }
         out.uint(tag::SHORT_TABLE, u64::from(self.short_table));
+        if !self.deletions_known.is_empty() {
+            out.nested(tag::DELETIONS_KNOWN, &Named { items: &self.deletions_known, by_place: false });
+        }
     }
 }
 
@@ -118,6 +121,18 @@ impl Item for Listed {
     }
 }
 
+impl Item for (NodeHash, u64) {
+    fn name(&self) -> u64 {
+        let (NodeHash(owner), _) = self;
+        *owner
+    }
+
+    fn write(&self, out: &mut impl Sink) {
+        let (_, version) = self;
+        out.varint(*version);
+    }
+}
+
 impl Item for Update {
     fn name(&self) -> u64 {
         self.name
@@ -177,8 +192,7 @@ impl Versions {
         Versions::decode(body, limits)
     }
 
-    /// Decodes a `VersionsPb`. Also returns the number of key-values that were skipped because they exceed a limit, or
-    /// follow one that does.
+    /// Decodes a `VersionsPb`. Also returns the number of key-values that were skipped because there were too many.
     pub(crate) fn decode(bytes: &[u8], limits: &DecodeLimits) -> Result<(Versions, usize), DecodeError> {
         let mut versions = Versions::default();
         let (mut slice, mut sum, mut pull_bytes, mut key_values) = (None, None, None, None);
@@ -200,6 +214,10 @@ impl Versions {
                 (tag::PULL_BYTES, Value::Varint(number)) => pull_bytes = size(number),
                 (tag::PULL_KEY_VALUES, Value::Varint(number)) => key_values = size(number),
                 (tag::SHORT_TABLE, Value::Varint(flag)) => versions.short_table = flag != 0,
+                (tag::DELETIONS_KNOWN, Value::Bytes(list)) => {
+                    versions.deletions_known =
+                        named(list, false, |owner, rest| Some((NodeHash(owner), rest.above(0)?)))?;
+                }
                 (tag::REFERRALS, Value::Bytes(list)) => {
                     let hashes = list.as_chunks().0.iter().take(MOST_REFERRALS);
                     versions.referrals = Some(hashes.map(|hash| NodeHash(u64::from_le_bytes(*hash))).collect());
@@ -218,7 +236,7 @@ impl Versions {
             (None, None) => None,
         };
         let mut count = Count { left: limits.max_key_values, skipped: 0 };
-        let updates = named(updates, by_place, |name, rest| rest.update(name, limits, &mut count))?;
+        let updates = named(updates, by_place, |name, rest| rest.update(name, &mut count))?;
         versions.lists = Some(Lists { slice, sum, offer, asks: listed(asks)?, updates, long: listed(long)? });
         Ok((versions, count.skipped))
     }
@@ -284,8 +302,8 @@ impl<'a> Rest<'a> {
         }
     }
 
-    /// Reads an update. It ends before the first key-value that exceeds a limit.
-    fn update(&mut self, name: u64, limits: &DecodeLimits, count: &mut Count) -> Option<Update> {
+    /// Reads an update. It ends early if the packet holds too many key-values.
+    fn update(&mut self, name: u64, count: &mut Count) -> Option<Update> {
         let (from, head) = (self.above(0)?, self.varint()?);
         let (mut key_values, mut version, mut is_cut) = (Vec::new(), from, false);
         for _ in 0..head >> 1 {
@@ -299,7 +317,7 @@ impl<'a> Rest<'a> {
                 2 => (ValueStatus::DeleteAfterTtl, value),
                 _ => return None,
             };
-            is_cut |= count.left == 0 || key.len() > limits.max_key_bytes || value.len() > limits.max_value_bytes;
+            is_cut |= count.left == 0;
             if is_cut {
                 count.skipped += 1;
             } else {

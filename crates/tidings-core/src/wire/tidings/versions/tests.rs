@@ -43,13 +43,15 @@ fn versions() -> impl Strategy<Value = Versions> {
         Lists { slice, sum, offer, asks, updates, long }
     });
     let pull = any::<(usize, Option<usize>)>().prop_map(|(bytes, key_values)| PieceSize { bytes, key_values });
+    let pull = (option::of(pull), list((any::<u64>().prop_map(NodeHash), 0..1_u64 << 62), 0..4));
     let referrals = list(any::<u64>().prop_map(NodeHash), 0..=MOST_REFERRALS);
-    (any::<(Option<u32>, bool)>(), 0..1_u64 << 62, option::of(lists), option::of(pull), option::of(referrals)).prop_map(
-        |((members, short_table), your_version, lists, pull, referrals)| Versions {
+    (any::<(Option<u32>, bool)>(), 0..1_u64 << 62, option::of(lists), pull, option::of(referrals)).prop_map(
+        |((members, short_table), your_version, lists, (pull, deletions_known), referrals)| Versions {
             members,
             your_version,
             lists,
             pull,
+            deletions_known,
             referrals,
             short_table,
         },
@@ -106,10 +108,10 @@ fn an_update_adds_seven_bytes_to_its_key_and_value() {
 }
 
 #[test]
-fn an_update_is_complete_only_up_to_a_value_that_exceeds_the_limit() {
-    let key_values = vec![key_value(2, "short"), key_value(4, "far too long"), key_value(5, "short")];
+fn update_with_too_many_key_values_is_complete_only_up_to_the_limit() {
+    let key_values = vec![key_value(2, "short"), key_value(4, "one too many"), key_value(5, "short")];
     let update = Update { name: 0, from: 1, to: 5, as_of: 5, last_gc: 0, key_values: key_values.clone() };
-    let limits = DecodeLimits { max_value_bytes: 5, ..DecodeLimits::default() };
+    let limits = DecodeLimits { max_key_values: 1, ..DecodeLimits::default() };
     let cut = Update { to: 2, key_values: key_values[..1].to_vec(), ..update };
     assert_eq!(Versions::decode(&with(update).to_vec(), &limits), Ok((with(cut), 2)));
 }

@@ -1,0 +1,142 @@
+//! The waits for other members to hold a write.
+
+use std::time::Duration;
+
+use futures_lite::future::zip;
+use tidings_core::Dialect;
+use tidings_driver::{Transport, WaitError};
+use tidings_sim::LinkConfig;
+use tidings_sim::runtime::{Carrier, Cluster, Sim};
+
+use super::{MINUTE, SECOND, fill, has_all, held, quiet_cluster, start, start_with};
+
+const SEVEN: [&str; 7] = ["a", "b", "c", "d", "e", "f", "g"];
+
+/// Waits for copies of all that `writer` has written.
+fn wait_for_copies(sim: &mut Sim, writer: &Cluster, count: usize, timeout: Duration) -> Result<(), WaitError> {
+    let writer = writer.clone();
+    sim.block_on(timeout + SECOND, async move { writer.wait_for_copies(writer.version(), count, timeout).await })
+}
+
+#[test]
+fn short_values_behind_a_missing_long_one_are_not_replicated() {
+    const NAMES: [&str; 4] = ["a", "b", "c", "d"];
+    let mut sim = Sim::new(1);
+    let [writer, readers @ ..] = quiet_cluster(&mut sim, NAMES);
+    sim.block(Carrier::Tcp, NAMES, NAMES);
+    fill(&writer, 1, 5_000);
+    let mut write_short = || {
+        assert!(sim.elapsed() < 2 * MINUTE, "the short values do not arrive");
+        writer.set("short", sim.elapsed().as_secs()).expect("a valid key");
+        sim.run_for(SECOND);
+    };
+    while !readers.iter().all(|reader| reader.member("a").is_some_and(|member| member.get("short").is_some())) {
+        write_short();
+    }
+    // Each reader now asks for the values after the one that it holds.
+    for _ in 0..5 {
+        write_short();
+    }
+    assert!(readers.iter().all(|reader| held(reader, &writer) == 0));
+    assert_eq!(writer.replicated_version(), 0);
+    assert_eq!(writer.copies(1), 0);
+
+    sim.heal();
+    sim.run_until(MINUTE, || writer.replicated_version() == writer.version());
+    assert!(readers.iter().all(|reader| has_all(reader, &writer)));
+}
+
+#[test]
+fn writer_that_is_cut_off_counts_as_replicated_but_has_no_copy() {
+    let mut sim = Sim::new(1);
+    let [writer, ..] = quiet_cluster(&mut sim, ["a", "b", "c"]);
+    sim.partition(["a"], ["b", "c"]);
+    let version = writer.set("key", "value").expect("a valid key");
+    let error = wait_for_copies(&mut sim, &writer, 1, MINUTE).expect_err("nobody holds the write").to_string();
+    assert!(error.contains("waiting for 1 copy of version 1; 0 confirmed"), "{error}");
+    assert_eq!(writer.replicated_version(), version);
+
+    sim.heal();
+    assert_eq!(wait_for_copies(&mut sim, &writer, 2, 10 * SECOND), Ok(()));
+}
+
+#[test]
+fn writer_that_has_not_joined_counts_as_replicated_but_has_no_copy() {
+    let mut sim = Sim::new(1);
+    let writer = start(&mut sim, "b");
+    let version = writer.set("key", "value").expect("a valid key");
+    assert_eq!(writer.replicated_version(), version);
+    assert!(matches!(wait_for_copies(&mut sim, &writer, 1, 5 * SECOND), Err(WaitError::TimedOut { .. })));
+}
+
+#[test]
+fn each_count_is_confirmed_within_2_s_and_not_before_that_many_hold_the_write() {
+    for transport in [Transport::default(), Transport::Tcp] {
+        let mut sim = Sim::new(1);
+        let [writer, readers @ ..] =
+            SEVEN.map(|name| start_with(&mut sim, name, move |builder| builder.transport(transport)));
+        sim.run_for(25 * SECOND);
+        for count in 1..=6 {
+            for bytes in [10, 30_000] {
+                fill(&writer, 1, bytes);
+                assert_eq!(wait_for_copies(&mut sim, &writer, count, 2 * SECOND), Ok(()));
+                assert!(readers.iter().filter(|reader| has_all(reader, &writer)).count() >= count);
+            }
+        }
+    }
+}
+
+#[test]
+fn copies_of_an_earlier_write_are_confirmed_within_a_second() {
+    let mut sim = Sim::new(1);
+    let [writer, ..] = quiet_cluster(&mut sim, SEVEN);
+    for value in 0..5 {
+        writer.set("key", value).expect("a valid key");
+        sim.run_for(3 * SECOND);
+        assert_eq!(wait_for_copies(&mut sim, &writer, 6, SECOND), Ok(()));
+    }
+}
+
+#[test]
+fn copies_are_confirmed_in_aioclusters_dialect() {
+    let mut sim = Sim::new(1);
+    let [writer, readers @ ..] =
+        ["a", "b", "c"].map(|name| start_with(&mut sim, name, |builder| builder.dialect(Dialect::Aiocluster)));
+    fill(&writer, 1, 10);
+    assert_eq!(wait_for_copies(&mut sim, &writer, 2, 10 * SECOND), Ok(()));
+    assert!(readers.iter().all(|reader| has_all(reader, &writer)));
+}
+
+#[test]
+fn holder_that_restarts_under_the_same_id_no_longer_counts() {
+    let mut sim = Sim::new(1);
+    let writer = start(&mut sim, "a");
+    let first_run = start_with(&mut sim, "b", |builder| builder.generation(1)).run();
+    fill(&writer, 20, 50_000);
+    assert_eq!(wait_for_copies(&mut sim, &writer, 1, MINUTE), Ok(()));
+    // The new run needs 20 s for its copy.
+    sim.set_links(LinkConfig { bandwidth: 50_000, ..LinkConfig::default() });
+    sim.restart("b");
+    sim.run_until(15 * SECOND, || writer.member("b").is_some_and(|b| b.is_live() && b.run != Some(first_run)));
+    assert_eq!(writer.copies(writer.version()), 0);
+}
+
+#[test]
+fn count_outside_1_to_6_is_refused_at_once() {
+    let mut sim = Sim::new(1);
+    let writer = start(&mut sim, "a");
+    for count in [0, 7, usize::MAX] {
+        let error = wait_for_copies(&mut sim, &writer, count, MINUTE).expect_err("the count is out of range");
+        assert_eq!(error.to_string(), format!("count is {count}; wait for 1 to 6 copies"));
+    }
+    assert!(sim.elapsed() < SECOND);
+}
+
+#[test]
+fn wait_for_copies_ends_when_the_node_stops() {
+    let mut sim = Sim::new(1);
+    let writer = start(&mut sim, "a");
+    let (result, _) =
+        sim.block_on(MINUTE, async move { zip(writer.wait_for_copies(1, 1, Duration::MAX), writer.shutdown()).await });
+    assert!(matches!(result, Err(WaitError::Stopped { .. })), "{result:?}");
+}

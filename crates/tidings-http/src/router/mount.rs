@@ -162,7 +162,8 @@ impl ApiBuilder {
 
     /// Makes `POST /v1/reload` of a [`writable`](ApiBuilder::writable) API call `reload`, which should reload the keys
     /// or certificates. Its argument is `true` for `tidings reload --force`, which asks for
-    /// `Cluster::force_reload_key`. An error from `reload` is returned to the client. Default: the request is refused.
+    /// `Cluster::force_reload_key` or `force_reload_tls`. An error from `reload` is returned to the client.
+    /// Default: the request is refused.
     pub fn on_reload<F>(mut self, reload: impl Fn(bool) -> F + Send + Sync + 'static) -> ApiBuilder
     where
         F: Future<Output = Result<(), String>> + Send + 'static,

@@ -88,6 +88,10 @@ impl Host<'_> {
         Ok(Choice { address, interface: self.entry(address.ip()).map(|(name, _)| name.clone()), basis })
     }
 
+    pub(super) fn address_count(&self) -> usize {
+        self.interfaces.len()
+    }
+
     /// Returns whether the host no longer has an address that it had.
     pub(super) fn has_lost(&self, choice: &Choice) -> bool {
         choice.interface.is_some() && !self.interfaces.is_empty() && self.entry(choice.address.ip()).is_none()

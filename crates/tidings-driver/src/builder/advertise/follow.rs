@@ -20,6 +20,8 @@ use crate::transport::connection::Failure;
 /// How long a choice waits for the addresses of the seeds.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 const BETWEEN_LOOKS: Duration = Duration::from_secs(2);
+/// Listing addresses takes time, so a host with thousands, such as a node of Kubernetes, is looked at less often.
+const LONGER_PER_ADDRESS: Duration = Duration::from_millis(10);
 /// How long a new choice must hold before the node moves. Addresses and routes are configured in several steps.
 const SETTLING: Duration = Duration::from_millis(500);
 /// Seeds that do not resolve are looked up ever less often, and at last once in this many looks.
@@ -58,7 +60,7 @@ impl Advertise {
         if *self == Advertise::Auto && chosen.ip().is_loopback() {
             warn!("advertise: other hosts cannot dial {chosen}; if they should, {}", way_off_loopback(listening));
         }
-        Ok((chosen.into(), Some(Follower { setting: self.clone(), listening, seeds, current })))
+        Ok((chosen.into(), Some(Follower { setting: self.clone(), listening, seeds, current, pause: BETWEEN_LOOKS })))
     }
 }
 
@@ -68,6 +70,7 @@ pub(crate) struct Follower {
     listening: SocketAddr,
     seeds: Seeds,
     current: Choice,
+    pause: Duration,
 }
 
 /// The result of a look at the host.
@@ -103,9 +106,9 @@ impl Follower {
             shared.notices.set(R::now(), UNUSABLE, problem);
 
             if self.seeds.lead_nowhere() && (looks.is_power_of_two() || looks.is_multiple_of(LOOKS_PER_LOOKUP)) {
-                zip(self.seeds.resolve::<R>(), R::sleep(BETWEEN_LOOKS)).await;
+                zip(self.seeds.resolve::<R>(), R::sleep(self.pause)).await;
             } else {
-                R::sleep(BETWEEN_LOOKS).await;
+                R::sleep(self.pause).await;
             }
         }
         shared.notices.set(R::now(), UNUSABLE, None);
@@ -113,6 +116,7 @@ impl Follower {
 
     pub(super) fn look<R: Runtime>(&mut self) -> Verdict {
         let Ok(host) = Host::read::<R>(&self.setting, self.listening) else { return Verdict::Stay };
+        self.pause = BETWEEN_LOOKS + LONGER_PER_ADDRESS * u32::try_from(host.address_count()).unwrap_or(u32::MAX);
         match host.choose::<R>(&self.seeds.addresses, Some(self.current.address.ip())) {
             Ok(choice) if choice.address == self.current.address => {
                 self.current.basis = self.current.basis.max(choice.basis);

@@ -1,10 +1,11 @@
 //! Agents with a key whose packets pass relays on loopback, for a round trip of 800 ms.
 #![cfg(feature = "key")]
 
+use std::fs::{self, File};
+use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use std::{fs, io, thread};
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
@@ -13,31 +14,33 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::time::sleep;
 
 use super::Agent;
-use crate::support::{eventually, field, run};
+use crate::support::{Running, command, eventually, field, run};
 
 const ONE_WAY: Duration = Duration::from_millis(400);
 
 #[test]
 fn slow_links_are_reported_until_the_preset_is_wan() {
-    let key = std::env::temp_dir().join(format!("tidings-slow-links-{}", std::process::id()));
+    let folder = std::env::temp_dir().join(format!("tidings-slow-links-{}", std::process::id()));
+    fs::create_dir_all(&folder).unwrap();
+    let key = folder.join("key");
     let key = key.to_str().unwrap();
     assert_eq!(run(&["keygen", key]).0, Some(0));
     let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
-    let [mut lan, wan] = ["lan", "wan"].map(|preset| {
+    let [lan, wan] = ["lan", "wan"].map(|preset| {
         let flags = ["--key-file", key, "--preset", preset, "--gossip-interval", "1s"];
-        let one = far_away(&runtime, "one", &flags);
-        let two = far_away(&runtime, "two", &[&flags[..], &["--seed", field(&one.ready, "address")]].concat());
+        let log = File::create(folder.join(preset)).unwrap();
+        let one = far_away(&runtime, &log, "one", &flags);
+        let two = far_away(&runtime, &log, "two", &[&flags[..], &["--seed", field(&one.ready, "address")]].concat());
         [one, two]
     });
-    fs::remove_file(key).unwrap();
 
     for agent in &lan {
         let notice = eventually("the notice", || agent.notice("slow-links"));
         assert!(notice.contains("1 of 1 members") && notice.contains("probe_timeout is 500 ms"), "{notice}");
     }
-    // The agent looks for slow links every 5 s.
-    thread::sleep(Duration::from_secs(11));
-    assert_eq!(lan[1].process.log().matches("set preset to wan").count(), 1);
+    let log = || fs::read_to_string(folder.join("lan")).unwrap();
+    eventually("the advice in the log", || log().contains("set preset to wan").then_some(()));
+    fs::remove_dir_all(&folder).unwrap();
     for (agent, other) in wan.iter().zip(["two", "one"]) {
         agent.waits_for_member(other, |member| member["round_trip"].as_f64() >= Some(0.8));
         assert_eq!(agent.notice("slow-links"), None);
@@ -46,13 +49,18 @@ fn slow_links_are_reported_until_the_preset_is_wan() {
 }
 
 /// Starts an agent that advertises the address of a relay.
-fn far_away(runtime: &Runtime, name: &str, flags: &[&str]) -> Agent {
+fn far_away(runtime: &Runtime, log: &File, name: &str, flags: &[&str]) -> Agent {
     let (listener, socket) = eventually("a port for TCP and UDP", || {
         let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).ok()?;
         let socket = runtime.block_on(UdpSocket::bind(listener.local_addr().ok()?)).ok()?;
         Some((listener, socket))
     });
-    let agent = Agent::start(name, &[flags, &["--advertise", &socket.local_addr().unwrap().to_string()]].concat());
+    let relay = socket.local_addr().unwrap().to_string();
+    let agent = Agent::start_by(name, &[flags, &["--advertise", &relay]].concat(), |args| {
+        let mut command = command(args, &[]);
+        command.stderr(log.try_clone().unwrap());
+        Running::spawn(command)
+    });
     let to = field(&agent.ready, "listen").parse().unwrap();
     runtime.spawn(relay_connections(listener, to));
     runtime.spawn(relay_datagrams(Arc::new(socket), to));

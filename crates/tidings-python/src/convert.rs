@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime};
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
 use pyo3::types::{PyModule, PyTuple};
+use tidings_tokio::core::AUTHORITIES_KEY;
 use tidings_tokio::core::Instant;
 use tidings_tokio::{
     Address, Change, Conflict, Event, EventKind, Evidence, Liveness, Member, Message, MessageKind, NodeId, NodeState,
@@ -91,12 +92,13 @@ impl Values {
         self.state.get_versioned(key).map(|held| value(py, self.zero, held)).transpose()
     }
 
+    /// Leaves out the key that TLS adds, since programs for aiocluster expect to find only their own.
     fn keys(&self) -> Vec<&str> {
-        self.state.iter_all().map(|(key, _)| key).collect()
+        self.state.iter_all().map(|(key, _)| key).filter(|key| *key != AUTHORITIES_KEY).collect()
     }
 
     fn count(&self) -> usize {
-        self.state.entries()
+        self.state.entries() - usize::from(self.state.get_versioned(AUTHORITIES_KEY).is_some())
     }
 }
 

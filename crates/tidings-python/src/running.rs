@@ -270,8 +270,11 @@ impl Running {
     }
 
     /// Reloads the certificates. Returns a future, because it reads files.
-    fn reload_tls<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
-        self.later(py, |cluster| async move { Ok(cluster.reload_tls()?) }, none)
+    fn reload_tls<'py>(&self, py: Python<'py>, force: bool) -> PyResult<Bound<'py, PyAny>> {
+        let reload = |cluster: Cluster| async move {
+            Ok(if force { cluster.force_reload_tls() } else { cluster.reload_tls().map(|()| Vec::new()) }?)
+        };
+        self.later(py, reload, |py, names| names.into_pyobject(py))
     }
 
     /// Reloads the key file. Returns a future of the names of the live members that a forced reload cuts off.

@@ -54,6 +54,7 @@ struct TlsFiles {
     authorities: PathBuf,
     default_server_name: Option<String>,
     server_auth_only: bool,
+    watch: bool,
 }
 
 /// Deserializes a Python object. Fails with a `SettingError` that names the invalid field.
@@ -160,7 +161,7 @@ fn set<T>(builder: Builder, value: Option<T>, setter: impl FnOnce(Builder, T) ->
 
 impl From<TlsFiles> for Tls {
     fn from(files: TlsFiles) -> Tls {
-        let mut tls = Tls::from_pem_files(files.certificates, files.key, files.authorities);
+        let mut tls = Tls::from_pem_files(files.certificates, files.key, files.authorities).watch(files.watch);
         if let Some(name) = files.default_server_name {
             tls = tls.default_server_name(name);
         }

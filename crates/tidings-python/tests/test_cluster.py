@@ -357,6 +357,18 @@ async def test_tls(authority: Authority) -> None:
             assert two.encryption == "tls"
             assert two.certificate_expiry is not None
             await two.reload_tls()
+            assert await two.force_reload_tls() == []
         assert [seed.state for seed in two.seeds()] == ["reachable"]
     with pytest.raises(SettingError, match=r"nothing\.pem"):
         await Cluster("three", tls=Tls("nothing.pem", "nothing.key", "nothing.pem"), tls_name="x").start()
+
+
+@in_loop
+async def test_watched_tls_files_are_loaded(authority: Authority, caplog: pytest.LogCaptureFixture) -> None:
+    caplog.set_level("INFO", "tidings")
+    tls = Tls(*authority.issue("one.test"), authority.certificate, watch=True)
+    async with Cluster("one", tls=tls, tls_name="one.test") as one:
+        authority.issue("one.test")
+        await until(lambda: "the TLS files have changed" in caplog.text)
+        held = one.snapshot().members[0].state.key_values
+        assert (len(held), list(held)) == (0, [])

@@ -135,6 +135,23 @@ def test_owners_match_the_specified_vectors() -> None:
             assert names(weighted) == vector["weighted_owners"][:count]
 
 
+def in_zone(member: Member, zone: str | None) -> Member:
+    with blocking.Cluster(member.name, key_values={} if zone is None else {"zone": zone}) as node:
+        return node.snapshot().members[0]
+
+
+def test_distinct_owners_match_the_specified_vectors() -> None:
+    for vector in json.loads((REPOSITORY / "proto" / "placement.json").read_text()):
+        key, weights = vector["key"], vector["weights"]
+        snapshot = snapshot_of(*weights)
+        members = tuple(in_zone(member, vector["zones"].get(member.name)) for member in snapshot.members)
+        snapshot = dataclasses.replace(snapshot, members=members)
+        for count in range(len(weights) + 2):
+            assert names(snapshot.owners(key, count, distinct="zone")) == vector["distinct_owners"][:count]
+            both = snapshot.owners(key, count, distinct="zone", weight=lambda it: weights[it.name])  # noqa: B023
+            assert names(both) == vector["distinct_weighted_owners"][:count]
+
+
 def test_owners_are_live_and_fit_the_condition() -> None:
     snapshot = snapshot_of("one", "two", "three")
     assert names(snapshot.owners("user:1", 3)) == ["two", "three", "one"]

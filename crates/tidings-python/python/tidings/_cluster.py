@@ -167,7 +167,11 @@ class Cluster(Handle):
 
     async def reload_tls(self) -> None:
         """Reloads the certificate files. If they are invalid, the node keeps its current certificates."""
-        await awaited(self._running.reload_tls())
+        await awaited(self._running.reload_tls(False))
+
+    async def force_reload_tls(self) -> list[str]:
+        """Reloads the TLS files even if that cuts off live members, and returns their names."""
+        return await awaited(self._running.reload_tls(True))
 
     async def reload_key(self) -> None:
         """Reloads `key_file`. Rejects keys that would cut this node off from live members."""

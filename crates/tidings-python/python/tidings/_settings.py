@@ -37,6 +37,8 @@ class Tls:
     """The certificate name expected of a node whose `tls_name` is unknown, such as a seed. Default: its host."""
     server_auth_only: bool = False
     """Requires a certificate only from the side that is dialled. Anybody can then claim to be a member."""
+    watch: bool = False
+    """Loads the files within about 3 s of a change. While they cannot be used, the node keeps its certificates."""
 
 
 def tls_files(tls: Tls) -> dict[str, object]:
@@ -46,6 +48,7 @@ def tls_files(tls: Tls) -> dict[str, object]:
         "authorities": os.fspath(tls.authorities),
         "default_server_name": tls.default_server_name,
         "server_auth_only": tls.server_auth_only,
+        "watch": tls.watch,
     }
 
 

@@ -220,7 +220,11 @@ class Cluster(Handle):
 
     def reload_tls(self) -> None:
         """Reloads the certificate files. If they are invalid, the node keeps its current certificates."""
-        _result(self._running.reload_tls())
+        _result(self._running.reload_tls(False))
+
+    def force_reload_tls(self) -> list[str]:
+        """Reloads the TLS files even if that cuts off live members, and returns their names."""
+        return _result(self._running.reload_tls(True))
 
     def reload_key(self) -> None:
         """Reloads `key_file`. Rejects keys that would cut this node off from live members."""

@@ -12,17 +12,21 @@ import signal
 import socket
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, suppress
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager, suppress
+from http.client import HTTPException
 from pathlib import Path
+from urllib.error import HTTPError
 from urllib.request import urlopen
 
 import pytest
 
 PAGE = (Path(__file__).parents[3] / "docs" / "python.md").read_text()
 FILES = {name: text for text, name in re.findall(r"```python\n(# (\S+\.py)\n.*?)```", PAGE, re.DOTALL)}
-COMMANDS = re.findall(r"^    ((?:uvicorn|gunicorn|flask|celery) .*)$", PAGE, re.MULTILINE)
+COMMANDS = re.findall(r"^    ((?:uvicorn|gunicorn|flask|celery|python manage\.py) .*)$", PAGE, re.MULTILINE)
 
 # The timeout of all waits. Only a failing test reaches it.
 PATIENCE = 90.0
@@ -53,6 +57,33 @@ def eventually(condition: Callable[[], object], what: str) -> None:
         time.sleep(0.1)
 
 
+@contextmanager
+def under_requests(ask: Callable[[], set[str]]) -> Iterator[None]:
+    """Keeps asking during the block. A server may be away while it starts or reloads, but no answer may be wrong."""
+    stop = threading.Event()
+
+    def keep_asking() -> list[set[str]]:
+        answers = []
+        while not stop.wait(0.005):
+            try:
+                answers.append(ask())
+            except HTTPError:
+                raise
+            except (OSError, HTTPException):
+                continue
+        return answers
+
+    with ThreadPoolExecutor(1) as pool:
+        asking = pool.submit(keep_asking)
+        try:
+            yield
+        finally:
+            stop.set()
+    alone = [answer for answer in asking.result() if "agent" not in answer]
+    assert asking.result()
+    assert not alone, f"{len(alone)} of {len(asking.result())} answers came from a worker that had not joined"
+
+
 class Host:
     """A test environment: a folder with the files of docs/python.md, an agent, and one server."""
 
@@ -65,7 +96,7 @@ class Host:
         key.write_text(secrets.token_hex(32))
         self._environment = {**os.environ, "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
         flags = ["--name=agent", "--listen=127.0.0.1:0", "--http=127.0.0.1:0", f"--key-file={key}"]
-        self._start("agent", [os.environ["TIDINGS_PROGRAM"], "agent", *flags])
+        self.agent = self._start("agent", [os.environ["TIDINGS_PROGRAM"], "agent", *flags])
         eventually(lambda: re.search("^event=ready.*\n", self.log("agent"), re.MULTILINE), "the agent's start")
         [(seed, http)] = re.findall(r"^event=ready.* address=(\S+) .*http=(\S+)", self.log("agent"), re.MULTILINE)
         self._agent = f"http://{http}"
@@ -74,7 +105,7 @@ class Host:
         reserved = stack.enter_context(socket.socket())
         reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         reserved.bind(("127.0.0.1", 0))
-        self._port = port = reserved.getsockname()[1]
+        self.port = port = reserved.getsockname()[1]
         self._environment |= {"UVICORN_PORT": str(port), "FLASK_RUN_PORT": str(port)}
         self._environment |= {"GUNICORN_CMD_ARGS": f"--bind 127.0.0.1:{port}", "HOME": str(folder)}
 
@@ -115,8 +146,18 @@ class Host:
     def live(self) -> set[str]:
         return self.members("live", "suspect")
 
+    def roles(self) -> set[str]:
+        with urlopen(f"{self._agent}/v1/owners/key?count=9&having=role&show=role", timeout=PATIENCE) as answer:
+            return {owner["values"]["role"] for owner in json.load(answer)["owners"]}
+
+    def start_django_project(self) -> None:
+        self.run("django-admin", "startproject", "shop", ".")
+        (self.folder / "shop" / "urls.py").write_text(DJANGO_URLS)
+        with (self.folder / "shop" / "wsgi.py").open("a") as file:
+            file.write(FILES["wsgi.py"])
+
     def page(self) -> set[str]:
-        with urlopen(f"http://127.0.0.1:{self._port}/", timeout=PATIENCE) as answer:
+        with urlopen(f"http://127.0.0.1:{self.port}/", timeout=PATIENCE) as answer:
             return set(json.load(answer))
 
     def task(self) -> set[str]:
@@ -152,9 +193,10 @@ class Host:
 
     def go_through(self, count: int, ask: Callable[[], set[str]], reload: Callable[[], None]) -> set[str]:
         """Takes the server through a start, a reload and SIGTERM. Returns the workers that ran after the reload."""
-        first = self.workers(count, ask, set())
-        reload()
-        second = self.workers(count, ask, first)
+        with under_requests(ask):
+            first = self.workers(count, ask, set())
+            reload()
+            second = self.workers(count, ask, first)
         self.terminate()
         return second
 
@@ -166,18 +208,20 @@ def host(tmp_path: Path) -> Iterator[Host]:
 
 
 WITH_WORKERS = [
-    "uvicorn asgi:app --workers 2",
+    "uvicorn asgi:app --workers 2 --timeout-worker-healthcheck 30",
     "gunicorn web:app --workers 2",
     "gunicorn web:app --workers 2 --preload",
 ]
 UVICORN_RELOADER = "uvicorn asgi:app --reload"
 FLASK_RELOADER = "flask --app web run --reload"
+RUNSERVER = "python manage.py runserver"
 CELERY = "celery --app tasks worker --concurrency 2"
 BESIDE_AN_AGENT = "gunicorn beside:app --workers 2"
 
 
 def test_every_command_of_the_page_is_run() -> None:
-    assert sorted(COMMANDS) == sorted([*WITH_WORKERS, UVICORN_RELOADER, FLASK_RELOADER, CELERY, BESIDE_AN_AGENT])
+    reloaders = [UVICORN_RELOADER, FLASK_RELOADER, RUNSERVER]
+    assert sorted(COMMANDS) == sorted([*WITH_WORKERS, *reloaders, CELERY, BESIDE_AN_AGENT])
 
 
 def test_the_files_have_the_right_types(host: Host) -> None:
@@ -202,9 +246,43 @@ def test_workers(host: Host, command: str) -> None:
     assert host.go_through(2, host.page, host.hang_up) <= host.members("left")
 
 
+@pytest.mark.parametrize("command", [command for command in WITH_WORKERS if "--preload" not in command])
+def test_reload_brings_new_settings(host: Host, command: str) -> None:
+    host.serve(command)
+    first = host.workers(2, host.page, set())
+    (host.folder / "node.py").write_text(FILES["node.py"].replace('"worker"', '"reloaded"'))
+    host.hang_up()
+    host.workers(2, host.page, first)
+    eventually(lambda: host.roles() == {"reloaded"}, "the new role")
+
+
+def test_workers_that_gunicorn_recycles_leave_and_answer_correctly(host: Host) -> None:
+    host.serve("gunicorn web:app --workers 2 --max-requests 20")
+    with under_requests(host.page):
+        eventually(lambda: len(host.members("left")) >= 4, "the goodbye of four workers")
+    assert not host.members("dead")
+
+
+@pytest.mark.parametrize("command", ["uvicorn asgi:app", "gunicorn web:app"])
+def test_server_serves_while_its_seed_is_silent_and_joins_later(host: Host, command: str) -> None:
+    host.agent.send_signal(signal.SIGSTOP)
+    host.serve(command)
+    eventually(lambda: len(host.page()) == 1, "an answer")
+    assert "serving without the cluster" in host.log("server")
+    host.agent.send_signal(signal.SIGCONT)
+    host.workers(1, host.page, set())
+
+
+def test_runserver_of_django(host: Host) -> None:
+    host.start_django_project()
+    host.run("python", "manage.py", "migrate")
+    assert not host.members("live", "suspect", "left", "dead")
+    host.serve(f"{RUNSERVER} {host.port}")
+    assert host.go_through(1, host.page, lambda: host.edit("shop/urls.py")) <= host.members("dead")
+
+
 def test_django(host: Host) -> None:
-    host.run("django-admin", "startproject", "shop", ".")
-    (host.folder / "shop" / "urls.py").write_text(DJANGO_URLS)
+    host.start_django_project()
     host.serve("gunicorn shop.wsgi --workers 2 --preload")
     assert host.go_through(2, host.page, host.hang_up) <= host.members("left")
 
@@ -230,9 +308,10 @@ def test_workers_beside_an_agent(host: Host) -> None:
     # Remove the gunicorn hooks, because these workers do not join the cluster.
     (host.folder / "gunicorn.conf.py").unlink()
     host.serve(BESIDE_AN_AGENT)
-    host.workers(0, host.page, set())
-    host.hang_up()
-    eventually(lambda: host.log("server").count("Worker exiting") == 2, "the reload")
-    host.workers(0, host.page, set())
+    with under_requests(host.page):
+        host.workers(0, host.page, set())
+        host.hang_up()
+        eventually(lambda: host.log("server").count("Worker exiting") == 2, "the reload")
+        host.workers(0, host.page, set())
     host.terminate()
     assert host.members("left", "dead") == set()

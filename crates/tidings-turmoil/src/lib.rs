@@ -57,12 +57,15 @@ const SYN_TIMEOUT: Duration = Duration::from_secs(1);
 ///
 /// It seeds turmoil and the nodes that start on this thread from now on, and fixes the wall clock's start. Nodes also
 /// run in a simulation from `turmoil::Builder::new`, but then runs differ.
+///
+/// It also raises `tcp_capacity`. Nodes keep dialling a host whose links are held, and turmoil panics if a release
+/// delivers more dials than that at once.
 #[must_use]
 pub fn simulation(seed: u64) -> turmoil::Builder {
     const START: Duration = Duration::from_secs(1_800_000_000);
     world::reset(seed);
     let mut builder = turmoil::Builder::new();
-    builder.rng_seed(seed).epoch(UNIX_EPOCH + START);
+    builder.rng_seed(seed).epoch(UNIX_EPOCH + START).tcp_capacity(1 << 20);
     builder
 }
 

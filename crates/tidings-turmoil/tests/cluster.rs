@@ -110,6 +110,21 @@ fn a_crashed_host_is_dead_and_returns_as_a_new_run_although_the_test_keeps_its_h
 }
 
 #[test]
+fn held_seed_returns_after_its_release() {
+    for (seconds, transport) in [(15, Transport::default()), (55, Transport::Tcp)] {
+        let mut hosts = Hosts::start(simulation(8), move |builder| builder.transport(transport));
+        hosts.sim.hold("a", "b");
+        hosts.sim.hold("a", "c");
+        hosts.node("a").set("written", "held").unwrap();
+        hosts.run_for(Duration::from_secs(seconds));
+        assert_eq!(hosts.live()[1..], [2, 2]);
+        hosts.sim.release("a", "b");
+        hosts.sim.release("a", "c");
+        hosts.until(|hosts| hosts.live() == [3; 3] && hosts.node("c").member("a").unwrap().get("written").is_some());
+    }
+}
+
+#[test]
 fn a_client_sees_refusals_and_can_leave() {
     let mut hosts = Hosts::start(simulation(3), |builder| builder);
     hosts.sim.client("visitor", async {

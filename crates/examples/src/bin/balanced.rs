@@ -1,16 +1,18 @@
-//! A tonic client that balances its calls over the servers of a cluster, while servers come, leave and are killed.
+//! A tonic client that balances its calls over the servers of a cluster, while servers come, leave, are killed and freeze.
 //!
 //! `cargo run -p tidings-examples --bin balanced` is the client. It starts each server as a process of this program.
 #![allow(clippy::print_stdout, reason = "it is there to be watched")]
 
 use std::collections::BTreeSet;
 use std::env;
-use std::process::{Command, Stdio};
+use std::io::{self, Read, Write};
+use std::process::{self, Command, Stdio};
 use std::time::Duration;
 
 use tidings_tokio::{Cluster, Member};
 use tokio::io::{AsyncReadExt, stdin};
-use tokio::time::{Instant, sleep};
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::server::TcpIncoming;
 use tonic::transport::{Endpoint, Server};
 use tonic::{Request, Response, Status};
@@ -29,7 +31,7 @@ mod rpc {
     include!(concat!(env!("OUT_DIR"), "/balanced.Greeter.rs"));
 }
 
-#[tokio::main]
+#[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), BoxError> {
     match &env::args().skip(1).collect::<Vec<_>>()[..] {
         [] => client().await,
@@ -44,7 +46,9 @@ async fn client() -> Result<(), BoxError> {
     let servers = cluster.changes(|member| member.get("grpc").is_some()).keys(["grpc"]);
     let discover = tidings_tower::discover(servers, |member: &Member| {
         let url = format!("http://{}", member.get("grpc").unwrap_or_default());
-        Endpoint::from_shared(url).map(|endpoint| endpoint.connect_lazy())
+        let limit = Duration::from_secs(2);
+        let endpoint = Endpoint::from_shared(url)?.connect_timeout(limit).timeout(5 * limit);
+        Ok::<_, BoxError>(endpoint.http2_keep_alive_interval(limit).keep_alive_timeout(limit).connect_lazy())
     });
     let balance = Balance::new(PendingRequestsDiscover::new(discover, CompleteOnResponse::default()));
     let client = GreeterClient::new(Buffer::new(balance, 1024));
@@ -61,8 +65,13 @@ async fn client() -> Result<(), BoxError> {
     follow("one leaves", &["three", "two"], greet).await?;
     two.kill()?;
     follow("two is killed", &["three"], greet).await?;
-    for server in [&mut one, &mut two, &mut three] {
-        server.wait()?;
+    let four = start("four")?;
+    follow("four joins", &["four", "three"], greet).await?;
+    three.stdin.as_mut().ok_or("three has no input")?.write_all(b"\n")?;
+    follow("three freezes", &["four"], greet).await?;
+    for mut server in [one, two, three, four] {
+        // A server that drains needs this thread to close its connection.
+        spawn_blocking(move || server.wait()).await??;
     }
     Ok(())
 }
@@ -77,7 +86,7 @@ async fn follow(
     while start.elapsed() < Duration::from_secs(60) {
         let (mut names, failed_before) = (BTreeSet::new(), failed);
         for _ in 0..100 {
-            match greet().await {
+            match timeout(Duration::from_secs(30), greet()).await.map_err(|_| format!("{what}: a call hangs"))? {
                 Ok(name) => _ = names.insert(name),
                 Err(_) => failed += 1,
             }
@@ -101,13 +110,15 @@ impl Greeter for Named {
     }
 }
 
-/// Runs a server until its standard input closes, then drains it and leaves the cluster.
+/// Runs a server until its standard input closes, then drains it and leaves the cluster. Any input freezes it.
 async fn server(name: &str, seed: &str) -> Result<(), BoxError> {
     let incoming = TcpIncoming::bind(([127, 0, 0, 1], 0).into())?.with_nodelay(Some(true));
     let builder = Cluster::builder(name).cluster_id("balanced").seed(seed);
     let cluster = builder.key_value("grpc", incoming.local_addr()?).start().await?;
     let withdrawn = async {
-        let _ = stdin().read(&mut [0]).await;
+        if let Ok(1) = stdin().read(&mut [0]).await {
+            freeze();
+        }
         if cluster.delete("grpc").is_ok() {
             sleep(Duration::from_secs(2)).await;
         }
@@ -116,4 +127,10 @@ async fn server(name: &str, seed: &str) -> Result<(), BoxError> {
     Server::builder().serve_with_incoming_shutdown(service, incoming, withdrawn).await?;
     cluster.leave().await;
     Ok(())
+}
+
+/// Blocks the runtime's only thread until standard input closes. Like a vanished host, it closes no connection.
+fn freeze() -> ! {
+    let _ = io::stdin().read_to_end(&mut Vec::new());
+    process::exit(0)
 }

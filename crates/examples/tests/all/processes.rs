@@ -86,7 +86,16 @@ fn the_balancer_follows_servers_that_come_leave_and_are_killed() {
         r#"three joins: calls go to {"one", "three", "two"}, and 0 failed"#,
         r#"one leaves: calls go to {"three", "two"}, and 0 failed"#,
         r#"two is killed: calls go to {"three"}"#,
+        r#"three freezes: calls go to {"four"}"#,
     ] {
         assert!(out.contains(expected), "{expected}");
     }
+}
+
+#[test]
+fn recipe_of_tidings_tower_is_part_of_the_tested_program() {
+    let page = include_str!("../../../tidings-tower/README.md");
+    let recipe = page.split("```").nth(1).unwrap().strip_prefix("rust").unwrap();
+    let program: String = include_str!("../../src/bin/balanced.rs").split_whitespace().collect();
+    assert!(program.contains(&recipe.split_whitespace().collect::<String>()), "{recipe}");
 }

@@ -8,6 +8,10 @@ on:
 permissions:
   contents: read
 
+env:
+  # Pinned, because each new Rust brings warnings, which the checks deny.
+  RUSTUP_TOOLCHAIN: "1.95.0"
+
 jobs:
   gate:
     runs-on: ubuntu-latest
@@ -20,7 +24,8 @@ jobs:
       - uses: actions/setup-python@v6
         with:
           python-version: "3.13"
-      # As root, for the network namespaces, and with the runner's own Rust and Python.
+      - run: rustup toolchain install ${{ env.RUSTUP_TOOLCHAIN }} --profile minimal --no-self-update --component clippy,rustfmt
+      # As root, for the network namespaces, and with the Rust and Python from above.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run
 
   test:
@@ -35,4 +40,5 @@ jobs:
       - run: git config --global core.autocrlf false
       - run: git config --global core.symlinks true
       - uses: actions/checkout@v5
+      - run: rustup toolchain install ${{ env.RUSTUP_TOOLCHAIN }} --profile minimal --no-self-update
       - run: cargo test --locked

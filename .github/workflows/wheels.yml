@@ -10,6 +10,10 @@ on:
 permissions:
   contents: read
 
+env:
+  # Pinned, because each new Rust brings warnings, which the checks deny.
+  RUSTUP_TOOLCHAIN: "1.95.0"
+
 # One wheel serves CPython 3.11 and all later versions.
 jobs:
   linux:
@@ -24,11 +28,29 @@ jobs:
       - uses: actions/setup-python@v6
         with:
           python-version: "3.11"
+      - run: rustup toolchain install ${{ env.RUSTUP_TOOLCHAIN }} --profile minimal --no-self-update
       - run: .ci/run wheel
       - uses: actions/upload-artifact@v4
         with:
           name: wheel-${{ matrix.os }}
           path: target/wheels/*.whl
+          if-no-files-found: error
+
+  # For systems without a wheel, such as Alpine and free-threaded Python.
+  source:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.11"
+      - run: rustup toolchain install ${{ env.RUSTUP_TOOLCHAIN }} --profile minimal --no-self-update
+      - run: .ci/run sdist
+      - uses: actions/upload-artifact@v4
+        with:
+          name: sdist
+          path: target/sdist/*.tar.gz
           if-no-files-found: error
 
   others:
@@ -52,6 +74,7 @@ jobs:
       - uses: actions/setup-python@v6
         with:
           python-version: "3.11"
+      - run: rustup toolchain install ${{ env.RUSTUP_TOOLCHAIN }} --profile minimal --no-self-update
       - if: runner.os == 'macOS'
         run: rustup target add aarch64-apple-darwin x86_64-apple-darwin
       - run: pip install "maturin>=1.9,<2"

@@ -4,10 +4,11 @@ use tidings_tokio::{Cluster, Direction, ExchangeOutcome, Member, RecentExchange}
 
 use super::warnings::Warning;
 
-/// How many exchanges with a member are compared, so that one late answer does not count as a slow link.
-const SAMPLES: usize = 3;
+/// How many exchanges with a member are compared. A single answer may be late, and the first exchanges take several
+/// round trips.
+const SAMPLES: usize = 5;
 
-/// Returns a warning if a quarter of the members that have answered take longer than a probe may.
+/// Returns a warning if a quarter of the members that this node often dials take longer than a probe may.
 pub fn slow_links(cluster: &Cluster) -> Option<Warning> {
     if cluster.busy_for().is_some() {
         return None;
@@ -18,10 +19,15 @@ pub fn slow_links(cluster: &Cluster) -> Option<Warning> {
     let mut slow = Vec::new();
     for member in cluster.snapshot().live().filter(|member| member.busy_for.is_none()) {
         let Some(round_trip) = member.contact.round_trip else { continue };
-        measured += 1;
         let latest = exchanges.iter().rev().filter(|exchange| is_answered_by(exchange, member));
-        if round_trip > limit && latest.take(SAMPLES).all(|exchange| exchange.duration > limit) {
-            slow.push(round_trip);
+        let durations: Vec<_> = latest.take(SAMPLES).map(|exchange| exchange.duration).collect();
+        if durations.len() < SAMPLES {
+            continue;
+        }
+        measured += 1;
+        let shortest = durations.into_iter().fold(round_trip, Ord::min);
+        if shortest > limit {
+            slow.push(shortest);
         }
     }
     if slow.len() * 4 < measured {

@@ -27,6 +27,8 @@ pub(crate) struct Challenger {
     /// When it became the challenger (in active time).
     pub(super) since: Instant,
     pub(super) proof: LastProof,
+    /// Whether no report has shown yet that it was alive after the holder had started. Until then, it cannot win.
+    pub(super) may_be_predecessor: bool,
     /// Whether it held the name before.
     pub(super) was_replaced: bool,
     pub(super) conflict_reported: bool,
@@ -35,9 +37,11 @@ pub(crate) struct Challenger {
 }
 
 impl Challenger {
+    /// Creates a challenger from the first report. For `is_current`, see [`Challenger::hear`].
     pub(super) fn new(
         env: &Env<'_>,
         report: &NodeReport<'_>,
+        is_current: bool,
         was_replaced: bool,
         conflict_reported: bool,
     ) -> Challenger {
@@ -48,11 +52,12 @@ impl Challenger {
             heard_version: report.max_version,
             since: env.active,
             proof: LastProof::default(),
+            may_be_predecessor: true,
             was_replaced,
             conflict_reported,
             votes: BTreeMap::new(),
         };
-        challenger.proof.hear(env.active, env.detector.max_interval(), report.provenance);
+        challenger.hear_proof(env, report.provenance, is_current);
         challenger
     }
 
@@ -87,11 +92,22 @@ impl Challenger {
         self.id == *report.id && !Run::differ(self.run, report.run)
     }
 
-    pub(super) fn hear(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>) {
+    /// Applies a report. `is_current` means that it cannot stem from a run that ended before the holder began.
+    pub(super) fn hear(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>, is_current: bool) {
         self.pulse.hear(env, report);
         self.run = self.run.or(report.run);
         self.heard_version = self.heard_version.max(report.max_version);
-        self.proof.hear(env.active, env.detector.max_interval(), report.provenance);
+        self.hear_proof(env, report.provenance, is_current);
+    }
+
+    fn hear_proof(&mut self, env: &Env<'_>, provenance: Provenance, is_current: bool) {
+        self.may_be_predecessor &= !is_current;
+        let provenance = match provenance {
+            // A kernel retransmits an answer after its process has ended.
+            Provenance::Own(_) if !is_current => Provenance::Own(Proof::Presence),
+            _ => provenance,
+        };
+        self.proof.hear(env.active, env.detector.max_interval(), provenance);
     }
 
     /// Returns whether the challenger is alive. Unlike a member, it is never probed for failure.
@@ -109,8 +125,8 @@ impl Challenger {
     }
 
     pub(super) fn standing(&self, env: &Env<'_>) -> Standing<'_> {
-        let (beats, seen) = (self.is_alive(env), self.pulse.last_seen());
-        Standing { id: &self.id, run: self.run, beats, seen, proof: self.valid_proof(env) }
+        let beats = self.is_alive(env) && !self.may_be_predecessor;
+        Standing { id: &self.id, run: self.run, beats, seen: self.pulse.last_seen(), proof: self.valid_proof(env) }
     }
 
     /// Records which of the two runs `member` regards as the holder.

@@ -3,6 +3,7 @@
 
 use crate::basics::id::NodeId;
 use crate::basics::rng::Random;
+use crate::basics::time::Instant;
 use crate::members::ended::Echo;
 use crate::members::positions::Positions;
 use crate::members::{Challenger, Env, Members, Peer, Rank};
@@ -152,6 +153,14 @@ impl Members {
         let own = self.namesake.as_deref().map(|namesake| (&env.config.node_id, namesake));
         let others = of_peers.chain(own).filter(|(holder, challenger)| *challenger.id() != **holder);
         others.map(|(_, challenger)| challenger).filter(|challenger| challenger.is_told_of(env))
+    }
+
+    /// Returns the challengers that have appeared after `since` (in active time), and that may have ended before their
+    /// holders began. Considers at most `MOST_CHALLENGERS` members.
+    pub(crate) fn possible_predecessors(&self, begin: usize, since: Instant) -> impl Iterator<Item = &Challenger> {
+        let some = self.listed.challenged.iter_from(begin).take(MOST_CHALLENGERS);
+        let challengers = some.filter_map(|position| self.peers.at(position)?.1.challenger());
+        challengers.filter(move |challenger| challenger.may_be_predecessor && challenger.since >= since)
     }
 
     /// Returns how many challengers one digest considers.

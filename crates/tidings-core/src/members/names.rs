@@ -13,7 +13,7 @@ use crate::members::challenger::Challenger;
 use crate::members::conflict::Conflict;
 use crate::members::ended::{EndedRun, RunId};
 use crate::members::hear::is_ended;
-use crate::members::precedence::{History, Ruling, is_later, rule, weigh};
+use crate::members::precedence::{History, Ruling, is_dated_since, is_later, rule, weigh};
 use crate::members::{Env, Members, NodeReport, Peer};
 use crate::status::event::EventKind;
 use crate::status::snapshot::Liveness;
@@ -46,21 +46,18 @@ impl Peer {
         let has_stayed_alive = challenger.has_stayed_alive(env);
         let both_stayed_alive =
             has_stayed_alive && self.is_alive(env) && self.pulse.has_stayed_alive_since(challenger.since, env);
+        let is_by_verdict = challenger.pulse.is_by_verdict();
         let history = History {
             was_replaced: challenger.was_replaced,
-            is_holder_new: self.is_new(env),
-            is_holder_live: self.liveness() == Liveness::Live,
-            is_holder_shown: self.keys_reported,
-            is_holder_successor: self.predecessor().is_some(),
-            is_holder_said_replaced: self.account().is_replaced(),
-            predates_holder: env.active - challenger.pulse.silence(env.now) < self.pulse.first_heard(),
-            is_by_verdict: challenger.pulse.is_by_verdict(),
+            is_successor_expected: self.account().is_replaced()
+                || (!is_by_verdict && self.liveness() == Liveness::Live),
+            is_by_verdict,
             has_stayed_alive,
             both_stayed_alive,
             is_conflict_known: challenger.conflict_reported,
             has_majority: challenger.has_majority(is_later(other, standing)),
         };
-        let (standing, other) = weigh(standing, other, history);
+        let other = weigh(standing, other, history);
         let ruling = rule(standing, other, history);
         let is_seen_twice = history.was_replaced && standing.beats && other.proof > Some(Proof::Presence);
         let is_conflict = both_stayed_alive || is_seen_twice;
@@ -90,13 +87,16 @@ impl Members {
             (replaced.is_some(), replaced.is_some_and(EndedRun::was_conflict_reported));
         let last_heartbeat = replaced.map(|run| run.heartbeat).or_else(|| self.ended.heartbeat_of(report));
         let is_heard = self.change(position, |id, peer| {
+            let is_same_process = report.run.is_some() && report.run == peer.run();
             // A delayed report about the holder itself, under the id that it had before it moved.
-            if report.run.is_some() && report.run == peer.run() && report.id.generation_id() < id.generation_id() {
+            if is_same_process && report.id.generation_id() < id.generation_id() {
                 env.stats.departed_ignored += 1;
                 return false;
             }
+            // A process that has moved has numbered its ids itself.
+            let is_current = is_same_process || is_dated_since(env, report, peer.pulse.first_heard());
             match peer.challenger_mut() {
-                Some(challenger) if challenger.is(report) => challenger.hear(env, report),
+                Some(challenger) if challenger.is(report) => challenger.hear(env, report, is_current),
                 Some(challenger) if !challenger.goes_on_as(report) && !challenger.gives_way(env, report.provenance) => {
                     return false;
                 }
@@ -105,8 +105,8 @@ impl Members {
                     return false;
                 }
                 _ => {
-                    let challenger =
-                        Challenger::new(env, &report.with_at_least(last_heartbeat), was_replaced, conflict_reported);
+                    let report = report.with_at_least(last_heartbeat);
+                    let challenger = Challenger::new(env, &report, is_current, was_replaced, conflict_reported);
                     peer.cold_mut().challenger = Some(Box::new(challenger));
                 }
             }
@@ -169,13 +169,13 @@ impl Members {
     /// whatever others say. Emits `NodeConflict` if both keep running.
     pub(crate) fn hear_of_namesake(&mut self, env: &mut Env<'_>, report: &NodeReport<'_>) {
         match &mut self.namesake {
-            Some(namesake) if namesake.is(report) => namesake.hear(env, report),
+            Some(namesake) if namesake.is(report) => namesake.hear(env, report, true),
             Some(namesake) if !namesake.gives_way(env, report.provenance) => return,
             _ if is_ended(env, report) => {
                 env.stats.departed_ignored += 1;
                 return;
             }
-            place => *place = Some(Box::new(Challenger::new(env, report, false, false))),
+            place => *place = Some(Box::new(Challenger::new(env, report, true, false, false))),
         }
         self.settle_namesake(env);
     }

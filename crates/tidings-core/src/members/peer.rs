@@ -444,12 +444,13 @@ impl Peer {
     /// Returns the peer's standing against a challenger.
     pub(super) fn standing<'a>(&self, id: &'a NodeId, env: &Env<'_>) -> Standing<'a> {
         let proof = self.proof.in_force(env.active, env.detector.max_interval());
-        let beats = self.is_alive(env) && self.liveness() != Liveness::Left;
+        // A new holder gets time for the heartbeats that make it live.
+        let beats = self.is_new(env) || (self.is_alive(env) && self.liveness() != Liveness::Left);
         Standing { id, run: self.run, beats, seen: self.pulse.last_seen(), proof }
     }
 
     /// Returns whether the peer was never live, but has not been known for long enough to count as silent.
-    pub(super) fn is_new(&self, env: &Env<'_>) -> bool {
+    fn is_new(&self, env: &Env<'_>) -> bool {
         self.was_never_live()
             && (self.is_alive(env) || !env.detector.is_long_after(self.pulse.first_heard(), env.active))
     }

@@ -3,10 +3,14 @@
 //! For each name, one run counts, called the *holder*. Any other run of that name is a *challenger* and is ignored
 //! until this rule lets it replace the holder. The rule considers who reports the challenger, and whether the holder
 //! is still alive.
+//!
+//! Runs are ordered by one rule, [`is_dated_since`]; see "Runs of a name" in docs/protocol.md. [`weigh`] and [`rule`]
+//! decide the rest: runs overlap in deploys and conflicts, and aiocluster's relays give no dates.
 
 use crate::basics::id::{NodeId, Run};
 use crate::basics::identity::Proof;
-use crate::basics::time::LastSeen;
+use crate::basics::time::{Instant, LastSeen};
+use crate::members::{Env, NodeReport};
 
 /// Whether a report is first-hand or relayed, and by whom.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,18 +52,9 @@ pub(super) struct Standing<'a> {
 pub(super) struct History {
     /// The challenger held the name before, and the holder has taken its place.
     pub(super) was_replaced: bool,
-    /// The holder was never live, but has not been known for long enough to count as silent.
-    pub(super) is_holder_new: bool,
-    /// The holder is listed as live.
-    pub(super) is_holder_live: bool,
-    /// The user has seen key-values of the holder.
-    pub(super) is_holder_shown: bool,
-    /// The holder has replaced another run.
-    pub(super) is_holder_successor: bool,
-    /// Other nodes report the holder as replaced.
-    pub(super) is_holder_said_replaced: bool,
-    /// The challenger was last seen before this node first heard of the holder.
-    pub(super) predates_holder: bool,
+    /// Other nodes report the holder as replaced, or heartbeats decide and the holder is still listed as live. To wait
+    /// for a better age of the challenger would then report the death of a member that has only restarted or moved.
+    pub(super) is_successor_expected: bool,
     /// Probes decide the challenger's liveness, so no heartbeats are relayed and no votes are cast.
     pub(super) is_by_verdict: bool,
     /// The challenger has kept showing signs of life for a long time.
@@ -81,43 +76,35 @@ pub(super) enum Ruling {
     Yields,
 }
 
-/// Returns the two standings with only the signs of life and proofs that count in this contest.
-pub(super) fn weigh<'a>(
-    mut holder: Standing<'a>,
-    mut challenger: Standing<'a>,
-    history: History,
-) -> (Standing<'a>, Standing<'a>) {
-    let (generation, rival) = (holder.id.generation_id(), challenger.id.generation_id());
-    // The last heartbeats of a new holder's predecessor may still be spreading. So the holder gets time to show signs of
-    // life if anything suggests that it is the later run, or if the user would notice a wrong replacement.
-    let seems_later = holder.proof.is_some() || history.is_holder_successor || generation > rival;
-    let is_worth_waiting = seems_later || history.is_holder_shown;
-    holder.beats |= history.is_holder_new && is_worth_waiting;
-    // A kernel retransmits an answer after its process has ended. Only a later question shows who is there now.
-    let is_same_address = challenger.id.gossip_advertise_addr() == holder.id.gossip_advertise_addr();
-    challenger.proof.take_if(|_| is_same_address && rival < generation && history.predates_holder);
-    // A peer that relays the challenger may not have heard of the holder. So its report counts only if the challenger
-    // was seen later, or if it is the later generation and the holder is reported as replaced. The generation alone is
-    // not enough: the holder's own predecessor has the later one if the clock was set back.
-    let is_successor = history.is_holder_said_replaced && rival > generation && !history.was_replaced;
-    // Ages that come with heartbeats can be seconds too high. To wait for a better one would report the death of a
-    // holder that has only restarted or moved.
-    let goes_by_ages = history.is_by_verdict || !history.is_holder_live;
-    if goes_by_ages && challenger.seen <= holder.seen && !is_successor {
-        if history.is_by_verdict {
-            // A replaced run's last messages arrive late, and prove nothing once the holder has been heard again.
-            // So do those of an earlier run at the address of a holder that has proved itself. Clocks can be set back,
-            // so the generations only break a tie.
-            let is_earlier = (challenger.seen, rival) < (holder.seen, generation);
-            let is_predecessor = is_same_address && is_earlier && holder.proof > Some(Proof::Presence);
-            challenger.proof = challenger.proof.filter(|_| !history.was_replaced && !is_predecessor);
-        }
-        challenger.beats &= challenger.proof.is_some();
-    }
-    (holder, challenger)
+/// Returns whether `report` shows that its run was alive at `first_heard` (in active time) or later, even if it was
+/// produced at the earliest possible instant.
+///
+/// The holder had started when this node first heard of it. So a challenger that passes did not end before the holder
+/// began, whatever the clocks and addresses. A pause of this process only makes a report seem older.
+pub(super) fn is_dated_since(env: &Env<'_>, report: &NodeReport<'_>, first_heard: Instant) -> bool {
+    let Some(silence) = report.silence else {
+        // aiocluster's relays never state an age. A tidings node omits it only if it has no sign of life to report.
+        return report.provenance == Provenance::UnmarkedRelay;
+    };
+    let age = LastSeen::reported(report.written, silence).silence(env.now);
+    age <= env.active.saturating_duration_since(first_heard)
 }
 
-/// Decides whether the challenger replaces the holder, given the standings from [`weigh`].
+/// Returns the challenger's standing with only what suggests that it still runs.
+///
+/// A run that overlapped with the holder may have ended first, and nobody probes a challenger. So hearsay counts only
+/// if the challenger was seen after the holder, unless a successor is expected. If probes decide, a former holder must
+/// have been seen later even if it has a proof.
+pub(super) fn weigh<'a>(holder: Standing<'_>, challenger: Standing<'a>, history: History) -> Standing<'a> {
+    let is_mere_hearsay = challenger.proof.is_none() && !history.is_successor_expected;
+    let must_outlast = is_mere_hearsay || (history.was_replaced && history.is_by_verdict);
+    if must_outlast && challenger.seen <= holder.seen {
+        return Standing { beats: false, proof: None, ..challenger };
+    }
+    challenger
+}
+
+/// Decides whether the challenger replaces the holder, given its standing from [`weigh`].
 ///
 /// - A challenger that shows no signs of life and has not proved itself never wins.
 /// - A silent holder loses to any running challenger. A former holder without proof must first stay alive for a long
@@ -176,12 +163,7 @@ mod tests {
         was_replaced: false,
         has_stayed_alive: false,
         both_stayed_alive: false,
-        is_holder_new: false,
-        is_holder_live: false,
-        is_holder_shown: false,
-        is_holder_successor: false,
-        is_holder_said_replaced: false,
-        predates_holder: false,
+        is_successor_expected: false,
         is_by_verdict: false,
         is_conflict_known: false,
         has_majority: false,
@@ -255,61 +237,19 @@ mod tests {
     }
 
     #[test]
-    fn a_new_holder_is_waited_for_only_with_a_reason() {
-        let (earlier, later) = (at("a", 1), at("a", 2));
-        let beats = |holder, proof, challenger, history| {
-            weigh(standing(holder, false, proof), standing(challenger, true, None), history).0.beats
-        };
-        let new = History { is_holder_new: true, ..NEW };
-        assert!(!beats(&earlier, None, &later, new));
-        assert!(beats(&earlier, Some(Proof::Presence), &later, new));
-        assert!(beats(&earlier, None, &later, History { is_holder_successor: true, ..new }));
-        assert!(beats(&later, None, &earlier, new));
-        assert!(beats(&earlier, None, &later, History { is_holder_shown: true, ..new }));
-        assert!(!beats(&later, PROVED, &earlier, NEW), "it has had its time");
-    }
-
-    #[test]
     fn hearsay_of_a_challenger_counts_if_it_is_newer_or_names_a_successor() {
-        let (earlier, holder, later) = (at("a", 1), at("a", 2), at("a", 3));
-        let beats = |id, seen, history| {
-            let challenger = Standing { seen: LastSeen::at(secs(seen)), ..standing(id, true, None) };
-            weigh(standing(&holder, false, None), challenger, history).1.beats
+        let (holder, rival) = (at("a", 2), at("a", 3));
+        let beats = |seen, history| {
+            let challenger = Standing { seen: LastSeen::at(secs(seen)), ..standing(&rival, true, None) };
+            weigh(standing(&holder, false, None), challenger, history).beats
         };
         let probed = History { is_by_verdict: true, ..NEW };
         for history in [NEW, probed] {
-            assert!(!beats(&later, 10, history) && beats(&later, 11, history), "{history:?}");
+            assert!(!beats(10, history) && beats(11, history), "{history:?}");
         }
-        assert!(beats(&later, 10, History { is_holder_live: true, ..NEW }), "heartbeats suffice to prevent a death");
-        let replaced = History { is_holder_said_replaced: true, ..probed };
-        assert!(beats(&later, 10, replaced) && !beats(&earlier, 10, replaced));
-        assert!(!beats(&later, 10, History { was_replaced: true, ..replaced }), "a predecessor is no successor");
-    }
-
-    #[test]
-    fn an_answer_from_before_the_holder_was_seen_at_that_address_proves_nothing() {
-        let (holder, history) = (at("a", 2), History { is_by_verdict: true, ..NEW });
-        for generation in [1, 3] {
-            let id = at("a", generation);
-            let ruling = |seen| {
-                let challenger = Standing { seen: LastSeen::at(secs(seen)), ..standing(&id, true, PROVED) };
-                let (holder, challenger) = weigh(standing(&holder, true, PROVED), challenger, history);
-                rule(holder, challenger, history)
-            };
-            assert_eq!((ruling(9), ruling(11)), (Ruling::Holds, Ruling::Yields), "generation {generation}");
-        }
-    }
-
-    #[test]
-    fn an_earlier_run_must_answer_a_question_asked_after_the_holder_appeared() {
-        let (earlier, holder, later) = (at("a", 1), at("a", 2), at("a", 3));
-        let ruling = |id, predates_holder| {
-            let history = History { is_holder_new: true, predates_holder, ..NEW };
-            let (holder, challenger) = weigh(standing(&holder, false, None), standing(id, false, PROVED), history);
-            rule(holder, challenger, history)
-        };
-        assert_eq!((ruling(&earlier, true), ruling(&earlier, false)), (Ruling::Holds, Ruling::Yields));
-        assert_eq!(ruling(&later, true), Ruling::Yields);
+        let replaced = History { is_successor_expected: true, ..probed };
+        assert!(beats(10, replaced));
+        assert!(!beats(10, History { was_replaced: true, ..replaced }), "a predecessor is no successor");
     }
 
     #[test]

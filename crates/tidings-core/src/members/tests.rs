@@ -507,6 +507,7 @@ fn a_node_that_never_joined_is_reported_forgotten_only_if_its_keys_were_told_of(
 mod contact;
 mod forgotten;
 mod hear;
+mod histories;
 mod names;
 mod places;
 mod told;

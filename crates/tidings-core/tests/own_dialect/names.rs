@@ -87,3 +87,18 @@ fn a_silent_member_is_dialled_when_a_peer_knows_another_run_under_its_id() {
     assert!(is_live_after_hearsay(1), "it was seen a moment ago");
     assert!(!is_live_after_hearsay(30));
 }
+
+/// The sweep of a round would take over twelve rounds to visit a hundred members.
+#[test]
+fn challenger_with_an_old_report_is_asked_in_the_next_three_rounds() {
+    let mut world = World::new(in_ring_order(100));
+    let rival = NodeId::new(world.peers[1].id.name(), 2, Address::new("elsewhere", 7000));
+    world.peers.push(Peer { is_silent: true, ..Peer::new(rival.clone(), 101) });
+    // The node has known the holder for twenty seconds.
+    world.peers[0].says = vec![entry(&rival, world.peers[100].run, 0, Status::Live { seen_ms: 25_000 })];
+    world.call(0);
+    world.pass(Duration::from_secs(1));
+    assert_eq!(world.peers[100].heard.len(), 1);
+    world.pass(Duration::from_secs(9));
+    assert!(world.peers[100].heard.len() <= 4, "three questions, and one of the sweep");
+}

@@ -38,6 +38,9 @@ const UNSPARING_ROUNDS: u64 = 16;
 /// The most nodes that one round dials to check hearsay about them.
 const MOST_ASKED: usize = 2;
 
+/// For how many rounds a new challenger is asked whether it still runs. After that, only the sweep asks it.
+const ASKING_ROUNDS: u32 = 3;
+
 /// A quiet node opens each of its random exchanges (`gossip_count` minus one) only once in this many rounds.
 pub(super) const RANDOM_ROUNDS: usize = 5;
 
@@ -134,7 +137,7 @@ impl Tidings {
         members.refresh_some(&mut env, from, SWEEP);
         self.membership.swept = from.saturating_add(SWEEP);
         self.follow(knowledge, at);
-        let mut asked = 0;
+        let mut asked = ask_possible_predecessors(knowledge, at);
         for position in from..from.saturating_add(SWEEP).min(knowledge.members.len()) {
             let Some((id, peer)) = knowledge.members.at_position(position) else { break };
             let max_interval = knowledge.config.max_interval();
@@ -245,4 +248,17 @@ impl Tidings {
             knowledge.pacer.want(at.now, Dial::to(&id, Purpose::News(hash)).with(priority));
         }
     }
+}
+
+/// Dials new challengers whose reports were too old to count, and returns how many. In a large cluster, the sweep would
+/// reach them only after the verdict on their holders.
+fn ask_possible_predecessors(knowledge: &mut Knowledge, at: Moment) -> usize {
+    let begin = knowledge.members.challengers_begin(&mut knowledge.random);
+    let since = at.active - knowledge.config.gossip_interval * ASKING_ROUNDS;
+    let mut asked = 0;
+    for challenger in knowledge.members.possible_predecessors(begin, since).take(MOST_ASKED) {
+        knowledge.pacer.want(at.now, Dial::to(challenger.id(), Purpose::Try));
+        asked += 1;
+    }
+    asked
 }

@@ -348,3 +348,23 @@ fn a_replaced_run_that_outlives_its_successor_is_asked_and_returns() {
     assert_eq!((world.liveness(&old), world.liveness(&new)), (Some(Liveness::Live), None));
     assert_eq!(world.members.get(&old).unwrap().pulse.heartbeat(), 20);
 }
+
+#[test]
+fn undated_heartbeats_do_not_make_a_late_answer_count() {
+    let (mut world, old, new) = (World::new(), id("a", 9), id("a", 1));
+    let asked_at = world.now;
+    world.second(&[(&new, 1)]);
+    for heartbeat in 50..55 {
+        let (members, mut env) = world.env();
+        hear(members, &mut env, &entry(&old, heartbeat), false);
+        world.silence(1);
+    }
+    let answer = entry(&old, 55);
+    let (members, mut env) = world.env();
+    let late = answer.report(Sender { proof: Proof::Address, written: asked_at, ..sender(&old, 1) });
+    members.hear_of_stranger(&mut env, &late);
+    assert_eq!(world.members.holder("a"), Some(&new));
+    assert_eq!(world.in_question().collect::<Vec<_>>(), [old.gossip_advertise_addr()]);
+    world.hear_itself(&entry(&old, 56));
+    assert_eq!(world.members.holder("a"), Some(&old), "a fresh answer counts");
+}

@@ -75,6 +75,8 @@ fn a_rival_of_whom_nothing_more_is_told_does_not_take_the_name_later() {
 fn by_hearsay_a_run_takes_the_place_of_a_dead_one_only_if_it_was_seen_later_or_is_its_successor() {
     for (seen_ago, is_successor, takes_it) in [(4, false, false), (2, false, true), (4, true, true)] {
         let (mut world, a, other) = (World::new(), id("a", 5), id("a", 9));
+        world.is_told(&a, run_of(1), 0);
+        world.silence(5);
         world.is_told(&a, run_of(1), 3);
         world.is_told(&other, run_of(2), seen_ago);
         if is_successor {

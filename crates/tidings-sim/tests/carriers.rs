@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::common::*;
-use tidings_core::{Config, Dialect, Member, Outcome};
+use tidings_core::{Config, Dialect, EventKind, Member, Outcome};
 use tidings_sim::{LinkConfig, Refuser, World, address};
 
 fn settled(nodes: usize, datagram_bytes: usize, detects_refusals: bool) -> World {
@@ -90,4 +90,25 @@ fn a_mesh_that_refuses_for_two_seconds_looks_like_a_kill_only_without_udp_and_wi
         assert_eq!(deaths(&mut world) > 0, is_mistaken, "{datagram_bytes} bytes, refusals: {detects_refusals}");
         assert!(second(&world).is_live());
     }
+}
+
+/// Each probe begins in a datagram, and counts as evidence when it fails. So each must get its own try over TCP.
+#[test]
+fn heavy_loss_without_udp_causes_no_accusations() {
+    const NODES: usize = 12;
+    let mut world = World::new(1, LinkConfig { loss: 0.5, ..LinkConfig::default() });
+    world.set_max_datagram_bytes(1_160);
+    world.network().drop_datagrams(1.0, 0);
+    for index in 0..NODES {
+        let config = Config { dialect: Some(Dialect::Tidings), seeds: vec![address(0)], ..config(index, 1) };
+        world.add(config).expect("a valid config");
+    }
+    // The nodes first have to learn how bad their links are.
+    world.run_until(secs(30));
+    world.take_events();
+    world.run_until(secs(90));
+    assert_eq!(world.node(0).expect("a running node").live_nodes().len(), NODES);
+    let events = world.take_events();
+    let suspicions = events.iter().filter(|(_, event)| matches!(event.kind, EventKind::NodeSuspected { .. }));
+    assert_eq!(suspicions.count(), 0);
 }

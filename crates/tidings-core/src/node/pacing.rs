@@ -215,14 +215,22 @@ impl Node {
     }
 
     /// Returns whether a question whose datagram has no answer yet may be repeated over a connection. One connection
-    /// tells a refusal from silence for all probes of a member.
+    /// tells a refusal from silence for all probes of a member, except under heavy packet loss.
     pub(super) fn may_fall_back(&self, now: Instant, exchange: ExchangeId) -> bool {
         let Some(this) = self.exchanges.unanswered().find(|other| other.id == exchange) else { return false };
         let is_enough = |other: Unanswered<'_>| {
             let is_dialling = this.purpose.is_probe() && !other.is_late && !self.datagrams.carry(other.id);
             other.is_like(this.to, this.purpose) && (other.is_established || is_dialling)
         };
-        self.knowledge.pacer.admits(now, this.priority) && !self.exchanges.unanswered().any(is_enough)
+        // Each failed probe is evidence. If UDP is blocked, one lost segment would otherwise fail all probes of a case.
+        let needs_own_try = self.may_repeat(now) && self.probes_member_in_doubt(this.purpose);
+        self.knowledge.pacer.admits(now, this.priority)
+            && (needs_own_try || !self.exchanges.unanswered().any(is_enough))
+    }
+
+    fn probes_member_in_doubt(&self, purpose: Purpose) -> bool {
+        let Purpose::Probe(member) = purpose else { return false };
+        self.tidings.as_ref().is_some_and(|tidings| tidings.detection.is_in_doubt(member))
     }
 }
 

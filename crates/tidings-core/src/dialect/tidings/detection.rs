@@ -73,7 +73,7 @@ pub(super) struct Undelivered {
 
 impl Detection {
     /// Returns whether there is a case or an accusation against a member.
-    pub(super) fn is_in_doubt(&self, hash: NodeHash) -> bool {
+    pub(crate) fn is_in_doubt(&self, hash: NodeHash) -> bool {
         self.cases.is_open(hash) || self.suspects.is_suspected(hash)
     }
 

@@ -22,6 +22,15 @@ impl Node {
         })
     }
 
+    /// Checks whether [`set`](Node::set) would accept a key-value now, without setting it. Use it to store a value
+    /// elsewhere before any peer can see it.
+    ///
+    /// # Errors
+    /// Returns the error that `set` would return.
+    pub fn check_set(&self, key: &str, value: &str, lifetime: Lifetime) -> Result<(), SetError> {
+        check_set(&self.knowledge, &self.knowledge.own, key, value, lifetime)
+    }
+
     /// Deletes one of this node's keys and returns the version of its tombstone, or `None` if the key does not exist.
     ///
     /// # Errors

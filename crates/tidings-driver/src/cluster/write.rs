@@ -95,6 +95,16 @@ impl<R: Runtime> Cluster<R> {
         self.unless_stopped(|node, now| node.set(now, key, &value, lifetime))
     }
 
+    /// Checks whether a key-value is valid and within the limits now, without setting it. Use it to store a value
+    /// elsewhere before any peer can see it.
+    ///
+    /// # Errors
+    ///
+    /// Returns the reason for which [`set_with`](Cluster::set_with) would refuse it.
+    pub fn check_set(&self, key: &str, value: &str, lifetime: Lifetime) -> Result<(), SetError> {
+        self.shared().read(|node, _| node.check_set(key, value, lifetime))
+    }
+
     /// Applies all changes of a batch, or none of them, and returns the node's new version.
     ///
     /// Readers on this node see all of the changes or none. Other members do only while none of them is far behind:

@@ -34,7 +34,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let cluster = Cluster::builder(name).listen(gossip).seeds(seeds).key_value("role", "shop").start().await?;
 
     let api = tidings_http::Api::builder(&cluster).build();
-    let app = Router::new().nest("/cluster", api.router());
+    let app = Router::new().nest_service("/cluster", api.router());
 
     let visits: Counter = Counter::default();
     let mut registry = Registry::default();

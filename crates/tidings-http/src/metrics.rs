@@ -16,6 +16,7 @@ use tidings_driver::{
 };
 
 use self::output::{Output, Registered};
+use crate::checks;
 use crate::exposition::prometheus_text;
 
 /// Phi is exported for at most this many members, those with the highest values, to bound the number of series.
@@ -151,6 +152,8 @@ struct Scrape {
     /// Seconds for which this node has been short of processor time.
     busy_s: f64,
     name_conflicts: u64,
+    /// The keys of this node's failing checks, each with the reason.
+    failing_checks: Vec<(String, String)>,
     /// The names and phi values of the most suspected members, highest first.
     phi: Vec<(String, f64)>,
     phi_threshold: f64,
@@ -191,6 +194,7 @@ impl Scrape {
             busy_members: snapshot.members.iter().filter(|member| member.busy_for.is_some()).count() as u64,
             busy_s: cluster.busy_for().unwrap_or_default().as_secs_f64(),
             name_conflicts: cluster.conflicts().len() as u64,
+            failing_checks: failing_checks(cluster),
             phi,
             phi_threshold: cluster.config().failure_detector.phi_threshold,
             key_values: snapshot.members.iter().map(|member| member.state.len() as u64).sum(),
@@ -202,6 +206,11 @@ impl Scrape {
             stats,
         }
     }
+}
+
+fn failing_checks<R: Runtime>(cluster: &Cluster<R>) -> Vec<(String, String)> {
+    let own = cluster.node_state(&cluster.id()).unwrap_or_default();
+    checks::failing(&own).map(|(key, reason)| (key.to_owned(), reason.to_owned())).collect()
 }
 
 fn tombstones(state: &NodeState) -> u64 {
@@ -219,6 +228,7 @@ impl Scrape {
         out.info("node", "This node", self.node.each_ref().map(|(label, value)| (*label, value.as_str())))?;
         self.gossip(out)?;
         self.members(out)?;
+        self.checks(out)?;
         self.load(out)?;
         self.news(out)?;
         self.events(out)?;
@@ -229,6 +239,12 @@ impl Scrape {
         let help = "Expiry of the node's certificate in seconds since 1970; 0 without TLS";
         out.gauge("certificate_expiry_timestamp_seconds", help, self.certificate_expiry)?;
         out.seconds("uptime", "Time since the start", self.uptime_s)
+    }
+
+    fn checks(&self, out: &mut Output<'_>) -> fmt::Result {
+        out.gauge("checks_failing", "Checks of this agent that fail", self.failing_checks.len() as u64)?;
+        let rows = self.failing_checks.iter().map(|(key, reason)| ([("key", &**key), ("reason", &**reason)], 1));
+        out.gauges("check_failing", "1 for each check of this agent that fails", rows)
     }
 
     fn gossip(&self, out: &mut Output<'_>) -> fmt::Result {

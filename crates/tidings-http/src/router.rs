@@ -8,10 +8,12 @@ mod call;
 mod choice;
 mod events;
 mod exchanges;
+mod filter;
 mod join;
 mod json;
 mod keys;
 mod large;
+mod messages;
 mod mount;
 mod owners;
 mod page;
@@ -22,20 +24,25 @@ mod scrape;
 mod slow_links;
 mod stats;
 mod stream;
+mod targets;
 mod token;
 mod view;
 mod views;
 mod warnings;
+mod writer;
 
 /// Parts that the `tidings` program shares with this crate. They can change in any release.
 pub mod internal {
     pub use super::access::{for_this_machine, is_this_machine};
     pub use super::call::call;
+    pub use super::filter::Condition;
     pub use super::page::{PageNode, router as page};
     pub use super::problem::Problem;
     pub use super::slow_links::slow_links;
     pub use super::warnings::{Warning, open_to_all};
+    pub use super::writer::KeyWriter;
     pub use super::{unknown_path, wrong_method};
+    pub use crate::checks::FAILING_PREFIX;
 }
 
 use std::time::Duration;
@@ -77,6 +84,12 @@ fn routes(api: ClusterApi) -> Router {
         .route("/v1/keys/{*key}", own_key)
         .route("/v1/owners/", get(owners::owners))
         .route("/v1/owners/{*key}", get(owners::owners))
+        .route("/v1/prometheus/{*key}", get(targets::targets))
+        .route("/v1/broadcast", post(messages::broadcast))
+        .route("/v1/nodes/{name}/send", post(messages::send))
+        .route("/v1/query", post(messages::query))
+        .route("/v1/messages", get(messages::listen))
+        .route("/v1/messages/{id}/answer", post(messages::answer))
         .route("/v1/events", get(stream::events))
         .route("/v1/exchanges", get(exchanges::exchanges))
         .route("/v1/stats", get(stats::stats))
@@ -95,7 +108,7 @@ fn routes(api: ClusterApi) -> Router {
 
 async fn members(State(api): State<ClusterApi>, RawQuery(query): RawQuery) -> Result<Response, Problem> {
     let choice = Choice::parse(&query.unwrap_or_default())?;
-    Ok(Json(json::members(&View::of(&api), &choice)).into_response())
+    Ok(Json(json::members(&View::of(&api), choice)).into_response())
 }
 
 async fn state(State(api): State<ClusterApi>) -> Result<Response, Problem> {

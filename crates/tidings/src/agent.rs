@@ -1,15 +1,19 @@
 //! `tidings agent`: a cluster member for programs in any language, with an HTTP API and a web page.
 
-mod check;
+mod checks;
 mod config;
+#[cfg_attr(not(feature = "data-dir"), path = "agent/data_dir/disabled.rs")]
+mod data_dir;
 mod error;
 mod log;
 mod open_files;
+mod print_config;
 mod reload;
 pub(crate) mod server;
 mod service;
 mod slow_links;
 mod start;
+mod writer;
 
 use std::io::{self, Write};
 use std::net::SocketAddr;
@@ -25,13 +29,16 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tracing::{error, info, warn};
 
+use self::checks::Monitor;
 pub(crate) use self::config::AgentArgs;
-use self::config::{ConfigError, Environment, HttpSettings, Loaded, environment};
+use self::config::{ConfigError, Environment, Loaded, environment};
 pub(crate) use self::config::{Settings, socket};
+use self::data_dir::DataDir;
 pub(crate) use self::error::AgentError;
 use self::log::Log;
 use self::reload::reload;
 use self::server::Server;
+use self::writer::Writer;
 use crate::logfmt::Line;
 use crate::stop::Stop;
 use crate::words;
@@ -57,7 +64,7 @@ async fn run_with(args: &AgentArgs) -> Result<ExitCode, AgentError> {
     let loaded = Loaded::from(args, &environment)?;
     let token_in_env = environment.get(environment::TOKEN)?;
     if args.print_config {
-        return check::print_and_check(loaded, token_in_env);
+        return print_config::print_and_check(loaded, token_in_env);
     }
     let token = token(&loaded, token_in_env)?;
     loaded.check(token.is_some())?;
@@ -80,9 +87,15 @@ async fn run_node(mut loaded: Loaded, token: Option<Token>) -> Result<ExitCode, 
     };
     open_files::share_out(&mut loaded.settings);
     let settings = &loaded.settings;
-    let cluster = start::start(&loaded).await?;
+    let mut data_dir = start::prepare(&loaded)?;
+    let monitors = tokio::select! {
+        biased;
+        monitors = Monitor::first_results(&settings.checks) => monitors,
+        () = stop.asked() => return Ok(ExitCode::SUCCESS),
+    };
+    let cluster = start::start(&loaded, data_dir.as_mut(), &monitors).await?;
     let leave = Arc::new(Notify::new());
-    let api = api(&cluster, token, &settings.http, Arc::clone(&leave));
+    let api = api(&cluster, token, settings, data_dir, Arc::clone(&leave));
     let http = listener.map(|listener| Server::start(listener, api.standalone(), settings.http.patience()));
     let http = http.transpose().map_err(AgentError::Output)?;
     if let Some(http) = http.as_ref().filter(|_| settings.http.announce) {
@@ -91,6 +104,9 @@ async fn run_node(mut loaded: Loaded, token: Option<Token>) -> Result<ExitCode, 
     let mut beside = JoinSet::new();
     beside.spawn(service::keep_alive(cluster.clone(), api.clone()));
     beside.spawn(slow_links::log(cluster.clone()));
+    for monitor in monitors {
+        beside.spawn(monitor.run(cluster.clone()));
+    }
     if let Some(reloads) = reload::on_hangup(settings, cluster.clone()).map_err(AgentError::Signals)? {
         beside.spawn(reloads);
     }
@@ -196,14 +212,24 @@ async fn listen_http(address: SocketAddr) -> Result<TcpListener, AgentError> {
 }
 
 /// Builds the HTTP API for the agent's node. `POST /v1/leave` notifies `leave`.
-fn api(cluster: &Cluster, token: Option<Token>, settings: &HttpSettings, leave: Arc<Notify>) -> Api {
+fn api(
+    cluster: &Cluster,
+    token: Option<Token>,
+    settings: &Settings,
+    data_dir: Option<DataDir>,
+    leave: Arc<Notify>,
+) -> Api {
     let node = cluster.clone();
-    let builder = Api::builder(cluster)
+    let mut builder = Api::builder(cluster)
         .writable()
-        .max_streams(settings.max_streams)
+        .receive_messages()
+        .max_streams(settings.http.max_streams)
         .log_lines_lost(log::lines_lost)
         .on_leave(move || leave.notify_one())
         .on_reload(move |is_forced| reload(node.clone(), is_forced));
+    if data_dir.is_some() || !settings.checks.is_empty() {
+        builder = builder.key_writer(Writer { cluster: cluster.clone(), checks: settings.checks.clone(), data_dir });
+    }
     match token {
         Some(token) => builder.token(token).build(),
         None => builder.loopback_only().build(),

@@ -1,16 +1,20 @@
-//! The commands that talk to an agent: `members`, `keys`, `key`, `get`, `set`, `delete`, `owners`, `watch`,
-//! `views`, `join`, `forget`, `reload`, `leave`.
+//! The commands that talk to an agent.
 
 mod address;
 mod answers;
 mod args;
 mod client;
 mod error;
+mod feed;
+mod follow;
 mod join;
 mod keys;
+mod listen;
 mod members;
+mod messages;
 mod output;
 mod owners;
+mod runner;
 mod sse;
 mod table;
 mod text;
@@ -55,6 +59,11 @@ async fn carry_out(command: AgentCommand) -> Result<(), CommandError> {
         AgentCommand::Delete { key, api } => keys::delete(&key, &api).await,
         AgentCommand::Owners(args) => owners::owners(&args).await,
         AgentCommand::Watch(args) => watch::watch(&args).await,
+        AgentCommand::Follow(args) => follow::follow(&args).await,
+        AgentCommand::Broadcast { text, api } => messages::broadcast(&text, &api).await,
+        AgentCommand::Send { node, text, api } => messages::send(&node, &text, &api).await,
+        AgentCommand::Query(args) => messages::query(&args).await,
+        AgentCommand::Listen(args) => listen::listen(&args).await,
         AgentCommand::Views(args) => views::views(&args).await,
         AgentCommand::Join { address, api } => join::join(&address, &api).await,
         AgentCommand::Forget { node, api } => members::forget(&node, &api).await,

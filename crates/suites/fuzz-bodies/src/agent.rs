@@ -6,11 +6,12 @@
 mod sources {
     use super::{Settings, log};
 
+    pub(crate) mod checks;
     pub(crate) mod config;
     pub(crate) mod reload;
     pub(crate) mod server;
 }
-pub(crate) use sources::{config, reload, server};
+pub(crate) use sources::{checks, config, reload, server};
 #[path = "../../../tidings/src/commands/sse.rs"]
 mod sse;
 

@@ -1,4 +1,4 @@
-//! Checks of `docs/operations` that need external programs: OpenSSL, systemd and Prometheus.
+//! Checks of `docs/operations` that need external programs: OpenSSL, systemd, Prometheus and nginx.
 //!
 //! `tidings-operations run` creates certificates with the manual's commands, verifies the unit with systemd, runs the
 //! alert tests with promtool, and has a real Prometheus scrape real agents and answer every query of the dashboard. See
@@ -6,38 +6,42 @@
 
 mod agent;
 mod certificates;
+mod manual;
+#[cfg(unix)]
+mod nginx;
 mod prometheus;
 mod systemd;
 mod tool;
 
 use std::io::Write;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use clap::{Parser, Subcommand};
 
-/// Checks the files in docs/operations with systemd and Prometheus.
+/// Checks the files in docs/operations with systemd, Prometheus and nginx.
 #[derive(Debug, Parser)]
 #[command(version, about)]
 struct Cli {
     #[command(subcommand)]
     command: Command,
+    /// The tidings binary [default: the one beside this program].
+    #[arg(long, value_name = "FILE", global = true)]
+    program: Option<PathBuf>,
 }
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run all checks; fails if one cannot be run.
-    Run {
-        /// The tidings binary [default: the one beside this program].
-        #[arg(long, value_name = "FILE")]
-        program: Option<PathBuf>,
-    },
+    /// Run the checks with OpenSSL, systemd and Prometheus; fails if one cannot be run.
+    Run,
+    /// Run the recipe for nginx, with restarts of agents and failures of a service.
+    #[cfg(unix)]
+    Nginx,
 }
 
 fn main() -> ExitCode {
-    let Command::Run { program } = Cli::parse().command;
-    match run(program) {
+    match run(Cli::parse()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("error: {error:#}");
@@ -46,7 +50,7 @@ fn main() -> ExitCode {
     }
 }
 
-fn run(program: Option<PathBuf>) -> Result<()> {
+fn run(Cli { command, program }: Cli) -> Result<()> {
     let program = match program {
         Some(program) => program,
         None => std::env::current_exe()?.with_file_name("tidings"),
@@ -58,13 +62,24 @@ fn run(program: Option<PathBuf>) -> Result<()> {
     );
     let program = program.canonicalize()?;
     let folder = tempfile::tempdir()?;
-    certificates::check(&program, folder.path())?;
+    let checked = match command {
+        Command::Run => check_files(&program, folder.path()),
+        #[cfg(unix)]
+        Command::Nginx => nginx::check(&program, folder.path()),
+    };
+    checked.with_context(|| format!("with the files and logs in {}", folder.keep().display()))
+}
+
+fn check_files(program: &Path, folder: &Path) -> Result<()> {
+    certificates::check(program, folder)?;
     passed("the certificate commands work as written, and two agents speak TLS with the result")?;
-    systemd::check(&program, folder.path())?;
+    systemd::check(program, folder)?;
     passed("systemd accepts the unit and rates it as hardened")?;
     prometheus::check_files()?;
     passed("promtool accepts the rules and the configuration; each alert fires when it should, and only then")?;
-    prometheus::scrape(&program, folder.path())?;
+    prometheus::discover(program, &folder.join("discovery"))?;
+    passed("Prometheus finds and scrapes the targets that members publish, and drops that of a killed one")?;
+    prometheus::scrape(program, folder)?;
     passed("a Prometheus that scrapes two agents has an answer for each panel, and evaluates each rule")
 }
 

@@ -10,6 +10,7 @@ use serde_json::Value;
 use tidings_operations::{path, read};
 
 use crate::agent::{DEADLINE, Running, agent, eventually};
+use crate::manual::{adapted, block};
 
 const PACKAGE: &str = "prometheus";
 const TOKEN: &str = "a-token-for-these-checks";
@@ -66,6 +67,26 @@ pub(crate) fn scrape(program: &Path, folder: &Path) -> Result<()> {
     })
 }
 
+/// Has Prometheus discover two agents' own metrics with the manual's configuration, then kills one agent.
+pub(crate) fn discover(program: &Path, folder: &Path) -> Result<()> {
+    let (_one, gossip, http) = agent(program, "one", &["--set", "zone=a"])?;
+    let (two, _, other_http) = agent(program, "two", &["--set", "zone=b", "--seed", &gossip])?;
+    for api in [&http, &other_http] {
+        ureq::put(format!("http://{api}/v1/keys/metrics.orders")).send(api)?;
+    }
+    let config = adapted(&block("yaml")?, &[("127.0.0.1:8000", &http), ("15s", "1s")])?;
+    fs::create_dir(folder)?;
+    let (_prometheus, url) = start_with(folder, &format!("global: {{scrape_interval: 1s}}\n{config}"))?;
+    for target in [r#"up{node="one", zone="a"} == 1"#, r#"up{node="two", zone="b"} == 1"#] {
+        eventually(target, || Ok(query(&url, target)?.len() == 1))?;
+    }
+    drop(two);
+    eventually("only the target of the live member", || {
+        let targets = &get(&url, "/api/v1/targets", &[])?["activeTargets"];
+        Ok(targets[0]["labels"]["node"] == "one" && targets[1].is_null())
+    })
+}
+
 /// Lints an agent's metrics with promtool, which reads the classic Prometheus text format.
 fn check_metrics(folder: &Path, agent: &str) -> Result<()> {
     let request = ureq::get(format!("http://{agent}/metrics")).header("accept", "text/plain");
@@ -80,18 +101,19 @@ fn check_metrics(folder: &Path, agent: &str) -> Result<()> {
 /// Starts Prometheus with the documented configuration, changed to scrape `agents` every second. Returns its process
 /// and URL.
 fn start(folder: &Path, token: &Path, agents: &[&str]) -> Result<(Running, String)> {
-    let (config, rules) = (folder.join("prometheus.yaml"), folder.join("alerts.yaml"));
-    fs::copy(path("alerts.yaml"), rules)?;
-    let mut text = read("prometheus.yaml")?;
+    fs::copy(path("alerts.yaml"), folder.join("alerts.yaml"))?;
     let targets = agents.iter().map(|agent| format!("{agent:?}")).collect::<Vec<_>>().join(", ");
-    for (from, to) in [
+    let changes = [
         ("15s", "1s"),
         ("/etc/prometheus/tidings-token", &token.display().to_string()),
         (r#""node1.example:8000", "node2.example:8000", "node3.example:8000""#, &targets),
-    ] {
-        ensure!(text.contains(from), "prometheus.yaml no longer contains {from}; update this check");
-        text = text.replace(from, to);
-    }
+    ];
+    start_with(folder, &adapted(&read("prometheus.yaml")?, &changes)?)
+}
+
+/// Starts Prometheus with the configuration `text`. Returns its process and URL.
+fn start_with(folder: &Path, text: &str) -> Result<(Running, String)> {
+    let config = folder.join("prometheus.yaml");
     fs::write(&config, text)?;
     // If another process takes the port first, Prometheus fails to start and logs why.
     let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port();

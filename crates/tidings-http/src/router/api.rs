@@ -11,9 +11,11 @@ use tokio::time::Instant;
 use super::access::Access;
 use super::events::EventLog;
 use super::large::LargeAnswers;
+use super::messages::Inbox;
 use super::mount::ApiBuilder;
 use super::runtime::NodeRuntime;
 use super::views::Views;
+use super::writer::SharedWriter;
 use crate::Metrics;
 
 /// The application's callback for `POST /v1/leave`.
@@ -35,6 +37,9 @@ pub(crate) struct Inner {
     pub(crate) metrics: Metrics,
     pub(crate) large: LargeAnswers,
     pub(crate) views: Views,
+    /// `None` if the service reads its messages itself.
+    pub(super) inbox: Option<Inbox>,
+    pub(super) writer: Option<SharedWriter>,
     pub(super) access: Access,
     pub(super) is_writable: bool,
     pub(super) on_reload: Option<OnReload>,
@@ -45,7 +50,19 @@ pub(crate) struct Inner {
 impl ClusterApi {
     /// Builds the state and spawns the event log's task. Must be called within a tokio runtime.
     pub(super) fn new(builder: ApiBuilder) -> ClusterApi {
-        let ApiBuilder { cluster, runtime, metrics, access, is_writable, max_streams, on_leave, on_reload } = builder;
+        let ApiBuilder {
+            cluster,
+            runtime,
+            metrics,
+            access,
+            is_writable,
+            max_streams,
+            on_leave,
+            on_reload,
+            receives_messages,
+            writer,
+        } = builder;
+        let inbox = if receives_messages { Some(Inbox::start(&cluster)) } else { None };
         ClusterApi(Arc::new(Inner {
             started: Instant::now(),
             events: EventLog::follow(&cluster),
@@ -53,6 +70,8 @@ impl ClusterApi {
             metrics,
             large: LargeAnswers::default(),
             views: Views::new(access.token().cloned()),
+            inbox,
+            writer,
             access,
             is_writable,
             on_reload,

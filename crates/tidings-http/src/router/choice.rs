@@ -1,26 +1,37 @@
-//! The parameters `?show=KEY` and `?search=WORD` of `GET /v1/members`, which select key-values to include.
+//! The parameters of `GET /v1/members`, which select members and the key-values to include.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
-use tidings_tokio::NodeState;
+use tidings_tokio::{NodeState, Snapshot};
 
+use super::filter::MemberFilter;
 use super::problem::Problem;
 
 /// Maximum number of key-values returned per member and search word.
 const MOST_FOUND: usize = 8;
+/// Maximum value of the parameter `common`.
+const MOST_COMMON: usize = 16;
+/// The search for common keys looks at this many keys of each member, since the page repeats it every second.
+const KEYS_SAMPLED: usize = 256;
+/// Longer values do not fit a table, so they do not make their key common.
+const SHORT_VALUE_BYTES: usize = 128;
 
-/// Selects the key-values to include with each member.
+/// Selects members, and the key-values to include with each.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Choice {
     /// Keys to include by exact name, from `show`.
     keys: Vec<String>,
     /// Lower-case words from `search`. A key-value matches if its `key=value` form contains one.
     words: Vec<String>,
+    /// How many of the most common keys to include.
+    common: Option<usize>,
+    pub(crate) filter: MemberFilter,
 }
 
 impl Choice {
-    /// Parses a query string. Both parameters may be repeated.
+    /// Parses a query string. Parameters may be repeated.
     pub(crate) fn parse(query: &str) -> Result<Choice, Problem> {
         let mut choice = Choice::default();
         for (name, value) in form_urlencoded::parse(query.as_bytes()) {
@@ -28,8 +39,12 @@ impl Choice {
                 "show" => choice.keys.push(value.into_owned()),
                 "search" if value.is_empty() => {}
                 "search" => choice.words.push(value.to_lowercase()),
+                "common" => choice.common = Some(common_count(&value)?),
+                "having" => choice.filter.add_condition(&value),
+                "state" => choice.filter.add_states(&value)?,
                 _ => {
-                    let detail = format!("unknown parameter {name:?}; use ?show=KEY or ?search=WORD");
+                    let known = "?having=FILTER, ?state=STATE, ?common=NUMBER, ?show=KEY or ?search=WORD";
+                    let detail = format!("unknown parameter {name:?}; use {known}");
                     return Err(Problem::new(StatusCode::BAD_REQUEST, "bad-query", detail));
                 }
             }
@@ -37,18 +52,47 @@ impl Choice {
         Ok(choice)
     }
 
+    /// Selects the keys that most members have, and returns them. Returns `None` if they were not asked for.
+    pub(crate) fn add_common_keys<'a>(&mut self, snapshot: &'a Snapshot) -> Option<Vec<&'a str>> {
+        let wanted = self.common?;
+        let mut holders = BTreeMap::<&str, usize>::new();
+        for member in snapshot.members.iter().filter(|member| self.filter.admits(member)) {
+            for (key, held) in member.state.iter().take(KEYS_SAMPLED) {
+                let is_internal = key.starts_with("agent.") || key.starts_with("tidings.") || key == "cluster.key";
+                if !is_internal && held.value.len() <= SHORT_VALUE_BYTES {
+                    *holders.entry(key).or_default() += 1;
+                }
+            }
+        }
+        let mut ranked = Vec::from_iter(holders);
+        ranked.sort_by_key(|(_, holders)| Reverse(*holders));
+        let common: Vec<&str> = ranked.into_iter().take(wanted).map(|(key, _)| key).collect();
+        self.keys.extend(common.iter().map(|key| key.to_string()));
+        Some(common)
+    }
+
     pub(crate) fn is_any(&self) -> bool {
         !(self.keys.is_empty() && self.words.is_empty())
     }
 
     /// Returns the selected key-values of one node.
-    pub(crate) fn of<'a>(&self, state: &'a NodeState) -> BTreeMap<&'a str, &'a str> {
+    pub(crate) fn of<'a>(&self, state: &'a NodeState) -> BTreeMap<String, &'a str> {
         let all = || state.iter().map(|(key, held)| (key, &*held.value));
         let holds = |(key, value): &(&str, &str), word| format!("{key}={value}").to_lowercase().contains(word);
         // Apply the limit per word, so that a common word cannot crowd out the matches of another.
         let found = self.words.iter().flat_map(|word| all().filter(move |held| holds(held, word)).take(MOST_FOUND));
-        let shown = all().filter(|(key, _)| self.keys.iter().any(|wanted| wanted == key));
-        found.chain(shown).collect()
+        let shown = self.keys.iter().filter_map(|key| Some((key.clone(), state.get(key)?)));
+        found.map(|(key, value)| (key.to_owned(), value)).chain(shown).collect()
+    }
+}
+
+fn common_count(text: &str) -> Result<usize, Problem> {
+    match text.parse() {
+        Ok(count @ 0..=MOST_COMMON) => Ok(count),
+        _ => {
+            let detail = format!("common is {text:?}; write a number of keys up to {MOST_COMMON}, as in ?common=3");
+            Err(Problem::new(StatusCode::BAD_REQUEST, "bad-query", detail).field("common"))
+        }
     }
 }
 
@@ -59,7 +103,8 @@ mod tests {
     #[test]
     fn a_query_names_keys_and_words_each_perhaps_several_times() {
         let choice = Choice::parse("show=role&search=&show=a%2Cb&search=Web+1").unwrap();
-        let expected = Choice { keys: vec!["role".into(), "a,b".into()], words: vec!["web 1".into()] };
+        let expected =
+            Choice { keys: vec!["role".into(), "a,b".into()], words: vec!["web 1".into()], ..Choice::default() };
         assert_eq!(choice, expected);
         assert!(!Choice::parse("").unwrap().is_any() && !Choice::parse("search=").unwrap().is_any());
         assert!(Choice::parse("shwo=role").is_err());

@@ -345,7 +345,7 @@ fn number(text: &str) -> Option<u64> {
 }
 
 /// Returns the wall-clock time in Unix milliseconds.
-fn now_ms() -> u64 {
+pub(super) fn now_ms() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }

@@ -8,6 +8,7 @@ use serde::Serialize;
 use tidings_tokio::{DialFailure, Liveness, Member, NodeId, NodeState, Seed, SeedState, ValueStatus, VersionedValue};
 
 use super::choice::Choice;
+use super::filter::MemberFilter;
 use super::view::View;
 use super::warnings::Warning;
 
@@ -20,6 +21,11 @@ pub(crate) struct MembersJson<'a, K> {
     self_name: &'a str,
     /// The sequence number of the last event that this response reflects.
     sequence: u64,
+    /// Whether this node holds the key-values that its cluster had when it joined.
+    synced: bool,
+    /// The keys that the `common` parameter selected, the most common first.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    common_keys: Option<Vec<&'a str>>,
     /// Problems with this node's view of the whole cluster.
     warnings: &'a [Warning],
     /// Problems with the host, the network or the settings.
@@ -72,7 +78,7 @@ struct MemberJson<'a, K> {
     keys: K,
     /// The key-values selected by the `show` and `search` parameters.
     #[serde(skip_serializing_if = "Option::is_none")]
-    values: Option<BTreeMap<&'a str, &'a str>>,
+    values: Option<BTreeMap<String, &'a str>>,
 }
 
 /// The evidence for a member being suspect or dead.
@@ -107,12 +113,14 @@ pub(crate) struct ValueJson<'a> {
     pub(crate) status: &'static str,
 }
 
-pub(crate) fn members<'a>(view: &'a View, choice: &Choice) -> MembersJson<'a, usize> {
-    describe(view, NodeState::len, |state| choice.is_any().then(|| choice.of(state)))
+pub(crate) fn members(view: &View, mut choice: Choice) -> MembersJson<'_, usize> {
+    let common_keys = choice.add_common_keys(&view.snapshot);
+    let values = |state| if choice.is_any() { Some(choice.of(state)) } else { None };
+    MembersJson { common_keys, ..describe(view, &choice.filter, NodeState::len, values) }
 }
 
 pub(crate) fn state(view: &View) -> MembersJson<'_, KeysJson<'_>> {
-    describe(view, keys, |_| None)
+    describe(view, &MemberFilter::default(), keys, |_| None)
 }
 
 pub(crate) fn keys(state: &NodeState) -> KeysJson<'_> {
@@ -137,8 +145,9 @@ pub(super) fn seconds(time: Duration) -> f64 {
 
 fn describe<'a, K>(
     view: &'a View,
+    filter: &MemberFilter,
     keys: impl Fn(&'a NodeState) -> K,
-    values: impl Fn(&'a NodeState) -> Option<BTreeMap<&'a str, &'a str>>,
+    values: impl Fn(&'a NodeState) -> Option<BTreeMap<String, &'a str>>,
 ) -> MembersJson<'a, K> {
     let snapshot = &view.snapshot;
     let member = |member: &'a Member| MemberJson {
@@ -176,10 +185,12 @@ fn describe<'a, K>(
         cluster_id: &snapshot.cluster_id,
         self_name: snapshot.self_id.name(),
         sequence: snapshot.sequence,
+        synced: view.is_synced,
+        common_keys: None,
         warnings: &view.warnings,
         notices: &view.notices,
         seeds: view.seeds.iter().map(|seed| SeedJson::of(seed, view.at)).collect(),
-        members: snapshot.members.iter().map(member).collect(),
+        members: snapshot.members.iter().filter(|member| filter.admits(member)).map(member).collect(),
     }
 }
 

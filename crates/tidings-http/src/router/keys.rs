@@ -44,7 +44,7 @@ pub(crate) async fn set(
         return Err(Problem::new(StatusCode::BAD_REQUEST, "bad-value", detail).field("value"));
     };
     not_leaving(&api)?;
-    api.cluster.set_with(&key, value, lifetime)?;
+    api.set_key(&key, value, lifetime).await?;
     held(&api, &key)
 }
 
@@ -66,7 +66,7 @@ pub(crate) async fn get(State(api): State<ClusterApi>, OwnPath([key]): OwnPath<1
 
 pub(crate) async fn delete(State(api): State<ClusterApi>, OwnPath([key]): OwnPath<1>) -> Result<Response, Problem> {
     not_leaving(&api)?;
-    match api.cluster.delete(&key)? {
+    match api.delete_key(&key).await? {
         Some(_) => held(&api, &key),
         None => Err(unknown_own_key(&key)),
     }

@@ -1,11 +1,13 @@
 //! The public types with which a service configures and mounts the API.
 
 use std::fmt;
+use std::sync::Arc;
 
 use axum::Router;
 use axum::middleware::from_fn_with_state;
 use tidings_driver::Runtime;
 use tidings_tokio::{Cluster, WriteError};
+use tokio::sync::Mutex;
 
 use super::access::{self, Access};
 use super::api::{ClusterApi, OnLeave, OnReload};
@@ -13,6 +15,7 @@ use super::page::{self, PageNode};
 use super::runtime::NodeRuntime;
 use super::token::Token;
 use super::views::PORT_KEY;
+use super::writer::{KeyWriter, SharedWriter};
 use super::{routes, scrape, unknown_path, wrong_method};
 use crate::Metrics;
 
@@ -28,7 +31,7 @@ use crate::Metrics;
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// let cluster = tidings_tokio::Cluster::builder("web-1").start().await?;
 /// let api = tidings_http::Api::builder(&cluster).build();
-/// let app: Router = Router::new().route("/", get(async || "the shop")).nest("/cluster", api.router());
+/// let app: Router = Router::new().route("/", get(async || "the shop")).nest_service("/cluster", api.router());
 /// # Ok(())
 /// # }
 /// ```
@@ -49,11 +52,16 @@ impl Api {
             max_streams: ApiBuilder::DEFAULT_MAX_STREAMS,
             on_leave: None,
             on_reload: None,
+            receives_messages: false,
+            writer: None,
         }
     }
 
     /// Returns the routes, to nest in or merge with a service's router: the page at `/`, everything under `/v1`,
     /// `/healthz`, `/readyz` and `/metrics`. The service handles all other paths.
+    ///
+    /// With `nest_service("/cluster", ..)`, the page is at both `/cluster` and `/cluster/`. axum's `nest` passes on
+    /// only the first.
     pub fn router<S>(&self) -> Router<S> {
         self.routes()
             .route_layer(from_fn_with_state(self.0.clone(), access::guard))
@@ -116,6 +124,8 @@ pub struct ApiBuilder {
     pub(super) max_streams: usize,
     pub(super) on_leave: Option<OnLeave>,
     pub(super) on_reload: Option<OnReload>,
+    pub(super) receives_messages: bool,
+    pub(super) writer: Option<SharedWriter>,
 }
 
 impl ApiBuilder {
@@ -139,15 +149,23 @@ impl ApiBuilder {
         self
     }
 
-    /// Lets callers set and delete this node's keys, make it dial any address, and forget members. Protect such an API
-    /// with a [`token`](ApiBuilder::token) or with the service's own authentication. Default: all requests that would
-    /// change something get the status 403.
+    /// Lets callers set and delete this node's keys, make it dial any address, forget members, and send and answer
+    /// messages. Protect such an API with a [`token`](ApiBuilder::token) or with the service's own authentication.
+    /// Default: all requests that would change something get the status 403.
     pub fn writable(mut self) -> ApiBuilder {
         self.is_writable = true;
         self
     }
 
-    /// Limits the simultaneous readers of `/v1/events`. Further ones get the status 503.
+    /// Makes the API take the node's messages, and copy each to all readers of `/v1/messages`, such as `tidings
+    /// listen`. Do not also call [`Cluster::receive`]: each message would go to only one of the two. Default: the API
+    /// leaves the inbox alone, and `/v1/messages` gets the status 409.
+    pub fn receive_messages(mut self) -> ApiBuilder {
+        self.receives_messages = true;
+        self
+    }
+
+    /// Limits the simultaneous readers of `/v1/events` and `/v1/messages`. Further ones get the status 503.
     pub fn max_streams(mut self, streams: usize) -> ApiBuilder {
         self.max_streams = streams;
         self
@@ -169,6 +187,13 @@ impl ApiBuilder {
         F: Future<Output = Result<(), String>> + Send + 'static,
     {
         self.on_reload = Some(Box::new(move |is_forced| Box::pin(reload(is_forced))));
+        self
+    }
+
+    /// Passes all writes of keys to the agent.
+    #[doc(hidden)]
+    pub fn key_writer(mut self, writer: impl KeyWriter) -> ApiBuilder {
+        self.writer = Some(Arc::new(Mutex::new(writer)));
         self
     }
 

@@ -10,11 +10,13 @@ use serde::Serialize;
 use tidings_tokio::{Member, Snapshot};
 
 use super::api::ClusterApi;
+use super::filter::MemberFilter;
 use super::path::OwnPath;
 use super::problem::Problem;
 
 #[derive(Serialize)]
 struct OwnersJson<'a> {
+    synced: bool,
     owners: Vec<OwnerJson<'a>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     excluded: Vec<ExcludedJson<'a>>,
@@ -41,6 +43,7 @@ pub(crate) async fn owners(
     RawQuery(query): RawQuery,
 ) -> Result<Response, Problem> {
     let query = Query::parse(&query.unwrap_or_default())?;
+    let synced = api.cluster.is_synced();
     let snapshot = api.cluster.snapshot();
     let owners = query.owners(&snapshot, &key).into_iter().map(|member| OwnerJson {
         name: member.name(),
@@ -48,17 +51,16 @@ pub(crate) async fn owners(
         state: member.liveness.to_string(),
         values: query.show.iter().filter_map(|key| Some((key.as_str(), member.get(key)?))).collect(),
     });
-    let admitted = snapshot.live().filter(|member| query.admits(member));
+    let admitted = snapshot.live().filter(|member| query.filter.admits(member));
     let excluded =
         admitted.filter_map(|member| Some(ExcludedJson { name: member.name(), reason: query.weigh(member).err()? }));
-    Ok(Json(OwnersJson { owners: owners.collect(), excluded: excluded.collect() }).into_response())
+    Ok(Json(OwnersJson { synced, owners: owners.collect(), excluded: excluded.collect() }).into_response())
 }
 
 #[derive(Default)]
 struct Query {
     count: Option<usize>,
-    /// The keys that an owner must have, each with an optional required value.
-    having: Vec<(String, Option<String>)>,
+    filter: MemberFilter,
     /// The key in which members publish their weights.
     weight: Option<String>,
     /// The key in which owners must differ.
@@ -79,13 +81,11 @@ impl Query {
                 "weight" if query.weight.is_none() => query.weight = Some(value.into_owned()),
                 "distinct" if query.distinct.is_none() => query.distinct = Some(value.into_owned()),
                 "count" | "weight" | "distinct" => return Err(refuse(format!("{name} is given twice; give it once"))),
-                "having" => query.having.push(match value.split_once('=') {
-                    Some((key, value)) => (key.to_owned(), Some(value.to_owned())),
-                    None => (value.into_owned(), None),
-                }),
+                "having" => query.filter.add_condition(&value),
+                "state" => query.filter.add_states(&value)?,
                 "show" => query.show.push(value.into_owned()),
                 _ => {
-                    let known = "?count=NUMBER, ?having=KEY=VALUE, ?weight=KEY, ?distinct=KEY or ?show=KEY";
+                    let known = "?count=NUMBER, ?having=FILTER, ?state=STATE, ?weight=KEY, ?distinct=KEY or ?show=KEY";
                     return Err(refuse(format!("unknown parameter {name:?}; use {known}")));
                 }
             }
@@ -95,11 +95,11 @@ impl Query {
 
     fn owners<'a>(&self, snapshot: &'a Snapshot, key: &str) -> Vec<&'a Member> {
         let count = self.count.unwrap_or(1);
-        let weight = |member: &Member| if self.admits(member) { self.weigh(member).unwrap_or(0) } else { 0 };
+        let weight = |member: &Member| if self.filter.admits(member) { self.weigh(member).unwrap_or(0) } else { 0 };
         match (&self.distinct, &self.weight) {
             (Some(distinct), _) => snapshot.owners_distinct(key, count, distinct, weight),
             (None, Some(_)) => snapshot.owners_weighted(key, count, weight),
-            (None, None) => snapshot.owners_where(key, count, |member| self.admits(member)),
+            (None, None) => snapshot.owners_where(key, count, |member| self.filter.admits(member)),
         }
     }
 
@@ -116,12 +116,6 @@ impl Query {
             let shown: String = value.chars().take(40).collect();
             let fault = if value.trim() == value { "is not" } else { "has white space, and must be only" };
             format!("its {key:?} is {shown:?}, which {fault} an integer from 0 to {}", u32::MAX)
-        })
-    }
-
-    fn admits(&self, member: &Member) -> bool {
-        self.having.iter().all(|(key, wanted)| {
-            member.get(key).is_some_and(|value| wanted.as_ref().is_none_or(|wanted| wanted == value))
         })
     }
 }

@@ -1,5 +1,6 @@
 //! `GET /v1/events`: events as server-sent events.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -9,7 +10,7 @@ use axum::extract::rejection::QueryRejection;
 use axum::extract::{Query, State};
 use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use futures_lite::stream;
+use futures_lite::{Stream, StreamExt, stream};
 use serde::Deserialize;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
@@ -20,7 +21,7 @@ use super::problem::Problem;
 use crate::metrics::ApiCounts;
 
 /// An idle stream sends a keep-alive comment at this interval.
-const ALIVE_EVERY: Duration = Duration::from_secs(15);
+pub(super) const ALIVE_EVERY: Duration = Duration::from_secs(15);
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 
 #[derive(Deserialize)]
@@ -37,17 +38,10 @@ pub(crate) async fn events(
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let Query(Parameters { after, member, key_prefix }) = parameters?;
-    // The header overrides `?after`, because a reconnecting browser repeats its original URL.
-    let header = headers.get(LAST_EVENT_ID).map(|id| id.to_str().unwrap_or("?"));
-    let seen = header.filter(|id| !id.is_empty()).or(after.as_deref());
+    let seen = last_seen(&headers, after.as_deref());
     let newest = api.cluster.stats().core.events;
     let start = api.events.start(seen, newest).ok_or_else(|| bad_id(seen.unwrap_or_default()))?;
-    let Some(open) = OpenStream::take(&api) else {
-        let detail =
-            format!("all {} event streams of this node are in use; close one, or retry later", api.max_streams);
-        let problem = Problem::new(StatusCode::SERVICE_UNAVAILABLE, "too-many-streams", detail);
-        return Err(problem.header("retry-after", "5"));
-    };
+    let open = OpenStream::take(&api)?;
 
     let (sequence, greeting) = match start {
         Start::After(sequence) => (sequence, api.events.comment("events follow", sequence)),
@@ -61,17 +55,25 @@ pub(crate) async fn events(
         greeting: Some(greeting),
         open,
     };
-    let body = stream::unfold(reader, |mut reader| async {
-        let bytes = reader.next().await?;
-        Some((Ok::<Bytes, std::convert::Infallible>(bytes), reader))
-    });
+    Ok(event_stream(stream::unfold(reader, |mut reader| async { Some((reader.next().await?, reader)) })))
+}
+
+/// Returns the id after which a client wants to resume.
+pub(super) fn last_seen<'a>(headers: &'a HeaderMap, after: Option<&'a str>) -> Option<&'a str> {
+    // The header overrides `?after`, because a reconnecting browser repeats its original URL.
+    let header = headers.get(LAST_EVENT_ID).map(|id| id.to_str().unwrap_or("?"));
+    header.filter(|id| !id.is_empty()).or(after)
+}
+
+/// Responds with encoded server-sent events.
+pub(super) fn event_stream(events: impl Stream<Item = Bytes> + Send + 'static) -> Response {
     let headers = [
         (header::CONTENT_TYPE, "text/event-stream"),
         (header::CACHE_CONTROL, "no-store"),
         // Stops nginx from buffering the stream.
         (HeaderName::from_static("x-accel-buffering"), "no"),
     ];
-    Ok((headers, Body::from_stream(body)).into_response())
+    (headers, Body::from_stream(events.map(Ok::<_, Infallible>))).into_response()
 }
 
 fn bad_id(id: &str) -> Problem {
@@ -82,20 +84,22 @@ fn bad_id(id: &str) -> Problem {
 }
 
 /// A guard that counts towards the limit on open streams until it is dropped.
-struct OpenStream(Arc<ApiCounts>);
+pub(super) struct OpenStream(Arc<ApiCounts>);
 
 impl OpenStream {
-    /// Reserves a stream slot, or returns `None` if the limit is reached.
-    fn take(api: &ClusterApi) -> Option<OpenStream> {
+    /// Reserves a stream slot, unless the limit is reached.
+    pub(super) fn take(api: &ClusterApi) -> Result<OpenStream, Problem> {
         let counts = &api.metrics.api;
         let mut open = counts.streams.load(Relaxed);
         while open < api.max_streams as u64 {
             match counts.streams.compare_exchange(open, open + 1, Relaxed, Relaxed) {
-                Ok(_) => return Some(OpenStream(Arc::clone(counts))),
+                Ok(_) => return Ok(OpenStream(Arc::clone(counts))),
                 Err(changed) => open = changed,
             }
         }
-        None
+        let detail =
+            format!("all {} event streams of this node are in use; close one, or retry later", api.max_streams);
+        Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "too-many-streams", detail).header("retry-after", "5"))
     }
 }
 

@@ -6,10 +6,15 @@ use tidings_tokio::{Liveness, Member, Outcome, Seed, Snapshot};
 
 use super::api::ClusterApi;
 use super::warnings::{Warning, notices, warnings};
+use crate::checks;
+
+/// Maximum number of failing checks that are named for one member.
+const MOST_CHECKS: usize = 3;
 
 /// One node's view of the cluster, with its seeds, warnings and notices.
 pub(crate) struct View {
     pub(crate) snapshot: Snapshot,
+    pub(crate) is_synced: bool,
     /// When the snapshot was taken, by the clock of the node's runtime.
     pub(crate) at: Instant,
     pub(crate) seeds: Vec<Seed>,
@@ -19,13 +24,24 @@ pub(crate) struct View {
 
 impl View {
     pub(crate) fn of(api: &ClusterApi) -> View {
+        // Ask first, so that a snapshot from before the sync is never called synced.
+        let is_synced = api.cluster.is_synced();
         let (snapshot, seeds) = (api.cluster.snapshot(), api.cluster.seeds());
         let warnings = warnings(api, &snapshot, &seeds);
-        View { snapshot, at: (api.runtime.now)(), seeds, warnings, notices: notices(api) }
+        View { snapshot, is_synced, at: (api.runtime.now)(), seeds, warnings, notices: notices(api) }
     }
 
     /// Briefly explains a member's state, or a problem of a live member. Returns `None` for a healthy member.
     pub(crate) fn why(&self, member: &Member) -> Option<String> {
+        let mut reasons = Vec::from_iter(self.why_this_state(member));
+        if member.liveness == Liveness::Live {
+            let failing = checks::failing(&member.state).take(MOST_CHECKS);
+            reasons.extend(failing.map(|(key, reason)| format!("check {key:.200} fails: {reason:.200}")));
+        }
+        if reasons.is_empty() { None } else { Some(reasons.join("; ")) }
+    }
+
+    fn why_this_state(&self, member: &Member) -> Option<String> {
         let failure = member.contact.failure;
         let teller =
             member.evidence.as_ref().map(|evidence| &evidence.detected_by).filter(|by| **by != self.snapshot.self_id);

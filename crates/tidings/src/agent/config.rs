@@ -2,6 +2,7 @@
 //! defaults.
 
 mod args;
+mod checks;
 pub(crate) mod environment;
 mod error;
 mod field;
@@ -26,7 +27,7 @@ pub(crate) use self::error::ConfigError;
 pub(crate) use self::field::socket;
 use self::field::{Field, Given, Place};
 pub(crate) use self::print::print;
-pub(crate) use self::settings::{HttpSettings, LogFormat, LogSettings, Settings};
+pub(crate) use self::settings::{LogFormat, LogSettings, Settings};
 use self::table::{Name, SETTINGS};
 use super::log;
 use crate::words::plain;
@@ -257,6 +258,13 @@ impl Loaded {
         if self.settings.http.announce && self.settings.http.listen.is_none() {
             let advice = "it needs the API: set --http too".to_string();
             return Err(self.wrong("http.announce", "true".to_string(), advice));
+        }
+        for (key, _) in &self.settings.key_values {
+            if self.settings.checks.iter().any(|check| check.writes(key)) {
+                let subject = format!("{}: the key {key:?}", self.subject("key_values"));
+                let advice = "remove it here, since the check publishes it".to_string();
+                return Err(ConfigError::Value { subject, value: "also in checks".to_string(), advice });
+            }
         }
         for (name, timeout) in [
             ("http.read_timeout", self.settings.http.read_timeout),

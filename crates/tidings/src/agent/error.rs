@@ -3,10 +3,12 @@
 use std::fmt;
 use std::io;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 
 use tidings_tokio::StartError;
 
 use super::config::ConfigError;
+use super::data_dir::DataError;
 
 #[derive(Debug)]
 pub(crate) enum AgentError {
@@ -15,6 +17,7 @@ pub(crate) enum AgentError {
     Log(io::Error),
     Signals(io::Error),
     Http { address: SocketAddr, source: io::Error },
+    DataDir { path: PathBuf, source: DataError },
     Start(Box<StartError>),
     Output(io::Error),
 }
@@ -62,6 +65,7 @@ impl fmt::Display for AgentError {
                     "--http: cannot listen on {address} ({source}); use a free port, or port 0 to get any free port"
                 )
             }
+            AgentError::DataDir { path, source } => write!(f, "data_dir {}: {source}", path.display()),
             AgentError::Start(source) => write!(f, "the node did not start: {source}"),
             AgentError::Output(error) => write!(f, "cannot write to the output: {error}"),
         }

@@ -5,17 +5,53 @@ use tidings_tokio::text::shown_path;
 use tidings_tokio::{Builder, Cluster, StartError};
 
 use super::AgentError;
+use super::checks::Monitor;
 use super::config::{ConfigError, Loaded, Settings};
+use super::data_dir::DataDir;
 
-/// Starts the node that the settings describe.
-pub(super) async fn start(loaded: &Loaded) -> Result<Cluster, AgentError> {
-    let builder = protected(loaded)?;
-    builder.start().await.map_err(|error| refusal(loaded, error))
+/// Opens the data directory, if there is one. Validates the settings first, so that invalid ones neither claim a
+/// directory nor go unnoticed until a check passes.
+pub(super) fn prepare(loaded: &Loaded) -> Result<Option<DataDir>, AgentError> {
+    let settings = &loaded.settings;
+    if settings.data_dir.is_some() || !settings.checks.is_empty() {
+        check(loaded)?;
+    }
+    let Some(path) = &settings.data_dir else { return Ok(None) };
+    DataDir::open(path, settings).map(Some).map_err(|source| AgentError::DataDir { path: path.clone(), source })
 }
 
-/// Runs the startup validation without opening a socket.
+/// Starts the node. It has its stored keys and the results of its checks before it dials anybody.
+pub(super) async fn start(
+    loaded: &Loaded,
+    data_dir: Option<&mut DataDir>,
+    monitors: &[Monitor],
+) -> Result<Cluster, AgentError> {
+    let mut builder = protected(loaded)?;
+    let mut key_values = loaded.settings.key_values.clone();
+    key_values.extend(monitors.iter().map(Monitor::key_value));
+    if let Some(data_dir) = &data_dir {
+        data_dir.restore(&mut key_values);
+        builder = builder.remember_members(data_dir.members_file());
+    }
+    let cluster = builder.key_values(key_values).start().await.map_err(|error| match error {
+        // The key-values of the settings have passed in `prepare`.
+        StartError::KeyValue { source, .. } if data_dir.is_some() => {
+            ConfigError::Part { subject: "the keys in data_dir exceed the present limits".to_owned(), source }.into()
+        }
+        error => refusal(loaded, error),
+    })?;
+    if let Some(data_dir) = data_dir {
+        data_dir.resume(&cluster);
+    }
+    Ok(cluster)
+}
+
+/// Runs the startup validation without opening a socket or the data directory.
 pub(super) fn check(loaded: &Loaded) -> Result<(), AgentError> {
-    protected(loaded)?.check().map_err(|error| refusal(loaded, error))
+    let Settings { key_values, checks, .. } = &loaded.settings;
+    let checked = checks.iter().map(|check| (check.key.clone(), check.value.clone()));
+    let builder = protected(loaded)?.key_values(key_values.iter().cloned().chain(checked));
+    builder.check().map_err(|error| refusal(loaded, error))
 }
 
 fn protected(loaded: &Loaded) -> Result<Builder, ConfigError> {
@@ -28,7 +64,6 @@ fn builder(settings: &Settings) -> Builder {
         .listen(&settings.listen)
         .seeds(&settings.seeds)
         .dial_from_listen(settings.dials_from_listen)
-        .key_values(settings.key_values.iter().cloned())
         .transport(settings.transport)
         .max_datagram_bytes(settings.max_datagram_bytes)
         .detect_refusals(settings.detects_refusals)
@@ -124,8 +159,10 @@ fn refusal(loaded: &Loaded, error: StartError) -> AgentError {
             let advice = "write host:port; a seed without a port has this node's, and listen leaves that to the system";
             loaded.wrong("seeds", format!("{:?}", source.text()), advice.to_string()).into()
         }
-        StartError::KeyValue { source, .. } => {
-            ConfigError::Part { subject: loaded.subject("key_values"), source }.into()
+        StartError::KeyValue { key, source } => {
+            let is_checked = loaded.settings.checks.iter().any(|check| check.writes(&key));
+            ConfigError::Part { subject: loaded.subject(if is_checked { "checks" } else { "key_values" }), source }
+                .into()
         }
         error => AgentError::Start(Box::new(error)),
     }

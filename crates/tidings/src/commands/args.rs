@@ -1,10 +1,12 @@
 //! Arguments of the commands that talk to an agent.
 
 use std::convert::Infallible;
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
+use tidings_http::internal::Condition;
 use tidings_tokio::Address;
 use tidings_tokio::core::ParseAddressError;
 
@@ -13,6 +15,7 @@ use crate::words::{duration, key_value, plain};
 
 const API_VARIABLE: &str = "TIDINGS_API";
 const DEFAULT_API: &str = "127.0.0.1:8000";
+const KINDS: [&str; 3] = ["broadcast", "direct", "query"];
 
 /// The commands that talk to a running agent.
 #[derive(Clone, Debug, Subcommand)]
@@ -81,6 +84,38 @@ pub(crate) enum AgentCommand {
     Owners(OwnersArgs),
     /// Print a line for each event from now on.
     Watch(WatchArgs),
+    /// Run a command with the list of chosen members, at the start and whenever that list changes.
+    ///
+    /// The command reads a line for each member on its standard input: the name, the gossip address and the values of
+    /// the listed keys, separated by tabs. Unusual characters are percent-encoded, and a missing or empty value is
+    /// "-". With --json, it reads one document. A command that fails is run again.
+    Follow(FollowArgs),
+    /// Send a message to all live members, and to this agent's listeners.
+    Broadcast {
+        /// The message, up to 1,200 bytes. `-` reads standard input.
+        #[arg(value_name = "TEXT", allow_negative_numbers = true)]
+        text: String,
+        #[command(flatten)]
+        api: ApiArgs,
+    },
+    /// Send a message to one live member, and wait until it has arrived.
+    Send {
+        #[arg(value_name = "NODE")]
+        node: String,
+        /// The message, up to about 65,000 bytes. `-` reads standard input.
+        #[arg(value_name = "TEXT", allow_negative_numbers = true)]
+        text: String,
+        #[command(flatten)]
+        api: ApiArgs,
+    },
+    /// Ask all live members, and list their answers and who gave none.
+    Query(QueryArgs),
+    /// Print each message that the agent receives, or run a command for it.
+    ///
+    /// The command reads the message on its standard input. TIDINGS_MESSAGE_KIND holds its kind, and
+    /// TIDINGS_MESSAGE_FROM its sender, which any member can forge in a broadcast or a query. If the command succeeds
+    /// for a query, its output is the answer.
+    Listen(ListenArgs),
     /// Compare the views of several agents, to detect a split cluster.
     ///
     /// The agent asks the other agents that run with --http-announce.
@@ -116,9 +151,9 @@ pub(crate) enum AgentCommand {
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct MembersArgs {
-    /// Show only members with this key-value. If you give several, members must have all of them.
-    #[arg(value_name = "KEY=VALUE", value_parser = key_value)]
-    pub(crate) having: Vec<(String, String)>,
+    /// Show only members that match all of these filters: KEY, !KEY, KEY=VALUE or KEY!=VALUE.
+    #[arg(value_name = "FILTER", value_parser = condition)]
+    pub(crate) having: Vec<Condition>,
 
     /// Show only members in these states, separated by commas.
     #[arg(long, value_enum, value_name = "STATE", value_delimiter = ',')]
@@ -174,9 +209,13 @@ pub(crate) struct OwnersArgs {
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub(crate) count: usize,
 
-    /// Consider only members with this key, or with this key-value. If you give several, members must have all of them.
-    #[arg(long, value_name = "KEY[=VALUE]")]
+    /// Consider only members that match this filter: KEY, !KEY, KEY=VALUE or KEY!=VALUE. Can be repeated.
+    #[arg(long, value_name = "FILTER")]
     pub(crate) having: Vec<String>,
+
+    /// Consider only members in these states, separated by commas.
+    #[arg(long, value_name = "STATE", value_delimiter = ',', value_parser = ["live", "suspect"])]
+    pub(crate) state: Vec<String>,
 
     /// Weigh each member by the integer that it publishes in this key. A member without one owns nothing.
     #[arg(long, value_name = "KEY", value_parser = key)]
@@ -209,6 +248,68 @@ pub(crate) struct WatchArgs {
 }
 
 #[derive(Args, Clone, Debug)]
+pub(crate) struct FollowArgs {
+    /// List only members that match all of these filters: KEY, !KEY, KEY=VALUE or KEY!=VALUE.
+    #[arg(value_name = "FILTER", value_parser = condition)]
+    pub(crate) having: Vec<Condition>,
+
+    /// List only members in these states, separated by commas.
+    #[arg(long, value_enum, value_name = "STATE", value_delimiter = ',', default_value = "live,suspect")]
+    pub(crate) state: Vec<State>,
+
+    /// List the values of these keys, such as service.orders,zone. By default, those of the filters of the form KEY.
+    #[arg(long, value_name = "KEYS", value_delimiter = ',', value_parser = key)]
+    pub(crate) show: Vec<String>,
+
+    /// After a change, wait this long for further ones.
+    #[arg(long, default_value = "200ms", value_name = "TIME", value_parser = some_time)]
+    pub(crate) settle: Duration,
+
+    /// Kill a command that runs for longer. By default, there is no limit.
+    #[arg(long, value_name = "TIME", value_parser = some_time)]
+    pub(crate) kill_after: Option<Duration>,
+
+    /// The program and its arguments. No shell is involved.
+    #[arg(value_name = "COMMAND", last = true, required = true)]
+    pub(crate) command: Vec<OsString>,
+
+    #[command(flatten)]
+    pub(crate) api: ApiArgs,
+}
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct QueryArgs {
+    /// The question, up to 1,200 bytes. `-` reads standard input.
+    #[arg(value_name = "TEXT", allow_negative_numbers = true)]
+    pub(crate) text: String,
+
+    /// How long to wait for members that have not answered, up to 1h.
+    #[arg(long, default_value = "5s", value_name = "TIME", value_parser = some_time)]
+    pub(crate) wait: Duration,
+
+    #[command(flatten)]
+    pub(crate) api: ApiArgs,
+}
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct ListenArgs {
+    /// Take only messages of these kinds, separated by commas.
+    #[arg(long, value_name = "KIND", value_delimiter = ',', value_parser = KINDS, default_values = KINDS)]
+    pub(crate) kind: Vec<String>,
+
+    /// Kill a command that runs for longer. By default, there is no limit.
+    #[arg(long, value_name = "TIME", value_parser = some_time, requires = "command")]
+    pub(crate) kill_after: Option<Duration>,
+
+    /// The program and its arguments. No shell is involved.
+    #[arg(value_name = "COMMAND", last = true, conflicts_with = "json")]
+    pub(crate) command: Vec<OsString>,
+
+    #[command(flatten)]
+    pub(crate) api: ApiArgs,
+}
+
+#[derive(Args, Clone, Debug)]
 pub(crate) struct ApiArgs {
     /// The address of the agent's API, as in its --http option, such as localhost:8000.
     #[arg(long, env = API_VARIABLE, default_value = DEFAULT_API, value_name = "HOST:PORT", value_parser = api)]
@@ -231,6 +332,23 @@ pub(crate) struct ApiArgs {
 fn api(text: &str) -> Result<ApiAddress, String> {
     let is_unfilled = text.is_empty() && std::env::var_os(API_VARIABLE).is_some_and(|text| text.is_empty());
     if is_unfilled { DEFAULT_API } else { text }.parse()
+}
+
+/// Parses a filter, with the same tolerance for quotes and blanks as a key-value.
+fn condition(text: &str) -> Result<Condition, String> {
+    let mut condition = match key_value(text) {
+        Ok((key, value)) => Condition::parse(&format!("{key}={value}")),
+        Err(_) => Condition::parse(plain(text)),
+    };
+    // `KEY != VALUE` is read like `KEY = VALUE`.
+    if condition.key.ends_with(' ') {
+        condition.value = condition.value.map(|value| value.trim().to_string());
+    }
+    condition.key = plain(&condition.key).to_string();
+    if condition.key.is_empty() {
+        return Err("a key must not be empty; write KEY=VALUE, KEY!=VALUE, KEY or !KEY".to_string());
+    }
+    Ok(condition)
 }
 
 fn key(text: &str) -> Result<String, Infallible> {

@@ -29,6 +29,8 @@ pub(crate) struct Client {
     api: ApiAddress,
     authorization: Option<HeaderValue>,
     timeout: Duration,
+    /// How much longer than `timeout` the agent may take to begin its answer.
+    extra_wait: Duration,
 }
 
 impl Client {
@@ -41,7 +43,12 @@ impl Client {
                 None => None,
             },
         };
-        Ok(Client { api: args.api.clone(), authorization, timeout: args.timeout })
+        Ok(Client { api: args.api.clone(), authorization, timeout: args.timeout, extra_wait: Duration::ZERO })
+    }
+
+    /// Allows for the time that the agent itself waits for other members.
+    pub(crate) fn waiting_longer(self, extra_wait: Duration) -> Client {
+        Client { extra_wait, ..self }
     }
 
     /// Sends a GET request, and returns the response body both as text and parsed.
@@ -111,8 +118,8 @@ impl Client {
     ) -> Result<Response<Incoming>, CommandError> {
         let request = request.body(Full::new(body)).map_err(|error| self.not_reached(error))?;
         let connect = TcpStream::connect((self.api.host(), self.api.port()));
-        let stream = self.in_time(connect).await.map_err(|problem| self.not_reached(problem))?;
-        let response = match self.in_time(call(stream, request)).await {
+        let stream = self.in_time(Duration::ZERO, connect).await.map_err(|problem| self.not_reached(problem))?;
+        let response = match self.in_time(self.extra_wait, call(stream, request)).await {
             Ok(response) => response,
             Err(problem) => return Err(self.interrupted(problem)),
         };
@@ -139,8 +146,12 @@ impl Client {
         String::from_utf8(body).map_err(|_| self.not_an_agent("its answer is not UTF-8"))
     }
 
-    async fn in_time<T, E: std::error::Error>(&self, work: impl Future<Output = Result<T, E>>) -> Result<T, String> {
-        match tokio::time::timeout(self.timeout, work).await {
+    async fn in_time<T, E: std::error::Error>(
+        &self,
+        extra: Duration,
+        work: impl Future<Output = Result<T, E>>,
+    ) -> Result<T, String> {
+        match tokio::time::timeout(self.timeout.saturating_add(extra), work).await {
             Ok(done) => done.map_err(|error| with_cause(&error)),
             Err(_) => Err(format!("no answer for {:?} (--timeout)", self.timeout)),
         }

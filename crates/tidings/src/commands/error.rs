@@ -1,5 +1,6 @@
 //! Errors of the commands, with their exit codes.
 
+use std::ffi::OsString;
 use std::fmt;
 use std::io;
 use std::path::PathBuf;
@@ -22,6 +23,10 @@ pub(crate) enum CommandError {
     NoValue(String),
     /// The value could not be read from the standard input.
     Input(io::Error),
+    /// The command of `follow` or `listen` could not be started.
+    NotRun { program: OsString, source: io::Error },
+    /// The agent does not say whether it is synced.
+    OldAgent,
     /// Connecting to the agent failed.
     NotReached { api: ApiAddress, problem: String },
     /// The connection broke or timed out before the response was complete. A write may have been applied.
@@ -44,10 +49,11 @@ impl CommandError {
     /// Returns the exit code documented in the crate's README. Usage errors share code 2 with clap.
     pub(crate) fn exit_code(&self) -> ExitCode {
         match self {
-            CommandError::Refused(_) => 1.into(),
+            CommandError::Refused(_) | CommandError::OldAgent => 1.into(),
             CommandError::TokenFile { .. }
             | CommandError::TokenVariable
             | CommandError::NoValue(_)
+            | CommandError::NotRun { .. }
             | CommandError::Input(_) => 2.into(),
             CommandError::NotReached { .. } | CommandError::Interrupted { .. } => 3.into(),
             CommandError::NotAnAgent { .. } => 4.into(),
@@ -94,6 +100,11 @@ impl fmt::Display for CommandError {
                 "TIDINGS_HTTP_TOKEN is not a valid token: it must be one word of visible ASCII characters; correct it or \
                  unset it",
             ),
+            CommandError::NotRun { program, source } => write!(
+                f,
+                "cannot run {program:?}: {source}; name an executable file, or use a shell, as in -- sh -c 'COMMAND'"
+            ),
+            CommandError::OldAgent => f.write_str("the agent is too old to say whether it is synced; upgrade it"),
             CommandError::NoValue(advice) => write!(f, "set: {advice}, or KEY VALUE"),
             CommandError::Input(error) => {
                 write!(f, "cannot read the value from standard input: {error}; it must be UTF-8")

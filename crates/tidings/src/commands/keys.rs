@@ -12,7 +12,7 @@ use super::args::ApiArgs;
 use super::client::{Client, segment};
 use super::error::CommandError;
 use super::members::summary;
-use super::output::Output;
+use super::output::{Output, complain};
 use super::table::{Table, number, text};
 use super::text::visible;
 use crate::words::key_value;
@@ -80,11 +80,28 @@ pub(crate) async fn get(words: &[String], api: &ApiArgs) -> Result<(), CommandEr
     };
     let path = format!("/v1/nodes/{}/keys/{}", segment(node), segment(key));
     let (document, held) = client.get::<Value>(&path).await?;
+    if words.len() == 2 {
+        warn_unless_live(&client, node).await;
+    }
     let mut output = Output::new();
     match output.columns() {
         _ if api.json => output.document(&document),
         Some(_) => output.line(&visible(&held.value)),
         None => output.line(&held.value),
+    }
+}
+
+/// Says on standard error if a value's owner is not live. The value is printed even if this request fails.
+async fn warn_unless_live(client: &Client, node: &str) {
+    if let Ok((_, members)) = client.get::<Members<u64>>("/v1/members").await
+        && let Some(owner) = members.members.iter().find(|member| member.name == node)
+        && owner.state != "live"
+    {
+        complain(&format_args!(
+            "{} is not live ({}); this is its last known value",
+            visible(node),
+            visible(&owner.state)
+        ));
     }
 }
 

@@ -6,12 +6,13 @@ use axum::body::Bytes;
 use axum::http::Method;
 use serde::de::IgnoredAny;
 use serde_json::Value as Json;
+use tidings_http::internal::Condition;
 
 use super::answers::{Member, Members, Warning};
 use super::args::{ApiArgs, MembersArgs, Order, State};
 use super::client::{Client, segment};
 use super::error::CommandError;
-use super::output::Output;
+use super::output::{NOT_SYNCED, Output};
 use super::table::{Table, address, number, text};
 use super::text::{visible, wrapped};
 
@@ -19,10 +20,8 @@ use super::text::{visible, wrapped};
 const NOTHING: &str = "-";
 
 pub(crate) async fn members(args: &MembersArgs) -> Result<(), CommandError> {
-    let keys = args.show.iter().chain(args.having.iter().map(|(key, _)| key));
-    let query: Vec<String> = keys.map(|key| format!("show={}", segment(key))).collect();
     let client = Client::new(&args.api)?;
-    let (document, members) = client.get::<Members<u64>>(&format!("/v1/members?{}", query.join("&"))).await?;
+    let (document, members) = client.get::<Members<u64>>(&members_path(&args.show, &args.having)).await?;
     let chosen = chosen(&members.members, args);
     let mut output = Output::new();
     if args.api.json {
@@ -32,8 +31,18 @@ pub(crate) async fn members(args: &MembersArgs) -> Result<(), CommandError> {
     let columns = output.columns().unwrap_or(usize::MAX);
     let warnings = members.warnings.iter().chain(&members.notices);
     warnings.flat_map(|warning| told(warning, columns)).try_for_each(|line| output.line(&line))?;
+    if members.synced == Some(false) {
+        output.line(&format!("! {NOT_SYNCED}"))?;
+    }
     let chosen: Vec<_> = chosen.iter().map(|&at| &members.members[at]).collect();
     output.table(&member_table(&chosen, args))
+}
+
+/// Returns the path that lists all members, with the values that are needed to filter and show them.
+pub(crate) fn members_path(show: &[String], having: &[Condition]) -> String {
+    let keys = show.iter().chain(having.iter().map(|condition| &condition.key));
+    let query: Vec<String> = keys.map(|key| format!("show={}", segment(key))).collect();
+    format!("/v1/members?{}", query.join("&"))
 }
 
 pub(crate) async fn forget(node: &str, api: &ApiArgs) -> Result<(), CommandError> {
@@ -71,10 +80,8 @@ fn lasting(seconds: Option<f64>) -> String {
 
 /// Returns the indices of the members that match the filters, in display order.
 fn chosen<K>(members: &[Member<K>], args: &MembersArgs) -> Vec<usize> {
-    let has_state = |member: &Member<K>| args.state.is_empty() || args.state.iter().any(|state| member.is(*state));
-    let has = |member: &Member<K>| args.having.iter().all(|(key, value)| member.values.get(key) == Some(value));
     let mut chosen: Vec<usize> =
-        (0..members.len()).filter(|&at| has_state(&members[at]) && has(&members[at])).collect();
+        (0..members.len()).filter(|&at| members[at].matches(&args.having, &args.state)).collect();
     chosen.sort_by(|&a, &b| {
         let (a, b) = (&members[a], &members[b]);
         let order = match args.sort {
@@ -103,6 +110,12 @@ enum Trouble {
 }
 
 impl<K> Member<K> {
+    /// Returns whether all conditions hold, and the member is in one of the states, if any are given.
+    pub(crate) fn matches(&self, having: &[Condition], states: &[State]) -> bool {
+        let has_state = states.is_empty() || states.iter().any(|state| self.is(*state));
+        has_state && having.iter().all(|condition| condition.holds(self.values.get(&condition.key).map(String::as_str)))
+    }
+
     fn trouble(&self) -> Trouble {
         match &*self.state {
             "dead" => Trouble::Dead,

@@ -8,6 +8,8 @@ use crossterm::terminal;
 use super::error::CommandError;
 use super::table::Table;
 
+pub(crate) const NOT_SYNCED: &str = "the agent is not synced yet, so members and keys may be missing";
+
 /// Writes a line to standard error. Write failures are ignored, since the exit code still reports the error.
 pub(crate) fn complain(what: &dyn Display) {
     let _ = writeln!(io::stderr(), "tidings: {what}");

@@ -7,11 +7,12 @@ use serde::Deserialize;
 use super::args::OwnersArgs;
 use super::client::{Client, segment};
 use super::error::CommandError;
-use super::output::{Output, complain};
+use super::output::{NOT_SYNCED, Output, complain};
 use super::table::{Table, address, text};
 
 #[derive(Deserialize)]
 struct Owners {
+    synced: Option<bool>,
     owners: Vec<Owner>,
     #[serde(default)]
     excluded: Vec<Excluded>,
@@ -36,19 +37,23 @@ pub(crate) async fn owners(args: &OwnersArgs) -> Result<(), CommandError> {
     let mut path = format!("/v1/owners/{}?count={}", segment(&args.key), args.count);
     for (name, values) in [
         ("having", &*args.having),
+        ("state", &*args.state),
         ("weight", args.weight.as_slice()),
         ("distinct", args.distinct.as_slice()),
         ("show", &*args.show),
     ] {
         path.extend(values.iter().map(|value| format!("&{name}={}", segment(value))));
     }
-    let (document, Owners { owners, excluded }) = Client::new(&args.api)?.get(&path).await?;
+    let (document, Owners { synced, owners, excluded }) = Client::new(&args.api)?.get(&path).await?;
     let mut output = Output::new();
     if args.api.json {
         return output.document(&document);
     }
     for Excluded { name, reason } in excluded {
         complain(&format_args!("{name:?} owns nothing: {}", reason.replace(char::is_control, " ")));
+    }
+    if synced == Some(false) {
+        complain(&NOT_SYNCED);
     }
     let columns = [text("NODE"), text("STATE"), address("ADDRESS")];
     let shown = args.show.iter().map(|key| text(key));

@@ -1,5 +1,6 @@
-//! Makes text from other nodes safe to print on a terminal.
+//! Makes text from other nodes safe to print on a terminal, or to pass to a script.
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
 /// Marks the end of truncated text.
@@ -23,6 +24,28 @@ pub(crate) fn visible(text: &str) -> String {
         }
     }
     shown
+}
+
+/// Encodes `text` as one field for a script. No shell splits the result, whether at tabs or at all blanks. Empty text
+/// becomes `-`, because shells merge adjacent tabs.
+pub(crate) fn word(text: &str) -> String {
+    const ENCODED: &AsciiSet = &NON_ALPHANUMERIC
+        .remove(b'-')
+        .remove(b'.')
+        .remove(b'_')
+        .remove(b':')
+        .remove(b'/')
+        .remove(b',')
+        .remove(b'=')
+        .remove(b'+')
+        .remove(b'@')
+        .remove(b'[')
+        .remove(b']');
+    match text {
+        "" => "-".to_string(),
+        "-" => "%2D".to_string(),
+        _ => utf8_percent_encode(text, ENCODED).to_string(),
+    }
 }
 
 /// Returns the display width of `text` in terminal columns.

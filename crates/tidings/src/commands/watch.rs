@@ -10,41 +10,23 @@ use super::answers::Value;
 use super::args::WatchArgs;
 use super::client::{Client, segment};
 use super::error::CommandError;
-use super::output::{Output, complain};
-use super::sse::{Event, Parser};
+use super::feed::{Feed, Item};
+use super::output::Output;
+use super::sse::Event;
 use super::text::{cut, visible};
-
-/// Read timeout of the event stream. An idle agent sends a keep-alive every 15 s.
-const PATIENCE: Duration = Duration::from_secs(45);
-const FIRST_PAUSE: Duration = Duration::from_millis(500);
-const LONGEST_PAUSE: Duration = Duration::from_secs(8);
 
 /// Prints events until a permanent error occurs. A failure of the first connection is not retried.
 pub(crate) async fn watch(args: &WatchArgs) -> Result<(), CommandError> {
     let client = Client::new(&args.api)?;
-    let mut stream = Stream {
-        path: path(args),
-        from: String::new(),
-        client,
-        output: Output::new(),
-        json: args.api.json,
-        open: false,
-    };
-    let mut lost = false;
-    let mut pause = FIRST_PAUSE;
+    let mut feed = Feed::new(&client, path(args));
+    feed.connect().await?;
+    let mut output = Output::new();
+    let columns = output.columns().unwrap_or(usize::MAX);
     loop {
-        let error = stream.follow(lost).await;
-        let was_open = std::mem::take(&mut stream.open);
-        if !error.is_worth_another_try() || !(was_open || lost) {
-            return Err(error);
-        }
-        if was_open {
-            complain(&format_args!("{error}. Retrying until the agent answers"));
-            pause = FIRST_PAUSE;
-        }
-        lost = true;
-        tokio::time::sleep(pause).await;
-        pause = (2 * pause).min(LONGEST_PAUSE);
+        let Item::Event(event) = feed.next().await? else { continue };
+        let line =
+            if args.api.json { for_programs(&event) } else { for_people(&event).map(|line| cut(&line, columns)) };
+        output.line(&line.map_err(|error| client.not_an_agent(format!("event {}: {error}", visible(&event.name))))?)?;
     }
 }
 
@@ -53,55 +35,6 @@ fn path(args: &WatchArgs) -> String {
     let filters = filters.iter().filter_map(|(name, value)| Some(format!("{name}={}", segment(value.as_deref()?))));
     let query = filters.collect::<Vec<_>>().join("&");
     if query.is_empty() { "/v1/events".to_string() } else { format!("/v1/events?{query}") }
-}
-
-struct Stream {
-    client: Client,
-    path: String,
-    /// The id to resume from: that of the last event printed, or of the start of the stream.
-    from: String,
-    output: Output,
-    json: bool,
-    /// Whether the current connection attempt has opened the stream.
-    open: bool,
-}
-
-impl Stream {
-    /// Prints events until the stream fails, and returns the error. `again` marks a reconnect.
-    async fn follow(&mut self, again: bool) -> CommandError {
-        match self.try_to_follow(again).await {
-            Ok(()) => self.client.interrupted("it ended the event stream"),
-            Err(error) => error,
-        }
-    }
-
-    async fn try_to_follow(&mut self, again: bool) -> Result<(), CommandError> {
-        let mut response = self.client.events(&self.path, &self.from).await?;
-        self.open = true;
-        if again {
-            complain(&"the agent answers again");
-        }
-        let mut parser = Parser::default();
-        while let Some(piece) = self.client.next_piece(&mut response, PATIENCE).await? {
-            let events = parser.take(&piece).map_err(|_| self.client.not_an_agent("it sent invalid events"))?;
-            events.iter().try_for_each(|event| self.tell(event))?;
-            if let Some(id) = parser.last_id() {
-                self.from = id.to_string();
-            }
-        }
-        Ok(())
-    }
-
-    fn tell(&mut self, event: &Event) -> Result<(), CommandError> {
-        let not_an_event = |error| self.client.not_an_agent(format!("event {}: {error}", visible(&event.name)));
-        if self.json {
-            let line = for_programs(event).map_err(not_an_event)?;
-            return self.output.line(&line);
-        }
-        let line = for_people(event).map_err(not_an_event)?;
-        let columns = self.output.columns().unwrap_or(usize::MAX);
-        self.output.line(&cut(&line, columns))
-    }
 }
 
 /// Formats an event as one JSON object: its data plus the fields `event` and `id`.
@@ -155,7 +88,7 @@ fn for_people(event: &Event) -> Result<String, serde_json::Error> {
 }
 
 /// Formats Unix milliseconds as RFC 3339. From the year 10000 on, as from a wrong clock, it returns the raw number.
-fn date(at_ms: u64) -> String {
+pub(crate) fn date(at_ms: u64) -> String {
     /// The beginning of the year 10,000.
     const END_MS: u64 = 253_402_300_800_000;
 
@@ -166,8 +99,8 @@ fn date(at_ms: u64) -> String {
 }
 
 #[derive(Deserialize)]
-struct Lagged {
-    missed: Option<u64>,
+pub(crate) struct Lagged {
+    pub(crate) missed: Option<u64>,
 }
 
 #[derive(Deserialize)]

@@ -1,10 +1,14 @@
 //! Tests of `tidings agent`, through the real binary and its HTTP API.
 
+mod checks;
+mod data_dir;
 mod errors;
 mod events;
+mod finding;
 mod key;
 mod limits;
 mod log;
+mod messages;
 mod metrics;
 mod page;
 mod process;

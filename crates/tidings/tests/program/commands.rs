@@ -1,6 +1,7 @@
 //! Tests of the client commands, against real agents and against fake servers.
 
 mod fake;
+mod follow;
 mod owners;
 mod shell;
 mod tidings;

@@ -234,3 +234,27 @@ fn both_versions_of_prometheus_client_get_the_same_series() {
     let request = r#"tidings_http_requests_total{route="/cluster/healthz",method="GET",status="200"} 1"#;
     assert!(text.contains(request) && plain.contains(request), "{plain}");
 }
+
+#[test]
+fn mounted_router_takes_messages_only_if_asked() {
+    let plain = Service::start(ApiBuilder::writable);
+    assert_eq!(plain.command(&["send", "shop", "mine"]).0, Some(0));
+    let (code, _, err) = plain.command(&["listen"]);
+    assert!(code == Some(1) && err.contains("receive_messages"), "{code:?} {err}");
+    let received = plain.runtime.block_on(async { tokio::time::timeout(DEADLINE, plain.cluster.receive()).await });
+    assert_eq!(received.unwrap().unwrap().body, "mine");
+
+    let asked = Service::start(ApiBuilder::receive_messages);
+    asked.runtime.block_on(asked.cluster.send(&asked.cluster.id(), "yours")).unwrap();
+    let mut listener = Running::start(&["listen", "--api", &format!("{}/cluster", asked.http)]);
+    assert!(listener.next_line().ends_with("shop: yours"));
+}
+
+#[test]
+fn page_is_served_with_and_without_a_final_slash() {
+    let service = Service::mounting(|api| api, |own, api| own.nest_service("/cluster", api.router()));
+    for path in ["/cluster", "/cluster/", "/cluster/v1/nodes/shop/keys/role", "/cluster/v1/keys/role"] {
+        assert_eq!(service.call("GET", path).0, 200, "{path}");
+    }
+    assert!(service.api.metrics().to_string().contains("route=\"/cluster/v1/keys/{*key}\""));
+}

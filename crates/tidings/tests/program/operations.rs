@@ -109,7 +109,8 @@ fn the_file_for_systemd_is_taken() {
         assert!(out.contains(setting), "{setting}: {out}");
     }
     let unit = read("tidings.service");
-    assert!(unit.contains("agent --config /etc/tidings/agent.toml --name %H --advertise %H:7000\n"), "{unit}");
+    assert!(unit.contains("agent --config /etc/tidings/agent.toml --name %H --advertise %H:7000 "), "{unit}");
+    assert!(unit.contains(" --data-dir %S/tidings\n") && unit.contains("\nStateDirectory=tidings\n"), "{unit}");
 }
 
 #[test]

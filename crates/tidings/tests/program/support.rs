@@ -85,6 +85,10 @@ impl Running {
         }
     }
 
+    pub(crate) fn next_line(&mut self) -> String {
+        self.line("line", |_| true)
+    }
+
     pub(crate) fn signal(&self, signal: Signal) {
         kill_process(Pid::from_child(&self.child), signal).unwrap();
     }

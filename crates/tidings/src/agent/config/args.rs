@@ -22,8 +22,8 @@ pub(crate) struct AgentArgs {
 }
 
 /// The settings that `-h` lists. The others appear only in `--help`.
-const COMMON: [&str; 8] =
-    ["name", "listen", "advertise", "seeds", "cluster_id", "gossip_interval", "key_values", "http.listen"];
+const COMMON: [&str; 9] =
+    ["name", "listen", "advertise", "seeds", "cluster_id", "gossip_interval", "key_values", "data_dir", "http.listen"];
 
 impl Args for AgentArgs {
     fn augment_args(command: Command) -> Command {

@@ -11,8 +11,10 @@ use tidings_tokio::core::ParseDialRuleError;
 use tidings_tokio::{Address, Advertise, DialRule, Transport};
 use toml::Value;
 
+use super::checks;
 use super::preset::Preset;
 use super::settings::{LogFormat, Settings};
+use crate::agent::checks::Check;
 use crate::words::{duration, key_value, list, plain, seed};
 
 /// An accessor for one field of [`Settings`].
@@ -42,6 +44,8 @@ pub(crate) enum Field {
     Decimal(Place<f64>),
     Switch(Place<bool>),
     File(Place<Option<PathBuf>>),
+    Directory(Place<Option<PathBuf>>),
+    Checks(Place<Vec<Check>>),
     Socket(Place<Option<SocketAddr>>),
     LogFormat(Place<LogFormat>),
     Preset(Place<Preset>),
@@ -90,7 +94,9 @@ impl Field {
             Field::OptionalNumber(place) => *place(settings) = Some(whole(given)?),
             Field::Decimal(place) => *place(settings) = decimal(given)?,
             Field::Switch(place) => *place(settings) = switch(given)?,
-            Field::File(place) => *place(settings) = Some(file(given)?),
+            Field::File(place) => *place(settings) = Some(path(given, "file")?),
+            Field::Directory(place) => *place(settings) = Some(path(given, "directory")?),
+            Field::Checks(place) => *place(settings) = checks::parse(given)?,
             Field::Socket(place) => *place(settings) = Some(socket(text(given)?)?),
             Field::LogFormat(place) => *place(settings) = log_format(given)?,
             Field::Preset(place) => *place(settings) = scalar(given).parse()?,
@@ -123,7 +129,8 @@ impl Field {
             Field::OptionalNumber(place) => integer((*place(settings))?),
             Field::Decimal(place) => format!("{:?}", place(settings)),
             Field::Switch(place) => place(settings).to_string(),
-            Field::File(place) => quoted(&place(settings).as_ref()?.display().to_string()),
+            Field::Checks(place) => checks::toml(place(settings))?,
+            Field::File(place) | Field::Directory(place) => quoted(&place(settings).as_ref()?.display().to_string()),
             Field::Socket(place) => quoted(&(*place(settings))?.to_string()),
             Field::LogFormat(place) => quoted(&place(settings).to_string()),
             Field::Preset(place) => quoted(&place(settings).to_string()),
@@ -151,7 +158,7 @@ fn quoted(text: &str) -> String {
 }
 
 /// Returns the TOML string, or the last argument if a flag was repeated.
-fn text(given: Given<'_>) -> Result<&str, String> {
+pub(super) fn text(given: Given<'_>) -> Result<&str, String> {
     match given {
         Given::Words(words) => words.last().map(String::as_str),
         Given::Toml(value) => value.as_str(),
@@ -160,7 +167,7 @@ fn text(given: Given<'_>) -> Result<&str, String> {
 }
 
 /// Parses a name. Accepts an integer too, because templates write the names of numbered nodes unquoted.
-fn name(given: Given<'_>) -> Result<String, String> {
+pub(super) fn name(given: Given<'_>) -> Result<String, String> {
     match given {
         Given::Toml(Value::Integer(number)) => Ok(number.to_string()),
         given => text(given).map(str::to_string),
@@ -206,7 +213,7 @@ fn pairs_in(given: Given<'_>) -> Result<Vec<(String, String)>, String> {
     }
 }
 
-fn time(given: Given<'_>) -> Result<Duration, String> {
+pub(super) fn time(given: Given<'_>) -> Result<Duration, String> {
     let wanted = r#"write a time with its unit, such as "200ms", "1s" or "2h""#;
     let text = text(given).map_err(|_| wanted.to_string())?;
     duration(text).map_err(|error| format!("{error}; {wanted}"))
@@ -236,7 +243,7 @@ fn whole<T: FromStr>(given: Given<'_>) -> Result<T, String> {
     })
 }
 
-fn bounded(given: Given<'_>, range: RangeInclusive<usize>) -> Result<usize, String> {
+pub(super) fn bounded(given: Given<'_>, range: RangeInclusive<usize>) -> Result<usize, String> {
     let count = whole(given)?;
     if range.contains(&count) { Ok(count) } else { Err(format!("allowed: {} to {}", range.start(), range.end())) }
 }
@@ -250,9 +257,9 @@ fn switch(given: Given<'_>) -> Result<bool, String> {
     scalar(given).to_lowercase().parse().map_err(|_| "write true or false".to_string())
 }
 
-fn file(given: Given<'_>) -> Result<PathBuf, String> {
+fn path(given: Given<'_>, kind: &str) -> Result<PathBuf, String> {
     let path = plain(text(given)?);
-    if path.is_empty() { Err("write the path of a file".to_string()) } else { Ok(path.into()) }
+    if path.is_empty() { Err(format!("write the path of a {kind}")) } else { Ok(path.into()) }
 }
 
 pub(crate) fn socket(text: &str) -> Result<SocketAddr, String> {

@@ -8,6 +8,7 @@ use std::time::Duration;
 use tidings_tokio::{Address, Advertise, Config, NodeId, Transport};
 
 use super::preset::Preset;
+use crate::agent::checks::Check;
 use crate::agent::server::Patience;
 
 /// All settings of an agent.
@@ -29,6 +30,8 @@ pub(crate) struct Settings {
     pub(crate) key_file: Option<PathBuf>,
     pub(crate) allows_world_readable_key: bool,
     pub(crate) key_values: Vec<(String, String)>,
+    pub(crate) checks: Vec<Check>,
+    pub(crate) data_dir: Option<PathBuf>,
     /// The protocol configuration. Its `node_id` and `seeds` are ignored.
     pub(crate) protocol: Config,
     pub(crate) resolve_interval: Duration,
@@ -123,6 +126,8 @@ impl Default for Settings {
             key_file: None,
             allows_world_readable_key: false,
             key_values: Vec::new(),
+            checks: Vec::new(),
+            data_dir: None,
             protocol: Config::new(NodeId::new("", 0, listen.clone())),
             listen,
             resolve_interval: 30 * second,

@@ -95,7 +95,7 @@ impl Document {
                 match (wanted.next(), given.next()) {
                     // A key may hold slashes.
                     (Some("{key}"), Some(_)) | (None, None) => return true,
-                    (Some(wanted), Some(given)) if wanted == given || wanted == "{name}" => {}
+                    (Some(wanted), Some(given)) if wanted == given || wanted.starts_with('{') => {}
                     _ => return false,
                 }
             }

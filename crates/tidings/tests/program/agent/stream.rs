@@ -29,8 +29,12 @@ impl Frame {
 impl Stream {
     /// Opens a stream with `query` and extra `headers`, each of which must end in CRLF.
     pub(crate) fn open(agent: &Agent, query: &str, headers: &str) -> Stream {
+        Stream::open_at(agent, &format!("/v1/events{query}"), headers)
+    }
+
+    pub(crate) fn open_at(agent: &Agent, path: &str, headers: &str) -> Stream {
         // HTTP/1.0 avoids chunked encoding.
-        let mut stream = agent.send(&format!("GET /v1/events{query} HTTP/1.0\r\nhost: localhost\r\n{headers}\r\n"));
+        let mut stream = agent.send(&format!("GET {path} HTTP/1.0\r\nhost: localhost\r\n{headers}\r\n"));
         let (status, head) = head(&mut stream);
         assert_eq!(status, 200, "{head}");
         assert!(head.contains("content-type: text/event-stream\r\n"), "{head}");

@@ -55,7 +55,10 @@ fn the_answers_are_as_documented_and_a_bad_query_is_explained() {
     let one = Agent::start("one", &["--set", "grpc=10.0.0.7:50051"]);
     let address = field(&one.ready, "address");
     let owner = json!({"name": "one", "address": address, "state": "live", "values": {"grpc": "10.0.0.7:50051"}});
-    assert_eq!(get(&one, "/v1/owners/user/42?count=2&show=grpc&show=zone"), (200, json!({"owners": [owner]})));
+    assert_eq!(
+        get(&one, "/v1/owners/user/42?count=2&show=grpc&show=zone"),
+        (200, json!({"synced": true, "owners": [owner]}))
+    );
     assert_eq!(names(&get(&one, "/v1/owners/").1), json!(["one"]));
 
     let table = one.run(&["owners", "user:42", "--show", "grpc,zone"]).done();
@@ -88,9 +91,17 @@ fn member_without_a_usable_weight_or_zone_is_named_with_the_cause() {
         one.set("disk", weight);
         is_excluded("weight=disk", &format!("{weight:?}, which is not an integer"));
     }
-    assert_eq!(one.get("/v1/owners/key?weight=disk&having=store"), json!({"owners": []}), "it is no candidate");
+    assert_eq!(
+        one.get("/v1/owners/key?weight=disk&having=store"),
+        json!({"synced": true, "owners": []}),
+        "it is no candidate"
+    );
     one.set("disk", "0");
-    assert_eq!(one.get("/v1/owners/key?weight=disk"), json!({"owners": []}), "a weight of 0 is deliberate");
+    assert_eq!(
+        one.get("/v1/owners/key?weight=disk"),
+        json!({"synced": true, "owners": []}),
+        "a weight of 0 is deliberate"
+    );
     one.set("disk", "+007");
     assert_eq!(names(&one.get("/v1/owners/key?weight=disk")), json!(["one"]));
 }

@@ -45,7 +45,7 @@ fn bad_usage_exits_with_2_and_names_the_way_out() {
     let cases: [(&[&str], &[&str]); 9] = [
         (&["members", "--api", "localhost"], &["--api", "HOST:PORT"]),
         (&["members", "--api", "https://127.0.0.1:8000"], &["--api", "HOST:PORT"]),
-        (&["members", "role"], &["KEY=VALUE"]),
+        (&["members", "=web"], &["KEY=VALUE"]),
         (&["members", "--state", "ded"], &["--state", "dead"]),
         (&["members", "--timeout", "0s"], &["--timeout", "10s"]),
         (&["members", "--token-file", "/nowhere/token"], &["--token-file", "/nowhere/token", "that you can read"]),

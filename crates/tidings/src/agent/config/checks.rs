@@ -1,0 +1,109 @@
+//! The setting `checks`: a table with one check for each key.
+
+use std::time::Duration;
+
+use humantime::format_duration;
+use tidings_http::internal::FAILING_PREFIX;
+use toml::{Table, Value};
+
+use super::field::{Given, bounded, name, text, time};
+use super::shown;
+use crate::agent::checks::{Check, Probe};
+use crate::words::plain;
+
+const FIELDS: [&str; 6] = ["value", "http", "tcp", "interval", "timeout", "failures"];
+const WANTED: &str =
+    r#"write a table for each key, such as { "service.orders" = { value = "10.0.0.5:80", tcp = "127.0.0.1:80" } }"#;
+const MOST_CHECKS: usize = 256;
+const DEFAULT_TIME: Duration = Duration::from_secs(1);
+const DEFAULT_FAILURES: usize = 2;
+
+/// Parses the table. A flag or a variable holds it as inline TOML. The error is advice.
+pub(super) fn parse(given: Given<'_>) -> Result<Vec<Check>, String> {
+    let value = match given {
+        Given::Toml(value) => value.clone(),
+        Given::Words(_) => plain(text(given)?).parse().map_err(|_| WANTED)?,
+    };
+    let mut checks = Vec::new();
+    collect("", value.as_table().ok_or(WANTED)?, &mut checks)?;
+    checks.sort_by(|a, b| a.key.cmp(&b.key));
+    Ok(checks)
+}
+
+/// Appends the checks in `table`. Nested tables make dotted keys, so `[checks.service.orders]` needs no quotes.
+fn collect(prefix: &str, table: &Table, checks: &mut Vec<Check>) -> Result<(), String> {
+    for (key, value) in table {
+        let key = format!("{prefix}{key}");
+        let inner = value.as_table().ok_or(WANTED)?;
+        if !inner.is_empty() && inner.values().all(Value::is_table) {
+            collect(&format!("{key}."), inner, checks)?;
+        } else if checks.iter().any(|check| check.key == key) {
+            return Err(format!("{key:?} is given twice, with and without quotes; remove one"));
+        } else if checks.len() == MOST_CHECKS {
+            return Err(format!("allowed: up to {MOST_CHECKS} checks"));
+        } else {
+            checks.push(check(&key, inner).map_err(|advice| format!("in the check {key:?}, {advice}"))?);
+        }
+    }
+    Ok(())
+}
+
+fn check(key: &str, table: &Table) -> Result<Check, String> {
+    if key.trim().is_empty() || key.starts_with(FAILING_PREFIX) {
+        return Err(format!("the key must not be empty or begin with {FAILING_PREFIX:?}"));
+    }
+    if let Some(unknown) = table.keys().find(|field| !FIELDS.contains(&field.as_str())) {
+        return Err(format!(
+            "{unknown} is unknown; a check has {}, and other settings go above the first line in [brackets]",
+            FIELDS.join(", ")
+        ));
+    }
+    let http = field(table, "http", |given| Probe::http(plain(text(given)?)))?;
+    let tcp = field(table, "tcp", |given| Probe::tcp(plain(text(given)?)))?;
+    let probe = match (http, tcp) {
+        (Some(probe), None) | (None, Some(probe)) => probe,
+        _ => return Err(r#"write either http = "URL" or tcp = "HOST:PORT""#.to_owned()),
+    };
+    Ok(Check {
+        key: key.to_owned(),
+        value: field(table, "value", name)?.ok_or("value is missing; write what to publish, such as an address")?,
+        probe,
+        interval: field(table, "interval", check_time)?.unwrap_or(DEFAULT_TIME),
+        timeout: field(table, "timeout", check_time)?.unwrap_or(DEFAULT_TIME),
+        failures: field(table, "failures", |given| bounded(given, 1..=1_000))?.unwrap_or(DEFAULT_FAILURES),
+    })
+}
+
+/// Parses a field if it is present.
+fn field<T>(table: &Table, name: &str, parse: fn(Given<'_>) -> Result<T, String>) -> Result<Option<T>, String> {
+    let Some(given) = table.get(name).map(Given::Toml) else { return Ok(None) };
+    parse(given).map(Some).map_err(|advice| format!("{name} is {}: {advice}", shown(given)))
+}
+
+fn check_time(given: Given<'_>) -> Result<Duration, String> {
+    let time = time(given)?;
+    let allowed = Duration::from_millis(10)..=Duration::from_secs(3_600);
+    if allowed.contains(&time) { Ok(time) } else { Err("allowed: 10ms to 1h".to_owned()) }
+}
+
+/// Formats the checks as an inline table. Returns `None` if there are none, so that `[checks.KEY]` can be appended to
+/// a printed file.
+pub(super) fn toml(checks: &[Check]) -> Option<String> {
+    if checks.is_empty() {
+        return None;
+    }
+    let mut table = Table::new();
+    for check in checks {
+        let mut fields = Table::new();
+        fields.insert("value".into(), check.value.clone().into());
+        match &check.probe {
+            Probe::Http { url, .. } => fields.insert("http".into(), url.to_string().into()),
+            Probe::Tcp(address) => fields.insert("tcp".into(), address.to_string().into()),
+        };
+        fields.insert("interval".into(), format_duration(check.interval).to_string().into());
+        fields.insert("timeout".into(), format_duration(check.timeout).to_string().into());
+        fields.insert("failures".into(), i64::try_from(check.failures).unwrap_or(i64::MAX).into());
+        table.insert(check.key.clone(), fields.into());
+    }
+    Some(Value::Table(table).to_string())
+}

@@ -1,0 +1,64 @@
+//! Why a data directory cannot be used, and the way out.
+
+use std::{fmt, io};
+
+use rusqlite::ErrorCode;
+
+use super::store::{FORMAT, KEYS, Owner};
+
+/// A failure to open or change the data directory. What it held is unchanged.
+#[derive(Debug)]
+pub(crate) enum DataError {
+    InUse,
+    OtherNode(Owner),
+    LaterFormat(i32),
+    Damaged(String),
+    /// The system refused an operation, for example because the disk is full.
+    System(String),
+}
+
+impl From<io::Error> for DataError {
+    fn from(error: io::Error) -> DataError {
+        DataError::System(error.to_string())
+    }
+}
+
+impl From<rusqlite::Error> for DataError {
+    fn from(error: rusqlite::Error) -> DataError {
+        match error.sqlite_error_code() {
+            Some(ErrorCode::DatabaseBusy | ErrorCode::DatabaseLocked) => DataError::InUse,
+            // The last two mean that a table, a column or a value is not as the format requires.
+            Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase | ErrorCode::Unknown) | None => {
+                DataError::Damaged(error.to_string())
+            }
+            Some(_) => DataError::System(error.to_string()),
+        }
+    }
+}
+
+impl fmt::Display for DataError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            DataError::InUse => {
+                f.write_str("it is in use by another process; stop that one, or give each agent its own directory")
+            }
+            DataError::OtherNode(Owner { name, cluster_id }) => write!(
+                f,
+                "it belongs to the node {name:?} of the cluster {cluster_id:?}; use that name and cluster_id, or \
+                 another directory"
+            ),
+            DataError::LaterFormat(format) => write!(
+                f,
+                "it has format {format}, and this version reads up to format {FORMAT}; use the later version of \
+                 tidings that wrote it, or another directory"
+            ),
+            DataError::Damaged(what) => write!(
+                f,
+                "{KEYS} is damaged ({what}); restore it from a backup, or move it away to start without the stored keys"
+            ),
+            DataError::System(what) => {
+                write!(f, "{what}; the agent needs a directory that it may write to, on a disk with free space")
+            }
+        }
+    }
+}

@@ -1,0 +1,161 @@
+//! `tidings follow`: runs a command with the list of chosen members, at the start and whenever that list changes.
+//!
+//! Events only say when to read the list again. So a lost event or a restart of the agent needs no special case.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use serde::Deserialize;
+use serde_json::json;
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::answers::{Member, Members};
+use super::args::FollowArgs;
+use super::client::Client;
+use super::error::CommandError;
+use super::feed::{Feed, Item};
+use super::members::members_path;
+use super::output::complain;
+use super::runner::{Job, Outcome, Runner};
+use super::text::word;
+
+/// How often to ask an agent that has no usable list. No event says that it has become synced.
+const POLL: Duration = Duration::from_millis(200);
+/// After this time without a usable list, the user is told why.
+const SILENT_WAIT: Duration = Duration::from_secs(3);
+const FIRST_RETRY: Duration = Duration::from_secs(1);
+const LONGEST_RETRY: Duration = Duration::from_secs(30);
+
+pub(crate) async fn follow(args: &FollowArgs) -> Result<(), CommandError> {
+    let Some(runner) = Runner::new(&args.command, args.kill_after) else { unreachable!("clap requires a command") };
+    let follower = Follower { args, client: Client::new(&args.api)?, runner, stale: Notify::new() };
+    follower.runner.until_stopped(follower.read_events(), follower.apply_changes()).await
+}
+
+struct Follower<'a> {
+    args: &'a FollowArgs,
+    client: Client,
+    runner: Runner<'a>,
+    /// Notified when the list may have changed.
+    stale: Notify,
+}
+
+#[derive(Deserialize)]
+struct KeyEvent {
+    key: String,
+}
+
+impl Follower<'_> {
+    async fn read_events(&self) -> Result<Infallible, CommandError> {
+        let mut feed = Feed::new(&self.client, "/v1/events".to_owned());
+        loop {
+            if let Item::Event(event) = feed.next().await?
+                && let Ok(KeyEvent { key }) = serde_json::from_str(&event.data)
+                && !self.args.show.contains(&key)
+                && !self.args.having.iter().any(|condition| condition.key == key)
+            {
+                continue;
+            }
+            self.stale.notify_one();
+        }
+    }
+
+    async fn apply_changes(&self) -> Result<Infallible, CommandError> {
+        // Read the first list only once the stream is open, so that no change falls between them.
+        self.stale.notified().await;
+        let mut list = self.list().await?;
+        let mut pause = FIRST_RETRY;
+        loop {
+            match self.runner.run(Job { input: list.clone().into_bytes(), ..Job::default() }).await {
+                Outcome::Succeeded(_) => {
+                    pause = FIRST_RETRY;
+                    list = self.list_other_than(&list).await?;
+                }
+                Outcome::Failed(problem) => {
+                    complain(&format_args!("{problem}; trying again in {pause:?}, or after a change"));
+                    list = match timeout(pause, self.list_other_than(&list)).await {
+                        Ok(changed) => changed?,
+                        Err(_) => self.list().await?,
+                    };
+                    pause = (2 * pause).min(LONGEST_RETRY);
+                }
+            }
+        }
+    }
+
+    async fn list_other_than(&self, previous: &str) -> Result<String, CommandError> {
+        loop {
+            self.stale.notified().await;
+            // Later events do not extend this wait, so steady changes cannot hold the command back.
+            sleep(self.args.settle).await;
+            let list = self.list().await?;
+            if list != previous {
+                return Ok(list);
+            }
+        }
+    }
+
+    /// Returns the command's input, as soon as the agent has a complete list.
+    async fn list(&self) -> Result<String, CommandError> {
+        let path = members_path(&self.args.show, &self.args.having);
+        let mut tell_at = Some(Instant::now() + SILENT_WAIT);
+        loop {
+            let obstacle = match self.client.get::<Members<u64>>(&path).await {
+                Ok((_, members)) => match members.synced {
+                    None => return Err(CommandError::OldAgent),
+                    Some(false) => "the agent is not synced yet; 'tidings members' says why".to_owned(),
+                    Some(true) if is_leaving(&members) => "the agent is leaving".to_owned(),
+                    Some(true) => return Ok(self.format(&members)),
+                },
+                Err(error) if error.is_worth_another_try() => error.to_string(),
+                Err(error) => return Err(error),
+            };
+            if tell_at.is_some_and(|time| time <= Instant::now()) {
+                complain(&format_args!("waiting: {obstacle}"));
+                tell_at = None;
+            }
+            sleep(POLL).await;
+        }
+    }
+
+    fn format(&self, members: &Members<u64>) -> String {
+        let FollowArgs { having, state, api, .. } = self.args;
+        let mut chosen: Vec<_> = members.members.iter().filter(|member| member.matches(having, state)).collect();
+        chosen.sort_by_key(|member| &member.name);
+        let keys = self.listed_keys();
+        if api.json {
+            let members: Vec<_> = chosen.iter().map(|member| object(member, &keys)).collect();
+            format!("{}\n", json!({"members": members}))
+        } else {
+            chosen.iter().map(|member| line(member, &keys)).collect()
+        }
+    }
+
+    /// Returns the keys of `--show`, or else those that are a filter by themselves.
+    fn listed_keys(&self) -> Vec<&str> {
+        if !self.args.show.is_empty() {
+            return self.args.show.iter().map(String::as_str).collect();
+        }
+        let bare = self.args.having.iter().filter(|condition| condition.value.is_none() && !condition.is_negated);
+        bare.map(|condition| condition.key.as_str()).collect()
+    }
+}
+
+fn is_leaving(members: &Members<u64>) -> bool {
+    members.members.iter().any(|member| member.name == members.self_name && member.state == "left")
+}
+
+fn line(member: &Member<u64>, keys: &[&str]) -> String {
+    let mut fields = vec![word(&member.name), word(&member.address)];
+    for key in keys {
+        fields.push(word(member.values.get(*key).map_or("", String::as_str)));
+    }
+    fields.join("\t") + "\n"
+}
+
+fn object(member: &Member<u64>, keys: &[&str]) -> serde_json::Value {
+    let values: BTreeMap<_, _> = keys.iter().filter_map(|key| member.values.get_key_value(*key)).collect();
+    json!({"name": member.name, "address": member.address, "values": values})
+}

@@ -1,0 +1,235 @@
+//! Tests of `--data-dir`.
+#![cfg(feature = "data-dir")]
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+use std::{fs, thread};
+
+use rustix::process::Signal;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use super::Agent;
+use crate::support::{Running, eventually, field, http_client, run};
+
+struct Directory(TempDir);
+
+impl Directory {
+    fn new() -> Directory {
+        Directory(tempfile::tempdir().unwrap())
+    }
+
+    fn path(&self) -> &str {
+        self.0.path().to_str().unwrap()
+    }
+
+    fn store(&self) -> PathBuf {
+        self.0.path().join("keys.sqlite")
+    }
+
+    /// Starts the agent. Dropping it sends SIGKILL.
+    fn agent(&self, more: &[&str]) -> Agent {
+        Agent::start("one", &[&["--data-dir", self.path()], more].concat())
+    }
+
+    /// Asserts that the agent exits with `code` and says `words`, and that the store is unchanged.
+    #[track_caller]
+    fn refuses(&self, more: &[&str], code: i32, words: &[&str]) {
+        let before = fs::read(self.store()).unwrap();
+        let (ended, _, err) = run(&[&["agent", "--listen", "127.0.0.1:0", "--data-dir", self.path()], more].concat());
+        assert_eq!(ended, Some(code), "{err}");
+        assert!(words.iter().all(|word| err.contains(word)), "{err}");
+        assert!(fs::read(self.store()).unwrap() == before);
+    }
+}
+
+fn values(agent: &Agent) -> Value {
+    let keys = agent.get("/v1/keys");
+    keys.as_object().unwrap().iter().map(|(key, held)| (key.clone(), held["value"].clone())).collect()
+}
+
+#[test]
+fn stored_changes_win_until_their_setting_is_edited() {
+    let directory = Directory::new();
+    let settings = ["--set", "mode=serving", "--set", "canary=yes", "--set", "zone=a"];
+    let agent = directory.agent(&settings);
+    for (key, value) in [("mode", "maintenance"), ("extra", "a\0ü"), ("gone", "x")] {
+        agent.set(key, value);
+    }
+    for path in ["/v1/keys/canary", "/v1/keys/gone"] {
+        assert_eq!(agent.call("DELETE", path, b"").status, 200);
+    }
+    agent.call("PUT", "/v1/keys/tidings.x", b"").is_problem(400, "reserved-key", "tidings.");
+    drop(agent);
+    assert_eq!(values(&directory.agent(&settings)), json!({"mode": "maintenance", "extra": "a\0ü", "zone": "a"}));
+
+    let edited = ["--set", "mode=new", "--set", "canary=yes", "--set", "extra=configured"];
+    assert_eq!(values(&directory.agent(&edited)), json!({"mode": "new", "extra": "configured"}));
+    assert_eq!(values(&directory.agent(&settings)), json!({"mode": "serving", "zone": "a"}));
+}
+
+#[test]
+fn lifetimes_run_on_while_the_agent_is_down() {
+    let directory = Directory::new();
+    let agent = directory.agent(&["--set", "short=configured"]);
+    assert_eq!(agent.call("PUT", "/v1/keys/short?ttl_s=1", b"x").status, 200);
+    let began = Instant::now();
+    assert_eq!(agent.call("PUT", "/v1/keys/long?ttl_s=8", b"x").status, 200);
+    drop(agent);
+    thread::sleep(Duration::from_secs(4));
+    let agent = directory.agent(&["--set", "short=configured"]);
+    assert_eq!(values(&agent), json!({"long": "x"}));
+    eventually("end of the key", || (values(&agent) == json!({})).then_some(()));
+    assert!((7.9..12.0).contains(&began.elapsed().as_secs_f64()), "{:?}", began.elapsed());
+}
+
+#[test]
+fn restarted_agent_rejoins_while_its_only_seed_is_down() {
+    let directory = Directory::new();
+    let seed = Agent::start("seed", &[]);
+    let other = Agent::joining("other", &seed, &[]);
+    let address = field(&seed.ready, "address").to_owned();
+    let mut agent = directory.agent(&["--seed", &address]);
+    agent.waits_for("other", "live");
+    agent.process.signal(Signal::TERM);
+    agent.process.wait();
+    other.waits_for("one", "left");
+    seed.process.signal(Signal::STOP);
+    directory.agent(&["--seed", &address]).waits_for("other", "live");
+}
+
+#[test]
+fn unusable_store_stops_the_start_and_stays_as_it_is() {
+    let directory = Directory::new();
+    let agent = directory.agent(&[]);
+    agent.set("mode", "maintenance");
+    directory.refuses(&["--name", "one"], 1, &["in use", "its own directory"]);
+    drop(agent);
+    directory.refuses(&["--name", "two"], 1, &["belongs to the node \"one\"", "another directory"]);
+    directory.refuses(&["--name", "one", "--cluster-id", "other"], 1, &["\"default-cluster\""]);
+    directory.refuses(&["--name", "one", "--limits-decode-max-value-bytes", "8"], 2, &["data_dir", "\"mode\""]);
+
+    let intact = fs::read(directory.store()).unwrap();
+    let mut other_value = intact.clone();
+    other_value[intact.windows(11).position(|bytes| bytes == b"maintenance").unwrap()] = b'M';
+    for damaged in [&[][..], b"not a database", &intact[..intact.len() / 2], &other_value] {
+        fs::write(directory.store(), damaged).unwrap();
+        directory.refuses(&["--name", "one"], 1, &[directory.path(), "is damaged", "move it away"]);
+    }
+    let mut later = intact;
+    // The last byte of SQLite's user_version.
+    later[63] = 99;
+    fs::write(directory.store(), later).unwrap();
+    directory.refuses(&["--name", "one"], 1, &["format 99", "later version"]);
+
+    fs::remove_file(directory.store()).unwrap();
+    assert_eq!(values(&directory.agent(&[])), json!({}));
+}
+
+#[test]
+fn write_that_cannot_be_stored_is_refused_and_never_published() {
+    let directory = Directory::new();
+    // A limit on the size of files stands in for a full disk, which needs root.
+    let agent = Agent::start_by("one", &["--data-dir", directory.path()], |args| {
+        let mut shell = Command::new("sh");
+        shell.args(["-c", "trap '' XFSZ; ulimit -f 64; exec \"$@\"", "sh", env!("CARGO_BIN_EXE_tidings")]);
+        shell.args(args).stdout(Stdio::piped()).stderr(Stdio::piped());
+        Running::spawn(shell)
+    });
+    agent.set("key", "old");
+    let before = agent.get("/v1/keys");
+    agent.call("PUT", "/v1/keys/key", &[b'x'; 60_000]).is_problem(507, "not-stored", "free space");
+    assert_eq!(agent.get("/v1/keys"), before);
+    agent.set("later", "fits");
+    drop(agent);
+    assert_eq!(values(&directory.agent(&[])), json!({"key": "old", "later": "fits"}));
+}
+
+/// `tests/data-dirs/README.md` says how the sample was made.
+#[test]
+fn sample_of_format_1_opens_whole() {
+    let directory = Directory::new();
+    for file in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data-dirs/1")).unwrap() {
+        let file = file.unwrap();
+        fs::copy(file.path(), directory.0.path().join(file.file_name())).unwrap();
+    }
+    // The agent must not dial the sample's member.
+    let flags = "--dial-allowed 127.0.0.1/32:1 --set mode=serving --set canary=yes --set lease=none --set zone=b";
+    let flags: Vec<_> = flags.split(' ').collect();
+    let mut expected = json!({"mode": "maintenance", "zone": "b", "later": "x", "a/ü": "two\nlines\0", "empty": "", "long": "x".repeat(10_000)});
+    let agent = directory.agent(&flags);
+    assert_eq!(values(&agent), expected);
+    agent.set("new", "1");
+    drop(agent);
+    expected["new"] = "1".into();
+    assert_eq!(values(&directory.agent(&flags)), expected);
+    assert!(!directory.0.path().join("members.damaged").exists());
+}
+
+#[test]
+fn ten_kills_lose_no_acknowledged_write() {
+    kill_during_writes(10);
+}
+
+#[test]
+#[ignore = "takes half a minute; `.ci/run kills` runs it"]
+fn two_hundred_kills_lose_no_acknowledged_write() {
+    kill_during_writes(200);
+}
+
+fn kill_during_writes(kills: u64) {
+    let directory = Directory::new();
+    let mut writers = ["a", "b", "c"].map(|name| Writer { name, acknowledged: 0 });
+    let mut agent = directory.agent(&[]);
+    for kill in 0..kills {
+        let http = agent.http();
+        thread::scope(|scope| {
+            for writer in &mut writers {
+                writer.write(&http).unwrap();
+                scope.spawn(|| while writer.write(&http).is_ok() {});
+            }
+            thread::sleep(Duration::from_micros(kill * 7_919 % 50_000));
+            agent.process.signal(Signal::KILL);
+        });
+        agent = directory.agent(&[]);
+        let values: BTreeMap<String, String> = serde_json::from_value(values(&agent)).unwrap();
+        for writer in &writers {
+            let mut held = values.clone();
+            held.retain(|key, _| key.starts_with(writer.name));
+            // The write that was under way may be stored or not.
+            let allowed = [writer.acknowledged, writer.acknowledged + 1].map(|steps| writer.state_after(steps));
+            assert!(allowed.contains(&held), "kill {kill}: {} after {} writes", writer.name, writer.acknowledged);
+        }
+    }
+}
+
+/// Sets, overwrites and deletes its own keys in a fixed sequence.
+struct Writer {
+    name: &'static str,
+    acknowledged: usize,
+}
+
+impl Writer {
+    fn step(&self, step: usize) -> (String, Option<String>) {
+        let value = if step % 5 == 4 { None } else { Some(format!("{step} ").repeat(1 + step * 131 % 1_500)) };
+        (format!("{}{}", self.name, step % 13), value)
+    }
+
+    fn state_after(&self, steps: usize) -> BTreeMap<String, String> {
+        let last: BTreeMap<_, _> = (0..steps).map(|step| self.step(step)).collect();
+        last.into_iter().filter_map(|(key, value)| Some((key, value?))).collect()
+    }
+
+    fn write(&mut self, http: &str) -> Result<(), ureq::Error> {
+        let (key, value) = self.step(self.acknowledged);
+        let url = format!("http://{http}/v1/keys/{key}");
+        match value {
+            Some(value) => assert_eq!(http_client().put(url).send(value)?.status(), 200),
+            None => assert!([200, 404].contains(&http_client().delete(url).call()?.status().as_u16())),
+        }
+        self.acknowledged += 1;
+        Ok(())
+    }
+}

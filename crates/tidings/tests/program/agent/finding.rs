@@ -1,0 +1,71 @@
+//! Tests of filters, of `synced`, and of the targets for Prometheus.
+
+use std::net::TcpListener;
+
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+use super::Agent;
+use crate::support::{eventually, run};
+
+fn names(list: &Value) -> String {
+    let mut names: Vec<_> = list.as_array().unwrap().iter().map(|member| member["name"].as_str().unwrap()).collect();
+    names.sort_unstable();
+    names.concat()
+}
+
+#[test]
+fn routes_and_commands_agree_on_each_filter() {
+    let a = Agent::start("a", &["--set", "role=web"]);
+    let mut b = Agent::joining("b", &a, &["--set", "role=x!=y", "--set", "disk=ssd"]);
+    let _c = Agent::joining("c", &a, &[]);
+    a.waits_for_member("b", |b| b["keys"] == 2);
+    a.waits_for("c", "live");
+    let command = |words: &[&str]| run(&[words, &["--api", &a.http()]].concat());
+    let listed = |words: &[&str]| names(&serde_json::from_str::<Value>(&command(words).1).unwrap()[words[0]]);
+    for (filter, chosen) in [("role", "ab"), ("!role", "c"), ("role=web", "a"), ("role!=web", "bc"), ("role=x!=y", "b")]
+    {
+        assert_eq!(names(&a.get(&format!("/v1/members?having={filter}"))["members"]), chosen, "{filter}");
+        assert_eq!(listed(&["members", "--json", filter]), chosen, "{filter}");
+        assert_eq!(listed(&["owners", "k", "--json", "--count", "9", "--having", filter]), chosen, "{filter}");
+    }
+    assert_eq!(listed(&["members", "--json", "role != web", "role"]), "b");
+    assert_eq!(a.get("/v1/members?common=5")["common_keys"], json!(["role", "disk"]));
+    assert_eq!(command(&["get", "b", "disk"]), (Some(0), "ssd".into(), String::new()));
+
+    b.process.signal(Signal::TERM);
+    b.process.wait();
+    a.waits_for("b", "left");
+    assert_eq!(names(&a.get("/v1/members?having=role&state=dead,left")["members"]), "b");
+    assert_eq!(names(&a.get("/v1/owners/k?state=left")["owners"]), "");
+    a.call("GET", "/v1/members?state=alive", b"").is_problem(400, "bad-query", "live, suspect");
+    let (code, out, err) = command(&["get", "b", "disk"]);
+    assert!(code == Some(0) && out == "ssd" && err.contains("b is not live (left)"), "{out} {err}");
+}
+
+#[test]
+fn answers_say_whether_the_node_is_synced() {
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    let lonely = Agent::start("lonely", &["--transport", "tcp", "--seed", &silent.local_addr().unwrap().to_string()]);
+    let first = Agent::start("first", &[]);
+    for path in ["/v1/members", "/v1/state", "/v1/owners/k"] {
+        assert_eq!([&lonely, &first].map(|agent| agent.get(path)["synced"].clone()), [false, true], "{path}");
+    }
+    lonely.call("GET", "/v1/prometheus/metrics", b"").is_problem(503, "not-ready", "try again");
+    assert!(run(&["members", "--api", &lonely.http()]).1.contains("! the agent is not synced"));
+}
+
+#[test]
+fn prometheus_gets_the_valid_addresses_of_live_members() {
+    let a = Agent::start("a", &["--set", "metrics=h:1, [::1]:2,h/x:3,u@h:4,h,h:0", "--set", "my.zone=eu"]);
+    let b = Agent::joining("b", &a, &["--set", "metrics=h:5"]);
+    let of_a = json!({"targets": ["h:1", "[::1]:2"], "labels": {"__meta_tidings_name": "a", "__meta_tidings_key_my_zone": "eu"}});
+    let of_b = json!({"targets": ["h:5"], "labels": {"__meta_tidings_name": "b"}});
+    let targets = |query: &str| a.get(&format!("/v1/prometheus/metrics?show=my.zone{query}"));
+    eventually("both members", || (targets("") == json!([of_a, of_b])).then_some(()));
+    assert_eq!(targets("&having=!my.zone"), json!([of_b]));
+    b.process.signal(Signal::TERM);
+    a.waits_for("b", "left");
+    assert_eq!(targets(""), json!([of_a]));
+    assert_eq!(targets("&state=left"), json!([of_b]));
+}

@@ -1,0 +1,115 @@
+//! Tests of `tidings follow`.
+
+use std::time::Duration;
+use std::{fs, thread};
+
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+use super::tidings::tidings;
+use crate::agent::Agent;
+use crate::support::{Running, field};
+
+/// Prints each list on one line, without the gossip addresses.
+const PRINT: &str = "echo \"[$(cut -f 1,3- | tr '\\t\\n' ' ;')]\"";
+/// Long enough for a run that should not happen.
+const QUIET: Duration = Duration::from_secs(1);
+
+fn follow(agent: &Agent, flags: &[&str], script: &str) -> Running {
+    Running::start(&[&["follow", "--api", &agent.http()], flags, &["--", "sh", "-c", script]].concat())
+}
+
+#[test]
+fn command_runs_at_the_start_and_only_when_its_list_changes() {
+    let a = Agent::start("a", &["--set", "web=1"]);
+    let mut follower = follow(&a, &["web", "mode!=off"], PRINT);
+    assert_eq!(follower.next_line(), "[a 1;]");
+    let b = Agent::joining("b", &a, &[]);
+    a.set("mode", "on");
+    thread::sleep(QUIET);
+    b.set("web", "2");
+    assert_eq!(follower.next_line(), "[a 1;b 2;]");
+    a.set("mode", "off");
+    assert_eq!(follower.next_line(), "[b 2;]");
+    b.process.signal(Signal::TERM);
+    assert_eq!(follower.next_line(), "[]");
+}
+
+#[test]
+fn text_of_members_adds_no_line_or_field() {
+    let value = "x\ny\tz \\\0\u{2028}%;$'";
+    let agent = Agent::start("a b", &["--set", "empty=", "--set", "dash=-"]);
+    agent.set("odd", value);
+    let address = field(&agent.ready, "address");
+    let line = follow(&agent, &["--show", "odd,empty,absent,dash"], "cat").next_line();
+    assert_eq!(line, format!("a%20b\t{address}\tx%0Ay%09z%20%5C%00%E2%80%A8%25%3B%24%27\t-\t-\t%2D"));
+    let document: Value = serde_json::from_str(&follow(&agent, &["odd", "--json"], "cat").next_line()).unwrap();
+    assert_eq!(document, json!({"members": [{"name": "a b", "address": address, "values": {"odd": value}}]}));
+}
+
+#[test]
+fn changes_during_a_run_cause_one_more_and_sigterm_lets_it_finish() {
+    let folder = tempfile::tempdir().unwrap();
+    let gate = folder.path().join("gate");
+    let wait = format!("for _ in $(seq 600); do rm '{}' 2>/dev/null && break; sleep 0.1; done", gate.display());
+    let agent = Agent::start("a", &["--set", "n=0"]);
+    let mut follower = follow(&agent, &["n"], &format!("{PRINT}; {wait}; echo done"));
+    assert_eq!(follower.next_line(), "[a 0;]");
+    for number in 1..=9 {
+        agent.set("n", &number.to_string());
+    }
+    thread::sleep(QUIET);
+    fs::write(&gate, "").unwrap();
+    assert_eq!([follower.next_line(), follower.next_line()], ["done", "[a 9;]"]);
+    follower.signal(Signal::TERM);
+    thread::sleep(QUIET);
+    fs::write(&gate, "").unwrap();
+    let (status, rest) = follower.wait();
+    assert!(status.success() && rest == ["done"], "{status} {rest:?}");
+}
+
+#[test]
+fn close_changes_are_merged() {
+    let agent = Agent::start("a", &["--set", "n=0"]);
+    let mut follower = follow(&agent, &["n", "--settle", "3s"], PRINT);
+    assert_eq!(follower.next_line(), "[a 0;]");
+    agent.set("n", "1");
+    thread::sleep(QUIET / 2);
+    agent.set("n", "2");
+    assert_eq!(follower.next_line(), "[a 2;]");
+}
+
+#[test]
+fn failed_or_hung_command_runs_again() {
+    let agent = Agent::start("a", &[]);
+    for (end, reason) in [("exit 7", "exit status: 7"), ("sleep 5; echo late", "--kill-after")] {
+        let mut follower = follow(&agent, &["--kill-after", "1s"], &format!("echo run; ({end}); exit"));
+        assert_eq!([follower.next_line(), follower.next_line()], ["run"; 2]);
+        follower.signal(Signal::TERM);
+        assert!(follower.wait().1.iter().all(|line| line == "run"), "the command's children are killed too");
+        assert!(follower.log().contains(reason));
+    }
+}
+
+#[test]
+fn missing_program_is_reported_at_the_start() {
+    let agent = Agent::start("a", &[]);
+    tidings(&["listen", "--api", &agent.http(), "--", "./absent"]).failed(2, &["cannot run \"./absent\""]);
+    tidings(&["follow", "--api", &agent.http(), "--", "echo a"]).failed(2, &["cannot run \"echo a\"", "sh -c"]);
+}
+
+#[test]
+fn restart_of_the_agent_shows_no_incomplete_list() {
+    let seed = Agent::start("seed", &["--set", "web=1"]);
+    let mut agent = Agent::joining("a", &seed, &["--set", "web=0"]);
+    let mut follower = follow(&agent, &["web"], PRINT);
+    assert_eq!(follower.next_line(), "[a 0;seed 1;]");
+    agent.process.signal(Signal::TERM);
+    agent.process.wait();
+    seed.set("web", "2");
+    seed.process.signal(Signal::STOP);
+    let _agent = Agent::joining("a", &seed, &["--set", "web=0", "--http", &agent.http()]);
+    thread::sleep(2 * QUIET);
+    seed.process.signal(Signal::CONT);
+    assert_eq!(follower.next_line(), "[a 0;seed 2;]");
+}

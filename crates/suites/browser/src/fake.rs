@@ -171,7 +171,7 @@ async fn stats(State(world): State<Arc<World>>) -> Json<Value> {
     let ms = u64::try_from(world.started.elapsed().as_millis()).unwrap_or(u64::MAX);
     let (sent, received) = (ms * 4 + ms % 1_700, ms * 5 + ms % 2_300);
     Json(json!({
-        "version": "0.1.0", "dialect": "aiocluster", "transport": "tls", "encryption": "tls", "uptime_ms": ms + 93_784_000, "gossip_interval_ms": 1_000, "phi_threshold": 8.0, "reachable_ratio": 0.25,
+        "version": "0.1.0", "dialect": "aiocluster", "transport": "tls", "carriers": ["tcp"], "encryption": "tls", "uptime_ms": ms + 93_784_000, "gossip_interval_ms": 1_000, "phi_threshold": 8.0, "reachable_ratio": 0.25,
         "settings": {
             "differ": true,
             "gossip_interval": {"min_ms": 250, "max_ms": 1_000},

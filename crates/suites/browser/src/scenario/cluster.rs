@@ -51,7 +51,8 @@ pub(super) fn members(stage: &Stage) -> Result<()> {
          let runs = 0; for (let x = 1; x < width; x += 1) runs += row[x * 4 + 3] > 0 && row[x * 4 - 1] === 0; \
          return runs === 2; })()",
     )?;
-    tab.until("phi is known", "+document.querySelector('#rows tr[data-name=two] [data-of=phi]').textContent >= 0")?;
+    tab.holds("phi is hidden in this dialect", "!/phi/i.test(document.body.innerText)")?;
+    tab.holds("the members come first", "document.querySelector('main > *').id === 'members'")?;
     tab.until("traffic is drawn", "/L/.test(document.querySelector('#traffic path.sent')?.getAttribute('d'))")?;
     // Set the browser's clock back. Earlier points must not be drawn in the future.
     let drawn = "[...document.querySelector('#traffic path.sent').getAttribute('d').matchAll(/[ML](\\S+)/g)]";
@@ -118,11 +119,15 @@ pub(super) fn values(stage: &Stage) -> Result<()> {
     let foot = "document.querySelector('.about').textContent";
     tab.until(
         "the footer shows dialect and encryption",
-        &format!("/dialect tidings/.test({foot}) && /not encrypted/.test({foot})"),
+        &format!("/dialect tidings/.test({foot}) && /UDP and TCP, not encrypted/.test({foot})"),
     )?;
 
+    let heads = "[...document.querySelectorAll('#heads .key')].map((head) => head.textContent).join()";
+    agents[1].set("constructor", "x")?;
+    tab.until("common keys get columns", &format!("{heads} === 'constructor,role,zone'"))?;
     tab.write("#columns", "role, zone")?;
     tab.press(['\u{e007}'])?;
+    tab.until("named keys replace them", &format!("{heads} === 'role,zone'"))?;
     let cell =
         |key: &str| format!("document.querySelector('#rows tr[data-name=two] [data-of=\"key:{key}\"]')?.textContent");
     tab.until("the member's values are shown", &format!("{} === 'db' && {} === 'eu-2'", cell("role"), cell("zone")))?;

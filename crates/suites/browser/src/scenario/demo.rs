@@ -39,7 +39,7 @@ pub(super) fn demo(stage: &Stage) -> Result<()> {
     tab.ask(&format!(
         "const node = document.getElementById('node'); node.value = '{victim}'; node.dispatchEvent(new Event('change'))"
     ))?;
-    let itself = "[...document.querySelectorAll('#rows tr')].find((row) => row.querySelector('[data-of=phi]').textContent === 'self')";
+    let itself = "document.querySelector('#rows tr[data-self]')";
     tab.until("the page shows the chosen node's view", &format!("{itself}?.dataset.name === '{victim}'"))?;
     tab.until("the URL names the chosen node", &format!("location.hash === '#{victim}'"))?;
     demo.line_with("event=kill", NEXT_SCENE)?;

@@ -1,12 +1,13 @@
 // The page footer: version, dialect, transport and seeds.
 
-const ENCRYPTION = { none: "TCP, not encrypted: anybody who reaches a member can join", key: "TCP, encrypted with the cluster's key", tls: "TLS" };
+const ENCRYPTION = { none: "not encrypted: anybody who reaches a member can join", key: "encrypted with the cluster's key", tls: "encrypted with TLS" };
 const SEED_SAID = { untried: "not dialled yet", reachable: "answers", self: "this node" };
 
 function showAbout({ stats, seeds }) {
   tell(byId("about-version"), `tidings ${stats.version}`);
   tell(byId("about-dialect"), stats.dialect);
-  tell(byId("about-transport"), ENCRYPTION[stats.encryption] ?? stats.encryption);
+  const carriers = stats.carriers.map((carrier) => carrier.toUpperCase()).join(" and ");
+  tell(byId("about-transport"), `${carriers}, ${ENCRYPTION[stats.encryption] ?? stats.encryption}`);
   const said = seeds.map(({ address, state, reason }) => `${brief(address, 80)} (${state === "unreachable" ? brief(reason ?? "", 120) : SEED_SAID[state] ?? state})`);
   tell(byId("about-seeds"), said.join(", ") || "none");
 }

@@ -60,7 +60,7 @@ class Keys {
       ["version", count(member.max_version)], ["generation", String(member.generation_id)],
     ];
     const list = byId("facts");
-    if (!list.children.length) list.append(...facts.map(([term]) => make("div", "", make("dt", "", term), make("dd"))));
+    if (!list.children.length) list.append(...facts.map(([term]) => make("div", term === "phi" ? "of-phi" : "", make("dt", "", term), make("dd"))));
     facts.forEach(([, text], i) => tell(list.children[i].lastElementChild, text));
   }
 

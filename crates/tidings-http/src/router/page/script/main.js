@@ -1,8 +1,5 @@
 // The page's entry point: connects the session with the observed node to all components.
 
-/** Up to this many members, the layout assumes a short member table. */
-const FEW_MEMBERS = 8;
-
 const page = { nodes: [], session: null, seen: null, foremost: new Map(), chosen: "", before: null, failing: null };
 
 const picture = new Picture(byId("picture"), byId("tip"), choose);
@@ -33,7 +30,7 @@ function choose(name) {
   showChosen();
   const member = page.foremost.get(name);
   if (member && document.activeElement === byId("picture")) {
-    tell(byId("said"), `${brief(name)}, ${member.state}, phi ${phiText(member.phi)}`);
+    tell(byId("said"), `${brief(name)}, ${member.state}${phiSuffix(member)}`);
   }
 }
 
@@ -44,6 +41,8 @@ function showChosen() {
 
 const hears = {
   saw(seen) {
+    // Phi decides about deaths only in aiocluster's dialect.
+    if (seen.stats.dialect !== "aiocluster") for (const member of seen.members) member.phi = null;
     page.seen = seen;
     page.foremost = foremostOf(seen.members);
     const shared = { self: seen.self, threshold: seen.stats.phi_threshold };
@@ -51,6 +50,7 @@ const hears = {
     recovered();
     showHead(seen);
     if (!page.foremost.has(page.chosen)) choose(seen.self);
+    if (seen.common_keys) members.setCommon(seen.common_keys);
     members.show(sorted, shared);
     troubles.show(sorted, seen.warnings, seen.notices);
     showAbout(seen);
@@ -60,7 +60,7 @@ const hears = {
     tell(byId("picture-note"), pictureNote(sorted.length));
     showFigures(seen, sorted);
     showChosen();
-    byId("main").dataset.size = sorted.length <= FEW_MEMBERS ? "few" : "many";
+    byId("main").dataset.dialect = seen.stats.dialect;
     byId("main").setAttribute("aria-busy", "false");
   },
 

@@ -3,21 +3,24 @@
 /** Maximum number of rows to render. The search finds the other members. */
 const MOST_ROWS = 600;
 const COLUMNS_SLOT = "tidings-columns";
+/** Unless the user names keys, this many of the most common ones get a column. */
+const COMMON_KEYS = 4;
 
 /** The fixed columns before and after the key columns. Narrow screens hide those of kind `less`. */
 const BEFORE_KEYS = [
   { by: "name", says: (member) => brief(member.name) },
   { by: "state", says: (member) => member.state },
-  { by: "since", head: "for", kind: "number", says: (member) => age(member.since) },
+  { by: "address", says: (member) => brief(member.address) },
 ];
 const AFTER_KEYS = [
-  { by: "phi", kind: "number", says: (member, { self }) => (member.name === self && member.phi === null ? "self" : phiText(member.phi)) },
+  { by: "since", head: "in this state for", kind: "number", says: (member) => age(member.since) },
+  { by: "phi", kind: "number of-phi", says: (member, { self }) => (member.name === self && member.phi === null ? "self" : phiText(member.phi)) },
   { by: "keys", kind: "number less", says: (member) => count(member.keys) },
-  { by: "max_version", head: "version", kind: "number less", says: (member) => count(member.max_version) },
-  { by: "address", kind: "less", says: (member) => brief(member.address) },
 ];
 
-const columnOf = (key) => ({ by: `key:${key}`, head: brief(key, 40), kind: "key", says: (member) => brief(member.values?.[key] ?? "–") });
+/** Members choose the keys, so one may be named like an inherited property, such as `constructor`. */
+const valueOf = ({ values = {} }, key) => (Object.hasOwn(values, key) ? values[key] : null);
+const columnOf = (key) => ({ by: `key:${key}`, head: brief(key, 40), kind: "key", says: (member) => brief(valueOf(member, key) ?? "–") });
 
 class Members {
   #rows = new Map();
@@ -25,6 +28,7 @@ class Members {
   #sort = { by: "state", down: false };
   #chosen = "";
   #here = null;
+  #common = [];
 
   /** `ask` is called when the search or the key columns change, to refetch the members. */
   constructor(choose, ask) {
@@ -41,7 +45,7 @@ class Members {
     byId("columns").addEventListener("change", (event) => {
       if (event.target.value.trim()) localStorage.setItem(COLUMNS_SLOT, event.target.value);
       else localStorage.removeItem(COLUMNS_SLOT);
-      this.#setColumns();
+      this.#readKeys();
       this.ask();
     });
     byId("heads").addEventListener("click", (event) => {
@@ -50,13 +54,14 @@ class Members {
     });
     this.body.addEventListener("click", (event) => this.#click(event));
     this.body.addEventListener("keydown", (event) => this.#key(event));
-    this.#setColumns();
+    this.#readKeys();
   }
 
   /** The query string that selects the key-values to fetch with each member. */
   get query() {
     const parts = [...this.keys.map((key) => `show=${segment(key)}`), ...this.#words().map((word) => `search=${segment(word)}`)];
-    return parts.length ? `?${parts.join("&")}` : "";
+    if (!this.keys.length) parts.push(`common=${COMMON_KEYS}`);
+    return `?${parts.join("&")}`;
   }
 
   /** Updates the table. The members must have distinct names. */
@@ -74,14 +79,28 @@ class Members {
     this.#arrange();
   }
 
+  /** Takes the most common keys, as the agent reports them. */
+  setCommon(keys) {
+    // By name, so that the columns stay in place when a member loses a key.
+    const sorted = [...keys].sort(collator.compare);
+    if (JSON.stringify(sorted) === JSON.stringify(this.#common)) return;
+    this.#common = sorted;
+    this.#setColumns();
+  }
+
   select(name) {
     this.#chosen = name;
     this.#markChosen();
   }
 
-  #setColumns() {
+  #readKeys() {
     this.keys = byId("columns").value.split(",").map((key) => key.trim()).filter(Boolean);
-    this.columns = [...BEFORE_KEYS, ...this.keys.map(columnOf), ...AFTER_KEYS];
+    this.#setColumns();
+  }
+
+  #setColumns() {
+    const keys = this.keys.length ? this.keys : this.#common;
+    this.columns = [...BEFORE_KEYS, ...keys.map(columnOf), ...AFTER_KEYS];
     byId("heads").replaceChildren(...this.columns.map(({ by, head, kind }) => {
       const button = make("button", "", head ?? by);
       button.type = "button";
@@ -90,7 +109,6 @@ class Members {
       cell.dataset.sort = by;
       return cell;
     }));
-    byId("members").dataset.keys = this.keys.length ? "some" : "none";
     if (!this.columns.some(({ by }) => by === this.#sort.by)) this.#sort = { by: "state", down: false };
     this.#markHead();
     // Rebuild the rows with the new columns.
@@ -131,7 +149,7 @@ class Members {
     if (by === "state") return down ? byTrouble(b, a) : byTrouble(a, b);
     const names = collator.compare(a.name, b.name);
     if (by === "name") return down ? -names : names;
-    const [x, y] = by.startsWith("key:") ? [a, b].map((member) => member.values?.[by.slice(4)] ?? null) : [a[by], b[by]];
+    const [x, y] = by.startsWith("key:") ? [a, b].map((member) => valueOf(member, by.slice(4))) : [a[by], b[by]];
     // Unknown values sort last in both directions.
     if (x === null || y === null) return (x === null) - (y === null) || names;
     const order = typeof x === "string" ? collator.compare(x, y) : x - y;
@@ -140,7 +158,7 @@ class Members {
 
   #sortBy(by) {
     const same = this.#sort.by === by;
-    const numbers = ["phi", "keys", "max_version"].includes(by);
+    const numbers = ["phi", "keys"].includes(by);
     this.#sort = { by, down: same ? !this.#sort.down : numbers };
     this.#markHead();
     this.#arrange();
@@ -221,9 +239,10 @@ class MemberRow {
     this.text = [this.plain, ...this.values].join("\n").toLowerCase();
     this.element.dataset.state = state;
     this.element.dataset.name = name;
+    this.element.toggleAttribute("data-self", name === shared.self);
     const title = why ? `${state}: ${brief(why, 300)}` : "";
     if (this.element.title !== title) this.element.title = title;
-    const heat = state !== "live" || phi === null ? "" : phi >= shared.threshold ? " hot" : phi >= shared.threshold / 2 ? " warm" : "";
+    const heat = state !== "live" ? "" : phi >= shared.threshold ? " hot" : why || phi >= shared.threshold / 2 ? " warm" : "";
     const mark = `mark ${state}${heat}`;
     if (this.mark_.className !== mark) this.mark_.className = mark;
     this.columns.forEach(({ by, says }, i) => {

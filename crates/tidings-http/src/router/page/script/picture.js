@@ -208,6 +208,7 @@ class Picture {
   }
 
   #colour(member) {
+    if (member.state === "suspect" && member.phi === null) return this.ramp[20];
     if (member.name === this.self || member.phi === null) return this.ramp[0];
     return this.ramp[Math.round(32 * Math.max(0, Math.min(1, member.phi / this.threshold)))];
   }
@@ -381,8 +382,8 @@ class Picture {
     const member = this.#members[i];
     this.tip.hidden = !member;
     if (member) {
-      const phi = member.name === this.self ? "this page's node" : `phi ${phiText(member.phi)}`;
-      this.tip.textContent = `${brief(member.name, 40)}\n${member.state} for ${age(member.since)}, ${phi}\n${plural(member.keys, "key")}, version ${count(member.max_version)}`;
+      const phi = member.name === this.self ? ", this page's node" : phiSuffix(member);
+      this.tip.textContent = `${brief(member.name, 40)}\n${member.state} for ${age(member.since)}${phi}\n${plural(member.keys, "key")}, version ${count(member.max_version)}`;
       const { x, y } = this.#places[i];
       const { offsetWidth: wide, offsetHeight: high } = this.tip;
       const left = Math.max(4, Math.min(x - wide / 2, this.size.width - wide - 4));

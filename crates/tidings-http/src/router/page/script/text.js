@@ -45,6 +45,7 @@ function bytes(number) {
 const rate = (number) => `${bytes(number)}/s`;
 
 const phiText = (phi) => (phi === null || phi === undefined ? "–" : phi < 99.95 ? phi.toFixed(2) : Math.round(phi).toString());
+const phiSuffix = ({ phi }) => (phi === null ? "" : `, phi ${phiText(phi)}`);
 
 function duration(ms) {
   if (ms < 1000) return `${Math.round(ms)} ms`;

@@ -60,7 +60,7 @@ class Troubles {
     if (why === BUSY) return { of: name, mark: "live warm", said: [button, ` has been ${BUSY}`], since: busyFor, more: "" };
     const isLive = state === "live";
     return {
-      of: name, mark: isLive ? "live warm" : state, said: [button, isLive ? " is live but cannot be reached" : ` has been ${state}`],
+      of: name, mark: isLive ? "live warm" : state, said: [button, isLive ? " is live but has a problem" : ` has been ${state}`],
       since: isLive ? null : since, more: why ? `: ${brief(why, 200)}` : "",
     };
   }

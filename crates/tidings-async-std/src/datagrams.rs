@@ -13,6 +13,10 @@ pub(crate) fn bind(address: SocketAddr) -> io::Result<Box<dyn DatagramSocket>> {
     Ok(Box::new(Socket(Async::<UdpSocket>::bind(address)?)))
 }
 
+pub(crate) fn adopt(socket: UdpSocket) -> io::Result<Box<dyn DatagramSocket>> {
+    Ok(Box::new(Socket(Async::new(socket)?)))
+}
+
 impl DatagramSocket for Socket {
     fn poll_receive(&self, context: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<(usize, SocketAddr)>> {
         loop {

@@ -13,8 +13,8 @@ mod value;
 
 use std::fmt;
 use std::marker::PhantomData;
-use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use tidings_core::{
@@ -23,6 +23,9 @@ use tidings_core::{
 
 use crate::cluster::Cluster;
 use crate::events::hooks::Hooks;
+use crate::network::Network;
+use crate::network::erased::AnyNetwork;
+use crate::network::host::HostNetwork;
 use crate::node::{LivenessPredicate, Timeouts};
 use crate::record;
 use crate::runtime::Runtime;
@@ -34,7 +37,6 @@ pub use start::{Life, life};
 pub use value::IntoValue;
 pub(crate) use value::PlainValue;
 
-const DEFAULT_LISTEN: (IpAddr, u16) = (IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 /// The timeout that aiocluster uses for its hooks.
 const DEFAULT_END_TIMEOUT: Duration = Duration::from_secs(5);
 /// A typical TTL in a cluster's internal DNS.
@@ -51,7 +53,9 @@ type Given = Result<Address, ParseAddressError>;
 #[must_use = "a builder does nothing until it is started"]
 pub struct Builder<R> {
     name: String,
-    listen: Given,
+    network: Arc<dyn AnyNetwork>,
+    /// `None`: the network's address.
+    listen: Option<Given>,
     advertise: Option<Given>,
     seeds: Vec<Given>,
     dials_from_listen: bool,
@@ -87,7 +91,8 @@ impl<R: Runtime> Builder<R> {
     pub(crate) fn new(name: String) -> Builder<R> {
         Builder {
             name,
-            listen: Ok(DEFAULT_LISTEN.into()),
+            network: Arc::new(HostNetwork::<R>::new()),
+            listen: None,
             advertise: None,
             seeds: Vec::new(),
             dials_from_listen: true,
@@ -243,6 +248,16 @@ impl<R: Runtime> Builder<R> {
     #[cfg(feature = "tls-no-provider")]
     pub fn tls(mut self, tls: crate::Tls) -> Self {
         self.tls = Some(tls);
+        self
+    }
+
+    /// Carries the node's gossip over `network`, in place of sockets that the node binds itself; see the module
+    /// [`network`](crate::network). By default, the node then listens on the network's address.
+    ///
+    /// A cluster key applies on every network. So does `tls`, unless the network
+    /// [has certificates](Network::has_certificates) itself; the node then does not start.
+    pub fn network(mut self, network: impl Network) -> Self {
+        self.network = Arc::new(network);
         self
     }
 

@@ -9,11 +9,11 @@ use std::fmt;
 use std::io;
 use std::time::Duration;
 
-use futures_io::{AsyncRead, AsyncWrite};
 use tidings_core::{Handshake, Link, PeerIdentity, Transmit};
 
 use crate::encryption::key::{DATAGRAM_OVERHEAD, Keyring};
 use crate::encryption::tls::Endpoint;
+use crate::network::NetworkStream;
 use crate::transport::connection::{Failure, Stream};
 
 /// The kind of encryption on the connections that a node opens; see
@@ -25,7 +25,7 @@ pub enum Encryption {
     None,
     /// The cluster's key.
     Key,
-    /// TLS.
+    /// TLS, or a [network with certificates](crate::network::Network::has_certificates).
     Tls,
 }
 
@@ -47,52 +47,61 @@ pub(crate) struct Greeted {
     pub(crate) valid_for: Option<Duration>,
 }
 
-impl Greeted {
-    /// Wraps a stream whose peer has no certified identity.
-    fn anybody(stream: Stream) -> Greeted {
-        Greeted { stream, identity: PeerIdentity::Plaintext, valid_for: None }
-    }
-}
-
 /// The mechanism that encrypts a node's traffic and authenticates its peers.
 pub(crate) enum Protection {
     /// Traffic is not encrypted.
     None,
     Tls(Box<Endpoint>),
     Key(Keyring),
+    /// The user's network verifies certificates. A key applies in addition.
+    Network(Option<Keyring>),
 }
 
 impl Protection {
     /// Runs any TLS handshake with the peer that was dialled for `transmit`. After a refusal, the error may include the
     /// stream, which must stay open for the peer to read the reason.
-    pub(crate) async fn connect<S>(&self, stream: S, transmit: &Transmit) -> Result<Greeted, (Failure, Option<Stream>)>
-    where
-        S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
-    {
-        match self {
-            Protection::None | Protection::Key(_) => Ok(Greeted::anybody(Box::new(stream))),
-            Protection::Tls(tls) => tls.connect(stream, &transmit.to, transmit.tls_name.as_deref()).await,
+    pub(crate) async fn connect(
+        &self,
+        stream: NetworkStream,
+        transmit: &Transmit,
+    ) -> Result<Greeted, (Failure, Option<Stream>)> {
+        let greeted = self.check_identity(stream).map_err(|failure| (failure, None))?;
+        match self.tls() {
+            Some(tls) => tls.connect(greeted.stream, &transmit.to, transmit.tls_name.as_deref()).await,
+            None => Ok(greeted),
         }
     }
 
     /// Like [`connect`](Protection::connect), for an accepted connection.
-    pub(crate) async fn accept<S>(&self, stream: S) -> Result<Greeted, (Failure, Option<Stream>)>
-    where
-        S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
-    {
-        match self {
-            Protection::None | Protection::Key(_) => Ok(Greeted::anybody(Box::new(stream))),
-            Protection::Tls(tls) => tls.accept(stream).await,
+    pub(crate) async fn accept(&self, stream: NetworkStream) -> Result<Greeted, (Failure, Option<Stream>)> {
+        let greeted = self.check_identity(stream).map_err(|failure| (failure, None))?;
+        match self.tls() {
+            Some(tls) => tls.accept(greeted.stream).await,
+            None => Ok(greeted),
         }
+    }
+
+    /// Checks that a stream names its peer exactly if the network has declared certificates. A network that has not
+    /// declared them may have datagrams, which would bypass them unnoticed.
+    fn check_identity(&self, NetworkStream(greeted): NetworkStream) -> Result<Greeted, Failure> {
+        let is_named = greeted.identity != PeerIdentity::Plaintext;
+        let needs_name = matches!(self, Protection::Network(_));
+        let problem = if needs_name && !is_named {
+            "the network has certificates, but this stream names no peer"
+        } else if is_named && !needs_name {
+            "the stream names its peer, but Network::has_certificates returns false; make it return true"
+        } else if greeted.valid_for == Some(Duration::ZERO) {
+            "the peer's certificate has expired"
+        } else {
+            return Ok(greeted);
+        };
+        Err(Failure::Identity(problem.to_owned()))
     }
 
     /// Makes a new link use the cluster's key, if there is one. The key proves membership, not identity: its holder may
     /// claim to be any member.
     pub(crate) fn protect(&self, link: &mut Link) -> io::Result<()> {
-        match self {
-            Protection::Key(keys) => keys.protect(link),
-            Protection::None | Protection::Tls(_) => Ok(()),
-        }
+        self.key().map_or(Ok(()), |keys| keys.protect(link))
     }
 
     /// Returns the number of bytes that encryption adds to a datagram, or `None` with TLS, which rules out datagrams.
@@ -100,7 +109,7 @@ impl Protection {
         match self {
             Protection::None => Some(0),
             Protection::Key(_) => Some(DATAGRAM_OVERHEAD),
-            Protection::Tls(_) => None,
+            Protection::Tls(_) | Protection::Network(_) => None,
         }
     }
 
@@ -110,7 +119,7 @@ impl Protection {
         match self {
             Protection::None => datagram.extend_from_slice(payload),
             Protection::Key(keys) => keys.seal(payload, datagram)?,
-            Protection::Tls(_) => return Err(io::ErrorKind::Unsupported.into()),
+            Protection::Tls(_) | Protection::Network(_) => return Err(io::ErrorKind::Unsupported.into()),
         }
         Ok(())
     }
@@ -121,14 +130,14 @@ impl Protection {
         match self {
             Protection::None => Some(datagram),
             Protection::Key(keys) => keys.open(datagram),
-            Protection::Tls(_) => None,
+            Protection::Tls(_) | Protection::Network(_) => None,
         }
     }
 
     /// Returns whether both sides send a close notification, as TLS does. The socket must then stay open until the
     /// peer's arrives, or the system answers it with a reset.
     pub(crate) fn has_goodbyes(&self) -> bool {
-        matches!(self, Protection::Tls(_))
+        matches!(self, Protection::Tls(_) | Protection::Network(_))
     }
 
     /// Returns the numbers of full and of resumed TLS handshakes.
@@ -141,7 +150,7 @@ impl Protection {
 
     pub(crate) fn encryption(&self) -> Encryption {
         match self {
-            Protection::Tls(_) => Encryption::Tls,
+            Protection::Tls(_) | Protection::Network(_) => Encryption::Tls,
             Protection::Key(keys) if keys.encrypts() => Encryption::Key,
             Protection::None | Protection::Key(_) => Encryption::None,
         }
@@ -162,15 +171,13 @@ impl Protection {
             Protection::None => true,
             Protection::Key(keys) => keys.accepts_plaintext(),
             Protection::Tls(tls) => tls.accepts_anybody(),
+            Protection::Network(_) => false,
         }
     }
 
     /// Returns the key-value that publishes the node's key ids, if it has a cluster key.
     pub(crate) fn published(&self) -> Option<(String, String)> {
-        match self {
-            Protection::Key(keys) => Some(keys.published()),
-            _ => None,
-        }
+        self.key().map(Keyring::published)
     }
 
     pub(crate) fn tls(&self) -> Option<&Endpoint> {
@@ -180,10 +187,9 @@ impl Protection {
         }
     }
 
-    #[cfg(feature = "key")]
     pub(crate) fn key(&self) -> Option<&Keyring> {
         match self {
-            Protection::Key(keys) => Some(keys),
+            Protection::Key(keys) | Protection::Network(Some(keys)) => Some(keys),
             _ => None,
         }
     }

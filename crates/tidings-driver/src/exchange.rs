@@ -23,6 +23,7 @@ use tracing::{Instrument, debug, debug_span, warn};
 use crate::encryption::Greeted;
 use crate::exchange::control::Control;
 use crate::exchange::kept::{Secured, Turn, next_turn};
+use crate::network::{Destination, NetworkStream};
 use crate::node::{Dial, Shared};
 use crate::runtime::Runtime;
 use crate::runtime::deadline::{by, next, within};
@@ -30,7 +31,6 @@ use crate::seeds::Dialled;
 use crate::stats::history::{Direction, ExchangeOutcome, RecentExchange};
 use crate::transport::connection::{Connection, Failure, Stream, Traffic, in_words};
 use crate::transport::read_ahead::ReadAhead;
-use crate::transport::retransmission::limit_retransmission;
 
 /// The time that a closing connection stays open for the peer to read a refusal and close its side.
 const LINGER: Duration = Duration::from_secs(1);
@@ -70,7 +70,7 @@ pub(crate) fn dial<R: Runtime>(shared: &Arc<Shared>, Dial { transmit, control }:
 }
 
 /// Answers `peer` on `stream` in its own task, or closes the stream at once if the node is at a limit.
-pub(crate) fn accept<R: Runtime>(shared: &Arc<Shared>, stream: R::Stream, peer: SocketAddr) {
+pub(crate) fn accept<R: Runtime>(shared: &Arc<Shared>, stream: NetworkStream, peer: SocketAddr) {
     let span = debug_span!(parent: &shared.span, "exchange", direction = "inbound", %peer);
     // On a socket of both IP versions an IPv4 peer has a mapped address; the limit for each peer means the real one.
     let from = peer.ip().to_canonical();
@@ -151,7 +151,6 @@ async fn dialled<R: Runtime>(open: &Open, transmit: &Transmit, left: &mut Left) 
     let shared = &*open.shared;
     let (stream, address) = connect::<R>(shared, transmit).await?;
     open.is_connected.store(true, Ordering::Relaxed);
-    limit_retransmission::<R>(&stream, shared.read(|node, _| node.config().exchange_timeouts.packet));
     if shared.protection.handshake() != Handshake::None {
         shared.with_node(|node, now| node.handle_established(now, transmit.exchange));
     }
@@ -184,16 +183,21 @@ async fn ask(
 }
 
 /// Performs the handshake on an accepted connection, and runs the exchange.
-async fn accepted<R: Runtime>(open: &Open, stream: R::Stream, left: &mut Left) -> Result<Option<Rejected>, Failure> {
+async fn accepted<R: Runtime>(
+    open: &Open,
+    mut stream: NetworkStream,
+    left: &mut Left,
+) -> Result<Option<Rejected>, Failure> {
     let shared = &*open.shared;
-    let mut stream = ReadAhead::new(stream);
     if shared.protection.handshake() != Handshake::None && shared.read(Node::busy_since).is_some() {
         if shared.protection.datagram_overhead().is_some() {
             R::sleep(DATAGRAMS_FIRST).await;
         }
-        if stream.is_abandoned().await {
+        let mut ahead = ReadAhead::new(stream.0.stream);
+        if ahead.is_abandoned().await {
             return Err(Failure::Abandoned);
         }
+        stream.0.stream = Box::new(ahead);
     }
     let secured = secure::<R>(shared, shared.protection.accept(stream), Link::accepted(shared.max_frame), left).await?;
     converse(open, secured, None, left).await
@@ -232,9 +236,9 @@ async fn secure<R: Runtime>(
 async fn linger<R: Runtime>(mut stream: Stream) {
     let read_on = async {
         let mut rest = [0; 512];
-        if stream.close().await.is_ok() {
-            while let Ok(1..) = stream.read(&mut rest).await {}
-        }
+        // The sending side may be closed already, which some streams, such as QUIC's, report as an error.
+        let _ = stream.close().await;
+        while let Ok(1..) = stream.read(&mut rest).await {}
     };
     by::<R, _>(R::now() + LINGER, read_on).await;
 }
@@ -290,7 +294,7 @@ const NEXT_ADDRESS: Duration = Duration::from_millis(150);
 
 /// Connects to one of the host's addresses, and returns the stream and that address. The next address is dialled when
 /// an attempt fails or exceeds its share of the timeout; slow attempts continue in parallel.
-async fn connect<R: Runtime>(shared: &Shared, transmit: &Transmit) -> Result<(R::Stream, SocketAddr), Failure> {
+async fn connect<R: Runtime>(shared: &Shared, transmit: &Transmit) -> Result<(NetworkStream, SocketAddr), Failure> {
     let addresses = shared.names.addresses::<R>(&transmit.to, R::now() + transmit.connect_timeout).await?;
     let share = transmit.connect_timeout / u32::try_from(addresses.len()).unwrap_or(u32::MAX).max(1);
     let share = share.min(NEXT_ADDRESS);
@@ -298,9 +302,7 @@ async fn connect<R: Runtime>(shared: &Shared, transmit: &Transmit) -> Result<(R:
     let (mut open, mut failure) = (Vec::new(), Failure::ConnectTimedOut);
     loop {
         let address = waiting.next();
-        open.extend(address.map(|address| {
-            Box::pin(async move { (shared.source.connect::<R>(address, transmit.connect_timeout).await, address) })
-        }));
+        open.extend(address.map(|address| Box::pin(connect_to(shared, transmit, address))));
         let ended = match waiting.len() {
             0 => next(&mut open).await,
             _ => match within::<R, _>(share, next(&mut open)).await {
@@ -309,11 +311,26 @@ async fn connect<R: Runtime>(shared: &Shared, transmit: &Transmit) -> Result<(R:
             },
         };
         match ended {
-            Some((Ok(stream), address)) => return Ok((stream, address)),
-            Some((Err(error), _)) => failure = Failure::Unreached(error),
+            Some(Ok(connected)) => return Ok(connected),
+            Some(Err(last)) => failure = last,
             None => return Err(failure),
         }
     }
+}
+
+async fn connect_to(
+    shared: &Shared,
+    transmit: &Transmit,
+    address: SocketAddr,
+) -> Result<(NetworkStream, SocketAddr), Failure> {
+    let to = Destination {
+        address,
+        tls_name: transmit.tls_name.clone(),
+        connect_timeout: transmit.connect_timeout,
+        delivery_timeout: shared.read(|node, _| node.config().exchange_timeouts.packet),
+        source: shared.source,
+    };
+    Ok((shared.network.connect(to).await.map_err(Failure::of_dial)?, address))
 }
 
 /// Runs `exchange` until it ends or the core aborts it. Returns `None` if all exchanges are cancelled.
@@ -432,7 +449,9 @@ impl Open {
                     debug!(%peer, %reason, "packet rejected");
                 }
             }
-            Some(Err(reason @ Failure::Tls(_))) if self.is_news(&reason) => warn!(%peer, %reason, "TLS refused"),
+            Some(Err(reason @ (Failure::Tls(_) | Failure::Identity(_)))) if self.is_news(&reason) => {
+                warn!(%peer, %reason, "TLS refused")
+            }
             Some(Err(reason)) if reason.concerns_key() && self.is_news(&reason) => warn!(%peer, %reason, "key refused"),
             Some(Err(reason @ (Failure::Superseded | Failure::Abandoned))) => {
                 debug!(%peer, %reason, "exchange cancelled");

@@ -24,6 +24,7 @@ mod encryption;
 mod events;
 mod exchange;
 mod names;
+pub mod network;
 mod node;
 mod notices;
 pub mod prelude;

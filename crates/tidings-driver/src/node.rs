@@ -29,6 +29,7 @@ use crate::exchange::kept::Leases;
 use crate::exchange::log_limiter::LogLimiter;
 use crate::exchange::unconnected::Unconnected;
 use crate::names::Names;
+use crate::network::erased::AnyNetwork;
 use crate::node::background::BackgroundTasks;
 use crate::notices::Notices;
 use crate::record::{Machine, Recording};
@@ -61,6 +62,7 @@ pub(crate) struct Timeouts {
 pub(crate) struct Shared {
     pub(crate) id: NodeId,
     pub(crate) local_addr: SocketAddr,
+    pub(crate) network: Arc<dyn AnyNetwork>,
     pub(crate) source: Source,
     /// The default port for seeds. `None` if the system chose this node's port.
     pub(crate) seed_port: Option<u16>,
@@ -176,6 +178,7 @@ impl Shared {
             max_frame: node.config().limits.decode.max_packet_bytes,
             id,
             local_addr: settings.local_addr,
+            network: settings.network,
             source: settings.source,
             seed_port: settings.seed_port,
             timeouts: settings.timeouts,
@@ -516,6 +519,7 @@ struct News {
 /// The settings for [`Shared::new`].
 pub(crate) struct SharedSettings {
     pub(crate) local_addr: SocketAddr,
+    pub(crate) network: Arc<dyn AnyNetwork>,
     pub(crate) source: Source,
     pub(crate) seed_port: Option<u16>,
     pub(crate) timer: Timer,

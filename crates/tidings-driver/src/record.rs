@@ -248,6 +248,7 @@ mod tests {
         let timeouts = Timeouts { leave: second, shutdown: second };
         let settings = SharedSettings {
             source: crate::transport::source::Source::default(),
+            network: Arc::new(crate::network::MemoryNetwork::new().host("recorded")),
             seed_port: None,
             local_addr: SocketAddr::from((Ipv4Addr::LOCALHOST, 1)),
             timer: Box::new(|_| Box::pin(future::pending())),

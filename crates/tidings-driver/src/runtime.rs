@@ -12,7 +12,7 @@ pub(crate) mod signal;
 use std::collections::BTreeMap;
 use std::future::{self, Future};
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, SocketAddr, TcpListener, UdpSocket};
 #[cfg(unix)]
 use std::os::fd::BorrowedFd;
 use std::pin::Pin;
@@ -28,7 +28,7 @@ use crate::runtime::deadline::{after, within};
 /// A future that completes at a chosen time; see [`Runtime::timer`].
 pub type Sleep = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// A UDP socket of a [`Runtime`]. Dropping it frees its port.
+/// A datagram socket of a [`Runtime`] or a [`Network`](crate::network::Network). Dropping it frees its port.
 pub trait DatagramSocket: Send + Sync {
     /// Receives the next datagram into `buffer`, and returns its length and its source. One task at a time waits here.
     ///
@@ -157,6 +157,27 @@ pub trait Runtime: Send + Sync + 'static {
     /// Returns the system's error, or one of kind [`Unsupported`](io::ErrorKind::Unsupported) if the runtime has no UDP.
     fn bind_datagrams(address: SocketAddr) -> impl Future<Output = io::Result<Box<dyn DatagramSocket>>> + Send {
         let _ = address;
+        future::ready(Err(io::ErrorKind::Unsupported.into()))
+    }
+
+    /// Takes over a non-blocking listener, for [`BoundSockets`](crate::network::BoundSockets). Default: an error.
+    ///
+    /// # Errors
+    ///
+    /// Returns the system's error, or one of kind [`Unsupported`](io::ErrorKind::Unsupported) if the runtime cannot use the
+    /// system's sockets.
+    fn adopt_listener(listener: TcpListener) -> io::Result<Self::Listener> {
+        drop(listener);
+        Err(io::Error::new(io::ErrorKind::Unsupported, "this runtime cannot take over a bound socket"))
+    }
+
+    /// Like [`adopt_listener`](Runtime::adopt_listener), for a UDP socket.
+    ///
+    /// # Errors
+    ///
+    /// The same as for `adopt_listener`.
+    fn adopt_datagrams(socket: UdpSocket) -> impl Future<Output = io::Result<Box<dyn DatagramSocket>>> + Send {
+        drop(socket);
         future::ready(Err(io::ErrorKind::Unsupported.into()))
     }
 

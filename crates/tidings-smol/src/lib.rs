@@ -102,6 +102,16 @@ pub mod prelude {
     pub use crate::{Builder, Cluster};
 }
 
+/// Networks for [`Builder::network`]: sockets that you have bound, one in memory for tests, or your own.
+pub mod network {
+    pub use tidings_driver::network::{
+        DatagramSocket, Destination, MemoryHost, MemoryListener, MemoryNetwork, Network, NetworkStream,
+    };
+
+    /// A [`Network`] on sockets that you have bound.
+    pub type BoundSockets = tidings_driver::network::BoundSockets<crate::Smol>;
+}
+
 /// A handle to a running member of a cluster, on smol.
 pub type Cluster = tidings_driver::Cluster<Smol>;
 
@@ -151,6 +161,14 @@ impl Runtime for Smol {
 
     async fn bind_datagrams(address: SocketAddr) -> io::Result<Box<dyn DatagramSocket>> {
         datagrams::bind(address)
+    }
+
+    fn adopt_listener(listener: std::net::TcpListener) -> io::Result<TcpListener> {
+        listener.try_into()
+    }
+
+    async fn adopt_datagrams(socket: std::net::UdpSocket) -> io::Result<Box<dyn DatagramSocket>> {
+        datagrams::adopt(socket)
     }
 
     async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {

@@ -11,7 +11,14 @@ use tokio::net::UdpSocket;
 struct Socket(UdpSocket);
 
 pub(crate) async fn bind(address: SocketAddr) -> io::Result<Box<dyn DatagramSocket>> {
-    let socket = UdpSocket::bind(address).await?;
+    prepared(UdpSocket::bind(address).await?).await
+}
+
+pub(crate) async fn adopt(socket: std::net::UdpSocket) -> io::Result<Box<dyn DatagramSocket>> {
+    prepared(UdpSocket::from_std(socket)?).await
+}
+
+async fn prepared(socket: UdpSocket) -> io::Result<Box<dyn DatagramSocket>> {
     // `try_send_to` fails until tokio has seen the socket become writable.
     socket.writable().await?;
     Ok(Box::new(Socket(socket)))

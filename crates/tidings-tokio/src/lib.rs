@@ -103,6 +103,16 @@ pub mod prelude {
     pub use crate::{Builder, Cluster};
 }
 
+/// Networks for [`Builder::network`]: sockets that you have bound, one in memory for tests, or your own.
+pub mod network {
+    pub use tidings_driver::network::{
+        DatagramSocket, Destination, MemoryHost, MemoryListener, MemoryNetwork, Network, NetworkStream,
+    };
+
+    /// A [`Network`] on sockets that you have bound.
+    pub type BoundSockets = tidings_driver::network::BoundSockets<crate::Tokio>;
+}
+
 /// A handle to a running member of a cluster, on tokio.
 pub type Cluster = tidings_driver::Cluster<Tokio>;
 
@@ -160,6 +170,16 @@ impl Runtime for Tokio {
         datagrams::bind(address).await
     }
 
+    fn adopt_listener(listener: std::net::TcpListener) -> io::Result<TcpListener> {
+        inside_a_runtime()?;
+        TcpListener::from_std(listener)
+    }
+
+    async fn adopt_datagrams(socket: std::net::UdpSocket) -> io::Result<Box<dyn DatagramSocket>> {
+        inside_a_runtime()?;
+        datagrams::adopt(socket).await
+    }
+
     async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
         inside_a_runtime()?;
         Ok(tokio::net::lookup_host((host, port)).await?.collect())
@@ -171,6 +191,11 @@ impl Runtime for Tokio {
 
     async fn sleep_until(deadline: Instant) {
         tokio::time::sleep_until(deadline.into()).await;
+    }
+
+    /// Reads tokio's clock, which a test can pause.
+    fn now() -> Instant {
+        tokio::time::Instant::now().into_std()
     }
 
     fn timer() -> impl Fn(Instant) -> Sleep + Send + Sync + 'static {

@@ -25,6 +25,7 @@ pub mod lifecycle;
 pub mod limits;
 pub mod messages;
 pub mod names;
+pub mod networks;
 pub mod recording;
 pub mod seeds;
 pub mod tls;

@@ -141,6 +141,14 @@ macro_rules! scenarios {
                 [
                     a_renewed_certificate_keeps_the_name
                 ];
+            networks:
+                memory_network_partitions_heals_and_crashes
+                stranger_gets_no_way_into_a_network_with_certificates
+                key_applies_on_a_network_with_certificates
+                misconfigured_certificates_of_a_network_are_refused
+                [
+                    bound_sockets_carry_gossip
+                ];
             seeds:
                 a_name_of_all_nodes_makes_a_cluster
                 a_name_that_is_only_this_node_is_kept

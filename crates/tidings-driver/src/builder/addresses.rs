@@ -8,7 +8,7 @@ use crate::runtime::Runtime;
 
 impl<R: Runtime> Builder<R> {
     /// Sets the address to listen on. Port 0 lets the system choose a port. If the host has several addresses, the
-    /// first that can be bound is used. Default: `127.0.0.1:0`.
+    /// first that can be bound is used. Default: `127.0.0.1:0`, or the address of the [`network`](Builder::network).
     ///
     /// This and the other address setters accept `"host:port"`, a `(host, port)` pair or a socket address.
     /// [`start`](Builder::start) reports invalid addresses.
@@ -25,7 +25,7 @@ impl<R: Runtime> Builder<R> {
     /// # }
     /// ```
     pub fn listen<Via>(mut self, address: impl IntoAddress<Via>) -> Self {
-        self.listen = address.into_address();
+        self.listen = Some(address.into_address());
         self
     }
 

@@ -12,7 +12,7 @@ use tracing::Instrument;
 
 use super::advertise::{self, Advertise, loopback};
 use super::error::StartError;
-use super::{Builder, DEFAULT_LISTEN, convert};
+use super::{Builder, convert};
 use crate::cluster::Cluster;
 use crate::encryption::Protection;
 use crate::encryption::key::Keyring;
@@ -56,7 +56,7 @@ impl<R: Runtime> Builder<R> {
                 advertise::warn_of_keyword::<R>(&address);
                 address
             }
-            Some(_) => DEFAULT_LISTEN.into(),
+            Some(_) => Address::new("127.0.0.1", 0),
         };
         self.node(advertised_address(&advertised, port)?, seeds, tls, clock).map(drop)
     }
@@ -65,8 +65,8 @@ impl<R: Runtime> Builder<R> {
     pub(super) async fn launch(mut self) -> Result<Cluster<R>, StartError> {
         let Prepared { listen, advertise, seeds, tls } = self.prepare()?;
         R::available().map_err(StartError::Runtime)?;
-        let transport = if tls.is_some() { Transport::Tcp } else { self.transport };
-        let Bound { listener, local_addr, datagrams } = Bound::<R>::new(&listen, transport).await?;
+        let transport = if tls.is_some() || self.network.has_certificates() { Transport::Tcp } else { self.transport };
+        let Bound { listener, local_addr, datagrams } = Bound::new::<R>(&self.network, &listen, transport).await?;
         let (advertised, follower) = match &advertise {
             Some(advertise) => advertise.choose::<R>(local_addr, &seeds).await.map_err(StartError::Advertise)?,
             None => (listen.clone(), None),
@@ -95,6 +95,7 @@ impl<R: Runtime> Builder<R> {
         let settings = SharedSettings {
             local_addr,
             source: if self.dials_from_listen { Source::listening_at(local_addr) } else { Source::default() },
+            network: self.network,
             seed_port: seed_port(&listen),
             timer: Box::new(R::timer()),
             names: Names::new(clock, self.resolve_interval, own, u16::from_le_bytes([seed[0], seed[1]]).into())
@@ -140,7 +141,8 @@ impl<R: Runtime> Builder<R> {
     fn prepare(&mut self) -> Result<Prepared, StartError> {
         self.check_driver()?;
         let named = |field| move |source| StartError::Address { field, source };
-        let listen = self.listen.clone().map_err(named("listen"))?;
+        let listen = self.listen.clone().transpose().map_err(named("listen"))?;
+        let listen = listen.unwrap_or_else(|| self.network.local_addr().into());
         let prepared = Prepared {
             advertise: self.advertise.take().map(Advertise::given).transpose()?,
             seeds: convert::seeds(mem::take(&mut self.seeds), seed_port(&listen)).map_err(named("seed"))?,
@@ -150,7 +152,16 @@ impl<R: Runtime> Builder<R> {
             #[cfg(not(feature = "tls-no-provider"))]
             tls: None,
         };
-        if prepared.tls.is_some() && self.transport == Transport::Udp {
+        let has_certificates = self.network.has_certificates();
+        if has_certificates && prepared.tls.is_some() {
+            let allowed = "possible on a network that has certificates itself; leave tls unset";
+            return Err(StartError::Setting { field: "tls", value: "a second layer of TLS".into(), allowed });
+        }
+        if has_certificates && self.tls_name.is_none() {
+            let allowed = "allowed on a network with certificates; set a name that this node's certificate contains";
+            return Err(StartError::Setting { field: "tls_name", value: "a missing name".into(), allowed });
+        }
+        if (prepared.tls.is_some() || has_certificates) && self.transport == Transport::Udp {
             let source = io::Error::new(io::ErrorKind::Unsupported, "TLS encrypts connections only");
             return Err(StartError::Datagrams { address: prepared.listen, source });
         }
@@ -188,6 +199,7 @@ impl<R: Runtime> Builder<R> {
         let keys: Option<Keyring> = None;
         let protection = match (tls, keys) {
             (Some(tls), _) => Protection::Tls(Box::new(tls)),
+            (None, keys) if self.network.has_certificates() => Protection::Network(keys),
             (None, Some(keys)) => Protection::Key(keys),
             (None, None) => Protection::None,
         };

@@ -6,6 +6,7 @@ mod coalescing;
 mod configs;
 mod endpoint;
 mod error;
+mod network;
 mod peer_authorities;
 mod pem;
 mod refusal;

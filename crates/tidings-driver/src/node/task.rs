@@ -10,6 +10,7 @@ use tracing::{debug, error, info};
 
 use crate::cluster::report::ShutdownReport;
 use crate::exchange;
+use crate::network::erased::AnyListener;
 use crate::node::busy::BusyLog;
 use crate::node::limits::LimitLog;
 use crate::node::{Shared, Turn};
@@ -118,13 +119,13 @@ async fn turns<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
 }
 
 /// Accepts connections until the node is stopping.
-pub(crate) async fn accept<R: Runtime>(shared: Arc<Shared>, listener: R::Listener) {
+pub(crate) async fn accept<R: Runtime>(shared: Arc<Shared>, mut listener: Box<dyn AnyListener>) {
     let mut pause = FIRST_PAUSE;
     let stopping = || async {
         shared.stopping.wait().await;
         None
     };
-    while let Some(accepted) = or(stopping(), async { Some(R::accept(&listener).await) }).await {
+    while let Some(accepted) = or(stopping(), async { Some(listener.accept().await) }).await {
         match accepted {
             Ok((stream, peer)) => {
                 pause = FIRST_PAUSE;

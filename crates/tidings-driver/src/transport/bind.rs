@@ -2,11 +2,13 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use tidings_core::Address;
 use tracing::warn;
 
 use crate::builder::error::StartError;
+use crate::network::erased::{AnyListener, AnyNetwork};
 use crate::runtime::{DatagramSocket, Runtime};
 use crate::transport::Transport;
 
@@ -14,23 +16,27 @@ use crate::transport::Transport;
 const MOST_TRIED: usize = 16;
 
 /// The sockets of a node's port.
-pub(crate) struct Bound<R: Runtime> {
-    pub(crate) listener: R::Listener,
+pub(crate) struct Bound {
+    pub(crate) listener: Box<dyn AnyListener>,
     pub(crate) local_addr: SocketAddr,
     /// `None`: the node uses TCP only.
     pub(crate) datagrams: Option<Box<dyn DatagramSocket>>,
 }
 
-impl<R: Runtime> Bound<R> {
+impl Bound {
     /// Binds the sockets that `transport` needs to `address`.
-    pub(crate) async fn new(address: &Address, transport: Transport) -> Result<Bound<R>, StartError> {
+    pub(crate) async fn new<R: Runtime>(
+        network: &Arc<dyn AnyNetwork>,
+        address: &Address,
+        transport: Transport,
+    ) -> Result<Bound, StartError> {
         let mut taken = Vec::new();
         loop {
-            let (listener, local_addr) = bind::<R>(address).await?;
+            let (listener, local_addr) = bind::<R>(network, address).await?;
             if transport == Transport::Tcp {
                 return Ok(Bound { listener, local_addr, datagrams: None });
             }
-            let error = match R::bind_datagrams(local_addr).await {
+            let error = match network.bind_datagrams(local_addr).await {
                 Ok(socket) => return Ok(Bound { listener, local_addr, datagrams: Some(socket) }),
                 Err(error) => error,
             };
@@ -56,16 +62,15 @@ impl<R: Runtime> Bound<R> {
 }
 
 /// Binds to the first of the host's addresses that works.
-async fn bind<R: Runtime>(address: &Address) -> Result<(R::Listener, SocketAddr), StartError> {
+async fn bind<R: Runtime>(
+    network: &Arc<dyn AnyNetwork>,
+    address: &Address,
+) -> Result<(Box<dyn AnyListener>, SocketAddr), StartError> {
     let resolve_error = |source| StartError::Resolve { address: address.clone(), source };
     let candidates = R::resolve(address.host(), address.port()).await.map_err(resolve_error)?;
     let mut last = None;
     for candidate in candidates {
-        let bound = R::bind(candidate).await.and_then(|listener| {
-            let local_addr = R::local_addr(&listener)?;
-            Ok((listener, local_addr))
-        });
-        match bound {
+        match Arc::clone(network).bind(candidate).await {
             Ok(bound) => return Ok(bound),
             Err(error) => last = Some(error),
         }

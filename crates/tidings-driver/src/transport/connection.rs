@@ -42,6 +42,8 @@ pub(crate) enum Failure {
     Stale,
     /// One side refused the other over TLS.
     Tls(Refusal),
+    /// The user's network refused a certificate, or gave a stream with an identity that this node cannot accept.
+    Identity(String),
     /// The connection broke.
     Broken(io::Error),
     /// One side refused the other's key, or the peer did not send a packet.
@@ -58,6 +60,16 @@ impl Failure {
             return Failure::Unreached(error);
         }
         File::open("/dev/null").err().filter(is_lack).map_or(Failure::Unresolved(error), Failure::Unreached)
+    }
+
+    /// Classifies the error of [`Network::connect`](crate::network::Network::connect), as its documentation says.
+    pub(crate) fn of_dial(error: io::Error) -> Failure {
+        use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, InvalidData, Other, UnexpectedEof};
+        match error.kind() {
+            InvalidData => Failure::Identity(error.to_string()),
+            ConnectionReset | ConnectionAborted | BrokenPipe | UnexpectedEof | Other => Failure::Broken(error),
+            _ => Failure::Unreached(error),
+        }
     }
 
     /// Returns whether the peer or its address may have caused the failure, as opposed to this node.
@@ -78,7 +90,7 @@ impl Failure {
             Failure::TimedOut { .. } => ExchangeOutcome::TimedOut,
             Failure::Superseded | Failure::Abandoned => ExchangeOutcome::Cancelled,
             // This includes a handshake that ended without an alert, as it does with a peer that has no TLS.
-            Failure::Tls(_) => ExchangeOutcome::TlsRefused,
+            Failure::Tls(_) | Failure::Identity(_) => ExchangeOutcome::TlsRefused,
             Failure::Broken(error) if error.kind() == io::ErrorKind::TimedOut => ExchangeOutcome::TimedOut,
             Failure::Stale | Failure::Broken(_) => ExchangeOutcome::Failed,
             Failure::Link(error) => match error.outcome() {
@@ -99,7 +111,7 @@ impl Failure {
             Failure::Superseded | Failure::Abandoned => Outcome::Cancelled,
             // A node at its connection limit also closes without an alert, as does a proxy whose node is down.
             Failure::Tls(refusal) if refusal.is_silent() => Outcome::Failed,
-            Failure::Tls(_) => Outcome::TlsRefused,
+            Failure::Tls(_) | Failure::Identity(_) => Outcome::TlsRefused,
             // The kernel has reached its limit for retransmissions.
             Failure::Broken(error) if error.kind() == io::ErrorKind::TimedOut => Outcome::TimedOut,
             Failure::Stale | Failure::Broken(_) => Outcome::Failed,
@@ -136,6 +148,7 @@ impl fmt::Display for Failure {
                 write!(f, "{step} took longer than {after:.1?}")
             }
             Failure::Tls(refusal) => refusal.fmt(f),
+            Failure::Identity(problem) => f.write_str(problem),
             Failure::Link(error) => error.fmt(f),
             Failure::Broken(error) => error.fmt(f),
         }

@@ -311,14 +311,14 @@ fn doubtful(own: &Own, files: &PemFiles) -> Option<TlsError> {
 }
 
 #[allow(clippy::disallowed_methods, reason = "rustls checks certificates by the system's clock, too")]
-fn now() -> SystemTime {
+pub(super) fn now() -> SystemTime {
     SystemTime::now()
 }
 
 /// Returns the time until the first of these validity periods ends. Ignores a certificate that expired well before
 /// `now`, because the handshake cannot have needed it. One that has only just expired counts, because verification uses
 /// whole seconds.
-fn time_left(validities: &[[SystemTime; 2]], now: SystemTime) -> Option<Duration> {
+pub(super) fn time_left(validities: &[[SystemTime; 2]], now: SystemTime) -> Option<Duration> {
     let ends = validities.iter().map(|[_, end]| *end).filter(|end| *end + RECENT > now);
     ends.min().map(|end| end.duration_since(now).unwrap_or_default())
 }

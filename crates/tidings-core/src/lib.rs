@@ -118,8 +118,9 @@
 //!
 //! Reconciliation follows Scuttlebutt ("Efficient Reconciliation and Flow Control for Anti-Entropy Protocols", van
 //! Renesse, Dumitriu, Gough, Thomas, 2008). Failure detection in mixed clusters is phi-accrual ("The φ Accrual
-//! Failure Detector", Hayashibara, Défago, Yared, Katayama, 2004). The wire format, names and defaults shared with
-//! "aiocluster node" means a node of Python aiocluster 1.1.0.
+//! Failure Detector", Hayashibara, Défago, Yared, Katayama, 2004).
+//!
+//! An "aiocluster node" means a node of Python aiocluster 1.1.0.
 #![no_std]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 

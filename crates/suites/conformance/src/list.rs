@@ -194,6 +194,7 @@ macro_rules! scenarios {
             recording:
                 a_recorded_run_comes_out_the_same
                 a_recording_is_on_disk_while_the_node_runs
+                change_of_encryption_reaches_the_core
                 a_full_recording_is_begun_anew
                 the_recording_of_an_earlier_run_is_kept
                 names_of_peers_are_recorded_and_keys_are_not

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use tidings_driver::core::record::{End, Input, ReadError, Recording, ReplayError, Replayed, replay};
-use tidings_driver::core::{Lifetime, PeerIdentity};
+use tidings_driver::core::{Handshake, Lifetime, PeerIdentity};
 use tidings_driver::{Cluster, Runtime, StartError};
 
 use crate::certificates::Authority;
@@ -256,4 +256,17 @@ pub async fn a_recording_that_can_not_be_begun_is_refused<R: Runtime>() {
     node::<R>("first").record(folder.path(), NO_LIMIT).start().await.expect_err("the former one cannot be replaced");
     assert_eq!(folder.read(), b"kept");
     soon::<R, _>("another can be started", started::<R>("second")).await;
+}
+
+/// The core learns when a rotation turns encryption on, because connections then cost more.
+pub async fn change_of_encryption_reaches_the_core<R: Runtime>() {
+    let folder = Folder::new();
+    let keys = |step: usize| crate::key::STEPS[step].join(",").parse().expect("keys");
+    let node = start(node::<R>("rotating").keys(keys(0)).record(folder.path(), NO_LIMIT)).await;
+    node.set_keys(keys(1)).expect("a step that cuts nobody off");
+    node.shutdown().await;
+    let bytes = folder.read();
+    let mut recording = Recording::new(&bytes).expect("a recording");
+    let mut steps = std::iter::from_fn(|| recording.next_step().expect("a step"));
+    assert!(steps.any(|step| matches!(step.input, Input::SetHandshake { handshake: Handshake::Key })));
 }

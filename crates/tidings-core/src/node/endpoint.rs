@@ -229,7 +229,9 @@ impl Endpoint {
     /// The node, for commands such as [`set`](Node::set), [`send`](Node::send), [`receive`](Node::receive) and
     /// [`leave`](Node::leave). Drain [`Endpoint::poll_output`] afterwards.
     ///
-    /// Leave `accept`, `handle_*`, `poll_*`, `set_handshake` and `set_max_datagram_bytes` to the endpoint.
+    /// Do not call the node's `accept`, `handle_*`, `poll_*`, `set_handshake` or `set_max_datagram_bytes`: the endpoint
+    /// does all that their documentation asks for. It has also turned on `detect_refusals`, `detect_lateness` and
+    /// `reuse_connections`.
     pub fn node_mut(&mut self) -> &mut Node {
         &mut self.node
     }
@@ -281,7 +283,12 @@ impl Endpoint {
                 self.dial(transmit);
             }
             while let Some(abort) = self.node.poll_abort() {
-                self.remove(ConnectionId::of(abort.exchange));
+                let id = ConnectionId::of(abort.exchange);
+                if let Some(connection) = self.connections.get_mut(&id) {
+                    connection
+                        .abort(&mut Context { now, node: &mut self.node, outputs: &mut self.outputs }, abort.deadline);
+                }
+                self.remove(id);
             }
             let Some(id) = self.ready.pop_first() else { return };
             let Some(connection) = self.connections.get_mut(&id) else { continue };

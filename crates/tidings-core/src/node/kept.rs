@@ -11,7 +11,7 @@ use crate::wire::tidings::{Message, Request};
 
 impl Node {
     /// Lets the node detect killed processes sooner than silent hosts, in [`Dialect::Tidings`](crate::Dialect). Off
-    /// until this is called.
+    /// until this is called. An [`Endpoint`](crate::Endpoint) turns it on.
     ///
     /// The node then keeps up to four idle connections: their [`Reply`](crate::Reply) says to keep reading, but nothing
     /// arrives for minutes. Set no timeout of your own on them, and call [`Node::handle_closed`] as soon as one ends.

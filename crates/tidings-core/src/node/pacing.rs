@@ -16,6 +16,7 @@ use crate::pacer::{Carrier, Dial, Handshake, LATE};
 
 impl Node {
     /// Lets the node conclude from late timers that it is short of processor time. Off until this is called.
+    /// An [`Endpoint`](crate::Endpoint) turns it on.
     ///
     /// Turn it on if you call [`Node::handle_timeout`] within a few milliseconds of [`Node::poll_timeout`] whenever the
     /// process can run, and leave it off if you poll the node at a fixed rate. When the process runs again after a

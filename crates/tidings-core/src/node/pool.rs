@@ -25,7 +25,7 @@ pub(super) struct Pooled {
 impl Node {
     /// Lets the node run many exchanges on one connection where datagrams do not carry them, in
     /// [`Dialect::Tidings`](crate::Dialect). Off until this is called. That saves nearly all handshakes with peers that
-    /// have it on too.
+    /// have it on too. An [`Endpoint`](crate::Endpoint) turns it on.
     ///
     /// A connection keeps the [`ExchangeId`] of its first exchange. While [`Node::is_kept`] holds for it, it is idle:
     ///

@@ -3,8 +3,8 @@
 use proptest::prelude::*;
 use tidings_core::Channels::{SecuredStreams, Streams, StreamsAndDatagrams};
 use tidings_core::{
-    Bytes, Config, Endpoint, EndpointConfig, EventKind, Instant, Keys, Lifetime, NodeId, Output, Response,
-    RotationError,
+    Bytes, Config, Endpoint, EndpointConfig, EventKind, Instant, Keys, Lifetime, NodeId, Outcome, Output, Response,
+    RotationError, Warning,
 };
 
 use crate::net::{Input, Net, address, keys, random};
@@ -124,6 +124,24 @@ fn writes_may_be_confirmed_after_their_answers() {
     }
     assert_eq!(net.live(), [2, 2]);
     assert_eq!(net.members[1].endpoint.node().stats().exchanges_failed, 0);
+}
+
+#[test]
+fn seed_that_refuses_or_is_silent_is_reported() {
+    for outcome in [Outcome::Refused, Outcome::TimedOut] {
+        let mut net = Net::new(1);
+        net.add(StreamsAndDatagrams, None);
+        net.add(StreamsAndDatagrams, None);
+        net.kill(0);
+        if outcome == Outcome::Refused {
+            net.run(5.0);
+        }
+        // Nothing is delivered, so dials hang.
+        while net.now < Instant::from_secs(5) {
+            net.tick(Instant::FAR_FUTURE);
+        }
+        assert_eq!(net.members[1].warnings.first(), Some(&Warning::Seed(outcome)));
+    }
 }
 
 fn alone() -> EndpointConfig {

@@ -9,7 +9,7 @@ use super::io::{ConnectionId, Output, Warning};
 use crate::basics::id::Address;
 use crate::basics::identity::PeerIdentity;
 use crate::basics::time::Instant;
-use crate::exchange::{Outcome, Rejected, Via};
+use crate::exchange::{Deadline, Outcome, Rejected, Via};
 use crate::node::Node;
 use crate::transport::link::{Link, LinkError, LinkPhase};
 
@@ -58,6 +58,7 @@ pub(super) struct Connection {
     pub(super) is_at_end: bool,
     /// The keys have changed since the handshake began, so no further exchange may begin.
     pub(super) is_revoked: bool,
+    has_warned: bool,
 }
 
 impl Connection {
@@ -72,6 +73,7 @@ impl Connection {
             is_writing: false,
             is_at_end: false,
             is_revoked: false,
+            has_warned: false,
         }
     }
 
@@ -111,6 +113,13 @@ impl Connection {
             _ if is_specific => self.close(cx, self.link.outcome(outcome)),
             Stage::Open => self.fail(cx, self.link.end_of_stream()),
             _ => self.close(cx, Outcome::Failed),
+        }
+    }
+
+    /// Notes that the node has ended the exchange.
+    pub(super) fn abort(&mut self, cx: &mut Context<'_>, deadline: Deadline) {
+        if deadline != Deadline::Superseded {
+            self.warn_of_seed(cx, Outcome::TimedOut);
         }
     }
 
@@ -191,8 +200,7 @@ impl Connection {
         let outcome = self.link.outcome(error.outcome());
         // Diallers often hang up, when a datagram has brought the answer. An acceptor that says nothing may lack the key.
         let is_hangup = matches!(error, LinkError::Closed | LinkError::HandshakeEnded);
-        let is_unanswered = matches!(self.via, Via::Dialled(_)) && self.link.bytes_received() == 0;
-        if outcome != Outcome::Done && (!is_hangup || is_unanswered) {
+        if outcome != Outcome::Done && (!is_hangup || self.is_unanswered()) {
             self.warn(cx, Warning::Link(error));
         }
         if error == LinkError::KeyUnknown {
@@ -225,13 +233,29 @@ impl Connection {
             _ => Some(outcome),
         };
         if let Some(outcome) = unreported {
+            self.warn_of_seed(cx, outcome);
             cx.node.handle_closed(cx.now, self.via.exchange(), outcome);
         }
         self.stage = Stage::Closed;
     }
 
-    fn warn(&self, cx: &mut Context<'_>, reason: Warning) {
-        cx.outputs.push_back(Output::Warning { peer: self.peer.clone(), reason });
+    /// Explains why the node is alone. Failed dials of members are routine, and their contacts show them.
+    fn warn_of_seed(&mut self, cx: &mut Context<'_>, outcome: Outcome) {
+        let is_alone = cx.node.knowledge().members.live_len() == 0;
+        if is_alone && self.is_unanswered() && outcome != Outcome::Cancelled && cx.node.seeds().contains(&self.peer) {
+            self.warn(cx, Warning::Seed(outcome));
+        }
+    }
+
+    fn warn(&mut self, cx: &mut Context<'_>, reason: Warning) {
+        if !self.has_warned {
+            self.has_warned = true;
+            cx.outputs.push_back(Output::Warning { peer: self.peer.clone(), reason });
+        }
+    }
+
+    fn is_unanswered(&self) -> bool {
+        matches!(self.via, Via::Dialled(_)) && self.link.bytes_received() == 0
     }
 
     fn id(&self) -> ConnectionId {

@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use crate::basics::id::Address;
 use crate::config::Config;
-use crate::exchange::{ExchangeId, Rejected};
+use crate::exchange::{ExchangeId, Outcome, Rejected};
 use crate::messages::Response;
 use crate::status::event::Event;
 use crate::transport::datagrams::Recipient;
@@ -16,7 +16,7 @@ use crate::transport::datagrams::Recipient;
 use crate::transport::keys::Keys;
 use crate::transport::link::LinkError;
 
-/// The settings of an [`Endpoint`](crate::Endpoint).
+/// The settings of an [`Endpoint`](crate::Endpoint). Call [`EndpointConfig::new`], then assign to the fields.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct EndpointConfig {
@@ -102,7 +102,7 @@ pub enum Output {
         /// The new connection.
         connection: ConnectionId,
         /// Where to connect. If the host is a name, resolve it without blocking, and skip the addresses that
-        /// [`Config::allows_dial_to`] refuses.
+        /// [`Config::allows_dial_to`] refuses. If that leaves none, report [`Outcome::Skipped`].
         to: Address,
         /// With [`Channels::SecuredStreams`], the name that the peer's certificate must contain. `None` for a seed, whose
         /// name is not known yet.
@@ -149,6 +149,8 @@ pub enum Warning {
     Link(LinkError),
     /// The node rejected a packet.
     Packet(Rejected),
+    /// A seed did not answer, and no other member is live. The node keeps trying.
+    Seed(Outcome),
     /// The driver has a bug, which the text describes.
     Misuse(&'static str),
 }
@@ -158,6 +160,7 @@ impl fmt::Display for Warning {
         match self {
             Warning::Link(error) => error.fmt(f),
             Warning::Packet(rejected) => rejected.fmt(f),
+            Warning::Seed(outcome) => write!(f, "the seed does not answer: {outcome}"),
             Warning::Misuse(problem) => f.write_str(problem),
         }
     }

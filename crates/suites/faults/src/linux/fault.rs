@@ -27,6 +27,8 @@ pub(crate) enum Rule<'a> {
     OnlyTcp { between: &'a [&'a str], and: &'a [&'a str] },
     /// All TCP from and to the host, as with a firewall that passes only UDP.
     NoTcp(&'a str),
+    /// All TCP, as with a firewall that passes only UDP.
+    OnlyUdp,
     /// The host's datagrams and TCP SYNs, so that it cannot open an exchange. Connections that others open to it still
     /// work in both directions.
     NoDialling(&'a str),
@@ -92,6 +94,7 @@ impl Rule<'_> {
             Rule::NoTcp(host) => {
                 ["iifname", "oifname"].map(|side| format!("{side} {} meta l4proto tcp", set(&[host]))).to_vec()
             }
+            Rule::OnlyUdp => vec!["meta l4proto tcp".to_owned()],
             Rule::NoDialling(host) => ["tcp flags & (syn | ack) == syn", "meta l4proto udp"]
                 .map(|opening| format!("iifname {} {opening}", set(&[host])))
                 .to_vec(),

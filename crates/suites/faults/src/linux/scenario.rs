@@ -1,6 +1,7 @@
 //! The fault scenarios. Each is a function that drives a cluster of several hosts.
 
 mod addresses;
+mod arrival;
 mod certificates;
 mod cuts;
 mod forming;
@@ -174,6 +175,24 @@ pub(crate) const ALL: &[Scenario] = &[
         about: "the same among five hosts with 512 kbit/s each, which pass the values on",
         setup: || Setup { encryption: Encryption::Key, ..slow::usual_interval() },
         play: narrow_links::long_values::<512>,
+    },
+    Scenario {
+        name: "collection",
+        about: "a joiner fetches 180 kB at 400 kbit/s; it takes at most twice as long if the owner collects a tombstone a second",
+        setup: || Setup { hosts: 2, ..slow::usual_interval() },
+        play: narrow_links::transfer_during_collection,
+    },
+    Scenario {
+        name: "after-faults",
+        about: "after blocked TCP, a cut and a pause of 23 s each, a value of 5 kB is everywhere within 5 s of its owner being live",
+        setup: arrival::four_hosts,
+        play: arrival::after_faults::<23>,
+    },
+    Scenario {
+        name: "after-long-faults",
+        about: "the same with faults of two minutes",
+        setup: arrival::four_hosts,
+        play: arrival::after_faults::<120>,
     },
     Scenario {
         name: "only-tcp",

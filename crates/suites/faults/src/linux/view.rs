@@ -21,6 +21,7 @@ pub(crate) struct Member {
     pub(crate) address: String,
     pub(crate) state: Liveness,
     pub(crate) max_version: u64,
+    pub(crate) last_gc_version: u64,
     pub(crate) keys: BTreeMap<String, Held>,
 }
 

@@ -170,8 +170,7 @@ pub(super) fn long_packets(cluster: &mut Cluster<'_>) -> Result<()> {
     cluster.says("whose key-values are missing", "host-3", WARNED, is_warned_of)?;
 
     cluster.heal()?;
-    // Missing key-values are requested only occasionally, so recovery takes a while.
-    cluster.says("that it is ready, with no warning", "host-3", WARNED, |host| {
+    cluster.says("that it is ready, with no warning", "host-3", SOON, |host| {
         Ok(!is_warned_of(host)? && unready(host)?.is_none())
     })?;
     cluster.until("the long value", &["host-3"], SOON, |view| view.reads("host-1", "long", &"v".repeat(5_000)))?;

@@ -9,8 +9,8 @@ use pyo3::types::{PyModule, PyTuple};
 use tidings_tokio::core::AUTHORITIES_KEY;
 use tidings_tokio::core::Instant;
 use tidings_tokio::{
-    Address, Change, Conflict, Event, EventKind, Evidence, Liveness, Member, Message, MessageKind, NodeId, NodeState,
-    RecentExchange, Snapshot, ValueStatus, VersionedValue,
+    Address, Change, Conflict, Event, EventKind, Evidence, KeptOut, Liveness, Member, Message, MessageKind, NodeId,
+    NodeState, RecentExchange, Snapshot, ValueStatus, VersionedValue,
 };
 
 /// The wall-clock time at which a node's monotonic clock read zero.
@@ -224,6 +224,10 @@ pub(crate) fn change<'py>(py: Python<'py>, zero: Zero, change: &Change) -> PyRes
 
 pub(crate) fn conflict<'py>(py: Python<'py>, conflict: &Conflict) -> PyResult<Bound<'py, PyAny>> {
     class(py, "Conflict")?.call1((node_id(py, &conflict.node)?, node_id(py, &conflict.other)?, conflict.active_for))
+}
+
+pub(crate) fn kept_out<'py>(py: Python<'py>, kept_out: &KeptOut) -> PyResult<Bound<'py, PyAny>> {
+    class(py, "KeptOut")?.call1((node_id(py, &kept_out.owner)?, kept_out.limit.to_string(), kept_out.kept_out_for))
 }
 
 pub(crate) fn exchange<'py>(py: Python<'py>, exchange: &RecentExchange) -> PyResult<Bound<'py, PyAny>> {

@@ -43,6 +43,9 @@ mod _native {
     #[pymodule_export]
     const VERSION: &str = env!("CARGO_PKG_VERSION");
 
+    #[pymodule_export]
+    const MAX_COPIES: usize = tidings_tokio::MAX_COPIES;
+
     /// Returns up to `count` owners of `key` among the weighted member names, primary owner first.
     #[pyo3::pyfunction]
     fn owners(key: &[u8], count: usize, weights: Vec<(String, u32)>) -> Vec<String> {

@@ -329,6 +329,25 @@ impl Running {
         self.later(py, |cluster| async move { Ok(cluster.wait_until_replicated(version, timeout).await?) }, none)
     }
 
+    fn wait_for_copies<'py>(
+        &self,
+        py: Python<'py>,
+        version: u64,
+        count: usize,
+        timeout: f64,
+    ) -> PyResult<Bound<'py, PyAny>> {
+        let timeout = duration("timeout", timeout)?;
+        self.later(py, |cluster| async move { Ok(cluster.wait_for_copies(version, count, timeout).await?) }, none)
+    }
+
+    fn copies(&self, py: Python<'_>, version: u64) -> PyResult<usize> {
+        self.with(py, |cluster| cluster.copies(version))
+    }
+
+    fn kept_out<'py>(&self, py: Python<'py>) -> PyResult<Vec<Bound<'py, PyAny>>> {
+        self.with(py, Cluster::kept_out)?.iter().map(|kept_out| convert::kept_out(py, kept_out)).collect()
+    }
+
     fn is_synced(&self, py: Python<'_>) -> PyResult<bool> {
         self.with(py, Cluster::is_synced)
     }

@@ -106,3 +106,44 @@ def test_a_blocking_writer_waits_with_settings_of_its_own() -> None:
         blocking.Cluster("one", replication_interval=60).start()
     with pytest.raises(SettingError, match="transfer_rate"):
         blocking.Cluster("one", transfer_rate=1).start()
+
+
+@in_loop
+async def test_wait_for_copies_never_lowers_its_count() -> None:
+    async with Cluster("one", preset="local") as one:
+        version = one.set("key", "value")
+        await one.wait_until_replicated(version, 0)
+        with pytest.raises(WaitError, match=f"1 copy of version {version}; 0 confirmed"):
+            await one.wait_for_copies(version, 1, 0.05)
+        async with Cluster("two", preset="local", seeds=[one.address]) as two:
+            await one.wait_for_copies(version, 1, PATIENCE)
+            assert two.snapshot().with_value("key", "value")
+            assert one.copies(version) == 1
+
+
+def test_blocking_wait_for_copies_returns_once_a_member_holds_the_write() -> None:
+    with (
+        blocking.Cluster("one", preset="local") as one,
+        blocking.Cluster("two", preset="local", seeds=[one.address]) as two,
+    ):
+        version = one.set("key", "value")
+        one.wait_for_copies(version, 1, PATIENCE)
+        assert two.snapshot().with_value("key", "value")
+        with pytest.raises(WaitError, match="1 confirmed"):
+            one.wait_for_copies(version, 6, timedelta(milliseconds=50))
+
+
+@pytest.mark.parametrize("count", [0, 7, -1, 2**70, 1.5, None])
+def test_count_of_copies_outside_1_to_6_is_refused(count: Any) -> None:
+    with blocking.Cluster("one", preset="local") as one, pytest.raises(SettingError, match="allowed: 1 to 6"):
+        one.wait_for_copies(one.version(), count)
+
+
+def test_kept_out_names_the_member_and_the_limit() -> None:
+    with (
+        blocking.Cluster("small", preset="local", protocol={"limits": {"max_state_bytes": 2_000}}) as small,
+        blocking.Cluster("large", preset="local", seeds=[small.address]) as large,
+    ):
+        large.set("long", "v" * 5_000)
+        eventually(lambda: bool(small.kept_out()), "the report")
+        assert [(kept.owner.name, kept.limit) for kept in small.kept_out()] == [("large", "limits.max_state_bytes")]

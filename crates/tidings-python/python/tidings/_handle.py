@@ -12,7 +12,7 @@ from typing import Any, Literal, TypeAlias, TypeVar
 from tidings._callbacks import Callback, Calls
 from tidings._errors import ForgetError, MessageError, SettingError, StoppedError, TidingsError
 from tidings._lifetime import Lease
-from tidings._native import Feed, Running, check
+from tidings._native import MAX_COPIES, Feed, Running, check
 from tidings._settings import (
     AnyAddress,
     AnyKeys,
@@ -39,6 +39,7 @@ from tidings._types import (
     Death,
     Event,
     Exchange,
+    KeptOut,
     Member,
     Message,
     NodeId,
@@ -220,7 +221,10 @@ class Handle(ABC):
         return self.set(key, json.dumps(value, ensure_ascii=False, separators=(",", ":")), lifetime)
 
     def write(self, changes: Mapping[str, Value | None], expected: Mapping[str, int | None] | None = None) -> int:
-        """Applies all changes atomically. A value of `None` deletes the key.
+        """Applies all changes, or none. A value of `None` deletes the key.
+
+        Other members see them together only while no member lacks more than about 400 bytes of this node's changes.
+        Put facts that must never be seen apart into one value, for example with `set_json`.
 
         Raises `VersionError` unless each key in `expected` has the given version, where `None` means absent.
         """
@@ -262,17 +266,28 @@ class Handle(ABC):
         return self._running.version()
 
     def replicated_version(self) -> int:
-        """Returns the highest version for which `wait_until_replicated` would return at once."""
+        """Returns the highest version for which `wait_until_replicated` would return at once, even without a copy."""
         return self._running.replicated_version()
+
+    def copies(self, version: int) -> int:
+        """Returns the highest count for which `wait_for_copies` would return at once, or 0."""
+        return self._running.copies(_checked_version(version))
+
+    def kept_out(self) -> list[KeptOut]:
+        """Returns the live members whose keys are incomplete here because they exceed a limit of this node."""
+        return self._running.kept_out()
 
     def versions_behind(self) -> int:
         """Returns the number of versions that live members have reportedly written but this node lacks."""
         return self._running.versions_behind()
 
     def _wait_until_replicated(self, version: int, timeout: Seconds) -> Future[None]:
-        if not isinstance(version, int) or not 0 <= version < 2**64:
-            raise SettingError(f"version is {version!r}; allowed: a number that set, write or version has returned")
-        return self._running.wait_until_replicated(version, seconds(timeout))
+        return self._running.wait_until_replicated(_checked_version(version), seconds(timeout))
+
+    def _wait_for_copies(self, version: int, count: int, timeout: Seconds) -> Future[None]:
+        if not isinstance(count, int) or not 1 <= count <= MAX_COPIES:
+            raise SettingError(f"count is {count!r}; allowed: 1 to {MAX_COPIES} other members")
+        return self._running.wait_for_copies(_checked_version(version), count, seconds(timeout))
 
     # The members.
 
@@ -485,3 +500,9 @@ def _encoded(body: str | bytes) -> bytes:
 def _look(members: tuple[Member, ...]) -> object:
     """Returns a comparison key that changes with the members' ids, liveness or key versions."""
     return [(member.id, member.liveness, member.state.max_version) for member in members]
+
+
+def _checked_version(version: int) -> int:
+    if not isinstance(version, int) or not 0 <= version < 2**64:
+        raise SettingError(f"version is {version!r}; allowed: a number that set, write or version has returned")
+    return version

@@ -4,7 +4,21 @@ from datetime import datetime, timedelta
 from types import GenericAlias
 from typing import Any, Final, Generic, TypeVar, final
 
-from tidings._types import Answer, Change, Conflict, Event, Exchange, Member, Message, NodeId, Snapshot, VersionedValue
+from tidings._types import (
+    Answer,
+    Change,
+    Conflict,
+    Event,
+    Exchange,
+    KeptOut,
+    Member,
+    Message,
+    NodeId,
+    Snapshot,
+    VersionedValue,
+)
+
+MAX_COPIES: int
 
 __all__ = ["VERSION", "Draft", "Feed", "Running", "Values", "check", "join_threads", "owners"]
 
@@ -91,6 +105,9 @@ class Running:
     def wait_until_replicated(self, version: int, timeout: float) -> Future[None]: ...
     def is_synced(self) -> bool: ...
     def version(self) -> int: ...
+    def wait_for_copies(self, version: int, count: int, timeout: float) -> Future[None]: ...
+    def copies(self, version: int) -> int: ...
+    def kept_out(self) -> list[KeptOut]: ...
     def replicated_version(self) -> int: ...
     def versions_behind(self) -> int: ...
     def subscribe(self, prefix: str) -> tuple[Snapshot, Feed[Event]]: ...

@@ -389,6 +389,15 @@ class Conflict:
 
 
 @dataclass(frozen=True, slots=True)
+class KeptOut:
+    """A live member whose keys exceed a limit of this node. `limit` is its name, such as `limits.max_state_bytes`."""
+
+    owner: NodeId
+    limit: str
+    kept_out_for: timedelta
+
+
+@dataclass(frozen=True, slots=True)
 class Exchange:
     """A finished exchange with another node."""
 

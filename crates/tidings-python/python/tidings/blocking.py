@@ -211,8 +211,20 @@ class Cluster(Handle):
         _result(self._running.wait_until_synced(seconds(timeout)))
 
     def wait_until_replicated(self, version: int, timeout: Seconds = float("inf")) -> None:
-        """Waits until three other members, or all if there are fewer, hold this version of this node's keys."""
+        """Waits until three other live members, or all if there are fewer, hold this version of this node's keys.
+
+        It limits a writer's rate, and proves no copy: a node that is alone, cut off or still joining waits for nobody.
+        For a write that must outlive this node, use `wait_for_copies`.
+        """
         _result(self._wait_until_replicated(version, timeout))
+
+    def wait_for_copies(self, version: int, count: int, timeout: Seconds = float("inf")) -> None:
+        """Waits until `count` other live members, 1 to 6, hold this version of this node's keys.
+
+        The count is never lowered. Raises `SettingError` if it is out of range, and `WaitError` after `timeout`. The
+        write stands in both cases.
+        """
+        _result(self._wait_for_copies(version, count, timeout))
 
     def send(self, to: AnyNode, body: str | bytes) -> None:
         """Sends a message to one live member and waits for its acknowledgement. `to` is a name, member or id."""

@@ -6,6 +6,7 @@ mod access;
 mod api;
 mod call;
 mod choice;
+mod copies;
 mod events;
 mod exchanges;
 mod filter;

@@ -13,6 +13,7 @@ use serde::Deserialize;
 use tidings_tokio::{Lifetime, VersionedValue};
 
 use super::api::ClusterApi;
+use super::copies::Copies;
 use super::json::{self, ValueJson};
 use super::path::OwnPath;
 use super::problem::Problem;
@@ -24,6 +25,8 @@ const MAX_TTL_S: f64 = 365.0 * 86_400.0;
 #[serde(deny_unknown_fields)]
 pub(crate) struct Parameters {
     ttl_s: Option<String>,
+    copies: Option<String>,
+    timeout_s: Option<String>,
 }
 
 pub(crate) async fn set(
@@ -36,7 +39,8 @@ pub(crate) async fn set(
         let detail = "the key is empty; name it in the path, as in PUT /v1/keys/role";
         return Err(Problem::new(StatusCode::BAD_REQUEST, "bad-key", detail).field("key"));
     }
-    let Query(Parameters { ttl_s }) = parameters?;
+    let Query(Parameters { ttl_s, copies, timeout_s }) = parameters?;
+    let copies = Copies::parse(copies.as_deref(), timeout_s.as_deref())?;
     let lifetime = ttl_s.map_or(Ok(Lifetime::Forever), |seconds| lifetime(&seconds))?;
     let body = body?;
     let Ok(value) = str::from_utf8(&body) else {
@@ -44,8 +48,13 @@ pub(crate) async fn set(
         return Err(Problem::new(StatusCode::BAD_REQUEST, "bad-value", detail).field("value"));
     };
     not_leaving(&api)?;
-    api.set_key(&key, value, lifetime).await?;
-    held(&api, &key)
+    let version = api.set_key(&key, value, lifetime).await?;
+    // The key may change or expire during the wait.
+    let response = held(&api, &key)?;
+    if let Some(copies) = copies {
+        copies.wait(&api.cluster, version).await?;
+    }
+    Ok(response)
 }
 
 /// `GET /v1/keys`: returns this node's key-values.

@@ -1,5 +1,6 @@
 //! Problems with a node's view as a whole: what is wrong, for how long, and what to do.
 
+use std::cmp::Reverse;
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
@@ -43,6 +44,7 @@ pub(crate) fn warnings(api: &ClusterApi, snapshot: &Snapshot, seeds: &[Seed]) ->
 pub(crate) fn notices(api: &ClusterApi) -> Vec<Warning> {
     busy(&api.cluster)
         .into_iter()
+        .chain(kept_out(&api.cluster))
         .chain(missing_values(api))
         .chain(of_the_host(api))
         .chain(slow_links(&api.cluster))
@@ -128,6 +130,27 @@ fn busy(cluster: &Cluster) -> Option<Warning> {
         since: Some(seconds(cluster.busy_for()?)),
         advice: "check whether its CPU limit throttles it, and what else runs on its host",
     })
+}
+
+/// Returns one warning for each limit that keeps key-values out. It names the member that has waited longest.
+fn kept_out(cluster: &Cluster) -> Vec<Warning> {
+    let mut all = cluster.kept_out();
+    all.sort_by_key(|kept_out| (kept_out.limit, Reverse(kept_out.kept_out_for)));
+    let mut warnings = Vec::new();
+    for of_limit in all.chunk_by(|a, b| a.limit == b.limit) {
+        let longest = &of_limit[0];
+        let text = match of_limit.len() - 1 {
+            0 => longest.to_string(),
+            others => format!("{longest}, as are those of {others} more"),
+        };
+        warnings.push(Warning {
+            code: "key-values-over-limit",
+            text,
+            since: Some(seconds(longest.kept_out_for)),
+            advice: "restart this node with a higher limit, or have the members publish less",
+        });
+    }
+    warnings
 }
 
 /// Warns if a member's key-values are overdue. Delays of a few seconds are normal on a lossy network.

@@ -13,6 +13,7 @@ mod metrics;
 mod page;
 mod process;
 mod renewal;
+mod replication;
 mod service;
 mod settings;
 mod slow_links;

@@ -34,7 +34,7 @@ fn what_is_wrong_is_told_with_the_way_out() {
         answer.is_problem(400, "bad-ttl", "as in ?ttl_s=30");
         assert_eq!(answer.json["field"], "ttl_s");
     }
-    agent.call("PUT", "/v1/keys/bad?ttl=3", b"x").is_problem(400, "bad-query", "expected `ttl_s`");
+    agent.call("PUT", "/v1/keys/bad?ttl=3", b"x").is_problem(400, "bad-query", "expected one of `ttl_s`");
     agent.call("GET", "/v1/exchanges?after=x", b"").is_problem(400, "bad-query", "after");
     agent.call("GET", "/v1/events?since=1", b"").is_problem(400, "bad-query", "unknown field `since`");
     for id in ["x", "-", "1-", "-1", "1-2-3", "+1", "99999999999999999999"] {

@@ -107,13 +107,16 @@ impl<'a> Cluster<'a> {
 
     /// Starts the agents of these hosts at the same time. Their seed is the name that stands for all hosts.
     pub(crate) fn start_behind_one_name(&mut self, names: &[String]) -> Result<()> {
-        let start = |name: &str| {
+        let mut starts = Vec::new();
+        for name in names {
             let host = self.network.host(name)?;
             let flags = self.secrets.flags(name, &host.address().to_string());
-            Agent::start(self.program, host, &[ALL_HOSTS.to_owned()], self.gossip_interval, &flags)
-        };
+            let program = self.program;
+            let gossip_interval = self.gossip_interval;
+            starts.push(move || Agent::start(program, host, &[ALL_HOSTS.to_owned()], gossip_interval, &flags));
+        }
         let agents: Vec<Agent> = thread::scope(|scope| {
-            let starting: Vec<_> = names.iter().map(|name| scope.spawn(|| start(name))).collect();
+            let starting: Vec<_> = starts.into_iter().map(|start| scope.spawn(start)).collect();
             starting.into_iter().map(|it| it.join().map_err(|_| anyhow!("a start panicked"))?).collect::<Result<_>>()
         })?;
         self.agents.extend(names.iter().cloned().zip(agents));

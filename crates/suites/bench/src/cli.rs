@@ -9,6 +9,7 @@ use tidings_bench::wire::{CLUSTER, JANITOR, MEMBER};
 use tidings_bench::{Kind, Outcome, count};
 use tidings_sim::{Fault, FaultKind, Latency, Scenario, Share, Who};
 
+use crate::fleets::FleetArgs;
 use crate::processes::WireArgs;
 use crate::timetables::{CostsArgs, QuotaArgs, WritesArgs};
 
@@ -28,6 +29,8 @@ pub(crate) enum Command {
     Compare(CompareArgs),
     /// Run real processes of several systems on loopback, and print one table. Needs Linux and root.
     Wire(WireArgs),
+    /// Take real processes through forming, a deploy and kills, and print one table. Needs Linux and root.
+    Fleet(FleetArgs),
     /// Run real processes under CPU quotas, and fail if tidings misses a criterion. Needs Linux, root and cgroups.
     Quota(QuotaArgs),
     /// Run real processes with steady writes, heavy writes or large states, and print one table. Needs Linux, root and

@@ -3,6 +3,7 @@
 
 mod cli;
 mod compare;
+mod fleets;
 mod processes;
 mod timetables;
 
@@ -16,6 +17,7 @@ fn main() -> ExitCode {
         cli::Command::Compare(args) => compare::run(&args),
         cli::Command::Count(args) => cli::count(&args),
         cli::Command::Wire(args) => processes::run(&args),
+        cli::Command::Fleet(args) => fleets::run(&args),
         cli::Command::Quota(args) => timetables::quota(&args),
         cli::Command::Writes(args) => timetables::writes(&args),
         cli::Command::Costs(args) => timetables::costs(&args),

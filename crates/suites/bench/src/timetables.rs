@@ -9,7 +9,7 @@ use tidings_bench::wire::quota::{Case, HEADER, Plan, QUIET_NODE, WRITERS, judge}
 use tidings_bench::wire::{Setup, costs, writes};
 
 /// The fraction of the machine's cores above which the nodes often wait for each other.
-const CROWDED: f64 = 0.7;
+pub(crate) const CROWDED: f64 = 0.7;
 
 #[derive(Args, Debug)]
 pub(crate) struct QuotaArgs {

@@ -7,11 +7,13 @@
 //! The command re-executes itself for each cluster ([`Plan::run`]), and that process does so for each node
 //! ([`Member::run`]). Each process dies with its parent, however the parent ends.
 //!
-//! [`quota`], [`costs`] and [`writes`] run many such clusters side by side, on one timetable.
+//! [`quota`], [`costs`] and [`writes`] run many such clusters side by side, on one timetable. [`fleet`] runs one
+//! whose members come and go.
 
 mod cluster;
 pub mod costs;
 mod counters;
+pub mod fleet;
 mod groups;
 mod member;
 mod namespace;

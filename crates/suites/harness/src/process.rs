@@ -5,7 +5,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, Result, bail};
 
@@ -16,7 +16,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(120);
 #[derive(Debug)]
 pub struct Running {
     child: Child,
-    lines: Receiver<String>,
+    lines: Receiver<(SystemTime, String)>,
     log: Arc<Mutex<Vec<String>>>,
     ready: String,
 }
@@ -47,7 +47,7 @@ impl Running {
         let end = Instant::now() + within;
         loop {
             match self.lines.recv_timeout(end.saturating_duration_since(Instant::now())) {
-                Ok(line) if line.split(' ').any(|word| word == sign) => return Ok(line),
+                Ok((_, line)) if line.split(' ').any(|word| word == sign) => return Ok(line),
                 Ok(_) => {}
                 Err(RecvTimeoutError::Timeout) => bail!("no line with {sign} within {within:?}"),
                 Err(RecvTimeoutError::Disconnected) => bail!("the process exited without printing a line with {sign}"),
@@ -57,6 +57,11 @@ impl Running {
 
     /// Returns the output lines that have arrived since the last read.
     pub fn lines(&self) -> impl Iterator<Item = String> {
+        self.timed_lines().map(|(_, line)| line)
+    }
+
+    /// Like [`Running::lines`], with the time at which each line arrived.
+    pub fn timed_lines(&self) -> impl Iterator<Item = (SystemTime, String)> {
         self.lines.try_iter()
     }
 
@@ -98,12 +103,12 @@ pub fn field_of<'a>(line: &'a str, name: &str) -> Option<&'a str> {
     line.split(' ').find_map(|field| field.strip_prefix(name)?.strip_prefix('='))
 }
 
-fn lines_of(output: impl Read + Send + 'static) -> Receiver<String> {
+fn lines_of(output: impl Read + Send + 'static) -> Receiver<(SystemTime, String)> {
     let (sender, lines) = channel();
     // Keep reading after the receiver is dropped: a full pipe would block the process.
     thread::spawn(move || {
         for line in BufReader::new(output).lines().map_while(Result::ok) {
-            let _ = sender.send(line);
+            let _ = sender.send((SystemTime::now(), line));
         }
     });
     lines

@@ -1,4 +1,4 @@
-//! Reads the kernel's counters for the current network namespace.
+//! Reads the kernel's counters for the current network namespace, and for the processors.
 
 use std::fs;
 
@@ -28,6 +28,35 @@ impl Traffic {
         let numbers = text.lines().find_map(|line| line.trim().strip_prefix("lo:"))?;
         let mut sent = numbers.split_whitespace().skip(8).map(str::parse);
         Some(Traffic { bytes: sent.next()?.ok()?, packets: sent.next()?.ok()? })
+    }
+}
+
+/// The time that all processors of the machine have spent so far, in ticks.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Processors {
+    busy: u64,
+    idle: u64,
+}
+
+impl Processors {
+    pub(super) fn read() -> Result<Processors> {
+        let path = "/proc/stat";
+        let text = fs::read_to_string(path).with_context(|| format!("cannot read {path}"))?;
+        Processors::parse(&text).with_context(|| format!("no processor times in {path}:\n{text}"))
+    }
+
+    fn parse(text: &str) -> Option<Processors> {
+        let numbers = text.lines().find_map(|line| line.strip_prefix("cpu "))?.split_whitespace();
+        let ticks: Vec<u64> = numbers.map(|number| number.parse().ok()).collect::<Option<_>>()?;
+        let [user, nice, system, idle, iowait, irq, softirq, steal, ..] = ticks[..] else { return None };
+        Some(Processors { busy: user + nice + system + irq + softirq + steal, idle: idle + iowait })
+    }
+
+    /// Returns the share of the time since `before` in which the processors were in use, from 0 to 1.
+    pub(super) fn load_since(self, before: Processors) -> f64 {
+        let busy = self.busy.saturating_sub(before.busy);
+        let idle = self.idle.saturating_sub(before.idle);
+        busy as f64 / (busy + idle).max(1) as f64
     }
 }
 
@@ -73,6 +102,14 @@ Inter-|   Receive                                                |  Transmit
         for other in ["", "eth0: 1 2 0 0 0 0 0 0 3 4 0", "lo: 1 2 0 0 0 0 0 0 3", "lo: 1 2 0 0 0 0 0 0 a b"] {
             assert_eq!(Traffic::parse(other), None, "{other}");
         }
+    }
+
+    #[test]
+    fn load_is_all_but_idle_time() {
+        let before = Processors::parse("cpu  10 10 10 10 10 10 10 10 0 0\ncpu0 1").unwrap();
+        let after = Processors::parse("cpu  50 20 20 30 15 15 15 15 7 7\ncpu0 2").unwrap();
+        assert_eq!(after.load_since(before), 0.75);
+        assert!(Processors::parse("cpu  1 2 3").is_none());
     }
 
     #[test]

@@ -3,6 +3,7 @@
 mod bulk;
 mod chitchat;
 mod counting;
+mod fleet;
 mod foca;
 mod kinship;
 mod secrets;
@@ -27,6 +28,7 @@ use self::bulk::Bulk;
 pub(super) use self::bulk::Greed;
 use self::secrets::Secrets;
 use super::Setup;
+use super::fleet::Contender;
 use super::parent::Parent;
 use super::report::{Note, READY};
 use super::trial::{Window, time_until};
@@ -76,6 +78,8 @@ pub(super) struct Role {
     pub(super) message_bytes: Option<usize>,
     /// Whether a connection carries many exchanges (tidings only).
     pub(super) reuses_connections: bool,
+    /// The system that the node runs as a member of a fleet, in place of any other workload.
+    pub(super) fleet: Option<Contender>,
 }
 
 /// Starts the nodes of one cluster.
@@ -100,6 +104,7 @@ impl Default for Role {
             interval: second,
             message_bytes: None,
             reuses_connections: true,
+            fleet: None,
         }
     }
 }
@@ -127,10 +132,10 @@ impl Member {
     /// Fails if the node cannot start, or stops on its own.
     pub fn run(self) -> Result<Infallible> {
         self.parent.die_with()?;
-        // The same runtime as `#[tokio::main]` builds.
-        let runtime = Runtime::new()?;
-        // Run on a worker: on the main thread, each event would cost an extra wake-up.
-        runtime.block_on(runtime.spawn(self.live()))?
+        match self.role.fleet {
+            Some(system) => fleet::run(self, system),
+            None => on_runtime(self.live()),
+        }
     }
 
     async fn live(self) -> Result<Infallible> {
@@ -156,6 +161,9 @@ impl Member {
     }
 
     fn key_values(&self) -> Vec<(String, String)> {
+        if self.role.fleet.is_some() {
+            return fleet::KEY_VALUES.map(|(key, value)| (key.to_owned(), value.to_owned())).to_vec();
+        }
         [Values::default().key_values(KEYS, VALUE_BYTES), Bulk::new(self.index).state(self.role.bulk_bytes)].concat()
     }
 
@@ -164,6 +172,13 @@ impl Member {
         let is_counted = self.window.is_some_and(|window| (window.begin..window.end).contains(&SystemTime::now()));
         if is_counted { Note::Chunk.tell() } else { Ok(()) }
     }
+}
+
+/// Runs a node on the same runtime as `#[tokio::main]` builds.
+fn on_runtime(node: impl Future<Output = Result<Infallible>> + Send + 'static) -> Result<Infallible> {
+    let runtime = Runtime::new()?;
+    // Run on a worker: on the main thread, each event would cost an extra wake-up.
+    runtime.block_on(runtime.spawn(node))?
 }
 
 /// Runs a task beside the node. If the task fails, the process ends, so that no figure is silently missing.

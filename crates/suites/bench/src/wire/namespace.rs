@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::parent::Parent;
 use super::trial::Trial;
-use super::{Measured, Plan, cluster};
+use super::{Measured, Plan, cluster, fleet};
 
 /// The hidden subcommand that runs a cluster inside its namespace, given an [`Inside`] as JSON.
 pub const CLUSTER: &str = "wire-cluster";
@@ -27,6 +27,7 @@ pub struct Inside {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum Job {
     Plan(Plan),
+    Fleet(fleet::Plan),
     /// A trial, with the names of the top-level control group and of the trial's own group.
     Trial(Trial, String, String),
 }
@@ -107,6 +108,7 @@ impl Inside {
         self.parent.die_with()?;
         Ok(match &self.job {
             Job::Plan(plan) => serde_json::to_string(&cluster::run(plan)?)?,
+            Job::Fleet(plan) => serde_json::to_string(&fleet::run(*plan)?)?,
             Job::Trial(trial, top, name) => serde_json::to_string(&trial.run(top, name)?)?,
         })
     }

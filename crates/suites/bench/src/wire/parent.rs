@@ -1,6 +1,7 @@
-//! Makes a child process die with its parent.
+//! The system calls that parents and their child processes need.
 
-use std::process;
+use std::convert::Infallible;
+use std::process::{self, Child, Command};
 
 use anyhow::{Result, ensure};
 
@@ -31,4 +32,41 @@ impl Parent {
         let Parent(_) = self;
         anyhow::bail!("network namespaces exist only on Linux")
     }
+}
+
+/// Raises the limit on open files as far as allowed. Each child takes two, and the usual limit is 1,024.
+pub(super) fn allow_many_children() -> Result<()> {
+    #[cfg(target_os = "linux")]
+    {
+        use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+        let maximum = getrlimit(Resource::Nofile).maximum;
+        setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?;
+    }
+    Ok(())
+}
+
+/// Sends SIGINT to a child.
+#[cfg(target_os = "linux")]
+pub(super) fn interrupt(child: &Child) -> Result<()> {
+    use rustix::process::{Pid, Signal, kill_process};
+
+    Ok(kill_process(Pid::from_child(child), Signal::INT)?)
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(super) fn interrupt(_: &Child) -> Result<()> {
+    anyhow::bail!("network namespaces exist only on Linux")
+}
+
+/// Replaces this process with another program, which still dies with the parent.
+#[cfg(target_os = "linux")]
+pub(super) fn become_program(command: &mut Command) -> Result<Infallible> {
+    let error = std::os::unix::process::CommandExt::exec(command);
+    anyhow::bail!("cannot run {}: {error}", command.get_program().display())
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(super) fn become_program(_: &mut Command) -> Result<Infallible> {
+    anyhow::bail!("network namespaces exist only on Linux")
 }

@@ -10,9 +10,13 @@ use super::secrets::KEY;
 use crate::system::{Change, index_of, socket_address};
 use crate::wire::report::Report;
 
-pub(super) async fn run(member: &Member) -> Result<Infallible> {
+pub(super) async fn start(member: &Member) -> Result<Cluster> {
     let config = Config::lan().with_name(member.name()).with_bind(member.address()).with_seeds([socket_address(0)]);
-    let cluster = Cluster::start(config.with_keys([Key::from_bytes(KEY)])).await?;
+    Ok(Cluster::start(config.with_keys([Key::from_bytes(KEY)])).await?)
+}
+
+pub(super) async fn run(member: &Member) -> Result<Infallible> {
+    let cluster = start(member).await?;
     let mut events = cluster.events();
     let live = cluster.members();
     let mut report = Report::ready(member.index, live.iter().filter_map(|other| index_of(other.addr)))?;

@@ -16,7 +16,7 @@ use crate::system::{Change, index_of_id, socket_address};
 use crate::wire::Setup;
 use crate::wire::report::{Note, Report};
 
-type Cluster = tidings_driver::Cluster<Counting>;
+pub(super) type Cluster = tidings_driver::Cluster<Counting>;
 
 pub(super) async fn run(member: &Member) -> Result<Infallible> {
     if let Some(window) = member.window {
@@ -58,7 +58,7 @@ pub(super) async fn run(member: &Member) -> Result<Infallible> {
     bail!("tidings has stopped")
 }
 
-async fn start(member: &Member) -> Result<Cluster> {
+pub(super) async fn start(member: &Member) -> Result<Cluster> {
     let (name, setup) = (member.name(), member.setup);
     let mut builder = Cluster::builder(&*name).listen(member.address()).gossip_interval(member.role.interval);
     builder = builder.reuse_connections(member.role.reuses_connections);

@@ -1,0 +1,172 @@
+//! What really happened to the members of a fleet, beside what each of them reported.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, SystemTime};
+
+use super::figures::{Delays, Joins, Mistakes};
+use super::sighting::{Seen, Sighting};
+
+/// A member that is reported as joined this long after its end is a ghost.
+pub(super) const GHOST_AFTER: Duration = Duration::from_secs(15);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Ending {
+    Leave,
+    Kill,
+}
+
+#[derive(Debug)]
+struct Life {
+    started: SystemTime,
+    ended: Option<(SystemTime, Ending)>,
+    /// What this member reported about each other one, oldest first.
+    sightings: BTreeMap<usize, Vec<Sighting>>,
+    /// The members that it lists as live, itself included.
+    listed: BTreeSet<usize>,
+}
+
+/// The members of a fleet by index, which is the order of their starts.
+#[derive(Debug, Default)]
+pub(super) struct History(Vec<Life>);
+
+impl History {
+    /// Adds a member, and returns its index.
+    pub(super) fn start(&mut self, at: SystemTime) -> usize {
+        self.0.push(Life { started: at, ended: None, sightings: BTreeMap::new(), listed: BTreeSet::new() });
+        self.0.len() - 1
+    }
+
+    pub(super) fn end(&mut self, member: usize, at: SystemTime, ending: Ending) {
+        self.0[member].ended = Some((at, ending));
+    }
+
+    pub(super) fn record(&mut self, observer: usize, sighting: Sighting) {
+        let life = &mut self.0[observer];
+        life.sightings.entry(sighting.subject).or_default().push(sighting);
+        if sighting.is_join() {
+            life.listed.insert(sighting.subject);
+        } else {
+            life.listed.remove(&sighting.subject);
+        }
+    }
+
+    fn running(&self) -> impl Iterator<Item = (usize, &Life)> {
+        self.0.iter().enumerate().filter(|(_, life)| life.ended.is_none())
+    }
+
+    /// Returns whether each running member lists exactly the running ones.
+    pub(super) fn is_agreed(&self) -> bool {
+        let running: BTreeSet<usize> = self.running().map(|(index, _)| index).collect();
+        self.running().all(|(_, life)| life.listed == running)
+    }
+
+    /// Measures the joins of `newcomers`, against the members that started before each and still run.
+    pub(super) fn joins(&self, newcomers: &[usize]) -> Joins {
+        let mut joins = Joins::default();
+        for &newcomer in newcomers {
+            let life = &self.0[newcomer];
+            let mut knows_all = Some(life.started);
+            for (index, member) in self.running().take_while(|(index, _)| *index < newcomer) {
+                knows_all = knows_all.zip(life.first_join_of(index)).map(|(so_far, join)| so_far.max(join.at));
+                let join = member.first_join_of(newcomer);
+                joins.is_known.add(life.started, join.map(|join| join.at));
+                match join.map(|join| join.seen) {
+                    Some(Seen::Joined { has_keys: Some(true) }) => joins.with_keys += 1,
+                    Some(Seen::Joined { has_keys: Some(false) }) => joins.without_keys += 1,
+                    _ => {}
+                }
+            }
+            joins.knows_all.add(life.started, knows_all);
+        }
+        joins
+    }
+
+    /// Measures how long each running member took to stop listing each of the ended `victims` for good.
+    pub(super) fn detection(&self, victims: &[usize]) -> Delays {
+        let mut delays = Delays::default();
+        for victim in victims {
+            let (killed, _) = self.0[*victim].ended.expect("a victim has ended");
+            for (_, member) in self.running() {
+                let last = member.sightings.get(victim).and_then(|sightings| sightings.last());
+                delays.add(killed, last.filter(|last| !last.is_join()).map(|last| last.at));
+            }
+        }
+        delays
+    }
+
+    /// Counts the reports that contradict what happened.
+    pub(super) fn mistakes(&self) -> Mistakes {
+        let mut mistakes = Mistakes::default();
+        for sighting in self.0.iter().flat_map(|life| life.sightings.values().flatten()) {
+            let ended = self.0[sighting.subject].ended.filter(|(end, _)| *end <= sighting.at);
+            match (sighting.seen, ended) {
+                (Seen::Died | Seen::Left, None) => mistakes.false_deaths += 1,
+                (Seen::Died, Some((_, Ending::Leave))) => mistakes.leaves_as_deaths += 1,
+                (Seen::Joined { .. }, Some((end, _))) if sighting.at > end + GHOST_AFTER => mistakes.ghosts += 1,
+                _ => {}
+            }
+        }
+        let listed = self.running().flat_map(|(_, life)| &life.listed);
+        mistakes.still_listed = listed.filter(|member| self.0[**member].ended.is_some()).count();
+        mistakes
+    }
+}
+
+impl Life {
+    fn first_join_of(&self, subject: usize) -> Option<&Sighting> {
+        self.sightings.get(&subject)?.iter().find(|sighting| sighting.is_join())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const JOINED: Seen = Seen::Joined { has_keys: Some(true) };
+
+    fn at(second: u64) -> SystemTime {
+        SystemTime::UNIX_EPOCH + Duration::from_secs(second)
+    }
+
+    /// Four members that start at second 10. A report is an observer, a subject, the change and its second.
+    fn history(reports: &[(usize, usize, Seen, u64)]) -> History {
+        let mut history = History::default();
+        for _ in 0..4 {
+            history.start(at(10));
+        }
+        for &(observer, subject, seen, second) in reports {
+            history.record(observer, Sighting { subject, seen, at: at(second) });
+        }
+        history
+    }
+
+    #[test]
+    fn join_is_timed_from_the_start_of_the_process() {
+        let bare = Seen::Joined { has_keys: Some(false) };
+        let history = history(&[(2, 0, JOINED, 13), (2, 1, JOINED, 11), (0, 2, JOINED, 12), (1, 2, bare, 15)]);
+        let joins = history.joins(&[2, 3]);
+        assert_eq!(joins.knows_all.median_and(99), "3.00 / 3.00 s, 1 never");
+        assert_eq!(joins.is_known.median_and(99), "2.00 / 5.00 s, 3 never");
+        assert_eq!((joins.with_keys, joins.without_keys), (1, 1));
+    }
+
+    #[test]
+    fn death_that_is_taken_back_is_not_detected() {
+        let mut history = history(&[(0, 3, Seen::Died, 22), (1, 3, Seen::Died, 21), (1, 3, JOINED, 23)]);
+        history.end(3, at(20), Ending::Kill);
+        assert_eq!(history.detection(&[3]).median_and(100), "2.00 / 2.00 s, 2 never");
+    }
+
+    #[test]
+    fn each_kind_of_mistake_is_counted() {
+        let right = [(0, 3, JOINED, 35), (0, 3, Seen::Died, 39), (0, 2, Seen::Left, 21)];
+        let wrong = [(1, 3, Seen::Died, 19), (1, 3, JOINED, 36), (1, 2, Seen::Died, 24)];
+        for (reports, count) in [(right, 0), (wrong, 1)] {
+            let mut history = history(&reports);
+            history.end(2, at(20), Ending::Leave);
+            history.end(3, at(20), Ending::Kill);
+            let Mistakes { false_deaths, leaves_as_deaths, ghosts, still_listed } = history.mistakes();
+            assert_eq!([false_deaths, leaves_as_deaths, ghosts, still_listed], [count; 4]);
+        }
+    }
+}

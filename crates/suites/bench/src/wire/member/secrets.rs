@@ -2,11 +2,13 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
 use tidings_conformance::certificates::{Authority, Files};
 use tidings_tokio::Tls;
 use tidings_tokio::rustls::client::Resumption;
+use tidings_tokio::rustls::crypto::ring;
 use tidings_tokio::rustls::pki_types::pem::PemObject as _;
 use tidings_tokio::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tidings_tokio::rustls::server::WebPkiClientVerifier;
@@ -62,11 +64,18 @@ fn without_sessions(certificates: &Path, key: &Path, authorities: &Path) -> Resu
     let key = PrivateKeyDer::from_pem_file(key)?;
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(authorities)?)?;
-    let verifier = WebPkiClientVerifier::builder(roots.clone().into()).build()?;
-    let server = ServerConfig::builder().with_client_cert_verifier(verifier);
+    #[allow(deprecated, reason = "the same provider as the nodes that resume sessions")]
+    let provider = Arc::new(ring::default_provider());
+    let verifier = WebPkiClientVerifier::builder_with_provider(roots.clone().into(), provider.clone()).build()?;
+    let server = ServerConfig::builder_with_provider(provider.clone())
+        .with_safe_default_protocol_versions()?
+        .with_client_cert_verifier(verifier);
     let mut server = server.with_single_cert(chain.clone(), key.clone_key())?;
     server.send_tls13_tickets = 1;
-    let mut client = ClientConfig::builder().with_root_certificates(roots).with_client_auth_cert(chain, key)?;
+    let mut client = ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()?
+        .with_root_certificates(roots)
+        .with_client_auth_cert(chain, key)?;
     client.resumption = Resumption::disabled();
     Ok(Tls::from_configs(server.into(), client.into()))
 }

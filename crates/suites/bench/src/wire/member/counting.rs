@@ -1,12 +1,13 @@
 //! A tokio runtime that counts the connections that tidings dials. The kernel counts them only per namespace.
 
+use std::collections::BTreeMap;
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, SocketAddr, TcpListener, UdpSocket};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::Result;
-use tidings_driver::{DatagramSocket, Runtime, Sleep};
+use tidings_driver::{AddressFlaw, DatagramSocket, Runtime, Sleep};
 use tidings_tokio::Tokio;
 
 use crate::wire::report::Note;
@@ -50,6 +51,22 @@ impl Runtime for Counting {
 
     fn interfaces() -> io::Result<Vec<(String, IpAddr)>> {
         Tokio::interfaces()
+    }
+
+    fn address_flaws() -> BTreeMap<(String, IpAddr), AddressFlaw> {
+        Tokio::address_flaws()
+    }
+
+    fn adopt_listener(listener: TcpListener) -> io::Result<Self::Listener> {
+        Tokio::adopt_listener(listener)
+    }
+
+    fn adopt_datagrams(socket: UdpSocket) -> impl Future<Output = io::Result<Box<dyn DatagramSocket>>> + Send {
+        Tokio::adopt_datagrams(socket)
+    }
+
+    fn resolve_ipv4(host: &str, port: u16) -> impl Future<Output = io::Result<Vec<SocketAddr>>> + Send {
+        Tokio::resolve_ipv4(host, port)
     }
 
     fn resolve_srv(name: &str) -> Option<impl Future<Output = io::Result<Vec<SocketAddr>>> + Send> {

@@ -49,7 +49,7 @@ fn take_step(net: &mut Net, channels: Channels, [kind, which, amount]: [u8; 3], 
     match kind % 14 {
         0 => net.run(f64::from(amount) / 100.0),
         1 => net.tick(Instant::FAR_FUTURE),
-        2 => net.now = net.now + Duration::from_millis(u64::from(amount) * 20),
+        2 => net.now += Duration::from_millis(u64::from(amount) * 20),
         3 => net.cuts = [size + 1, usize::from(which) * 8 + 1].into(),
         4 => drop(net.pending.pop_front()),
         5 => {

@@ -43,7 +43,7 @@ fn values_arrive_on_all_channels_and_a_key_hides_them() {
 fn quiet_cluster_opens_few_connections() {
     for channels in [StreamsAndDatagrams, Streams] {
         let mut net = Net::formed(1, channels, Some(keys("1")));
-        let before = net.members[1].endpoint.node().stats().clone();
+        let before = *net.members[1].endpoint.node().stats();
         net.run(60.0);
         let after = net.members[1].endpoint.node().stats();
         assert!(after.exchanges_completed >= before.exchanges_completed + 60);

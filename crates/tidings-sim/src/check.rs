@@ -25,7 +25,7 @@ use crate::scenario::{Checks, Scenario};
 use crate::world::World;
 use age::Ages;
 pub(crate) use post::Post;
-use replay::Replay;
+pub(crate) use replay::Replay;
 pub(crate) use runs::Runs;
 pub(crate) use word::Words;
 

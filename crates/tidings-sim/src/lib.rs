@@ -19,8 +19,8 @@
 //! The feature `runtime` adds the module `runtime`, which runs a complete service in virtual time: the driver's
 //! `Cluster`, its subscriptions and your own async code.
 //!
-//! The command `tidings-sim` provides `run`, `swarm`, `life`, `frontier`, `report` and `replay`. Only the command
-//! needs the feature `cli`, which is on by default.
+//! The command `tidings-sim` provides `run`, `swarm`, `users`, `life`, `frontier`, `report` and `replay`. Only the
+//! command needs the feature `cli`, which is on by default.
 
 mod check;
 mod clock;
@@ -48,6 +48,9 @@ pub mod swarm;
 mod text;
 mod trace;
 mod usage;
+#[cfg(feature = "cli")]
+#[doc(hidden)]
+pub mod users;
 mod world;
 
 pub use check::{Rule, Violation};

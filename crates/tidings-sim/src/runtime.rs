@@ -75,6 +75,8 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::{Duration, Instant, SystemTime};
 
 pub use engine::Carrier;
+#[cfg(feature = "cli")]
+pub(crate) use executor::panic_message;
 pub use sim::Sim;
 pub use socket::{Listener, Stream};
 use tidings_driver::DatagramSocket;
@@ -85,6 +87,11 @@ pub type Cluster = tidings_driver::Cluster<Simulated>;
 
 /// Configures a member and starts it.
 pub type Builder = tidings_driver::Builder<Simulated>;
+
+/// The time since the start of this thread's simulation.
+pub(crate) fn elapsed() -> Duration {
+    engine::existing(|engine| engine.elapsed())
+}
 
 /// Implements the driver's [`Runtime`] in a [`Sim`].
 ///

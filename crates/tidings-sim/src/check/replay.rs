@@ -35,14 +35,47 @@ struct Shown {
 type Judgement = Result<(), (Rule, String)>;
 
 impl Replay {
+    /// Creates the view of a subscriber that begins with this snapshot.
+    #[cfg(feature = "cli")]
+    pub(crate) fn starting_at(snapshot: &Snapshot) -> Replay {
+        let mut replay = Replay { last_sequence: snapshot.sequence, ..Replay::default() };
+        for member in &snapshot.members {
+            if member.is_live() && member.id != snapshot.self_id {
+                replay.live.insert(member.id.clone());
+            }
+            if member.liveness == Liveness::Suspect {
+                replay.suspects.insert(member.id.clone());
+            }
+            let keys = replay.nodes.entry(member.id.clone()).or_default();
+            for (key, held) in member.state.iter() {
+                keys.entry(key.into()).or_default().value = Some(held.value.clone());
+            }
+        }
+        replay
+    }
+
+    #[cfg(feature = "cli")]
+    pub(crate) fn last_sequence(&self) -> u64 {
+        self.last_sequence
+    }
+
     /// Applies the next event, and checks it against the earlier events and the users' actual writes.
     pub(crate) fn take(&mut self, event: &Event, history: &History, runs: &Runs) -> Judgement {
+        self.in_order_of_runs(event, history, runs)?;
+        self.apply(event)?;
+        match &event.kind {
+            EventKind::KeyChanged { node, key, old, new } => self.check_write(node, key, old.as_ref(), new, history),
+            _ => Ok(()),
+        }
+    }
+
+    /// Applies the next event, and checks it against the earlier events alone.
+    pub(crate) fn apply(&mut self, event: &Event) -> Judgement {
         if event.sequence != self.last_sequence + 1 {
             let last = self.last_sequence;
             return Err((Rule::Events, format!("event {} follows event {last}", event.sequence)));
         }
         self.last_sequence = event.sequence;
-        self.in_order_of_runs(event, history, runs)?;
         let must_be = |is: bool, node: &NodeId, what: &str| {
             if is { Ok(()) } else { Err((Rule::Events, format!("event {}: {node} {what}", event.sequence))) }
         };
@@ -93,7 +126,7 @@ impl Replay {
                 self.nodes.remove(node);
                 must_be(!self.live.contains(node), node, "is forgotten, but is still live")
             }
-            EventKind::KeyChanged { node, key, old, new } => self.change(node, key, old.as_ref(), new, history),
+            EventKind::KeyChanged { node, key, old, new } => self.change(node, key, old.as_ref(), new),
             _ => Ok(()),
         }
     }
@@ -137,7 +170,6 @@ impl Replay {
         key: &Arc<str>,
         old: Option<&VersionedValue>,
         new: &VersionedValue,
-        history: &History,
     ) -> Judgement {
         let readable = |value: &VersionedValue| value.is_readable().then(|| value.value.clone());
         let shown = self.nodes.entry(node.clone()).or_default().entry(key.clone()).or_default();
@@ -146,8 +178,22 @@ impl Replay {
             let message = format!("{} was shown as {:?}, but the event's old value is {old:?}", place(), shown.value);
             return Err((Rule::Events, message));
         }
-        let had_value = shown.value.is_some();
         shown.value = readable(new);
+        Ok(())
+    }
+
+    /// Checks a change that has just been applied against the users' actual writes.
+    fn check_write(
+        &mut self,
+        node: &NodeId,
+        key: &Arc<str>,
+        old: Option<&VersionedValue>,
+        new: &VersionedValue,
+        history: &History,
+    ) -> Judgement {
+        let shown = self.nodes.entry(node.clone()).or_default().entry(key.clone()).or_default();
+        let place = || format!("key {key:?} of {node}");
+        let had_value = old.is_some_and(VersionedValue::is_readable);
         let Some(value) = &shown.value else { return Ok(()) };
         if !history.has_written(node, key, value) {
             return Err((Rule::NeverWritten, format!("{} is {value:?}, which was never written", place())));

@@ -190,10 +190,10 @@ fn poll(task: &mut Task) -> Result<Poll<()>, String> {
     let program = &mut task.program;
     // Unwind safety does not matter: a panic ends the simulation, and the task is not polled again.
     let polled = catch_unwind(AssertUnwindSafe(|| program.as_mut().poll(&mut Context::from_waker(&waker))));
-    polled.map_err(|panic| message(&*panic))
+    polled.map_err(|panic| panic_message(&*panic))
 }
 
-fn message(panic: &(dyn Any + Send)) -> String {
+pub(crate) fn panic_message(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
     text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_else(|| "a panic without a message".into())
 }

@@ -294,7 +294,7 @@ impl Sim {
     /// The time since the start of the simulation.
     #[must_use]
     pub fn elapsed(&self) -> Duration {
-        engine::existing(|engine| engine.elapsed())
+        super::elapsed()
     }
 
     /// A hash of everything that happened: which tasks ran and when, and every byte that arrived. If two runs with

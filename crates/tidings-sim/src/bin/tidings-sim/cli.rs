@@ -13,6 +13,7 @@ use tidings_sim::{
 };
 
 use crate::say::say;
+use crate::users::UsersArgs;
 
 /// Simulate clusters of tidings nodes in virtual time, with faulty networks and reproducible randomness.
 #[derive(Debug, Parser)]
@@ -30,6 +31,8 @@ pub(crate) enum Command {
     Swarm(SwarmArgs),
     /// Run the scenarios of fresh random seeds in both dialects, and shrink each one that fails.
     Search(SearchArgs),
+    /// Check the documented guarantees with random programs, deploys and faults, on the real driver.
+    Users(UsersArgs),
     /// Run clusters for a long time, and show their size and traffic day by day.
     Life(LifeArgs),
     /// Compare settings of the failure detector: speed of detection against false alarms.

@@ -12,6 +12,7 @@ mod say;
 mod search;
 mod swarm;
 mod usage;
+mod users;
 
 use std::process::ExitCode;
 
@@ -22,6 +23,7 @@ fn main() -> ExitCode {
         cli::Command::Run(args) => cli::run(&args),
         cli::Command::Swarm(args) => swarm::run(&args),
         cli::Command::Search(args) => search::run(&args),
+        cli::Command::Users(args) => Ok(users::run(&args)),
         cli::Command::Life(args) => life::run(&args),
         cli::Command::Frontier(args) => frontier::run(&args),
         cli::Command::Report(args) => report::run(&args),

@@ -1,0 +1,85 @@
+//! The command `users`: checks the guarantees on many seeds in parallel.
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+use clap::Args;
+use tidings_sim::{parse_duration, users};
+
+use crate::pool::Pool;
+use crate::say::say;
+
+#[derive(Args, Debug)]
+pub(crate) struct UsersArgs {
+    /// Number of seeds.
+    #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(1..))]
+    seeds: u64,
+
+    /// The first seed.
+    #[arg(long, default_value_t = 0)]
+    from: u64,
+
+    /// Run only this seed, and print what the operator did and the programs saw.
+    #[arg(long, value_name = "SEED", conflicts_with_all = ["seeds", "from"])]
+    replay: Option<u64>,
+
+    /// Number of parallel runs. By default, the number of processors.
+    #[arg(long)]
+    jobs: Option<usize>,
+
+    /// Stop after this time.
+    #[arg(long = "for", value_name = "TIME", value_parser = parse_duration)]
+    run_for: Option<Duration>,
+
+    /// Continue after a seed fails.
+    #[arg(long)]
+    keep_going: bool,
+}
+
+pub(crate) fn run(args: &UsersArgs) -> ExitCode {
+    let first = args.replay.unwrap_or(args.from);
+    let count = if args.replay.is_some() { 1 } else { args.seeds };
+    let pool = Pool::new(count, args.jobs, args.run_for);
+    let began = Instant::now();
+    let mut runs = 0;
+    let mut simulated = Duration::ZERO;
+    let mut trace = Vec::new();
+    let mut failed = BTreeMap::new();
+    pool.run(
+        first..=first.saturating_add(count - 1),
+        |seed| (seed, users::run(seed, args.replay.is_some())),
+        |(seed, mut outcome)| {
+            runs += 1;
+            simulated += outcome.elapsed;
+            trace.append(&mut outcome.trace);
+            if outcome.violations.is_empty() && outcome.panic.is_none() {
+                return ControlFlow::Continue(());
+            }
+            failed.insert(seed, outcome);
+            pool.bar.set_message(format!("{} FAILED", failed.len()));
+            if args.keep_going { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        },
+    );
+    for line in trace {
+        say!("{line}");
+    }
+    for (seed, outcome) in &failed {
+        for (guarantee, violation) in &outcome.violations {
+            say!("seed {seed} breaks {guarantee}: {violation}");
+        }
+        if let Some(message) = &outcome.panic {
+            say!("seed {seed} panics: {message}");
+        }
+        say!("  tidings-sim users --replay {seed}");
+    }
+    say!(
+        "{runs} seeds from {first} on in {:.1} s on {} threads, {:.1} virtual hours: {} failed",
+        began.elapsed().as_secs_f64(),
+        pool.jobs(),
+        simulated.as_secs_f64() / 3600.0,
+        failed.len()
+    );
+    if failed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}

@@ -1,0 +1,217 @@
+//! Guarantees 3, 4, 5 and 13: key-values, batches, lifetimes and limits.
+
+use std::time::Duration;
+
+use tidings_core::{ENTRY_OVERHEAD, Lifetime, NodeState, Snapshot, ValueStatus};
+
+use crate::runtime::elapsed;
+use crate::users::history::{History, Listed};
+use crate::users::settings::{Reader, Shortage, THIN};
+use crate::users::{Guarantee, secs};
+
+/// How long a write may take to reach a member that lists its owner as live.
+const DELIVERY: Duration = secs(5);
+/// How long a member that is listed as dead or left may take up room that a live one needs.
+const EVICTION: Duration = secs(10);
+/// The least that a node fetches per second while it waits for a slow subscriber.
+const SLOWEST_FETCH: u64 = 120 << 10;
+/// The bytes by which members may be behind and still get a batch whole, less the writer's name and host.
+const WHOLE: usize = 400 - 12;
+
+/// Two keys that are only ever set in one batch, to the same value.
+pub(in crate::users) struct Batched {
+    keys: [String; 2],
+    /// The time of the latest such batch.
+    at: Duration,
+    /// The version of the member that was farthest behind at that time.
+    base: u64,
+}
+
+impl History {
+    /// Checks that a copy shows only what its owner wrote, never goes back, and is as complete as it claims.
+    pub(super) fn check_values(&self, me: usize, owner: usize, listed: &mut Listed) {
+        let owner = &self.processes[owner];
+        let state = &listed.member.state;
+        for (key, held) in state.iter() {
+            let version = held.version;
+            let newest = listed.newest.get(key).copied().unwrap_or(0);
+            // A node with a key publishes that key's id itself.
+            if version == newest || key == "cluster.key" {
+                continue;
+            }
+            if version < newest {
+                let text = format!("shows version {version} of {key:?} of {owner} after version {newest}");
+                self.violate(Guarantee::KeyValues, me, text);
+            }
+            let write = owner.writes.get(version);
+            if !write.is_some_and(|write| write.key == key && write.value.as_ref() == Some(&held.value)) {
+                let text = format!("shows a version {version} of {key:?} that {owner} never wrote");
+                self.violate(Guarantee::KeyValues, me, text);
+            }
+            listed.newest.insert(key.to_owned(), version);
+        }
+        for write in owner.writes.missing_in(state) {
+            let (guarantee, lifetime) = match write.lifetime {
+                Lifetime::Forever => (Guarantee::KeyValues, Duration::MAX),
+                Lifetime::For(lifetime) => (Guarantee::Lifetimes, lifetime),
+                Lifetime::GracePeriod => (Guarantee::Lifetimes, self.settings.tombstone_grace),
+            };
+            if elapsed() - write.at < lifetime {
+                let held = state.max_version();
+                let text =
+                    format!("holds version {held} of {owner} without write {} of {:?}", write.version, write.key);
+                self.violate(guarantee, me, text);
+            }
+        }
+    }
+
+    /// Checks that no write of a live member is overdue at `me`.
+    pub(super) fn check_delivery(&self, me: usize) {
+        for (owner, process) in self.running() {
+            let held = self.processes[me].holds(owner);
+            let Some(write) = process.writes.after(held).next() else { continue };
+            if self.is_overdue(me, owner, write.at) {
+                let is_short_of_room = matches!(self.settings.shortage, Shortage::RoomForEnded | Shortage::RoomForLive);
+                let guarantee = if is_short_of_room { Guarantee::Limits } else { Guarantee::KeyValues };
+                let text = format!("still lacks version {} of {process}, written at {:.1?}", write.version, write.at);
+                self.violate(guarantee, me, text);
+            }
+        }
+    }
+
+    /// Checks that `me` names the live members whose key-values do not fit.
+    pub(super) fn check_kept_out(&self, me: usize) {
+        let observer = &self.processes[me];
+        let Some(node) = &observer.node else { return };
+        if self.settings.shortage != Shortage::RoomForLive || !self.is_healthy_since(elapsed()) {
+            return;
+        }
+        for (owner, listed) in &observer.listed {
+            let process = &self.processes[*owner];
+            let is_due = elapsed() > listed.since.max(observer.lost_member_at + EVICTION) + DELIVERY;
+            let is_missing = process.is_running() && listed.member.is_live() && observer.holds(*owner) == 0;
+            if is_due && is_missing && node.kept_out().iter().all(|kept_out| kept_out.owner != listed.member.id) {
+                self.violate(Guarantee::Limits, me, format_args!("keeps out {process}, and does not say so"));
+            }
+        }
+    }
+
+    /// Returns whether a change that `owner` made at `changed_at` must have reached `me` by now.
+    fn is_overdue(&self, me: usize, owner: usize, changed_at: Duration) -> bool {
+        let Some(healed_at) = self.healed_at else { return false };
+        let Some(listed) = self.processes[me].listed.get(&owner) else { return false };
+        let is_served = listed.member.is_live() && self.processes[owner].is_running();
+        let Some(mutual) = self.processes[owner].listed.get(&me) else { return false };
+        if !is_served || !mutual.member.is_live() {
+            return false;
+        }
+        let start = changed_at.max(healed_at).max(listed.since).max(mutual.since);
+        self.has_had_time(me, start, DELIVERY)
+    }
+
+    /// Returns whether `bound` has passed since `start`, plus the time that `me` may need for want of room, bandwidth or
+    /// a quick subscriber.
+    pub(super) fn has_had_time(&self, me: usize, mut start: Duration, bound: Duration) -> bool {
+        let mut rate = None;
+        if self.processes[me].habits.reader == Reader::Slow {
+            rate = Some(SLOWEST_FETCH);
+        }
+        match self.settings.shortage {
+            Shortage::None => {}
+            Shortage::RoomForLive => return false,
+            Shortage::RoomForEnded => {
+                let observer = &self.processes[me];
+                if observer
+                    .listed
+                    .keys()
+                    .any(|other| !self.processes[*other].is_running() && observer.lists_as_live(*other))
+                {
+                    return false;
+                }
+                start = start.max(observer.lost_member_at + EVICTION);
+            }
+            Shortage::Bandwidth => rate = Some(THIN / 2),
+        }
+        let others = self.running().filter(|(other, _)| *other != me);
+        let states = others.filter_map(|(other, process)| process.listed.get(&other));
+        let bytes: usize = states.map(|own| own.member.state.bytes()).sum();
+        let transfer = rate.map_or(Duration::ZERO, |rate| Duration::from_millis(1_000 * bytes as u64 / rate));
+        elapsed() > start + bound + transfer
+    }
+
+    /// Checks that `me` shows no value beyond its lifetime.
+    pub(super) fn check_expiry(&self, me: usize, snapshot: &Snapshot) {
+        /// A node looks for ended grace periods once a round.
+        const ROUNDS: Duration = secs(2);
+        let has_run_rounds = self.healed_at.is_some_and(|at| elapsed() > at + ROUNDS);
+        for (owner, listed) in &self.processes[me].listed {
+            let process = &self.processes[*owner];
+            for key in process.writes.keys_with_lifetimes() {
+                let Some(held) = listed.member.state.get_versioned(key) else { continue };
+                let Some(write) = process.writes.get(held.version) else { continue };
+                let is_late = match write.lifetime {
+                    Lifetime::Forever => false,
+                    Lifetime::For(lifetime) if *owner == me => elapsed() > write.at + lifetime,
+                    Lifetime::For(lifetime) => self.is_overdue(me, *owner, write.at + lifetime),
+                    Lifetime::GracePeriod => {
+                        has_run_rounds && snapshot.at > held.changed_at + self.settings.tombstone_grace + ROUNDS
+                    }
+                };
+                if is_late && held.status != ValueStatus::Deleted {
+                    let text = format!("still shows {key:?} of {process}, set at {:.1?} {}", write.at, write.lifetime);
+                    self.violate(Guarantee::Lifetimes, me, text);
+                }
+            }
+        }
+    }
+
+    pub(in crate::users) fn note_batch(&mut self, me: usize, keys: [String; 2]) {
+        let members = self.processes.iter().filter(|process| process.node.is_some());
+        let base = members.map(|process| process.holds(me)).min().unwrap_or(0);
+        let batches = &mut self.processes[me].batches;
+        batches.retain(|batch| batch.keys != keys);
+        batches.push(Batched { keys, at: elapsed(), base });
+    }
+
+    /// Checks that a copy shows no half of a batch, unless a member was far behind.
+    pub(super) fn check_batches(&self, me: usize, owner: usize, state: &NodeState) {
+        let process = &self.processes[owner];
+        for Batched { keys, at, base } in &process.batches {
+            if state.get(&keys[0]) == state.get(&keys[1]) {
+                continue;
+            }
+            // A newcomer begins at version 0, and so may any member after a fault or for want of room.
+            let may_start_over = !self.is_at_ease_since(*at) || self.processes.iter().any(|new| new.started_at >= *at);
+            let behind = process.writes.bytes_after(if may_start_over { 0 } else { *base });
+            let shows_latest =
+                process.writes.latest(&keys[0]).is_some_and(|write| write.version <= state.max_version());
+            if owner == me || (shows_latest && process.is_running() && behind <= WHOLE) {
+                self.violate(Guarantee::Batches, me, format_args!("shows half of the batch {keys:?} of {process}"));
+            }
+        }
+    }
+
+    pub(super) fn check_limits(&self, me: usize, snapshot: &Snapshot) {
+        /// The reserved key with which a member leaves. A node accepts it even at its limits.
+        const FAREWELL: &str = "tidings.left";
+        let limits = self.settings.limits();
+        let mut total = 0;
+        for member in &snapshot.members {
+            let mut bytes = member.state.bytes();
+            let mut keys = member.state.entries();
+            if let Some(value) = member.state.get(FAREWELL) {
+                bytes -= FAREWELL.len() + value.len() + ENTRY_OVERHEAD;
+                keys -= 1;
+            }
+            if bytes > limits.max_state_bytes_per_node || keys > limits.max_keys_per_node {
+                self.violate(Guarantee::Limits, me, format_args!("holds {keys} keys, {bytes} bytes of {}", member.id));
+            }
+            if member.id != snapshot.self_id {
+                total += bytes;
+            }
+        }
+        if total > limits.max_state_bytes {
+            self.violate(Guarantee::Limits, me, format_args!("holds {total} bytes, more than max_state_bytes"));
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! Guarantees 1 and 12: membership and leaving.
+
+use std::time::Duration;
+
+use tidings_core::Liveness;
+use tidings_driver::LeaveReport;
+
+use super::{DETECTION, PATIENCE, RECOVERY};
+use crate::runtime::elapsed;
+use crate::users::history::{History, Stop};
+use crate::users::settings::Shortage;
+use crate::users::{Guarantee, secs};
+
+/// The sum of the default `leave_timeout` and `shutdown_timeout`.
+const LONGEST_STOP: Duration = secs(10);
+const HEALTHY_STOP: Duration = secs(2);
+
+impl History {
+    /// Checks a change of a member's state in the view of `me`.
+    pub(super) fn check_liveness(&self, me: usize, other: usize, old: Option<Liveness>, new: Liveness) {
+        let subject = &self.processes[other];
+        self.trace(format_args!("{} lists {subject} as {new}", self.processes[me]));
+        if new == Liveness::Left && !matches!(subject.stop, Some((_, Stop::Leave))) {
+            self.violate(Guarantee::Leaving, me, format_args!("lists {subject} as left, which did not leave"));
+        }
+        let has_died = new == Liveness::Dead && old.is_some_and(Liveness::is_live);
+        if !has_died || !self.processes[me].is_running() {
+            return;
+        }
+        match subject.stop {
+            None if self.is_healthy_since(elapsed()) => {
+                self.violate(Guarantee::Membership, me, format_args!("declares {subject} dead in a healthy cluster"));
+            }
+            Some((at, Stop::Leave)) if self.is_at_ease_since(at) && self.stops_around(at) == 1 => {
+                self.violate(Guarantee::Leaving, me, format_args!("declares {subject} dead, which has left"));
+            }
+            _ => {}
+        }
+    }
+
+    /// Checks that `me` lists exactly the running members as live, and forgets the others in time.
+    pub(super) fn check_members(&self, me: usize) {
+        let now = elapsed();
+        let observer = &self.processes[me];
+        if !self.is_healthy_since(now) {
+            return;
+        }
+        for (other, subject) in self.processes.iter().enumerate() {
+            let is_live = observer.lists_as_live(other);
+            let Some(stopped_at) = subject.stopped_at() else {
+                if !is_live && now > self.joinable_at(me).max(self.joinable_at(other)) + PATIENCE {
+                    self.violate(Guarantee::Membership, me, format_args!("does not list {subject} as live"));
+                }
+                continue;
+            };
+            if is_live && now > stopped_at.max(observer.started_at) + DETECTION {
+                self.violate(Guarantee::Membership, me, format_args!("still lists {subject} as live"));
+            }
+            if let Some(listed) = observer.listed.get(&other)
+                && now > stopped_at.max(listed.since) + self.settings.dead_grace + RECOVERY
+            {
+                self.violate(Guarantee::Membership, me, format_args!("has not forgotten {subject}"));
+            }
+        }
+    }
+
+    /// The time since which a running process and another one among its seeds have both been running.
+    pub(super) fn joinable_at(&self, me: usize) -> Duration {
+        let others = self.running().filter(|(other, seed)| *other != me && self.settings.is_seed(seed.host));
+        let seed_started_at = match others.map(|(_, seed)| seed.started_at).min() {
+            Some(started_at) => started_at,
+            None if self.is_sole_seed(me) => Duration::ZERO,
+            None => elapsed(),
+        };
+        seed_started_at.max(self.processes[me].started_at)
+    }
+
+    /// Returns whether a process that was asked to stop at `asked_at` may still be running.
+    pub(in crate::users) fn check_stopping(&self, me: usize, asked_at: Duration) -> bool {
+        let is_in_time = elapsed() <= asked_at + LONGEST_STOP;
+        if !is_in_time {
+            self.violate(Guarantee::Leaving, me, format_args!("has not stopped within {LONGEST_STOP:?}"));
+        }
+        is_in_time
+    }
+
+    /// Checks the result of a `leave` that began when the node had written `version`.
+    pub(in crate::users) fn check_leave(&mut self, me: usize, began: Duration, version: u64, report: LeaveReport) {
+        let LeaveReport { notified, timed_out, .. } = report;
+        let took = elapsed() - began;
+        let summary = format!("left in {took:.1?}, notified {notified}, timed out: {timed_out}");
+        self.trace(format_args!("{} {summary}", self.processes[me]));
+        let copies = self.copies(me, version);
+        let has_room = matches!(self.settings.shortage, Shortage::None | Shortage::Bandwidth);
+        if has_room && copies < notified {
+            self.violate(Guarantee::Leaving, me, format_args!("{summary}, but {copies} hold its last write"));
+        }
+        let silent = self.stops_around(began).saturating_sub(1);
+        let has_enough_peers = silent == 0 || (silent == 1 && self.running().count() >= 4);
+        if self.is_settled_since(began) && has_enough_peers && (timed_out || took > HEALTHY_STOP) {
+            self.violate(Guarantee::Leaving, me, format_args!("{summary} in a healthy cluster"));
+        }
+    }
+}

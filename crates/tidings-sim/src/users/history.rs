@@ -1,0 +1,171 @@
+//! What the operator did, and what each program wrote and saw. Times count from the start of the run.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::Waker;
+use std::time::Duration;
+
+use tidings_core::{Member, NodeId};
+
+use super::check::{Batched, Goal, Mail, Rankings};
+use super::readers::Readings;
+use super::settings::{Habits, Settings};
+use super::writes::Writes;
+use super::{Guarantee, Outcome};
+use crate::runtime::{Cluster, elapsed};
+
+/// The history, shared by the operator and all tasks.
+#[derive(Clone)]
+pub(super) struct Shared(Arc<Mutex<History>>);
+
+impl Shared {
+    pub(super) fn new(settings: Settings, is_traced: bool) -> Shared {
+        Shared(Arc::new(Mutex::new(History {
+            settings,
+            processes: Vec::new(),
+            by_id: BTreeMap::new(),
+            healed_at: Some(Duration::ZERO),
+            mail: Mail::default(),
+            rankings: Rankings::default(),
+            is_traced,
+            outcome: RefCell::default(),
+        })))
+    }
+
+    pub(super) fn lock(&self) -> MutexGuard<'_, History> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+pub(super) struct History {
+    pub(super) settings: Settings,
+    /// All processes in the order of their starts. Their indexes identify them everywhere.
+    pub(super) processes: Vec<Process>,
+    pub(super) by_id: BTreeMap<NodeId, usize>,
+    /// When the last fault ended: zero before the first fault, and `None` during one.
+    pub(super) healed_at: Option<Duration>,
+    pub(super) mail: Mail,
+    pub(super) rankings: Rankings,
+    is_traced: bool,
+    outcome: RefCell<Outcome>,
+}
+
+/// One run of a member.
+pub(super) struct Process {
+    pub(super) name: String,
+    pub(super) host: usize,
+    pub(super) habits: Habits,
+    /// The node, until the process is gone.
+    pub(super) node: Option<Cluster>,
+    pub(super) started_at: Duration,
+    pub(super) synced_at: Option<Duration>,
+    /// When and how the operator stopped the process.
+    pub(super) stop: Option<(Duration, Stop)>,
+    /// The task that waits for `stop`.
+    pub(super) main_task: Option<Waker>,
+    pub(super) is_paused: bool,
+    pub(super) writes: Writes,
+    pub(super) batches: Vec<Batched>,
+    pub(super) goal: Goal,
+    /// The processes in its latest snapshot.
+    pub(super) listed: BTreeMap<usize, Listed>,
+    /// When a member last ceased to be live in its snapshots.
+    pub(super) lost_member_at: Duration,
+    /// The highest version of each process that it has ever held completely.
+    pub(super) ever_held: BTreeMap<usize, u64>,
+    pub(super) readings: Readings,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Stop {
+    Leave,
+    Shutdown,
+    Kill,
+    /// The host vanishes with the process, so that dials hang.
+    Vanish,
+}
+
+/// A member as one process lists it.
+pub(super) struct Listed {
+    pub(super) member: Member,
+    /// When the member last became live, or ceased to be.
+    pub(super) since: Duration,
+    /// The version of the newest value that each key has shown.
+    pub(super) newest: BTreeMap<String, u64>,
+}
+
+impl Process {
+    pub(super) fn new(name: String, host: usize, habits: Habits, goal: Goal) -> Process {
+        Process {
+            name,
+            host,
+            habits,
+            node: None,
+            started_at: elapsed(),
+            synced_at: None,
+            stop: None,
+            main_task: None,
+            is_paused: false,
+            writes: Writes::default(),
+            batches: Vec::new(),
+            goal,
+            listed: BTreeMap::new(),
+            lost_member_at: Duration::ZERO,
+            ever_held: BTreeMap::new(),
+            readings: Readings::default(),
+        }
+    }
+
+    pub(super) fn is_running(&self) -> bool {
+        self.stop.is_none()
+    }
+
+    pub(super) fn stopped_at(&self) -> Option<Duration> {
+        self.stop.map(|(at, _)| at)
+    }
+
+    /// The version up to which this process holds the key-values of `owner`.
+    pub(super) fn holds(&self, owner: usize) -> u64 {
+        self.listed.get(&owner).map_or(0, |listed| listed.member.state.max_version())
+    }
+
+    pub(super) fn lists_as_live(&self, other: usize) -> bool {
+        self.listed.get(&other).is_some_and(|listed| listed.member.is_live())
+    }
+}
+
+/// The name, and the second of the start.
+impl fmt::Display for Process {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}@{}", self.name, self.started_at.as_secs())
+    }
+}
+
+impl History {
+    pub(super) fn running(&self) -> impl Iterator<Item = (usize, &Process)> {
+        self.processes.iter().enumerate().filter(|(_, process)| process.is_running())
+    }
+
+    pub(super) fn trace(&self, text: fmt::Arguments<'_>) {
+        if self.is_traced {
+            self.outcome.borrow_mut().trace.push(format!("{:9.3} {text}", elapsed().as_secs_f64()));
+        }
+    }
+
+    /// Records that a process saw a violation, unless the guarantee is already known to be broken.
+    pub(super) fn violate(&self, guarantee: Guarantee, observer: usize, text: impl fmt::Display) {
+        if self.outcome.borrow().violations.contains_key(&guarantee) {
+            return;
+        }
+        let observer = &self.processes[observer];
+        self.trace(format_args!("VIOLATION of {guarantee}: {observer} {text}"));
+        let text = format!("at {:.3} s, {observer} {text}", elapsed().as_secs_f64());
+        self.outcome.borrow_mut().violations.insert(guarantee, text);
+    }
+
+    pub(super) fn take_outcome(&mut self) -> Outcome {
+        Outcome { elapsed: elapsed(), ..self.outcome.take() }
+    }
+}

@@ -1,0 +1,317 @@
+//! Starts and stops processes, and causes faults. What it draws never depends on what the nodes do.
+
+use std::cell::RefCell;
+use std::time::Duration;
+
+use super::check::RECOVERY;
+use super::history::{Process, Shared, Stop};
+use super::settings::{Habits, SERVICE, Seeds, Settings, Shortage, THIN, host_name};
+use super::{client, millis, one_of, secs};
+use crate::link::LinkConfig;
+use crate::random::Random;
+use crate::runtime::{Carrier, Sim};
+
+/// The time between two checks of the time bounds.
+const TICK: Duration = millis(500);
+const MOST_MEMBERS: usize = 12;
+
+pub(super) struct Operator {
+    sim: Sim,
+    random: Random,
+    history: Shared,
+    settings: Settings,
+    hosts: Vec<String>,
+    vanished: Vec<String>,
+    /// The current fault, and the hosts that it sets apart.
+    fault: Option<(Fault, Vec<String>)>,
+    /// When the current fault ends.
+    heal_at: Duration,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Fault {
+    Pause,
+    Partition,
+    Block(Carrier),
+    Loss(f64),
+    ThinLinks,
+}
+
+/// What a restarted member keeps.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Keeps {
+    NameAndHost,
+    Name,
+    Nothing,
+}
+
+impl Operator {
+    pub(super) fn new(seed: u64, random: Random, history: Shared) -> Operator {
+        let settings = history.lock().settings.clone();
+        let mut sim = Sim::new(seed);
+        sim.set_links(settings.links());
+        history.lock().trace(format_args!("operator: {settings:?}"));
+        Operator {
+            sim,
+            random,
+            history,
+            settings,
+            hosts: Vec::new(),
+            vanished: Vec::new(),
+            fault: None,
+            heal_at: Duration::ZERO,
+        }
+    }
+
+    pub(super) fn run(mut self) {
+        self.scale_up(self.settings.members);
+        self.wait_up_to(secs(30));
+        for remaining in (0..self.random.between(2, 4)).rev() {
+            match self.random.below(10) {
+                0..=4 => self.change_members(),
+                5..=7 => self.begin_fault(None),
+                8 => {
+                    self.begin_fault(None);
+                    self.wait_up_to(secs(10));
+                    self.change_members();
+                }
+                _ => self.interrupt_join(),
+            }
+            self.wait(self.heal_at.saturating_sub(self.sim.elapsed()));
+            let rest = one_of(&mut self.random, [secs(2), secs(12), RECOVERY + secs(5)]);
+            self.wait(if remaining == 0 { RECOVERY + secs(5) } else { rest });
+        }
+    }
+
+    fn wait(&mut self, duration: Duration) {
+        let until = self.sim.elapsed() + duration;
+        loop {
+            self.sim.run_for(TICK.min(until - self.sim.elapsed()));
+            self.history.lock().check_all();
+            if self.sim.elapsed() >= self.heal_at {
+                self.heal();
+            }
+            if self.sim.elapsed() == until {
+                return;
+            }
+        }
+    }
+
+    fn wait_up_to(&mut self, longest: Duration) {
+        let duration = self.random.duration(millis(1), longest);
+        self.wait(duration);
+    }
+
+    /// Returns the running processes in random order.
+    fn shuffled(&mut self) -> Vec<usize> {
+        let running: Vec<usize> = self.history.lock().running().map(|(index, _)| index).collect();
+        self.random.sample(running.len(), running.len()).into_iter().map(|index| running[index]).collect()
+    }
+
+    fn host_of(&self, process: usize) -> usize {
+        self.history.lock().processes[process].host
+    }
+
+    /// Returns whether the seeds name the host of this process, which therefore has to stay.
+    fn is_pinned(&self, process: usize) -> bool {
+        self.settings.seeds != Seeds::Service && self.settings.is_seed(self.host_of(process))
+    }
+
+    fn vacancies(&self) -> usize {
+        let most = if self.settings.shortage == Shortage::None { MOST_MEMBERS } else { self.settings.members };
+        most - self.history.lock().running().count()
+    }
+}
+
+/// Changes of members.
+impl Operator {
+    fn change_members(&mut self) {
+        let running = self.history.lock().running().count();
+        match self.random.below(3) {
+            0 if self.vacancies() > 0 => {
+                let count = one_of(&mut self.random, [1, 1, 2, 3, 9]);
+                self.scale_up(count.min(self.vacancies()));
+            }
+            1 if running > 2 => self.scale_down(),
+            _ => self.restart_in_turn(),
+        }
+    }
+
+    fn scale_up(&mut self, count: usize) {
+        let is_staggered = self.random.chance(0.4);
+        for _ in 0..count {
+            self.start(None, None);
+            if is_staggered {
+                self.wait_up_to(secs(1));
+            }
+        }
+    }
+
+    /// Stops one member in any way. If enough remain, another one leaves right afterwards.
+    fn scale_down(&mut self) {
+        let mut victims = self.shuffled();
+        let spare = victims.len() - 2;
+        victims.retain(|process| !self.is_pinned(*process));
+        let first = one_of(&mut self.random, [Stop::Leave, Stop::Shutdown, Stop::Kill, Stop::Vanish, Stop::Vanish]);
+        for (victim, how) in victims.into_iter().zip([first, Stop::Leave]).take(spare) {
+            self.stop(victim, how);
+            self.wait_up_to(secs(2));
+        }
+        self.update_service();
+    }
+
+    fn restart_in_turn(&mut self) {
+        let count = one_of(&mut self.random, [1, 2, 4]);
+        let usual = one_of(&mut self.random, [Keeps::NameAndHost, Keeps::Name, Keeps::Nothing]);
+        for old in self.shuffled().into_iter().take(count) {
+            let keeps = if self.is_pinned(old) { Keeps::NameAndHost } else { usual };
+            let abrupt = if keeps == Keeps::NameAndHost { Stop::Shutdown } else { Stop::Vanish };
+            let how = one_of(&mut self.random, [Stop::Leave, Stop::Leave, Stop::Kill, abrupt]);
+            self.stop(old, how);
+            self.wait_up_to(secs(3));
+            let name = self.history.lock().processes[old].name.clone();
+            match keeps {
+                Keeps::NameAndHost => self.start(Some(name), Some(self.host_of(old))),
+                Keeps::Name => self.start(Some(name), None),
+                Keeps::Nothing => self.start(None, None),
+            }
+            self.wait_up_to(secs(8));
+        }
+    }
+
+    /// Starts a process. By default, it has a new name and a new host.
+    fn start(&mut self, name: Option<String>, host: Option<usize>) {
+        let host = host.unwrap_or(self.hosts.len());
+        let name = name.unwrap_or_else(|| format!("n{host}"));
+        let mut history = self.history.lock();
+        let habits = Habits::draw(&mut self.random, &self.settings, history.running().count());
+        let process = Process::new(name, host, habits, history.goal());
+        history.trace(format_args!("operator: starts {process} on {} with {habits:?}", host_name(host)));
+        history.processes.push(process);
+        drop(history);
+        if host < self.hosts.len() {
+            self.sim.restart(&self.hosts[host]);
+        } else {
+            self.hosts.push(host_name(host));
+            let history = self.history.clone();
+            let random = RefCell::new(self.random.fork());
+            self.sim.host(&self.hosts[host], move || client::main(history.clone(), host, random.borrow_mut().fork()));
+        }
+        self.update_service();
+        self.cut_links();
+    }
+
+    /// Stops a process, and waits until it is gone. Like an init system, it kills a process that does not react.
+    fn stop(&mut self, index: usize, how: Stop) {
+        let host = host_name(self.host_of(index));
+        let mut history = self.history.lock();
+        let how = if history.processes[index].is_paused { Stop::Kill } else { how };
+        history.observe(index);
+        history.trace(format_args!("operator: stops {}: {how:?}", history.processes[index]));
+        history.processes[index].stop = Some((self.sim.elapsed(), how));
+        if let Some(task) = history.processes[index].main_task.take() {
+            task.wake();
+        }
+        drop(history);
+        match how {
+            Stop::Leave | Stop::Shutdown => {
+                let asked_at = self.sim.elapsed();
+                while self.sim.is_running(&host) && self.history.lock().check_stopping(index, asked_at) {
+                    self.wait(TICK);
+                }
+            }
+            Stop::Kill => {}
+            Stop::Vanish => {
+                self.vanished.push(host.clone());
+                self.cut_links();
+            }
+        }
+        self.sim.crash(&host);
+        self.history.lock().processes[index].node = None;
+    }
+
+    fn update_service(&mut self) {
+        let history = self.history.lock();
+        self.sim.set_name(SERVICE, history.running().map(|(_, process)| self.hosts[process.host].as_str()));
+    }
+}
+
+/// Faults.
+impl Operator {
+    /// Starts a member, and hits it with a fault while it is likely to be fetching key-values.
+    fn interrupt_join(&mut self) {
+        if self.vacancies() == 0 {
+            return self.begin_fault(None);
+        }
+        self.start(None, None);
+        let longest = one_of(&mut self.random, [20 * self.settings.links().latency.max, secs(1)]);
+        self.wait_up_to(longest);
+        let newcomer = self.history.lock().processes.len() - 1;
+        self.begin_fault(Some(newcomer));
+    }
+
+    /// Begins a fault of 1 to 120 s. It hits `victim`, or else up to half of the members.
+    fn begin_fault(&mut self, victim: Option<usize>) {
+        let fault = match self.random.below(10) {
+            0 | 1 => Fault::Pause,
+            2..=4 => Fault::Partition,
+            5 | 6 => Fault::Block(Carrier::Tcp),
+            7 => Fault::Block(Carrier::Udp),
+            8 => Fault::Loss(one_of(&mut self.random, [0.05, 0.3])),
+            _ => Fault::ThinLinks,
+        };
+        let mut victims = victim.map_or_else(|| self.shuffled(), |victim| vec![victim]);
+        victims.truncate(1 + self.random.index(victims.len() / 2));
+        let hosts: Vec<String> = victims.iter().map(|victim| host_name(self.host_of(*victim))).collect();
+        let longest = one_of(&mut self.random, [10, 30, 30, 120]);
+        let duration = self.random.duration(secs(1), secs(longest));
+        let mut history = self.history.lock();
+        history.trace(format_args!("operator: {fault:?} at {hosts:?} for {duration:.1?}"));
+        history.healed_at = None;
+        match fault {
+            Fault::Pause => {
+                for (victim, host) in victims.into_iter().zip(&hosts) {
+                    history.processes[victim].is_paused = true;
+                    self.sim.pause(host);
+                }
+            }
+            Fault::Loss(loss) => self.sim.set_loss(loss),
+            Fault::ThinLinks => self.sim.set_links(LinkConfig { bandwidth: THIN, ..self.settings.links() }),
+            Fault::Partition | Fault::Block(_) => {}
+        }
+        drop(history);
+        self.heal_at = self.sim.elapsed() + duration;
+        self.fault = Some((fault, hosts));
+        self.cut_links();
+    }
+
+    /// Cuts the links of vanished hosts and of the current fault, including those to hosts that are new.
+    fn cut_links(&mut self) {
+        let all = self.hosts.iter().map(String::as_str);
+        self.sim.partition(self.vanished.iter().map(String::as_str), all.clone());
+        let Some((fault, victims)) = &self.fault else { return };
+        let others = all.filter(|host| !victims.iter().any(|victim| victim == host));
+        let victims = victims.iter().map(String::as_str);
+        match fault {
+            Fault::Partition => self.sim.partition(victims, others),
+            Fault::Block(carrier) => self.sim.block(*carrier, victims, others),
+            Fault::Pause | Fault::Loss(_) | Fault::ThinLinks => {}
+        }
+    }
+
+    fn heal(&mut self) {
+        let Some((_, hosts)) = self.fault.take() else { return };
+        for host in hosts {
+            self.sim.resume(&host);
+        }
+        self.sim.heal();
+        self.sim.set_links(self.settings.links());
+        self.cut_links();
+        let mut history = self.history.lock();
+        history.trace(format_args!("operator: heals"));
+        history.healed_at = Some(self.sim.elapsed());
+        for process in &mut history.processes {
+            process.is_paused = false;
+        }
+    }
+}

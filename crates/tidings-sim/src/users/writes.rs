@@ -1,0 +1,76 @@
+//! What one program has written to its own keys.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tidings_core::{Lifetime, NodeState};
+
+/// An accepted change of one key.
+#[derive(Debug)]
+pub(super) struct Write {
+    pub(super) key: String,
+    /// `None` for a deletion.
+    pub(super) value: Option<Arc<str>>,
+    pub(super) version: u64,
+    pub(super) at: Duration,
+    pub(super) lifetime: Lifetime,
+}
+
+impl Write {
+    fn bytes(&self) -> usize {
+        16 + self.key.len() + self.value.as_deref().map_or(0, str::len)
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Writes {
+    by_version: BTreeMap<u64, Write>,
+    /// The version of the latest write of each key.
+    latest: BTreeMap<String, u64>,
+    with_lifetimes: BTreeSet<String>,
+}
+
+impl Writes {
+    pub(super) fn add(&mut self, write: Write) {
+        if write.lifetime != Lifetime::Forever {
+            self.with_lifetimes.insert(write.key.clone());
+        }
+        self.latest.insert(write.key.clone(), write.version);
+        self.by_version.insert(write.version, write);
+    }
+
+    /// The keys that have ever had a lifetime.
+    pub(super) fn keys_with_lifetimes(&self) -> impl Iterator<Item = &str> {
+        self.with_lifetimes.iter().map(String::as_str)
+    }
+
+    pub(super) fn get(&self, version: u64) -> Option<&Write> {
+        self.by_version.get(&version)
+    }
+
+    pub(super) fn latest(&self, key: &str) -> Option<&Write> {
+        self.get(*self.latest.get(key)?)
+    }
+
+    pub(super) fn after(&self, version: u64) -> impl Iterator<Item = &Write> {
+        self.by_version.range(version + 1..).map(|(_, write)| write)
+    }
+
+    /// The size of all writes after `version`, as guarantee 4 counts it.
+    pub(super) fn bytes_after(&self, version: u64) -> usize {
+        self.after(version).map(Write::bytes).sum()
+    }
+
+    /// Returns the writes that `state` lacks, though it claims to be complete up to their versions. Writes that were
+    /// overwritten do not count.
+    pub(super) fn missing_in<'a>(&'a self, state: &'a NodeState) -> impl Iterator<Item = &'a Write> {
+        let covered = self.latest.values().filter(|version| **version <= state.max_version());
+        covered.filter_map(|version| self.get(*version)).filter(|write| {
+            match state.get_versioned(&write.key).filter(|held| held.is_readable()) {
+                Some(held) => held.version != write.version,
+                None => write.value.is_some(),
+            }
+        })
+    }
+}

@@ -422,12 +422,13 @@ impl World {
     fn open(&mut self, from: usize, to: &Address, dial: Dial) {
         match self.listeners.at(to, &mut self.random).filter(|to| *to < self.hosts.len()) {
             Some(to) => self.dial(from, to, dial),
-            // No host has the address, as if the name did not resolve or there were no route.
+            // No host has the address. Only a host can refuse, and a refusal is evidence of a killed process.
             None => {
+                let outcome = if to.to_socket_addr().is_some() { Outcome::Unreachable } else { Outcome::Unresolved };
                 let host = &mut self.hosts[from];
                 let now = host.clock.read(self.now);
                 if let (Some(node), Some(exchange)) = (host.node_mut(), dial.exchange) {
-                    node.handle_closed(now, exchange, Outcome::Refused);
+                    node.handle_closed(now, exchange, outcome);
                 }
             }
         }

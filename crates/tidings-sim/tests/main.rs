@@ -22,6 +22,7 @@ mod long_packets;
 mod messages;
 mod moves;
 mod one_way;
+mod outcomes;
 mod presets;
 mod refusals;
 mod regressions;

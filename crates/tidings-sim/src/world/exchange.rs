@@ -94,7 +94,9 @@ impl World {
         let syn = connection.syn.take()?;
         let (from, to) = (connection.end(Side::Dialler).node, connection.end(Side::Acceptor).node);
         if !agree_on_tls(&self.hosts[from].identity, &self.hosts[to].identity, connection.expects.as_deref()) {
-            return self.close(id, Side::Dialler, Outcome::Failed);
+            // Unless both sides speak TLS, the connection ends without an alert.
+            let is_silent = [from, to].iter().any(|host| self.hosts[*host].identity == PeerIdentity::Plaintext);
+            return self.close(id, Side::Dialler, if is_silent { Outcome::Failed } else { Outcome::TlsRefused });
         }
         let host = &mut self.hosts[from];
         let now = host.clock.read(self.now);
@@ -186,7 +188,7 @@ impl World {
                 }
                 self.trace.note(self.now, node, Note::Received { from, packet, is_copy });
                 let answer = stranger.handle_packet(now, packet);
-                return self.reply(id, side, answer.packet, answer.reads_on);
+                return self.reply(id, side, answer.packet, answer.reads_on, Outcome::Done);
             }
             Program::Nothing => return None,
         };
@@ -213,16 +215,24 @@ impl World {
         if !is_open {
             return Some(());
         }
-        self.reply(id, side, reply.packet, reply.next == Next::Read)
+        let outcome = if reply.rejected.is_some() { Outcome::Rejected } else { Outcome::Done };
+        self.reply(id, side, reply.packet, reply.next == Next::Read, outcome)
     }
 
-    /// Sends the reply, if there is one, and closes the connection unless `reads_on`.
-    fn reply(&mut self, id: ConnectionId, side: Side, packet: Option<Bytes>, reads_on: bool) -> Option<()> {
+    /// Sends the reply, if there is one, and closes the connection with `outcome` unless `reads_on`.
+    fn reply(
+        &mut self,
+        id: ConnectionId,
+        side: Side,
+        packet: Option<Bytes>,
+        reads_on: bool,
+        outcome: Outcome,
+    ) -> Option<()> {
         if let Some(packet) = packet {
             self.send_packet(id, side, packet);
         }
         if !reads_on {
-            return self.close(id, side, Outcome::Done);
+            return self.close(id, side, outcome);
         }
         Some(())
     }

@@ -48,13 +48,15 @@ pub(crate) struct Leaving {
     first: Option<Address>,
     notified: BTreeSet<NodeId>,
     tried: BTreeSet<Address>,
+    /// The members that have answered with an earlier version.
+    behind: BTreeSet<NodeId>,
     deadline: Instant,
 }
 
 impl Leaving {
     pub(crate) fn new(now: Instant, version: u64, config: &Config, watcher: Option<NodeId>) -> Leaving {
         let (first, deadline) = (watcher.map(|id| id.gossip_advertise_addr().clone()), now + config.longest_farewell());
-        Leaving { version, first, notified: BTreeSet::new(), tried: BTreeSet::new(), deadline }
+        Leaving { version, first, notified: BTreeSet::new(), tried: BTreeSet::new(), behind: BTreeSet::new(), deadline }
     }
 
     /// Returns the version of this node's farewell key.
@@ -99,9 +101,13 @@ impl Leaving {
     /// Records the end of an exchange of any purpose. `notified` is the peer and the version of this node that it now
     /// holds.
     pub(crate) fn exchange_over(&mut self, notified: Option<(NodeId, u64)>) {
-        // An exchange that was under way when this node began to leave carried an older version.
-        let notified = notified.filter(|(_, version)| *version >= self.version);
-        self.notified.extend(notified.map(|(node, _)| node));
+        let Some((node, version)) = notified else { return };
+        if version >= self.version {
+            self.notified.insert(node);
+        } else if self.behind.insert(node.clone()) {
+            // The exchange has probably brought it the rest, so ask again at once. If not, it needs time for a transfer.
+            self.tried.remove(node.gossip_advertise_addr());
+        }
     }
 
     /// Allows another try at the members that could not be reached. Called once per round.

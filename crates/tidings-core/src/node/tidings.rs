@@ -284,9 +284,8 @@ impl Node {
             Some(Purpose::Farewell { version }) if !message.who => Some(version),
             _ => acknowledged,
         };
-        // The farewell counts only behind all earlier key-values. If they do not fit, the peer fetches them in a transfer,
-        // and this node asks again in the next round.
-        let acknowledged = acknowledged.filter(|_| !tidings.withholds_farewell(knowledge, message, answer.as_ref()));
+        // A peer that asks for earlier key-values has not taken the farewell, and the reply with them may be lost.
+        let acknowledged = acknowledged.map(|version| tidings.wants_own_above(message).unwrap_or(version));
         let table_request = answer.as_ref().and_then(|answer| answer.cursor);
         self.hear_while_founding(at, hash, if answered == Some(Purpose::Try) { dialled } else { None });
         self.send_parts(from.exchange, &parts);

@@ -247,12 +247,10 @@ impl Tidings {
         self.membership.keys_above(knowledge, self.membership.own, above, room).unwrap_or_default().0
     }
 
-    /// Returns whether `message` asks for key-values of this node that its sender lacks, and `reply` ends before the farewell.
-    pub(crate) fn withholds_farewell(&self, knowledge: &Knowledge, message: &Message, reply: Option<&Message>) -> bool {
-        let (own, version) = (self.membership.own, knowledge.own.state().max_version());
-        let mut deltas = reply.into_iter().flat_map(|reply| &reply.delta.node_deltas);
-        wants_of(message).iter().any(|(owner, held)| *owner == own && held.complete_version < version)
-            && !deltas.any(|delta| delta.node_id == knowledge.config.node_id && delta.has_farewell())
+    /// Returns the version above which `message` asks for this node's key-values, if it does.
+    pub(crate) fn wants_own_above(&self, message: &Message) -> Option<u64> {
+        let (_, held) = wants_of(message).into_iter().find(|(owner, _)| *owner == self.membership.own)?;
+        Some(held.complete_version)
     }
 
     /// Adds the sums of the fingerprint's buckets to `answer`.

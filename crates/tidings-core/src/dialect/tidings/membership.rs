@@ -104,7 +104,8 @@ impl Membership {
 
     /// Returns the hash from which an exchange for `purpose` asks for the peer's table, if it does.
     pub(crate) fn table_request(&self, purpose: Purpose) -> Option<NodeHash> {
-        if purpose.reconciles() { self.cursor } else { None }
+        // Only a comparison shows whether the peer lacks a leaving node's last writes.
+        if purpose.reconciles() && !matches!(purpose, Purpose::Farewell { .. }) { self.cursor } else { None }
     }
 
     /// Records that a peer has accepted a connection for `purpose`, and that its next message did not arrive in time.

@@ -81,8 +81,9 @@ impl View<'_> {
         let challenger = challenger?;
         let run = challenger.run()?;
         let status = Status::Live { seen_ms: millis(challenger.pulse().silence(at.now)) };
-        let (node, max_version) = (Named::Id(challenger.id().clone()), challenger.heard_version());
-        Some(Entry { node, run, incarnation: 0, status, max_version, last_gc_version: 0 })
+        let node = Named::Id(challenger.id().clone());
+        // An entry shows what its sender holds, and the owner counts it as a copy. This node holds nothing of a challenger.
+        Some(Entry { node, run, incarnation: 0, status, max_version: 0, last_gc_version: 0 })
     }
 
     /// Returns the entry of the run that has replaced this one, or is about to replace this suspect: the same process

@@ -44,6 +44,9 @@ const ROOM_POLL: Duration = Duration::from_millis(25);
 /// has stopped must not stop replication.
 const LEAST_PIECE: usize = 40 << 10;
 
+/// The wait for a piece from a server that has stopped answering, after which other members are asked.
+const STALLED: Duration = Duration::from_secs(2);
+
 /// The wait for a piece that a caller was asked for.
 const INVITATION: Duration = Duration::from_secs(3);
 
@@ -110,6 +113,7 @@ impl Replicator<'_> {
         {
             return;
         }
+        self.release_stalled();
         while self.replication.transfers.pulls.len() < MOST_PULLS as usize {
             let mut owners = self.due_owners();
             if owners.is_empty() {
@@ -126,6 +130,17 @@ impl Replicator<'_> {
             owners.rotate_left(first);
             self.claim(server, &owners, size);
             self.knowledge.pacer.want(now, Dial::to(&id, Purpose::Transfer(server)));
+        }
+    }
+
+    /// Lets other transfers ask for the owners that a silent server was to relay. Its exchange ends only at the deadline,
+    /// which has to allow for slow links.
+    fn release_stalled(&mut self) {
+        for (server, pull) in &mut self.replication.transfers.pulls {
+            let is_silent = self.view.detection.is_in_doubt(*server) || !self.view.membership.table.is_live(*server);
+            if is_silent && self.at.now >= pull.asked_at + STALLED {
+                pull.owners.retain(|(owner, _)| owner == server);
+            }
         }
     }
 

@@ -3,6 +3,7 @@
 mod cluster;
 mod conformance;
 mod delays;
+mod deploys;
 mod ending;
 mod key;
 mod network;

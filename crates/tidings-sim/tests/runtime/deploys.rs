@@ -1,0 +1,83 @@
+//! Writes while members leave, restart and vanish.
+
+use std::time::Duration;
+
+use tidings_driver::Transport;
+use tidings_sim::runtime::{Builder, Carrier, Cluster, Sim};
+
+use super::pods::Pods;
+use super::{MINUTE, SECOND};
+
+/// Starts these members with the first as their seed, and lets them settle.
+fn cluster(seed: u64, names: &[&str], configure: fn(Builder) -> Builder) -> (Sim, Pods) {
+    let mut sim = Sim::new(seed);
+    let pods = Pods::default();
+    for name in names {
+        let seed = format!("{}:7000", names[0]);
+        pods.start(&mut sim, name, move |builder| configure(builder.seed(&seed)));
+    }
+    sim.run_for(10 * SECOND);
+    (sim, pods)
+}
+
+fn holds(reader: &Cluster, owner: &Cluster, key: &str) -> bool {
+    reader.node_state(&owner.id()).is_some_and(|state| state.get(key).is_some())
+}
+
+/// Lets `a` leave right after a long write, and checks that `b` has the write when `leave` returns.
+fn assert_leave_delivers(mut sim: Sim, pods: &Pods) {
+    let leaver = pods.node("a");
+    leaver.set("last", "x".repeat(5_000)).unwrap();
+    let report = sim.block_on(2 * SECOND, async move { leaver.leave().await });
+    assert_eq!((report.notified, report.timed_out), (1, false));
+    assert!(holds(&pods.node("b"), &pods.node("a"), "last"));
+}
+
+#[test]
+fn notified_member_holds_the_last_write() {
+    for seed in 0..5 {
+        let (sim, pods) = cluster(seed, &["a", "b"], |builder| builder);
+        assert_leave_delivers(sim, &pods);
+    }
+}
+
+#[test]
+fn node_that_has_not_fetched_the_table_delivers_its_last_write() {
+    for seed in 0..5 {
+        let (mut sim, pods) = cluster(seed, &["a"], |builder| builder.transport(Transport::Tcp));
+        pods.start(&mut sim, "b", |builder| builder.seed("a:7000"));
+        sim.run_until(MINUTE, || pods.node("a").live_nodes().len() == 2);
+        assert_leave_delivers(sim, &pods);
+    }
+}
+
+#[test]
+fn restarted_member_has_no_copies_before_it_wins_its_name() {
+    let (mut sim, pods) = cluster(1, &["a", "b"], |builder| builder);
+    sim.partition(["b"], ["a", "test"]);
+    pods.crash(&mut sim, "b");
+    let successor = sim.block_on(MINUTE, async {
+        let node = Cluster::builder("b").listen("test:7000").seed("a:7000").start().await.unwrap();
+        let version = node.set("key", 1).unwrap();
+        node.wait_for_copies(version, 1, MINUTE).await.unwrap();
+        node
+    });
+    assert!(holds(&pods.node("a"), &successor, "key"));
+}
+
+#[test]
+fn relay_that_vanishes_during_a_transfer_is_passed_over() {
+    for seed in 0..3 {
+        let (mut sim, pods) = cluster(seed, &["owner", "relay", "reader"], |builder| builder);
+        let [owner, reader] = ["owner", "reader"].map(|name| pods.node(name));
+        sim.block(Carrier::Tcp, ["owner"], ["reader"]);
+        for number in 0..10 {
+            owner.set(number.to_string(), "x".repeat(50_000)).unwrap();
+        }
+        sim.run_until(MINUTE, || holds(&reader, &owner, "1"));
+        sim.heal();
+        sim.partition(["relay"], ["owner", "reader"]);
+        pods.crash(&mut sim, "relay");
+        sim.run_until(Duration::from_secs(5), || holds(&reader, &owner, "9"));
+    }
+}

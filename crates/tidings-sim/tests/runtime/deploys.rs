@@ -1,9 +1,7 @@
-//! Writes while members leave, restart and vanish.
-
-use std::time::Duration;
+//! Writes and messages while members leave, restart and vanish.
 
 use tidings_driver::Transport;
-use tidings_sim::runtime::{Builder, Carrier, Cluster, Sim};
+use tidings_sim::runtime::{Builder, Carrier, Cluster, Runtime, Sim, Simulated};
 
 use super::pods::Pods;
 use super::{MINUTE, SECOND};
@@ -78,6 +76,23 @@ fn relay_that_vanishes_during_a_transfer_is_passed_over() {
         sim.heal();
         sim.partition(["relay"], ["owner", "reader"]);
         pods.crash(&mut sim, "relay");
-        sim.run_until(Duration::from_secs(5), || holds(&reader, &owner, "9"));
+        sim.run_until(5 * SECOND, || holds(&reader, &owner, "9"));
     }
+}
+
+#[test]
+fn message_does_not_reach_the_next_process_at_its_address() {
+    let (mut sim, pods) = cluster(1, &["a"], |builder| builder);
+    let sender = pods.node("a");
+    sim.block_on(MINUTE, async move {
+        let start = |name| Cluster::builder(name).listen("test:7000").seed("a:7000").start();
+        let recipient = start("recipient").await.unwrap();
+        Simulated::sleep(5 * SECOND).await;
+        recipient.shutdown().await;
+        let other = start("other").await.unwrap();
+        other.wait_until_synced(SECOND).await.unwrap();
+        assert!(sender.is_live(&recipient.id()));
+        sender.send(&recipient.id(), "take job 7").await.unwrap_err();
+        assert_eq!(Simulated::timeout(SECOND, other.receive()).await, None);
+    });
 }

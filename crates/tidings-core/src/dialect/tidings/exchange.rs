@@ -176,6 +176,8 @@ impl Tidings {
         if let Purpose::Deliver(to) = purpose {
             let room = longest_message(knowledge) + WIRE_OVERHEAD;
             message.messages = knowledge.messages.outbox.batch(to, at.now, room);
+            // Name the recipient, because its address may have passed to another process.
+            message.rumours.extend(self.view().opening_entry(knowledge, at, to));
         } else if kind == Kind::Open && !matches!(purpose, Purpose::Fetch(_) | Purpose::Transfer(_)) {
             message.more = self.has_more(purpose);
             let most_bytes = room_for_news(&message).saturating_sub(versions.lists.as_ref().map_or(0, Lists::body_len));

@@ -141,7 +141,9 @@ impl Messenger<'_> {
         if is_proven {
             self.hear_broadcasts(from, message);
         }
-        if message.messages.is_empty() {
+        // The entry beside messages is that of their recipient. Earlier versions send none.
+        let is_for_another = message.rumours.first().is_some_and(|to| to.node != Named::Hash(self.membership.own));
+        if message.messages.is_empty() || is_for_another {
             return None;
         }
         let mut receipt = Receipt { taken: Vec::new(), refusal: None };

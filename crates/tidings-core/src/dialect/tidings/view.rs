@@ -70,6 +70,19 @@ impl View<'_> {
         })
     }
 
+    /// Returns a member's entry without any accusation, which an opening message must not carry.
+    pub(super) fn opening_entry(&self, knowledge: &Knowledge, at: Moment, hash: NodeHash) -> Option<Entry> {
+        let peer = self.membership.peer(knowledge, hash)?;
+        Some(Entry {
+            node: Named::Hash(hash),
+            run: peer.run()?,
+            incarnation: peer.incarnation,
+            status: Status::Live { seen_ms: millis(peer.silence(at.now)) },
+            max_version: peer.complete_version,
+            last_gc_version: peer.last_gc_version,
+        })
+    }
+
     /// Returns the entry of another process that uses the name of `id`: the holder for a challenger, and the challenger
     /// for the holder.
     pub(super) fn namesake_of(&self, knowledge: &Knowledge, at: Moment, id: &NodeId) -> Option<Entry> {

@@ -4,12 +4,11 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use crate::basics::time::{Instant, millis};
+use crate::basics::time::Instant;
 use crate::config::Config;
 use crate::exchange::Purpose;
 use crate::pacer::{Bucket, Dial};
-use crate::reconcile::Known;
-use crate::wire::tidings::{Entry, Message, Named, NodeHash, PieceSize, Status};
+use crate::wire::tidings::{Message, NodeHash, PieceSize};
 
 use super::super::membership::{Drawn, is_wanted};
 use super::super::view::NEVER;
@@ -255,20 +254,12 @@ impl Replicator<'_> {
         Some(PieceSize { bytes: size, key_values })
     }
 
-    /// Adds `owner` to the wants of `message`, with the versions that this node holds. The entry has no accusation, which
-    /// an opening message must not carry.
+    /// Adds `owner` to the wants of `message`, with the versions that this node holds.
     fn want(&self, owner: NodeHash, message: &mut Message) {
-        let Some((peer, run)) =
-            self.view.membership.peer(self.knowledge, owner).and_then(|peer| Some((peer, peer.run()?)))
-        else {
-            return;
-        };
-        let Known { complete_version: max_version, last_gc_version, .. } = peer.replica();
-        let status = Status::Live { seen_ms: millis(peer.silence(self.at.now)) };
-        let (node, incarnation) = (Named::Hash(owner), peer.incarnation);
+        let Some(entry) = self.view.opening_entry(self.knowledge, self.at, owner) else { return };
         message.wants.push(owner);
-        if !message.rumours.iter().any(|entry| entry.node == node) {
-            message.rumours.push(Entry { node, run, incarnation, status, max_version, last_gc_version });
+        if !message.rumours.iter().any(|other| other.node == entry.node) {
+            message.rumours.push(entry);
         }
     }
 

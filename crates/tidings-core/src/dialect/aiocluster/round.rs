@@ -20,9 +20,12 @@ const ASKED_BY: usize = 10;
 /// The most nodes in question that one round dials.
 const MOST_IN_QUESTION: usize = 2;
 
-/// A round dials one live node more than there are hanging exchanges, up to this many, even if `gossip_count` is lower.
-/// Otherwise a few unlucky draws in a row would keep this node's heartbeat from everybody.
-const MOST_WHILE_HANGING: usize = 3;
+/// A round dials one live node more than there are hanging exchanges and recent refusals, up to this many, even if
+/// `gossip_count` is lower. Otherwise a few unlucky draws in a row would keep this node's heartbeat from everybody.
+const MOST_WHILE_UNANSWERED: usize = 3;
+
+/// For how many rounds a live member's refusal is recent.
+const REFUSAL_ROUNDS: u32 = 3;
 
 /// One in this many of a round's live targets is a member that has answered lately, if there is one. Any other member
 /// listed as live may be invented.
@@ -82,7 +85,7 @@ pub(crate) fn targets(
     };
     let seeds: Vec<&Address> = seeds.iter().filter(|seed| !avoided.contains(seed) && may_dial(seed)).collect();
 
-    let count = config.gossip_count.max((1 + hanging).min(MOST_WHILE_HANGING));
+    let count = live_count(members, hanging, at, config);
     let of_proven = count / ANSWERING_PART + usize::from(random.chance(count % ANSWERING_PART, ANSWERING_PART));
     random.choose(&mut proven, of_proven.max(1));
     let reserve = proven.first().copied().filter(|_| of_proven == 0);
@@ -147,6 +150,16 @@ pub(crate) fn targets(
         is_allowed
     });
     targets.into_iter().cloned().collect()
+}
+
+/// Returns how many live nodes a round dials.
+fn live_count(members: &Members, hanging: usize, at: Moment, config: &Config) -> usize {
+    if config.gossip_count >= MOST_WHILE_UNANSWERED {
+        return config.gossip_count;
+    }
+    let refusals = members.with_liveness(Liveness::Live).filter_map(|(_, peer)| peer.refused_at());
+    let recent = refusals.filter(|then| at.now < *then + config.gossip_interval * REFUSAL_ROUNDS).count();
+    (1 + hanging + recent).clamp(config.gossip_count, MOST_WHILE_UNANSWERED)
 }
 
 /// The inputs to a round's choice of peers, besides the members.

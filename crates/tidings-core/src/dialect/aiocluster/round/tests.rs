@@ -10,7 +10,7 @@ use crate::basics::id::NodeId;
 use crate::basics::identity::Proof;
 use crate::basics::time::Instant;
 use crate::dialect::aiocluster::Sender;
-use crate::exchange::Source;
+use crate::exchange::{Outcome, Source};
 use crate::members::Env;
 use crate::state::{LEFT_KEY, ValueStatus};
 use crate::status::event::EventQueue;
@@ -171,6 +171,19 @@ fn every_node_asks_a_silent_member_before_it_believes_its_relayed_farewell() {
         (0..100).map(round).filter(|targets| targets.contains(leaving.gossip_advertise_addr())).count()
     };
     assert_eq!([Duration::from_secs(1), Duration::from_secs(3)].map(&mut asked_after), [0, 100]);
+}
+
+#[test]
+fn recent_refusals_raise_a_low_gossip_count_to_three() {
+    let config = Config { gossip_count: 1, ..config("me") };
+    let live = nodes("live", 5);
+    for (refusals, rounds_ago, dialled) in [(1, 1, 2), (4, 1, 3), (4, 3, 1)] {
+        let mut members = members(&config, &live, &[]);
+        for id in &live[..refusals] {
+            members.failed(id, NOW - config.gossip_interval * rounds_ago, Outcome::Refused);
+        }
+        assert_eq!(Counts::with(&config, &members, &[]).by_number, BTreeMap::from([(dialled, ROUNDS)]));
+    }
 }
 
 #[test]

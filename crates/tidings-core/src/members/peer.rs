@@ -449,10 +449,12 @@ impl Peer {
         Standing { id, run: self.run, beats, seen: self.pulse.last_seen(), proof }
     }
 
-    /// Returns whether the peer was never live, but has not been known for long enough to count as silent.
+    /// Returns whether the peer was never live, but has not held its name for long enough to count as silent.
     fn is_new(&self, env: &Env<'_>) -> bool {
-        self.was_never_live()
-            && (self.is_alive(env) || !env.detector.is_long_after(self.pulse.first_heard(), env.active))
+        // It may have been a challenger for long. `since` alone would count a pause of this process.
+        let has_had_time = env.detector.is_long_after(self.pulse.first_heard(), env.active)
+            && env.detector.is_long_after(self.since, env.now);
+        self.was_never_live() && (self.is_alive(env) || !has_had_time)
     }
 
     /// Returns whether this node no longer tells others of the peer: it has been silent for half the grace period.

@@ -377,3 +377,9 @@ fn short_histories_keep_runs_in_order_with_heartbeats() {
 fn long_histories_keep_runs_in_order_with_probes() {
     check_histories(Dialect::Tidings, 4);
 }
+
+#[test]
+#[ignore = "takes a minute"]
+fn long_histories_keep_runs_in_order_with_heartbeats() {
+    check_histories(Dialect::Aiocluster, 4);
+}

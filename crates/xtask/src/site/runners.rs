@@ -42,7 +42,7 @@ impl Runners {
     /// step of `.ci/run`, `test FILE` with a path relative to `root`, or `nothing: REASON`. Fails at the first invalid
     /// line.
     pub fn read(table: &str, root: &Path) -> Result<Runners> {
-        let steps = fs::read_to_string(root.join(".ci/run")).context("cannot read .ci/run")?;
+        let steps = fs::read_to_string(root.join(".ci/steps.sh")).context("cannot read .ci/steps.sh")?;
         let mut rows = Vec::new();
         for line in table.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
             let (beginning, runner) = line.split_once(" | ").with_context(|| format!("no ' | ' in {line:?}"))?;

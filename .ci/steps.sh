@@ -1,0 +1,607 @@
+# The steps of .ci/run, which sources this file and provides $target, run and fail. The step NAME is the function step_NAME.
+
+# Workspaces of their own, as fuzz/ is.
+bench=crates/suites/bench/Cargo.toml
+python=crates/tidings-python/Cargo.toml
+
+# With these, other packages would get more features than `cargo test` gives them, and all would be compiled again.
+workspace=(--workspace --exclude xtask --exclude tidings-examples --exclude tidings-turmoil)
+
+# It replays the whole fuzz corpus, which takes minutes.
+corpus_test=every_target_holds_for_its_corpus
+
+# The other systems, and a Rust for which conda-forge has their standard libraries.
+systems=(x86_64-pc-windows-msvc aarch64-apple-darwin)
+rust_for_systems=1.94.0
+
+### The gate
+
+# What is resolved is what is checked in.
+step_locks() {
+    run cargo metadata --locked --format-version 1 >/dev/null ||
+        fail "Cargo.lock does not fit the manifests; run 'cargo check' and commit it"
+    run cargo metadata --locked --format-version 1 --manifest-path fuzz/Cargo.toml >/dev/null ||
+        fail "fuzz/Cargo.lock does not fit the manifests; run 'cargo update -w --manifest-path fuzz/Cargo.toml' and commit it"
+    run cargo metadata --locked --format-version 1 --manifest-path "$bench" >/dev/null ||
+        fail "the Cargo.lock of tidings-bench does not fit the manifests; run 'cargo update -w --manifest-path $bench' and commit it"
+    run cargo metadata --locked --format-version 1 --manifest-path "$python" >/dev/null ||
+        fail "the Cargo.lock of tidings-python does not fit the manifests; run 'cargo update -w --manifest-path $python' and commit it"
+}
+
+step_format() {
+    run cargo fmt --all --check
+    run cargo fmt --manifest-path fuzz/Cargo.toml --check
+    run cargo fmt --manifest-path "$bench" --all --check
+    run cargo fmt --manifest-path "$python" --check
+    run rustfmt --check --edition 2024 crates/tidings-core/tests/no_std_probe/src/lib.rs
+}
+
+# The README's command, and then the suites' own tests, which include the comparison with the released APIs. One command
+# for both runs nothing twice.
+step_tests() {
+    run cargo test --locked --no-run
+    run cargo test --locked "${workspace[@]}" --no-fail-fast -- --skip "$corpus_test"
+    run cargo test --locked --test mio
+}
+
+# The programs of the released commits, which other steps compare with. Built once, from the repository's history.
+step_released() {
+    xtask released program
+}
+
+# The commands, flags, settings, routes and metrics of the released programs.
+step_interface() {
+    program tidings-released interface --program "$target/debug/tidings" --simulator "$target/debug/tidings-sim"
+}
+
+# Agents of the released versions and of this one in one cluster, without encryption and with a key.
+step_upgrade() {
+    program tidings-released upgrade --program "$target/debug/tidings" --cluster tidings --cluster tidings-key
+}
+
+# With the real aiocluster; the command makes its own Python environment.
+step_interop() {
+    program tidings-interop record --check
+    program tidings-interop run --scenario={everyone-live,python-keys,our-keys,python-crash,our-crash,leaving,mtls}
+}
+
+# Real agents on hosts made of network namespaces.
+step_faults() {
+    need_network_tools
+    program tidings-faults run --program "$target/debug/tidings" --scenario={forming,late-seed,one-file,ipv6,leaving,partition}
+}
+
+# The Python package as its users build and install it, beside the real aiocluster.
+step_python() {
+    local interpreter older requirements=crates/tidings-python/tests/requirements.txt environment=$target/python wheel sources
+    older=$(python_since 11) && interpreter=$(python_since 13) ||
+        fail "aiocluster needs Python 3.13 or later; install it, or name one with TIDINGS_PYTHON"
+    rm -rf "$environment"
+    run "$interpreter" -m venv "$environment"
+    local -x PATH=$environment/bin:$PATH PIP_DISABLE_PIP_VERSION_CHECK=1
+    run pip install --quiet --requirement "$requirements"
+    wheel=$(debug_wheel "$environment")
+    echo "$(basename "$wheel"): $(stat --format %s "$wheel") bytes"
+    (($(stat --format %s "$wheel") <= 7000000)) || fail "the wheel is larger than 7 MB; what has it come to contain?"
+    run pip install --quiet "$wheel"
+
+    # The same wheel is for older versions, too, on which aiocluster does not run. Tests mostly wait, so these run meanwhile.
+    (
+        run "$older" -m venv "$environment/older"
+        run "$environment/older/bin/pip" install --quiet --constraint "$requirements" "$wheel" pytest trustme
+        run "$environment/older/bin/pytest" --quiet crates/tidings-python/tests/test_{blocking,cluster,forks,process}.py
+    ) >"$environment/older.log" 2>&1 &
+    local older_tests=$!
+
+    sources=$(xtask released source)
+    mapfile -t sources <<<"$sources"
+    run python crates/suites/released/python_api.py "${sources[@]}"
+    (
+        cd crates/tidings-python
+        run ruff format --check --config pyproject.toml . ../suites/released
+        run ruff check --config pyproject.toml . ../suites/released
+        run mypy tests examples
+        run mypy --package tidings
+        run python -m mypy.stubtest tidings._native
+        run pytest --quiet
+    )
+    wait "$older_tests" || fail "with $older: $(<"$environment/older.log")"
+    cat "$environment/older.log"
+}
+
+# The documentation's pages and its site, with every link and command in them.
+step_site() {
+    run cargo test --locked -p xtask --no-default-features
+    xtask site build --to "$target/site"
+}
+
+# Clusters in virtual time.
+step_simulation() {
+    simulate
+    # The tests have built it.
+    run "$target/simulation/tidings-sim" users --seeds 50 --jobs 2
+}
+
+# What each library with an api.txt offers, held against that file, so that no change of it goes unnoticed. The tests of
+# tidings-released hold that file against the released ones.
+step_api() {
+    local file crate listing packages=() rustdoc=$target/tools/rustdoc
+    for file in crates/*/api.txt; do
+        packages+=(--package "$(basename "$(dirname "$file")")")
+    done
+    # rustdoc's JSON is unstable. Only rustdoc is allowed that, so that the step docs compiles nothing again.
+    mkdir -p "$target/tools"
+    printf '#!/bin/sh\nRUSTC_BOOTSTRAP=1 exec rustdoc "$@"\n' >"$rustdoc"
+    chmod +x "$rustdoc"
+    RUSTDOC=$rustdoc RUSTDOCFLAGS="-Z unstable-options --output-format json --cap-lints allow" \
+        run cargo doc --locked --no-deps --all-features --lib "${packages[@]}"
+    for file in crates/*/api.txt; do
+        crate=$(basename "$(dirname "$file")")
+        listing=$(xtask api "$target/doc/${crate//-/_}.json") || fail "the public API of $crate cannot be listed"
+        if [[ ${API-} == write ]]; then
+            printf '%s\n' "$listing" >"$file"
+        else
+            diff -u "$file" <(printf '%s\n' "$listing") ||
+                fail "the public API of $crate has changed; if that is meant, run 'API=write .ci/run api' and commit it"
+        fi
+    done
+}
+
+# Of the oldest Rust that we promise this sees only that nothing of std is younger; the step oldest has the rest.
+step_lints() {
+    lint "${workspace[@]}" --all-targets
+    # Tests that run only by name are none of "all targets".
+    lint "${workspace[@]}" --test '*'
+    PYO3_NO_PYTHON=1 CARGO_TARGET_DIR=$target lint --manifest-path "$python"
+}
+
+# rustdoc links to another crate only if that one has a folder already, and cargo documents crates at the same time. So those
+# that others lead to come first, and once only: cargo empties the folder of what it documents again.
+step_docs() {
+    local doc=$target/doc others
+    mapfile -t others < <(published | grep -vxE 'tidings-(core|driver)' | sed 's/^/--package=/')
+    local -x RUSTDOCFLAGS="-D warnings"
+    rm -rf "$doc"
+    run cargo doc --locked --no-deps --all-features -p tidings-core
+    run cargo doc --locked --no-deps --all-features -p tidings-driver
+    run cargo doc --locked --no-deps --all-features "${others[@]}"
+    xtask site reference --at "$doc"
+}
+
+### The rest
+
+# The programs for the long runs of real nodes, whose peers have little of two cores left where ours take much.
+step_optimised() {
+    run cargo build --locked --profile simulation -p tidings -p tidings-interop -p tidings-faults -p tidings-released \
+        -p tidings-browser
+}
+
+step_faults-all() {
+    need_network_tools
+    optimised tidings-faults run --program "$target/simulation/tidings"
+}
+
+step_interop-all() {
+    optimised tidings-interop run
+}
+
+step_upgrade-all() {
+    optimised tidings-released upgrade --program "$target/simulation/tidings"
+}
+
+# Some cycles of load and faults, after each of which the agents give back what they took. The cluster is small, to leave the
+# processor to the steps beside it.
+step_soak() {
+    need_network_tools
+    optimised tidings-faults soak --minutes 2 --agents 6 --program "$target/simulation/tidings"
+}
+
+# Agents whose certificates last 30 s, for five minutes.
+step_renewal() {
+    run cargo test --locked "${workspace[@]}" --test program -- --ignored agent::renewal
+}
+
+# The page in headless Chromium; the screenshots are in target/browser.
+step_browser() {
+    if ! optimised tidings-browser env >/dev/null 2>&1; then
+        ! can_install || install chromium chromium-driver
+    fi
+    # Where something is missing still, this says what, and fails.
+    optimised tidings-browser run --program "$target/simulation/tidings"
+}
+
+# The files of docs/operations, by the programs that are to read them.
+step_operations() {
+    run cargo test --locked "${workspace[@]}" --features tidings-operations/kubernetes --test kubernetes
+    need_systemd_and_openssl
+    need_prometheus
+    program tidings-operations run --program "$target/debug/tidings"
+}
+
+# The manual's recipe for nginx, while agents restart and a service fails.
+step_nginx() {
+    need_nginx
+    program tidings-operations nginx --program "$target/debug/tidings"
+}
+
+# An agent with a data directory is killed 200 times while it writes.
+step_kills() {
+    run cargo test --locked "${workspace[@]}" --test program -- --ignored two_hundred_kills
+}
+
+# The runtime for turmoil, and the examples with tonic: under turmoil, and as real processes.
+step_services() {
+    run cargo test --locked -p tidings-examples -p tidings-turmoil --no-fail-fast
+    lint -p tidings-examples -p tidings-turmoil --all-targets
+}
+
+# The commands of docs/getting-started.md.
+step_first-steps() {
+    build
+    xtask site play --program "$target/debug/tidings"
+}
+
+# The libraries and their tests, with the lowest versions that the manifests allow.
+step_lowest() {
+    local copy=$target/lowest lowest whole
+    local manifest=(--manifest-path "$copy/Cargo.toml") pins=$copy/crates/tidings-pins
+    rm -rf "$copy"
+    mkdir -p "$copy/crates/suites"
+    cp -r .cargo Cargo.toml LICENSE-* README.md docs proto "$copy"
+    cp -rL crates/tidings-{core,driver,sim,tokio,smol,async-std} "$copy/crates"
+
+    # Only what users depend on is to be lowest, so tests and their dependencies come in afterwards.
+    sed -i 's/^members = .*/members = ["crates\/tidings*"]/; /^default-members = /d' "$copy/Cargo.toml"
+    sed -i.whole '/^\[dev-dependencies/,/^$/d' "$copy"/crates/tidings*/Cargo.toml
+    run cargo +nightly generate-lockfile --quiet -Z direct-minimal-versions "${manifest[@]}" ||
+        fail "other packages need a higher version than a manifest states; state that one"
+    lowest=$(cargo tree --quiet "${manifest[@]}" --all-features --edges normal --depth 1 --no-dedupe --prefix none --format '{p}' |
+        grep ' v' | grep -v ^tidings | sort -u | sed -E 's/^([^ ]*) v([^ +]*).*/\1 = { version = "=\2", default-features = false }/' | uniq)
+    echo "$lowest"
+    for whole in "$copy"/crates/tidings*/Cargo.toml.whole; do
+        mv "$whole" "${whole%.whole}"
+    done
+    cp -r crates/suites/conformance "$copy/crates/suites"
+    # Only an example needs it, and it needs a later futures-core.
+    sed -i '/^axum = /d' "$copy/crates/tidings-tokio/Cargo.toml"
+    # One more member asks for exactly these versions, so that the dependencies of the tests cannot raise them.
+    mkdir -p "$pins/src"
+    touch "$pins/src/lib.rs"
+    printf '[package]\nname = "pins"\nedition = "2024"\n[dependencies]\n%s\n' "$lowest" >"$pins/Cargo.toml"
+
+    CARGO_TARGET_DIR=$target run cargo test "${manifest[@]}" --all-features --no-fail-fast --lib --test conformance --test all ||
+        fail "the lowest version that a manifest allows does not work; mend the code, or raise the version there"
+}
+
+# The recipes of docs/python.md with the real servers, and a real agent as their seed.
+step_recipes() {
+    local interpreter environment=$target/recipes wheel
+    interpreter=$(python_since 13) || fail "the recipes need Python 3.13 or later; install it, or name one with TIDINGS_PYTHON"
+    build
+    rm -rf "$environment"
+    run "$interpreter" -m venv "$environment"
+    local -x PATH=$environment/bin:$PATH PIP_DISABLE_PIP_VERSION_CHECK=1 TIDINGS_PROGRAM=$target/debug/tidings
+    wheel=$(debug_wheel "$environment")
+    run pip install --quiet --requirement crates/tidings-python/recipes/requirements.txt "$wheel"
+    (
+        cd crates/tidings-python
+        run mypy recipes
+        run pytest --quiet recipes
+    )
+}
+
+# The source package for Python, in target/sdist. pip must be able to build it away from this repository.
+step_sdist() {
+    local interpreter environment=$target/sdist-tools
+    interpreter=$(python_since 11) || fail "the sdist needs Python 3.11 or later; install it, or name one with TIDINGS_PYTHON"
+    rm -rf "$environment" "$target/sdist"
+    run "$interpreter" -m venv "$environment"
+    local -x PATH=$environment/bin:$PATH PIP_DISABLE_PIP_VERSION_CHECK=1
+    run pip install --quiet --constraint crates/tidings-python/tests/requirements.txt maturin==1.17.1 pytest trustme
+    run maturin sdist --manifest-path "$python" --out "$target/sdist"
+    CARGO_TARGET_DIR=$target MATURIN_PEP517_ARGS=--profile=dev run pip install --quiet --no-cache-dir "$target"/sdist/*.tar.gz
+    run pytest --quiet crates/tidings-python/tests/test_blocking.py
+}
+
+# The wheel that is published for this processor and any Linux with glibc 2.17 or later, in target/wheels. It is in neither
+# list, since it compiles everything once more, optimised; the workflow wheels.yml runs it.
+step_wheel() {
+    local interpreter environment=$target/wheel-tools wheel policy=manylinux_2_17
+    interpreter=$(python_since 11) || fail "the wheel needs Python 3.11 or later; install it, or name one with TIDINGS_PYTHON"
+    rm -rf "$target/wheels"
+    run "$interpreter" -m venv "$environment"
+    local -x PATH=$environment/bin:$PATH PIP_DISABLE_PIP_VERSION_CHECK=1 CARGO_TARGET_DIR=$target
+    # Zig links against an older glibc than this machine has.
+    run pip install --quiet auditwheel==6.8.2 maturin==1.17.1 ziglang==0.17.1
+    run maturin build --locked --release --zig --compatibility "$policy" --manifest-path "$python" --out "$target/wheels"
+    wheel=$(echo "$target"/wheels/tidings-*.whl)
+    run auditwheel show "$wheel" | tee "$environment/audit"
+    tr '\n' ' ' <"$environment/audit" | grep -q "consistent with the *following platform tag: *\"${policy}_" ||
+        fail "auditwheel does not accept the wheel as $policy"
+    run pip install --quiet --force-reinstall --constraint crates/tidings-python/tests/requirements.txt "$wheel" pytest trustme
+    run pytest --quiet crates/tidings-python/tests/test_{blocking,cluster,forks,process}.py
+}
+
+# What a new user runs first.
+step_demo() {
+    run cargo --locked demo --plain --for 12s
+}
+
+step_workflow() {
+    need_actionlint
+    run actionlint .github/workflows/*.yml
+}
+
+# What others wrote: from where, under which licences, and what is known against it. deny.toml has the rules.
+step_supply() {
+    need_cargo_deny
+    local today until
+    today=$(date +%F)
+    while read -r until; do
+        [[ $until > $today ]] || fail "an exception in deny.toml ended at $until; replace the crate, or say why it stays"
+    done < <(sed -n 's/.*reason = "until \([0-9-]*\):.*/\1/p' deny.toml)
+    run cargo deny --locked check bans licenses sources
+    run cargo deny --locked --manifest-path "$python" check bans licenses sources
+    if git ls-remote --exit-code https://github.com/RustSec/advisory-db HEAD >/dev/null 2>&1; then
+        run cargo deny --locked check advisories
+    else
+        echo "RustSec's database is out of reach, so no advisories were looked up"
+    fi
+}
+
+# The simulator's longest tests, and many more clusters, each with the sizes and faults of its seed.
+step_swarm() {
+    local dialect edition
+    simulate --ignored
+    run cargo test --locked "${workspace[@]}" --lib -- --ignored long_histories
+    for dialect in aiocluster tidings; do
+        # The tests above have built it.
+        for edition in 1 2 3; do
+            run "$target/simulation/tidings-sim" swarm --seeds "${SWARM_SEEDS:-100}" --jobs 2 --dialect "$dialect" \
+                --edition "$edition"
+        done
+    done
+    run "$target/simulation/tidings-sim" users --from 50 --seeds "$((5 * ${SWARM_SEEDS:-100}))" --jobs 2
+}
+
+# The corpus starts the search; what it finds goes to a folder of its own, so that the tree stays as it is.
+step_fuzz() {
+    need_cargo_fuzz
+    program tidings-fuzz-bodies unpack
+    local targets target found
+    targets=$(cargo +nightly fuzz list)
+    [[ -n $targets ]] || fail "fuzz/ has no targets"
+    for target in $targets; do
+        found=$(mktemp -d)
+        local corpora=("$found" "fuzz/corpus/$target")
+        [[ $target != packet_decode ]] || corpora+=(proto/vectors)
+        # No crate here has unsafe code, and a sanitizer makes the build much longer. The timeout for one input is generous
+        # because this step runs at the lowest priority.
+        run cargo +nightly fuzz run --sanitizer none --codegen-units 16 "$target" "${corpora[@]}" -- \
+            -max_total_time="${FUZZ_SECONDS:-4}" -timeout=300 -verbosity=0 -seed="${FUZZ_SEED:-1}" -print_final_stats=1 2>&1 |
+            grep -v '# Uses: ' ||
+            fail "the input that broke $target is in fuzz/artifacts/$target"
+        rm -r "$found"
+    done
+}
+
+# What is published compiles for Windows and macOS without a warning.
+step_systems() {
+    local folder system links
+    folder=$(other_rust "$rust_for_systems" "${systems[@]}")
+    # The build script of ring needs a C compiler for the system. Nothing is linked here, so cargo is told to leave it out.
+    links=$(cargo metadata --locked --format-version 1 | grep -o '"links":"ring_core[^"]*' | cut -d '"' -f 4)
+    # So does that of SQLite, unless it is told that the system has the library.
+    local -x LIBSQLITE3_SYS_USE_PKG_CONFIG=1 SQLITE3_LIB_DIR=$target
+    for system in "${systems[@]}"; do
+        PATH=$folder:$PATH CARGO_TARGET_DIR=$target/systems run cargo check --locked --all-features --keep-going \
+            $(published | sed 's/^/--package=/') \
+            --target "$system" --config "target.$system.$links.rustc-link-lib=[]" --config "target.$system.rustflags=['-Dwarnings']"
+    done
+}
+
+# What is published, all crates of the workspace that are in crates/ itself: packed, unpacked, and built in a workspace of its own.
+step_packages() {
+    unpack_packages "$target/packages"
+    CARGO_TARGET_DIR=$target run cargo check --manifest-path "$target/packages/Cargo.toml" --workspace --all-targets --all-features
+}
+
+# The same with the newest versions of all that it depends on.
+step_newest() {
+    local packages=$target/newest
+    unpack_packages "$packages"
+    run cargo update --quiet --manifest-path "$packages/Cargo.toml"
+    CARGO_TARGET_DIR=$target run cargo check --workspace --all-features --manifest-path "$packages/Cargo.toml" ||
+        fail "a dependency has a newer version that does not work; see 'cargo update' for which are new"
+}
+
+# Each published crate alone, with and without its default features: in the workspace another crate may turn on what it lacks.
+# Features that a crate merely passes on are checked where their code is.
+step_features() {
+    run cargo clippy --locked -p tidings-core --no-default-features --all-targets -- -D warnings
+    # As `cargo demo` builds it.
+    run cargo clippy --locked -p tidings --no-default-features -- -D warnings
+    local manifest crate feature
+    for crate in $(published); do
+        manifest=crates/$crate/Cargo.toml
+        run cargo check --locked --quiet -p "$crate"
+        run cargo check --locked --quiet -p "$crate" --no-default-features
+        for feature in data-dir dnssrv json key record runtime serde tls tls-no-provider; do
+            # A feature that only passes another one on needs no check, but for this one: it is what most people use.
+            if grep -q "^$feature = \[" "$manifest" &&
+                { [ "$feature" = tls ] || grep -rq "feature = \"$feature\"" "crates/$crate/src"; }; then
+                run cargo check --locked --quiet -p "$crate" --features "$feature"
+            fi
+        done
+    done
+}
+
+# A user of one runtime gets none of the others: neither tokio beside smol nor the other way round. Who uses the library
+# and did not ask for TLS or recording gets nothing of them; only the tests always have both. The program has TLS unless
+# it is built without.
+step_runtimes() {
+    local crate tls='rustls|ring|x509-cert'
+    for crate in tidings-driver tidings-tokio tidings-smol tidings-async-std; do
+        ! cargo tree --locked --edges normal -p "$crate" | grep -wE "$tls" ||
+            fail "$crate needs these without its feature tls"
+        ! cargo tree --locked --edges normal -p "$crate" | grep -wE 'postcard|xxhash-rust' ||
+            fail "$crate needs these without its feature record"
+        ! cargo tree --locked --edges normal -p "$crate" | grep -wE 'blake2|chacha20poly1305|curve25519-dalek|snow' ||
+            fail "$crate, or the core, needs these without the feature key"
+        ! cargo tree --locked --edges normal -p "$crate" | grep -w hickory-resolver ||
+            fail "$crate needs this without its feature dnssrv"
+        ! cargo tree --locked --edges normal -p "$crate" | grep -w serde_json ||
+            fail "$crate needs this without its feature json"
+    done
+    ! cargo tree --locked --edges normal -p tidings --no-default-features | grep -wE "$tls" ||
+        fail "tidings needs these without its feature tls"
+    cargo tree --locked --edges normal -p tidings | grep -qw rustls || fail "tidings has no TLS by default"
+    without tidings-tokio async-std smol async-executor async-io
+    without tidings-smol async-std tokio
+    without tidings-async-std smol tokio
+}
+
+# The tests that are too slow for `cargo test`: those that compile the core without std.
+step_no-std() {
+    run cargo test --locked "${workspace[@]}" --tests -- --ignored --skip two_hundred_kills --skip agent::renewal
+}
+
+step_corpus() {
+    run cargo test --locked "${workspace[@]}" --test corpus -- "$corpus_test"
+}
+
+# What the gate leaves out because its dependencies take long to compile: the generator of the protobuf types, and the
+# lints of xtask and of the test of the Kubernetes manifest.
+step_tools() {
+    run cargo test --locked -p xtask
+    lint -p xtask --all-targets
+    lint "${workspace[@]}" --features tidings-operations/kubernetes --all-targets
+}
+
+# The documentation of the crates that are not published. It links to that of the others.
+step_suite-docs() {
+    local others
+    mapfile -t others < <(published | sed 's/^/--exclude=/')
+    [[ -d $target/doc/tidings_core ]] || step_docs
+    RUSTDOCFLAGS="-D warnings" run cargo doc --locked --no-deps --all-features --workspace "${others[@]}"
+    xtask site reference --at "$target/doc"
+}
+
+# Beside chitchat, foca and kinship; every benchmark is run, none is timed. As root, the same systems also run as real
+# processes for some seconds.
+step_bench() {
+    # Many of its packages are compiled there already.
+    local -x CARGO_TARGET_DIR=$target
+    run cargo clippy --locked --manifest-path "$bench" --workspace --all-targets -- -D warnings
+    run cargo test --locked --manifest-path "$bench" --workspace --all-targets
+}
+
+# The benchmark of deploys, with a few processes of each system.
+step_fleet() {
+    local -x CARGO_TARGET_DIR=$target
+    need_network_tools
+    need_serf
+    run cargo test --locked --manifest-path "$bench" --test fleet -- --ignored
+}
+
+# The oldest Rust that we promise: no dependency in Cargo.lock may say that it needs more. It builds all that is
+# published.
+step_oldest() {
+    local stated highest folder
+    stated=$(sed -n 's/^rust-version = "\(.*\)"$/\1/p' Cargo.toml)
+    [[ -n $stated ]] || fail "Cargo.toml states no rust-version"
+    highest=$(cargo metadata --locked --format-version 1 |
+        grep -o '"rust_version":"[^"]*"' | cut -d '"' -f 4 | sed 's/^\([0-9]*\.[0-9]*\)\.0$/\1/' | sort -V | tail -n 1)
+    echo "stated: $stated; the most that a package in Cargo.lock asks for: $highest"
+    [[ $(printf '%s\n' "$stated" "$highest" | sort -V | tail -n 1) == "$stated" ]] ||
+        fail "a package in Cargo.lock needs Rust $highest; hold it back, or raise rust-version and say so in CHANGELOG.md"
+    folder=$(other_rust "$stated.0")
+    PATH=$folder:$PATH run rustc --version
+    PATH=$folder:$PATH CARGO_TARGET_DIR=$target/oldest run cargo build --locked --all-features $(published | sed 's/^/--package=/')
+}
+
+### What the steps share
+
+# Builds the programs of the workspace as the tests have compiled them. With only some packages, or without the tests, cargo
+# would compile those again whose features differ.
+build() {
+    run cargo build --locked "${workspace[@]}" --bins --tests
+}
+
+# Runs one of these programs.
+program() {
+    build
+    run "$target/debug/$1" "${@:2}"
+}
+
+# Runs one of the optimised programs.
+optimised() {
+    step_optimised
+    run "$target/simulation/$1" "${@:2}"
+}
+
+# `cargo xtask`, without the generator of code, which takes longer to compile than all other tools together.
+xtask() {
+    run cargo run --locked --quiet -p xtask --no-default-features -- "$@"
+}
+
+lint() {
+    run cargo clippy --locked "$@" -- -D warnings -D clippy::incompatible_msrv
+}
+
+simulate() {
+    PROPTEST_CASES=64 run cargo test --locked --profile simulation -p tidings-core -p tidings-sim --no-fail-fast \
+        --test model --test work --test memory --test allocation --test clusters -- "$@"
+}
+
+# Packs all that is published, and makes a workspace of the packages in this folder. It has our settings, so that other
+# packages are not compiled again.
+unpack_packages() {
+    local unpacked=$1 package crate published=()
+    rm -rf "$target/package" "$unpacked"
+    for crate in $(published); do
+        published+=(--package "$crate")
+    done
+    run cargo package --locked --no-verify --allow-dirty "${published[@]}"
+    mkdir -p "$unpacked/crates"
+    cp Cargo.lock "$unpacked"
+    sed 's/^members = .*/members = ["crates\/*"]/; /^exclude = /d' Cargo.toml >"$unpacked/Cargo.toml"
+    printf '\n[patch.crates-io]\n' >>"$unpacked/Cargo.toml"
+    for package in "$target"/package/*.crate; do
+        crate=$(basename "$package" | sed 's/-[0-9].*//')
+        mkdir "$unpacked/crates/$crate"
+        tar -xmf "$package" --strip-components 1 -C "$unpacked/crates/$crate"
+        [[ -s $unpacked/crates/$crate/README.md && -s $unpacked/crates/$crate/LICENSE-MIT ]] ||
+            fail "the package of $crate has no README.md or no licence"
+        printf '%s = { path = "crates/%s" }\n' "$crate" "$crate" >>"$unpacked/Cargo.toml"
+    done
+}
+
+# The crates that are published. The Python package is none of them.
+published() {
+    local crate
+    for crate in crates/tidings*; do
+        [[ $crate/Cargo.toml -ef $python ]] || basename "$crate"
+    done
+}
+
+# CRATE and the names of packages that it may not need here, not even for its tests.
+without() {
+    local crate=$1 packages unwanted
+    shift
+    packages=$(cargo tree --locked --prefix none --format '{p}' -p "$crate" | cut -d ' ' -f 1 | sort -u)
+    grep -qx "$crate" <<<"$packages" || fail "cargo tree does not list $crate itself"
+    for unwanted in "$@"; do
+        ! grep -qx "$unwanted" <<<"$packages" ||
+            fail "$crate needs $unwanted; 'cargo tree -p $crate -i $unwanted' shows why"
+    done
+    echo "$crate: nothing of $*"
+}
+
+# Builds the Python package into this folder, and prints the wheel's path. It is not optimised, and so larger than the one
+# that users build: other steps have compiled most of it.
+debug_wheel() {
+    CARGO_TARGET_DIR=$target MATURIN_PEP517_ARGS="--locked --profile=dev" \
+        run pip wheel --quiet --no-deps --wheel-dir "$1" ./crates/tidings-python >&2 || return
+    echo "$1"/tidings-*.whl
+}

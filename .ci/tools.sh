@@ -1,0 +1,146 @@
+# Finds or installs the tools that the steps need. .ci/run sources this file and provides $target, run and fail.
+# After need_NAME, the tool is on the PATH. If it cannot be installed, the step fails and says what to do.
+
+### The tools
+
+# Prints the first Python found that is version 3.$1 or later.
+python_since() {
+    local candidate
+    for candidate in ${TIDINGS_PYTHON:+"$TIDINGS_PYTHON"} python3 python3.{13..16} ~/.pyenv/versions/*/bin/python; do
+        "$candidate" -c "import sys; sys.version_info < (3, $1) and sys.exit(1); print(sys.executable)" 2>/dev/null &&
+            return
+    done
+    return 1
+}
+
+need_network_tools() {
+    if ! { command -v ip && command -v nft; } >/dev/null; then
+        can_install ||
+            fail "the faults suite needs root, iproute2 (ip) and nftables (nft); install these two packages and run it as root"
+        install iproute2 nftables
+    fi
+}
+
+need_systemd_and_openssl() {
+    if ! { command -v systemd-analyze && command -v openssl; } >/dev/null; then
+        can_install || fail "the operations step needs systemd-analyze and openssl; install systemd and openssl"
+        install --no-install-recommends systemd openssl
+    fi
+}
+
+need_prometheus() {
+    if ! { command -v promtool && command -v prometheus; } >/dev/null; then
+        can_install || fail "the operations step needs promtool and prometheus; install Prometheus"
+        unpack_server prometheus
+        PATH=$target/tools/prometheus/usr/bin:$PATH
+    fi
+}
+
+need_nginx() {
+    PATH=$PATH:/usr/sbin:$target/tools/nginx/usr/sbin
+    if ! command -v nginx >/dev/null; then
+        can_install || fail "the nginx step needs nginx; install it"
+        unpack_server nginx
+    fi
+}
+
+need_serf() {
+    PATH=$PATH:$target/tools/serf/usr/bin
+    if ! command -v serf >/dev/null; then
+        can_install || fail "the fleet step needs root and serf; install serf and run it as root"
+        unpack_server serf
+    fi
+}
+
+need_actionlint() {
+    if ! command -v actionlint >/dev/null; then
+        local folder
+        folder=$(from_conda actionlint actionlint) ||
+            fail "the workflow is checked with actionlint; install it, or micromamba, which gets it"
+        PATH=$PATH:$folder
+    fi
+}
+
+need_cargo_deny() {
+    if ! cargo deny --version >/dev/null 2>&1; then
+        local folder
+        # Compiling it takes minutes.
+        if folder=$(from_conda cargo-deny cargo-deny); then
+            PATH=$PATH:$folder
+        else
+            run cargo install --debug --locked cargo-deny || fail "cargo-deny cannot be installed; is the registry within reach?"
+        fi
+    fi
+}
+
+need_cargo_fuzz() {
+    cargo +nightly --version >/dev/null 2>&1 ||
+        fail "fuzzing needs a nightly toolchain; 'rustup toolchain install nightly' gets it"
+    if ! cargo fuzz --version >/dev/null 2>&1; then
+        run cargo install --debug --locked cargo-fuzz || fail "cargo-fuzz cannot be installed; is the registry within reach?"
+    fi
+}
+
+# Prints the folder with cargo and rustc of this version of Rust, which also has the standard libraries of these targets.
+other_rust() {
+    local version=$1 system packages=("rust=$1") options=()
+    shift
+    from_rustup "$version" "$@" && return
+    for system in "$(rustc --print host-tuple)" "$@"; do
+        packages+=("rust-std-$system=$version")
+        options+=(--target "$system")
+    done
+    run timeout 300 rustup toolchain install --no-self-update --profile minimal "$version" "${options[@]}" >&2 &&
+        from_rustup "$version" "$@" && return
+    # Its only other dependency is a C compiler, and the machine has one.
+    from_conda "rust-$version" --no-deps "${packages[@]}" && return
+    fail "Rust $version${1:+ for $*} is missing, and neither rustup nor micromamba could install it"
+}
+
+### Where they come from
+
+# Prints the same as other_rust, if rustup has installed that version and those targets.
+from_rustup() {
+    local rustc system
+    rustc=$(RUSTUP_AUTO_INSTALL=0 rustup which --toolchain "$1" rustc 2>/dev/null) || return
+    for system in "${@:2}"; do
+        [[ -d ${rustc%/bin/rustc}/lib/rustlib/$system ]] || return
+    done
+    dirname "$rustc"
+}
+
+# Installs packages of conda-forge under this name, and prints the folder of their programs. Fails without micromamba.
+from_conda() {
+    local prefix=$target/tools/$1
+    command -v micromamba >/dev/null || return
+    if [[ ! -e $prefix/complete ]]; then
+        rm -rf "$prefix"
+        mkdir -p "$target/tools"
+        run flock "$target/tools/lock" micromamba create --quiet --yes --prefix "$prefix" --channel conda-forge "${@:2}" >&2 || return
+        touch "$prefix/complete"
+    fi
+    echo "$prefix/bin"
+}
+
+can_install() {
+    [[ $(id -u) == 0 ]] && command -v apt-get >/dev/null
+}
+
+# Debian's packages, for one step at a time.
+install() {
+    mkdir -p "$target"
+    (
+        flock 9
+        run apt-get update -qq
+        run apt-get install -y -qq "$@" >/dev/null
+    ) 9>"$target/install.lock"
+}
+
+# Unpacks Debian's package of a server into $target/tools/NAME. Installing it would start the server.
+unpack_server() {
+    local folder=$target/tools/$1
+    rm -rf "$folder"
+    mkdir -p "$folder"
+    run apt-get update -qq
+    (cd "$folder" && run apt-get download -qq "$1" && run dpkg -x "$1"_*.deb .)
+}

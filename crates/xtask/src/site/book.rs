@@ -8,8 +8,8 @@ use anyhow::{Context, Result, ensure};
 
 use super::markdown::Page;
 
-/// Folders that are not searched for pages.
-const SKIPPED: [&str; 4] = ["target", "corpus", "node_modules", ".git"];
+/// Folders that are not searched for pages. Markdown in `src` is part of the API reference, so rustdoc checks it.
+const SKIPPED: [&str; 5] = ["src", "target", "corpus", "node_modules", ".git"];
 
 /// All Markdown pages of a repository, keyed by relative path.
 #[derive(Debug)]

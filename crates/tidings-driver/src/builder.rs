@@ -49,7 +49,9 @@ type ChangeConfig = Box<dyn FnOnce(&mut Config) + Send>;
 /// An address as the user gave it. `start` reports the error if it is invalid.
 type Given = Result<Address, ParseAddressError>;
 
-/// Configures a node and starts it. Settings default to aiocluster's values, except those of the failure detector.
+/// Configures a node and starts it. [`Cluster::builder`] returns one.
+///
+#[doc = include_str!("builder/overview.md")]
 #[must_use = "a builder does nothing until it is started"]
 pub struct Builder<R> {
     name: String,
@@ -130,8 +132,8 @@ impl<R: Runtime> Builder<R> {
         self.config(move |config| config.cluster_id = id)
     }
 
-    /// Selects the timing for nodes on one machine, and for demos and tests; see [`Config::local`]. Deaths are usually
-    /// detected within 2 to 5 s.
+    /// Selects the timing for nodes on one machine, and for demos and tests; see [`Config::local`]. A member is dead
+    /// after about 2 s of silence, or 2 to 5 s in aiocluster's dialect.
     ///
     /// `local`, `lan` and `wan` each overwrite the [`gossip_interval`](Builder::gossip_interval), the timeouts and
     /// the failure detector; call them before you change any of these. Use the same preset on all nodes of a cluster.
@@ -139,14 +141,14 @@ impl<R: Runtime> Builder<R> {
         self.config(|config| *config = config.clone().local())
     }
 
-    /// Selects the timing for nodes in one data centre; see [`Config::lan`]. Deaths are usually detected within 4 to 8
-    /// s. This is the default.
+    /// Selects the timing for nodes in one data centre; see [`Config::lan`]. A member is dead after about 4 s of
+    /// silence, or 4 to 8 s in aiocluster's dialect. This is the default.
     pub fn lan(self) -> Self {
         self.config(|config| *config = config.clone().lan())
     }
 
-    /// Selects the timing for nodes that are far apart; see [`Config::wan`]. Deaths are usually detected within 9 to 15
-    /// s.
+    /// Selects the timing for nodes that are far apart; see [`Config::wan`]. A member is dead after about 8 s of
+    /// silence, or 9 to 15 s in aiocluster's dialect.
     pub fn wan(self) -> Self {
         self.config(|config| *config = config.clone().wan())
     }
@@ -279,7 +281,7 @@ impl<R: Runtime> Builder<R> {
     }
 
     /// Sets whether a killed process is declared dead sooner than a silent host: with default settings after about 2 s
-    /// instead of 4 s. For that, the node keeps an idle connection to one member, and accepts one from another. Default: on.
+    /// instead of 4 s. For that, the node keeps an idle connection to one member, and accepts up to three. Default: on.
     pub fn detect_refusals(mut self, is_on: bool) -> Self {
         self.detects_refusals = is_on;
         self

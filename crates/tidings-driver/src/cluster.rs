@@ -54,6 +54,8 @@ pub use write::WriteError;
 /// Async methods wait. All others work on the node's memory, not on the network, and return at once.
 ///
 /// After a shutdown, the handle still answers from the node's last state, and rejects writes.
+///
+#[doc = include_str!("cluster/overview.md")]
 pub struct Cluster<R: Runtime> {
     handle: Arc<Handle>,
     runtime: PhantomData<fn() -> R>,

@@ -113,9 +113,13 @@ pub mod network {
 }
 
 /// A handle to a running member of a cluster, on smol.
+///
+/// [Start here](tidings_driver::Cluster#start-here) for the ten methods that most programs need, and the others by task.
 pub type Cluster = tidings_driver::Cluster<Smol>;
 
 /// Configures a member and starts it.
+///
+/// [Start here](tidings_driver::Builder#start-here) for the ten methods that most programs need, and the others by task.
 pub type Builder = tidings_driver::Builder<Smol>;
 
 /// Instantiates the generic driver for this runtime in this crate. A program's dev build then links that code instead

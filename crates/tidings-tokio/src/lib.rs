@@ -114,9 +114,13 @@ pub mod network {
 }
 
 /// A handle to a running member of a cluster, on tokio.
+///
+/// [Start here](tidings_driver::Cluster#start-here) for the ten methods that most programs need, and the others by task.
 pub type Cluster = tidings_driver::Cluster<Tokio>;
 
 /// Configures a member and starts it.
+///
+/// [Start here](tidings_driver::Builder#start-here) for the ten methods that most programs need, and the others by task.
 pub type Builder = tidings_driver::Builder<Tokio>;
 
 /// Instantiates the generic driver for this runtime in this crate. A program's dev build then links that code instead

@@ -45,9 +45,13 @@ use turmoil::net::{TcpListener, TcpStream};
 pub use turmoil;
 
 /// A handle to a running member of a cluster, under turmoil.
+///
+/// [Start here](tidings_driver::Cluster#start-here) for the ten methods that most programs need, and the others by task.
 pub type Cluster = tidings_driver::Cluster<Turmoil>;
 
 /// Configures a member and starts it.
+///
+/// [Start here](tidings_driver::Builder#start-here) for the ten methods that most programs need, and the others by task.
 pub type Builder = tidings_driver::Builder<Turmoil>;
 
 /// The delay before TCP first retransmits an unanswered SYN.

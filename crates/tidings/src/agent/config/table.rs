@@ -186,7 +186,7 @@ pub(crate) const SETTINGS: &[Setting] = &[
         Time(|s| &mut s.protocol.detection.suspicion_time)),
     row("detection.threshold", "Evidence that is needed to suspect a node, 1 to 100. Higher values mean fewer false suspicions on bad links.",
         Decimal(|s| &mut s.protocol.detection.threshold)),
-    row("detection.refusals", "Declare a killed process dead sooner than a silent host. Keeps two idle connections open.",
+    row("detection.refusals", "Declare a killed process dead sooner than a silent host. Keeps up to four idle connections.",
         Switch(|s| &mut s.detects_refusals)),
     row("detection.probe_budget", "Maximum number of probes to suspects per second, 4 to 10000.",
         Number(|s| &mut s.protocol.detection.probe_budget)),

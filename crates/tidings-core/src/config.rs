@@ -462,7 +462,7 @@ mod tests {
     }
 
     #[test]
-    fn what_may_be_dialled_is_in_the_list_or_the_list_is_empty() {
+    fn dial_allowlist_admits_listed_addresses_or_all_if_empty() {
         let mut config = config();
         let (inside, outside, name) =
             (Address::new("10.0.0.1", 7000), Address::new("11.0.0.1", 7000), Address::new("node.example", 7001));
@@ -544,7 +544,7 @@ mod tests {
     }
 
     #[test]
-    fn intervals_follow_slow_rounds_and_have_a_floor_for_quick_ones() {
+    fn derived_intervals_scale_with_rounds_above_a_floor() {
         let mut config = config();
         let mut of = |gossip_ms| {
             config.gossip_interval = Duration::from_millis(gossip_ms);

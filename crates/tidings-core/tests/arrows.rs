@@ -89,7 +89,7 @@ fn in_cycles(mut arrows: BTreeMap<String, BTreeSet<String>>) -> BTreeMap<String,
 }
 
 #[test]
-fn no_module_needs_itself_by_way_of_others() {
+fn module_imports_have_no_cycles() {
     let arrows = arrows();
     assert!(arrows["node"].contains("members"), "{arrows:?}");
     assert!(arrows.len() < 18, "put the new module into one of those that docs/architecture.md lists: {arrows:?}");
@@ -98,7 +98,7 @@ fn no_module_needs_itself_by_way_of_others() {
 }
 
 #[test]
-fn a_cycle_is_found_and_what_hangs_on_it_is_shown() {
+fn cycle_check_reports_cycles_and_their_dependents() {
     let arrows = |all: &[(&str, &str)]| {
         let one = |(module, named): &(&str, &str)| (module.to_string(), named.split(' ').map(String::from).collect());
         all.iter().map(one).collect::<BTreeMap<String, BTreeSet<String>>>()
@@ -109,7 +109,7 @@ fn a_cycle_is_found_and_what_hangs_on_it_is_shown() {
 }
 
 #[test]
-fn the_shared_rooms_name_neither_dialect_nor_wire_nor_node() {
+fn shared_modules_import_no_dialect_wire_or_node() {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     for room in SHARED {
         let mut files = Vec::new();
@@ -129,7 +129,7 @@ fn the_shared_rooms_name_neither_dialect_nor_wire_nor_node() {
 }
 
 #[test]
-fn a_name_is_found_however_it_is_imported() {
+fn import_scanner_handles_every_import_form() {
     let source = "use crate::{id, wire::{tag, size}, node as n};\nlet x = crate::dialect::y();\n// crate::farewell\n\
                   #[cfg(test)]\nmod tests { use crate::knowledge::Moment; }";
     assert_eq!(named(&code(source)), ["id", "wire", "node", "dialect"]);
@@ -137,7 +137,7 @@ fn a_name_is_found_however_it_is_imported() {
 
 /// `lateness.rs` tests the same from outside, for the dials that exist today.
 #[test]
-fn only_the_pacing_module_asks_for_connections_and_opens_exchanges_in_datagrams() {
+fn only_the_pacing_module_starts_exchanges() {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     let mut files = Vec::new();
     rust_files(&source, &mut files);

@@ -138,7 +138,7 @@ impl Net {
 }
 
 #[test]
-fn a_quiet_cluster_needs_no_connections_and_short_news_neither() {
+fn idle_cluster_and_short_updates_need_no_connections() {
     let mut net = Net::new(4, |_| true);
     net.run(Duration::from_secs(300));
     assert_eq!(net.connections, 0);
@@ -157,7 +157,7 @@ fn a_quiet_cluster_needs_no_connections_and_short_news_neither() {
 }
 
 #[test]
-fn a_quiet_node_sends_at_most_350_bytes_a_second_with_headers_and_encryption() {
+fn idle_node_sends_at_most_350_bytes_per_second() {
     const NODES: usize = 10;
     const SECONDS: usize = 300;
     // IPv4, UDP, nonce and tag.
@@ -170,7 +170,7 @@ fn a_quiet_node_sends_at_most_350_bytes_a_second_with_headers_and_encryption() {
 }
 
 #[test]
-fn what_is_too_long_for_a_datagram_comes_over_a_connection() {
+fn payload_too_long_for_udp_uses_a_connection() {
     let mut net = Net::new(3, |_| true);
     let long = "x".repeat(20_000);
     net.nodes[2].set(net.now, "long", &long, Lifetime::Forever).expect("a valid key");
@@ -182,7 +182,7 @@ fn what_is_too_long_for_a_datagram_comes_over_a_connection() {
 }
 
 #[test]
-fn where_only_connections_pass_nobody_is_suspected_and_datagrams_become_rare() {
+fn blocked_udp_backs_off_and_causes_no_suspicion() {
     let mut net = Net::new(3, |_| true);
     net.arrives = |_, _| false;
     net.run(Duration::from_secs(600));
@@ -200,7 +200,7 @@ fn where_only_connections_pass_nobody_is_suspected_and_datagrams_become_rare() {
 }
 
 #[test]
-fn where_only_datagrams_pass_short_values_arrive_and_the_failing_connections_are_shown() {
+fn blocked_tcp_is_reported_and_short_values_still_arrive() {
     for outcome in [Outcome::Refused, Outcome::Unreachable, Outcome::Failed] {
         let mut net = Net::new(3, |_| true);
         net.without_tcp = Some((2, outcome));
@@ -220,7 +220,7 @@ fn where_only_datagrams_pass_short_values_arrive_and_the_failing_connections_are
 }
 
 #[test]
-fn a_member_that_datagrams_do_not_reach_is_shown() {
+fn member_unreachable_by_udp_is_reported() {
     let mut net = Net::new(2, |index| index == 0);
     net.run(Duration::from_secs(10));
     let contact = net.nodes[0].member(net.now, "node1").expect("a member").contact;
@@ -228,7 +228,7 @@ fn a_member_that_datagrams_do_not_reach_is_shown() {
 }
 
 #[test]
-fn a_node_that_knows_no_datagrams_stays_a_member() {
+fn node_without_udp_support_stays_a_member() {
     let mut net = Net::new(3, |index| index != 1);
     net.run(Duration::from_secs(120));
     assert!(net.nodes.iter().all(|node| node.live_nodes().len() == 3 && node.stats().accusations == 0));
@@ -236,7 +236,7 @@ fn a_node_that_knows_no_datagrams_stays_a_member() {
 }
 
 #[test]
-fn a_datagram_that_is_played_again_changes_nothing_and_is_not_answered() {
+fn replayed_datagram_is_ignored_and_unanswered() {
     let mut net = Net::new(3, |_| true);
     net.run(Duration::from_secs(10));
     for (from, to, datagram) in net.datagrams.clone() {
@@ -249,7 +249,7 @@ fn a_datagram_that_is_played_again_changes_nothing_and_is_not_answered() {
 }
 
 #[test]
-fn a_datagram_that_is_played_to_another_member_is_no_sign_of_life() {
+fn datagram_replayed_to_another_member_proves_no_liveness() {
     let mut net = Net::new(8, |_| true);
     net.run(Duration::from_secs(10));
     for (from, to, datagram) in net.datagrams.clone() {
@@ -263,7 +263,7 @@ fn a_datagram_that_is_played_to_another_member_is_no_sign_of_life() {
 }
 
 #[test]
-fn a_datagram_that_comes_back_is_no_answer() {
+fn reflected_datagram_is_not_accepted_as_an_answer() {
     let mut net = Net::new(3, |_| true);
     net.echo = Some(1);
     net.run(Duration::from_secs(300));
@@ -275,7 +275,7 @@ fn a_datagram_that_comes_back_is_no_answer() {
 /// A connection continues an exchange that the acceptor does not have: it has expired, or the acceptor has restarted
 /// since, with datagrams or without.
 #[test]
-fn the_continuation_of_an_unknown_exchange_is_ended_and_not_rejected() {
+fn unknown_exchange_continuation_is_ended_without_rejection() {
     let mut net = Net::new(2, |index| index == 0);
     for (index, rest) in [(0, &b""[..]), (0, b"\x0a\x02hi"), (1, b""), (1, b"\x0a\x02hi")] {
         let (node, packet) = (&mut net.nodes[index], [b"\x37abcd", rest].concat());
@@ -286,7 +286,7 @@ fn the_continuation_of_an_unknown_exchange_is_ended_and_not_rejected() {
 }
 
 #[test]
-fn an_answer_that_is_too_long_for_a_datagram_waits_for_a_slow_connection() {
+fn oversized_datagram_answer_waits_for_a_slow_connection() {
     let mut net = Net::new(2, |_| true);
     // Only the datagrams of exchanges that node 0 opens arrive, and no connection is opened.
     net.nodes[1].set(net.now, "long", &"x".repeat(50_000), Lifetime::Forever).expect("a valid key");
@@ -319,7 +319,7 @@ fn an_answer_that_is_too_long_for_a_datagram_waits_for_a_slow_connection() {
 
 /// Older nodes send no clock, so only a token can date their questions.
 #[test]
-fn a_question_without_a_clock_is_answered_after_a_token() {
+fn request_without_a_clock_needs_a_token_first() {
     const CLOCK: usize = 6;
     let mut net = Net::new(2, |_| true);
     net.now += Duration::from_secs(1);
@@ -335,7 +335,7 @@ fn a_question_without_a_clock_is_answered_after_a_token() {
 }
 
 #[test]
-fn a_machine_that_goes_back_to_a_snapshot_is_still_heard() {
+fn machine_restored_from_a_snapshot_is_still_heard() {
     let mut net = Net::new(3, |_| true);
     let snapshot = net.nodes[1].clone();
     net.run(Duration::from_secs(120));
@@ -348,7 +348,7 @@ fn a_machine_that_goes_back_to_a_snapshot_is_still_heard() {
 
 /// What a holder of the key, or anybody in a cluster without one, can send.
 #[test]
-fn nonsense_is_counted_gets_no_answer_and_leaves_nothing_behind() {
+fn garbage_datagram_is_counted_and_otherwise_ignored() {
     // Whatever answers no open exchange may merely be late.
     const ANSWERS: [u8; 5] = [0x17, 0x1f, 0x27, 0x2f, 0x47];
     let mut net = Net::new(3, |_| true);
@@ -367,7 +367,7 @@ fn nonsense_is_counted_gets_no_answer_and_leaves_nothing_behind() {
 }
 
 #[test]
-fn who_writes_from_an_unproved_address_gets_no_more_than_it_has_sent() {
+fn unproven_address_gets_no_amplified_reply() {
     let mut net = Net::new(3, |_| true);
     // Somebody holds a question back, so that it is new to its reader, and sends it from another's address.
     net.arrives = |_, _| false;

@@ -111,7 +111,7 @@ fn seconds_to_a_death(parts: usize) -> f64 {
 /// The patience is `0.5 + 0.5 / told_share`. The ranges leave a round for the verdict, and the relay itself is in every
 /// answer, so the share is a little higher than that of the part.
 #[test]
-fn the_fewer_live_members_the_answers_list_the_longer_a_node_waits_for_a_silent_one() {
+fn sparser_digests_delay_failure_detection() {
     let [all, half, quarter] = [1, 2, 4].map(seconds_to_a_death);
     assert!((6.0..=7.5).contains(&all), "{all} s with whole digests");
     assert!((8.0..=10.5).contains(&half), "{half} s with halves");
@@ -119,7 +119,7 @@ fn the_fewer_live_members_the_answers_list_the_longer_a_node_waits_for_a_silent_
 }
 
 #[test]
-fn a_node_that_cuts_its_digest_reports_how_many_members_it_left_out() {
+fn truncated_digest_reports_the_omitted_member_count() {
     let mut node = node(|config| config.max_payload_size = 1_000);
     let (relay, members) = (id("relay"), members(100));
     let (answer, _) = dial_in(&mut node, Instant::ZERO, digest(&relay, &members, 1), Delta::default());
@@ -134,7 +134,7 @@ fn a_node_that_cuts_its_digest_reports_how_many_members_it_left_out() {
 
 /// The missing key-value may be the member's farewell, and peers send it only if the digest lists the member.
 #[test]
-fn a_partial_digest_still_lists_a_silent_member_whose_key_values_are_missing() {
+fn partial_digest_lists_silent_members_with_missing_keys() {
     let mut node = node(|config| config.max_payload_size = 1_000);
     let (relay, silent, others) = (id("relay"), id("silent"), members(40));
     let mut times_listed = 0;
@@ -156,7 +156,7 @@ fn a_partial_digest_still_lists_a_silent_member_whose_key_values_are_missing() {
 /// For one delta, a node examines only about a thousand of the members that the reader's digest omits. Members without
 /// keys must not use up that number.
 #[test]
-fn a_newcomer_gets_all_keys_in_one_answer_if_few_of_many_members_have_any() {
+fn newcomer_gets_sparse_keys_in_one_answer() {
     let mut node = node(|_| ());
     let (relay, members) = (id("relay"), members(2_000));
     let owners: Vec<&NodeId> = members.iter().step_by(100).collect();
@@ -186,7 +186,7 @@ fn a_newcomer_gets_all_keys_in_one_answer_if_few_of_many_members_have_any() {
 
 /// With less, the node could never ask about a member. Only very long names bring the minimum above 4,096 bytes.
 #[test]
-fn the_smallest_payload_holds_two_entries_and_a_claim_about_the_dialect_if_the_node_makes_one() {
+fn minimum_payload_fits_two_entries_and_a_dialect_claim() {
     let long = |letter: &str| letter.repeat(1_000);
     let node_id = NodeId::with_tls_name(long("n"), 1, Address::new("node", 7000), Some(long("t")));
     let longest_entry = NodeDigest {

@@ -57,7 +57,7 @@ fn follow(world: &mut World, index: usize, owner: &NodeId, known: &mut Map) {
 }
 
 #[test]
-fn hundreds_of_keys_are_read_and_replicated_as_they_were_written() {
+fn hundreds_of_keys_replicate_intact() {
     for dialect in [Dialect::Tidings, Dialect::Aiocluster] {
         let mut world = two_nodes(dialect, |_| ());
         let owner = world.nodes[0].id().clone();
@@ -106,7 +106,7 @@ fn hundreds_of_keys_are_read_and_replicated_as_they_were_written() {
 
 /// Who was away for longer than tombstones are kept has missed deletions that nobody can tell it of any more.
 #[test]
-fn who_was_away_for_long_holds_no_deleted_key_afterwards() {
+fn long_absent_node_drops_keys_deleted_meanwhile() {
     for dialect in [Dialect::Tidings, Dialect::Aiocluster] {
         let mut world = two_nodes(dialect, |config| config.marked_for_deletion_grace_period = Duration::from_secs(10));
         let owner = world.nodes[0].id().clone();
@@ -138,7 +138,7 @@ fn who_was_away_for_long_holds_no_deleted_key_afterwards() {
 }
 
 #[test]
-fn several_keys_are_written_in_one_step_or_none_of_them() {
+fn multi_key_write_is_atomic() {
     let mut world = two_nodes(Dialect::Tidings, |_| ());
     let owner = world.nodes[0].id().clone();
     assert!(Batch::new().is_empty());

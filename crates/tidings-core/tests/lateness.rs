@@ -197,7 +197,7 @@ fn writes(node: &mut Node, now: Instant) {
 }
 
 #[test]
-fn a_late_answer_in_a_datagram_is_used_and_the_connection_that_repeats_the_question_is_cut() {
+fn late_datagram_answer_cancels_the_fallback_connection() {
     let mut net = Net::new(2, Dialect::Tidings, 1_160);
     let before = *net.hosts[0].node.stats();
     while net.hosts[0].node.stats().connections_opened == before.connections_opened {
@@ -214,7 +214,7 @@ fn a_late_answer_in_a_datagram_is_used_and_the_connection_that_repeats_the_quest
 }
 
 #[test]
-fn a_stopped_process_is_not_dialled_again_while_a_connection_waits_and_the_waiting_is_evidence() {
+fn pending_connection_prevents_redial_and_counts_as_evidence() {
     for nodes in [2, 3, 8] {
         let mut net = Net::new(nodes, Dialect::Tidings, 0);
         net.stop(1, SECOND * 100);
@@ -229,7 +229,7 @@ fn a_stopped_process_is_not_dialled_again_while_a_connection_waits_and_the_waiti
 }
 
 #[test]
-fn a_node_without_descriptors_accuses_nobody() {
+fn node_out_of_file_descriptors_accuses_nobody() {
     let mut net = Net::new(4, Dialect::Tidings, 0);
     net.hosts[0].has_descriptors = false;
     net.run(SECOND * 120);
@@ -238,7 +238,7 @@ fn a_node_without_descriptors_accuses_nobody() {
 }
 
 #[test]
-fn all_members_hear_that_a_node_is_busy_and_spare_it_until_it_has_recovered() {
+fn all_members_spare_a_busy_node_until_it_recovers() {
     let mut net = Net::new(12, Dialect::Tidings, 1_160);
     let dialled_in_ten_seconds = |net: &mut Net| {
         net.forget();
@@ -268,7 +268,7 @@ fn all_members_hear_that_a_node_is_busy_and_spare_it_until_it_has_recovered() {
 }
 
 #[test]
-fn a_busy_member_may_be_silent_for_longer_than_another_but_not_for_ever() {
+fn busy_member_gets_a_longer_but_finite_timeout() {
     for (stall, lives_for) in [(Duration::ZERO, 2), (SECOND / 2, 14)] {
         let mut net = Net::new(6, Dialect::Tidings, 1_160);
         net.hosts[3].stall = stall;
@@ -282,7 +282,7 @@ fn a_busy_member_may_be_silent_for_longer_than_another_but_not_for_ever() {
 }
 
 #[test]
-fn a_node_whose_answers_wait_behind_its_own_stalls_accuses_nobody() {
+fn node_reading_answers_late_after_stalls_accuses_nobody() {
     for datagram_bytes in [0, 1_160] {
         let mut net = Net::new(5, Dialect::Tidings, datagram_bytes);
         // That is longer than an exchange may take, and too short to count as a pause.
@@ -294,7 +294,7 @@ fn a_node_whose_answers_wait_behind_its_own_stalls_accuses_nobody() {
 }
 
 #[test]
-fn a_node_that_stalls_again_and_again_still_finds_a_stopped_member_dead() {
+fn repeatedly_stalling_node_still_detects_a_dead_member() {
     let mut net = Net::with_rounds_of(SECOND / 10, 2, Dialect::Tidings, 1_160);
     net.stop(1, SECOND * 100);
     for _ in 0..10 {
@@ -306,7 +306,7 @@ fn a_node_that_stalls_again_and_again_still_finds_a_stopped_member_dead() {
 }
 
 #[test]
-fn a_node_that_is_polled_at_a_fixed_rate_is_not_busy_unless_it_detects_lateness() {
+fn fixed_rate_polling_is_busy_only_with_lateness_detection() {
     let mut net = Net::new(2, Dialect::Tidings, 1_160);
     net.hosts[0].node.detect_lateness(net.now, false);
     net.hosts.iter_mut().for_each(|host| host.stall = SECOND * 3 / 10);
@@ -318,7 +318,7 @@ fn a_node_that_is_polled_at_a_fixed_rate_is_not_busy_unless_it_detects_lateness(
 /// The node has every reason to dial: it writes, sends and broadcasts all the time, and half of its peers and all but one
 /// of its seeds do not answer.
 #[test]
-fn nothing_dials_past_the_pacer() {
+fn no_dial_bypasses_the_pacer() {
     for (dialect, datagram_bytes) in [(Dialect::Tidings, 1_160), (Dialect::Tidings, 0), (Dialect::Aiocluster, 0)] {
         let mut net = Net::new(16, dialect, datagram_bytes);
         let seeds = (7..16).map(|index| Address::from(socket(index))).collect();

@@ -32,7 +32,7 @@ fn varint(number: usize) -> Vec<u8> {
 }
 
 #[test]
-fn a_report_has_a_target_and_one_outcome() {
+fn probe_report_needs_a_target_and_exactly_one_outcome() {
     let (target, alive, failed) = ([9, 1, 0, 0, 0, 0, 0, 0, 0], [0x10, 20], [0x18, 30]);
     let whole = [&target[..], &alive].concat();
     assert_eq!(read(&[(REPORT, &whole)]).skipped_entries, 0);
@@ -44,13 +44,13 @@ fn a_report_has_a_target_and_one_outcome() {
 }
 
 #[test]
-fn who_introduces_itself_by_its_hash_alone_does_not() {
+fn introduction_with_only_a_hash_is_skipped() {
     let read = read(&[(OWN, &[0x11, 1, 0, 0, 0, 0, 0, 0, 0, 0x18, 7])]);
     assert_eq!((read.packet.message.own, read.skipped_entries), (None, 1));
 }
 
 #[test]
-fn what_is_left_of_a_list_is_counted() {
+fn partial_and_excess_list_entries_count_as_skipped() {
     let read_wants = |len| {
         let read = read(&[(WANTS, &vec![1; len])]);
         (read.packet.message.wants.len(), read.skipped_entries)
@@ -64,7 +64,7 @@ fn what_is_left_of_a_list_is_counted() {
 }
 
 #[test]
-fn messages_refused_for_an_unknown_reason_are_sent_again_as_to_a_full_inbox() {
+fn unknown_refusal_reason_is_retried_like_a_full_inbox() {
     let read = read(&[(RECEIPT, &[0x10, 38])]);
     assert_eq!((read.packet.message.receipt.unwrap().refusal, read.skipped_entries), (Some(Refusal::Full), 0));
 }

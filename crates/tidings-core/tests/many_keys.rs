@@ -29,7 +29,7 @@ fn fetch(peer: &mut PythonPeer, now: Instant, owner: &mut Node) -> usize {
 }
 
 #[test]
-fn an_owner_lets_a_python_peer_get_half_a_packet_ahead_of_the_slowest() {
+fn python_peer_may_lead_slowest_by_half_a_packet() {
     let now = Instant::ZERO;
     let mut owner = ours("owner", |config| config.max_payload_size = 21_000);
     let (mut slow, mut fast) = (PythonPeer::new("slow"), PythonPeer::new("fast"));
@@ -41,7 +41,7 @@ fn an_owner_lets_a_python_peer_get_half_a_packet_ahead_of_the_slowest() {
 }
 
 #[test]
-fn an_owner_waits_thirty_rounds_and_no_longer_for_a_live_python_peer_that_is_out_of_touch() {
+fn owner_awaits_a_stale_python_peer_for_thirty_rounds() {
     let mut now = Instant::ZERO;
     let mut owner = ours("owner", |_| ());
     let round = owner.config().gossip_interval;

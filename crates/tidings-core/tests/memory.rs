@@ -47,7 +47,7 @@ fn write(node: &mut Node, keys: impl Iterator<Item = String>, value: &str, is_de
 }
 
 #[test]
-fn what_is_allocated_is_at_most_1_3_times_what_is_counted() {
+fn allocation_exceeds_accounted_memory_by_at_most_30_percent() {
     let kilobyte = "v".repeat(1_000);
     let mut kept = Vec::new();
     for (what, value, is_deleted) in

@@ -224,7 +224,7 @@ proptest! {
     })]
 
     #[test]
-    fn nodes_agree_with_the_model_and_in_the_end_with_each_other(
+    fn nodes_match_the_model_and_eventually_converge(
         seed in any::<u64>(),
         max_payload_size in prop_oneof![Just(512_usize), 512_usize..1_200],
         ops in proptest::collection::vec(op(), 1..250),
@@ -240,7 +240,7 @@ proptest! {
 }
 
 #[test]
-fn the_same_seed_gives_the_same_run_to_the_byte() {
+fn same_seed_gives_a_byte_identical_run() {
     let trace = |seed| {
         let mut world = World::new(5, seed, |index, generation| world::config(index, generation, 5));
         world.nodes[0].set(world.now, "a", "1", Lifetime::Forever).expect("a valid key");

@@ -28,7 +28,7 @@ fn the_cluster_key_needs_no_std() {
 /// The negative control: the check above would notice std.
 #[test]
 #[ignore = "compiles the core for half a minute"]
-fn with_its_std_feature_the_probe_fails() {
+fn no_std_check_fails_with_the_std_feature() {
     let (passed, output) = check_probe("with_std", &["--features", "std"]);
     assert!(!passed && output.contains("duplicate lang item `panic_impl`"), "std went unnoticed:\n{output}");
 }

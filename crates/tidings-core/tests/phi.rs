@@ -27,7 +27,7 @@ fn assert_near(phi: Option<f64>, expected: f64) {
 }
 
 #[test]
-fn phi_is_the_silence_in_mean_intervals_with_the_expected_one_weighed_in() {
+fn phi_is_silence_over_prior_weighted_mean_interval() {
     let detector = Detector::new(&config(), 0.0);
     let (mut window, last) = beaten(1, &detector);
     assert_eq!(window.phi(last + Duration::from_secs(60), &detector), None, "there is no interval");
@@ -41,7 +41,7 @@ fn phi_is_the_silence_in_mean_intervals_with_the_expected_one_weighed_in() {
 }
 
 #[test]
-fn a_node_is_suspect_at_the_instant_that_is_foretold() {
+fn node_becomes_suspect_at_the_predicted_instant() {
     let config = config();
     for failure_ratio in [0.0, 0.5, 1.0] {
         let detector = Detector::new(&config, failure_ratio);
@@ -57,7 +57,7 @@ fn a_node_is_suspect_at_the_instant_that_is_foretold() {
 }
 
 #[test]
-fn an_interval_for_which_the_node_was_away_is_no_sample_and_a_reset_forgets_all() {
+fn detector_skips_long_gaps_and_reset_clears_it() {
     let detector = Detector::new(&config(), 0.0);
     let (mut window, last) = beaten(500, &detector);
     let back = last + Duration::from_secs(3_600);

@@ -50,7 +50,7 @@ fn names(members: Vec<&Member>) -> Vec<&str> {
 }
 
 #[test]
-fn the_test_vectors_hold() {
+fn placement_matches_the_test_vectors() {
     let vectors: Value = serde_json::from_str(include_str!("../../../proto/placement.json")).unwrap();
     let vectors = vectors.as_array().unwrap();
     assert!(vectors.len() >= 30);
@@ -74,7 +74,7 @@ fn the_test_vectors_hold() {
 }
 
 #[test]
-fn a_21st_member_takes_a_21st_of_the_keys_and_no_other_key_moves() {
+fn new_member_takes_its_share_and_moves_nothing_else() {
     let (before, after) = (numbered(20), numbered(21));
     let mut moved_from = BTreeMap::<&str, usize>::new();
     for key in keys(KEYS) {
@@ -91,7 +91,7 @@ fn a_21st_member_takes_a_21st_of_the_keys_and_no_other_key_moves() {
 }
 
 #[test]
-fn shares_follow_the_weights_and_a_higher_weight_only_attracts_keys() {
+fn key_shares_follow_weights_with_minimal_movement() {
     const KEYS: usize = 20_000;
     let snapshot = cluster(["1", "2", "3", "4"]);
     let weight = |member: &Member| member.name().parse::<u32>().unwrap();
@@ -106,7 +106,7 @@ fn shares_follow_the_weights_and_a_higher_weight_only_attracts_keys() {
 }
 
 #[test]
-fn neither_count_nor_condition_nor_equal_weights_change_the_order() {
+fn owner_order_is_stable_across_counts_filters_and_equal_weights() {
     let snapshot = numbered(12);
     let is_odd = |name: &str| name.ends_with(['1', '3', '5', '7', '9']);
     for key in keys(200) {
@@ -123,7 +123,7 @@ fn neither_count_nor_condition_nor_equal_weights_change_the_order() {
 }
 
 #[test]
-fn suspects_own_keys_and_members_that_died_or_left_do_not() {
+fn placement_includes_suspects_but_not_dead_or_left_members() {
     let mut snapshot = cluster(["dead", "left", "suspect"]);
     for (member, liveness) in snapshot.members.iter_mut().zip([Liveness::Dead, Liveness::Left, Liveness::Suspect]) {
         member.liveness = liveness;

@@ -28,7 +28,7 @@ fn live(peers: &mut [&mut PythonPeer], now: &mut Instant, node: &mut Node, secon
 }
 
 #[test]
-fn who_falls_silent_is_dead_after_six_of_its_intervals_and_nobody_else_is() {
+fn only_the_silent_peer_dies_after_six_intervals() {
     let mut now = Instant::from_secs(1);
     let mut node = ours("node", |_| ());
     let (mut a, mut b, mut silent) = (PythonPeer::new("a"), PythonPeer::new("b"), PythonPeer::new("silent"));
@@ -48,7 +48,7 @@ fn who_falls_silent_is_dead_after_six_of_its_intervals_and_nobody_else_is() {
 }
 
 #[test]
-fn who_loses_most_peers_at_once_is_told_that_it_is_isolated_until_they_are_back() {
+fn losing_most_peers_reports_isolation_until_they_return() {
     let mut now = Instant::from_secs(1);
     let mut node = ours("node", |_| ());
     let mut peers = ["a", "b", "c", "d", "e"].map(PythonPeer::new);
@@ -88,14 +88,14 @@ fn conflicts(node: &mut Node, first: &mut PythonPeer, second: &mut PythonPeer) -
 }
 
 #[test]
-fn two_processes_under_one_name_are_told_of_once() {
+fn name_conflict_between_peers_is_reported_once() {
     let (mut first, mut second) = (PythonPeer::run("py", 5), PythonPeer::run("py", 6));
     let told = conflicts(&mut ours("node", |_| ()), &mut first, &mut second);
     assert!(told == [(first.id.clone(), second.id.clone())] || told == [(second.id, first.id)], "{told:?}");
 }
 
 #[test]
-fn another_process_under_this_nodes_own_name_is_told_of_once() {
+fn conflict_over_own_name_is_reported_once() {
     let mut node = ours("node", |_| ());
     let (mut other, mut namesake) = (PythonPeer::new("py"), PythonPeer::run("node", 9));
     let told = conflicts(&mut node, &mut other, &mut namesake);
@@ -103,7 +103,7 @@ fn another_process_under_this_nodes_own_name_is_told_of_once() {
 }
 
 #[test]
-fn a_dead_node_has_to_beat_twice_to_come_back() {
+fn dead_node_needs_two_heartbeats_to_revive() {
     let mut now = Instant::from_secs(1);
     let mut node = ours("node", |_| ());
     let (mut other, mut paused) = (PythonPeer::new("other"), PythonPeer::new("paused"));
@@ -120,7 +120,7 @@ fn a_dead_node_has_to_beat_twice_to_come_back() {
 }
 
 #[test]
-fn a_forgotten_node_that_others_hear_beating_comes_back() {
+fn relayed_heartbeats_revive_a_forgotten_node() {
     let mut now = Instant::from_secs(1);
     let mut node = ours("node", |_| ());
     let (mut relay, mut paused) = (PythonPeer::new("relay"), PythonPeer::new("paused"));
@@ -137,7 +137,7 @@ fn a_forgotten_node_that_others_hear_beating_comes_back() {
 
 /// It would take this node's word about itself alone for an answer to nobody.
 #[test]
-fn whoever_is_dialled_on_hearsay_is_told_who_is_said_to_be_there() {
+fn first_digest_to_a_relayed_node_lists_both_ends() {
     let mut now = Instant::from_secs(1);
     let mut node = ours("node", |_| ());
     let (mut relay, mut unseen) = (PythonPeer::new("relay"), PythonPeer::new("unseen"));

@@ -12,7 +12,7 @@ use tidings_core::{ENTRY_OVERHEAD, Instant, Lifetime};
 const SECOND: Duration = Duration::from_secs(1);
 
 #[test]
-fn at_the_limit_all_is_taken_past_it_it_waits_until_a_node_is_forgotten() {
+fn state_past_the_limit_waits_for_a_forgotten_node() {
     let mut now = Instant::from_secs(1);
     let mut node = ours("node", |config| {
         config.limits.max_state_bytes = 1_000 + 2 * ENTRY_OVERHEAD;
@@ -49,7 +49,7 @@ fn at_the_limit_all_is_taken_past_it_it_waits_until_a_node_is_forgotten() {
 
 /// Less held by one node is at once more room for it, and for the others with the next round.
 #[test]
-fn what_a_node_deletes_is_room_for_others() {
+fn deleted_keys_free_state_space_for_other_nodes() {
     let mut now = Instant::from_secs(1);
     let mut node = ours("node", |config| config.limits.max_state_bytes = 1_000 + ENTRY_OVERHEAD);
     let (mut first, mut second) = (PythonPeer::new("first"), PythonPeer::new("second"));

@@ -11,7 +11,7 @@ use tidings_core::wire::aiocluster::{Decoded, Digest, Message, NodeDigest, Packe
 use tidings_core::{DecodeLimits, KeyValueUpdate, NodeId, ValueStatus};
 
 #[test]
-fn we_read_in_every_packet_what_python_reads() {
+fn decoder_matches_python_on_every_test_vector() {
     for vector in vectors() {
         let Decoded { packet, skipped_entries } = decode_file(&vector);
         let kind = match packet.message {
@@ -28,7 +28,7 @@ fn we_read_in_every_packet_what_python_reads() {
 }
 
 #[test]
-fn we_write_every_packet_as_python_writes_it() {
+fn encoder_matches_python_on_every_test_vector() {
     for vector in vectors() {
         let packet = decode_file(&vector).packet;
         assert_eq!(encode(&packet), read(&vector), "{}", text(&vector, "file"));
@@ -37,7 +37,7 @@ fn we_write_every_packet_as_python_writes_it() {
 }
 
 #[test]
-fn every_packet_is_in_the_index_and_every_kind_among_them() {
+fn vector_index_lists_every_packet_and_covers_every_kind() {
     let in_folder = fs::read_dir(folder())
         .expect("proto/vectors is there")
         .map(|entry| entry.expect("it can be listed").file_name().into_string().expect("its names are UTF-8"));

@@ -152,7 +152,7 @@ impl Fed {
 }
 
 #[test]
-fn a_packet_among_few_nodes_costs_what_its_bytes_allow() {
+fn packet_work_is_bounded_by_size_in_small_clusters() {
     let (mut fed, others) = Fed::knowing(200, config());
     let (reply, work) = fed.syn(&packet(Message::Syn { digest: digest_of(&others[3], 9, std::iter::empty()) }));
     assert!(reply.packet.is_some() && work.visited > 200, "{work:?}");
@@ -215,7 +215,7 @@ fn assert_bounded(costs: &[Cost]) {
 }
 
 #[test]
-fn short_packets_cost_little_where_20_000_members_are_known() {
+fn short_packets_are_cheap_with_20_000_members() {
     let mut costs = Vec::new();
     for max_payload_size in [65_507, 512] {
         let mut config = config();
@@ -267,7 +267,7 @@ fn full_digests(known: &[NodeId]) -> Vec<(&'static str, Vec<NodeDigest>)> {
 }
 
 #[test]
-fn full_packets_cost_what_their_bytes_allow_where_20_000_members_are_known() {
+fn full_packet_work_is_bounded_with_20_000_members() {
     let (mut fed, others) = Fed::knowing(19_000, config());
     for key in 0..50 {
         fed.node.set(fed.now, &format!("key{key}"), "value", tidings_core::Lifetime::Forever).expect("a key");

@@ -359,7 +359,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_reads_nothing_holds_on_to_no_more_than_the_limit() {
+    fn unread_subscription_retains_at_most_the_limit() {
         let node = NodeId::new("n".repeat(1_000), 1, Address::new("host", 1));
         let event = |sequence| Arc::new(Event { sequence, kind: EventKind::NodeRecovered { node: node.clone() } });
         let most = 10 * event(1).bytes();

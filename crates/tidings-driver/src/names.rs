@@ -352,7 +352,7 @@ mod tests {
     }
 
     #[test]
-    fn each_address_has_its_turn_also_when_the_resolver_shuffles_them() {
+    fn addresses_rotate_even_when_the_resolver_shuffles_them() {
         let mut known = known(4);
         let mut firsts = Vec::new();
         for shuffled in [[1, 2, 3], [3, 1, 2], [2, 3, 1]] {
@@ -363,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn a_dial_tries_a_few_addresses_and_the_dials_try_them_all() {
+    fn successive_dials_cover_all_addresses_a_few_each() {
         let mut known = known(0);
         known.learn(&service(), (1..=9).map(node).collect(), Instant::now());
         assert_eq!(known.next(Instant::now(), &service()), [1, 2, 3, 4, 5, 6, 7, 8].map(node));
@@ -372,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn this_nodes_own_addresses_are_left_out_in_whatever_form() {
+    fn own_addresses_are_skipped_in_any_notation() {
         let mut known = known(0);
         known.learn(&service(), vec![node(1), "[::ffff:10.0.0.2]:7000".parse().unwrap(), node(3)], Instant::now());
         known.add_own(node(2));
@@ -385,7 +385,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_local_address_is_dialled_through_this_nodes_own_interface() {
+    fn link_local_dial_uses_the_local_interface() {
         let names =
             |own: &str| Names::new(Clock::start(Instant::now, || Duration::ZERO), HOUR, [own.parse().unwrap()], 0);
         let dialled = |own: &str, to: &str| -> Vec<String> {
@@ -399,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_where_it_has_reached_itself_is_tried_again_ever_later() {
+    fn address_leading_to_self_is_retried_with_backoff() {
         let mut known = known(0);
         let mut now = Instant::now();
         known.add_own(node(2));
@@ -419,7 +419,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_resolver_may_fill_is_bounded() {
+    fn stored_resolver_results_are_bounded() {
         let mut known = known(0);
         let start = Instant::now();
         for number in 0..=MOST_NAMES {

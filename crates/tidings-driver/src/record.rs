@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_that_is_too_slow_leaves_a_gap_and_a_new_beginning() {
+    fn recording_resumes_after_a_gap_on_a_slow_disk() {
         let folder = env::temp_dir().join(format!("tidings-record-gap-{}", process::id()));
         fs::create_dir_all(&folder).unwrap();
         let target = Target { path: folder.join("slow"), max_bytes: u64::MAX };

@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn a_seed_that_fails_is_told_of_ever_more_seldom_until_it_answers() {
+    fn failing_seed_is_logged_with_backoff_until_it_answers() {
         let (seeds, start) = (Seeds::default(), Instant::now());
         let told: Vec<u32> = (1..=300)
             .filter(|_| matches!(seeds.dialled(start, &seed(), REFUSED), Some(News::Unreachable { .. })))
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn this_nodes_own_address_is_no_fault_and_a_seed_no_more_is_forgotten() {
+    fn seed_failures_exclude_own_address_and_removed_seeds() {
         let (seeds, now) = (Seeds::default(), Instant::now());
         seeds.dialled(now, &seed(), Dialled::ThisNode);
         assert_eq!(seeds.read(now, &[seed()])[0].state, SeedState::ThisNode);

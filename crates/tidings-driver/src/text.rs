@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn blanks_and_quotes_around_a_text_are_left_out() {
+    fn surrounding_whitespace_and_quotes_are_trimmed() {
         for text in ["web-1", " web-1\r\n", "\"web-1\"", "'web-1'", " \" web-1 \" ", "“web-1”", "\u{feff}web-1\u{a0}"]
         {
             assert_eq!(plain(text), "web-1", "{text:?}");
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_in_place_of_a_path_is_not_shown() {
+    fn secret_given_as_a_path_is_redacted() {
         let hex = "1f0e1d0c1b0a190817061504130211000f0e0d0c0b0a09080706050403020100";
         let base64 = "/+8CAwQFBgcICQoLDA0ODxAREhMUFRY/GBkaGxwdHh8=";
         for secret in [
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn a_relative_path_is_shown_with_its_start() {
+    fn relative_path_is_shown_with_the_working_directory() {
         let here = std::env::current_dir().unwrap();
         assert_eq!(shown_path(&here), here.display().to_string());
         let expected = format!("keys/one (relative to the working directory {})", here.display());
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_is_the_same_however_it_was_saved() {
+    fn text_decodes_identically_across_file_encodings() {
         let path = std::env::temp_dir().join(format!("tidings-text-{}", std::process::id()));
         let read = |bytes: &[u8]| {
             fs::write(&path, bytes).unwrap();

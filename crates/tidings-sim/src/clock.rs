@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_deadline_is_never_met_too_early_nor_a_nanosecond_late() {
+    fn simulated_clock_meets_deadlines_to_the_nanosecond() {
         let mut clock = Clock::started_at(Instant::from_secs(5));
         for (rate, jump) in [(0, 0), (100, 0), (-333, 7), (499_999, 31_536_000), (-500_000, 1)] {
             let world = Instant::from_secs(9);

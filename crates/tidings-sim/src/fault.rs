@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn faults_read_back_as_they_are_written() {
+    fn faults_round_trip_through_text() {
         let text = "kind = \"cut\"\nat = \"1m\"\nwho = [1]\nto = \"50%\"\nfor = \"20s\"\nevery = \"40s\"\ntimes = 3";
         let cut = fault(text).unwrap();
         assert_eq!(fault(&toml::to_string(&cut).unwrap()).unwrap(), cut);
@@ -332,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn guests_start_evenly_and_names_come_again_when_their_runs_are_over() {
+    fn churn_starts_guests_evenly_and_reuses_free_names() {
         let text = "kind = \"churn\"\nat = \"30s\"\neach = \"30s\"\nlives = \"75s\"\nfor = \"2m\"";
         let plan_of = |text: &str| fault(text).unwrap().plan(3, 0, &mut Random::from_seed(1)).1;
         let numbers = |plan: &[(Instant, Action)]| -> Vec<usize> {
@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stranger_reads_back_as_it_is_written() {
+    fn stranger_fault_round_trips_through_text() {
         let text = "kind = \"stranger\"\nat = \"30s\"\nwho = [1]\nto = \"all\"\neach = \"1s\"\nfor = \"9s\"\n\
                     [[lies]]\nlie = \"run\"\ngeneration = \"newer\"\nat = \"nobody\"\n[[lies]]\nlie = \"farewell\"";
         let stranger = fault(text).unwrap();
@@ -369,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn a_typing_error_is_no_fault() {
+    fn misspelled_fault_is_refused() {
         for text in [
             "kind = \"crush\"\nat = \"1m\"\nwho = [1]",
             "kind = \"crash\"\nat = \"1m\"\nwho = [1]\npwer = true",

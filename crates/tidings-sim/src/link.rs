@@ -367,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn latencies_read_back_as_they_print() {
+    fn latencies_round_trip_through_text() {
         for text in ["5ms", "1ms..20ms", "1ms..20ms tail 0.05"] {
             assert_eq!(text.parse::<Latency>().unwrap().to_string(), text);
         }
@@ -377,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn cuts_are_one_way_partitions_both_and_heal_ends_all() {
+    fn cuts_are_one_way_partitions_two_way_until_healed() {
         let mut network = network(LinkConfig::default());
         network.cut(0, 1);
         assert!(network.is_cut(0, 1) && !network.is_cut(1, 0));
@@ -391,7 +391,7 @@ mod tests {
     }
 
     #[test]
-    fn long_packets_are_dropped_from_and_to_a_node_and_short_ones_pass() {
+    fn size_filter_drops_only_long_packets_in_both_directions() {
         let mut network = network(LinkConfig::default());
         network.set_longest_packet(1, Some(1_400));
         let mut is_lost = |from, to, bytes| network.carry(Instant::ZERO, from, to, bytes) == Delivery::Lost;
@@ -401,7 +401,7 @@ mod tests {
     }
 
     #[test]
-    fn loss_and_repetition_come_as_often_as_asked() {
+    fn loss_and_duplication_match_the_configured_rates() {
         let mut network = network(LinkConfig { loss: 0.2, duplicate: 0.5, ..LinkConfig::default() });
         let fates: Vec<Delivery> = (0..10_000).map(|_| network.carry(Instant::ZERO, 0, 1, 100)).collect();
         let lost = fates.iter().filter(|fate| **fate == Delivery::Lost).count();
@@ -411,7 +411,7 @@ mod tests {
     }
 
     #[test]
-    fn bandwidth_makes_packets_wait_for_each_other() {
+    fn bandwidth_limit_queues_packets() {
         let latency = Latency { min: Duration::ZERO, max: Duration::ZERO, tail: 0.0 };
         let mut network = network(LinkConfig { latency, bandwidth: 1_000, ..LinkConfig::default() });
         for second in 1..=3 {

@@ -394,7 +394,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_spread_is_read_off_the_times_themselves() {
+    fn percentiles_are_taken_from_the_exact_samples() {
         let spread = Percentiles::of((1..=200).map(Duration::from_secs).collect());
         assert_eq!((spread.median, spread.p99, spread.max, spread.count), (100.0, 198.0, 200.0, 200));
         assert_eq!(Percentiles::of(Vec::new()), Percentiles::default());

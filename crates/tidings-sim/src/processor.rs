@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_gets_its_quota_and_shares_it_evenly() {
+    fn cpu_quota_is_shared_evenly_within_a_group() {
         let handled = inputs(Processor::with_quota(ms(8), ms(100), Instant::from_millis(100)), ms(1) / 10);
         assert!((8_000..8_030).contains(&handled.len()), "{}", handled.len());
         let first = handled.iter().filter(|(_, host)| *host == 0).count();
@@ -152,13 +152,13 @@ mod tests {
     }
 
     #[test]
-    fn an_overdraft_is_paid_off_in_later_periods() {
+    fn cpu_overdraft_is_repaid_in_later_periods() {
         let handled = inputs(Processor::with_quota(ms(1), ms(300), Instant::from_millis(300)), ms(5));
         assert_eq!(handled[..3], [0, 1, 2].map(|turn| (Instant::from_millis(turn * 1_500), usize::from(turn == 1))));
     }
 
     #[test]
-    fn unused_time_is_not_saved_up() {
+    fn unused_cpu_quota_does_not_accumulate() {
         let mut processor = Processor::with_quota(ms(1), ms(100), Instant::from_millis(100));
         processor.spend(Instant::from_millis(5_050), ms(2));
         processor.enqueue(0);

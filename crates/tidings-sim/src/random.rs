@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_stream_of_a_seed_is_fixed() {
+    fn random_stream_is_fixed_for_a_seed() {
         // If these numbers change, every saved seed produces a different run.
         let mut random = Random::from_seed(7);
         let drawn: Vec<u64> = (0..4).map(|_| random.below(1_000)).collect();
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn chances_keep_their_odds_and_their_ends() {
+    fn chance_matches_its_probability_including_the_extremes() {
         let mut random = Random::from_seed(1);
         let hits = (0..10_000).filter(|_| random.chance(0.3)).count();
         assert!((2_800..3_200).contains(&hits), "{hits}");
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sample_repeats_nothing() {
+    fn random_sample_has_no_duplicates() {
         let mut random = Random::from_seed(2);
         let mut sample = random.sample(10, 20);
         sample.sort_unstable();

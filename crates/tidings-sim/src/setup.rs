@@ -256,7 +256,7 @@ mod tests {
     const QUOTA: &str = "[hosts]\nkey = true\n[[hosts.quota]]\nwho = [1]\nat = '5s'\nfor = '9s'\ntime = '2ms'\n";
 
     #[test]
-    fn a_setup_reads_back_as_it_is_written() {
+    fn setup_round_trips_through_text() {
         let setup: Setup = toml::from_str(&format!("nodes = 3\n{QUOTA}[link]\nloss = 0.5")).unwrap();
         assert_eq!((setup.scenario.nodes, setup.scenario.link.loss), (3, 0.5));
         assert_eq!(setup.hosts.as_ref().unwrap().quotas[0].period, Duration::from_millis(100));
@@ -264,13 +264,13 @@ mod tests {
     }
 
     #[test]
-    fn without_hosts_a_setup_is_written_as_its_scenario_is() {
+    fn setup_without_hosts_serializes_like_its_scenario() {
         let scenario = crate::swarm::scenario(390);
         assert_eq!(toml::to_string(&Setup::from(scenario.clone())), toml::to_string(&scenario));
     }
 
     #[test]
-    fn a_typing_error_is_shown_with_its_line() {
+    fn setup_parse_error_shows_its_line() {
         for text in ["seed = 1\nhots = {}", "[hosts]\nkye = true", "seed = 1\nnodes = 'x'"] {
             let error = toml::from_str::<Setup>(text).unwrap_err().to_string();
             assert!(error.contains("line 2"), "{error}");
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_out_of_range_is_named() {
+    fn out_of_range_setup_value_is_named() {
         for (text, named) in [
             (format!("tls = true\n{QUOTA}"), "hosts.key and tls"),
             ("hosts.tcp_only_links = 2.0".to_string(), "hosts.tcp_only_links is 2"),

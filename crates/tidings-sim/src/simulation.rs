@@ -420,7 +420,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn faults_happen_while_nodes_still_start_and_wait_for_their_node() {
+    fn faults_during_startup_wait_for_their_node() {
         let text = "nodes = 3\nboot_over = '30s'\n[[fault]]\nkind = 'crash'\nat = '15s'\nwho = [0]\n\
                     [[fault]]\nkind = 'crash'\nat = '5s'\nwho = [2]";
         let scenario = toml::from_str(text).unwrap();
@@ -447,7 +447,7 @@ mod tests {
     }
 
     #[test]
-    fn a_panic_is_a_violation_with_its_text() {
+    fn panic_is_reported_as_a_violation_with_its_message() {
         let scenario = Scenario::default();
         let mut tap = |_: &World, node: usize| assert!(node != 3, "node {node} is unlucky");
         let mut simulation = Simulation::new(&scenario, None).unwrap();

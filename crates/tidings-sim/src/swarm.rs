@@ -300,7 +300,7 @@ mod tests {
     use crate::setup::{Hosts, Quota};
 
     #[test]
-    fn every_seed_is_a_valid_scenario_that_reads_back_as_it_is_written() {
+    fn swarm_scenarios_are_valid_and_round_trip() {
         for seed in 0..300 {
             let scenario = scenario(seed);
             scenario.validate().unwrap();
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failing_scenario_shrinks_to_what_it_takes() {
+    fn failing_scenario_shrinks_to_a_minimal_one() {
         let crash = fault_of(1, FaultKind::Crash { power: false });
         let leave = fault_of(2, FaultKind::Leave {});
         let faults = vec![leave.clone(), crash.clone(), leave];

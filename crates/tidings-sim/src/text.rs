@@ -176,7 +176,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn months_are_written_out() {
+    fn duration_parser_refuses_capital_m_for_months() {
         assert_eq!(parse_duration("5m 1s"), Ok(Duration::from_secs(301)));
         assert!(parse_duration("1month").is_ok());
         for text in ["5M", "1h 30M"] {
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn shares_mean_what_they_say() {
+    fn shares_parse_as_counts_percentages_or_all() {
         let count = |text: &str| {
             let who = Who::Some(text.parse().unwrap());
             who.among(200, &mut Random::from_seed(1)).len()

@@ -72,25 +72,25 @@ fn after_fifty_minutes(guests: Guests) -> (usize, usize) {
 }
 
 #[test]
-fn the_newest_of_a_hundred_guests_who_crashed_knows_the_running_and_the_lately_dead() {
+fn newcomers_table_stays_bounded_after_a_hundred_crashes() {
     let (known, allowed) = after_fifty_minutes(Guests::Crash);
     assert!(known <= allowed, "{known} known, {allowed} allowed");
 }
 
 #[test]
-fn the_newest_of_a_hundred_guests_who_left_knows_the_running_and_those_who_left_lately() {
+fn newcomers_table_stays_bounded_after_a_hundred_leaves() {
     let (known, allowed) = after_fifty_minutes(Guests::Leave);
     assert!(known <= allowed, "{known} known, {allowed} allowed");
 }
 
 #[test]
-fn three_names_started_again_a_hundred_times_are_not_a_hundred_nodes() {
+fn restarts_under_stable_names_do_not_grow_the_table() {
     let (known, allowed) = after_fifty_minutes(Guests::StableNames);
     assert!(known <= allowed, "{known} known, {allowed} allowed");
 }
 
 #[test]
-fn one_dead_node_ends_everywhere_though_newcomers_go_on_hearing_of_it() {
+fn dead_node_is_forgotten_everywhere_despite_constant_newcomers() {
     let mut world = cluster(1, 3, with_short_grace);
     set(&mut world, 2, "colour", "green");
     world.run_until(secs(20));
@@ -141,14 +141,14 @@ fn with_regular_restarts(grace: Duration, periods: u64) -> Vec<f64> {
 }
 
 #[test]
-fn restarts_cost_on_the_fourteenth_day_what_they_cost_on_the_second() {
+fn restart_cost_stays_flat_over_fourteen_days() {
     // Days of 24 minutes, which is the grace period, and a restart every 4 minutes.
     let days = with_regular_restarts(Duration::from_secs(24 * 60), 14);
     assert!(days[13] <= 1.2 * days[1], "bytes per node and second, day by day: {days:.0?}");
 }
 
 #[test]
-fn a_node_that_crashes_after_each_start_does_not_cost_more_and_more() {
+fn crash_loop_cost_does_not_grow() {
     let mut world = cluster(1, 10, |_| ());
     let minute = |world: &mut World| {
         for _ in 0..12 {
@@ -164,7 +164,7 @@ fn a_node_that_crashes_after_each_start_does_not_cost_more_and_more() {
 }
 
 #[test]
-fn those_who_came_and_left_keep_nobody_out() {
+fn departed_members_do_not_block_new_joins() {
     let with_few = |config: &mut Config| config.limits.max_nodes = 50;
     let mut world = cluster(1, 10, with_few);
     for _ in 0..50 {
@@ -186,7 +186,7 @@ fn those_who_came_and_left_keep_nobody_out() {
 }
 
 #[test]
-fn a_subscriber_is_told_nothing_of_a_run_that_was_replaced() {
+fn replaced_run_emits_no_further_events() {
     let mut late = 0;
     for seed in 1..=8 {
         let mut world = cluster(seed, 3, |_| ());

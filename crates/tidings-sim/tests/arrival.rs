@@ -33,7 +33,7 @@ fn set_longest(world: &mut World, index: usize, payload: usize) -> usize {
 }
 
 #[test]
-fn the_longest_value_and_all_later_news_come_to_a_member_that_nobody_can_dial() {
+fn undiallable_member_receives_the_longest_value_and_later_writes() {
     for (seed, payload) in [(1, 65_507), (2, 65_507), (3, 4_096), (4, 700)] {
         let mut world = world(Dialect::Aiocluster, seed, payload);
         world.run_until(Instant::from_secs(10));
@@ -51,7 +51,7 @@ fn the_longest_value_and_all_later_news_come_to_a_member_that_nobody_can_dial() 
 }
 
 #[test]
-fn so_do_the_values_of_another_that_nobody_can_dial() {
+fn values_replicate_between_two_undiallable_members() {
     // Two nodes that cannot be dialled communicate only through the third, which relays in its SynAck.
     let mut world = world(Dialect::Aiocluster, 7, 65_507);
     world.route(address(1), &[]);
@@ -64,7 +64,7 @@ fn so_do_the_values_of_another_that_nobody_can_dial() {
 }
 
 #[test]
-fn what_one_that_nobody_can_dial_sets_comes_to_the_others() {
+fn undiallable_members_writes_reach_the_others() {
     for dialect in [Dialect::Aiocluster, Dialect::Tidings] {
         let mut world = world(dialect, 9, 65_507);
         world.run_until(Instant::from_secs(10));
@@ -80,7 +80,7 @@ fn what_one_that_nobody_can_dial_sets_comes_to_the_others() {
 
 /// Exchanges leave room for both the member table and key-values, even with a small packet limit.
 #[test]
-fn many_key_values_are_soon_everywhere_though_packets_are_short() {
+fn many_keys_replicate_quickly_with_small_packets() {
     let mut world = World::new(8, LinkConfig::default());
     for index in 0..5 {
         let mut config = Config::new(NodeId::new(format!("node{index}"), 1, address(index)));

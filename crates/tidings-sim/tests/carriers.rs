@@ -39,7 +39,7 @@ fn deaths(world: &mut World) -> usize {
 }
 
 #[test]
-fn where_only_tcp_fails_short_values_arrive_and_every_look_shows_the_reason() {
+fn blocked_tcp_is_always_reported_and_short_values_arrive() {
     for (refuser, outcome) in [(Refuser::Proxy, Outcome::Refused), (Refuser::FullBacklog, Outcome::TimedOut)] {
         let mut world = settled(2, 1_160, true);
         refuse_everywhere(&mut world, Some(refuser.clone()));
@@ -64,7 +64,7 @@ fn where_only_tcp_fails_short_values_arrive_and_every_look_shows_the_reason() {
 }
 
 #[test]
-fn where_only_udp_fails_a_node_shows_that_and_does_not_blame_tcp() {
+fn blocked_udp_is_reported_without_blaming_tcp() {
     let mut world = settled(2, 1_160, true);
     world.network().drop_datagrams(1.0, 1);
     run(&mut world, 30_000);
@@ -79,7 +79,7 @@ fn where_only_udp_fails_a_node_shows_that_and_does_not_blame_tcp() {
 }
 
 #[test]
-fn a_mesh_that_refuses_for_two_seconds_looks_like_a_kill_only_without_udp_and_with_refusals_on() {
+fn mesh_refusals_look_like_a_kill_only_without_udp() {
     for (datagram_bytes, detects_refusals, is_mistaken) in [(0, true, true), (0, false, false), (1_160, true, false)] {
         let mut world = settled(2, datagram_bytes, detects_refusals);
         refuse_everywhere(&mut world, Some(Refuser::Proxy));

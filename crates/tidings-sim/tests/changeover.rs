@@ -29,7 +29,7 @@ fn deaths(world: &mut World, but: usize) -> Vec<(usize, EventKind)> {
 }
 
 #[test]
-fn the_cluster_changes_over_for_one_node_and_back_when_it_is_gone() {
+fn cluster_switches_dialect_for_one_node_and_reverts() {
     for (seed, nodes) in [(1, 3), (2, 20), (3, 60)] {
         let mut world = cluster(seed, nodes, open);
         assert!(all_speak(&world, nodes, Dialect::Tidings));
@@ -59,7 +59,7 @@ fn the_cluster_changes_over_for_one_node_and_back_when_it_is_gone() {
 
 /// The dialect of tidings nodes relays no heartbeats, so each node holds a different last heartbeat of an ended member.
 #[test]
-fn a_change_brings_nobody_back_who_ended_before() {
+fn dialect_change_revives_no_ended_member() {
     let nodes = 12;
     for seed in 1..=3 {
         let mut world = cluster(seed, nodes, open);
@@ -78,7 +78,7 @@ fn a_change_brings_nobody_back_who_ended_before() {
 }
 
 #[test]
-fn a_cluster_with_a_node_that_comes_and_goes_changes_back_once_in_five_minutes() {
+fn flapping_node_reverts_the_dialect_once_per_five_minutes() {
     let nodes = 8;
     let mut world = cluster(5, nodes, open);
     let mut changes = Vec::new();
@@ -103,7 +103,7 @@ fn a_cluster_with_a_node_that_comes_and_goes_changes_back_once_in_five_minutes()
 }
 
 #[test]
-fn nobody_dies_of_a_change_in_the_middle_of_faults() {
+fn dialect_change_during_faults_causes_no_deaths() {
     for seed in 0..10 {
         let nodes = 12;
         let mut world = cluster(seed, nodes, open);
@@ -123,7 +123,7 @@ fn nobody_dies_of_a_change_in_the_middle_of_faults() {
 }
 
 #[test]
-fn a_cluster_that_was_two_agrees_on_one_dialect() {
+fn merged_clusters_agree_on_one_dialect() {
     let nodes = 10;
     let mut world = cluster(3, nodes, open);
     world.network().separate(&[1, 3, 5, 7, 9], 1);
@@ -138,7 +138,7 @@ fn a_cluster_that_was_two_agrees_on_one_dialect() {
 
 /// The side without the aiocluster node switches back to its own dialect, and still remembers the members that it lost.
 #[test]
-fn a_split_that_outlasts_the_way_back_is_told_and_mended_without_a_seed() {
+fn partition_outlasting_dialect_reversion_is_reported_and_heals_seedless() {
     let mut world = cluster(4, 6, |config| {
         config.dialect = None;
         config.failure_detector.dead_node_grace_period = Duration::from_secs(3_600);

@@ -8,7 +8,7 @@ use tidings_sim::{Checks, LinkConfig, Protocol, Scenario, Workload, World, addre
 /// Sixty nodes run with digests that hold only a fifth of them, and none may be declared dead. The negligible loss rate
 /// keeps the run going after a false alarm, so that all alarms are counted.
 #[test]
-fn nobody_is_declared_dead_because_digests_hold_a_fifth_of_the_nodes() {
+fn partial_digests_cause_no_false_deaths() {
     let scenario = Scenario {
         nodes: 60,
         duration: Duration::from_secs(60),
@@ -25,7 +25,7 @@ fn nobody_is_declared_dead_because_digests_hold_a_fifth_of_the_nodes() {
 
 /// If nodes ask only for the key-values that peers have shown, half of the copies are still missing after 3 s.
 #[test]
-fn key_values_keep_up_with_membership_when_200_nodes_start_at_once() {
+fn keys_keep_up_when_200_nodes_start_together() {
     const NODES: usize = 200;
     let mut world = World::new(1, LinkConfig::default());
     for index in 0..NODES {
@@ -73,14 +73,14 @@ fn start_at_once(nodes: usize, places_of_seed: usize, secs: u64) -> (u64, usize)
 /// Many exchanges with the seed wait for lost packets. They must not use up the seed's limit, so that it refuses
 /// others.
 #[test]
-fn a_seed_that_all_others_dial_at_once_has_places_for_them() {
+fn seed_accepts_simultaneous_dials_from_all_nodes() {
     assert_eq!(start_at_once(60, 100, 8), (0, 0));
 }
 
 /// In about one run in ten, the seed is briefly suspected: half of the few probes that it accepts are lost.
 #[test]
 #[ignore = "takes half a minute"]
-fn a_seed_that_turns_most_others_away_is_seldom_suspected_and_never_dead() {
+fn overloaded_seed_is_rarely_suspected_and_never_dead() {
     let (refused, suspected) = start_at_once(100, 12, 15);
     assert!(refused > 3_000, "{refused}");
     assert!(suspected <= 2, "in {suspected} runs of five");

@@ -27,7 +27,7 @@ fn crash(at_s: u64) -> Result<Report, ScenarioError> {
 
 #[test]
 #[ignore = "takes a minute"]
-fn a_crash_among_a_hundred_is_noticed_in_time_and_an_early_one_nearly_as_soon() {
+fn early_and_late_crashes_among_100_are_detected_promptly() {
     let (late, early) = (crash(60).unwrap(), crash(10).unwrap());
     for report in [&late, &early] {
         assert_eq!((report.detection_s.count, report.false_positives), (3 * 97, 0));
@@ -58,7 +58,7 @@ fn detection_with_late_timers(interval_ms: u64, late_ms: u64) -> Option<u64> {
 }
 
 #[test]
-fn timers_that_are_always_late_hold_up_no_death() {
+fn consistently_late_timers_do_not_prevent_death_detection() {
     for (interval_ms, late_ms) in [(10, 260), (10, 1_500), (1_000, 1_500)] {
         let noticed = detection_with_late_timers(interval_ms, late_ms);
         assert!(noticed.is_some_and(|secs| secs <= 30), "{interval_ms} ms, late by {late_ms} ms: {noticed:?} s");
@@ -66,7 +66,7 @@ fn timers_that_are_always_late_hold_up_no_death() {
 }
 
 #[test]
-fn half_of_all_packets_are_lost_and_nobody_is_declared_dead() {
+fn fifty_percent_loss_causes_no_false_deaths() {
     for seed in 1..=8 {
         let mut scenario =
             Scenario { seed, duration: Duration::from_secs(600), checks: Checks::Off, ..Scenario::default() };

@@ -30,7 +30,7 @@ fn clean_run(scenario: &Scenario) -> Report {
 }
 
 #[test]
-fn a_quiet_cluster_costs_the_same_at_any_size() {
+fn idle_traffic_per_node_is_independent_of_cluster_size() {
     let rate = |nodes| {
         let report = clean_run(&scenario(nodes, 40));
         assert!(report.rounds_to_converge.is_some_and(|rounds| rounds < 10.0), "{nodes}: {report:?}");
@@ -71,7 +71,7 @@ fn a_cluster_is_quiet_again_when_tombstones_were_collected() {
 }
 
 #[test]
-fn hosts_that_vanish_are_declared_dead_everywhere_in_seven_seconds_and_stay_so() {
+fn vanished_hosts_are_dead_everywhere_within_seven_seconds() {
     for (nodes, who) in [(2, vec![1]), (3, vec![2]), (10, vec![3, 4, 5]), (30, vec![1, 7, 9])] {
         let mut scenario = scenario(nodes, 70);
         scenario.faults = vec![fault(30, who.clone(), FaultKind::Crash { power: true })];
@@ -84,7 +84,7 @@ fn hosts_that_vanish_are_declared_dead_everywhere_in_seven_seconds_and_stay_so()
 }
 
 #[test]
-fn lost_packets_kill_nobody() {
+fn packet_loss_causes_no_false_deaths() {
     for (nodes, loss) in [(5, 0.5), (12, 0.3)] {
         let mut scenario = scenario(nodes, 50);
         scenario.link.loss = loss;
@@ -95,7 +95,7 @@ fn lost_packets_kill_nobody() {
 
 #[test]
 #[ignore = "takes a minute"]
-fn key_values_reach_everybody_where_every_second_packet_is_lost() {
+fn keys_replicate_under_fifty_percent_loss() {
     // Ideal hosts never send a lost packet again, and a joiner does not redial a seed while its connection is open. So a
     // run takes 23 rounds on average there, and 11 with TCP's retransmissions.
     for (hosts, most) in [(None, 30.0), (Some(Hosts::default()), 15.0)] {
@@ -114,7 +114,7 @@ fn key_values_reach_everybody_where_every_second_packet_is_lost() {
 }
 
 #[test]
-fn a_crash_is_seen_where_every_second_packet_is_lost() {
+fn crash_is_detected_under_fifty_percent_loss() {
     let mut scenario = scenario(12, 80);
     scenario.link.loss = 0.5;
     scenario.faults = vec![fault(40, vec![4], FaultKind::Crash { power: true })];
@@ -124,7 +124,7 @@ fn a_crash_is_seen_where_every_second_packet_is_lost() {
 }
 
 #[test]
-fn processes_that_are_paused_for_less_than_the_suspicion_time_are_not_declared_dead() {
+fn pause_shorter_than_suspicion_time_causes_no_death() {
     let mut scenario = scenario(12, 70);
     let pause = FaultKind::Pause { duration: Duration::from_millis(2_500) };
     scenario.faults = (0..4).map(|time| fault(20 + 10 * time, vec![1, 2], pause.clone())).collect();
@@ -132,7 +132,7 @@ fn processes_that_are_paused_for_less_than_the_suspicion_time_are_not_declared_d
 }
 
 #[test]
-fn what_is_written_reaches_everybody_at_once() {
+fn write_reaches_all_members_promptly() {
     let mut scenario = scenario(30, 60);
     scenario.workload = Workload { writes_per_s: 0.5, ..Workload::default() };
     let spread = clean_run(&scenario).key_propagation_s;
@@ -140,7 +140,7 @@ fn what_is_written_reaches_everybody_at_once() {
 }
 
 #[test]
-fn halves_that_were_cut_off_find_together() {
+fn partitioned_halves_merge_after_healing() {
     let mut scenario = scenario(16, 100);
     let half = (8..16).collect();
     scenario.faults = vec![fault(30, half, FaultKind::Partition { duration: Duration::from_secs(20) })];
@@ -150,7 +150,7 @@ fn halves_that_were_cut_off_find_together() {
 }
 
 #[test]
-fn a_restarted_node_takes_the_place_of_its_former_run_everywhere() {
+fn restarted_node_replaces_its_former_run_everywhere() {
     let mut scenario = scenario(12, 45);
     let down = Duration::from_millis(300);
     scenario.faults = vec![fault(30, vec![3], FaultKind::Restart { down, generation: Generation::New })];
@@ -161,7 +161,7 @@ fn a_restarted_node_takes_the_place_of_its_former_run_everywhere() {
 }
 
 #[test]
-fn who_leaves_has_left_at_everybody() {
+fn all_members_see_a_leaver_as_left() {
     let mut scenario = scenario(10, 60);
     scenario.faults = vec![fault(30, vec![4], FaultKind::Leave {})];
     scenario.heal = true;
@@ -174,7 +174,7 @@ fn who_leaves_has_left_at_everybody() {
 }
 
 #[test]
-fn a_node_that_nobody_answers_says_so_and_accuses_nobody() {
+fn isolated_node_reports_isolation_and_accuses_nobody() {
     let mut world = World::new(1, LinkConfig::default());
     let scenario = scenario(8, 60);
     for index in 0..8 {
@@ -198,7 +198,7 @@ fn a_node_that_nobody_answers_says_so_and_accuses_nobody() {
 }
 
 #[test]
-fn slow_links_are_learnt() {
+fn timeouts_adapt_to_slow_links() {
     let mut scenario = scenario(10, 90);
     scenario.link = LinkConfig {
         latency: Latency { min: Duration::from_millis(200), max: Duration::from_millis(250), tail: 0.0 },
@@ -212,7 +212,7 @@ fn slow_links_are_learnt() {
 }
 
 #[test]
-fn nodes_that_can_only_dial_cost_little_and_their_end_is_seen() {
+fn outbound_only_nodes_are_cheap_and_their_crashes_detected() {
     for seed in 1..=4 {
         let mut scenario = Scenario { seed, ..scenario(8, 120) };
         scenario.faults = vec![
@@ -241,13 +241,13 @@ fn assert_crashes_behind_firewalls_are_seen(at: u64, further: &[Fault]) {
 
 /// The seed cannot ask any helper, and the crashed member has not dialled the seed regularly yet.
 #[test]
-fn an_early_crash_is_seen_when_only_the_seed_can_be_dialled() {
+fn early_crash_is_detected_with_only_the_seed_diallable() {
     assert_crashes_behind_firewalls_are_seen(6, &[]);
 }
 
 /// The crashed member dialled only the seed, and the restarted seed has no record of those dials.
 #[test]
-fn a_crash_is_seen_when_the_only_node_that_can_be_dialled_restarts_with_it() {
+fn crash_is_detected_while_the_sole_diallable_node_restarts() {
     let restart = FaultKind::Restart { down: Duration::from_secs(1), generation: Generation::New };
     assert_crashes_behind_firewalls_are_seen(40, &[fault(40, vec![0], restart)]);
 }

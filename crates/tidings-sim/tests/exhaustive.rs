@@ -221,20 +221,20 @@ fn search(start: State, depth: usize) -> usize {
 }
 
 #[test]
-fn no_order_of_few_events_on_two_nodes_breaks_an_invariant() {
+fn short_interleavings_on_two_nodes_keep_invariants() {
     let states = search(State::new(2), 6);
     assert!(states > 1_000, "the search is smaller than it was: {states} states");
 }
 
 #[test]
 #[ignore = "takes most of a minute"]
-fn nor_does_a_longer_one() {
+fn longer_interleavings_on_two_nodes_keep_invariants() {
     let states = search(State::new(2), 7);
     assert!(states > 2_000, "the search is smaller than it was: {states} states");
 }
 
 #[test]
-fn nor_on_three_nodes() {
+fn interleavings_on_three_nodes_keep_invariants() {
     let states = search(State::new(3), 5);
     assert!(states > 500, "the search is smaller than it was: {states} states");
 }

@@ -23,7 +23,7 @@ fn live(world: &World, index: usize) -> usize {
 }
 
 #[test]
-fn who_has_no_certificate_or_one_of_another_name_stays_out() {
+fn missing_or_mismatched_certificate_prevents_joining() {
     let mut world = World::new(1, LinkConfig::default());
     for (index, (tls_name, proves)) in [
         (Some("n0.example"), Some("n0.example")),
@@ -44,7 +44,7 @@ fn who_has_no_certificate_or_one_of_another_name_stays_out() {
 }
 
 #[test]
-fn a_second_process_with_one_id_is_reached_or_not_as_was_asked() {
+fn cloned_process_receives_dials_according_to_its_listen_mode() {
     let received = |listens| {
         let mut world = World::new(1, LinkConfig::default());
         for index in 0..3 {
@@ -63,7 +63,7 @@ fn a_second_process_with_one_id_is_reached_or_not_as_was_asked() {
 }
 
 #[test]
-fn a_stranger_without_lies_is_a_member_until_its_time_is_over() {
+fn honest_stranger_is_a_member_until_it_stops() {
     let mut world = World::new(1, LinkConfig::default());
     for index in 0..3 {
         world.add(config(index, None)).expect("a valid config");
@@ -87,7 +87,7 @@ fn a_stranger_without_lies_is_a_member_until_its_time_is_over() {
 }
 
 #[test]
-fn a_host_that_is_taken_away_leaves_an_index_and_nothing_else() {
+fn retired_host_keeps_its_index_and_cannot_restart() {
     let mut world = World::new(1, LinkConfig::default());
     for index in 0..3 {
         world.add(config(index, None)).expect("a valid config");

@@ -37,7 +37,7 @@ fn wrong_obituaries(world: &mut World) -> Vec<String> {
 }
 
 #[test]
-fn inventions_that_beat_leave_no_node_alone() {
+fn forged_live_members_isolate_no_node() {
     let mut world = cluster(3, 5, |config| config.limits.max_nodes = 2_000);
     let all = [0, 1, 2, 3, 4];
     let stranger = world.add_stranger(inventor(1_500, true, &all));
@@ -49,7 +49,7 @@ fn inventions_that_beat_leave_no_node_alone() {
 }
 
 #[test]
-fn two_halves_find_each_other_among_the_invented_dead() {
+fn partition_heals_despite_forged_dead_members() {
     let mut world = cluster(5, 4, small_tables);
     let all = [0, 1, 2, 3];
     // The invented nodes become live, so they stay in the table after their death.
@@ -69,7 +69,7 @@ fn two_halves_find_each_other_among_the_invented_dead() {
 }
 
 #[test]
-fn a_rolling_restart_loses_nobody_where_inventions_fill_the_tables() {
+fn rolling_restart_succeeds_with_tables_full_of_forged_members() {
     for beat in [false, true] {
         let mut world = cluster(7, 5, small_tables);
         let all = [0, 1, 2, 3, 4];
@@ -95,7 +95,7 @@ fn a_rolling_restart_loses_nobody_where_inventions_fill_the_tables() {
 const FULL: u32 = 20_000;
 
 #[test]
-fn as_many_inventions_as_a_table_holds_hide_no_member_that_starts_again() {
+fn table_full_of_forged_members_hides_no_restart() {
     for beat in [false, true] {
         let mut world = cluster(11, 4, |_| ());
         let all = [0, 1, 2, 3];
@@ -117,7 +117,7 @@ fn as_many_inventions_as_a_table_holds_hide_no_member_that_starts_again() {
 }
 
 #[test]
-fn two_halves_find_each_other_among_as_many_inventions_as_a_table_holds() {
+fn partition_heals_with_tables_full_of_forged_members() {
     let mut world = cluster(12, 4, |_| ());
     let all = [0, 1, 2, 3];
     let stranger = world.add_stranger(inventor(FULL, true, &[0, 2]));

@@ -18,7 +18,7 @@ fn share(world: &World, index: usize) -> f64 {
 }
 
 #[test]
-fn the_smaller_part_of_a_cluster_says_that_it_is_cut_off() {
+fn minority_side_of_a_partition_reports_isolation() {
     for dialect in [Dialect::Aiocluster, Dialect::Tidings] {
         let mut world = cluster(3, 7, |config| config.dialect = Some(dialect));
         assert_eq!((share(&world, 0), told(&mut world)), (1.0, vec![]), "{dialect:?}");
@@ -46,7 +46,7 @@ fn the_smaller_part_of_a_cluster_says_that_it_is_cut_off() {
 }
 
 #[test]
-fn the_last_survivor_says_that_it_reaches_nobody() {
+fn last_survivor_reports_isolation() {
     for dialect in [Dialect::Aiocluster, Dialect::Tidings] {
         let mut world = cluster(4, 2, |config| config.dialect = Some(dialect));
         world.power_off(1);
@@ -57,7 +57,7 @@ fn the_last_survivor_says_that_it_reaches_nobody() {
 }
 
 #[test]
-fn after_a_split_shorter_than_the_grace_period_the_sides_find_each_other_without_a_seed() {
+fn partition_within_the_grace_period_heals_without_seeds() {
     let grace = Duration::from_secs(120);
     let mut world = cluster(6, 5, |config| {
         config.dialect = Some(Dialect::Tidings);
@@ -73,7 +73,7 @@ fn after_a_split_shorter_than_the_grace_period_the_sides_find_each_other_without
 }
 
 #[test]
-fn those_that_leave_are_not_missed() {
+fn graceful_leaves_do_not_cause_isolation() {
     let mut world = cluster(5, 6, |_| ());
     for index in 1..6 {
         world.leave(index);
@@ -92,7 +92,7 @@ fn add_new(world: &mut World, dialect: Dialect) -> usize {
 }
 
 #[test]
-fn members_that_are_killed_and_replaced_under_new_names_cut_nobody_off() {
+fn replacing_killed_members_does_not_cause_isolation() {
     for dialect in [Dialect::Aiocluster, Dialect::Tidings] {
         let mut world = cluster(5, 4, |config| config.dialect = Some(dialect));
         // Also kill two of the replacements, so that more nodes die than ever ran at once.
@@ -108,7 +108,7 @@ fn members_that_are_killed_and_replaced_under_new_names_cut_nobody_off() {
 }
 
 #[test]
-fn a_cluster_that_shrinks_member_by_member_is_whole() {
+fn gradual_shrinking_does_not_cause_isolation() {
     let mut world = cluster(6, 8, |config| config.dialect = Some(Dialect::Tidings));
     for killed in (2..8).rev() {
         world.power_off(killed);
@@ -118,7 +118,7 @@ fn a_cluster_that_shrinks_member_by_member_is_whole() {
 }
 
 #[test]
-fn members_that_vanish_at_once_are_told_of_until_as_many_are_there_again() {
+fn isolation_after_mass_failure_ends_when_replacements_join() {
     let mut world = cluster(7, 4, |config| config.dialect = Some(Dialect::Tidings));
     (1..4).for_each(|index| world.power_off(index));
     world.run_until(world.now() + Duration::from_secs(600));

@@ -63,7 +63,7 @@ fn a_node_joins_in_about_a_second_if_any_seed_answers() {
 }
 
 #[test]
-fn a_node_that_lost_everybody_is_back_soon_after_the_only_seed_that_is_left() {
+fn isolated_node_rejoins_soon_after_the_last_seed_returns() {
     let mut world = World::new(3, LinkConfig::default());
     let seeds: Vec<Address> = (0..6).map(address).collect();
     for index in 0..7 {
@@ -103,7 +103,7 @@ fn busiest_second(dead_seeds: usize) -> u64 {
 }
 
 #[test]
-fn dead_seeds_cause_no_storm_at_the_one_that_runs() {
+fn dead_seeds_cause_no_dial_storm_on_the_survivor() {
     let (with_none, with_four) = (busiest_second(0), busiest_second(4));
     assert!(with_four * 4 <= with_none * 5, "{with_four} connections in a second, {with_none} without dead seeds");
 }

@@ -75,7 +75,7 @@ fn forty_nodes_with_tls_form_on_a_tenth_of_a_core() {
 }
 
 #[test]
-fn a_node_keeps_six_connections_and_none_only_to_watch() {
+fn node_keeps_six_connections_and_none_solely_for_watching() {
     let mut world = settled(1, 20, plain);
     for _ in 0..50 {
         times(&mut world, 10, "");
@@ -85,7 +85,7 @@ fn a_node_keeps_six_connections_and_none_only_to_watch() {
 }
 
 #[test]
-fn partners_change_so_that_every_member_is_dialled_in_the_end() {
+fn partner_rotation_eventually_dials_every_member() {
     let mut world = settled(2, 12, plain);
     let undialled = |world: &World| {
         let snapshot = world.node(3).expect("a running node").snapshot(world.local_now(3));
@@ -97,7 +97,7 @@ fn partners_change_so_that_every_member_is_dialled_in_the_end() {
 }
 
 #[test]
-fn an_ended_member_is_dead_as_soon_as_with_a_connection_for_each_exchange() {
+fn connection_reuse_does_not_slow_death_detection() {
     for end in [World::crash as fn(&mut World, usize), World::power_off, World::pause] {
         let mean_last = |change: fn(usize, &mut World, &mut Config)| {
             let last = |seed| {
@@ -115,7 +115,7 @@ fn an_ended_member_is_dead_as_soon_as_with_a_connection_for_each_exchange() {
 }
 
 #[test]
-fn a_lone_write_spreads_as_soon_as_with_a_connection_for_each_exchange() {
+fn connection_reuse_does_not_slow_a_single_write() {
     let mean_last = |change: fn(usize, &mut World, &mut Config)| {
         let mut world = settled(3, 40, change);
         let last = |writer| {
@@ -131,7 +131,7 @@ fn a_lone_write_spreads_as_soon_as_with_a_connection_for_each_exchange() {
 }
 
 #[test]
-fn connections_that_proxies_cut_or_nats_forget_are_no_evidence() {
+fn connections_dropped_by_proxies_or_nats_cause_no_suspicion() {
     let (short, long) = (Duration::from_millis(500), Duration::from_secs(4));
     let all = [short, long].into_iter().flat_map(|idle| [Middlebox::Proxy { idle }, Middlebox::Nat { idle }]);
     for middlebox in all {
@@ -149,7 +149,7 @@ fn connections_that_proxies_cut_or_nats_forget_are_no_evidence() {
 }
 
 #[test]
-fn all_connections_may_break_or_be_forgotten_at_once_and_a_kill_is_still_found_early() {
+fn kill_is_detected_early_after_all_connections_break() {
     for end in [World::break_connections as fn(&mut World, usize), World::forget_connections] {
         let mut world = settled(5, 12, plain);
         let probes = total(&world, |stats| stats.probes);
@@ -162,7 +162,7 @@ fn all_connections_may_break_or_be_forgotten_at_once_and_a_kill_is_still_found_e
 }
 
 #[test]
-fn a_packet_that_tcp_delivers_after_its_sender_has_ended_revives_nobody() {
+fn late_tcp_packet_does_not_revive_its_sender() {
     let mut world = settled(6, 5, plain);
     world.network().separate(&[VICTIM], 1);
     times(&mut world, 2, "");
@@ -173,7 +173,7 @@ fn a_packet_that_tcp_delivers_after_its_sender_has_ended_revives_nobody() {
 }
 
 #[test]
-fn nodes_with_and_without_reuse_work_together() {
+fn nodes_with_and_without_connection_reuse_interoperate() {
     let mut world = settled(7, 12, |index, world, _| world.reuse_connections(index % 2 == 0));
     assert_eq!(times(&mut world, 60, "member-suspected"), [0.0; 0]);
     let reused = |index| world.node(index).expect("a running node").stats().connections_reused;
@@ -187,7 +187,7 @@ fn nodes_with_and_without_reuse_work_together() {
 }
 
 #[test]
-fn kept_connections_take_at_most_a_quarter_of_the_places() {
+fn kept_connections_use_at_most_a_quarter_of_slots() {
     let mut world = settled(8, 12, |_, _, config| config.limits.max_accepted_exchanges = 8);
     let until = world.now() + Duration::from_secs(30);
     while let Some(index) = world.step(until) {
@@ -198,7 +198,7 @@ fn kept_connections_take_at_most_a_quarter_of_the_places() {
 }
 
 #[test]
-fn where_datagrams_pass_no_connection_is_reused_and_where_they_are_dropped_most_are() {
+fn connections_are_reused_only_when_udp_is_blocked() {
     for (dropped, is_reused) in [(0.0, false), (1.0, true)] {
         let mut world = settled(9, 12, |_, world, _| {
             world.set_max_datagram_bytes(1_160);

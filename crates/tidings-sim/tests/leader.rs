@@ -32,7 +32,7 @@ fn leaders(world: &World) -> Vec<String> {
 }
 
 #[test]
-fn everybody_follows_the_oldest_and_after_its_crash_the_next() {
+fn oldest_member_leads_and_the_next_succeeds_it() {
     for seed in 0..20 {
         let mut world = cluster(seed);
         world.run_until(Instant::from_secs(20));

@@ -80,7 +80,7 @@ fn everybody_sees_soon_that_a_node_has_left() {
 }
 
 #[test]
-fn a_node_that_leaves_right_after_long_writes_hands_them_over_first() {
+fn leaving_node_hands_over_its_long_writes_first() {
     const STAY: usize = 5;
     let value = "v".repeat(10_000);
     let cases = [(Dialect::Tidings, 1), (Dialect::Tidings, 40), (Dialect::Aiocluster, 1), (Dialect::Aiocluster, 10)];
@@ -101,41 +101,41 @@ fn a_node_that_leaves_right_after_long_writes_hands_them_over_first() {
 }
 
 #[test]
-fn seven_of_eight_leave() {
+fn seven_of_eight_leave_without_deaths_in_aiocluster_dialect() {
     nobody_dies(Dialect::Aiocluster, (8, 1), &[0, 50, 1_000]);
 }
 
 #[test]
-fn seventeen_of_twenty_leave() {
+fn seventeen_of_twenty_leave_without_deaths_in_aiocluster_dialect() {
     nobody_dies(Dialect::Aiocluster, (20, 3), &[0, 50]);
 }
 
 #[test]
 #[ignore = "takes half a minute"]
-fn all_but_three_of_fifty_leave() {
+fn most_of_fifty_leave_without_deaths_in_aiocluster_dialect() {
     nobody_dies(Dialect::Aiocluster, (50, 3), &[0]);
 }
 
 #[test]
-fn seven_of_eight_leave_in_our_dialect() {
+fn seven_of_eight_leave_without_deaths_in_tidings_dialect() {
     nobody_dies(Dialect::Tidings, (8, 1), &[0, 50, 1_000]);
 }
 
 #[test]
-fn seventeen_of_twenty_leave_in_our_dialect() {
+fn seventeen_of_twenty_leave_without_deaths_in_tidings_dialect() {
     nobody_dies(Dialect::Tidings, (20, 3), &[0, 50]);
 }
 
 #[test]
 #[ignore = "takes half a minute"]
-fn all_but_three_of_fifty_leave_in_our_dialect() {
+fn most_of_fifty_leave_without_deaths_in_tidings_dialect() {
     nobody_dies(Dialect::Tidings, (50, 3), &[0]);
 }
 
 /// A leaving node still answers peers that are unaware of its leave. They may learn of the leave before that answer
 /// arrives.
 #[test]
-fn who_leaves_over_slow_links_does_not_come_back_for_a_moment() {
+fn leaver_on_slow_links_never_reappears() {
     for dialect in [Dialect::Tidings, Dialect::Aiocluster] {
         for seed in 0..RUNS {
             let mut world = cluster(seed, dialect, 12, (200, 250));

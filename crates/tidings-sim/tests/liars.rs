@@ -48,7 +48,7 @@ fn suffers(claim: &Forgery) -> Vec<String> {
 }
 
 #[test]
-fn nobody_has_ended_because_a_member_says_so() {
+fn false_death_claims_by_a_member_kill_nobody() {
     for status in [ForgedStatus::Suspect, ForgedStatus::Dead, ForgedStatus::Replaced, ForgedStatus::Left] {
         let claim = Forgery::Entry { status, incarnation: 0, version: 0 };
         assert_eq!(suffers(&claim), [""; 0], "{claim:?}");
@@ -58,7 +58,7 @@ fn nobody_has_ended_because_a_member_says_so() {
 /// Nodes do not verify a leave with the member unless they have just seen it: otherwise all would dial every leaving
 /// node at once.
 #[test]
-fn a_farewell_that_a_member_forges_is_taken_back() {
+fn farewell_forged_by_a_member_is_reverted() {
     // With an offset of 1, the forged version is one that the victim writes at the same time.
     for version in [1, BEYOND_WHAT_IS_WRITTEN, BELIEVED, ABSURD] {
         let claim = Forgery::Delta { version, collected: 0, key: Some("tidings.left".to_string()) };
@@ -68,7 +68,7 @@ fn a_farewell_that_a_member_forges_is_taken_back() {
 }
 
 #[test]
-fn who_speaks_as_another_member_silences_nobody() {
+fn impersonating_a_member_does_not_silence_it() {
     for counter in [1, 1 << 23, ABSURD] {
         let claim = Forgery::Sender { counter };
         assert_eq!(suffers(&claim), [""; 0], "{claim:?}");
@@ -76,7 +76,7 @@ fn who_speaks_as_another_member_silences_nobody() {
 }
 
 #[test]
-fn versions_that_a_member_invents_freeze_nobodys_key_values() {
+fn forged_versions_do_not_freeze_key_values() {
     for version in [BEYOND_WHAT_IS_WRITTEN, 1 << 23, BELIEVED, ABSURD] {
         let entry = Forgery::Entry { status: ForgedStatus::Live, incarnation: 0, version };
         let delta = Forgery::Delta { version, collected: 0, key: None };
@@ -87,7 +87,7 @@ fn versions_that_a_member_invents_freeze_nobodys_key_values() {
 }
 
 #[test]
-fn collected_tombstones_that_a_member_invents_take_no_key_values_away() {
+fn forged_gc_version_removes_no_key_values() {
     for collected in [1, BEYOND_WHAT_IS_WRITTEN, 1 << 23, BELIEVED, ABSURD] {
         for version in [0, collected] {
             let claim = Forgery::Delta { version, collected, key: None };
@@ -123,7 +123,7 @@ const RAISED: &str = r#"
 
 #[test]
 #[ignore = "takes a minute"]
-fn a_member_refutes_though_another_one_raises_its_incarnation_number() {
+fn member_refutes_despite_a_forged_incarnation_number() {
     for incarnation in [1 << 16, ABSURD] {
         for seed in 6..=8 {
             let mut scenario: Scenario = toml::from_str(RAISED).expect("a scenario");

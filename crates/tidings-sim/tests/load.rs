@@ -72,7 +72,7 @@ fn forty_nodes_with_tls_cope_with_starting_on_a_quarter_of_a_core() {
 
 #[test]
 #[ignore = "takes a minute"]
-fn eight_nodes_that_hardly_run_cost_no_healthy_node_its_life() {
+fn starved_nodes_cause_no_deaths_of_healthy_nodes() {
     for seed in SEEDS {
         let report = measure(&read("quota-eight-held", seed));
         let FalseDeaths { healthy_by_healthy, healthy_by_starved, .. } = report.false_deaths;
@@ -83,7 +83,7 @@ fn eight_nodes_that_hardly_run_cost_no_healthy_node_its_life() {
 
 #[test]
 #[ignore = "takes a minute"]
-fn a_kill_beside_starved_nodes_is_known_within_3_s_or_8_if_the_watcher_is_starved() {
+fn kill_is_detected_in_time_beside_starved_nodes() {
     for seed in SEEDS {
         let HostReport { crashes, false_deaths, .. } = measure(&read("quota-kill", seed));
         assert_eq!(false_deaths, FalseDeaths::default(), "seed {seed}");
@@ -96,7 +96,7 @@ fn a_kill_beside_starved_nodes_is_known_within_3_s_or_8_if_the_watcher_is_starve
 }
 
 #[test]
-fn twenty_hosts_that_lose_30_percent_of_packets_all_know_of_a_vanished_one_within_6_5_s() {
+fn vanished_host_is_detected_promptly_under_30_percent_loss() {
     for seed in SEEDS {
         let HostReport { crashes, false_deaths, .. } = measure(&read("loss-30-realistic", seed));
         assert_eq!(false_deaths, FalseDeaths::default(), "seed {seed}");
@@ -119,7 +119,7 @@ fn a_small_swarm_passes_on_realistic_hosts() {
 }
 
 #[test]
-fn a_node_that_runs_for_a_moment_every_ten_seconds_forgets_ended_members() {
+fn rarely_scheduled_node_still_forgets_ended_members() {
     const GRACE: Duration = Duration::from_secs(60);
     for restarts in [false, true] {
         let mut world = common::cluster(1, 5, |config| {

@@ -34,7 +34,7 @@ fn missing(world: &World, index: usize) -> Option<(String, u64)> {
 }
 
 #[test]
-fn a_value_that_does_not_pass_holds_back_no_later_ones_and_is_shown_as_missing() {
+fn undeliverable_long_value_is_reported_and_blocks_no_others() {
     let mut world = cluster_of(5);
     world.network().set_longest_packet(4, Some(LONGEST));
     set(&mut world, 0, "long", &"v".repeat(5_000));
@@ -66,7 +66,7 @@ fn a_value_that_does_not_pass_holds_back_no_later_ones_and_is_shown_as_missing()
 }
 
 #[test]
-fn a_newcomer_behind_such_a_path_gets_what_is_short_of_everybody() {
+fn newcomer_gets_short_values_when_long_packets_are_dropped() {
     const NODES: usize = 30;
     let mut world = cluster_of(NODES);
     for owner in 0..NODES {
@@ -88,7 +88,7 @@ fn a_newcomer_behind_such_a_path_gets_what_is_short_of_everybody() {
 }
 
 #[test]
-fn what_a_member_behind_such_a_path_writes_comes_to_the_others() {
+fn members_writes_spread_when_its_long_packets_are_dropped() {
     let mut world = cluster_of(6);
     world.network().set_longest_packet(5, Some(LONGEST));
     set(&mut world, 5, "long", &"v".repeat(3_000));

@@ -38,7 +38,7 @@ fn texts(messages: &[Message]) -> Vec<String> {
 }
 
 #[test]
-fn each_message_arrives_once_and_in_order_whatever_is_lost() {
+fn messages_arrive_once_and_in_order_despite_loss() {
     for (seed, loss) in [(1, 0.0), (2, 0.1), (3, 0.3), (4, 0.3)] {
         let mut world = cluster(seed, 8, loss);
         world.record(1);
@@ -104,7 +104,7 @@ fn the_longest_message_arrives_and_a_longer_one_is_refused() {
 }
 
 #[test]
-fn who_has_crashed_gets_nothing_and_the_sender_hears_of_it() {
+fn message_to_a_crashed_member_reports_failure() {
     let mut world = cluster(6, 5, 0.0);
     world.power_off(4);
     world.send(0, &id(4), b"hello").expect("a running node").expect("the crash is not detected yet");
@@ -149,7 +149,7 @@ fn a_broadcast_reaches_nearly_all_and_nobody_twice() {
 }
 
 #[test]
-fn a_query_gathers_one_answer_of_each_until_its_time_is_over() {
+fn query_collects_one_answer_per_member_until_its_deadline() {
     let nodes = 30;
     let mut world = cluster(9, nodes, 0.1);
     world.record(0);
@@ -187,7 +187,7 @@ fn a_query_gathers_one_answer_of_each_until_its_time_is_over() {
 /// A node that cannot be dialled is unverified, as anybody may know the members' names. Its messages are neither
 /// delivered nor relayed.
 #[test]
-fn a_stranger_that_nobody_can_dial_reaches_nobody() {
+fn messages_from_an_undiallable_stranger_are_not_delivered() {
     let mut world = cluster(10, 10, 0.0);
     let stranger = world.add({
         let mut config = Config::new(id(10));
@@ -212,7 +212,7 @@ fn a_stranger_that_nobody_can_dial_reaches_nobody() {
 }
 
 #[test]
-fn a_full_inbox_is_told_and_loses_nothing() {
+fn full_inbox_is_reported_and_loses_no_message() {
     let mut world = World::new(11, LinkConfig::default());
     for index in 0..2 {
         let mut config = Config::new(id(index));

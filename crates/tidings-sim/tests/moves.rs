@@ -49,7 +49,7 @@ fn losses(world: &mut World) -> Vec<(usize, EventKind)> {
 }
 
 #[test]
-fn a_node_that_moves_is_no_death_and_keeps_its_values() {
+fn moved_node_stays_live_and_keeps_its_values() {
     for nodes in [3, 8, 30] {
         for seed in 1..=10 {
             let mut world = with_roles(seed, nodes);
@@ -66,7 +66,7 @@ fn a_node_that_moves_is_no_death_and_keeps_its_values() {
 }
 
 #[test]
-fn what_it_sets_after_it_has_moved_arrives_and_it_may_move_again_and_back() {
+fn writes_replicate_across_repeated_address_changes() {
     let mut world = with_roles(1, 5);
     for place in [500, 501, 2] {
         move_to(&mut world, 2, place);
@@ -82,7 +82,7 @@ fn what_it_sets_after_it_has_moved_arrives_and_it_may_move_again_and_back() {
 }
 
 #[test]
-fn failed_dials_to_the_old_address_are_not_shown_for_the_new_one() {
+fn address_change_clears_the_old_dial_failures() {
     let mut world = cluster(1, 6, |config| config.dialect = None);
     move_to(&mut world, 2, 500);
     let (moved, until) = (id_of(&world, 2), world.now() + Duration::from_secs(20));
@@ -107,7 +107,7 @@ fn two_nodes_swap_their_addresses() {
 }
 
 #[test]
-fn between_nodes_of_ours_alone_two_moves_in_a_row_are_taken_in_everywhere() {
+fn consecutive_moves_spread_everywhere_in_tidings_dialect() {
     for seed in 1..=10 {
         let mut world = cluster(seed, 6, |config| config.dialect = None);
         for index in 0..6 {
@@ -126,7 +126,7 @@ fn between_nodes_of_ours_alone_two_moves_in_a_row_are_taken_in_everywhere() {
 }
 
 #[test]
-fn between_nodes_of_ours_alone_a_move_is_no_death_either() {
+fn move_causes_no_death_in_tidings_dialect() {
     for seed in 1..=100 {
         let mut world = cluster(seed, 6, |config| config.dialect = None);
         for index in 0..6 {
@@ -147,7 +147,7 @@ fn between_nodes_of_ours_alone_a_move_is_no_death_either() {
 
 /// Container addresses get reused. An answer from the new holder of an address is no sign of life of the former one.
 #[test]
-fn a_node_that_crashes_is_seen_dead_though_another_member_answers_at_its_address() {
+fn crash_is_detected_when_another_member_reuses_the_address() {
     for seed in 1..=10 {
         let mut world = cluster(seed, 6, |config| config.dialect = None);
         world.run_until(secs(30));
@@ -168,7 +168,7 @@ fn a_node_that_crashes_is_seen_dead_though_another_member_answers_at_its_address
 /// No other node knows the old id any more, so none accuses it. Picking peers at random would find it slowly in a large
 /// cluster.
 #[test]
-fn a_node_that_missed_a_move_and_a_crash_sees_the_death_within_seconds() {
+fn crash_after_a_missed_move_is_detected_within_seconds() {
     for (seed, gossip_count) in [(1, 1), (2, 1), (3, 3), (4, 3)] {
         let mut world = cluster(seed, 40, |config| config.dialect = None);
         let mut sleeper = config(40, wall_clock(&world));

@@ -71,7 +71,7 @@ fn shows_reason(world: &World, index: usize, walled: usize, outcome: Outcome) ->
 }
 
 #[test]
-fn members_that_cannot_be_dialled_are_live_and_calm_with_one_lasting_reason() {
+fn undiallable_members_stay_live_with_a_stable_failure_reason() {
     for (nodes, walled) in [(2, 1), (3, 1), (3, 2), (5, 1), (10, 2), (40, 4)] {
         for dials in [Dials::Refused, Dials::Dropped] {
             let mut world = cluster_with(1, nodes, walled, dials);
@@ -101,7 +101,7 @@ fn members_that_cannot_be_dialled_are_live_and_calm_with_one_lasting_reason() {
 }
 
 #[test]
-fn the_crash_of_one_that_cannot_be_dialled_is_seen_in_time() {
+fn undiallable_members_crash_is_detected_in_time() {
     let mut took = Vec::new();
     for (nodes, walled) in [(2, 1), (3, 2), (4, 3), (10, 1), (10, 3), (40, 2)] {
         for seed in 1..=5 {
@@ -118,7 +118,7 @@ fn the_crash_of_one_that_cannot_be_dialled_is_seen_in_time() {
 
 /// The member crashes before the others have learned how regularly it dials them.
 #[test]
-fn the_early_crash_of_one_that_cannot_be_dialled_is_seen_in_time_too() {
+fn undiallable_members_early_crash_is_detected_in_time() {
     let mut took = Vec::new();
     for (nodes, dials) in [(2, Dials::Refused), (2, Dials::Dropped), (3, Dials::Dropped), (10, Dials::Dropped)] {
         for crash_after in 2..=12 {
@@ -138,7 +138,7 @@ fn the_early_crash_of_one_that_cannot_be_dialled_is_seen_in_time_too() {
 
 /// Writes from and to an undialable member spread as fast as if it could be dialled.
 #[test]
-fn a_member_that_cannot_be_dialled_tells_and_hears_news_soon() {
+fn undiallable_member_sends_and_receives_news_promptly() {
     let mut world = cluster_with(4, 10, 1, Dials::Dropped);
     set(&mut world, 9, "role", "walled");
     set(&mut world, 0, "role", "open");
@@ -151,7 +151,7 @@ fn a_member_that_cannot_be_dialled_tells_and_hears_news_soon() {
 
 /// A firewall lets the node answer incoming connections, and drops its outgoing ones.
 #[test]
-fn a_node_that_can_dial_nobody_lives_by_its_callers() {
+fn node_that_cannot_dial_stays_live_through_inbound_exchanges() {
     for nodes in [2, 3, 10] {
         let mut world = World::new(2, LinkConfig::default());
         for index in 0..nodes {

@@ -60,7 +60,7 @@ fn detection(preset: &Preset, dialect: Dialect, nodes: usize, rounds: u32, seed:
 }
 
 #[test]
-fn a_death_is_seen_as_soon_as_the_presets_say() {
+fn detection_time_matches_each_preset() {
     for preset in &PRESETS {
         for (age, rounds) in AGES {
             let mut row = format!("| `{}` | {age} |", preset.name);

@@ -46,7 +46,7 @@ fn times(told: &[(f64, usize, EventKind)], code: &str) -> Vec<f64> {
 }
 
 #[test]
-fn a_killed_process_is_suspect_within_a_second_and_dead_after_two_with_the_reason() {
+fn killed_process_is_declared_dead_by_refusal_within_two_seconds() {
     for (nodes, seed) in [2, 3, 10, 40].into_iter().flat_map(|nodes| (0..8).map(move |seed| (nodes, seed))) {
         let mut world = settled(seed, nodes, 0.0);
         world.crash(VICTIM);
@@ -62,7 +62,7 @@ fn a_killed_process_is_suspect_within_a_second_and_dead_after_two_with_the_reaso
 }
 
 #[test]
-fn a_paused_process_a_vanished_host_and_a_cluster_without_the_setting_have_the_usual_time() {
+fn detection_takes_the_usual_time_without_refusal_evidence() {
     for (end, is_on) in [(World::pause as fn(&mut World, usize), true), (World::power_off, true), (World::crash, false)]
     {
         let mut world = settled_with(1, 10, 0.0, |_, world, _| world.detect_refusals(is_on));
@@ -76,7 +76,7 @@ fn a_paused_process_a_vanished_host_and_a_cluster_without_the_setting_have_the_u
 }
 
 #[test]
-fn each_preset_takes_as_long_as_it_says() {
+fn kill_detection_time_matches_each_preset() {
     for (preset, seconds) in [(Config::local as fn(Config) -> Config, 1.6), (Config::lan, 1.7), (Config::wan, 3.3)] {
         let mut world = settled_with(1, 5, 0.0, |_, _, config| *config = preset(config.clone()));
         world.crash(VICTIM);
@@ -86,7 +86,7 @@ fn each_preset_takes_as_long_as_it_says() {
 }
 
 #[test]
-fn members_that_have_ended_do_not_stand_between_a_process_and_its_watcher() {
+fn watcher_skips_ended_members_to_watch_the_next() {
     let mut world = settled(0, 80, 0.0);
     (3..80).for_each(|index| world.crash(index));
     for victim in 0..3 {
@@ -98,7 +98,7 @@ fn members_that_have_ended_do_not_stand_between_a_process_and_its_watcher() {
 }
 
 #[test]
-fn a_process_that_is_back_within_a_second_has_restarted() {
+fn process_back_within_a_second_is_reported_as_restarted() {
     let mut world = settled(2, 40, 0.0);
     for index in 0..40 {
         world.crash(index);
@@ -110,7 +110,7 @@ fn a_process_that_is_back_within_a_second_has_restarted() {
 }
 
 #[test]
-fn a_member_with_long_rounds_has_one_and_a_half_of_them_to_call() {
+fn refusing_member_gets_one_and_a_half_rounds_to_call() {
     for seed in 0..8 {
         let slow = |index, _: &mut World, config: &mut Config| config.gossip_interval *= 1 + u32::from(index == VICTIM);
         let mut world = settled_with(seed, 6, 0.0, slow);
@@ -121,7 +121,7 @@ fn a_member_with_long_rounds_has_one_and_a_half_of_them_to_call() {
 }
 
 #[test]
-fn each_node_keeps_one_connection_and_gets_it_back_after_a_reset() {
+fn watch_connection_is_reopened_after_a_reset() {
     let mut world = settled(0, 5, 0.0);
     world.break_connections(VICTIM);
     for _ in 0..10 {
@@ -132,7 +132,7 @@ fn each_node_keeps_one_connection_and_gets_it_back_after_a_reset() {
 }
 
 #[test]
-fn one_liar_cannot_kill_by_saying_refused() {
+fn one_false_refusal_report_cannot_kill_a_member() {
     const LIAR: usize = 2;
     // The protobuf header of field 111 with a length of eight bytes, followed by the victim's hash.
     let refusing = [&[0xfa, 0x06, 8][..], &hash_of(&config(0, 1).cluster_id, &id(VICTIM, 1)).0.to_le_bytes()].concat();
@@ -150,7 +150,7 @@ fn one_liar_cannot_kill_by_saying_refused() {
 }
 
 #[test]
-fn a_host_that_vanishes_after_it_was_refused_for_a_while_is_found() {
+fn host_vanishing_after_a_period_of_refusals_is_detected() {
     for (seed, open_for) in (0..8).zip([0.0, 3.0, 15.0, 60.0].into_iter().cycle()) {
         let mut world = settled(seed, 30, 0.0);
         world.set_refuser(VICTIM, Some(Refuser::Firewall((0..30).collect())));
@@ -165,7 +165,7 @@ fn a_host_that_vanishes_after_it_was_refused_for_a_while_is_found() {
 
 /// The member's new id has another position in the order of hashes, so its regular dials go to another watcher.
 #[test]
-fn a_member_that_moves_to_another_port_tells_its_former_watcher_at_once() {
+fn moved_member_notifies_its_former_watcher_immediately() {
     let hash = |index| hash_of(&config(0, 1).cluster_id, &id(index, 1)).0;
     let others = (0..40).filter(|index| *index != VICTIM);
     let watcher = others.min_by_key(|index| hash(*index).wrapping_sub(hash(VICTIM))).expect("there are others");
@@ -183,7 +183,7 @@ fn a_member_that_moves_to_another_port_tells_its_former_watcher_at_once() {
 
 /// `REFUSALS=300,20,600` runs this test with 300 nodes and 20 seeds, for 600 s.
 #[test]
-fn a_member_that_lives_behind_refusals_is_never_dead_and_suspect_once_at_most() {
+fn live_member_refusing_connections_is_suspected_at_most_once() {
     let sizes = std::env::var("REFUSALS").unwrap_or_else(|_| "10,4,240".to_owned());
     let sizes: Vec<u32> = sizes.split(',').map(|size| size.parse().expect("REFUSALS holds numbers")).collect();
     let [nodes, seeds, seconds] = sizes[..] else { panic!("REFUSALS is nodes,seeds,seconds") };

@@ -9,7 +9,7 @@ const REGRESSIONS: &str = include_str!("regressions.txt");
 
 #[test]
 #[ignore = "takes a minute"]
-fn what_was_once_found_stays_mended() {
+fn saved_regression_cases_still_pass() {
     let lines = REGRESSIONS.lines().filter(|line| !line.starts_with('#') && !line.is_empty());
     let mut count = 0;
     for line in lines {
@@ -44,7 +44,7 @@ fn a_small_swarm_passes() {
 }
 
 #[test]
-fn a_small_swarm_passes_between_nodes_of_ours_alone() {
+fn small_swarm_passes_in_tidings_dialect() {
     for seed in 5_000_000..5_000_005 {
         let report = run(&swarm::scenario(seed).speaking(Dialect::Tidings)).expect("a valid scenario");
         assert_eq!(report.violations, [""; 0], "tidings-sim run --swarm-seed {seed} --dialect tidings --trace");
@@ -53,7 +53,7 @@ fn a_small_swarm_passes_between_nodes_of_ours_alone() {
 }
 
 #[test]
-fn the_same_seed_gives_the_same_run_to_the_byte_however_closely_it_is_watched() {
+fn same_seed_gives_identical_runs_regardless_of_observation() {
     for seed in 0..2 {
         let scenario = swarm::scenario(seed);
         let hash = |checks| {
@@ -75,7 +75,7 @@ fn different_seeds_give_different_runs() {
 }
 
 #[test]
-fn every_scenario_that_is_kept_is_valid() {
+fn all_saved_scenarios_are_valid() {
     for folder in ["/scenarios", "/lives"] {
         let folder = format!("{}{folder}", env!("CARGO_MANIFEST_DIR"));
         let mut count = 0;

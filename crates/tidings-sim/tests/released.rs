@@ -25,7 +25,7 @@ fn holds(new: &Value, old: &Value) -> bool {
 }
 
 #[test]
-fn a_scenario_with_every_setting_and_fault_means_what_it_meant() {
+fn released_scenario_file_keeps_its_meaning() {
     let scenario: Scenario = toml::from_str(SCENARIO).expect("a released scenario parses");
     scenario.validate().expect("a released scenario is valid");
     let (old, new) = (SCENARIO.parse::<Table>(), Table::try_from(&scenario));
@@ -68,7 +68,7 @@ fn replay(recording: &[u8], name: &str, flags: &[&str]) -> (Output, String) {
 }
 
 #[test]
-fn a_recording_that_only_another_version_replays_is_shown_with_the_commit_that_does() {
+fn old_recording_names_the_commit_that_replays_it() {
     let recording = with_another_state(RECORDING);
     let (output, text) = replay(&recording, "short", &[]);
     assert_eq!(output.status.code(), Some(1), "the replay must fail");

@@ -42,7 +42,7 @@ fn view(node: &Node, now: Instant) -> String {
 }
 
 #[test]
-fn recorded_nodes_come_out_the_same_by_themselves() {
+fn recorded_nodes_replay_identically_in_isolation() {
     let mut unrecorded = cluster();
     live_through(&mut unrecorded);
     let mut world = cluster();
@@ -63,7 +63,7 @@ fn recorded_nodes_come_out_the_same_by_themselves() {
 }
 
 #[test]
-fn whatever_a_swarm_does_to_a_node_can_be_played_again() {
+fn recordings_of_swarm_runs_replay() {
     let mut steps = 0;
     for seed in 0..6 {
         let scenario = swarm::scenario(seed);
@@ -80,7 +80,7 @@ fn whatever_a_swarm_does_to_a_node_can_be_played_again() {
 }
 
 #[test]
-fn a_recording_that_begins_late_comes_out_the_same_when_nobody_answers() {
+fn late_started_recording_of_an_unanswered_node_replays() {
     let mut world = crate::common::cluster(8, 100, |config| config.dialect = None);
     world.run_until(Instant::from_secs(90));
     world.record(1);

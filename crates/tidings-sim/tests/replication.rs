@@ -163,13 +163,13 @@ impl Writes {
 }
 
 #[test]
-fn a_lone_write_is_at_99_of_100_members_within_0_6_s() {
+fn single_write_reaches_99_percent_within_600_ms() {
     assert!(measure(Load { per_s: 0.1, seconds: 100, ..LOAD }).0 <= 0.6);
 }
 
 #[test]
 #[ignore = "takes a minute"]
-fn steady_writes_are_at_99_of_100_members_within_1_2_s_at_any_rate() {
+fn steady_writes_reach_99_percent_within_1200_ms() {
     for (per_s, seconds, most_bytes) in [(1.0, 40, 2_000.0), (10.0, 10, 3_500.0), (100.0, 5, 6_500.0)] {
         let (delay, bytes) = measure(Load { per_s, seconds, ..LOAD });
         assert!(delay <= 1.2 && bytes <= most_bytes, "{per_s} writes a second");
@@ -178,14 +178,14 @@ fn steady_writes_are_at_99_of_100_members_within_1_2_s_at_any_rate() {
 
 #[test]
 #[ignore = "takes a minute"]
-fn a_tenth_of_packets_lost_delays_writes_to_at_most_1_8_s() {
+fn writes_arrive_within_1800_ms_under_ten_percent_loss() {
     for (per_s, seconds) in [(1.0, 40), (10.0, 10), (100.0, 5)] {
         assert!(measure(Load { per_s, seconds, loss: 0.1, ..LOAD }).0 <= 1.8, "{per_s} writes a second");
     }
 }
 
 #[test]
-fn ten_and_forty_writers_send_at_most_2_800_and_4_400_bytes_a_second() {
+fn ten_and_forty_writers_stay_within_traffic_budgets() {
     for (nodes, most_bytes) in [(10, 2_800.0), (40, 4_400.0)] {
         let (delay, bytes) = measure(Load { nodes, per_s: nodes as f64, ..LOAD });
         assert!(delay <= 1.2 && bytes <= most_bytes, "{nodes} nodes");
@@ -194,7 +194,7 @@ fn ten_and_forty_writers_send_at_most_2_800_and_4_400_bytes_a_second() {
 
 #[test]
 #[ignore = "takes a minute"]
-fn a_thousand_writes_a_second_and_rewrites_of_ten_keys_are_as_fresh() {
+fn rapid_writes_and_multi_key_rewrites_stay_fresh() {
     let thousand = Load { per_s: 1_000.0, seconds: 5, ..LOAD };
     for load in [thousand, Load { per_s: 20.0, keys: 10, value_bytes: 50, ..LOAD }] {
         assert!(measure(load).0 <= 1.2 && measure(Load { loss: 0.1, ..load }).0 <= 1.8, "{load:?}");
@@ -208,7 +208,7 @@ fn writes_stay_fresh_while_a_member_is_replaced_every_five_seconds() {
 
 #[test]
 #[ignore = "takes minutes"]
-fn a_thousand_writers_send_at_most_70_kb_a_second_and_are_heard_within_2_s() {
+fn thousand_writers_meet_traffic_and_latency_budgets() {
     for has_churn in [false, true] {
         let (delay, bytes) = measure(Load { nodes: 1_000, per_s: 1_000.0, seconds: 5, has_churn, ..LOAD });
         assert!(delay <= 2.0 && bytes <= 70_000.0, "churn: {has_churn}");
@@ -232,7 +232,7 @@ fn writes_stay_fresh_where_datagrams_are_blocked() {
 }
 
 #[test]
-fn ten_that_start_with_8_mb_have_them_within_5_s_and_a_joiner_within_2_s_for_little_more_than_their_bytes() {
+fn eight_mb_state_syncs_quickly_with_little_overhead() {
     const BYTES: f64 = 8e6;
     let mut world = empty(1, lan());
     for _ in 0..10 {
@@ -254,7 +254,7 @@ fn ten_that_start_with_8_mb_have_them_within_5_s_and_a_joiner_within_2_s_for_lit
 }
 
 #[test]
-fn a_joiner_has_the_small_states_before_the_bulk_of_a_large_one() {
+fn joiner_receives_small_states_before_a_large_one() {
     let mut world = empty(1, LinkConfig::default());
     add(&mut world, 2_000, 500);
     for _ in 1..20 {
@@ -271,7 +271,7 @@ fn a_joiner_has_the_small_states_before_the_bulk_of_a_large_one() {
 }
 
 #[test]
-fn sixty_kb_cross_slow_links_in_twice_their_time_plus_2_s_and_at_most_twice() {
+fn slow_link_transfer_has_bounded_time_and_duplication() {
     const BYTES: usize = 60_000;
     for (nodes, bandwidth) in [(2, 32_000), (5, 64_000)] {
         let mut misses = 0;
@@ -295,7 +295,7 @@ fn sixty_kb_cross_slow_links_in_twice_their_time_plus_2_s_and_at_most_twice() {
 }
 
 #[test]
-fn a_large_state_of_a_member_that_cannot_be_dialled_arrives_while_others_write() {
+fn undiallable_members_large_state_arrives_while_others_write() {
     let mut world = settled(1, 6, LinkConfig::default());
     world.network().set_walled_in(5, true);
     world.run_until(world.now() + 20 * SECOND);
@@ -310,7 +310,7 @@ fn a_large_state_of_a_member_that_cannot_be_dialled_arrives_while_others_write()
 }
 
 #[test]
-fn a_transfer_that_breaks_keeps_what_it_brought_and_goes_on_elsewhere() {
+fn broken_transfer_resumes_from_another_member() {
     let mut world = empty(1, LinkConfig::default());
     for index in 0..3 {
         add(&mut world, if index == 0 { 2_000 } else { 0 }, 500);
@@ -328,7 +328,7 @@ fn a_transfer_that_breaks_keeps_what_it_brought_and_goes_on_elsewhere() {
 }
 
 #[test]
-fn a_version_is_replicated_only_once_three_others_hold_it_and_soon_after() {
+fn version_counts_as_replicated_once_three_peers_hold_it() {
     for (nodes, bytes) in [(2, 10), (3, 30_000), (30, 10), (30, 30_000)] {
         let mut world = settled(1, nodes, LinkConfig::default());
         let version =
@@ -352,7 +352,7 @@ fn a_version_is_not_replicated_while_its_writer_is_cut_off() {
 
 #[test]
 #[ignore = "takes a minute"]
-fn in_the_scuttlebutt_experiment_no_copy_lags_by_more_than_2_s() {
+fn scuttlebutt_experiment_lags_at_most_two_seconds() {
     let text = include_str!("../scenarios/scuttlebutt.toml");
     let mut setup: Setup = toml::from_str(text).expect("a scenario");
     setup.scenario.checks = Checks::Off;

@@ -133,7 +133,7 @@ impl Observer {
 
 /// The observer itself votes for the holder that it already knows.
 #[test]
-fn the_majority_decides_between_two_running_processes_and_the_later_one_wins_a_tie() {
+fn majority_decides_name_conflicts_and_later_run_wins_ties() {
     let (earlier, later) = (4, 6);
     let cases = [(earlier, 2, 0, true), (earlier, 2, 1, false), (later, 2, 1, true), (later, 1, 1, false)];
     for (generation, for_rival, for_holder, rival_wins) in cases {
@@ -154,7 +154,7 @@ fn the_majority_decides_between_two_running_processes_and_the_later_one_wins_a_t
 }
 
 #[test]
-fn a_later_process_that_was_voted_out_returns_only_with_a_majority() {
+fn outvoted_later_process_returns_only_with_a_majority() {
     let (later, earlier) = (Peer::new("twin", 5, 100), Peer::new("twin", 4, 200));
     let mut observer = Observer::new(1, |config| config.gossip_count = 5);
     observer.seconds(5, std::slice::from_ref(&later));
@@ -198,7 +198,7 @@ fn a_member_that_has_moved_causes_no_extra_dials() {
 }
 
 #[test]
-fn each_report_of_an_unknown_node_that_ended_long_ago_is_ignored_and_counted() {
+fn reports_of_long_ended_strangers_are_ignored_and_counted() {
     let mut observer = Observer::new(1, |_| ());
     let relay = Peer::new("relay", 1, 100);
     let (departed, mut digest) = (peers("departed", 3), relay.digest(observer.now));
@@ -211,7 +211,7 @@ fn each_report_of_an_unknown_node_that_ended_long_ago_is_ignored_and_counted() {
 
 /// If the odd table entry changed hands with each packet, its node would never stay long enough to become live.
 #[test]
-fn two_hosts_share_the_places_for_newcomers_and_the_odd_one_stays_where_it_is() {
+fn two_hosts_split_newcomer_slots_without_flapping() {
     let mut observer = Observer::new(1, |config| config.limits.max_nodes = 7);
     let [first, second] = ["first", "second"].map(|name| Peer { lists: peers(name, 10), ..Peer::new(name, 1, 100) });
     let places = |observer: &Observer| {

@@ -25,25 +25,25 @@ fn clone_war(listens: Listens) -> (usize, usize) {
 }
 
 #[test]
-fn two_clones_behind_one_address_are_told_apart_and_told_of() {
+fn clones_sharing_an_address_are_distinguished_and_reported() {
     let (conflicts, changes) = clone_war(Listens::Shares);
     assert!(conflicts > 0 && changes <= 15, "{conflicts} conflict events, {changes} changes of one key");
 }
 
 #[test]
-fn a_clone_that_takes_the_address_over_is_told_of() {
+fn clone_taking_over_the_address_is_reported() {
     let (conflicts, changes) = clone_war(Listens::TakesOver);
     assert!(conflicts > 0 && changes <= 15, "{conflicts} conflict events, {changes} changes of one key");
 }
 
 #[test]
-fn a_clone_that_dials_from_elsewhere_is_told_of() {
+fn clone_dialling_from_elsewhere_is_reported() {
     let (conflicts, changes) = clone_war(Listens::Elsewhere);
     assert!(conflicts > 0 && changes <= 15, "{conflicts} conflict events, {changes} changes of one key");
 }
 
 #[test]
-fn a_restart_is_no_conflict_to_a_node_that_was_stopped_long_ago() {
+fn earlier_local_pause_does_not_make_restarts_conflicts() {
     let mut world = cluster(1, 5, |config| config.dialect = Some(Dialect::Tidings));
     world.pause(0);
     world.run_until(secs(30));
@@ -61,7 +61,7 @@ fn a_restart_is_no_conflict_to_a_node_that_was_stopped_long_ago() {
 }
 
 #[test]
-fn a_generation_used_again_after_it_was_forgotten_is_seen_at_once() {
+fn reused_forgotten_generation_is_seen_immediately() {
     let mut world = cluster(1, 4, |config| {
         config.failure_detector.dead_node_grace_period = Duration::from_secs(60);
     });
@@ -76,7 +76,7 @@ fn a_generation_used_again_after_it_was_forgotten_is_seen_at_once() {
 }
 
 #[test]
-fn a_second_run_with_as_many_versions_replaces_the_values_of_the_first() {
+fn restart_with_equal_version_count_replaces_old_values() {
     let mut world = cluster(1, 4, |_| ());
     set(&mut world, 3, "role", "old");
     world.run_until(secs(13));
@@ -94,7 +94,7 @@ fn a_second_run_with_as_many_versions_replaces_the_values_of_the_first() {
 }
 
 #[test]
-fn after_a_start_with_a_clock_in_the_future_later_starts_take_no_longer() {
+fn future_dated_generation_does_not_slow_later_restarts() {
     let mut world = cluster(1, 5, |_| ());
     const DAY: u64 = 24 * 3_600 * 1_000_000_000;
     let future = wall_clock(&world) + DAY;
@@ -112,7 +112,7 @@ fn after_a_start_with_a_clock_in_the_future_later_starts_take_no_longer() {
 }
 
 #[test]
-fn after_a_partition_all_agree_which_of_two_runs_counts() {
+fn members_agree_on_the_winning_run_after_a_partition() {
     let mut world = cluster(1, 6, |_| ());
     world.run_until(secs(20));
     // Node 2 keeps running on one side. On the other side, a node with the same name starts at another address, with a

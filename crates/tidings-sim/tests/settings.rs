@@ -44,7 +44,7 @@ fn all(config: &mut Config) {
 
 #[test]
 #[ignore = "takes half a minute"]
-fn nobody_dies_of_differing_settings_and_deaths_are_seen_everywhere() {
+fn mixed_settings_cause_no_false_or_missed_deaths() {
     type Shrink = fn(&mut Config);
     let shrinks: [(&str, Shrink); 4] =
         [("interval", quarter_interval), ("grace", quarter_grace), ("detector", quick_detector), ("all", all)];
@@ -80,7 +80,7 @@ fn nobody_dies_of_differing_settings_and_deaths_are_seen_everywhere() {
 }
 
 #[test]
-fn each_node_shows_the_smallest_and_the_largest_that_it_has_heard_of() {
+fn snapshot_shows_the_range_of_member_settings() {
     for dialect in [Dialect::Aiocluster, Dialect::Tidings] {
         let mut world = differing(dialect, 4, 1, all);
         world.run_until(secs(90));

@@ -39,14 +39,14 @@ fn dialled_in_an_hour(stranger: Stranger) -> u64 {
 
 #[test]
 #[ignore = "takes half a minute"]
-fn one_packet_makes_a_cluster_dial_a_third_party_a_few_times() {
+fn forged_packet_causes_few_dials_to_a_third_party() {
     let dialled = dialled_in_an_hour(inventor(50, 1));
     assert!(dialled <= 400, "{dialled} dials");
 }
 
 #[test]
 #[ignore = "takes half a minute"]
-fn a_stranger_that_invents_members_for_an_hour_is_rationed() {
+fn dials_to_continuously_forged_members_are_rate_limited() {
     // Each of the ten nodes may dial 16 times, and once more every 16 rounds. The limit also allows for dials in
     // progress.
     let dialled = dialled_in_an_hour(inventor(50, u64::MAX));
@@ -54,7 +54,7 @@ fn a_stranger_that_invents_members_for_an_hour_is_rationed() {
 }
 
 #[test]
-fn the_closed_address_of_a_dead_member_is_dialled_ever_more_rarely() {
+fn dead_members_address_is_dialled_with_growing_backoff() {
     let mut world = cluster(1, 3, |config| config.seeds.truncate(1));
     world.crash(2);
     world.run_until(Instant::from_secs(60));

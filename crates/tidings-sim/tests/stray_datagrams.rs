@@ -60,7 +60,7 @@ fn assert_unharmed(world: &mut World, bytes: usize, story: &str) {
 }
 
 #[test]
-fn connections_take_over_where_two_nodes_get_each_others_datagrams() {
+fn misrouted_datagrams_cause_fallback_to_connections() {
     for (seed, nodes) in [(1, 2), (2, 3), (3, 5), (4, 12)] {
         let mut world = nearby(seed, nodes);
         world.network().misdirect_datagrams(0, Some(Detour::To(1)));
@@ -71,14 +71,14 @@ fn connections_take_over_where_two_nodes_get_each_others_datagrams() {
 
 /// The wrong node answers with *connect*, which names no sender, and the intended node knows nothing of that exchange.
 #[test]
-fn a_long_answer_of_the_wrong_node_is_not_held_against_the_right_one() {
+fn wrong_nodes_long_answer_does_not_penalize_the_addressee() {
     let mut world = nearby(6, 5);
     (0..5).for_each(|index| world.network().misdirect_datagrams(index, Some(Detour::To((index + 1) % 5))));
     assert_unharmed(&mut world, 20_000, "long values");
 }
 
 #[test]
-fn a_node_of_another_cluster_that_gets_a_members_datagrams_does_not_answer_for_it() {
+fn foreign_cluster_node_does_not_answer_for_a_member() {
     let mut world = nearby(7, 3);
     let other = Config { dialect: Some(Dialect::Tidings), seeds: vec![], cluster_id: "other".into(), ..config(3, 1) };
     let other = world.add(other).expect("a valid config");
@@ -177,14 +177,14 @@ fn clocks_that_drift_do_not_end_the_use_of_datagrams() {
 }
 
 #[test]
-fn with_a_round_trip_of_700_ms_long_values_arrive_and_no_packet_is_rejected() {
+fn long_values_arrive_cleanly_with_700_ms_round_trips() {
     for seed in 0..3 {
         assert_unharmed(&mut settled(seed, 4, Duration::from_millis(350)), 50_000, &format!("seed {seed}"));
     }
 }
 
 #[test]
-fn with_long_round_trips_hardly_any_dial_of_a_quiet_node_fails() {
+fn idle_dials_rarely_fail_with_long_round_trips() {
     // A request that the next one overtakes is dropped as a replay. With a round trip of 900 ms, its repeat over a
     // connection may come too late: in one of five runs, up to 20 of some 3,000 exchanges fail.
     for (millis, seeds, most) in [(150, 150..151, 0), (350, 350..351, 0), (450, 450..455, 30)] {

@@ -69,14 +69,14 @@ fn five() -> World {
 }
 
 #[test]
-fn a_heartbeat_raised_beyond_what_its_owner_follows_kills_nobody() {
+fn forged_huge_heartbeat_causes_no_death() {
     let mut world = five();
     let wrongs = suffers(&mut world, 5, liar(&[1], Lie::Raise { heartbeat: BEYOND, version: 0 }, &[2]));
     assert_eq!(wrongs, [""; 0]);
 }
 
 #[test]
-fn a_version_raised_beyond_what_its_owner_follows_freezes_nobody() {
+fn forged_huge_version_does_not_freeze_key_values() {
     let mut world = five();
     let stranger = world.add_stranger(liar(&[1], Lie::Keys { above: BEYOND }, &[2]));
     world.run_until(secs(30));
@@ -93,7 +93,7 @@ fn id_of(world: &World, index: usize) -> NodeId {
 }
 
 #[test]
-fn the_limit_cannot_be_walked_up_to_towards_the_owner() {
+fn repeated_forged_jumps_cannot_exhaust_the_owners_counters() {
     let mut world = five();
     let by = (1 << 31) - 5_000;
     let mut walker = liar(&[1], Lie::Raise { heartbeat: by, version: by }, &[1]);
@@ -108,7 +108,7 @@ fn the_limit_cannot_be_walked_up_to_towards_the_owner() {
 }
 
 #[test]
-fn what_an_unmarked_stranger_adds_to_anothers_keys_does_not_stay() {
+fn keys_forged_by_an_unmarked_stranger_are_removed() {
     let mut world = five();
     let mut stranger = liar(&[1], Lie::Keys { above: 7 }, &[2]);
     stranger.is_marked = false;
@@ -116,13 +116,13 @@ fn what_an_unmarked_stranger_adds_to_anothers_keys_does_not_stay() {
 }
 
 #[test]
-fn what_a_marked_stranger_adds_to_anothers_keys_does_not_stay() {
+fn keys_forged_by_a_marked_stranger_are_removed() {
     let mut world = five();
     assert_eq!(suffers(&mut world, 5, liar(&[1], Lie::Keys { above: 7 }, &[2])), [""; 0]);
 }
 
 #[test]
-fn a_farewell_in_anothers_name_sends_nobody_away() {
+fn forged_farewell_removes_no_member() {
     for is_marked in [true, false] {
         let mut world = five();
         let mut stranger = liar_about_all(Lie::Farewell {});
@@ -132,7 +132,7 @@ fn a_farewell_in_anothers_name_sends_nobody_away() {
 }
 
 #[test]
-fn who_dials_in_and_speaks_as_another_is_not_that_other() {
+fn inbound_caller_cannot_impersonate_a_member() {
     for is_marked in [true, false] {
         for lie in [
             Lie::Raise { heartbeat: BEYOND, version: 0 },
@@ -152,7 +152,7 @@ fn who_dials_in_and_speaks_as_another_is_not_that_other() {
 }
 
 #[test]
-fn one_packet_with_higher_generations_takes_nobody_down() {
+fn one_packet_of_forged_generations_replaces_no_member() {
     for at in [ForgedAddress::Owner, ForgedAddress::Nobody, ForgedAddress::Stranger] {
         let mut world = five();
         let lie = Lie::Run { generation: ForgedGeneration::Higher, at };
@@ -168,7 +168,7 @@ fn liar_about_all(lie: Lie) -> Stranger {
 }
 
 #[test]
-fn higher_generations_again_and_again_take_nobody_down() {
+fn repeated_forged_generations_replace_no_member() {
     for at in [ForgedAddress::Owner, ForgedAddress::Nobody, ForgedAddress::Stranger] {
         let mut world = five();
         let mut stranger = liar_about_all(Lie::Run { generation: ForgedGeneration::Newer, at });
@@ -179,7 +179,7 @@ fn higher_generations_again_and_again_take_nobody_down() {
 }
 
 #[test]
-fn a_forged_run_that_beats_by_hearsay_alone_takes_nobodys_place() {
+fn forged_run_with_relayed_heartbeats_replaces_no_member() {
     for at in [ForgedAddress::Owner, ForgedAddress::Nobody] {
         let mut world = five();
         let mut stranger = liar(&[1], Lie::Run { generation: ForgedGeneration::Higher, at }, &[0, 2, 3, 4]);
@@ -213,7 +213,7 @@ fn certificate(tls_name: &str) -> PeerIdentity {
 }
 
 #[test]
-fn a_certificate_of_another_name_does_not_take_a_bound_name() {
+fn other_certificate_cannot_claim_a_bound_name() {
     let mut world = five_with_certificates();
     let own = Some("evil.example".to_string());
     let lie = Lie::Run { generation: ForgedGeneration::Higher, at: ForgedAddress::Stranger };
@@ -244,7 +244,7 @@ fn unmarked(name: &str, index: usize, holding: Holding) -> Stranger {
 }
 
 #[test]
-fn that_a_python_peer_is_marked_is_not_believed_of_hearsay() {
+fn hearsay_cannot_mark_a_python_peer_as_tidings() {
     let mut world = cluster(1, 3, |_| ());
     set(&mut world, 0, "role", "owner");
     let python = world.add_stranger(unmarked("python", 800, Holding::Taken));
@@ -264,7 +264,7 @@ fn that_a_python_peer_is_marked_is_not_believed_of_hearsay() {
 }
 
 #[test]
-fn a_python_peer_that_takes_nothing_holds_up_no_other() {
+fn stuck_python_peer_does_not_block_other_peers() {
     let mut world = cluster(1, 3, |_| ());
     for key in 0..900 {
         set(&mut world, 0, &format!("key{key}"), "value");
@@ -277,7 +277,7 @@ fn a_python_peer_that_takes_nothing_holds_up_no_other() {
 }
 
 #[test]
-fn invented_nodes_are_gone_soon_after_the_last_that_was_heard_of_them() {
+fn forged_nodes_are_forgotten_soon_after_their_last_mention() {
     let mut world = five();
     let mut stranger = liar(&[], Lie::Invent { nodes: 40, beat: false }, &[0, 1, 2, 3, 4]);
     stranger.most = u64::MAX;
@@ -292,7 +292,7 @@ fn invented_nodes_are_gone_soon_after_the_last_that_was_heard_of_them() {
 }
 
 #[test]
-fn a_dead_node_that_somebody_let_beat_on_is_dead_again_soon() {
+fn dead_node_revived_by_forged_heartbeats_soon_dies_again() {
     let mut world = five();
     let dead = id_of(&world, 4);
     world.crash(4);

@@ -245,14 +245,14 @@ mod tests {
     use alloc::string::ToString;
 
     #[test]
-    fn generations_of_a_name_are_neighbours_in_order() {
+    fn generations_of_one_name_sort_together() {
         let id = |name, generation| NodeId::new(name, generation, Address::new("h", 1));
         assert!(id("a", 9) < id("b", 1));
         assert!(id("a", 1) < id("a", 2));
     }
 
     #[test]
-    fn two_ids_are_the_same_when_all_four_parts_are() {
+    fn ids_are_equal_when_all_four_parts_match() {
         let id = |name: &str, generation, host: &str, tls: &str| {
             NodeId::with_tls_name(name, generation, Address::new(host, 1), Some(tls.into()))
         };

@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_held_as_webpki_would_have_it() {
+    fn certificate_name_matching_follows_webpki() {
         let names = names();
         for held in ["n1.example", "N1.Example", "n1.example.", "a.nodes.example", "A_1.NODES.example"] {
             assert!(names.is_valid_for(held), "{held}");
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn an_ip_address_is_an_address_however_it_is_written() {
+    fn certificate_ip_address_matches_in_any_notation() {
         let names = names();
         assert!(names.is_valid_for("10.0.0.7") && names.is_valid_for("fd00:0::0007"));
         for other in ["10.0.0.8", "fd00::8", "10.0.0.7.", "::ffff:10.0.0.7"] {
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn who_shows_a_certificate_speaks_in_its_names_only() {
+    fn peer_certificate_must_cover_the_claimed_tls_name() {
         let (shown, demanded) =
             (PeerIdentity::OptionalCertificate(names()), PeerIdentity::RequiredCertificate(names()));
         for proves in [&shown, &demanded] {
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_shown_escaped_and_not_without_end() {
+    fn certificate_names_display_escaped_and_truncated() {
         assert_eq!(CertificateNames::default().to_string(), "no name");
         assert_eq!(names().to_string(), r#""n1.example", "*.nodes.example", "*.example", 10.0.0.7, fd00::7"#);
         let evil = CertificateNames::new((0..20).map(|n| alloc::format!("n{n}\n")).collect(), Vec::new());

@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_element_has_its_chance() {
+    fn random_choice_is_uniform() {
         let mut random = Random::from_seed([1; 32]);
         let mut first = [0_u32; 5];
         for _ in 0..5_000 {
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clone_goes_on_with_the_same_numbers() {
+    fn cloned_rng_yields_the_same_sequence() {
         let mut random = Random::from_seed([3; 32]);
         for _ in 0..100 {
             random.below(10);
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn chances_at_the_ends() {
+    fn rng_handles_extreme_odds_and_empty_ranges() {
         let mut random = Random::from_seed([2; 32]);
         assert!((0..100).all(|_| !random.chance(0, 3) && random.chance(3, 3) && random.chance(1, 0)));
         assert_eq!((random.below(0), random.index(0)), (0, 0));

@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_done_is_a_difference_of_two_counts() {
+    fn work_counters_add_and_subtract() {
         let mut work = Work::default();
         work.visit(3);
         let before = work;

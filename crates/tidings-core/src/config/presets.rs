@@ -70,7 +70,7 @@ mod tests {
     use crate::testing::config;
 
     #[test]
-    fn each_preset_is_valid_and_undoes_the_others() {
+    fn each_preset_is_valid_and_overrides_the_others() {
         let default = config("a");
         assert_eq!(default.clone().wan().local().lan(), default);
         for config in [default.clone().local(), default.clone().wan()] {

@@ -102,7 +102,7 @@ mod tests {
     use crate::testing::config;
 
     #[test]
-    fn the_settings_of_a_config_and_their_range() {
+    fn settings_range_spans_the_values_of_all_configs() {
         let mut one = config("a");
         let mut two = config("b");
         (one.gossip_interval, two.gossip_interval) = (Duration::from_millis(250), Duration::from_secs(1));

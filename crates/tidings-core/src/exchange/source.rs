@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_host_is_the_same_source_whoever_dials() {
+    fn addresses_of_one_host_map_to_one_source() {
         let v4: IpAddr = "10.0.0.1".parse().unwrap();
         let mapped: IpAddr = "::ffff:10.0.0.1".parse().unwrap();
         assert_eq!(Source::of_ip(7, v4), Source::of_host(7, "10.0.0.1"));

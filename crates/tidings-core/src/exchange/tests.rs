@@ -34,7 +34,7 @@ fn aborted(exchanges: &mut Exchanges, now: Instant) -> Vec<(ExchangeId, Deadline
 }
 
 #[test]
-fn accepted_exchanges_are_bounded_in_all_and_by_peer_and_a_close_makes_room() {
+fn accepted_exchanges_are_limited_globally_and_per_peer() {
     let mut exchanges = Exchanges::default();
     let first = exchanges.accept(at(0), Duration::ZERO, A, 3, 2).unwrap();
     exchanges.accept(at(0), Duration::ZERO, A, 3, 2).unwrap();
@@ -47,7 +47,7 @@ fn accepted_exchanges_are_bounded_in_all_and_by_peer_and_a_close_makes_room() {
 }
 
 #[test]
-fn a_few_that_take_all_they_can_get_keep_nobody_out() {
+fn greedy_peers_cannot_exhaust_the_exchange_slots() {
     let mut exchanges = Exchanges::default();
     let mut accept = |ip: IpAddr| exchanges.accept(at(0), Duration::ZERO, ip, 512, 128).is_some();
     let greedy = [1, 2, 3, 4].map(|number| IpAddr::from([10, 0, 0, number]));
@@ -62,7 +62,7 @@ fn a_few_that_take_all_they_can_get_keep_nobody_out() {
 }
 
 #[test]
-fn while_half_of_the_places_are_taken_a_silent_peer_has_a_third_of_the_time() {
+fn silent_peer_times_out_sooner_when_slots_are_scarce() {
     let timeouts = ExchangeTimeouts { packet: Duration::from_secs(6), ..TIMEOUTS };
     let at = |secs| Timing { timeouts: &timeouts, ..at(secs) };
     let mut exchanges = Exchanges::default();
@@ -88,7 +88,7 @@ fn while_half_of_the_places_are_taken_a_silent_peer_has_a_third_of_the_time() {
 }
 
 #[test]
-fn a_stage_is_given_only_to_its_own_role_and_only_once() {
+fn exchange_stage_is_taken_once_by_the_matching_role() {
     let mut exchanges = Exchanges::default();
     let dialled = exchanges.dial(at(0), Address::new("h", 1), Purpose::Try, false);
     assert!(exchanges.take_stage(Via::Accepted(dialled)).is_none());
@@ -98,7 +98,7 @@ fn a_stage_is_given_only_to_its_own_role_and_only_once() {
 }
 
 #[test]
-fn what_an_exchange_waits_for_is_what_it_is_when_it_is_closed() {
+fn closing_an_exchange_returns_its_last_stage() {
     let mut exchanges = Exchanges::default();
     let accepted = exchanges.accept(at(0), Duration::ZERO, A, 9, 9).unwrap();
     assert!(matches!(exchanges.take_stage(Via::Accepted(accepted)), Some((Stage::Syn { .. }, _))));
@@ -123,7 +123,7 @@ fn what_an_exchange_waits_for_is_what_it_is_when_it_is_closed() {
 }
 
 #[test]
-fn an_address_is_being_dialled_until_its_answer_is_in() {
+fn address_counts_as_being_dialled_until_it_answers() {
     let mut exchanges = Exchanges::default();
     let (here, there) = (Address::new("h", 1), Address::new("h", 2));
     let dialled = exchanges.dial(at(0), here.clone(), Purpose::Try, false);
@@ -133,7 +133,7 @@ fn an_address_is_being_dialled_until_its_answer_is_in() {
 }
 
 #[test]
-fn a_dialled_exchange_has_its_time_to_connect_and_then_for_each_packet() {
+fn dialled_exchange_has_connect_and_per_packet_timeouts() {
     let mut exchanges = Exchanges::default();
     assert_eq!(exchanges.next_due(), None);
     let slow = exchanges.dial(at(0), Address::new("slow", 1), Purpose::Try, false);
@@ -153,7 +153,7 @@ fn a_dialled_exchange_has_its_time_to_connect_and_then_for_each_packet() {
 }
 
 #[test]
-fn all_steps_of_an_exchange_have_their_time_together() {
+fn exchange_has_an_overall_deadline() {
     let mut exchanges = Exchanges::default();
     let accepted = exchanges.accept(at(0), Duration::ZERO, A, 9, 9).unwrap();
     assert_eq!(exchanges.next_due(), secs(2));
@@ -173,7 +173,7 @@ fn all_steps_of_an_exchange_have_their_time_together() {
 }
 
 #[test]
-fn an_abort_says_how_much_time_there_was() {
+fn abort_reports_the_timeout_that_expired() {
     let mut exchanges = Exchanges::default();
     let dialled = exchanges.dial(at(1), Address::new("h", 1), Purpose::Try, false);
     let abort = |exchanges: &mut Exchanges| {
@@ -187,7 +187,7 @@ fn an_abort_says_how_much_time_there_was() {
 }
 
 #[test]
-fn what_is_overdue_comes_soonest_first_and_what_is_closed_has_no_deadline() {
+fn overdue_exchanges_are_sorted_and_exclude_closed_ones() {
     let mut exchanges = Exchanges::default();
     let accept = |exchanges: &mut Exchanges, now| exchanges.accept(at(now), Duration::ZERO, A, 9, 9).unwrap();
     let [first, second, third] = [4, 2, 3].map(|now| accept(&mut exchanges, now));
@@ -201,7 +201,7 @@ fn what_is_overdue_comes_soonest_first_and_what_is_closed_has_no_deadline() {
 }
 
 #[test]
-fn nothing_is_overdue_while_it_is_spared() {
+fn spared_exchanges_do_not_time_out() {
     let mut exchanges = Exchanges::default();
     let accepted = exchanges.accept(at(0), Duration::ZERO, A, 9, 9).unwrap();
     exchanges.spare_until(Instant::from_secs(5));
@@ -210,7 +210,7 @@ fn nothing_is_overdue_while_it_is_spared() {
 }
 
 #[test]
-fn an_abort_that_is_not_drained_takes_the_place_of_an_exchange() {
+fn unpolled_abort_occupies_an_exchange_slot() {
     let mut exchanges = Exchanges::default();
     let accepted = exchanges.accept(at(0), Duration::ZERO, A, 1, 1).unwrap();
     exchanges.introduce(Via::Accepted(accepted), &id("a", 1));

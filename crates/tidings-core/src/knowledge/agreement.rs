@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_python_node_brings_its_dialect_and_takes_it_away_after_a_minute() {
+    fn dialect_reverts_a_minute_after_the_last_python_node() {
         let mut agreement = Agreement::default();
         assert_eq!(agreement.dialect(), Dialect::Tidings);
         assert_eq!(agreement.hear_aiocluster(secs(10)), ClaimEffect::Changed);
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cluster_goes_back_once_in_five_minutes_however_often_a_python_node_comes() {
+    fn dialect_reverts_at_most_once_in_five_minutes() {
         let mut agreement = Agreement::default();
         let mut returns = Vec::new();
         for now in 0..1_800 {
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_holds_for_a_minute_however_old_its_news_seems() {
+    fn dialect_change_holds_a_minute_regardless_of_claim_age() {
         let mut agreement = Agreement::default();
         let relayed = DialectClaim { changes: 1, aiocluster_heard_ms: Some(55_000) };
         assert_eq!(agreement.hear(secs(100), relayed, secs(100), Duration::from_secs(10), true), ClaimEffect::Changed);
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proved_claim_is_followed_and_another_only_asked_about() {
+    fn proven_dialect_claim_is_adopted_and_unproven_one_queried() {
         let mut agreement = Agreement::default();
         assert_eq!(agreement.hear(secs(1), claim(1), secs(1), NO_TRANSIT, false), ClaimEffect::Doubtful);
         assert_eq!(agreement.dialect(), Dialect::Tidings);
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_invents_changes_without_end_disturbs_nobody_for_long() {
+    fn forged_dialect_changes_have_only_brief_effect() {
         let mut agreement = Agreement::default();
         let mut changed = Vec::new();
         for now in 1..=600 {
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_told_of_a_python_node_ages_on_its_way() {
+    fn python_node_sighting_ages_when_relayed() {
         let mut one = Agreement::default();
         one.hear_aiocluster(secs(10));
         let mut two = Agreement::default();

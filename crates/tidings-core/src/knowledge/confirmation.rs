@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_write_of_several_is_measured_and_then_the_last() {
+    fn confirmation_latency_measures_first_and_last_pending_writes() {
         let (mut confirmation, mut stats) = (Confirmation::default(), Stats::default());
         for (at, version) in [(10, 1), (12, 2), (14, 3)] {
             confirmation.wrote(secs(at), version);

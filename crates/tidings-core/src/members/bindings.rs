@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_belongs_to_the_certificate_that_used_it_first_until_it_is_released() {
+    fn name_is_bound_to_first_certificate_until_released() {
         let mut bindings = Bindings::default();
         bindings.bind(&id("n1", "n1.example"), 9);
         bindings.bind(&id("n1", "evil.example"), 9);
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn past_the_limit_no_name_is_bound() {
+    fn name_bindings_stop_at_the_limit() {
         let mut bindings = Bindings::default();
         for name in ["a", "b", "c"] {
             bindings.bind(&id(name, "x.example"), 2);

@@ -513,7 +513,7 @@ mod tests {
 
     /// A node keeps one for each member, so a cluster of 5,000 has 25 million of them.
     #[test]
-    fn a_member_takes_at_most_128_bytes_beside_its_key_values_and_their_versions() {
+    fn member_overhead_is_at_most_128_bytes() {
         let of_state = size_of::<Arc<NodeState>>() + 2 * size_of::<u64>();
         assert!(size_of::<Peer>() <= 128 + of_state, "{}", size_of::<Peer>());
     }

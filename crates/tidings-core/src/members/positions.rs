@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_put_in_is_there_until_it_is_taken_out() {
+    fn position_set_keeps_entries_until_removed() {
         let mut set = with(&[7, 0, 3, 7]);
         assert_eq!((sorted(&set), set.len(), set.contains(3), set.contains(4)), (vec![0, 3, 7], 3, true, false));
         set.set(0, false);
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn when_a_member_goes_the_last_one_has_its_position() {
+    fn removal_moves_the_last_member_into_the_gap() {
         let removed = |positions: &[usize], position| {
             let mut set = with(positions);
             set.swap_removed(position, 9);
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn all_have_their_turn_wherever_one_begins() {
+    fn iteration_from_any_offset_visits_every_position() {
         let set = with(&[4, 2, 6]);
         for place in 0..5 {
             let mut all: Vec<usize> = set.iter_from(place).collect();

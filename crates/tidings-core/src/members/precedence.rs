@@ -170,7 +170,7 @@ mod tests {
     };
 
     #[test]
-    fn hearsay_never_takes_the_place_of_a_run_that_beats() {
+    fn hearsay_never_replaces_a_heartbeating_run() {
         let (holder, higher) = (at("a", 1), at("a", 9));
         for history in [NEW, History { both_stayed_alive: true, has_majority: true, ..NEW }] {
             for proof in [None, Some(Proof::Presence)] {
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn who_answers_at_the_address_takes_it_whatever_the_generations_are() {
+    fn run_answering_at_the_address_wins_regardless_of_generation() {
         for generation in [1, 9] {
             let (holder, challenger) = (at("a", 5), at("a", generation));
             let ruling = rule(standing(&holder, true, PROVED), standing(&challenger, false, PROVED), NEW);
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn two_processes_behind_one_address_do_not_take_turns() {
+    fn processes_sharing_an_address_do_not_flap() {
         let (low, high) = (at("a", 1), at("a", 2));
         let replaced = History { was_replaced: true, ..NEW };
         assert_eq!(rule(standing(&high, true, PROVED), standing(&low, true, PROVED), replaced), Ruling::Holds);
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn at_another_address_an_answer_is_no_proof_against_one_that_has_its_own() {
+    fn challenger_elsewhere_needs_a_majority_against_a_proven_holder() {
         let (holder, elsewhere) = (at("a", 1), at("b", 9));
         let challenger = standing(&elsewhere, true, PROVED);
         assert_eq!(rule(standing(&holder, true, PROVED), challenger, NEW), Ruling::Holds);
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_is_proof_at_any_address_for_a_later_run() {
+    fn certified_later_run_wins_at_any_address() {
         let (holder, later, earlier) = (at("a", 5), at("b", 6), at("c", 4));
         let certified = Some(Proof::Certificate);
         let ruling = |id| rule(standing(&holder, true, certified), standing(id, true, certified), NEW);
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn the_place_of_a_silent_run_is_free_for_whoever_beats_or_answers() {
+    fn silent_run_yields_to_an_active_challenger() {
         let (holder, other) = (at("a", 5), at("b", 9));
         let ruling = |beats, proof| rule(standing(&holder, false, PROVED), standing(&other, beats, proof), NEW);
         assert_eq!((ruling(true, None), ruling(false, PROVED)), (Ruling::Yields, Ruling::Yields));
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_heartbeats_of_a_replaced_run_bring_it_back_to_nothing() {
+    fn late_heartbeats_do_not_restore_a_replaced_run() {
         let (holder, replaced) = (at("a", 2), at("a", 1));
         let history = History { was_replaced: true, ..NEW };
         let stragglers = standing(&replaced, true, None);
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn hearsay_of_a_challenger_counts_if_it_is_newer_or_names_a_successor() {
+    fn relayed_challenger_wins_if_newer_or_a_named_successor() {
         let (holder, rival) = (at("a", 2), at("a", 3));
         let beats = |seen, history| {
             let challenger = Standing { seen: LastSeen::at(secs(seen)), ..standing(&rival, true, None) };
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn of_one_id_the_higher_run_number_is_the_later_one() {
+    fn higher_run_number_is_later_for_the_same_id() {
         let id = at("a", 1);
         let run = |number| Standing { run: Run::new(number), ..standing(&id, true, PROVED) };
         assert!(is_later(run(2), run(1)) && !is_later(run(1), run(2)) && !is_later(run(1), run(1)));

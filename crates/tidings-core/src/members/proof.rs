@@ -40,7 +40,7 @@ mod tests {
     const MAX_INTERVAL: Duration = Duration::from_secs(10);
 
     #[test]
-    fn the_better_proof_counts_until_it_is_too_old() {
+    fn stronger_proof_is_kept_until_it_expires() {
         let mut proof = LastProof::default();
         proof.hear(secs(100), MAX_INTERVAL, Provenance::Relay);
         assert_eq!(proof.in_force(secs(100), MAX_INTERVAL), None);

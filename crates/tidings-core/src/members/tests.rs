@@ -175,7 +175,7 @@ const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 const UNTIL_DEAD: u64 = 7;
 
 #[test]
-fn a_node_joins_with_its_second_heartbeat_beyond_the_first_value() {
+fn node_joins_after_two_heartbeat_increases() {
     let (mut world, a) = (World::new(), id("a", 1));
     world.beat(2, 500, &[&a]);
     assert_eq!((world.liveness(&a), world.events()), (Some(Liveness::Dead), vec![]));
@@ -187,7 +187,7 @@ fn a_node_joins_with_its_second_heartbeat_beyond_the_first_value() {
 
 /// In a large cluster, it takes an hour until a round looks at a member again.
 #[test]
-fn a_value_ends_with_its_grace_period_whichever_members_a_round_looks_at() {
+fn value_expires_even_if_rounds_skip_its_owner() {
     let (mut world, a) = (World::new(), id("a", 1));
     world.beat(3, 1, &[&a]);
     let grace = world.config.marked_for_deletion_grace_period;
@@ -206,7 +206,7 @@ fn a_value_ends_with_its_grace_period_whichever_members_a_round_looks_at() {
 
 /// Tidings nodes tell of others without their heartbeats, and a process of some weeks has had many.
 #[test]
-fn the_first_heartbeat_that_is_heard_of_a_node_may_be_any() {
+fn first_heartbeat_may_have_any_value() {
     let (mut world, a) = (World::new(), id("a", 1));
     world.second(&[(&a, 0)]);
     world.beat(3, 1 << 40, &[&a]);
@@ -218,7 +218,7 @@ fn the_first_heartbeat_that_is_heard_of_a_node_may_be_any() {
 /// Where nobody tells of heartbeats, a node of a large cluster may have heard of a member for the last time long before it
 /// ended.
 #[test]
-fn the_grace_period_of_a_dead_node_begins_with_its_end_not_with_what_was_last_heard_of_it() {
+fn dead_node_grace_period_starts_at_its_death() {
     let (mut world, a) = (World::new(), id("a", 1));
     world.config.failure_detector.dead_node_grace_period = Duration::from_secs(600);
     world.beat(3, 1, &[&a]);
@@ -234,7 +234,7 @@ fn the_grace_period_of_a_dead_node_begins_with_its_end_not_with_what_was_last_he
 }
 
 #[test]
-fn a_heartbeat_that_does_not_grow_is_none() {
+fn heartbeat_that_does_not_increase_is_ignored() {
     let (mut world, a) = (World::new(), id("a", 1));
     for _ in 0..10 {
         world.second(&[(&a, 7), (&a, 6)]);
@@ -243,7 +243,7 @@ fn a_heartbeat_that_does_not_grow_is_none() {
 }
 
 #[test]
-fn a_silent_node_dies_and_one_beat_soon_after_brings_it_back() {
+fn silent_node_dies_and_a_prompt_heartbeat_revives_it() {
     let (mut world, a) = (World::new(), id("a", 1));
     world.beat(20, 1, &[&a]);
     world.silence(UNTIL_DEAD);
@@ -254,7 +254,7 @@ fn a_silent_node_dies_and_one_beat_soon_after_brings_it_back() {
 }
 
 #[test]
-fn who_told_of_the_last_sign_of_life_is_kept_and_of_no_earlier_one() {
+fn contact_records_the_source_of_the_latest_heartbeat() {
     let (mut world, a, b, c) = (World::new(), id("a", 1), id("b", 1), id("c", 1));
     let heard_from = |world: &World| world.members.get(&a).unwrap().contact(world.now).heard_from;
     world.speaker = Some(b.clone());
@@ -271,7 +271,7 @@ fn who_told_of_the_last_sign_of_life_is_kept_and_of_no_earlier_one() {
 }
 
 #[test]
-fn of_a_run_that_takes_a_silent_ones_place_the_teller_is_kept_whoever_speaks_by_then() {
+fn replacing_run_keeps_the_source_of_its_last_heartbeat() {
     let (mut world, old, new, b) = (World::new(), id("a", 1), id("a", 2), id("b", 1));
     world.beat(20, 1, &[&old]);
     world.speaker = Some(b.clone());
@@ -283,7 +283,7 @@ fn of_a_run_that_takes_a_silent_ones_place_the_teller_is_kept_whoever_speaks_by_
 }
 
 #[test]
-fn a_suspicion_that_ends_with_the_dialect_is_taken_back() {
+fn dialect_change_withdraws_open_suspicions() {
     let (mut world, a) = (World::new(), id("a", 1));
     world.beat(3, 1, &[&a]);
     world.is_asked_from_now_on();
@@ -294,7 +294,7 @@ fn a_suspicion_that_ends_with_the_dialect_is_taken_back() {
 }
 
 #[test]
-fn who_will_be_silent_for_too_long_before_the_next_round_is_looked_at_then() {
+fn member_is_declared_dead_between_rounds_when_due() {
     let (mut world, a) = (World::new(), id("a", 1));
     world.beat(20, 1, &[&a]);
     world.now += Duration::from_millis(500);
@@ -316,7 +316,7 @@ fn who_will_be_silent_for_too_long_before_the_next_round_is_looked_at_then() {
 }
 
 #[test]
-fn after_a_long_silence_it_takes_two_beats_to_come_back() {
+fn revival_after_long_silence_needs_two_heartbeats() {
     let (mut world, a) = (World::new(), id("a", 1));
     world.beat(20, 1, &[&a]);
     world.silence(600);
@@ -328,7 +328,7 @@ fn after_a_long_silence_it_takes_two_beats_to_come_back() {
 }
 
 #[test]
-fn a_node_that_says_goodbye_has_left_and_its_silence_is_no_death() {
+fn node_that_left_is_never_declared_dead() {
     let (mut world, a) = (World::new(), id("a", 1));
     world.beat(20, 1, &[&a]);
     world.events();
@@ -344,7 +344,7 @@ fn a_node_that_says_goodbye_has_left_and_its_silence_is_no_death() {
 }
 
 #[test]
-fn a_relayed_farewell_of_a_silent_node_waits_for_a_round_that_asks_the_node() {
+fn relayed_farewell_waits_for_a_direct_check() {
     for (answers, liveness) in [(true, Liveness::Live), (false, Liveness::Left)] {
         let (mut world, a) = (World::new(), id("a", 1));
         world.beat(20, 1, &[&a]);
@@ -363,7 +363,7 @@ fn a_relayed_farewell_of_a_silent_node_waits_for_a_round_that_asks_the_node() {
 }
 
 #[test]
-fn a_goodbye_that_others_tell_of_counts_when_the_node_falls_silent_and_is_no_death_then() {
+fn relayed_farewell_takes_effect_when_the_node_falls_silent() {
     let (mut world, a) = (World::new(), id("a", 1));
     world.beat(20, 1, &[&a]);
     world.events();
@@ -379,7 +379,7 @@ fn a_goodbye_that_others_tell_of_counts_when_the_node_falls_silent_and_is_no_dea
 }
 
 #[test]
-fn a_dead_node_is_told_of_for_half_its_grace_period_and_then_forgotten() {
+fn dead_node_is_gossiped_for_half_its_grace_period() {
     let (mut world, a) = (World::new(), id("a", 1));
     world.beat(20, 1, &[&a]);
     // Its last heartbeat was heard from a relay, which had heard it within five seconds.
@@ -400,7 +400,7 @@ fn a_dead_node_is_told_of_for_half_its_grace_period_and_then_forgotten() {
 }
 
 #[test]
-fn the_silence_of_a_dead_node_never_starts_anew_however_often_it_is_told() {
+fn repeated_gossip_does_not_reset_a_dead_nodes_silence() {
     let (mut world, a) = (World::new(), id("a", 1));
     world.config.failure_detector.dead_node_grace_period = Duration::from_secs(120);
     world.beat(20, 1, &[&a]);
@@ -419,7 +419,7 @@ fn the_silence_of_a_dead_node_never_starts_anew_however_often_it_is_told() {
 }
 
 #[test]
-fn a_node_that_ended_before_it_was_ever_heard_of_is_not_taken_in() {
+fn unknown_node_that_already_ended_is_not_admitted() {
     let (mut world, a) = (World::new(), id("a", 1));
     for silence_ms in [30_001, 3_600_000, u64::MAX] {
         world.hear(&NodeDigest { silence_ms: Some(silence_ms), ..entry(&a, 20) });
@@ -430,7 +430,7 @@ fn a_node_that_ended_before_it_was_ever_heard_of_is_not_taken_in() {
 }
 
 #[test]
-fn a_node_that_is_never_seen_beating_goes_after_a_few_intervals() {
+fn node_without_heartbeat_progress_is_soon_forgotten() {
     let (mut world, a) = (World::new(), id("a", 1));
     world.second(&[(&a, 5)]);
     for _ in 0..29 {
@@ -461,7 +461,7 @@ fn an_operator_may_forget_a_node_that_is_not_live() {
 }
 
 #[test]
-fn the_name_of_a_live_node_is_not_released_by_a_former_run() {
+fn former_run_cannot_release_a_live_nodes_name() {
     let named = |generation, tls_name: &str| {
         NodeId::with_tls_name("a", generation, Address::new("h", 7000), Some(tls_name.into()))
     };
@@ -475,7 +475,7 @@ fn the_name_of_a_live_node_is_not_released_by_a_former_run() {
 }
 
 #[test]
-fn a_live_node_is_never_scheduled() {
+fn live_node_is_never_scheduled_for_deletion() {
     let (mut world, a) = (World::new(), id("a", 1));
     world.beat(20, 1, &[&a]);
     world.now += DAY;
@@ -485,7 +485,7 @@ fn a_live_node_is_never_scheduled() {
 }
 
 #[test]
-fn a_node_that_never_joined_is_reported_forgotten_only_if_its_keys_were_told_of() {
+fn unjoined_node_emits_forgotten_only_after_key_events() {
     let (with_keys, without) = (id("a", 1), id("b", 1));
     let mut world = World::new();
     world.hear(&entry(&with_keys, 1));
@@ -513,7 +513,7 @@ mod places;
 mod told;
 
 #[test]
-fn nobody_is_patient_for_longer_than_a_grace_period() {
+fn detection_delay_never_exceeds_the_grace_period() {
     let grace = Duration::from_secs(60);
     // One that beat, and one that somebody told of when it was silent already.
     for (share, beats, expected) in [(1.0, 20, 5..=12), (0.01, 20, 50..=60), (0.01, 1, 0..=0)] {

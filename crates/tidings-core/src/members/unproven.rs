@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_source_takes_from_one_that_has_more_and_else_from_its_own() {
+    fn eviction_picks_a_larger_source_or_else_its_own() {
         let (one, two) = (Source::of_host(0, "one"), Source::of_host(0, "two"));
         let mut unproven = Unproven::default();
         assert_eq!(unproven.first_of_larger(one), None);
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn who_gets_another_position_keeps_its_place() {
+    fn unproven_entry_survives_a_position_change() {
         let one = Source::of_host(0, "one");
         let mut unproven = Unproven::default();
         (0..3).for_each(|position| unproven.insert(one, false, position));

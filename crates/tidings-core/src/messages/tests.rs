@@ -58,7 +58,7 @@ fn step() -> impl Strategy<Value = Step> {
 
 proptest! {
     #[test]
-    fn nothing_is_read_twice_and_all_is_within_bounds(steps in prop::collection::vec(step(), 0..300)) {
+    fn inbox_stays_bounded_and_never_delivers_duplicates(steps in prop::collection::vec(step(), 0..300)) {
         // Some six messages fit, and three of one member.
         let limits = limits(1_200);
         let (mut messages, mut now, mut read) = (Messages::default(), secs(1), BTreeSet::new());
@@ -93,7 +93,7 @@ proptest! {
 }
 
 #[test]
-fn a_copy_is_known_for_as_long_as_its_sender_retries() {
+fn duplicates_are_detected_throughout_the_retry_period() {
     let (mut messages, from, mut config) = (Messages::default(), id("a", 1), with(&Limits::default()));
     config.exchange_timeouts.total = Duration::from_secs(120);
     for (second, number) in [(1, 1), (100, 2), (110, 1)] {
@@ -113,7 +113,7 @@ fn long_retries_do_not_lower_the_rate_of_messages() {
 }
 
 #[test]
-fn what_was_refused_is_taken_later() {
+fn refused_message_is_accepted_on_retry() {
     let limits = limits(400);
     let (mut messages, from) = (Messages::default(), id("a", 1));
     let sender = &from;
@@ -126,7 +126,7 @@ fn what_was_refused_is_taken_later() {
 }
 
 #[test]
-fn a_member_has_one_exchange_at_a_time_and_its_messages_in_order() {
+fn messages_go_in_order_one_exchange_per_member() {
     let (mut outbox, to) = (Outbox::default(), NodeHash(1));
     for id in 1..=3 {
         assert!(outbox.push(to, outgoing(id, 10), secs(0)));
@@ -166,7 +166,7 @@ fn a_message_counts_as_refused_only_if_its_last_try_was() {
 }
 
 #[test]
-fn an_answer_that_waits_long_holds_up_no_message_behind_it() {
+fn waiting_answer_does_not_block_later_messages() {
     let (mut outbox, to) = (Outbox::default(), NodeHash(1));
     assert!(outbox.push(to, Outgoing { answers: Some(7), ..outgoing(1, 600) }, secs(0)));
     assert!(outbox.push(to, outgoing(2, 10), secs(0)));
@@ -177,7 +177,7 @@ fn an_answer_that_waits_long_holds_up_no_message_behind_it() {
 }
 
 #[test]
-fn what_fails_is_tried_again_more_and_more_seldom() {
+fn failed_delivery_is_retried_with_backoff() {
     let (mut outbox, to, mut now) = (Outbox::default(), NodeHash(1), secs(0));
     assert!(outbox.push(to, outgoing(1, 60), now));
     let mut tries = 0;
@@ -190,7 +190,7 @@ fn what_fails_is_tried_again_more_and_more_seldom() {
 }
 
 #[test]
-fn an_outbox_is_full_at_some_point() {
+fn outbox_size_is_bounded() {
     let mut outbox = Outbox::default();
     let body = Bytes::from(vec![0; 1 << 20]);
     let large = |id| Outgoing { id, body: body.clone(), answers: None, due: secs(9) };
@@ -199,7 +199,7 @@ fn an_outbox_is_full_at_some_point() {
 }
 
 #[test]
-fn a_broadcast_is_told_some_times_and_not_when_it_is_old() {
+fn broadcast_retransmission_is_limited_by_count_and_age() {
     let mut broadcasts = Broadcasts::default();
     let send = |broadcasts: &mut Broadcasts, id, len| {
         broadcasts.send(moment(secs(0)), NodeHash(1), id, Bytes::from(vec![0; len]), None)
@@ -215,7 +215,7 @@ fn a_broadcast_is_told_some_times_and_not_when_it_is_old() {
 }
 
 #[test]
-fn nobody_sends_more_than_so_many_broadcasts_in_a_minute() {
+fn broadcasts_per_minute_are_limited() {
     let mut broadcasts = Broadcasts::default();
     let mut send = |id, now| broadcasts.send(moment(secs(now)), NodeHash(1), id, Bytes::new(), None);
     assert_eq!((0..200).filter(|id| send(*id, 1)).count(), 100);
@@ -223,7 +223,7 @@ fn nobody_sends_more_than_so_many_broadcasts_in_a_minute() {
 }
 
 #[test]
-fn what_others_invent_in_a_members_name_leaves_it_its_own_broadcasts() {
+fn forged_broadcasts_do_not_use_up_a_members_quota() {
     let mut broadcasts = Broadcasts::default();
     let mut hear = |teller, author, id| {
         let broadcast = Broadcast { author: NodeHash(author), id, age_ms: 0, wait_ms: None, body: Bytes::new() };
@@ -242,7 +242,7 @@ fn what_others_invent_in_a_members_name_leaves_it_its_own_broadcasts() {
 }
 
 #[test]
-fn a_query_whose_time_is_over_is_neither_passed_on_nor_heard() {
+fn expired_query_is_neither_forwarded_nor_delivered() {
     let mut broadcasts = Broadcasts::default();
     assert!(broadcasts.send(moment(secs(1)), NodeHash(1), 1, Bytes::new(), Some(secs(3))));
     assert_eq!(broadcasts.tell(secs(2), 9).first().and_then(|query| query.wait_ms), Some(1_000));
@@ -253,7 +253,7 @@ fn a_query_whose_time_is_over_is_neither_passed_on_nor_heard() {
 }
 
 #[test]
-fn each_member_answers_once_and_in_time() {
+fn query_accepts_one_timely_answer_per_member() {
     let (mut messages, from) = (Messages::default(), id("a", 1));
     messages.queries.begin(7, secs(5));
     let answer = |id| UserMessage { answers: Some(7), ..message(id, "answer") };
@@ -270,7 +270,7 @@ fn each_member_answers_once_and_in_time() {
 }
 
 #[test]
-fn the_time_that_a_broadcast_has_waited_to_be_read_counts_towards_its_age() {
+fn broadcast_age_includes_time_spent_unread() {
     let broadcast = Broadcast { author: NodeHash(1), id: 1, age_ms: 5_000, wait_ms: None, body: Bytes::new() };
     let hear = |waited| {
         let mut broadcasts = Broadcasts::default();

@@ -71,7 +71,7 @@ mod tests {
     use crate::testing::{config, secs};
 
     #[test]
-    fn it_is_told_once_that_fewer_than_half_are_reached_and_once_that_this_is_over() {
+    fn isolation_and_reconnection_are_each_reported_once() {
         let mut isolation = Isolation::default();
         assert_eq!((isolation.share(), isolation.note(0, 0)), (1.0, None), "it knew nobody");
         isolation.note(8, 0);
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn members_that_replace_each_other_cut_nobody_off_and_hide_no_split() {
+    fn member_turnover_neither_causes_nor_hides_isolation() {
         let mut isolation = Isolation::default();
         assert_eq!(events(&mut isolation, 0..10, 5, 0) + events(&mut isolation, 10..600, 4, 15), 0);
         assert_eq!((events(&mut isolation, 600..4_000, 1, 18), isolation.is_isolated()), (1, true));
@@ -101,14 +101,14 @@ mod tests {
     }
 
     #[test]
-    fn a_crash_loop_is_not_measured_against_the_size_that_the_cluster_once_had() {
+    fn isolation_ignores_former_cluster_size_during_a_crash_loop() {
         let mut isolation = Isolation::default();
         assert_eq!(events(&mut isolation, 0..10, 100, 0) + events(&mut isolation, 10..200, 4, 0), 0);
         assert_eq!(events(&mut isolation, 200..600, 4, 15), 0);
     }
 
     #[test]
-    fn the_dead_count_for_a_minute_and_longer_only_while_it_may_be_cut_off() {
+    fn dead_members_count_for_one_minute_unless_possibly_isolated() {
         let (mut isolation, mut config) = (Isolation::default(), config("a"));
         assert_eq!(isolation.counts_from(secs(100), &config), secs(40));
         isolation.note(4, 0);

@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn three_live_nodes_are_told_and_then_it_is_over() {
+    fn leave_completes_after_notifying_three_live_nodes() {
         let (mut farewell, members) = farewell_to(8);
         let mut random = random(1);
         let targets = farewell.targets(&members, &mut random);
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn whom_this_node_may_not_dial_it_neither_tells_nor_misses() {
+    fn leave_skips_members_that_may_not_be_dialled() {
         let config = Config { dial_allowed: alloc::vec!["10.0.0.0/8:1".parse().unwrap()], ..config("me") };
         let members = testing::members(&config, &nodes(8), &[]);
         let mut farewell = Fixture::new(&config);
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_cannot_be_reached_is_replaced_by_one_not_tried_yet() {
+    fn leave_replaces_an_unreachable_target_with_an_untried_one() {
         let (mut farewell, members) = farewell_to(5);
         let mut random = random(1);
         let first = farewell.targets(&members, &mut random);
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_told_twice_counts_once_and_one_told_by_the_way_counts_too() {
+    fn leave_counts_each_notified_member_once_from_any_exchange() {
         let (mut farewell, members) = farewell_to(3);
         assert_eq!(farewell.targets(&members, &mut random(1)).len(), 3);
         farewell.exchange_over(Some((id("n0", 1), VERSION)), true);
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_over_at_once_with_nobody_known_and_after_four_rounds_at_the_latest() {
+    fn leave_ends_immediately_alone_and_otherwise_within_four_rounds() {
         let config = config("me");
         let nobody = testing::members(&config, &[], &[]);
         assert!(Fixture::new(&config).is_over(NOW, &nobody));
@@ -285,14 +285,14 @@ mod tests {
     }
 
     #[test]
-    fn while_none_is_live_those_just_heard_of_are_told() {
+    fn leave_notifies_newly_heard_nodes_when_none_is_live() {
         let (mut farewell, members) = farewell_to(0);
         let targets = farewell.targets(&members, &mut random(1));
         assert_eq!(targets, [id("dead", 1).gossip_advertise_addr().clone()]);
     }
 
     #[test]
-    fn what_was_on_its_way_before_the_farewell_tells_nobody() {
+    fn exchange_predating_the_farewell_does_not_count_as_notification() {
         let (mut farewell, members) = farewell_to(1);
         farewell.exchange_over(Some((id("n0", 1), VERSION - 1)), false);
         assert_eq!((farewell.notified(&members), farewell.is_over(NOW, &members)), (0, false));
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn who_leaves_as_well_does_not_count_and_all_of_the_few_who_stay_are_told() {
+    fn leave_discounts_other_leavers_and_notifies_the_few_remaining() {
         let (mut farewell, mut members) = farewell_to(7);
         let mut random = random(1);
         for notified in farewell.targets(&members, &mut random) {
@@ -326,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wider_gossip_tells_more() {
+    fn higher_fanout_notifies_more_members_of_a_leave() {
         let mut config = config("me");
         config.gossip_count = 6;
         let members = testing::members(&config, &nodes(8), &[]);

@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn the_wait_doubles_up_to_32_rounds_and_ends_when_another_answers() {
+    fn own_address_backoff_doubles_until_another_node_answers() {
         let mut reach = OwnAddresses::default();
         let mut now = Instant::from_secs(10);
         for rounds in [1, 2, 4, 8, 16, 32, 32, 32] {
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn names_do_not_count_and_the_number_is_bounded() {
+    fn own_address_list_is_bounded_and_excludes_host_names() {
         let mut reach = OwnAddresses::default();
         let now = Instant::from_secs(10);
         reach.reached_itself(now, &Address::new("all-nodes.example", 7000), SECOND);

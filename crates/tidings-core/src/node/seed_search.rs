@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn each_step_without_an_answer_doubles_the_seeds_that_were_dialled() {
+    fn seed_search_doubles_its_dials_while_unanswered() {
         let mut search = SeedSearch::default();
         search.begin(start(), 0, seeds(10));
         assert_eq!(plan(&mut search), [(0, 1), (150, 1), (300, 2), (450, 4), (600, 2)]);
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_brings_the_next_seed_at_once_and_an_answer_ends_the_search() {
+    fn seed_search_advances_on_failure_and_ends_on_answer() {
         let mut search = SeedSearch::default();
         search.begin(start(), 0, seeds(5));
         assert_eq!(search.next(start()), seeds(1));

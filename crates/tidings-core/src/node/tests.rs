@@ -162,7 +162,7 @@ impl Net {
 }
 
 #[test]
-fn the_first_round_comes_within_an_interval_and_the_others_one_apart() {
+fn rounds_start_within_one_interval_and_then_recur_regularly() {
     let mut firsts = BTreeSet::new();
     for number in 0..50 {
         let start = secs(1_000);
@@ -178,7 +178,7 @@ fn the_first_round_comes_within_an_interval_and_the_others_one_apart() {
 }
 
 #[test]
-fn a_timeout_before_its_time_does_nothing() {
+fn early_timeout_call_does_nothing() {
     let mut a = node("a");
     let before = (*a.stats(), a.snapshot(Instant::ZERO).get(&id("a", 1)).unwrap().heartbeat, a.poll_timeout());
     a.handle_timeout(Instant::from_nanos(1));
@@ -187,7 +187,7 @@ fn a_timeout_before_its_time_does_nothing() {
 }
 
 #[test]
-fn the_heartbeat_starts_at_one_and_goes_up_once_a_round_and_once_a_connection() {
+fn heartbeat_increments_per_round_and_per_connection() {
     let mut a = node("a");
     let heartbeat = |a: &Node| a.snapshot(Instant::ZERO).get(&id("a", 1)).unwrap().heartbeat;
     assert_eq!(heartbeat(&a), 1);
@@ -198,7 +198,7 @@ fn the_heartbeat_starts_at_one_and_goes_up_once_a_round_and_once_a_connection() 
 }
 
 #[test]
-fn three_nodes_find_each_other_and_a_dead_one_is_missed_and_comes_back() {
+fn three_nodes_join_and_detect_death_and_recovery() {
     let mut net = Net::new(&["a", "b", "c"], |_| {});
     net.run(10);
     for name in ["a", "b", "c"] {
@@ -217,7 +217,7 @@ fn three_nodes_find_each_other_and_a_dead_one_is_missed_and_comes_back() {
 }
 
 #[test]
-fn keys_and_their_ends_are_told_everywhere_in_order() {
+fn key_changes_and_removals_are_reported_everywhere_in_order() {
     let mut net = Net::new(&["a", "b"], |_| {});
     let now = net.now;
     net.node("a").set(now, "k", "v", Lifetime::For(Duration::from_secs(5))).unwrap();
@@ -240,7 +240,7 @@ fn keys_and_their_ends_are_told_everywhere_in_order() {
 }
 
 #[test]
-fn what_cannot_be_set_changes_nothing() {
+fn refused_write_changes_nothing() {
     let mut a = node("a");
     a.set(secs(1), "k", "v", Lifetime::Forever).unwrap();
     let largest = (0..65_507).rev().find(|len| a.set(secs(1), "large", &"v".repeat(*len), Lifetime::Forever).is_ok());
@@ -293,7 +293,7 @@ fn a_local_pause_accuses_nobody_and_counts_once() {
 }
 
 #[test]
-fn a_round_a_little_late_is_no_pause() {
+fn slightly_late_round_does_not_count_as_a_pause() {
     let pauses = |late_ms: &[u64]| {
         let mut a = node("a");
         for millis in late_ms {
@@ -344,7 +344,7 @@ fn two_nodes_without_a_common_cluster_exchange_nothing() {
 }
 
 #[test]
-fn a_node_that_leaves_says_so_and_is_not_missed() {
+fn leaving_node_is_reported_left_and_not_dead() {
     let mut net = Net::new(&["a", "b", "c", "d", "e"], |_| {});
     net.run(10);
     net.events("a");
@@ -398,7 +398,7 @@ fn a_farewell_with_nobody_live_is_over_at_once() {
 }
 
 #[test]
-fn no_more_exchanges_are_open_than_allowed_and_none_twice_to_one_address() {
+fn open_exchanges_are_limited_overall_and_per_address() {
     let mut config = config("a");
     config.seeds = vec![address("seed")];
     config.max_concurrent_gossip = 1;
@@ -450,7 +450,7 @@ fn the_first_bad_field_of_a_config_is_an_error() {
 }
 
 #[test]
-fn a_snapshot_stays_as_it_was_and_the_events_after_it_go_on_from_there() {
+fn snapshot_is_immutable_and_later_events_continue_from_it() {
     let mut a = node("a");
     a.set(secs(1), "k", "1", Lifetime::Forever).unwrap();
     let snapshot = a.snapshot(secs(1));
@@ -474,7 +474,7 @@ fn new_seeds_are_dialled() {
 }
 
 #[test]
-fn a_dialled_nodes_certificate_name_goes_with_the_packet() {
+fn transmit_carries_the_dialled_nodes_tls_name() {
     let mut a = node("a");
     let b = NodeId::with_tls_name("b", 1, address("b"), Some("b.example".into()));
     let exchange = a.accept(secs(1), PEER).unwrap();
@@ -486,7 +486,7 @@ fn a_dialled_nodes_certificate_name_goes_with_the_packet() {
 }
 
 #[test]
-fn where_a_live_node_has_taken_a_dead_ones_place_its_certificate_is_expected() {
+fn reused_address_expects_the_live_nodes_certificate() {
     let mut a = node("a");
     let at_b = |name| NodeId::with_tls_name(name, 1, address("b"), Some(format!("{name}.example")));
     for (node_id, heartbeats) in [(at_b("b"), 1), (at_b("c"), 4)] {
@@ -548,18 +548,18 @@ fn dials_for_invented(dialect: Option<Dialect>, count: u64) -> (usize, usize) {
 }
 
 #[test]
-fn whoever_poses_as_python_nodes_neither_chooses_the_dialect_nor_has_many_addresses_dialled() {
+fn fake_python_nodes_cause_no_dialect_change_or_dial_flood() {
     let (dials, _) = dials_for_invented(None, 200);
     assert!((1..=16).contains(&dials), "{dials}");
 }
 
 #[test]
-fn where_tidings_dialect_is_demanded_no_python_node_is_taken_in() {
+fn forced_tidings_dialect_refuses_python_nodes() {
     assert_eq!(dials_for_invented(Some(Dialect::Tidings), 5), (0, 1));
 }
 
 #[test]
-fn a_demanded_dialect_stays_while_the_cluster_changes_its_own() {
+fn forced_dialect_ignores_cluster_dialect_changes() {
     let mut net = Net::new(&["open", "old", "new"], |config| {
         config.dialect = match config.node_id.name() {
             "old" => Some(Dialect::Aiocluster),
@@ -575,7 +575,7 @@ fn a_demanded_dialect_stays_while_the_cluster_changes_its_own() {
 }
 
 #[test]
-fn a_pause_counts_once_however_many_inputs_come_before_the_timer() {
+fn pause_is_counted_once_across_several_inputs() {
     let mut a = node("a");
     let before = a.poll_timeout().unwrap();
     a.accept(secs(60), PEER).unwrap();

@@ -168,13 +168,13 @@ mod tests {
     }
 
     #[test]
-    fn an_address_that_never_answers_is_dialled_ever_more_rarely() {
+    fn unresponsive_address_is_dialled_with_growing_backoff() {
         let dialled = dials_in_an_hour(&mut Backoff::default(), &host(1), true);
         assert!((45..=75).contains(&dialled), "{dialled}");
     }
 
     #[test]
-    fn one_that_has_answered_is_tried_more_often_and_a_live_one_spared_at_first() {
+    fn backoff_is_milder_for_proven_addresses_and_live_members() {
         let mut backoff = Backoff::default();
         backoff.answered(&host(1));
         for _ in 1..PATIENCE {
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn who_dials_from_its_address_is_not_waited_for_and_who_only_names_one_is() {
+    fn backoff_ends_early_only_for_addresses_that_dialled_in() {
         let mut backoff = Backoff::default();
         (1..=2).for_each(|number| {
             (0..8).for_each(|second| backoff.failed(secs(second), &host(number), SECOND, &mut random(1)));
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_is_invented_few_unproven_addresses_are_dialled() {
+    fn dials_to_unproven_addresses_are_bounded() {
         let (mut backoff, mut random, mut dialled) = (Backoff::default(), random(1), 0);
         for round in 0..3_600 {
             backoff.begin_round(secs(round), round, |_| false);
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn who_dials_from_its_address_costs_nothing_and_what_fails_under_way_is_bounded() {
+    fn failure_allowance_exempts_inbound_addresses_and_caps_its_debt() {
         let mut backoff = Backoff::default();
         backoff.note_inbound(&host(1));
         backoff.failed(secs(1), &host(1), SECOND, &mut random(1));

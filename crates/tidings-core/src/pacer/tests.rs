@@ -57,7 +57,7 @@ fn counts(rounds: &[Vec<Dial>]) -> Vec<usize> {
 }
 
 #[test]
-fn a_punctual_node_dials_at_once_in_the_order_of_priorities_and_only_once_for_each_purpose() {
+fn punctual_node_dials_immediately_by_priority_without_duplicates() {
     let mut pacer = Pacer::default();
     let wanted =
         [(1, Priority::Repair), (2, Priority::Data), (3, Priority::Vital), (2, Priority::Data), (4, Priority::Probe)];
@@ -67,7 +67,7 @@ fn a_punctual_node_dials_at_once_in_the_order_of_priorities_and_only_once_for_ea
 }
 
 #[test]
-fn lateness_halves_the_allowance_down_to_a_floor_and_it_is_back_ten_seconds_after_the_last() {
+fn dial_allowance_shrinks_under_lateness_and_then_recovers() {
     let mut pacer = Pacer::default();
     assert_eq!(counts(&rounds(&mut pacer, 0..2, &[Priority::Data], |_, _| {})), [40, 40]);
     let late = counts(&rounds(&mut pacer, 2..10, &[Priority::Data], runs_late));
@@ -87,7 +87,7 @@ fn vital_dials_always_pass_and_no_priority_starves() {
 }
 
 #[test]
-fn late_answers_lower_the_allowance_only_if_they_are_most_and_from_several_members() {
+fn only_widespread_late_answers_lower_the_dial_allowance() {
     let released = |members: u64, on_time: usize| {
         let answers = |pacer: &mut Pacer, _| {
             (0..6).for_each(|answer| pacer.answered(NodeHash(answer % members), true));
@@ -99,7 +99,7 @@ fn late_answers_lower_the_allowance_only_if_they_are_most_and_from_several_membe
 }
 
 #[test]
-fn a_node_is_busy_from_150_ms_of_lateness_until_it_has_been_punctual_for_five_seconds() {
+fn late_node_stays_busy_until_punctual_for_five_seconds() {
     let mut pacer = Pacer::default();
     let mut late = |millis| {
         pacer.ran_late(at(millis), Duration::from_millis(80), &config("a"));
@@ -127,7 +127,7 @@ fn probes_stay_within_their_budget_and_own_ones_go_first() {
 }
 
 #[test]
-fn a_blocked_dial_waits_without_holding_up_others_and_only_deliveries_wait_for_ever() {
+fn blocked_dials_delay_no_others_and_expire_except_deliveries() {
     let mut pacer = Pacer::default();
     (1..=2).for_each(|number| pacer.want(at(0), dial(number, Priority::Data)));
     pacer.want(at(0), Dial::new(Address::new("peer", 1), Purpose::Deliver(NodeHash(1))));
@@ -138,7 +138,7 @@ fn a_blocked_dial_waits_without_holding_up_others_and_only_deliveries_wait_for_e
 }
 
 #[test]
-fn only_so_many_dials_wait() {
+fn dial_queue_is_bounded() {
     let mut pacer = Pacer::default();
     (0..1_000).for_each(|number| pacer.want(at(0), dial(number, Priority::Relay)));
     assert_eq!(pacer.waiting(), MOST_WAITING);

@@ -53,7 +53,7 @@ mod tests {
     }
 
     #[test]
-    fn news_is_passed_on_soon_and_not_too_often() {
+    fn news_is_forwarded_promptly_but_rate_limited() {
         let mut waves = Waves::default();
         assert_eq!(waves.due(ms(1_000), Duration::ZERO), ms(1_050));
         waves.sent(ms(1_050));
@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lot_of_news_waits_until_the_links_have_borne_it() {
+    fn large_news_delays_the_next_wave() {
         let mut waves = Waves::default();
         waves.sent(ms(1_000));
         (0..10).for_each(|_| waves.charge(ms(1_020), 1_000));

@@ -200,7 +200,7 @@ fn output(number: usize, answer: Answer) -> Output {
 }
 
 #[test]
-fn every_input_and_output_of_a_released_format_is_read_as_it_was() {
+fn released_recording_inputs_and_outputs_decode_unchanged() {
     let mut read = Steps::new(SAMPLE).unwrap();
     assert_eq!(read.first_written_by(), Some("3cc0002"));
     let inputs = inputs();

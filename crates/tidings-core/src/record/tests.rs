@@ -163,7 +163,7 @@ fn view(node: &Node, now: Instant) -> String {
 }
 
 #[test]
-fn a_recorded_run_comes_out_the_same_wherever_it_begins() {
+fn recording_replays_identically_from_any_starting_point() {
     for begins_after in [0, 1, 3, 7] {
         let mut net = Net::new(&["a", "b", "c"]);
         net.run(begins_after);
@@ -187,7 +187,7 @@ fn a_recorded_run_comes_out_the_same_wherever_it_begins() {
 }
 
 #[test]
-fn each_input_and_output_is_read_as_it_was() {
+fn recorded_inputs_and_outputs_round_trip() {
     let names = CertificateNames::new(alloc::vec!["a.example".into()], alloc::vec![LOCALHOST]);
     for peer in [
         PeerIdentity::Anonymous,
@@ -317,7 +317,7 @@ fn each_input_and_output_is_read_as_it_was() {
 }
 
 #[test]
-fn an_exchange_that_times_out_does_so_again() {
+fn replay_reproduces_an_exchange_timeout() {
     let mut net = Net::new(&["a", "b"]);
     let mut bytes = net.begin();
     let accepted = net.nodes[0].accept(net.now, LOCALHOST).unwrap();
@@ -338,7 +338,7 @@ fn an_exchange_that_times_out_does_so_again() {
 }
 
 #[test]
-fn one_bit_that_is_flipped_fails_at_its_step() {
+fn flipped_bit_fails_replay_at_its_step() {
     let recording = recording();
     let starts = records(&recording);
     assert!(starts.len() > 30);
@@ -360,7 +360,7 @@ fn one_bit_that_is_flipped_fails_at_its_step() {
 }
 
 #[test]
-fn one_that_is_cut_off_is_played_to_its_last_whole_record() {
+fn truncated_recording_replays_to_its_last_whole_record() {
     let recording = recording();
     let starts = records(&recording);
     for cut in (0..recording.len()).step_by(7) {
@@ -382,7 +382,7 @@ fn one_that_is_cut_off_is_played_to_its_last_whole_record() {
 }
 
 #[test]
-fn zeros_at_the_end_are_the_trace_of_a_lost_power() {
+fn trailing_zeros_are_treated_as_truncation() {
     let mut recording = recording();
     let (len, steps) = (recording.len(), replay(&recording).unwrap().steps);
     recording.resize(len + 4_096, 0);
@@ -395,7 +395,7 @@ fn zeros_at_the_end_are_the_trace_of_a_lost_power() {
 }
 
 #[test]
-fn records_that_are_left_out_or_change_places_are_noticed() {
+fn missing_or_reordered_records_are_detected() {
     let recording = recording();
     let starts = records(&recording);
     let without = [&recording[..starts[5]], &recording[starts[7]..]].concat();
@@ -427,7 +427,7 @@ fn rewrite(recording: &[u8], mut change: impl FnMut(&mut Step<'_>)) -> Vec<u8> {
 }
 
 #[test]
-fn the_first_output_that_differs_is_shown_beside_what_was_recorded() {
+fn replay_shows_first_differing_output_beside_the_recorded_one() {
     let recording = recording();
     assert_eq!(rewrite(&recording, |_| ()), recording);
     let mut changed = None;
@@ -471,7 +471,7 @@ fn the_first_output_that_differs_is_shown_beside_what_was_recorded() {
 }
 
 #[test]
-fn other_inputs_give_other_outputs() {
+fn altered_inputs_make_the_replay_diverge() {
     let recording = recording();
     let wrong = rewrite(&recording, |step| {
         if step.number == 9 {
@@ -483,7 +483,7 @@ fn other_inputs_give_other_outputs() {
 }
 
 #[test]
-fn an_input_on_which_the_node_panicked_is_there() {
+fn input_that_caused_a_panic_is_recorded() {
     let recording = recording();
     let panicked = rewrite(&recording, |step| {
         if step.number == 5 {
@@ -496,7 +496,7 @@ fn an_input_on_which_the_node_panicked_is_there() {
 }
 
 #[test]
-fn what_is_no_recording_of_this_version_is_said_to_be_so() {
+fn foreign_file_or_format_version_is_reported() {
     assert_eq!(Recording::new(b"").unwrap_err(), ReadError::NotARecording);
     assert_eq!(Recording::new(&[7; 1_000]).unwrap_err(), ReadError::NotARecording);
     let mut later = recording();
@@ -516,7 +516,7 @@ fn what_is_no_recording_of_this_version_is_said_to_be_so() {
 }
 
 #[test]
-fn a_state_that_no_node_can_have_is_refused() {
+fn impossible_recorded_state_is_refused() {
     let mut net = Net::new(&["a", "b"]);
     net.run(4);
     let node = &net.nodes[0].node;
@@ -538,7 +538,7 @@ fn a_state_that_no_node_can_have_is_refused() {
 }
 
 #[test]
-fn a_full_buffer_leaves_a_gap_that_is_told_and_a_new_beginning_ends() {
+fn full_record_buffer_leaves_a_reported_gap_until_restarted() {
     let mut net = Net::new(&["a", "b"]);
     let mut first = net.nodes[0].begin(2_000).encode().unwrap();
     net.run(10);
@@ -559,7 +559,7 @@ fn a_full_buffer_leaves_a_gap_that_is_told_and_a_new_beginning_ends() {
 }
 
 #[test]
-fn a_recorder_that_does_not_record_keeps_nothing_and_changes_nothing() {
+fn disabled_recorder_stores_and_changes_nothing() {
     let run = |records: bool| {
         let mut net = Net::new(&["a", "b"]);
         if records {

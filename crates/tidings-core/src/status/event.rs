@@ -434,7 +434,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn past_the_limit_the_oldest_give_way_and_the_gap_shows() {
+    fn full_event_queue_drops_oldest_and_shows_the_gap() {
         let mut stats = Stats::default();
         let (mut events, limits) = (EventQueue::default(), Limits { max_queued_events: 2, ..Limits::default() });
         for notified in 0..3 {
@@ -446,7 +446,7 @@ mod tests {
     }
 
     #[test]
-    fn large_events_give_way_before_there_are_many() {
+    fn event_queue_is_also_bounded_by_bytes() {
         let mut stats = Stats::default();
         let (mut events, limits) =
             (EventQueue::default(), Limits { max_queued_event_bytes: 1 << 20, ..Limits::default() });

@@ -196,7 +196,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_distance_is_the_logarithm_and_never_rises_with_the_score(bits in any::<u64>(), shift in 0..64, step in 0..1_u64 << 34) {
+        fn placement_distance_is_logarithmic_and_monotonic_in_score(bits in any::<u64>(), shift in 0..64, step in 0..1_u64 << 34) {
             let score = bits >> shift;
             let exact = (64.0 - ((score | 1) as f64).log2()) * 2_f64.powi(32);
             prop_assert!((distance(score) as f64 - exact).abs() < 1.01);
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn no_distance_is_zero_so_weights_always_count() {
+    fn placement_distance_is_never_zero() {
         assert_eq!([u64::MAX, 1 << 63, 1, 0].map(distance), [1, 1 << 32, 64 << 32, 64 << 32]);
     }
 }

@@ -116,7 +116,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_order_and_number_of_accounts_do_not_matter(a in account(), b in account(), c in account()) {
+        fn merging_accounts_is_order_independent_and_idempotent(a in account(), b in account(), c in account()) {
             prop_assert_eq!(merged(a, b), merged(b, a));
             prop_assert_eq!(merged(merged(a, b), c), merged(a, merged(b, c)));
             prop_assert_eq!(merged(merged(a, b), b), merged(a, b));
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sign_of_life_after_the_last_failure_refutes_and_an_earlier_one_shortens_the_silence() {
+    fn sign_of_life_refutes_only_earlier_failures() {
         let accusation = Some(Accusation::new(3, at(10_000), at(12_000)));
         let accused = Account { incarnation: 3, seen: at(9_000), accusation, replaced: None };
         assert_eq!(accused.standing(), accusation);
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn that_a_run_was_replaced_is_known_whoever_finds_it_gone_afterwards() {
+    fn replaced_flag_survives_merging_a_later_accusation() {
         let accusation = |failed_at| Some(Accusation::new(0, at(10_000), at(failed_at)));
         let known = Account { incarnation: 0, seen: at(9_000), accusation: accusation(10_000), replaced: Some(0) };
         let found_gone = Account { accusation: accusation(14_000), replaced: None, ..known };

@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pause_beyond_the_tolerance_is_left_out() {
+    fn active_clock_excludes_pauses_beyond_the_tolerance() {
         let mut clock = ActiveClock::default();
         assert!(!clock.notice(at(4_000), at(4_000), TOLERANCE));
         assert!(clock.notice(at(65_000), at(5_000), TOLERANCE));
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_late_every_time_is_no_pause() {
+    fn consistent_timer_lateness_does_not_count_as_a_pause() {
         for late_ms in [900, 1_100, 2_000, 2_900] {
             let (active, now) = shows_after(100, late_ms);
             assert!(active * 10 > now * 8, "late by {late_ms} ms: {active} of {now}");
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn one_long_stop_makes_no_other_one_usual() {
+    fn long_pause_does_not_mask_the_next_pause() {
         let mut clock = ActiveClock::default();
         let hour = 3_600_000;
         assert!(clock.notice(at(hour), at(0), TOLERANCE));

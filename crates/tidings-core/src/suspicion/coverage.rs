@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_share_follows_what_is_told_in_some_rounds() {
+    fn digest_coverage_tracks_recent_digests() {
         let mut coverage = DigestCoverage::default();
         assert_eq!(coverage.share(), 1.0);
         (0..40).for_each(|_| coverage.digest_heard(20, 100));
@@ -46,7 +46,7 @@ mod tests {
     }
 
     #[test]
-    fn where_nobody_is_live_nothing_is_missing() {
+    fn digest_coverage_is_full_without_live_members() {
         let mut coverage = DigestCoverage::default();
         coverage.digest_heard(0, 0);
         coverage.digest_heard(5, 0);

@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_trusts_its_reach_after_some_rounds_and_no_longer_after_as_many_failures() {
+    fn failure_ratio_tracks_recent_exchange_outcomes() {
         let mut health = LocalHealth::default();
         assert_eq!(health.failure_ratio(), 1.0);
         (0..30).for_each(|_| health.exchange_over(Outcome::Done));
@@ -55,7 +55,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_is_neither() {
+    fn refused_connection_leaves_local_health_unchanged() {
         let mut health = LocalHealth::default();
         (0..16).for_each(|_| health.exchange_over(Outcome::Done));
         let before = health;

@@ -59,7 +59,7 @@ mod tests {
     const TENTH: Duration = Duration::from_millis(100);
 
     #[test]
-    fn what_is_handed_in_after_a_stop_may_have_waited_since_it_began() {
+    fn input_wait_estimate_covers_a_preceding_pause() {
         let mut input_gaps = InputGaps::default();
         for tenth in 0..100 {
             input_gaps.input(Instant::from_millis(100 * tenth) - TENTH, Instant::from_millis(100 * tenth));
@@ -79,14 +79,14 @@ mod tests {
     }
 
     #[test]
-    fn nothing_has_waited_for_a_node_that_has_only_just_begun() {
+    fn input_wait_estimate_is_minimal_at_startup() {
         let mut input_gaps = InputGaps::default();
         input_gaps.input(secs(1_000), Instant::from_millis(1_000_100));
         assert_eq!(input_gaps.longest_wait(Instant::from_millis(1_000_100), None), SHORT * 2);
     }
 
     #[test]
-    fn the_backlog_of_a_busy_node_reaches_back_to_the_last_question_whose_answer_it_has_read() {
+    fn busy_nodes_backlog_dates_from_last_answered_request() {
         let mut input_gaps = InputGaps::default();
         assert_eq!(input_gaps.longest_wait(secs(60), Some(secs(40))), Duration::from_secs(20) + SHORT * 2);
         input_gaps.answer_read(secs(55));
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_remembered_is_bounded() {
+    fn input_gap_history_is_bounded() {
         let mut input_gaps = InputGaps::default();
         for number in 0..1_000 {
             input_gaps.input(Instant::from_millis(251 * number), Instant::from_millis(251 * (number + 1)));

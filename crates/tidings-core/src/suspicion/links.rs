@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_logarithm_and_the_root_are_those_of_the_books() {
+    fn log10_and_sqrt_match_reference_values() {
         for (number, expected) in [(1.0, 0.0), (0.1, -1.0), (0.25, -0.602_06), (0.03, -1.522_88), (0.98, -0.008_774)] {
             assert!((log10(number) - expected).abs() < 1e-5, "{number}: {}", log10(number));
         }

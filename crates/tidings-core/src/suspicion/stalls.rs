@@ -41,7 +41,7 @@ mod tests {
     use crate::testing::{config, secs};
 
     #[test]
-    fn a_series_lasts_until_the_process_runs_for_long_enough_to_make_a_verdict() {
+    fn stall_series_ends_after_enough_uninterrupted_running() {
         let (mut stalls, config) = (Stalls::default(), config("a"));
         stalls.note(secs(0), secs(100), &config);
         assert_eq!(stalls.lasted(secs(100)), Duration::ZERO);

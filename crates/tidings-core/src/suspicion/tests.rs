@@ -95,7 +95,7 @@ fn complete(cases: &mut Cases) -> Option<Complete> {
 }
 
 #[test]
-fn evidence_needs_others_and_instants_and_not_only_a_sum() {
+fn evidence_needs_failures_on_several_paths_and_instants() {
     let mut cases = with_case();
     (0..100).for_each(|_| cases.fail(X, at(10_000), None));
     assert_eq!(complete(&mut cases), None, "one path, one instant");
@@ -108,7 +108,7 @@ fn evidence_needs_others_and_instants_and_not_only_a_sum() {
 }
 
 #[test]
-fn probes_that_are_cut_off_together_are_one_failure() {
+fn probes_aborted_together_count_as_one_failure() {
     let evidence = |cases: &Cases| cases.so_far(X).unwrap().evidence;
     let mut cases = with_case();
     let (before, worth) = (evidence(&cases), cases.links.worth());
@@ -122,7 +122,7 @@ fn probes_that_are_cut_off_together_are_one_failure() {
 }
 
 #[test]
-fn failures_of_what_was_sent_before_the_case_began_are_no_evidence() {
+fn probes_sent_before_a_case_opened_are_no_evidence() {
     let mut cases = with_case();
     for path in 1..=5 {
         (0..6).for_each(|instant| cases.fail(X, at(8_000 + 250 * instant), Some(NodeHash(path))));
@@ -132,14 +132,14 @@ fn failures_of_what_was_sent_before_the_case_began_are_no_evidence() {
 }
 
 #[test]
-fn a_sign_of_life_later_than_the_start_closes_a_case() {
+fn newer_sign_of_life_closes_a_suspicion_case() {
     let mut suspect = Suspect { cases: with_case(), ..Suspect::seen_at(9_000) };
     assert!(!suspect.is_seen(10_000) && suspect.cases.is_open(X));
     assert!(!suspect.is_seen(10_001) && !suspect.cases.is_open(X));
 }
 
 #[test]
-fn whom_nobody_answers_waits_twice_as_long_unless_there_are_only_two() {
+fn unconfirmed_accuser_waits_double_except_in_two_node_clusters() {
     for (live, is_lone) in [(10, true), (2, false)] {
         let mut suspect = Suspect::seen_at(9_000);
         suspect.cases.open(at(10_500), X, at(10_000), false);
@@ -154,7 +154,7 @@ fn whom_nobody_answers_waits_twice_as_long_unless_there_are_only_two() {
 }
 
 #[test]
-fn whom_nobody_answers_waits_no_longer_than_others_once_they_accuse_as_well() {
+fn accusations_by_others_cancel_a_lone_accusers_extra_wait() {
     let mut suspect = Suspect::seen_at(9_000);
     suspect.is_accused(13_500, 10_000, 12_750, true);
     suspect.is_accused(13_600, 10_000, 12_750, false);
@@ -162,7 +162,7 @@ fn whom_nobody_answers_waits_no_longer_than_others_once_they_accuse_as_well() {
 }
 
 #[test]
-fn the_verdict_waits_for_signs_of_life_and_not_for_later_accusations() {
+fn later_accusations_do_not_postpone_the_verdict() {
     let mut suspect = Suspect::seen_at(11_000);
     assert!(suspect.is_accused(12_500, 10_000, 12_000, false));
     assert!(!suspect.is_seen(11_900), "it failed to answer later");
@@ -175,7 +175,7 @@ fn the_verdict_waits_for_signs_of_life_and_not_for_later_accusations() {
 }
 
 #[test]
-fn a_suspect_that_is_seen_later_than_it_failed_to_answer_is_suspected_no_more() {
+fn suspect_seen_after_its_last_failure_is_cleared() {
     let mut suspect = Suspect::seen_at(9_000);
     suspect.is_accused(12_500, 10_000, 12_000, false);
     assert!(!suspect.is_seen(12_060) && suspect.is_seen(12_061));
@@ -183,7 +183,7 @@ fn a_suspect_that_is_seen_later_than_it_failed_to_answer_is_suspected_no_more() 
 }
 
 #[test]
-fn there_is_no_verdict_at_once_and_none_after_waking() {
+fn verdict_never_immediately_follows_an_accusation_or_pause() {
     let mut suspect = Suspect::seen_at(9_000);
     suspect.is_accused(20_000, 10_000, 12_000, false);
     assert!(!suspect.is_dead(21_499));
@@ -192,7 +192,7 @@ fn there_is_no_verdict_at_once_and_none_after_waking() {
 }
 
 #[test]
-fn an_accusation_that_is_old_when_it_is_heard_leaves_more_time_to_refute_it() {
+fn late_arriving_accusation_leaves_extra_time_to_refute() {
     for (heard_at, verdict) in [(22_000, 23_500), (22_001, 26_001)] {
         let mut suspect = Suspect::seen_at(9_000);
         suspect.is_accused(heard_at, 10_000, 12_000, false);
@@ -201,7 +201,7 @@ fn an_accusation_that_is_old_when_it_is_heard_leaves_more_time_to_refute_it() {
 }
 
 #[test]
-fn who_was_declared_dead_wrongly_is_given_more_time_for_a_while() {
+fn false_verdict_temporarily_extends_the_suspicion_time() {
     let mut suspect = Suspect::seen_at(0);
     let mut verdict_after = |secs: u64, lives_after: u64| {
         let begin = secs * 1_000;
@@ -216,7 +216,7 @@ fn who_was_declared_dead_wrongly_is_given_more_time_for_a_while() {
 }
 
 #[test]
-fn a_refutation_has_time_for_a_round_however_long_rounds_are() {
+fn suspect_has_at_least_one_round_to_refute() {
     let config = Config { gossip_interval: Duration::from_secs(10), ..config() };
     let mut suspect = Suspect { config, ..Suspect::seen_at(9_000) };
     suspect.is_accused(20_000, 10_000, 12_000, false);
@@ -224,7 +224,7 @@ fn a_refutation_has_time_for_a_round_however_long_rounds_are() {
 }
 
 #[test]
-fn the_more_exchanges_fail_the_less_is_one_failure_worth() {
+fn failure_weighs_less_on_a_lossy_network() {
     let mut cases = Cases::default();
     let quiet = cases.links.worth();
     (0..300).for_each(
@@ -235,7 +235,7 @@ fn the_more_exchanges_fail_the_less_is_one_failure_worth() {
 }
 
 #[test]
-fn that_an_ended_node_does_not_answer_says_nothing_of_the_links() {
+fn failures_of_ended_nodes_do_not_affect_loss_estimate() {
     let mut suspect = Suspect::seen_at(9_000);
     let quiet = suspect.cases.links.failure_ratio();
     suspect.cases.open(at(10_500), X, at(10_000), true);
@@ -257,7 +257,7 @@ fn turns(cases: &mut Cases, is_slow: bool, count: usize) -> Vec<(u64, bool)> {
 }
 
 #[test]
-fn probes_go_one_at_a_time_closer_together_under_loss_and_further_apart_for_a_busy_member() {
+fn probe_spacing_adapts_to_loss_and_busy_members() {
     let usual = [(10_500, true), (10_625, false), (10_750, true), (10_875, false)];
     let mut healthy = with_case();
     (0..300).for_each(|_| healthy.links.exchange_succeeded());
@@ -269,7 +269,7 @@ fn probes_go_one_at_a_time_closer_together_under_loss_and_further_apart_for_a_bu
 }
 
 #[test]
-fn a_busy_suspect_gets_the_longest_time_for_as_long_as_it_counts_as_busy() {
+fn busy_suspect_gets_the_maximum_suspicion_time() {
     let busy = || {
         let mut suspect = Suspect { is_busy: true, ..Suspect::seen_at(10_000) };
         suspect.is_accused(12_500, 10_000, 12_000, false);
@@ -284,14 +284,14 @@ fn a_busy_suspect_gets_the_longest_time_for_as_long_as_it_counts_as_busy() {
 }
 
 #[test]
-fn a_case_that_comes_to_nothing_is_given_up() {
+fn inconclusive_suspicion_case_is_dropped() {
     let mut cases = with_case();
     let last = turns(&mut cases, false, 1_000).last().map(|(millis, _)| *millis);
     assert_eq!((last, cases.is_open(X), cases.next_due()), (Some(25_416), false, None));
 }
 
 #[test]
-fn a_node_asks_others_before_a_verdict_if_it_may_have_missed_the_refutation() {
+fn node_consults_peers_if_it_may_have_missed_a_refutation() {
     let asked = |failures, has_unreachable| {
         let mut suspect = Suspect::seen_at(10_000);
         (0..failures).for_each(|_| suspect.cases.links.exchange_failed());

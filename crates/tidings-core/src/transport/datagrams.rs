@@ -489,7 +489,7 @@ mod tests {
     use crate::testing::{NOW, config, random};
 
     #[test]
-    fn two_open_exchanges_get_different_numbers_even_if_the_same_one_is_drawn() {
+    fn open_exchanges_get_distinct_numbers_despite_random_collisions() {
         let (timeouts, to) = (config("me").exchange_timeouts, Address::new("peer", 7_000));
         let (mut exchanges, mut datagrams) = (Exchanges::default(), Datagrams::new(random(1)));
         datagrams.set_max_bytes(1_200);

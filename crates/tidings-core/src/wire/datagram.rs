@@ -106,7 +106,7 @@ mod tests {
     use crate::wire::reader::read_fields;
 
     #[test]
-    fn what_is_written_is_read_and_none_is_a_packet() {
+    fn datagrams_round_trip_and_never_parse_as_protobuf() {
         let packet = b"packet";
         let bodies = [
             Body::Question { to: Addressee::Hash(0xcafe), packet },

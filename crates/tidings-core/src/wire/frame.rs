@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn a_length_of_4_gib_is_an_error_at_once_and_for_good() {
+    fn frame_length_of_4_gib_fails_immediately_and_permanently() {
         let mut decoder = FrameDecoder::new(100);
         let error = FrameError::TooLong { len: 0xffff_ffff, limit: 100 };
         assert_eq!(feed(&mut decoder, &[0xff; 4], 1), Err(error));
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn the_limit_is_the_longest_packet_and_zero_is_none() {
+    fn oversized_and_empty_frames_are_refused() {
         let frame = encode(&[7; 100]).unwrap();
         assert_eq!(feed(&mut FrameDecoder::new(100), &frame, 9), Ok(vec![Bytes::from(vec![7; 100])]));
         let error = FrameError::TooLong { len: 100, limit: 99 };
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_that_never_ends_holds_little_more_than_what_came() {
+    fn unfinished_frame_allocates_little_beyond_received_bytes() {
         let mut decoder = FrameDecoder::new(usize::MAX);
         feed(&mut decoder, &u32::MAX.to_be_bytes(), 4).unwrap();
         let mut came = 0;
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn a_count_past_the_space_is_all_of_it() {
+    fn advance_is_clamped_to_the_offered_buffer() {
         let mut decoder = FrameDecoder::new(100);
         feed(&mut decoder, &[0, 0, 0, 2, b'h'], 5).unwrap();
         decoder.space()[0] = b'i';
@@ -250,7 +250,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn however_the_stream_is_cut_the_packets_are_the_same(
+        fn framing_is_independent_of_stream_chunking(
             packets in prop::collection::vec(prop::collection::vec(any::<u8>(), 1..10_000), 0..4),
             cuts in prop::collection::vec(1..6_000_usize, 1..50),
         ) {

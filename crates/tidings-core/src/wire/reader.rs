@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn the_largest_varint_is_read_and_one_more_bit_is_not() {
+    fn largest_varint_decodes_and_overflow_is_refused() {
         let mut bytes = [0xff; 11];
         bytes[0] = 0x08;
         bytes[10] = 0x01;
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn groups_are_passed_over_however_they_lie_in_each_other() {
+    fn nested_protobuf_groups_are_skipped() {
         // Group 1 with a number, text that looks like its end, and group 2 with group 1 in it.
         let group = [0x0b, 0x08, 1, 0x12, 1, 0x0c, 0x13, 0x0b, 0x0c, 0x14, 0x0c];
         let bytes = [&[0x08, 1][..], &group, &[0x10, 2], &group].concat();
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_cut_off_or_no_field_is_an_error() {
+    fn truncated_or_invalid_field_is_an_error() {
         let cases: [&[u8]; 12] = [
             &[0x08],
             &[0x08, 0x80],

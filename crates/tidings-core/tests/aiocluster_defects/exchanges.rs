@@ -32,7 +32,7 @@ fn delta_of(id: &NodeId, key: &str, text: &str, version: u64) -> Delta {
 
 /// In the core an exchange that hangs is no more than an entry in a table.
 #[test]
-fn defect_10_an_exchange_that_hangs_holds_up_no_round() {
+fn defect_10_hanging_exchange_does_not_block_rounds() {
     let mut now = START;
     let mut node = ours("node", |config| config.seeds = vec![address("silent")]);
     let mut other = PythonPeer::new("other");
@@ -51,7 +51,7 @@ fn defect_10_an_exchange_that_hangs_holds_up_no_round() {
 }
 
 #[test]
-fn defect_13_nobody_else_writes_this_nodes_state() {
+fn defect_13_peers_cannot_write_own_state() {
     for revision in [0, 1] {
         let mut now = START;
         let mut node = ours("node", |config| config.seeds = vec![address("py")]);
@@ -83,7 +83,7 @@ fn defect_13_nobody_else_writes_this_nodes_state() {
 
 /// What a peer holds of it is corrupt, and newer than all it ever said: it moves past that, and the peer gets the truth.
 #[test]
-fn survives_defect_13_it_moves_past_what_others_wrote() {
+fn survives_defect_13_owner_skips_past_forged_versions() {
     let mut node = ours("node", |_| ());
     node.set(START, "colour", "blue", Lifetime::Forever).expect("a short key");
     let mut python = PythonPeer::new("py");
@@ -100,7 +100,7 @@ fn survives_defect_13_it_moves_past_what_others_wrote() {
 
 /// The way past such a claim would use up all versions.
 #[test]
-fn survives_defect_13_a_claim_that_cannot_be_is_refused_and_told() {
+fn survives_defect_13_impossible_claim_is_refused_and_reported() {
     let mut node = ours("node", |_| ());
     node.set(START, "colour", "blue", Lifetime::Forever).expect("a short key");
     let mut python = PythonPeer::new("py");
@@ -118,7 +118,7 @@ fn survives_defect_13_a_claim_that_cannot_be_is_refused_and_told() {
 /// The same in what is said of others, where nothing proves that it is their own word: up to 2^28 and 2^23 ahead of what was
 /// heard a moment ago is taken, and 2^22 more for each of the seven seconds that a Syn may have been under way and have waited.
 #[test]
-fn a_delta_whose_versions_nobody_can_have_reached_is_left_out() {
+fn delta_with_impossible_versions_is_skipped() {
     let limit = 1 + (1_u64 << 28) + (1 << 23) + 7 * (1 << 22);
     let mut node = ours("node", |_| ());
     let mut python = PythonPeer::new("py");
@@ -147,7 +147,7 @@ fn a_delta_whose_versions_nobody_can_have_reached_is_left_out() {
 
 /// Of all nodes in a digest only the first is the sender, and a certificate without names proves nothing.
 #[test]
-fn defect_14_a_peer_speaks_only_as_the_node_whose_name_its_certificate_holds() {
+fn defect_14_sender_must_match_its_certificate() {
     let named = |name: &str| NodeId::with_tls_name(name, 1, address(name), Some(format!("{name}.example")));
     let digest = Digest { entries: ["py", "other"].map(|name| entry(named(name))).to_vec(), partial: false };
     let syn = packet(Message::Syn { digest });

@@ -21,7 +21,7 @@ fn replica() -> Node {
 }
 
 #[test]
-fn defect_07_a_value_set_for_the_grace_period_can_be_read_until_it_ends() {
+fn defect_07_grace_period_value_is_readable_until_expiry() {
     let mut now = START;
     let (mut owner, mut replica) = (owner(), replica());
     owner.set(now, "lease", "mine", Lifetime::GracePeriod).expect("a short key");
@@ -35,7 +35,7 @@ fn defect_07_a_value_set_for_the_grace_period_can_be_read_until_it_ends() {
 }
 
 #[test]
-fn defect_07_setting_the_same_value_again_starts_its_time_anew() {
+fn defect_07_identical_rewrite_renews_the_ttl() {
     for lifetime in [Lifetime::GracePeriod, Lifetime::For(GRACE)] {
         let mut now = START;
         let (mut owner, mut replica) = (owner(), replica());
@@ -55,7 +55,7 @@ fn defect_07_setting_the_same_value_again_starts_its_time_anew() {
 
 /// Python hides its own such values from its own `get`; ours show them.
 #[test]
-fn survives_defect_07_a_python_value_with_ttl_can_be_read_here() {
+fn survives_defect_07_python_ttl_value_is_readable() {
     let mut node = ours("node", |_| ());
     let mut python = PythonPeer::new("py");
     python.write("lease", "mine", ValueStatus::DeleteAfterTtl);
@@ -65,7 +65,7 @@ fn survives_defect_07_a_python_value_with_ttl_can_be_read_here() {
 }
 
 #[test]
-fn defect_08_every_end_of_a_key_is_told_at_its_owner_and_at_replicas() {
+fn defect_08_owner_and_replicas_report_every_key_removal() {
     let mut now = START;
     let (mut owner, mut replica) = (owner(), replica());
     let seconds = Duration::from_secs;

@@ -28,7 +28,7 @@ fn beats(python: &mut PythonPeer, now: &mut Instant, node: &mut Node, seconds: u
 }
 
 #[test]
-fn defect_06_a_node_is_forgotten_whether_it_was_ever_sampled_or_not() {
+fn defect_06_node_is_forgotten_even_without_heartbeat_samples() {
     let mut now = START;
     let mut node = forgetful("node");
     let mut python = PythonPeer::new("py");
@@ -49,7 +49,7 @@ fn defect_06_a_node_is_forgotten_whether_it_was_ever_sampled_or_not() {
 
 /// The Python relay never forgets it (defect 6), and shows it for ever.
 #[test]
-fn defect_16_a_forgotten_node_does_not_come_back_from_an_older_peer() {
+fn defect_16_stale_peer_cannot_revive_a_forgotten_node() {
     let mut now = START;
     let mut node = forgetful("node");
     let (mut gone, mut relay) = (PythonPeer::new("gone"), PythonPeer::new("relay"));
@@ -76,7 +76,7 @@ fn defect_16_a_forgotten_node_does_not_come_back_from_an_older_peer() {
 }
 
 #[test]
-fn defect_17_a_later_run_counts_as_soon_as_it_answers_at_its_address() {
+fn defect_17_later_run_takes_over_once_it_answers() {
     let mut now = START;
     let mut node = ours("node", |_| ());
     let (mut former, mut later) = (PythonPeer::run("py", 5), PythonPeer::run("py", 6));
@@ -95,7 +95,7 @@ fn defect_17_a_later_run_counts_as_soon_as_it_answers_at_its_address() {
 
 /// After a reboot its generation, a time since the boot, is lower.
 #[test]
-fn survives_defect_17_a_lower_generation_takes_over_when_only_it_is_heard() {
+fn survives_defect_17_sole_active_lower_generation_takes_over() {
     let mut now = START;
     let mut node = ours("node", |_| ());
     let (mut former, mut rebooted) = (PythonPeer::run("py", 9_000_000_000), PythonPeer::run("py", 1_000));
@@ -110,7 +110,7 @@ fn survives_defect_17_a_lower_generation_takes_over_when_only_it_is_heard() {
 }
 
 #[test]
-fn the_last_heartbeats_of_a_former_run_do_not_replace_a_successor_that_was_only_just_heard_of() {
+fn late_heartbeats_do_not_replace_a_newly_heard_successor() {
     let mut now = START;
     let mut node = ours("node", |_| ());
     let (mut former, mut restarted) = (PythonPeer::run("py", 1), PythonPeer::run("py", 2));

@@ -64,7 +64,7 @@ fn tell(node: &mut Node, digest: Digest) -> usize {
 }
 
 #[test]
-fn defect_01_a_delta_cut_short_says_where_it_was_cut() {
+fn defect_01_truncated_delta_reports_its_last_version() {
     let mut now = START;
     let mut owner = ours("owner", |_| ());
     let mut replica = ours("replica", |config| config.seeds = vec![address("owner")]);
@@ -83,7 +83,7 @@ fn defect_01_a_delta_cut_short_says_where_it_was_cut() {
 }
 
 #[test]
-fn survives_defect_01_of_an_owner() {
+fn survives_defect_01_truncated_delta_from_an_owner() {
     let mut node = ours("node", |_| ());
     let mut owner = python_owner(2_000);
     let said = owner.dials(START, &mut node);
@@ -99,7 +99,7 @@ fn survives_defect_01_of_an_owner() {
 /// The relay has the owner's first keys and its last ones, and claims all. We take what it has, do not ask it for what it
 /// has not, and get that from the owner.
 #[test]
-fn survives_defect_01_of_a_relay_with_holes() {
+fn survives_defect_01_version_gaps_at_a_relay() {
     let mut now = START;
     let mut node = ours("node", |config| config.seeds = vec![address("relay")]);
     let (mut owner, mut relay) = (python_owner(2_000), PythonPeer::new("relay"));
@@ -123,7 +123,7 @@ fn survives_defect_01_of_a_relay_with_holes() {
 
 /// One aiocluster node that gets ahead of another by more than a packet would hand on a hole for ever.
 #[test]
-fn survives_defect_01_of_python_nodes_among_themselves() {
+fn survives_defect_01_truncation_between_python_nodes() {
     let mut owner = ours("owner", |_| ());
     let mut python = [PythonPeer::new("py1"), PythonPeer::new("py2")];
     for peer in &mut python {
@@ -151,7 +151,7 @@ fn survives_defect_01_of_python_nodes_among_themselves() {
 /// That none is too long is checked with every packet. Here they are filled, in spite of all that is not delta, and the
 /// lengths of the first value differ, so that what is left of the room differs too.
 #[test]
-fn defect_02_no_packet_passes_the_limit_however_much_there_is_of_digest_and_delta() {
+fn defect_02_packets_never_exceed_the_size_limit() {
     for padding in (0..90).step_by(9) {
         let mut now = START;
         let mut nodes = ["a", "b"].map(|name| ours(name, |config| config.seeds = vec![address("a"), address("b")]));
@@ -179,7 +179,7 @@ fn defect_02_no_packet_passes_the_limit_however_much_there_is_of_digest_and_delt
 }
 
 #[test]
-fn survives_defect_02_a_packet_over_the_limit_is_taken() {
+fn survives_defect_02_oversized_packet_is_accepted() {
     let mut now = START;
     let mut node = ours("node", |config| config.seeds = vec![address("owner")]);
     let mut owner = python_owner(2_000);
@@ -217,7 +217,7 @@ fn defect_11_packing_takes_linear_work() {
 }
 
 #[test]
-fn defect_12_a_value_that_fits_no_packet_is_refused_and_one_that_just_fits_arrives() {
+fn defect_12_largest_value_arrives_and_larger_is_refused() {
     let mut now = START;
     let mut owner = ours("owner", |config| config.seeds = vec![address("replica")]);
     let mut replica = ours("replica", |_| ());
@@ -238,7 +238,7 @@ fn defect_12_a_value_that_fits_no_packet_is_refused_and_one_that_just_fits_arriv
 }
 
 #[test]
-fn survives_defect_12_what_a_python_node_cannot_send_holds_up_nobody_else() {
+fn survives_defect_12_oversized_python_value_blocks_nobody_else() {
     let mut now = START;
     let mut node = ours("node", |config| config.seeds = vec![address("stuck")]);
     let (mut stuck, mut other) = (PythonPeer::new("stuck"), PythonPeer::new("other"));
@@ -257,7 +257,7 @@ fn survives_defect_12_what_a_python_node_cannot_send_holds_up_nobody_else() {
 }
 
 #[test]
-fn defect_19_with_more_nodes_than_fit_a_digest_it_becomes_partial_and_news_go_on() {
+fn defect_19_replication_continues_with_partial_digests() {
     let mut now = START;
     let mut nodes = ["a", "b"].map(|name| ours(name, |config| config.seeds = vec![address("a"), address("b")]));
     for node in &mut nodes {
@@ -292,7 +292,7 @@ fn defect_19_with_more_nodes_than_fit_a_digest_it_becomes_partial_and_news_go_on
 }
 
 #[test]
-fn survives_defect_19_a_digest_over_the_limit_is_taken_whole() {
+fn survives_defect_19_oversized_digest_is_accepted_whole() {
     let mut node = ours("node", |_| ());
     let len = tell(&mut node, digest_of("py", 0..2_000));
     assert!(len > MAX_PAYLOAD, "{len}");

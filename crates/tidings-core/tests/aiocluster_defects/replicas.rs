@@ -47,7 +47,7 @@ fn last_gc(node: &Node, owner: &NodeId) -> u64 {
 }
 
 #[test]
-fn defect_03_a_collection_takes_no_live_key_along() {
+fn defect_03_tombstone_collection_keeps_live_keys() {
     let mut node = grace("node");
     let mut owner = python_owner();
     owner.dials(START, &mut node);
@@ -62,7 +62,7 @@ fn defect_03_a_collection_takes_no_live_key_along() {
 
 /// It drops what is at or below a number that is new to it: so it is not told one, and live keys go above it.
 #[test]
-fn survives_defect_03_a_collection_of_ours_takes_no_live_key_along_at_a_python_node() {
+fn survives_defect_03_python_keeps_live_keys_after_our_collection() {
     let mut now = START;
     let mut owner = owner_of_three(now);
     let mut python = PythonPeer::new("py");
@@ -90,7 +90,7 @@ fn survives_defect_03_a_collection_of_ours_takes_no_live_key_along_at_a_python_n
 }
 
 #[test]
-fn defect_04_who_missed_a_collection_starts_again_and_loses_no_live_key() {
+fn defect_04_reset_after_missed_collection_keeps_live_keys() {
     let mut now = START;
     let mut owner = owner_of_three(now);
     let mut replica = with_seeds("replica", &["owner"]);
@@ -107,7 +107,7 @@ fn defect_04_who_missed_a_collection_starts_again_and_loses_no_live_key() {
 
 /// It would lose what has not got a new version. The owner gives it one; a relay cannot, and says nothing.
 #[test]
-fn survives_defect_04_only_the_owner_starts_a_python_node_again() {
+fn survives_defect_04_only_the_owner_resets_python_nodes() {
     let mut now = START;
     let mut owner = owner_of_three(now);
     let mut python = PythonPeer::new("py");
@@ -128,7 +128,7 @@ fn survives_defect_04_only_the_owner_starts_a_python_node_again() {
 }
 
 #[test]
-fn defect_05_a_node_without_keys_still_says_that_they_are_gone() {
+fn defect_05_node_without_keys_still_propagates_deletions() {
     let mut now = START;
     let mut owner = grace("owner");
     let mut replica = with_seeds("replica", &["owner"]);
@@ -148,7 +148,7 @@ fn defect_05_a_node_without_keys_still_says_that_they_are_gone() {
 
 /// All its keys were collected while we were away, and it says nothing: but it answers in one go.
 #[test]
-fn survives_defect_05_the_silence_of_an_owner_is_understood() {
+fn survives_defect_05_owners_omitted_delta_implies_deletion() {
     let mut now = START;
     let mut node = with_seeds("node", &["owner"]);
     let mut owner = PythonPeer::new("owner");
@@ -171,7 +171,7 @@ fn survives_defect_05_the_silence_of_an_owner_is_understood() {
 
 /// An owner that is silent because we have everything has its live keys as before.
 #[test]
-fn survives_defect_05_the_silence_of_an_owner_with_nothing_new_means_nothing() {
+fn survives_defect_05_unchanged_owners_omitted_delta_deletes_nothing() {
     let mut now = START;
     let mut node = with_seeds("node", &["owner"]);
     let mut owner = python_owner();
@@ -187,7 +187,7 @@ fn survives_defect_05_the_silence_of_an_owner_with_nothing_new_means_nothing() {
 
 /// Nor does that of a relay, whoever's tombstones it has collected.
 #[test]
-fn survives_defect_05_the_silence_of_a_relay_means_nothing() {
+fn survives_defect_05_relays_omitted_delta_deletes_nothing() {
     let mut now = START;
     let mut node = with_seeds("node", &["relay"]);
     let (mut owner, mut relay) = (PythonPeer::new("owner"), PythonPeer::new("relay"));
@@ -202,7 +202,7 @@ fn survives_defect_05_the_silence_of_a_relay_means_nothing() {
 }
 
 #[test]
-fn defect_20_a_replica_collects_nothing_on_its_own_clock() {
+fn defect_20_replica_never_collects_tombstones_by_itself() {
     let mut now = START;
     let mut node = grace("node");
     let mut owner = python_owner();
@@ -221,7 +221,7 @@ fn defect_20_a_replica_collects_nothing_on_its_own_clock() {
 /// A replica of an owner of ours has collected, and its word makes another replica drop live keys. The owner notices, and
 /// publishes them with new versions.
 #[test]
-fn survives_defect_20_an_owner_of_ours_restores_what_python_nodes_lost() {
+fn survives_defect_20_owner_restores_keys_python_nodes_lost() {
     let mut owner = owner_of_three(START);
     let mut python = [PythonPeer::new("py1"), PythonPeer::new("py2")];
     for peer in &mut python {
@@ -254,7 +254,7 @@ fn survives_defect_20_an_owner_of_ours_restores_what_python_nodes_lost() {
 }
 
 #[test]
-fn survives_defect_20_what_a_python_relay_has_collected_takes_no_live_key_along() {
+fn survives_defect_20_python_relays_collection_keeps_live_keys() {
     let mut now = START;
     let mut node = with_seeds("node", &["relay"]);
     let (mut owner, mut relay) = (python_owner(), PythonPeer::new("relay"));

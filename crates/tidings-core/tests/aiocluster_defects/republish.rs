@@ -10,7 +10,7 @@ const START: Instant = Instant::from_secs(1);
 const KEYS: usize = 2_000;
 
 #[test]
-fn keys_that_a_python_node_was_never_given_reach_it_once_they_are_published_again() {
+fn republishing_delivers_keys_that_a_python_node_missed() {
     let mut now = START;
     let mut owner = ours("owner", |_| ());
     for number in 0..KEYS {
@@ -50,7 +50,7 @@ fn missing(peer: &PythonPeer, owner: &Node) -> usize {
 }
 
 #[test]
-fn what_is_deleted_or_fades_is_not_brought_back() {
+fn republishing_skips_deleted_and_expiring_keys() {
     let mut now = START;
     let grace = Duration::from_secs(60);
     let mut owner = ours("owner", |config| config.marked_for_deletion_grace_period = grace);
@@ -79,7 +79,7 @@ fn what_is_deleted_or_fades_is_not_brought_back() {
 }
 
 #[test]
-fn a_node_without_keys_has_nothing_to_publish_again() {
+fn republishing_without_keys_does_nothing() {
     let mut node = ours("node", |_| ());
     assert_eq!(node.republish(START), 0);
     assert_eq!(node.node_state(node.id()).expect("its own").max_version(), 0);

@@ -26,7 +26,7 @@ fn assert_untroubled(net: &Net) {
 }
 
 #[test]
-fn values_arrive_on_all_channels_and_a_key_hides_them() {
+fn values_arrive_on_all_channels_encrypted_if_keyed() {
     for channels in [StreamsAndDatagrams, Streams, SecuredStreams] {
         for keys in [None, Some(keys("1"))] {
             let mut net = Net::formed(1, channels, keys.clone());

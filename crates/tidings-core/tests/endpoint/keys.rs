@@ -15,7 +15,7 @@ fn ids(text: &str) -> String {
 }
 
 #[test]
-fn keys_are_read_as_people_and_their_tools_write_them() {
+fn keys_parse_in_common_text_formats() {
     let expected = ids(&format!("{ONE}\n{TWO}\n"));
     assert_eq!(expected.split(' ').count(), 2);
     let url_safe = ONE_BASE64.replace('+', "-").replace('/', "_").replace('=', "");
@@ -36,7 +36,7 @@ fn keys_are_read_as_people_and_their_tools_write_them() {
 }
 
 #[test]
-fn bytes_are_the_same_keys_as_their_text() {
+fn keys_from_bytes_equal_keys_from_text() {
     let mut two = [0; 32];
     two[31] = 1;
     assert_eq!(Keys::from_bytes([&two]).unwrap().ids(), ids(TWO));
@@ -45,7 +45,7 @@ fn bytes_are_the_same_keys_as_their_text() {
 }
 
 #[test]
-fn a_bad_line_is_named() {
+fn key_file_error_names_the_bad_line() {
     let nine: String = (1..=9).map(|n| format!("{n:064x}\n")).collect();
     let twice_encoded = Base64Unpadded::encode(format!("{ONE}\n").as_bytes(), &mut [0; 88]).unwrap().to_owned();
     for (text, line, fault) in [
@@ -79,7 +79,7 @@ fn sealed(by: &Keys, seed: u64) -> Vec<u8> {
 }
 
 #[test]
-fn only_members_read_and_write_datagrams() {
+fn only_key_holders_seal_and_open_datagrams() {
     let ours = keys("1");
     let datagram = sealed(&ours, 1);
     assert_eq!(datagram.len(), PAYLOAD.len() + Keys::DATAGRAM_OVERHEAD);
@@ -115,7 +115,7 @@ fn only_neighbouring_steps_of_a_rotation_reach_each_other() {
 }
 
 #[test]
-fn an_id_tells_keys_apart() {
+fn different_keys_have_different_ids() {
     assert_eq!(keys("1").ids(), keys("1").ids());
     assert_ne!(keys("1").ids(), keys("2").ids());
     assert_eq!(keys("1").ids().len(), 8);

@@ -116,7 +116,7 @@ fn idle_connection_takes_an_opening_only_if_it_is_reusable() {
 }
 
 #[test]
-fn another_protocol_is_told_from_a_long_frame() {
+fn foreign_protocol_is_distinguished_from_an_oversized_frame() {
     for (beginnings, expected) in [
         (&[[0x15, 3, 3, 0], [0x16, 3, 1, 2]][..], "speaks TLS"),
         (&[*b"GET ", *b"HTTP", *b"POST"], "speaks HTTP"),

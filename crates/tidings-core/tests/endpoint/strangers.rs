@@ -24,7 +24,7 @@ fn refused_key_is_reported_on_both_sides() {
 
 /// The stranger knows the member, so it sends datagrams. They would be answered if the streams were not secured.
 #[test]
-fn stranger_gets_no_way_past_secured_streams() {
+fn stranger_cannot_bypass_secured_streams() {
     for (channels, is_admitted) in [(StreamsAndDatagrams, true), (SecuredStreams, false)] {
         let mut earlier = Net::new(1);
         earlier.add(StreamsAndDatagrams, None);

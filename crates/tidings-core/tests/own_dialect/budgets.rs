@@ -66,7 +66,7 @@ fn heard_by_all(world: &mut World) -> Vec<Message> {
 
 /// Otherwise the peer would send the key-values from the beginning.
 #[test]
-fn a_request_for_key_values_says_which_are_held_even_if_that_is_only_one() {
+fn key_request_states_even_a_single_held_version() {
     let mut world = World::new(peers(&["a", "owner"]));
     let (owner, first) = (world.peers[1].hash(), first_key_of(&world.peers[1]));
     tell_keys(&mut world, 0, first);
@@ -84,7 +84,7 @@ fn a_request_for_key_values_says_which_are_held_even_if_that_is_only_one() {
 }
 
 #[test]
-fn a_node_that_compares_tables_asks_only_about_members_of_which_the_peer_has_more() {
+fn table_comparison_requests_only_members_where_peer_is_ahead() {
     let mut world = World::new(peers(&["a", "unchanged", "writer"]));
     let shown = |peer: &Peer, max_version| Entry {
         node: Named::Hash(peer.hash()),
@@ -108,7 +108,7 @@ fn a_node_that_compares_tables_asks_only_about_members_of_which_the_peer_has_mor
 
 /// It asks several peers at once. Larger parts would overlap more, and smaller ones take more rounds.
 #[test]
-fn a_node_that_is_far_behind_compares_half_of_what_differs_with_each_peer() {
+fn lagging_node_compares_half_the_differences_per_peer() {
     let mut world = World::new(peers(&["a", "b"]));
     // Every bucket differs.
     world.peers.iter_mut().for_each(|peer| peer.sums = vec![1; BUCKETS]);
@@ -120,7 +120,7 @@ fn a_node_that_is_far_behind_compares_half_of_what_differs_with_each_peer() {
 
 /// There are many of these messages when many members vanish at once.
 #[test]
-fn a_request_for_a_probe_stays_brief_however_much_news_there_is() {
+fn probe_request_stays_small_despite_pending_news() {
     let mut world = World::new(peers(&["a", "b", "c", "silent"]));
     world.peers[3].is_silent = true;
     for number in 0..100 {
@@ -136,7 +136,7 @@ fn a_request_for_a_probe_stays_brief_however_much_news_there_is() {
 
 /// News can go with any other message, but the value would never arrive.
 #[test]
-fn news_gives_way_to_a_value_that_nearly_fills_a_packet() {
+fn value_nearly_filling_a_packet_displaces_news() {
     const PACKET: usize = 4_096;
     const VALUE: usize = 3_700;
     let mut world = World::with(peers(&["a"]), |config| config.max_payload_size = PACKET);
@@ -150,7 +150,7 @@ fn news_gives_way_to_a_value_that_nearly_fills_a_packet() {
 }
 
 #[test]
-fn a_node_that_has_spent_its_round_on_news_serves_no_table_until_the_next() {
+fn exhausted_round_budget_defers_serving_the_table() {
     let mut world = World::new(peers(&["a", "b"]));
     let mut joiner = Peer::new(id("joiner", 1), 1);
     let mut is_served = |world: &mut World| {
@@ -168,7 +168,7 @@ fn a_node_that_has_spent_its_round_on_news_serves_no_table_until_the_next() {
 }
 
 #[test]
-fn a_busy_node_leaves_news_out_of_its_answers_only_once_more_than_four_hosts_ask() {
+fn busy_node_omits_news_beyond_four_requesting_hosts() {
     let mut world = World::new(peers(&["a"]));
     for number in 0..10 {
         world.node.set(world.now, &format!("key{number}"), &"v".repeat(10_000), Lifetime::Forever).expect("room");
@@ -187,7 +187,7 @@ fn a_busy_node_leaves_news_out_of_its_answers_only_once_more_than_four_hosts_ask
 
 /// An accusation cannot go with an opening message, so the node announces a further message for it.
 #[test]
-fn no_further_message_is_announced_for_the_accusation_of_a_forgotten_member() {
+fn accusation_of_forgotten_member_announces_no_further_message() {
     let announces_more = |is_forgotten: bool| {
         let mut world = World::new(peers(&["a", "b", "accused"]));
         let (accused, run) = (world.peers[2].id.clone(), world.peers[2].run);
@@ -206,7 +206,7 @@ fn no_further_message_is_announced_for_the_accusation_of_a_forgotten_member() {
 }
 
 #[test]
-fn forgetting_a_member_is_no_news_to_call_anybody_for() {
+fn forgetting_a_member_triggers_no_dial() {
     let mut world = World::new(peers(&["a", "b", "leaver"]));
     let leaver = world.peers[2].id.clone();
     leave(&mut world, 2);

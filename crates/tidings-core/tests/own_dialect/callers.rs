@@ -17,7 +17,7 @@ fn pass_with_calls(world: &mut World, seconds: u64) {
 }
 
 #[test]
-fn a_member_that_only_calls_is_live_until_its_calls_stop() {
+fn inbound_only_member_is_live_until_its_calls_stop() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("caller", 1), 2)]);
     let caller = world.peers[1].id.clone();
     world.peers[1].is_silent = true;
@@ -37,7 +37,7 @@ fn user_message(id: u64) -> UserMessage {
 }
 
 #[test]
-fn messages_are_taken_only_from_whoever_has_proved_who_it_is() {
+fn messages_are_accepted_only_from_proven_senders() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1)]);
     let opening = Message { messages: vec![user_message(1)], ..world.peers[0].message(Kind::Open) };
     let receipt = world.exchange(opening).receipt.expect("a receipt");
@@ -52,7 +52,7 @@ fn messages_are_taken_only_from_whoever_has_proved_who_it_is() {
 }
 
 #[test]
-fn an_answer_reaches_whoever_has_asked_and_says_what_it_answers() {
+fn query_answer_reaches_the_asker_with_the_query_id() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1)]);
     let author = world.peers[0].hash();
     let query = Broadcast { author, id: 77, age_ms: 0, wait_ms: Some(5_000), body: Bytes::from_static(b"who?") };
@@ -68,7 +68,7 @@ fn an_answer_reaches_whoever_has_asked_and_says_what_it_answers() {
 }
 
 #[test]
-fn every_opening_says_for_how_long_it_holds_and_the_longest_packet_is_counted() {
+fn openings_carry_an_expiry_and_largest_packet_is_recorded() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1)]);
     world.pass(Duration::from_secs(10));
     let heard = &world.peers[0].heard;
@@ -79,7 +79,7 @@ fn every_opening_says_for_how_long_it_holds_and_the_longest_packet_is_counted() 
 }
 
 #[test]
-fn after_a_pause_of_a_grace_period_a_node_that_can_dial_nobody_soon_forgets_a_member_that_no_caller_names() {
+fn long_paused_node_that_cannot_dial_forgets_unmentioned_members() {
     const GRACE: Duration = Duration::from_secs(120);
     for (pause, is_kept) in [(GRACE / 10, true), (GRACE * 2, false)] {
         let peers = vec![Peer::new(id("gone", 1), 1), Peer::new(id("caller", 1), 2)];
@@ -101,7 +101,7 @@ fn after_a_pause_of_a_grace_period_a_node_that_can_dial_nobody_soon_forgets_a_me
 
 /// The network may hold an opening message for longer than its reader allows for.
 #[test]
-fn a_successful_probe_revives_no_member_if_a_later_message_has_overtaken_the_report() {
+fn outdated_probe_report_does_not_revive_a_member() {
     for is_overtaken in [false, true] {
         let mut world = World::new(vec![Peer::new(id("helper", 1), 1), Peer::new(id("gone", 1), 2)]);
         let (gone, target) = (world.peers[1].id.clone(), world.peers[1].hash());

@@ -8,7 +8,7 @@ use tidings_core::{Address, Config, EventKind, Liveness, NodeId, Run, Via};
 use crate::peers::*;
 
 #[test]
-fn who_is_accused_says_at_once_that_it_lives_with_a_higher_incarnation() {
+fn accused_node_refutes_immediately_with_a_higher_incarnation() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 1)]);
     let (node, run, before) = (world.node.id().clone(), world.node.run(), world.node.incarnation());
     world.peers[0].says = vec![entry(&node, run, before, SUSPECT)];
@@ -20,7 +20,7 @@ fn who_is_accused_says_at_once_that_it_lives_with_a_higher_incarnation() {
 
 /// Whoever drops the future that tells of its farewell has left, and keeps running.
 #[test]
-fn a_member_that_has_left_and_goes_on_is_asked_once_for_each_exchange_that_it_opens() {
+fn left_member_is_checked_once_per_exchange_it_opens() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 1)]);
     let leaving = world.peers[1].id.clone();
     world.peers[1].farewell = Some(world.peers[1].farewell());
@@ -36,7 +36,7 @@ fn a_member_that_has_left_and_goes_on_is_asked_once_for_each_exchange_that_it_op
 }
 
 #[test]
-fn a_member_that_may_not_be_dialled_is_dead_when_it_dials_nobody_any_more() {
+fn undiallable_member_is_dead_once_it_stops_dialling() {
     let away = NodeId::new("away", 1, Address::new("away", 7001));
     let allowed = |config: &mut Config| {
         config.seeds.truncate(1);
@@ -62,7 +62,7 @@ fn a_member_that_may_not_be_dialled_is_dead_when_it_dials_nobody_any_more() {
 
 /// In a large cluster, an hour may lie between two times that a member dials this node.
 #[test]
-fn a_newcomer_declares_nobody_dead_whom_it_may_not_dial_and_has_only_just_heard_of() {
+fn newcomer_does_not_condemn_newly_heard_undiallable_members() {
     let allowed = |config: &mut Config| config.dial_allowed = vec!["10.0.0.0/8:7000".parse().expect("a rule")];
     let mut world = World::with(vec![Peer::new(id("a", 1), 1)], allowed);
     let away = NodeId::new("away", 1, Address::new("away", 7001));
@@ -76,7 +76,7 @@ fn a_newcomer_declares_nobody_dead_whom_it_may_not_dial_and_has_only_just_heard_
 
 /// The network of a machine may come back later than its processes.
 #[test]
-fn after_a_grace_period_of_sleep_a_node_that_nobody_answers_is_isolated_and_accuses_nobody() {
+fn unanswered_node_after_long_sleep_is_isolated_without_accusing() {
     let mut world = World::new((0..5).map(|number| Peer::new(id(&format!("peer{number}"), 1), number + 1)).collect());
     world.now += Duration::from_secs(2 * 3_600);
     world.peers.iter_mut().for_each(|peer| peer.is_silent = true);
@@ -92,7 +92,7 @@ fn after_a_grace_period_of_sleep_a_node_that_nobody_answers_is_isolated_and_accu
 
 /// A node that ends and another one at its address a moment later: no exchange has failed.
 #[test]
-fn a_member_whose_address_another_one_has_taken_is_dead() {
+fn member_is_dead_when_another_takes_its_address() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1)]);
     let former = world.peers[0].id.clone();
     let newcomer = NodeId::new("newcomer", 2, former.gossip_advertise_addr().clone());
@@ -103,7 +103,7 @@ fn a_member_whose_address_another_one_has_taken_is_dead() {
 
 /// The others have forgotten by then who ended meanwhile, and would take what this node says for news.
 #[test]
-fn after_a_grace_period_of_sleep_a_node_tells_of_nobody_whom_it_has_not_heard_of_since() {
+fn node_gossips_no_stale_members_after_a_long_sleep() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 1)]);
     let other = world.peers[1].id.clone();
     assert!(!world.ask(0, &other).is_empty());
@@ -114,7 +114,7 @@ fn after_a_grace_period_of_sleep_a_node_tells_of_nobody_whom_it_has_not_heard_of
 }
 
 #[test]
-fn who_came_back_is_out_of_reach_only_if_dials_fail_since() {
+fn revived_member_is_unreachable_only_after_new_dial_failures() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 1)]);
     let away = world.peers[0].id.clone();
     let is_out_of_reach = |world: &World| {
@@ -135,7 +135,7 @@ fn who_came_back_is_out_of_reach_only_if_dials_fail_since() {
 }
 
 #[test]
-fn an_accusation_that_was_refuted_counts_no_more() {
+fn refuted_accusation_is_ignored() {
     let (accuser, accused) = (Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 1));
     let (accused_id, run) = (accused.id.clone(), accused.run);
     let mut world = World::new(vec![accuser, accused]);
@@ -156,7 +156,7 @@ fn an_accusation_that_was_refuted_counts_no_more() {
 
 /// An exchange that it opened before its end is read after the verdict.
 #[test]
-fn no_message_from_before_its_last_failure_brings_a_dead_member_back() {
+fn message_predating_its_last_failure_revives_no_member() {
     let mut world = World::with(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 1)], |config| {
         config.exchange_timeouts.packet = Duration::from_secs(10);
     });
@@ -177,7 +177,7 @@ fn no_message_from_before_its_last_failure_brings_a_dead_member_back() {
 
 /// Its former address does not answer any more, and that is what stood against it.
 #[test]
-fn a_suspect_that_has_moved_is_none_any_more() {
+fn moving_to_a_new_address_clears_suspicion() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 1)]);
     let (former, run) = (world.peers[1].id.clone(), world.peers[1].run);
     let moved = NodeId::new("b", 2, Address::new("elsewhere", 7000));
@@ -200,7 +200,7 @@ fn a_suspect_that_has_moved_is_none_any_more() {
 }
 
 #[test]
-fn a_forgotten_member_leaves_nothing_in_the_table_that_nodes_compare() {
+fn forgotten_member_is_removed_from_the_compared_table() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 1)]);
     let gone = world.peers[1].id.clone();
     world.peers[1].is_silent = true;
@@ -210,7 +210,7 @@ fn a_forgotten_member_leaves_nothing_in_the_table_that_nodes_compare() {
 }
 
 #[test]
-fn others_are_told_that_a_run_was_replaced() {
+fn run_replacement_is_gossiped_to_peers() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 1)]);
     let former = world.peers[1].id.clone();
     let former_run = world.peers[1].run;
@@ -223,7 +223,7 @@ fn others_are_told_that_a_run_was_replaced() {
 
 /// Users would hear of a death for each restart.
 #[test]
-fn whoever_hears_that_a_run_was_replaced_hears_by_which_and_finds_nobody_dead() {
+fn replacement_gossip_names_the_successor_and_causes_no_death() {
     let peers = ["a", "b", "c"].map(|name| Peer::new(id(name, 1), 1));
     let mut world = World::new(peers.into());
     let (former, run, successor) = (world.peers[1].id.clone(), world.peers[1].run, id("b", 2));
@@ -245,7 +245,7 @@ fn whoever_hears_that_a_run_was_replaced_hears_by_which_and_finds_nobody_dead() 
 
 /// Whoever has not heard of a death yet would take the dead run for live for ever, since nobody speaks of it any more.
 #[test]
-fn others_are_told_of_a_death_although_another_run_has_the_name_already() {
+fn death_is_gossiped_even_after_the_name_is_reused() {
     for is_successor_heard_of_first in [true, false] {
         let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 1)]);
         let (former, former_run) = (world.peers[1].id.clone(), world.peers[1].run);
@@ -269,7 +269,7 @@ fn others_are_told_of_a_death_although_another_run_has_the_name_already() {
 }
 
 #[test]
-fn who_leaves_and_is_refused_by_everybody_does_not_dial_the_whole_cluster_at_once() {
+fn refused_leaver_does_not_dial_everybody_at_once() {
     let mut world = World::new((0..40).map(|number| Peer::new(id(&format!("p{number}"), 1), 1)).collect());
     world.peers.iter_mut().for_each(|peer| peer.is_silent = true);
     let before = world.node.stats().exchanges_opened;
@@ -280,7 +280,7 @@ fn who_leaves_and_is_refused_by_everybody_does_not_dial_the_whole_cluster_at_onc
 }
 
 #[test]
-fn however_short_the_rounds_are_probes_are_counted_by_the_second() {
+fn probe_budget_is_per_second_regardless_of_round_length() {
     const BUDGET: u32 = 20;
     let peers = (0..10).map(|number| Peer::new(id(&format!("peer{number}"), 1), 1)).collect();
     let mut world = World::with(peers, |config| {
@@ -302,7 +302,7 @@ fn however_short_the_rounds_are_probes_are_counted_by_the_second() {
 }
 
 #[test]
-fn nobody_is_told_anything_after_a_probe() {
+fn probe_exchange_has_no_follow_up_message() {
     let mut world = World::new(["a", "b", "c"].map(|name| Peer::new(id(name, 1), 1)).into());
     let (suspect, run, probed) = (world.peers[1].id.clone(), world.peers[1].run, world.peers[2].id.clone());
     world.peers[1].is_silent = true;
@@ -317,7 +317,7 @@ fn nobody_is_told_anything_after_a_probe() {
 }
 
 #[test]
-fn a_forgotten_node_comes_back_only_if_it_has_lived_since() {
+fn forgotten_node_returns_only_if_alive_since() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 1)]);
     let (gone, run) = (world.peers[1].id.clone(), world.peers[1].run);
     world.peers[1].is_silent = true;

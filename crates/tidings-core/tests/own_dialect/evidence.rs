@@ -82,7 +82,7 @@ fn unanswered_round(world: &mut World) -> Vec<(ExchangeId, usize)> {
 }
 
 #[test]
-fn each_false_verdict_gives_a_member_four_seconds_more_up_to_sixteen() {
+fn false_verdicts_add_four_seconds_each_up_to_sixteen() {
     let mut world = World::new(peers());
     for expected in [4, 8, 12, 16, 16] {
         assert_eq!(seconds_to_verdict(&mut world), expected);
@@ -103,7 +103,7 @@ fn the_extra_time_after_a_false_verdict_lasts_five_minutes() {
 
 /// The verdict was right: the process that it was about has ended.
 #[test]
-fn a_member_that_restarts_with_the_same_id_right_after_the_verdict_gets_no_extra_time() {
+fn restart_right_after_a_verdict_earns_no_extra_time() {
     let mut world = World::new(peers());
     let usual = seconds_to_verdict(&mut world);
     world.peers[MEMBER] = Peer::new(world.peers[MEMBER].id.clone(), 2);
@@ -113,7 +113,7 @@ fn a_member_that_restarts_with_the_same_id_right_after_the_verdict_gets_no_extra
 
 /// Counting from the first unanswered exchange would delay the verdict by a round.
 #[test]
-fn the_silence_of_a_member_that_answered_in_the_last_round_counts_from_that_answer() {
+fn silence_is_measured_from_the_members_last_answer() {
     // The node dials its only peer in every round.
     let mut world = World::new(vec![Peer::new(id("member", 1), 1)]);
     while world.peers[0].heard.is_empty() {
@@ -134,7 +134,7 @@ fn the_silence_of_a_member_that_answered_in_the_last_round_counts_from_that_answ
 
 /// The node may have missed the refutation.
 #[test]
-fn a_node_asks_others_before_a_verdict_only_where_exchanges_often_fail() {
+fn peers_are_consulted_before_verdicts_only_on_lossy_networks() {
     assert!(!asks_before_a_verdict(&mut World::new(peers())));
 
     let mut world = World::new(peers());
@@ -148,7 +148,7 @@ fn a_node_asks_others_before_a_verdict_only_where_exchanges_often_fail() {
 }
 
 #[test]
-fn a_failed_exchange_counts_against_the_network_if_the_peer_has_called_in_the_meantime() {
+fn failed_exchange_with_an_active_peer_counts_as_loss() {
     // The calls come before the exchanges time out.
     let mut world = World::with(peers(), |config| config.detection.probe_timeout = ROUND);
     for _ in 0..10 {
@@ -166,7 +166,7 @@ fn a_failed_exchange_counts_against_the_network_if_the_peer_has_called_in_the_me
 
 /// None of the node's own exchanges has failed.
 #[test]
-fn accusations_by_others_that_are_refuted_do_not_count_against_the_network() {
+fn refuted_accusations_by_others_do_not_count_as_loss() {
     let mut world = World::new(peers());
     for _ in 0..20 {
         accuse(&mut world);
@@ -178,7 +178,7 @@ fn accusations_by_others_that_are_refuted_do_not_count_against_the_network() {
 
 /// The member still answers, but its farewell is behind key-values that do not arrive.
 #[test]
-fn checking_on_a_member_whose_farewell_is_overdue_does_not_count_against_the_network() {
+fn checking_an_overdue_farewell_does_not_count_as_loss() {
     const FAREWELL: u64 = 3;
     let mut world = World::new(peers());
     let member = &mut world.peers[MEMBER];
@@ -192,7 +192,7 @@ fn checking_on_a_member_whose_farewell_is_overdue_does_not_count_against_the_net
 }
 
 #[test]
-fn probes_for_others_use_up_the_budget_but_do_not_hold_up_the_nodes_own() {
+fn indirect_probes_use_budget_without_delaying_own_probes() {
     const BUDGET: u32 = 48;
     let mut world = World::with(peers(), |config| {
         config.detection.probe_budget = BUDGET;
@@ -215,7 +215,7 @@ fn probes_for_others_use_up_the_budget_but_do_not_hold_up_the_nodes_own() {
 
 /// Otherwise this node would list the member for much longer than those that have its farewell.
 #[test]
-fn the_silence_of_a_member_whose_farewell_does_not_arrive_counts_from_when_it_left() {
+fn silence_after_a_lost_farewell_counts_from_the_leave() {
     // With one exchange per round, the node dials only the witness.
     let mut world = World::with(in_ring_order(2), |config| config.gossip_count = 1);
     world.peers[MEMBER].is_silent = true;

@@ -23,7 +23,7 @@ fn ask_for_all(world: &mut World, host: u8) -> usize {
 
 /// Else a single host that asks without end would take all that the node can send.
 #[test]
-fn who_asks_again_and_again_gets_only_so_much_in_a_round_and_leaves_the_most_to_others() {
+fn greedy_requester_gets_a_limited_share_per_round() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1)]);
     for number in 0..100 {
         let value = "v".repeat(10_000);
@@ -47,7 +47,7 @@ fn who_asks_again_and_again_gets_only_so_much_in_a_round_and_leaves_the_most_to_
 }
 
 #[test]
-fn every_question_whether_somebody_lives_is_counted_once() {
+fn each_probe_request_is_counted_once() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 1), Peer::new(id("c", 1), 1)]);
     world.peers[0].is_silent = true;
     let before = world.node.stats().probes;
@@ -59,7 +59,7 @@ fn every_question_whether_somebody_lives_is_counted_once() {
 }
 
 #[test]
-fn broadcasts_that_find_no_room_are_counted_and_those_before_them_are_there() {
+fn overflowing_broadcasts_are_counted_and_earlier_ones_kept() {
     let mut world =
         World::with(vec![Peer::new(id("a", 1), 1)], |config| config.limits.max_queued_message_bytes = 4_000);
     let author = world.peers[0].hash();
@@ -75,7 +75,7 @@ fn broadcasts_that_find_no_room_are_counted_and_those_before_them_are_there() {
 }
 
 #[test]
-fn a_node_says_who_it_is_whenever_it_is_asked() {
+fn node_introduces_itself_whenever_asked() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1)]);
     let node = world.node.id().clone();
     let exchange = world.node.accept(world.now, LOCALHOST).expect("there is room for an exchange");
@@ -89,7 +89,7 @@ fn a_node_says_who_it_is_whenever_it_is_asked() {
 
 /// Nobody else passes news to that member for certain, nor to those behind it.
 #[test]
-fn a_node_in_its_first_rounds_passes_news_to_the_next_member() {
+fn newly_started_node_forwards_news_to_its_successor() {
     let mut world = World::with(in_ring_order(20), |config| config.gossip_interval = Duration::from_secs(15));
     // The answers use up the news that these peers have joined.
     (0..40).for_each(|_| drop(world.call(1)));

@@ -9,7 +9,7 @@ use tidings_core::{EventKind, KeyValueUpdate, Lifetime, NodeId, ValueStatus, Via
 use crate::peers::*;
 
 #[test]
-fn no_lie_about_its_incarnation_leaves_a_node_without_the_next_one() {
+fn forged_incarnation_cannot_exhaust_the_incarnation_numbers() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1)]);
     let (node, run) = (world.node.id().clone(), world.node.run());
     for _ in 0..5 {
@@ -22,7 +22,7 @@ fn no_lie_about_its_incarnation_leaves_a_node_without_the_next_one() {
 
 /// Nobody here may dial it, so nobody finds out by asking whether it lives.
 #[test]
-fn a_farewell_that_others_forged_is_gone_when_the_member_is_asked() {
+fn forged_farewell_is_dropped_after_asking_the_member() {
     let mut world = World::new(vec![Peer::new(id("liar", 1), 1), Peer::new(id("b", 1), 1)]);
     let (victim, forged) = (world.peers[1].id.clone(), world.peers[1].farewell());
     let opening = world.peers[0].message(Kind::Open);
@@ -38,7 +38,7 @@ fn a_farewell_that_others_forged_is_gone_when_the_member_is_asked() {
 
 /// Whoever makes up incarnation numbers all the time raises them faster than the accused can follow.
 #[test]
-fn who_was_seen_since_lives_whatever_incarnation_others_have_made_up() {
+fn recently_seen_member_stays_live_despite_forged_incarnations() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 1), Peer::new(id("c", 1), 1)]);
     let (accused, run) = (world.peers[1].id.clone(), world.peers[1].run);
     world.peers[1].is_silent = true;
@@ -58,7 +58,7 @@ fn who_was_seen_since_lives_whatever_incarnation_others_have_made_up() {
 /// Members that do not exist fill all places. They give them up soon after they are found out, not when the node has looked at
 /// all of its members.
 #[test]
-fn a_newcomer_finds_a_place_though_others_have_made_up_members_for_all() {
+fn newcomer_joins_a_table_full_of_forged_members() {
     let mut world = World::with(vec![Peer::new(id("a", 1), 1)], |config| config.limits.max_nodes = 2_000);
     let run = world.peers[0].run;
     for some in 0..30 {
@@ -86,7 +86,7 @@ fn a_newcomer_finds_a_place_though_others_have_made_up_members_for_all() {
 }
 
 #[test]
-fn a_range_that_holds_all_members_costs_no_look_at_all_of_them() {
+fn full_range_request_does_not_scan_all_members() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1)]);
     let run = world.peers[0].run;
     for some in 0..80 {
@@ -107,7 +107,7 @@ fn a_range_that_holds_all_members_costs_no_look_at_all_of_them() {
 }
 
 #[test]
-fn no_packet_ends_the_grace_period_of_an_own_value() {
+fn packets_cannot_expire_an_own_value_early() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1)]);
     let (node, run) = (world.node.id().clone(), world.node.run());
     let version = world.node.set(world.now, "lease", "1", Lifetime::GracePeriod).expect("a valid key");
@@ -118,7 +118,7 @@ fn no_packet_ends_the_grace_period_of_an_own_value() {
 }
 
 #[test]
-fn gossip_goes_on_among_a_thousand_members_that_do_not_exist() {
+fn gossip_continues_among_a_thousand_forged_members() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 1)]);
     let run = world.peers[0].run;
     world.pass(Duration::from_secs(60));
@@ -138,7 +138,7 @@ fn gossip_goes_on_among_a_thousand_members_that_do_not_exist() {
 
 /// Else the two differ for good, and compare their tables in each exchange.
 #[test]
-fn what_a_node_says_of_its_own_incarnation_is_heard_wherever_it_stands() {
+fn senders_own_incarnation_is_accepted_from_its_rumours() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 1)]);
     let (a, run) = (world.peers[0].id.clone(), world.peers[0].run);
     let own_entry = Entry { node: Named::Hash(hash_of(CLUSTER, &a)), ..entry(&a, run, 3, LIVE) };
@@ -149,7 +149,7 @@ fn what_a_node_says_of_its_own_incarnation_is_heard_wherever_it_stands() {
 
 /// At the highest incarnation a node can refute nothing. Anybody can dial in and say that it is that node.
 #[test]
-fn an_incarnation_rises_in_steps_whoever_claims_a_high_one() {
+fn incarnation_rises_in_bounded_steps_on_high_claims() {
     const STEP: u64 = 1 << 20;
     let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 1)]);
     let (a, run) = (world.peers[0].id.clone(), world.peers[0].run);
@@ -178,7 +178,7 @@ fn an_incarnation_rises_in_steps_whoever_claims_a_high_one() {
 
 /// A number that is too high would have this node refuse all that is said of the owner from then on.
 #[test]
-fn no_lie_about_what_a_member_has_collected_takes_its_key_values_away_for_long() {
+fn key_values_recover_from_a_forged_gc_version() {
     let mut world = World::new(vec![Peer::new(id("liar", 1), 1), Peer::new(id("owner", 1), 1)]);
     let (owner, run) = (world.peers[1].id.clone(), world.peers[1].run);
     let written = KeyValueUpdate { key: "k".into(), value: "v".into(), version: 3, status: ValueStatus::Set };
@@ -228,7 +228,7 @@ fn no_lie_about_what_a_member_has_collected_takes_its_key_values_away_for_long()
 
 /// Somebody has set keys in its name. As long as it does not move past them, they stay.
 #[test]
-fn a_node_moves_past_versions_of_its_own_that_it_never_wrote() {
+fn node_skips_past_forged_versions_of_its_own_state() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 1)]);
     let (node, run) = (world.node.id().clone(), world.node.run());
     world.node.set(world.now, "key", "value", Lifetime::Forever).expect("room for a key");
@@ -245,7 +245,7 @@ fn a_node_moves_past_versions_of_its_own_that_it_never_wrote() {
 }
 
 #[test]
-fn what_is_played_again_is_no_sign_of_life() {
+fn replayed_packet_is_no_sign_of_life() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 1)]);
     let ended = world.peers[1].id.clone();
     let last_words = world.peers[1].message(Kind::Open);

@@ -11,7 +11,7 @@ use crate::peers::*;
 
 /// Else two nodes that know the same would compare their tables for ever.
 #[test]
-fn a_member_that_came_and_was_forgotten_leaves_the_fingerprint_as_it_was() {
+fn forgetting_a_member_restores_the_previous_fingerprint() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1)]);
     let before = world.call(0).fingerprint;
     world.peers.push(Peer::new(id("guest", 1), 2));
@@ -27,7 +27,7 @@ fn a_member_that_came_and_was_forgotten_leaves_the_fingerprint_as_it_was() {
 
 /// Those that ended lately may come back, and are told of.
 #[test]
-fn where_all_places_are_taken_those_make_room_that_ended_longest_ago() {
+fn full_table_evicts_the_longest_ended_members_first() {
     for ended in [[5, 2], [2, 5]] {
         let peers = (0..8).map(|number| Peer::new(id(&format!("peer{number}"), 1), number + 1)).collect();
         let mut world = World::with(peers, |config| config.limits.max_nodes = 9);
@@ -52,7 +52,7 @@ fn where_all_places_are_taken_those_make_room_that_ended_longest_ago() {
 }
 
 #[test]
-fn a_member_has_the_settings_that_it_told_last() {
+fn member_shows_its_most_recently_announced_settings() {
     let settings = |seconds| {
         let mut config = Config::new(id("any", 1));
         config.gossip_interval = Duration::from_secs(seconds);
@@ -73,7 +73,7 @@ fn a_member_has_the_settings_that_it_told_last() {
 
 /// It goes on answering for a while, and others tell of that.
 #[test]
-fn who_has_left_and_is_forgotten_does_not_come_back_by_what_others_say() {
+fn hearsay_does_not_revive_a_forgotten_leaver() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 2)]);
     let (leaving, run) = (world.peers[1].id.clone(), world.peers[1].run);
     world.peers[1].farewell = Some(world.peers[1].farewell());
@@ -88,7 +88,7 @@ fn who_has_left_and_is_forgotten_does_not_come_back_by_what_others_say() {
 }
 
 #[test]
-fn who_has_left_and_is_forgotten_does_not_come_back_by_a_late_packet_of_its_own() {
+fn own_late_packet_does_not_revive_a_forgotten_leaver() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 2)]);
     let leaving = world.peers[1].id.clone();
     world.peers[1].farewell = Some(world.peers[1].farewell());
@@ -101,7 +101,7 @@ fn who_has_left_and_is_forgotten_does_not_come_back_by_a_late_packet_of_its_own(
 }
 
 #[test]
-fn who_leaves_says_so_to_everybody_who_asks_whether_it_lives() {
+fn leaving_node_answers_every_probe_with_its_farewell() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1)]);
     let node = world.node.id().clone();
     world.node.set(world.now, "key", "value", tidings_core::Lifetime::Forever).expect("room for a key");
@@ -118,7 +118,7 @@ fn who_leaves_says_so_to_everybody_who_asks_whether_it_lives() {
 }
 
 #[test]
-fn a_stranger_is_asked_who_it_is_and_told_in_full_who_asks() {
+fn unknown_caller_triggers_mutual_introduction() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1)]);
     let mut stranger = Peer::new(id("stranger", 1), 2);
     let exchange = world.node.accept(world.now, LOCALHOST).expect("there is room for an exchange");
@@ -132,7 +132,7 @@ fn a_stranger_is_asked_who_it_is_and_told_in_full_who_asks() {
 
 /// Each of them would go on taking the other's place.
 #[test]
-fn of_two_processes_under_one_name_one_counts_until_it_ends() {
+fn one_duplicate_process_holds_the_name_until_it_ends() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 2)]);
     let other = NodeId::new("b", 1, Address::new("elsewhere", 7000));
     world.peers.push(Peer::new(other.clone(), 3));
@@ -153,7 +153,7 @@ fn of_two_processes_under_one_name_one_counts_until_it_ends() {
 }
 
 #[test]
-fn a_name_belongs_to_the_certificate_that_has_spoken_for_it() {
+fn name_is_bound_to_the_certificate_that_used_it() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1)]);
     let address = Address::new("b", 7000);
     let mut owner = Peer::new(NodeId::with_tls_name("b", 1, address, Some("b.example".into())), 2);

@@ -34,7 +34,7 @@ fn crash_holder(world: &mut World) {
 
 /// Otherwise users would keep the dead run and its key-values for ever.
 #[test]
-fn a_dead_run_is_reported_as_forgotten_when_its_successor_joins() {
+fn dead_run_is_reported_forgotten_when_its_successor_joins() {
     let (mut world, holder) = relay_and_holder();
     crash_holder(&mut world);
     assert_eq!(world.node.dead_nodes(), std::slice::from_ref(&holder));
@@ -47,7 +47,7 @@ fn a_dead_run_is_reported_as_forgotten_when_its_successor_joins() {
 
 /// The relay may have missed that the holder replaced the rival.
 #[test]
-fn hearsay_gives_a_dead_holders_name_only_to_a_run_that_was_seen_after_it() {
+fn relayed_run_replaces_dead_holder_only_if_seen_later() {
     // The holder was last seen six seconds before the relay speaks.
     for (seen_ms, takes_the_name) in [(8_000, false), (3_000, true)] {
         let (mut world, holder) = relay_and_holder();
@@ -60,7 +60,7 @@ fn hearsay_gives_a_dead_holders_name_only_to_a_run_that_was_seen_after_it() {
 }
 
 #[test]
-fn a_rival_that_cannot_take_the_name_does_not_delay_the_holders_death() {
+fn losing_challenger_does_not_delay_the_holders_death() {
     let (mut world, holder) = relay_and_holder();
     let rival = hear_of_rival(&mut world, 2_000);
     crash_holder(&mut world);
@@ -71,7 +71,7 @@ fn a_rival_that_cannot_take_the_name_does_not_delay_the_holders_death() {
 
 /// All others hold another process with the same id, so nobody accuses the run that this node holds.
 #[test]
-fn a_silent_member_is_dialled_when_a_peer_knows_another_run_under_its_id() {
+fn silent_member_is_dialled_when_peers_report_another_run() {
     // With one exchange per round, the node dials only the first peer.
     let mut world = World::with(in_ring_order(2), |config| config.gossip_count = 1);
     let (twin, other_run) = (world.peers[1].id.clone(), Run::new(9).expect("the number of a run"));
@@ -90,7 +90,7 @@ fn a_silent_member_is_dialled_when_a_peer_knows_another_run_under_its_id() {
 
 /// The sweep of a round would take over twelve rounds to visit a hundred members.
 #[test]
-fn challenger_with_an_old_report_is_asked_in_the_next_three_rounds() {
+fn stale_challenger_is_dialled_promptly_but_not_repeatedly() {
     let mut world = World::new(in_ring_order(100));
     let rival = NodeId::new(world.peers[1].id.name(), 2, Address::new("elsewhere", 7000));
     world.peers.push(Peer { is_silent: true, ..Peer::new(rival.clone(), 101) });

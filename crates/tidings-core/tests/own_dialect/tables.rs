@@ -11,7 +11,7 @@ use crate::peers::*;
 
 /// Otherwise the same key-values would come with every exchange.
 #[test]
-fn nobody_is_asked_again_for_what_has_no_room_here_but_its_owner_knows() {
+fn keys_over_the_limit_appear_missing_only_to_their_owner() {
     let peers = vec![Peer::new(id("a", 1), 1), Peer::new(id("owner", 1), 2)];
     let mut world = World::with(peers, |config| config.limits.max_state_bytes_per_node = 100);
     let (owner, run) = (world.peers[1].id.clone(), world.peers[1].run);
@@ -43,7 +43,7 @@ fn nobody_is_asked_again_for_what_has_no_room_here_but_its_owner_knows() {
 }
 
 #[test]
-fn another_process_of_a_name_is_heard_to_the_end_of_an_exchange() {
+fn process_with_a_duplicate_name_can_finish_its_exchange() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1)]);
     let mut other = Peer::new(NodeId::new("a", 1, Address::new("elsewhere", 7000)), 2);
     let exchange = world.node.accept(world.now, LOCALHOST).expect("there is room for an exchange");
@@ -56,7 +56,7 @@ fn another_process_of_a_name_is_heard_to_the_end_of_an_exchange() {
 }
 
 #[test]
-fn a_table_that_is_given_in_pieces_is_given_whole() {
+fn table_sent_in_pieces_is_complete() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 1)]);
     let others: Vec<NodeId> = (0..2_000).map(|number| id(&format!("other-{number}"), 1)).collect();
     let run = world.peers[0].run;
@@ -88,7 +88,7 @@ fn a_table_that_is_given_in_pieces_is_given_whole() {
 }
 
 #[test]
-fn of_a_bucket_that_is_longer_than_a_message_all_is_shown_in_time() {
+fn bucket_exceeding_one_message_is_eventually_sent_whole() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1)]);
     let run = world.peers[0].run;
     let hash = |id: &NodeId| hash_of(CLUSTER, id);
@@ -114,7 +114,7 @@ fn of_a_bucket_that_is_longer_than_a_message_all_is_shown_in_time() {
 
 /// Where many packets are lost, an exchange of two messages succeeds more often than one of five.
 #[test]
-fn key_values_that_a_node_lacks_are_asked_for_after_a_round_and_come_with_the_answer() {
+fn missing_key_values_are_fetched_after_one_round() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 1)]);
     world.hear_of_more();
     // It would say itself what it has written.
@@ -136,7 +136,7 @@ fn key_values_that_a_node_lacks_are_asked_for_after_a_round_and_come_with_the_an
 }
 
 #[test]
-fn key_values_that_nobody_has_are_asked_for_only_until_a_peer_has_the_same_table() {
+fn requests_for_unavailable_keys_stop_once_tables_match() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 1)]);
     let questions = |world: &mut World| {
         world.pass(Duration::from_millis(1_200));
@@ -153,7 +153,7 @@ fn key_values_that_nobody_has_are_asked_for_only_until_a_peer_has_the_same_table
 }
 
 #[test]
-fn nobody_else_is_asked_for_key_values_where_a_connection_is_refused() {
+fn failed_key_requests_cause_no_dial_storm() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 1)]);
     world.hear_of_more();
     world.peers.iter_mut().for_each(|peer| peer.is_silent = true);
@@ -165,7 +165,7 @@ fn nobody_else_is_asked_for_key_values_where_a_connection_is_refused() {
 }
 
 #[test]
-fn a_suspect_is_named_although_its_keys_are_told_too() {
+fn answer_carries_both_a_suspects_accusation_and_its_keys() {
     let peers = ["a", "b", "c"].map(|name| Peer::new(id(name, 1), 1));
     let mut world = World::new(peers.into());
     let (suspect, run) = (world.peers[1].id.clone(), world.peers[1].run);
@@ -196,7 +196,7 @@ fn a_suspect_is_named_although_its_keys_are_told_too() {
 
 /// In between there may be deletions.
 #[test]
-fn key_values_that_do_not_follow_on_those_held_are_ignored() {
+fn key_values_after_a_version_gap_are_ignored() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("owner", 1), 2)]);
     let (owner, run) = (world.peers[1].id.clone(), world.peers[1].run);
     let delta = |from: u64, to: u64| {
@@ -231,7 +231,7 @@ fn key_values_that_do_not_follow_on_those_held_are_ignored() {
 
 /// The peer may have missed the member's end, and it dials a long-silent member that it is asked for.
 #[test]
-fn a_member_that_this_node_declared_dead_alone_is_asked_for_if_a_peer_lists_it_as_live() {
+fn unconfirmed_death_is_rechecked_when_peer_lists_member_live() {
     let mut world = World::new(vec![Peer::new(id("caller", 1), 1), Peer::new(id("gone", 1), 2)]);
     let (gone, hash, run) = (world.peers[1].id.clone(), world.peers[1].hash(), world.peers[1].run);
     world.peers.iter_mut().for_each(|peer| peer.is_silent = true);
@@ -249,7 +249,7 @@ fn a_member_that_this_node_declared_dead_alone_is_asked_for_if_a_peer_lists_it_a
 }
 
 #[test]
-fn a_lone_node_fetches_the_table_from_the_first_member_that_calls() {
+fn lone_node_fetches_the_table_from_its_first_caller() {
     for (cursor, is_fetched) in [(None, true), (Some(NodeHash(0)), false)] {
         let mut world = World::with(Vec::new(), |config| config.gossip_interval = Duration::from_secs(8));
         while world.node.poll_timeout().is_some_and(|round| round < world.now + Duration::from_secs(2)) {

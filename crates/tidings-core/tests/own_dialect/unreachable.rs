@@ -73,7 +73,7 @@ fn called_every(interval: Duration) -> World {
 }
 
 #[test]
-fn a_caller_whose_rounds_are_a_little_longer_is_still_missed_after_three() {
+fn slightly_slower_caller_is_overdue_after_three_rounds() {
     let probed_after = |interval| {
         // A probe with `more` only asks for a connection to keep.
         let is_probe = |message: &Message| message.kind == Kind::Probe && !message.more;
@@ -87,7 +87,7 @@ fn a_caller_whose_rounds_are_a_little_longer_is_still_missed_after_three() {
 }
 
 #[test]
-fn the_wait_for_a_caller_doubles_each_time_that_it_turns_out_to_call_others() {
+fn caller_timeout_doubles_whenever_it_called_others_instead() {
     // The node misses the caller in the fourth round of its silence, and again nine rounds later.
     for (rounds_elsewhere, patience) in [(4, 8), (4 + 9, 16)] {
         let mut world = called_every(ROUND);
@@ -105,7 +105,7 @@ fn the_wait_for_a_caller_doubles_each_time_that_it_turns_out_to_call_others() {
 
 /// A peer that hears this closes its case, and relies on the node to miss the member.
 #[test]
-fn a_node_says_that_it_awaits_a_members_calls_only_while_it_cannot_dial_that_member() {
+fn node_requests_calls_only_from_members_it_cannot_dial() {
     let says_so = |world: &mut World| {
         let caller = world.peers[CALLER].hash();
         let question = Message { ask: Some(caller), ..world.peers[OTHER].message(Kind::Open) };
@@ -156,7 +156,7 @@ fn pass_with_refusals(world: &mut World, duration: Duration) {
 
 /// If the member lives behind a firewall, it calls one of these three, which can then end the case.
 #[test]
-fn a_node_that_is_refused_asks_the_three_members_behind_the_refusing_one_at_once() {
+fn refused_dial_immediately_tries_the_next_three_members() {
     let mut world = ring(20);
     world.peers[0].is_silent = true;
     time_until(&mut world, pass_with_refusals, |world| {
@@ -192,7 +192,7 @@ fn kill_watched(world: &mut World, delay: Duration) -> Duration {
 }
 
 #[test]
-fn a_connection_that_has_ended_hastens_the_verdict_only_within_the_suspicion_time() {
+fn closed_connection_hastens_verdict_only_within_suspicion_time() {
     // The watcher's last dial comes a round after its accusation: here just within the suspicion time of 4 s.
     let delay = Duration::from_millis(2_950);
     assert_eq!(kill_watched(&mut ring(6), delay), delay + ROUND);
@@ -202,7 +202,7 @@ fn a_connection_that_has_ended_hastens_the_verdict_only_within_the_suspicion_tim
 }
 
 #[test]
-fn a_member_that_was_wrongly_declared_dead_keeps_its_extra_time_when_its_port_closes() {
+fn extra_time_from_false_verdict_survives_a_closed_port() {
     let delay = Duration::from_millis(500);
     let usual = kill_watched(&mut ring(6), delay);
     assert!(usual <= ROUND * 2, "{usual:?}");
@@ -233,7 +233,7 @@ fn with_owner_that_shows_more() -> World {
 
 /// Whoever merely dials in may be anybody.
 #[test]
-fn key_values_count_as_missing_when_their_owner_shows_them_in_an_answer_but_not_in_a_call() {
+fn only_an_owners_answer_marks_key_values_as_missing() {
     let mut world = with_owner_that_shows_more();
     let missing = |world: &World| world.node.missing_key_values(world.now).map(|(owner, _)| owner);
     world.call(0);
@@ -243,7 +243,7 @@ fn key_values_count_as_missing_when_their_owner_shows_them_in_an_answer_but_not_
 }
 
 #[test]
-fn the_owner_is_asked_for_its_short_key_values_once_none_have_arrived_for_three_rounds() {
+fn short_values_are_requested_after_three_stalled_rounds() {
     let mut world = with_owner_that_shows_more();
     // The node learns of them in a round, from the owner's answer.
     time_until(&mut world, World::pass, |world| world.node.missing_key_values(world.now).is_some());
@@ -255,7 +255,7 @@ fn the_owner_is_asked_for_its_short_key_values_once_none_have_arrived_for_three_
 }
 
 #[test]
-fn a_node_shows_its_version_in_answers_once_a_write_is_unconfirmed_for_over_three_seconds() {
+fn answers_advertise_a_write_unconfirmed_for_three_seconds() {
     let mut world = ring(1);
     let own = Named::Hash(hash_of(CLUSTER, world.node.id()));
     let shown = |world: &mut World| {

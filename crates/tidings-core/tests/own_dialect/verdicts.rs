@@ -33,7 +33,7 @@ fn until_dead(world: &mut World, within: Duration) -> Option<(Duration, Vec<Even
 }
 
 #[test]
-fn who_answers_neither_this_node_nor_others_is_suspected_and_then_dead_after_the_suspicion_time() {
+fn unresponsive_member_is_suspected_then_dead_after_suspicion_time() {
     for others in [1, 2, 7] {
         let mut world = World::new((0..=others).map(|n| Peer::new(id(&format!("peer{n}"), 1), n + 1)).collect());
         world.pass(Duration::from_secs(20));
@@ -57,7 +57,7 @@ fn who_answers_neither_this_node_nor_others_is_suspected_and_then_dead_after_the
 
 /// There a single node that does not answer says little.
 #[test]
-fn where_exchanges_often_fail_more_of_them_have_to_before_anybody_is_suspected() {
+fn suspicion_needs_more_failures_on_a_lossy_network() {
     let probes = |is_lossy: bool| {
         let mut world = World::new((0..8).map(|n| Peer::new(id(&format!("peer{n}"), 1), n + 1)).collect());
         for slice in 0..400 {
@@ -76,7 +76,7 @@ fn where_exchanges_often_fail_more_of_them_have_to_before_anybody_is_suspected()
 }
 
 #[test]
-fn nobody_is_dialled_who_has_left_or_may_not_be_dialled() {
+fn left_and_disallowed_members_are_never_dialled() {
     let away = NodeId::new("away", 1, Address::new("away", 7001));
     let peers = vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 2), Peer::new(away, 3)];
     let mut world = World::with(peers, |config| {
@@ -99,7 +99,7 @@ fn nobody_is_dialled_who_has_left_or_may_not_be_dialled() {
 }
 
 #[test]
-fn who_is_accused_and_answers_has_recovered_and_has_been_live_since() {
+fn suspect_that_answers_recovers_and_counts_as_live() {
     let mut world = World::new(vec![Peer::new(id("a", 1), 1), Peer::new(id("b", 1), 2)]);
     let (accused, run) = (world.peers[1].id.clone(), world.peers[1].run);
     let seen = |world: &World| {
@@ -127,7 +127,7 @@ fn who_is_accused_and_answers_has_recovered_and_has_been_live_since() {
 
 /// The dead member's timer was set again and again for the last instant.
 #[test]
-fn a_member_that_dies_just_before_time_ends_does_not_stop_the_node() {
+fn death_near_the_maximum_instant_does_not_stop_the_node() {
     let mut world = World::new(vec![Peer::new(id("peer", 1), 1)]);
     world.pass(Duration::from_secs(20));
     world.now = Instant::FAR_FUTURE - Duration::from_secs(60);

@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_that_is_not_read_keeps_a_bounded_number_of_ids() {
+    fn unread_change_stream_keeps_a_bounded_id_set() {
         let readers = Readers::default();
         let [at_limit, past_limit] = [readers.add(), readers.add()];
         assert!([&at_limit, &past_limit].iter().all(|reader| reader.take(Waker::noop()) == Stale::Everyone));

@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn each_node_goes_as_often_as_it_comes_and_a_panic_stops_no_hook() {
+    fn hooks_pair_joins_with_departures_and_survive_panics() {
         let told = Arc::new(Mutex::new(Vec::new()));
         let hook = |what: &'static str| -> OnNode {
             let told = Arc::clone(&told);

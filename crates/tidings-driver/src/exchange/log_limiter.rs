@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lasting_refusal_is_told_of_now_and_then() {
+    fn repeated_refusal_is_logged_periodically() {
         let (log_limiter, start) = (LogLimiter::default(), Instant::now());
         let is_news = |seconds, peer: &str, reason: &str| {
             log_limiter.is_news(start + Duration::from_secs(seconds), peer.into(), reason.into())
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn who_invents_reasons_takes_no_memory() {
+    fn log_limiter_memory_is_bounded_for_distinct_reasons() {
         let (log_limiter, now) = (LogLimiter::default(), Instant::now());
         assert!((0..10 * MOST).all(|number| log_limiter.is_news(now, "a".into(), number.to_string())));
         assert!(log_limiter.told().len() <= MOST);

@@ -125,7 +125,7 @@ mod tests {
     use futures_lite::future::{block_on, poll_once};
 
     #[test]
-    fn each_lookup_beyond_eight_waits_until_one_is_over() {
+    fn at_most_eight_lookups_run_concurrently() {
         let lookups = Arc::new(Lookups::default());
         let mut places: Vec<_> = (0..MOST_AT_ONCE).map(|_| block_on(lookups.place())).collect();
         let mut waiting = [(); 3].map(|()| Box::pin(lookups.place()));

@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_that_flaps_warns_once_a_minute() {
+    fn flapping_busy_state_warns_once_a_minute() {
         let (start, mut log) = (Instant::now(), BusyLog::default());
         let is_busy = |second: u64| second % 14 < 7;
         let lines: Vec<_> = (0..130)

@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_nodes_time_goes_on_while_the_machine_is_suspended() {
+    fn node_clock_advances_during_system_suspend() {
         thread_local!(static SUSPENDED: Cell<Duration> = const { Cell::new(Duration::from_secs(5_000)) });
         let clock = Clock::start(Instant::now, || SUSPENDED.get());
         let before = clock.now();
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn instants_there_and_back_keep_their_place() {
+    fn node_instant_converts_to_the_matching_system_instant() {
         let clock = Clock::start(Instant::now, suspended);
         let soon = clock.now() + Duration::from_secs(5);
         let left = clock.system(soon).saturating_duration_since(Instant::now());
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn the_far_future_is_a_day_away() {
+    fn distant_deadline_is_capped_at_one_day() {
         let clock = Clock::start(Instant::now, suspended);
         let left = clock.system(tidings_core::Instant::FAR_FUTURE).saturating_duration_since(Instant::now());
         assert!(left > Duration::from_secs(86_000), "{left:?}");

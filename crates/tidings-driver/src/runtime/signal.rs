@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn waits_until_raised_and_never_again() {
+    fn signal_blocks_until_raised_and_stays_raised() {
         let signal = Signal::default();
         future::block_on(async {
             assert_eq!(future::poll_once(signal.wait()).await, None);

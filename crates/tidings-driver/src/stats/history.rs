@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_are_remembered_and_all_are_counted() {
+    fn history_keeps_recent_exchanges_and_counts_all() {
         let history = History::default();
         for _ in 0..REMEMBERED {
             history.push(exchange(Direction::Dialled, ExchangeOutcome::Completed));

@@ -298,7 +298,7 @@ mod tests {
     /// The outcome decides whether an operator checks the peer or this host, so a local error must not count as
     /// refused.
     #[test]
-    fn only_what_the_peer_did_is_called_refused() {
+    fn only_peer_caused_failures_are_classed_as_refused() {
         let unreached = |kind: io::ErrorKind| Failure::Unreached(kind.into()).reason();
         assert_eq!(unreached(io::ErrorKind::ConnectionRefused), Outcome::Refused);
         assert_eq!(unreached(io::ErrorKind::PermissionDenied), Outcome::NotOpened);
@@ -308,7 +308,7 @@ mod tests {
 
     #[cfg(feature = "tls-no-provider")]
     #[test]
-    fn a_handshake_that_ends_without_a_word_is_a_broken_connection() {
+    fn eof_during_handshake_counts_as_a_broken_connection() {
         let ended = Refusal::Ended(io::ErrorKind::UnexpectedEof.into());
         assert_eq!(Failure::Tls(ended).reason(), Outcome::Failed);
         assert_eq!(Failure::Tls(Refusal::NoCertificate).reason(), Outcome::TlsRefused);
@@ -316,7 +316,7 @@ mod tests {
 
     /// Programs and operators match the beginning of a reason.
     #[test]
-    fn each_reason_begins_with_the_words_for_its_outcome() {
+    fn failure_reason_starts_with_its_outcome_text() {
         let told = |failure: Failure| in_words(failure.reason(), &failure);
         let refused = io::Error::from_raw_os_error(111);
         assert_eq!(told(Failure::Unreached(refused)), "connection refused");

@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn a_dial_is_bound_only_where_that_changes_its_source() {
+    fn dial_binds_only_to_change_its_source_address() {
         for (listening, to, expected) in [
             ("10.0.0.2:7000", "10.0.0.9:7000", "10.0.0.2:0"),
             ("[::ffff:10.0.0.2]:7000", "172.16.0.9:7000", "10.0.0.2:0"),
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_the_listening_address_does_not_reach_is_dialled_from_another() {
+    fn dial_falls_back_to_another_source_address() {
         let failures = [AddrNotAvailable, Unsupported, HostUnreachable, ConnectionRefused].map(|kind| Some(Err(kind)));
         for bound in failures.into_iter().chain([SILENT]) {
             assert_eq!(
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_firewall_against_the_other_source_does_not_change_the_verdict() {
+    fn firewalled_fallback_source_does_not_change_the_dial_outcome() {
         let dialled = |bound, unbound| dialled("10.0.0.2:7000", "10.0.0.9:7000", bound, unbound);
         let refused = Some(Err(ConnectionRefused));
         assert_eq!(dialled(refused, SILENT), Some(Err(ConnectionRefused)), "a killed process");

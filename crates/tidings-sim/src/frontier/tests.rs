@@ -29,7 +29,7 @@ fn real(experiment: &Experiment, candidate: usize, threshold: f64) -> crate::Rep
 }
 
 #[test]
-fn a_shadow_sees_a_crash_when_a_real_detector_does() {
+fn shadow_detector_matches_real_crash_detection_times() {
     let experiment = experiment("nodes = 12\nseeds = 1\nfor = '40s'\ncrash_at = '20s'");
     let points = points(&experiment);
     assert_eq!(points.len(), 6, "three thresholds each");
@@ -44,7 +44,7 @@ fn a_shadow_sees_a_crash_when_a_real_detector_does() {
 }
 
 #[test]
-fn a_shadow_cries_where_a_real_detector_does() {
+fn shadow_detector_matches_real_false_alarms() {
     let experiment = experiment("nodes = 10\nseeds = 1\nfor = '120s'\nloss = 0.5");
     for point in points(&experiment) {
         let real = real(&experiment, point.candidate, point.threshold).false_positives;
@@ -57,7 +57,7 @@ fn a_shadow_cries_where_a_real_detector_does() {
 }
 
 #[test]
-fn what_cannot_be_tried_is_named() {
+fn invalid_experiment_error_names_the_cause() {
     let mut experiment = experiment("nodes = 3\nseeds = 1\nfor = '1s'");
     assert!(experiment.run(0, 1).unwrap_err().to_string().contains("nodes is 3"));
     assert!(experiment.run(1, 1).unwrap_err().to_string().contains("no cluster 1"));

@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_day_that_costs_half_as_much_again_as_the_second_is_growth() {
+    fn daily_cost_up_by_half_is_flagged_as_growth() {
         let mut days = Days::new(&Scenario::default());
         let day = |day, rate| Day { day, bytes_per_node_per_s: rate, ..Day::default() };
         days.all = vec![day(1, 900.0), day(2, 100.0), day(3, 150.0)];

@@ -198,7 +198,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lies_read_back_as_they_are_written() {
+    fn lies_round_trip_through_text() {
         #[derive(Debug, PartialEq, Serialize, Deserialize)]
         struct Lies {
             lies: Vec<Lie>,

@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_excess_of_a_held_syn_is_excused() {
+    fn only_a_held_syns_excess_delay_is_excused() {
         assert_eq!(after(Dialect::Aiocluster, 26, &[(20, 26)]), secs(10), "the acceptor allows 6 s");
         assert_eq!(after(Dialect::Aiocluster, 30, &[(20, 30)]), secs(14));
         assert_eq!(after(Dialect::Aiocluster, 12, &[(2, 12)]), secs(10), "the Syn dates the run at 6 s at the latest");
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn excesses_add_up_only_if_one_syn_can_have_relayed_the_other() {
+    fn excess_delays_add_up_only_along_possible_relay_chains() {
         assert_eq!(after(Dialect::Aiocluster, 30, &[(20, 30), (20, 30)]), secs(14));
         assert_eq!(after(Dialect::Aiocluster, 50, &[(20, 30), (40, 50)]), secs(18));
     }

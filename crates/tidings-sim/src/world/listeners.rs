@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_is_taken_over_shared_and_given_back() {
+    fn listeners_can_take_over_share_and_release_an_address() {
         let (mut listeners, mut random) = (Listeners::default(), Random::from_seed(1));
         let address = Address::new("10.0.0.1", 7000);
         let mut reached = |listeners: &Listeners| {

@@ -73,7 +73,7 @@ impl Pair {
 }
 
 #[test]
-fn a_lost_syn_is_sent_again_after_a_second_and_then_after_two() {
+fn lost_syn_is_retransmitted_after_one_then_two_seconds() {
     let mut pair = Pair::new(false);
     pair.world.network().cut(0, 1);
     pair.dial();
@@ -83,7 +83,7 @@ fn a_lost_syn_is_sent_again_after_a_second_and_then_after_two() {
 }
 
 #[test]
-fn lost_data_is_sent_again_after_200_ms_and_then_ever_later() {
+fn lost_data_is_retransmitted_with_backoff_from_200_ms() {
     let mut pair = Pair::new(false);
     pair.dial();
     pair.times(2, "");
@@ -95,14 +95,14 @@ fn lost_data_is_sent_again_after_200_ms_and_then_ever_later() {
 }
 
 #[test]
-fn a_key_adds_a_round_trip() {
+fn cluster_key_handshake_adds_a_round_trip() {
     let mut pair = Pair::new(true);
     pair.dial();
     assert_eq!(pair.times(100, "1 receives"), [5]);
 }
 
 #[test]
-fn the_kernel_of_a_stalled_process_accepts_a_limited_number_of_connections() {
+fn stalled_process_has_a_bounded_accept_backlog() {
     let mut pair = Pair::new(false);
     pair.stall();
     (0..128).for_each(|_| pair.dial());
@@ -113,7 +113,7 @@ fn the_kernel_of_a_stalled_process_accepts_a_limited_number_of_connections() {
 }
 
 #[test]
-fn a_process_that_runs_again_reads_a_limited_number_of_datagrams_and_then_runs_its_timer() {
+fn resumed_process_reads_limited_datagrams_before_its_timer() {
     let mut pair = Pair::new(false);
     pair.stall();
     assert_eq!(pair.times(1_900, "1 wakes"), [0; 0]);
@@ -140,7 +140,7 @@ fn measure(text: &str) -> HostReport {
 }
 
 #[test]
-fn quiet_nodes_spend_within_a_third_of_what_real_ones_do() {
+fn simulated_idle_cpu_is_within_a_third_of_measured() {
     // The measurements of real agents in docs/simulation.md, which also cover seconds 30 to 50.
     for (hosts, percent, bytes) in [
         ("[hosts]", 0.050, 199.0),
@@ -164,7 +164,7 @@ fn tls_sessions_are_resumed_once_nodes_have_met() {
 }
 
 #[test]
-fn a_quota_holds_while_it_is_set_and_values_grow_old_under_it() {
+fn cpu_quota_delays_replication_while_it_is_set() {
     let HostReport { before, during, after, .. } = measure(
         "nodes = 4\nfor = '70s 500ms'\nworkload.writes_per_s = 4.0\nhosts.steady_writes = true\n\
          [[hosts.quota]]\nwho = 'all'\nat = '25s'\nfor = '20s'\ntime = '40us'",
@@ -179,7 +179,7 @@ fn a_quota_holds_while_it_is_set_and_values_grow_old_under_it() {
 }
 
 #[test]
-fn deaths_are_counted_by_who_is_starved() {
+fn death_counts_distinguish_starved_from_healthy_nodes() {
     let HostReport { false_deaths, crashes, .. } = measure(
         "nodes = 5\n[[fault]]\nkind = 'crash'\nat = '50s'\nwho = [1]\n\
          [[hosts.quota]]\nwho = [4]\nat = '10s'\ntime = '1us'\nperiod = '1s'",

@@ -56,16 +56,16 @@ fn assert_bounded(count: usize, dialect: Dialect) {
 }
 
 #[test]
-fn inputs_are_bounded_among_10_members() {
+fn allocation_per_input_is_bounded_with_10_members() {
     assert_bounded(10, Dialect::Tidings);
 }
 
 #[test]
-fn inputs_have_the_same_bounds_among_200_members() {
+fn allocation_per_input_is_bounded_with_200_members() {
     assert_bounded(200, Dialect::Tidings);
 }
 
 #[test]
-fn inputs_have_the_same_bounds_in_the_aiocluster_dialect() {
+fn allocation_per_input_is_bounded_in_aiocluster_dialect() {
     assert_bounded(30, Dialect::Aiocluster);
 }

@@ -71,7 +71,7 @@ fn troubled(seed: u64) -> (Vec<String>, u64) {
 }
 
 #[test]
-fn it_lives_through_a_crash_a_cut_and_loss_the_same_way_each_time() {
+fn cluster_survives_crash_partition_and_loss_deterministically() {
     let (events, fingerprint) = troubled(1);
     assert!(events.len() > 20, "{events:?}");
     let (again, same) = troubled(1);
@@ -81,7 +81,7 @@ fn it_lives_through_a_crash_a_cut_and_loss_the_same_way_each_time() {
 }
 
 #[test]
-fn the_quiet_take_a_minute_and_nobody_dies() {
+fn idle_cluster_runs_over_udp_without_deaths_or_failures() {
     let (mut sim, nodes) = (Sim::new(3), Nodes::default());
     nodes.start(&mut sim);
     sim.run_until(10 * SECOND, || nodes.all_see(&NAMES, 3));
@@ -95,7 +95,7 @@ fn the_quiet_take_a_minute_and_nobody_dies() {
 }
 
 #[test]
-fn who_leaves_is_told_and_its_shutdown_waits_for_nobody() {
+fn leave_notifies_peers_and_stops_without_timing_out() {
     let (mut sim, nodes) = (Sim::new(4), Nodes::default());
     nodes.start(&mut sim);
     sim.run_until(MINUTE, || nodes.all_see(&NAMES, 3));
@@ -108,7 +108,7 @@ fn who_leaves_is_told_and_its_shutdown_waits_for_nobody() {
 
 /// A paused node still considers itself live, which is why applications need fencing tokens.
 #[test]
-fn who_is_paused_is_dead_to_others_and_goes_on_as_the_same_run() {
+fn paused_node_is_declared_dead_and_resumes_its_run() {
     let (mut sim, nodes) = (Sim::new(6), Nodes::default());
     nodes.start(&mut sim);
     sim.run_until(MINUTE, || nodes.all_see(&NAMES, 3));
@@ -126,7 +126,7 @@ fn who_is_paused_is_dead_to_others_and_goes_on_as_the_same_run() {
 
 /// A node that sees a member's `host` also sees its `port`, even while twenty nodes start at the same time.
 #[test]
-fn what_was_written_in_one_step_arrives_in_one_step() {
+fn batched_write_arrives_atomically() {
     const NODES: usize = 20;
     let mut sim = Sim::new(7);
     let handles: Rc<RefCell<Vec<Cluster>>> = Rc::default();
@@ -156,7 +156,7 @@ fn what_was_written_in_one_step_arrives_in_one_step() {
 }
 
 #[test]
-fn a_node_on_the_default_address_is_reached_on_its_own_host_only() {
+fn default_address_is_reachable_only_from_the_same_host() {
     let mut sim = Sim::new(5);
     sim.host("alone", || async {
         let first = Cluster::builder("first").start().await?;
@@ -172,7 +172,7 @@ fn a_node_on_the_default_address_is_reached_on_its_own_host_only() {
 
 /// The search for members restarts on the members file after that file has become shorter.
 #[test]
-fn a_node_alone_again_dials_the_one_that_it_remembers() {
+fn lone_node_survives_its_members_file_shrinking() {
     let path = env::temp_dir().join(format!("tidings-remembered-{}", process::id()));
     fs::write(&path, "tidings members 1\ntwo:7000\nthree:7000\nfour:7000\nfive:7000\nend of 4\n").unwrap();
     let mut sim = Sim::new(1);

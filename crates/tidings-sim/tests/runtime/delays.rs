@@ -12,7 +12,7 @@ use super::conformance::play;
 use super::{MINUTE, SECOND};
 
 #[test]
-fn a_share_of_the_wake_ups_is_late_by_at_most_the_longest_delay() {
+fn wake_up_delays_respect_their_share_and_maximum() {
     let mut sim = Sim::new(1);
     sim.set_task_delay(0.25, SECOND);
     let late = sim.block_on(60 * MINUTE, async {

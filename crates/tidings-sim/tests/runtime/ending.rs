@@ -10,7 +10,7 @@ use super::{MINUTE, SECOND};
 
 #[test]
 #[should_panic(expected = "host \"web-1\", after 2s of the simulation with seed 7: the disk is full")]
-fn a_panic_names_the_host_the_time_and_the_seed() {
+fn panic_report_names_host_time_and_seed() {
     let mut sim = Sim::new(7);
     sim.host("web-1", || async {
         Simulated::sleep(2 * SECOND).await;
@@ -21,7 +21,7 @@ fn a_panic_names_the_host_the_time_and_the_seed() {
 
 #[test]
 #[should_panic(expected = "host \"web-1\", after 0ns of the simulation with seed 7: its software ended with an error")]
-fn so_does_an_error() {
+fn host_error_fails_the_simulation_with_context() {
     let mut sim = Sim::new(7);
     sim.host("web-1", || async { Err::<(), _>("no port") });
     sim.run_for(MINUTE);
@@ -29,7 +29,7 @@ fn so_does_an_error() {
 
 #[test]
 #[should_panic(expected = "a deadlock: no events are left, but [\"test\", \"web-1\"] are still waiting, after 3s")]
-fn a_deadlock_says_who_waits() {
+fn deadlock_report_names_the_waiting_hosts() {
     let mut sim = Sim::new(7);
     sim.host("web-1", pending::<()>);
     sim.host("web-2", || Simulated::sleep(3 * SECOND));
@@ -38,7 +38,7 @@ fn a_deadlock_says_who_waits() {
 
 #[test]
 #[should_panic(expected = "was not met within 60s, after 60s of the simulation with seed 7")]
-fn what_takes_too_long_says_so() {
+fn exceeded_time_limit_is_reported() {
     let mut sim = Sim::new(7);
     sim.host("web-1", || async {
         loop {
@@ -62,7 +62,7 @@ fn a_task_that_never_waits_does_not_hang_the_test() {
 
 #[test]
 #[should_panic(expected = "there is no host \"web-2\"; the hosts are [\"test\", \"web-1\"]")]
-fn a_wrong_name_says_which_there_are() {
+fn unknown_host_error_lists_the_known_hosts() {
     let mut sim = Sim::new(7);
     sim.host("web-1", || async {});
     sim.crash("web-2");
@@ -70,13 +70,13 @@ fn a_wrong_name_says_which_there_are() {
 
 #[test]
 #[should_panic(expected = "there is another Sim on this thread")]
-fn there_is_one_simulation_a_thread() {
+fn second_simulation_on_one_thread_is_refused() {
     let _first = Sim::new(7);
     let _second = Sim::new(8);
 }
 
 #[test]
-fn a_seed_gives_one_run_and_another_one_another() {
+fn seed_determines_the_simulated_run() {
     let run = |seed| {
         let mut sim = Sim::new(seed);
         for host in ["a", "b", "c"] {
@@ -94,7 +94,7 @@ fn a_seed_gives_one_run_and_another_one_another() {
 }
 
 #[test]
-fn what_depends_on_more_than_the_seed_shows() {
+fn run_fingerprint_exposes_nondeterminism() {
     let run = |waits: u32| {
         let mut sim = Sim::new(1);
         sim.host("a", move || {

@@ -37,7 +37,7 @@ fn agree_on(nodes: &[Cluster], key: &str) -> bool {
 }
 
 #[test]
-fn an_encrypted_connection_is_kept_and_tells_of_a_killed_process() {
+fn kept_encrypted_connection_detects_a_killed_process() {
     let mut sim = Sim::new(1);
     let files = [STEPS[STEPS.len() - 1]; 4].map(KeyFile::new);
     let nodes = start(&mut sim, &files);
@@ -52,7 +52,7 @@ fn an_encrypted_connection_is_kept_and_tells_of_a_killed_process() {
 }
 
 #[test]
-fn the_key_changes_under_a_writer_while_a_tenth_of_all_packets_is_lost() {
+fn key_rotation_succeeds_during_writes_and_packet_loss() {
     for seed in 1..=2 {
         let mut sim = Sim::new(seed);
         sim.set_loss(0.1);

@@ -13,7 +13,7 @@ fn resolve(sim: &mut Sim, name: &'static str) -> io::Result<Vec<String>> {
 }
 
 #[test]
-fn name_resolves_to_the_hosts_that_it_lists_now() {
+fn dns_name_resolves_to_its_current_hosts() {
     let mut sim = Sim::new(1);
     sim.host("a", pending::<()>);
     sim.host("b", pending::<()>);
@@ -27,7 +27,7 @@ fn name_resolves_to_the_hosts_that_it_lists_now() {
 
 #[test]
 #[should_panic(expected = "name \"test\": it is a host or an address")]
-fn name_of_a_host_is_refused() {
+fn dns_name_clashing_with_a_host_is_refused() {
     Sim::new(1).set_name("test", []);
 }
 
@@ -57,7 +57,7 @@ async fn carriers_that_reach_echo() -> io::Result<Vec<Carrier>> {
 }
 
 #[test]
-fn block_drops_one_carrier_until_it_is_healed() {
+fn blocked_transport_drops_traffic_until_healed() {
     let mut sim = Sim::new(1);
     sim.host("echo", echo);
     for (blocked, open) in [(Carrier::Tcp, Carrier::Udp), (Carrier::Udp, Carrier::Tcp)] {

@@ -52,7 +52,7 @@ fn scale_up(seed: u64, old: usize, new: usize) -> Duration {
 }
 
 #[test]
-fn newcomers_behind_one_name_are_synced_with_the_old_members_within_three_seconds() {
+fn newcomers_sharing_a_seed_name_sync_within_three_seconds() {
     for seed in 1..=10 {
         for (old, new) in [(3, 3), (3, 9), (1, 11)] {
             let took = scale_up(seed, old, new);
@@ -168,7 +168,7 @@ fn an_owner_that_pauses_during_a_transfer_is_awaited() {
 }
 
 #[test]
-fn an_owner_that_never_returns_is_awaited_for_a_minute_after_its_death() {
+fn sync_awaits_a_dead_owner_for_one_minute() {
     let mut sim = Sim::new(1);
     let pods = begin_transfer(&mut sim);
     sim.pause("old");
@@ -178,7 +178,7 @@ fn an_owner_that_never_returns_is_awaited_for_a_minute_after_its_death() {
 }
 
 #[test]
-fn a_killed_owner_is_not_awaited_by_nodes_that_reach_each_other() {
+fn connected_nodes_sync_without_awaiting_a_killed_owner() {
     let mut sim = Sim::new(1);
     let pods = begin_transfer(&mut sim);
     pods.start(&mut sim, "newer", |builder| builder.seed("old:7000"));
@@ -189,7 +189,7 @@ fn a_killed_owner_is_not_awaited_by_nodes_that_reach_each_other() {
 }
 
 #[test]
-fn a_newcomer_does_not_wait_for_its_first_round() {
+fn newcomer_syncs_without_waiting_for_its_first_round() {
     for seed in 1..=10 {
         let mut sim = Sim::new(seed);
         let pods = Pods::default();
@@ -214,7 +214,7 @@ fn the_first_of_two_seeds_is_synced_once_the_second_starts() {
 }
 
 #[test]
-fn a_sole_seed_that_remembers_members_asks_them_before_it_is_synced() {
+fn sole_seed_asks_remembered_members_before_it_is_synced() {
     let path = env::temp_dir().join(format!("tidings-sole-seed-{}", process::id()));
     let mut sim = Sim::new(1);
     let pods = Pods::default();

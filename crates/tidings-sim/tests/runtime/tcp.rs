@@ -94,7 +94,7 @@ fn a_connection_takes_a_round_trip_and_a_loss_delays_it() {
 }
 
 #[test]
-fn where_nobody_listens_it_is_refused_and_where_nobody_is_it_hangs() {
+fn closed_port_refuses_and_absent_host_hangs() {
     let mut sim = with_echo(1);
     let kind = |result: io::Result<Stream>| result.unwrap_err().kind();
     assert_eq!(kind(sim.block_on(SECOND, connect("test"))), ErrorKind::ConnectionRefused);
@@ -134,7 +134,7 @@ fn a_crash_resets_connections_and_a_cut_stalls_them() {
 }
 
 #[test]
-fn a_port_is_taken_once_and_free_when_its_listener_is_gone() {
+fn port_is_exclusive_until_its_listener_is_dropped() {
     let mut sim = with_echo(1);
     sim.block_on(SECOND, async {
         let bind = async |address: &str| Simulated::bind(address.parse().unwrap()).await;
@@ -159,7 +159,7 @@ fn a_port_is_taken_once_and_free_when_its_listener_is_gone() {
 }
 
 #[test]
-fn what_a_process_spawned_ends_with_it() {
+fn spawned_tasks_end_with_their_process() {
     let mut sim = Sim::new(1);
     let alive = Rc::new(RefCell::new(0));
     let count = Rc::clone(&alive);
@@ -180,7 +180,7 @@ fn what_a_process_spawned_ends_with_it() {
 }
 
 #[test]
-fn an_address_that_takes_longer_than_its_share_of_the_time_is_not_given_up() {
+fn slow_connection_attempt_outlives_its_share_of_the_timeout() {
     let joins = addresses::joins_by_any_of_three::<ThreeAddresses<Simulated, 1_100>>();
     Sim::new(1).block_on(MINUTE, joins);
 }

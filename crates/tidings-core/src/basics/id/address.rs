@@ -315,7 +315,7 @@ mod tests {
     use alloc::string::ToString;
 
     #[test]
-    fn addresses_read_back_as_they_print() {
+    fn addresses_round_trip_through_text() {
         for text in ["node1.example:7001", "10.0.0.7:0", "[fe80::1]:65535"] {
             assert_eq!(text.parse::<Address>().unwrap().to_string(), text);
         }
@@ -345,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn socket_addresses_come_back_with_their_interface() {
+    fn socket_address_round_trip_keeps_the_interface() {
         for text in ["10.0.0.7:7001", "[2001:db8::7]:7001", "[fe80::1%3]:7001"] {
             let address: SocketAddr = text.parse().unwrap();
             assert_eq!(Address::from(address).to_string(), text);
@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_an_address_is_named_with_the_way_out() {
+    fn invalid_address_error_names_input_and_remedy() {
         for text in ["", "host", ":7001", "host:", "host:65536", "fe80::1:7001", "[fe80::1:7001", "a b:1"] {
             let error = text.parse::<Address>().unwrap_err().to_string();
             assert!(error.contains(&alloc::format!("{text:?}")) && error.contains("host:port"), "{error}");

@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rule_holds_its_network_and_ports_and_nothing_else() {
+    fn dial_rule_matches_only_its_network_and_ports() {
         assert!(contains("10.0.0.0/8", "10.255.0.1:1") && !contains("10.0.0.0/8", "11.0.0.1:1"));
         assert!(contains("10.0.0.0/15", "10.1.255.255:1") && !contains("10.0.0.0/15", "10.2.0.0:1"));
         assert!(contains("10.0.0.7", "10.0.0.7:65535") && !contains("10.0.0.7", "10.0.0.6:65535"));
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn rules_read_back_as_they_print() {
+    fn dial_rules_round_trip_through_text() {
         for text in ["10.0.0.0/8", "10.0.0.7/32:7000", "[fd00::/8]:7000-7100", "::/0", "0.0.0.0/0:1"] {
             assert_eq!(text.parse::<DialRule>().unwrap().to_string(), text);
         }
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_a_rule_is_named_with_the_way_out() {
+    fn invalid_dial_rule_error_names_input_and_remedy() {
         for text in ["", "host", "10.0.0.0/33", "10.0.0.0/-1", "10.0.0.0/8:", "10.0.0.0/8:7-6", "[fd00::/8", "a.b:1"] {
             let error = text.parse::<DialRule>().unwrap_err().to_string();
             assert!(error.contains(&alloc::format!("{text:?}")) && error.contains("10.0.0.0/8:7000"), "{error}");

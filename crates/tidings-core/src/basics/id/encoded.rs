@@ -128,7 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_has_the_length_that_was_foretold() {
+    fn encoded_id_has_correct_length_prefix_and_offsets() {
         for len in [0, 1, 100, 127, 128, 20_000] {
             for number in [0, 1, 127, 128, u64::MAX] {
                 let (text, port) = ("x".repeat(len), u16::try_from(number).unwrap_or(u16::MAX));

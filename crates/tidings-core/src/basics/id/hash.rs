@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn the_hash_never_changes() {
+    fn node_hash_matches_fixed_vectors() {
         assert_eq!(hash_of("default-cluster", &id("node1", 7)), NodeHash(GOLDEN));
     }
 

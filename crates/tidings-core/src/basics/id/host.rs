@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn short_and_long_hosts_are_what_was_given_and_stand_in_its_order() {
+    fn inline_and_heap_hosts_preserve_text_and_ordering() {
         let texts = ["", "10.0.0.7", "K\u{f6}ln", "a.name.of.22.bytes.xxx", "a.name.of.22.bytes.xxxx", "fe80::1"];
         for left in texts {
             assert_eq!(Host::new(left.as_bytes()).as_str(), left);

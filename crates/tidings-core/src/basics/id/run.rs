@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_run_has_a_number_of_28_bits_that_is_not_zero() {
+    fn run_number_is_nonzero_and_fits_28_bits() {
         assert_eq!((Run::new(0), Run::new(Run::END)), (None, None));
         assert_eq!(Run::new(Run::END - 1).map(Run::number), Some(0x0fff_ffff));
         assert_eq!(alloc::format!("{}", Run::new(0xab).unwrap()), "00000ab");

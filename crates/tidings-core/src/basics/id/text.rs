@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_breaks_lines_turns_text_or_is_not_seen_is_refused() {
+    fn line_breaks_bidi_and_invisible_characters_are_refused() {
         for refused in ["\n", "\r", "\0", "\t", "\u{7f}", "\u{85}", "\u{1b}[2J", "\u{202e}", "\u{2066}", "\u{200b}"] {
             assert!(refused_char(&["node", refused, "1"].concat()).is_some(), "{refused:?}");
         }

@@ -20,7 +20,7 @@ fn one() -> NodeId {
 }
 
 #[test]
-fn a_snapshot_reads_as_a_person_would_write_it() {
+fn snapshot_serializes_in_human_readable_form() {
     let mut node = Node::new(Config::new(one()), secs(1), seed(1)).unwrap();
     node.set(secs(1), "role", "web", Lifetime::Forever).unwrap();
     let run = node.run().to_string();
@@ -39,7 +39,7 @@ fn a_snapshot_reads_as_a_person_would_write_it() {
 }
 
 #[test]
-fn settings_that_a_file_leaves_out_have_their_defaults_and_unknown_ones_are_refused() {
+fn config_file_defaults_missing_settings_and_refuses_unknown_ones() {
     let text = json!({
         "node_id": {"name": "a", "generation_id": 1, "address": "a:7000"},
         "seeds": ["b:7000"], "dial_allowed": ["10.0.0.0/8:7000"], "gossip_interval": 0.25,
@@ -68,7 +68,7 @@ fn settings_that_a_file_leaves_out_have_their_defaults_and_unknown_ones_are_refu
 }
 
 #[test]
-fn events_read_back_and_are_named_as_they_name_themselves() {
+fn events_round_trip_and_serialize_under_their_names() {
     let (node, other) = (id("a", 1), id("a", 2));
     let evidence = Evidence::new(Duration::from_millis(8_200), one(), Some(6.5));
     let new =
@@ -108,7 +108,7 @@ fn events_read_back_and_are_named_as_they_name_themselves() {
 /// What a recording holds is as compact as if nobody ever read it.
 #[cfg(feature = "record")]
 #[test]
-fn elsewhere_values_are_their_parts() {
+fn binary_formats_serialize_values_as_plain_tuples() {
     fn bytes(value: &impl serde::Serialize) -> Vec<u8> {
         postcard::to_allocvec(value).unwrap()
     }
@@ -125,7 +125,7 @@ fn elsewhere_values_are_their_parts() {
 
 #[cfg(feature = "record")]
 #[test]
-fn evidence_reads_back_with_and_without_a_refusal() {
+fn evidence_round_trips_with_and_without_a_refusal() {
     for (strength, port_refuses) in [None, Some(0.0), Some(6.5)].into_iter().flat_map(|of| [(of, false), (of, true)]) {
         let evidence = Evidence { port_refuses, ..Evidence::new(Duration::from_secs(2), one(), strength) };
         let mut buffer = [0; 200];

@@ -49,14 +49,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_silence_grows_by_what_passes_and_never_by_less() {
+    fn silence_grows_with_time_and_is_never_negative() {
         let seen = LastSeen::reported(Instant::from_secs(100), Duration::from_secs(30));
         assert_eq!(seen.silence(Instant::from_secs(107)), Duration::from_secs(37));
         assert_eq!(seen.silence(Instant::from_secs(10)), Duration::ZERO);
     }
 
     #[test]
-    fn a_node_that_died_before_this_one_was_started_has_been_silent_for_as_long_as_it_is_told() {
+    fn reported_silence_may_predate_local_startup() {
         let hour = Duration::from_secs(3_600);
         let seen = LastSeen::reported(Instant::from_secs(5), hour);
         assert_eq!(seen.silence(Instant::from_secs(5)), hour);
@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn no_age_however_long_overflows() {
+    fn huge_reported_age_does_not_overflow() {
         let seen = LastSeen::reported(Instant::ZERO, Duration::MAX);
         assert!(seen.silence(Instant::FAR_FUTURE) > Duration::from_secs(1 << 33));
         assert_eq!(LastSeen::at(Instant::FAR_FUTURE).silence(Instant::ZERO), Duration::ZERO);

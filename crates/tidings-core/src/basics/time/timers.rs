@@ -102,7 +102,7 @@ mod tests {
     use crate::testing::secs;
 
     #[test]
-    fn each_key_is_due_once_and_when_it_was_last_set_for() {
+    fn timer_fires_once_at_its_latest_set_deadline() {
         let mut timers = Timers::default();
         for (key, at) in [("a", 5), ("b", 3), ("a", 2), ("c", 4), ("b", 3)] {
             timers.set(key, secs(at));

@@ -211,7 +211,7 @@ fn whole(node_id: &NodeId, key_values: Vec<KeyValueUpdate>) -> Delta {
 }
 
 #[test]
-fn one_exchange_tells_both_sides_all_they_lack() {
+fn one_exchange_synchronizes_both_sides() {
     let (mut a, mut b) = (node("a"), node("b"));
     own_set(&mut a, "k", "of a");
     own_set(&mut b, "k", "of b");
@@ -224,7 +224,7 @@ fn one_exchange_tells_both_sides_all_they_lack() {
 }
 
 #[test]
-fn what_is_new_to_a_node_is_not_sent_back_to_whom_it_came_from() {
+fn delta_is_not_echoed_to_its_sender() {
     let (mut a, mut b) = (node("a"), node("b"));
     b.apply_known(&id("x", 1));
     let Message::Syn { digest } = read(&a.syn(at(1), id("b", 1).gossip_advertise_addr())) else { panic!() };
@@ -235,7 +235,7 @@ fn what_is_new_to_a_node_is_not_sent_back_to_whom_it_came_from() {
 }
 
 #[test]
-fn a_copy_in_the_midst_of_a_reset_starts_a_peer_of_a_higher_version_again() {
+fn resetting_replica_resets_a_peer_that_missed_tombstones() {
     let (mut a, owner, asker) = (node("a"), id("owner", 1), id("asker", 1));
     hear(
         &mut a,
@@ -268,7 +268,7 @@ fn an_exchange_with_nothing_new_carries_no_delta() {
 }
 
 #[test]
-fn a_node_that_a_partial_digest_leaves_out_is_not_asked_about() {
+fn partial_digest_requests_no_delta_for_omitted_nodes() {
     let (mut a, asker) = (node("a"), id("asker", 1));
     own_set(&mut a, "k", "v");
     a.apply_known(&id("x", 1));
@@ -302,7 +302,7 @@ impl Gossip {
 }
 
 #[test]
-fn news_of_a_node_not_known_are_ignored() {
+fn delta_for_an_unknown_node_is_ignored() {
     let mut a = node("a");
     let stranger = id("stranger", 1);
     a.apply(at(1), &whole(&stranger, vec![set("k", "v", 1)]), ours(&id("b", 1)));
@@ -310,7 +310,7 @@ fn news_of_a_node_not_known_are_ignored() {
 }
 
 #[test]
-fn nobody_is_told_of_a_node_that_is_long_dead() {
+fn long_dead_node_is_not_gossiped() {
     let mut a = node("a");
     let gone = id("gone", 1);
     a.apply_known(&gone);
@@ -337,7 +337,7 @@ fn nobody_is_told_of_a_node_that_is_long_dead() {
 }
 
 #[test]
-fn a_copy_older_than_what_a_peer_collected_has_nothing_to_tell_it() {
+fn replica_behind_the_peers_gc_version_sends_no_delta() {
     let owner = id("owner", 1);
     let mut a = node("a");
     a.apply_known(&owner);
@@ -350,7 +350,7 @@ fn a_copy_older_than_what_a_peer_collected_has_nothing_to_tell_it() {
 }
 
 #[test]
-fn grace_periods_end_in_a_round() {
+fn gossip_round_expires_grace_periods() {
     let mut a = node("a");
     let moment = at(10);
     a.own.set(moment.now, "short", "v", Lifetime::Forever, &mut Vec::new());
@@ -368,7 +368,7 @@ fn grace_periods_end_in_a_round() {
 }
 
 #[test]
-fn a_tombstone_travels_and_is_collected_everywhere_without_a_word_to_the_user() {
+fn tombstone_replicates_and_is_collected_without_an_event() {
     let (mut a, mut b) = (node("a"), node("b"));
     own_set(&mut a, "k", "v");
     exchange(1, &mut a, &mut b);
@@ -390,7 +390,7 @@ fn a_tombstone_travels_and_is_collected_everywhere_without_a_word_to_the_user() 
 }
 
 #[test]
-fn a_delta_may_jump_so_far_beyond_what_was_heard_and_no_further() {
+fn version_jump_in_a_delta_is_bounded() {
     let (mut a, owner) = (node("a"), id("owner", 1));
     a.apply_known(&owner);
     let jump =
@@ -404,7 +404,7 @@ fn a_delta_may_jump_so_far_beyond_what_was_heard_and_no_further() {
 }
 
 #[test]
-fn all_other_nodes_state_together_is_bounded_and_room_comes_back_at_once() {
+fn total_replica_size_is_bounded_and_freed_promptly() {
     let (b, c) = (id("b", 1), id("c", 1));
     let mut config = config("a");
     config.limits.max_state_bytes = 40 + 2 * ENTRY_OVERHEAD;
@@ -430,7 +430,7 @@ fn all_other_nodes_state_together_is_bounded_and_room_comes_back_at_once() {
 }
 
 #[test]
-fn republishing_sends_every_live_key_again_and_no_user_sees_it() {
+fn republishing_resends_live_keys_without_events() {
     let (mut a, mut b) = (node("a"), node("b"));
     own_set(&mut a, "k", "v");
     own_set(&mut a, "l", "v");

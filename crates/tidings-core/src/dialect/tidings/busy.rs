@@ -92,7 +92,7 @@ mod tests {
     const SECOND: Duration = Duration::from_secs(1);
 
     #[test]
-    fn a_busy_member_is_spared_for_ten_seconds_and_awaited_for_thirty_however_often_that_is_retold() {
+    fn relayed_busy_reports_do_not_extend_their_time_limits() {
         let (mut first, mut second) = (Busy::default(), Busy::default());
         first.hear_own(secs(100), MEMBER, Some(SECOND * 5));
         for now in (101..120).map(secs) {
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn a_members_word_that_it_has_recovered_beats_older_hearsay() {
+    fn members_own_recovery_overrides_older_busy_reports() {
         let mut busy = Busy::default();
         busy.hear_own(secs(100), MEMBER, Some(SECOND));
         busy.hear_own(secs(103), MEMBER, None);

@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_node_that_cannot_be_dialled_is_missed_and_sooner_the_more_regularly_it_calls() {
+    fn undiallable_member_is_overdue_sooner_if_it_calls_regularly() {
         let mut links = OneWay::default();
         assert_eq!(missed_after(&mut links, 1..=40), None, "it can be dialled");
         links.mark_unreachable(OTHER);
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_finds_out_in_which_direction_its_links_work() {
+    fn node_detects_the_direction_of_one_way_links() {
         let mut links = OneWay::default();
         (0..MOST_UNANSWERED_ROUNDS).for_each(|_| links.begin_round());
         assert!(!links.cannot_dial_out(secs(5), SECOND), "nobody calls it");

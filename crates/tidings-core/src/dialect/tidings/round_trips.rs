@@ -45,7 +45,7 @@ mod tests {
     const LEAST: Duration = Duration::from_millis(500);
 
     #[test]
-    fn quick_links_have_the_least_and_slow_ones_what_they_need() {
+    fn timeout_follows_round_trip_time_within_bounds() {
         let mut round_trips = RoundTrips::default();
         assert_eq!(round_trips.timeout(LEAST), LEAST);
         (0..50).for_each(|_| round_trips.took(Duration::from_millis(40)));

@@ -178,7 +178,7 @@ mod tests {
     use alloc::vec;
 
     #[test]
-    fn the_least_told_comes_first_and_ends_after_its_times() {
+    fn least_sent_rumour_goes_first_and_retires_at_limit() {
         let mut rumours = Rumours::default();
         (0..3).for_each(|number| rumours.add(NodeHash(number), Topic::Numbers));
         rumours.count(secs(1), NodeHash(0), 1, 3);
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn more_news_of_one_node_begins_anew_and_keeps_what_was_not_told() {
+    fn updated_rumour_resets_its_count_and_merges_topics() {
         let mut rumours = Rumours::default();
         rumours.add_farewell(NodeHash(1), 5);
         rumours.count(secs(1), NodeHash(1), 1, 9);
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_known_elsewhere_too_comes_to_an_end_sooner() {
+    fn rumour_known_to_peers_retires_sooner() {
         let mut rumours = Rumours::default();
         rumours.add(NodeHash(1), Topic::Member);
         rumours.add(NodeHash(2), Topic::Silence);
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rumour_that_retires_before_it_is_passed_on_returns_for_one_message() {
+    fn rumour_retired_unsent_returns_for_one_message() {
         let mut rumours = Rumours::default();
         rumours.add_farewell(NodeHash(1), 5);
         rumours.pass_on();
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_passed_on_often_enough_is_kept_for_those_who_missed_it_and_not_for_long() {
+    fn retired_rumours_are_kept_for_one_minute() {
         let mut rumours = Rumours::default();
         rumours.add_farewell(NodeHash(1), 5);
         rumours.add(NodeHash(2), Topic::Silence);
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn there_is_no_end_of_news_but_of_rumours() {
+    fn rumour_queue_is_bounded() {
         let mut rumours = Rumours::default();
         (0..20_000).for_each(|number| rumours.add(NodeHash(number), Topic::Numbers));
         assert_eq!((rumours.iter().count(), rumours.of.len()), (MAX_RUMOURS, MAX_RUMOURS));

@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn the_fingerprint_is_that_of_what_is_known_however_it_came_about() {
+    fn fingerprint_is_independent_of_update_history() {
         let forwards = table((0..100).map(|number| (number, 1)));
         let backwards = table((0..100).rev().flat_map(|number| [(number, 7), (number, 1)]));
         assert_eq!(forwards.fingerprint(), backwards.fingerprint());
@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn each_part_of_a_node_shows_in_its_bucket_and_nowhere_else() {
+    fn member_change_affects_only_its_own_bucket() {
         let before = table((0..100).map(|number| (number, 1)));
         let node = id("n7", 1);
         let hash = hash_of("c", &node);
@@ -345,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_count_and_what_is_gone_leave_the_same_fingerprint() {
+    fn uncounted_and_removed_members_give_the_same_fingerprint() {
         let (mut faded, mut gone) = (table((0..9).map(|n| (n, 1))), table((0..9).map(|n| (n, 1))));
         let node = id("n3", 1);
         let hash = hash_of("c", &node);
@@ -357,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn who_fades_is_looked_at_when_the_time_has_come() {
+    fn dead_member_fades_at_its_deadline() {
         let mut table = table((0..3).map(|number| (number, 1)));
         let node = id("n1", 1);
         let dead = Counted { counted_as: CountedAs::Dead { fades_at: secs(30) }, ..counted(1) };

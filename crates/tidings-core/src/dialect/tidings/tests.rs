@@ -254,7 +254,7 @@ impl World {
 const NAMES: [&str; NODES] = ["a", "b", "c", "d", "e"];
 
 #[test]
-fn whatever_nodes_find_out_about_another_one_all_of_them_end_with_the_same_and_have_no_more_news() {
+fn member_views_converge_and_rumours_stop() {
     let mut ends = Vec::new();
     for seed in 0..24 {
         let mut world = World::new(seed);

@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_refutation_brings_a_condemned_member_back() {
+    fn only_a_refutation_revives_a_member_declared_dead() {
         for life in [Life::Silent, Life::Live, Life::Suspect, Life::Left { is_condemned: false }] {
             let dead = after(life, &[Finding::Condemned, Finding::Gone]);
             assert_eq!(after(dead, &[Finding::Alive]), Life::Dead, "{life:?}");

@@ -17,7 +17,7 @@ fn one_member() -> (Members, NodeId) {
 }
 
 #[test]
-fn failures_count_up_until_it_answers_and_the_last_one_is_kept() {
+fn contact_counts_failures_until_answered_and_keeps_the_last() {
     let (mut members, a) = one_member();
     members.failed(&a, secs(10), Outcome::Refused);
     members.failed(&a, secs(12), Outcome::TimedOut);
@@ -31,7 +31,7 @@ fn failures_count_up_until_it_answers_and_the_last_one_is_kept() {
 }
 
 #[test]
-fn what_stands_against_a_node_and_how_it_is_reached_are_two_things() {
+fn suspicion_evidence_and_dial_failures_are_independent() {
     let (mut world, a) = (World::new(), id("a", 1));
     world.hear(&entry(&a, 1));
     let (members, mut env) = world.env();

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn older_news_do_not_bring_a_forgotten_node_back() {
+fn stale_gossip_does_not_revive_a_forgotten_node() {
     let (mut world, a) = (World::new(), id("a", 1));
     world.beat(20, 1, &[&a]);
     world.silence(UNTIL_DEAD);
@@ -24,7 +24,7 @@ fn older_news_do_not_bring_a_forgotten_node_back() {
 }
 
 #[test]
-fn a_forgotten_node_that_really_beats_comes_back() {
+fn forgotten_node_returns_with_fresh_heartbeats() {
     let (mut world, a) = (World::new(), id("a", 1));
     world.beat(20, 1, &[&a]);
     world.silence(UNTIL_DEAD);
@@ -39,7 +39,7 @@ fn a_forgotten_node_that_really_beats_comes_back() {
 }
 
 #[test]
-fn a_jump_said_of_a_forgotten_node_does_not_keep_it_out() {
+fn refused_heartbeat_jump_does_not_block_a_forgotten_node() {
     let (mut world, a) = (World::new(), id("a", 1));
     world.beat(20, 1, &[&a]);
     world.silence(UNTIL_DEAD);
@@ -51,7 +51,7 @@ fn a_jump_said_of_a_forgotten_node_does_not_keep_it_out() {
 }
 
 #[test]
-fn old_packets_of_the_runs_before_a_forgotten_one_bring_none_back() {
+fn stale_packets_revive_no_predecessor_of_a_forgotten_run() {
     let (first, second) = (run(7), run(8));
     for ids in [[id("a", 1), id("a", 2)], [id("a", 1), id("a", 1)]] {
         let (mut world, [a, b]) = (World::new(), &ids);
@@ -73,7 +73,7 @@ fn old_packets_of_the_runs_before_a_forgotten_one_bring_none_back() {
 }
 
 #[test]
-fn an_old_packet_of_a_forgotten_run_does_not_take_the_name_of_a_silent_one() {
+fn stale_packet_of_forgotten_run_replaces_no_silent_run() {
     let (mut world, old, new) = (World::new(), id("a", 1), id("a", 2));
     for beat in 1..=20 {
         world.second(&[]);
@@ -89,7 +89,7 @@ fn an_old_packet_of_a_forgotten_run_does_not_take_the_name_of_a_silent_one() {
 }
 
 #[test]
-fn the_forgotten_are_remembered_for_as_long_as_a_python_peer_tells_of_them() {
+fn forgotten_record_lasts_while_python_peers_gossip_the_node() {
     let (mut world, a) = (World::new(), id("a", 1));
     let python = NodeDigest { run: None, ..entry(&a, 20) };
     for beat in 1..=20 {
@@ -106,7 +106,7 @@ fn the_forgotten_are_remembered_for_as_long_as_a_python_peer_tells_of_them() {
 }
 
 #[test]
-fn past_the_limit_no_node_comes_in_until_one_is_forgotten() {
+fn full_member_table_admits_nobody_until_one_is_forgotten() {
     let mut world = World::new();
     world.config.limits.max_nodes = 2;
     let (a, b, c) = (id("a", 1), id("b", 1), id("c", 1));
@@ -123,7 +123,7 @@ fn past_the_limit_no_node_comes_in_until_one_is_forgotten() {
 }
 
 #[test]
-fn past_the_limit_the_oldest_of_the_forgotten_gives_way() {
+fn oldest_forgotten_record_is_evicted_at_the_limit() {
     let mut world = World::new();
     world.config.limits.max_forgotten_nodes = 2;
     for name in ["a", "b", "c"] {
@@ -138,7 +138,7 @@ fn past_the_limit_the_oldest_of_the_forgotten_gives_way() {
 }
 
 #[test]
-fn an_earlier_run_of_a_forgotten_one_has_to_speak_or_beat_on() {
+fn forgotten_runs_predecessor_needs_contact_or_sustained_heartbeats() {
     let (earlier, later) = (id("a", 1), id("a", 2));
     for speaks in [false, true] {
         let mut world = World::new();
@@ -163,7 +163,7 @@ fn an_earlier_run_of_a_forgotten_one_has_to_speak_or_beat_on() {
 }
 
 #[test]
-fn a_forgotten_node_that_is_said_to_have_lived_since_comes_back() {
+fn forgotten_node_returns_when_reported_alive_since() {
     let a = id("a", 1);
     for (silence, returns) in [(Duration::from_secs(5), true), (Duration::from_secs(200_000), false)] {
         let mut world = World::new();
@@ -182,7 +182,7 @@ fn a_forgotten_node_that_is_said_to_have_lived_since_comes_back() {
 
 /// The clocks of the peers have not jumped, so the peers still report the node.
 #[test]
-fn a_jump_of_the_clock_does_not_end_the_memory_of_a_forgotten_node() {
+fn forgotten_record_survives_a_clock_jump() {
     let (mut world, a) = (World::new(), id("a", 1));
     world.beat(20, 1, &[&a]);
     world.silence(UNTIL_DEAD);

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn hearsay_of_a_heartbeat_may_run_ahead_so_far_and_no_further() {
+fn relayed_heartbeat_jump_is_bounded() {
     let (mut world, a) = (World::new(), id("a", 1));
     let heartbeat = |world: &World| world.members.get(&id("a", 1)).unwrap().pulse.heartbeat();
     world.second(&[(&a, 5)]);
@@ -15,7 +15,7 @@ fn hearsay_of_a_heartbeat_may_run_ahead_so_far_and_no_further() {
 }
 
 #[test]
-fn what_a_node_says_itself_sets_its_heartbeat_up_and_down() {
+fn owner_can_raise_and_lower_its_heartbeat() {
     let (mut world, a) = (World::new(), id("a", 1));
     let heartbeat = |world: &World| world.members.get(&id("a", 1)).unwrap().pulse.heartbeat();
     world.second(&[(&a, 5)]);
@@ -32,7 +32,7 @@ fn what_a_node_says_itself_sets_its_heartbeat_up_and_down() {
 }
 
 #[test]
-fn hearsay_of_a_version_may_run_ahead_so_far_and_no_further_and_the_node_itself_sets_it() {
+fn relayed_version_jump_is_bounded_and_owner_overrides_it() {
     let (mut world, a) = (World::new(), id("a", 1));
     let heard = |world: &World| world.members.get(&id("a", 1)).unwrap().heard_version;
     // A relay may have heard of it five seconds ago.
@@ -49,7 +49,7 @@ fn hearsay_of_a_version_may_run_ahead_so_far_and_no_further_and_the_node_itself_
 }
 
 #[test]
-fn key_values_that_a_node_never_had_go_when_it_says_itself_how_far_it_is() {
+fn owners_version_removes_forged_key_values_beyond_it() {
     let (mut world, a) = (World::new(), id("a", 1));
     world.beat(5, 1, &[&a]);
     world.tell_state(&a, set("true", "1", 1));
@@ -68,7 +68,7 @@ fn key_values_that_a_node_never_had_go_when_it_says_itself_how_far_it_is() {
 }
 
 #[test]
-fn what_others_say_of_a_nodes_kind_ends_with_its_own_word() {
+fn node_overrides_relayed_claims_about_its_implementation() {
     let (mut world, a) = (World::new(), id("a", 1));
     let known = |world: &World| world.members.get(&id("a", 1)).unwrap().run();
     world.hear(&entry(&a, 1));
@@ -80,7 +80,7 @@ fn what_others_say_of_a_nodes_kind_ends_with_its_own_word() {
 }
 
 #[test]
-fn an_unproved_caller_cannot_take_the_run_number_from_a_member_that_probes_watch() {
+fn unproven_caller_cannot_clear_a_probed_members_run_number() {
     let (mut world, a) = (World::new(), id("a", 1));
     world.beat(3, 1, &[&a]);
     world.is_asked_from_now_on();
@@ -89,7 +89,7 @@ fn an_unproved_caller_cannot_take_the_run_number_from_a_member_that_probes_watch
 }
 
 #[test]
-fn a_dead_member_without_a_run_number_does_not_stay_live_after_one_call() {
+fn one_call_cannot_keep_dead_unnumbered_member_live() {
     let (mut world, a) = (World::new(), id("a", 1));
     let unmarked = |heartbeat| NodeDigest { run: None, ..entry(&a, heartbeat) };
     world.hear(&unmarked(1));
@@ -102,7 +102,7 @@ fn a_dead_member_without_a_run_number_does_not_stay_live_after_one_call() {
 }
 
 #[test]
-fn only_a_trusted_word_collects_tombstones_and_sets_the_released_version() {
+fn only_trusted_senders_set_gc_and_released_versions() {
     let (mut world, a) = (World::new(), id("a", 1));
     world.hear(&entry(&a, 1));
     world.tell_state(&a, deleted("k", 1));
@@ -119,7 +119,7 @@ fn only_a_trusted_word_collects_tombstones_and_sets_the_released_version() {
 }
 
 #[test]
-fn once_known_for_one_of_us_a_node_stays_it() {
+fn node_once_marked_as_tidings_stays_marked() {
     let (mut world, a) = (World::new(), id("a", 1));
     world.hear(&NodeDigest { run: None, ..entry(&a, 1) });
     assert_eq!(world.members.get(&a).unwrap().run(), None);
@@ -130,7 +130,7 @@ fn once_known_for_one_of_us_a_node_stays_it() {
 }
 
 #[test]
-fn who_has_answered_before_is_asked_itself_before_it_is_declared_dead() {
+fn previously_responsive_member_is_dialled_before_being_declared_dead() {
     let (mut world, known, hearsay) = (World::new(), id("a", 1), id("b", 1));
     for beat in 1..=20 {
         world.second(&[(&hearsay, beat)]);
@@ -148,7 +148,7 @@ fn who_has_answered_before_is_asked_itself_before_it_is_declared_dead() {
 }
 
 #[test]
-fn of_a_node_that_has_said_that_it_has_no_key_values_a_far_version_is_not_believed() {
+fn version_jump_is_refused_for_a_known_empty_node() {
     let (mut world, a) = (World::new(), id("a", 1));
     world.hear_itself(&entry(&a, 1));
     world.hear(&NodeDigest { max_version: 1 << 40, ..entry(&a, 2) });
@@ -159,7 +159,7 @@ fn of_a_node_that_has_said_that_it_has_no_key_values_a_far_version_is_not_believ
 }
 
 #[test]
-fn the_settings_of_a_node_that_has_proved_itself_nobody_else_tells() {
+fn unproven_sender_cannot_overwrite_a_proven_nodes_settings() {
     let (mut world, a) = (World::new(), id("a", 1));
     let of = |ms| Settings { gossip_interval_ms: ms, ..Settings::default() };
     let told = |world: &World| {

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn a_run_that_answers_at_the_address_of_another_takes_its_place_at_once_whatever_its_generation() {
+fn run_answering_at_same_address_replaces_the_holder_immediately() {
     for generation in [2, 9] {
         let (mut world, old, new) = (World::new(), id("a", 5), id("a", generation));
         world.beat(20, 1, &[&old]);
@@ -20,7 +20,7 @@ fn a_run_that_answers_at_the_address_of_another_takes_its_place_at_once_whatever
 }
 
 #[test]
-fn by_hearsay_a_run_takes_the_place_of_another_when_that_has_fallen_silent() {
+fn relayed_run_replaces_a_silent_holder() {
     let (mut world, old, new) = (World::new(), id("a", 5), id("a", 9));
     world.beat(20, 1, &[&old]);
     world.events();
@@ -32,7 +32,7 @@ fn by_hearsay_a_run_takes_the_place_of_another_when_that_has_fallen_silent() {
 }
 
 #[test]
-fn by_hearsay_no_run_takes_the_place_of_one_that_has_just_proved_itself() {
+fn relayed_run_cannot_replace_a_recently_proven_holder() {
     for proof in [Proof::Address, Proof::Certificate] {
         let (mut world, old, new) = (World::new(), id("a", 1), id("a", 2));
         // The first that is heard of the name is its latest run. Slow relays still tell of the one before.
@@ -45,7 +45,7 @@ fn by_hearsay_no_run_takes_the_place_of_one_that_has_just_proved_itself() {
 }
 
 #[test]
-fn the_last_heartbeats_of_an_earlier_run_do_not_replace_a_later_run_that_has_died() {
+fn late_heartbeats_of_earlier_run_replace_no_dead_successor() {
     let (mut world, old, new) = (World::new(), id("a", 1), id("a", 2));
     world.beat(20, 1, &[&new]);
     world.beat(UNTIL_DEAD + 1, 1, &[&old]);
@@ -56,7 +56,7 @@ fn the_last_heartbeats_of_an_earlier_run_do_not_replace_a_later_run_that_has_die
 }
 
 #[test]
-fn the_last_heartbeats_of_a_higher_generation_do_not_replace_a_run_that_was_alive_after_it() {
+fn stale_higher_generation_replaces_no_more_recently_live_run() {
     // The clock was set back before the restart, and this node hears of the new run first.
     let (mut world, old, new) = (World::new(), id("a", 9), id("a", 1));
     world.beat(20, 1, &[&new]);
@@ -71,7 +71,7 @@ fn the_last_heartbeats_of_a_higher_generation_do_not_replace_a_run_that_was_aliv
 }
 
 #[test]
-fn a_proof_without_heartbeats_holds_a_name_for_so_long_only() {
+fn proof_without_heartbeats_holds_a_name_only_temporarily() {
     let (mut world, old, new) = (World::new(), id("a", 1), id("a", 2));
     world.hear_proved(&entry(&new, 1), Proof::Address);
     world.beat(60, 36, &[&old]);
@@ -79,7 +79,7 @@ fn a_proof_without_heartbeats_holds_a_name_for_so_long_only() {
 }
 
 #[test]
-fn a_forged_run_that_beats_takes_no_place_for_as_long_as_the_true_one_beats() {
+fn forged_run_cannot_replace_a_heartbeating_holder() {
     let (mut world, a, forged) = (World::new(), id("a", 1), id("a", 99));
     world.beat(120, 1, &[&a, &forged]);
     let conflict = "a-1-a:7000 and a-99-a:7000 use the same name, and both are running; stop or rename one of them";
@@ -92,7 +92,7 @@ fn a_forged_run_that_beats_takes_no_place_for_as_long_as_the_true_one_beats() {
 }
 
 #[test]
-fn any_number_of_forged_runs_takes_one_place() {
+fn forged_runs_of_one_name_share_one_slot() {
     let (mut world, a) = (World::new(), id("a", 1));
     world.beat(20, 1, &[&a]);
     for generation in 2..2_000 {
@@ -104,7 +104,7 @@ fn any_number_of_forged_runs_takes_one_place() {
 }
 
 #[test]
-fn stragglers_of_a_replaced_run_are_neither_a_conflict_nor_a_takeover() {
+fn replaced_runs_late_packets_cause_no_conflict_or_takeover() {
     let (mut world, old, new) = (World::new(), id("a", 1), id("a", 2));
     world.beat(20, 1, &[&old]);
     world.hear_itself(&entry(&new, 1));
@@ -120,7 +120,7 @@ fn stragglers_of_a_replaced_run_are_neither_a_conflict_nor_a_takeover() {
 }
 
 #[test]
-fn a_python_relay_does_not_bring_a_replaced_run_back_though_it_says_no_run() {
+fn python_relay_does_not_restore_a_replaced_run() {
     let (mut world, old, new) = (World::new(), id("a", 1), id("a", 2));
     world.beat(20, 1, &[&old]);
     world.hear_itself(&entry(&new, 1));
@@ -135,7 +135,7 @@ fn a_python_relay_does_not_bring_a_replaced_run_back_though_it_says_no_run() {
 }
 
 #[test]
-fn two_processes_behind_one_address_are_told_of_once_and_do_not_take_turns() {
+fn shared_address_conflict_is_reported_once_without_flapping() {
     // A machine was cloned: the ids are the same, the runs are not.
     let a = id("a", 1);
     let of = |number, heartbeat| NodeDigest { run: Some(run(number)), ..entry(&a, heartbeat) };
@@ -160,7 +160,7 @@ fn two_processes_behind_one_address_are_told_of_once_and_do_not_take_turns() {
 }
 
 #[test]
-fn of_one_generation_another_process_begins_anew_whatever_the_former_one_was_at() {
+fn new_run_of_the_same_generation_starts_fresh() {
     let (mut world, a) = (World::new(), id("a", 1));
     let of = |number, heartbeat| NodeDigest { run: Some(run(number)), max_version: 7, ..entry(&a, heartbeat) };
     for beat in 1..500 {
@@ -188,7 +188,7 @@ fn of_one_generation_another_process_begins_anew_whatever_the_former_one_was_at(
 }
 
 #[test]
-fn of_two_runs_that_prove_themselves_elsewhere_the_majority_decides() {
+fn majority_decides_between_proven_runs_at_different_addresses() {
     let here = id("a", 1);
     let there = NodeId::new("a", 2, Address::new("elsewhere", 7000));
     let voters: Vec<NodeId> = (0..5).map(|number| id(&format!("m{number}"), 1)).collect();
@@ -215,7 +215,7 @@ fn of_two_runs_that_prove_themselves_elsewhere_the_majority_decides() {
 }
 
 #[test]
-fn a_certificate_settles_at_once_which_run_is_the_later_one() {
+fn certificate_resolves_a_run_conflict_immediately() {
     let at = |host: &str, generation| {
         NodeId::with_tls_name("a", generation, Address::new(host, 7000), Some("a.example".into()))
     };
@@ -230,7 +230,7 @@ fn a_certificate_settles_at_once_which_run_is_the_later_one() {
 }
 
 #[test]
-fn a_name_that_was_used_with_a_certificate_is_refused_to_all_others() {
+fn bound_name_is_refused_without_its_certificate() {
     let named = |generation, tls_name: &str| {
         NodeId::with_tls_name("a", generation, Address::new("h", 7000), Some(tls_name.into()))
     };
@@ -257,7 +257,7 @@ fn a_name_that_was_used_with_a_certificate_is_refused_to_all_others() {
 }
 
 #[test]
-fn where_no_further_name_can_be_bound_those_that_nobody_goes_by_make_room() {
+fn unused_name_bindings_are_evicted_at_the_limit() {
     let named =
         |name: &str, tls_name: &str| NodeId::with_tls_name(name, 1, Address::new(name, 7000), Some(tls_name.into()));
     let mut world = World::new();
@@ -285,7 +285,7 @@ fn where_no_further_name_can_be_bound_those_that_nobody_goes_by_make_room() {
 }
 
 #[test]
-fn another_process_under_this_nodes_own_name_counts_for_nothing_here_and_is_told_of() {
+fn duplicate_of_own_name_is_ignored_and_reported() {
     for generation in [0, 2] {
         let mut world = World::new();
         let other = id("me", generation);
@@ -299,7 +299,7 @@ fn another_process_under_this_nodes_own_name_counts_for_nothing_here_and_is_told
 }
 
 #[test]
-fn a_conflict_that_ends_and_begins_again_is_told_of_again() {
+fn recurring_name_conflict_is_reported_again() {
     let (mut world, a, other) = (World::new(), id("a", 2), id("a", 1));
     world.beat(60, 1, &[&a, &other]);
     let conflict = "a-2-a:7000 and a-1-a:7000 use the same name, and both are running; stop or rename one of them";
@@ -313,7 +313,7 @@ fn a_conflict_that_ends_and_begins_again_is_told_of_again() {
 }
 
 #[test]
-fn a_conflict_is_not_reported_again_when_the_other_process_has_ended() {
+fn ended_name_conflict_is_not_reported_again() {
     for name in ["me", "a"] {
         let (mut world, holder, other) = (World::new(), id("a", 2), id(name, 0));
         world.beat(3, 1, &[&holder]);

@@ -8,7 +8,7 @@ fn invent(world: &mut World, count: usize) {
 }
 
 #[test]
-fn invented_nodes_take_no_place_from_those_that_live_or_come() {
+fn forged_nodes_displace_no_live_or_joining_members() {
     let mut world = World::new();
     world.config.limits.max_nodes = 400;
     let (a, b, c) = (id("a", 1), id("b", 1), id("c", 1));
@@ -37,7 +37,7 @@ fn invented_nodes_take_no_place_from_those_that_live_or_come() {
 }
 
 #[test]
-fn where_no_place_is_free_those_that_ended_long_ago_give_up_theirs() {
+fn full_table_evicts_long_ended_members() {
     let mut world = World::new();
     world.config.limits.max_nodes = 64;
     let nodes: Vec<NodeId> = (0..64).map(|number| id(&format!("n{number}"), 1)).collect();
@@ -54,7 +54,7 @@ fn where_no_place_is_free_those_that_ended_long_ago_give_up_theirs() {
 }
 
 #[test]
-fn whoever_lost_its_place_twice_still_keeps_its_former_run_out() {
+fn twice_evicted_member_still_blocks_its_former_run() {
     let mut world = World::new();
     world.config.limits.max_nodes = 64;
     let (old, new) = (id("a", 1), id("a", 2));
@@ -81,7 +81,7 @@ fn whoever_lost_its_place_twice_still_keeps_its_former_run_out() {
 }
 
 #[test]
-fn what_a_message_says_of_a_node_whose_place_was_given_up_meanwhile_is_passed_over() {
+fn update_for_a_just_evicted_node_is_ignored() {
     let mut world = World::new();
     world.config.limits.max_nodes = 64;
     invent(&mut world, 64);
@@ -99,7 +99,7 @@ fn what_a_message_says_of_a_node_whose_place_was_given_up_meanwhile_is_passed_ov
 }
 
 #[test]
-fn thousands_of_generations_of_one_name_are_one_node_and_one_challenger() {
+fn many_generations_occupy_one_member_and_one_challenger_slot() {
     let mut world = World::new();
     for generation in 0..5_500 {
         world.hear_quickly(&NodeDigest { run: Some(run(generation + 1)), ..entry(&id("a", generation.into()), 1) });
@@ -112,7 +112,7 @@ fn thousands_of_generations_of_one_name_are_one_node_and_one_challenger() {
 }
 
 #[test]
-fn all_places_at_one_address_are_forgotten_in_one_round() {
+fn members_at_one_address_are_forgotten_in_one_round() {
     let mut world = World::new();
     let at_one_address = |number| NodeId::new(format!("n{number}"), 1, Address::new("everyone", 7000));
     (0..20_000).for_each(|number| world.hear_quickly(&entry(&at_one_address(number), 1)));
@@ -123,7 +123,7 @@ fn all_places_at_one_address_are_forgotten_in_one_round() {
 }
 
 #[test]
-fn a_host_that_invents_crowds_leaves_places_for_what_others_tell_of() {
+fn host_forging_members_cannot_fill_all_unproven_slots() {
     let mut world = World::new();
     world.config.limits.max_nodes = 400;
     world.host = "liar";
@@ -152,7 +152,7 @@ fn a_host_that_invents_crowds_leaves_places_for_what_others_tell_of() {
 }
 
 #[test]
-fn whose_key_values_were_told_is_told_forgotten_when_its_place_is_taken() {
+fn evicted_node_with_key_events_is_reported_forgotten() {
     let mut world = World::new();
     world.config.limits.max_nodes = 64;
     let known = id("known", 1);
@@ -173,7 +173,7 @@ fn whose_key_values_were_told_is_told_forgotten_when_its_place_is_taken() {
 }
 
 #[test]
-fn ended_runs_do_not_outlast_the_member_that_names_them() {
+fn ended_run_records_are_dropped_with_their_member() {
     let (mut world, a) = (World::new(), id("a", 1));
     (world.config.limits.max_nodes, world.config.limits.max_forgotten_nodes) = (64, 0);
     let kept = |world: &World| {

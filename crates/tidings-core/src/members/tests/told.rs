@@ -57,7 +57,7 @@ fn run_of(number: u32) -> Run {
 }
 
 #[test]
-fn a_rival_of_whom_nothing_more_is_told_does_not_take_the_name_later() {
+fn stale_challenger_does_not_take_the_name_later() {
     let takes_it = |after: u64| {
         let (mut world, a, rival) = (World::new(), id("a", 5), id("a", 9));
         world.is_told(&a, run_of(1), 1);
@@ -72,7 +72,7 @@ fn a_rival_of_whom_nothing_more_is_told_does_not_take_the_name_later() {
 }
 
 #[test]
-fn by_hearsay_a_run_takes_the_place_of_a_dead_one_only_if_it_was_seen_later_or_is_its_successor() {
+fn relayed_run_replaces_dead_holder_only_if_newer() {
     for (seen_ago, is_successor, takes_it) in [(4, false, false), (2, false, true), (4, true, true)] {
         let (mut world, a, other) = (World::new(), id("a", 5), id("a", 9));
         world.is_told(&a, run_of(1), 0);
@@ -92,7 +92,7 @@ fn by_hearsay_a_run_takes_the_place_of_a_dead_one_only_if_it_was_seen_later_or_i
 }
 
 #[test]
-fn a_restart_is_no_conflict_however_long_this_process_was_stopped_before() {
+fn restart_during_a_local_pause_is_no_conflict() {
     for paused in [0, 20, 900] {
         let (mut world, former, restarted) = (World::new(), id("a", 5), id("a", 6));
         world.paused = Duration::from_secs(paused);
@@ -105,7 +105,7 @@ fn a_restart_is_no_conflict_however_long_this_process_was_stopped_before() {
 }
 
 #[test]
-fn the_last_words_of_a_replaced_run_do_not_bring_it_back_when_its_successor_dies() {
+fn late_packets_restore_no_replaced_run_after_successor_dies() {
     let (mut world, earlier, later) = (World::new(), id("a", 5), id("a", 6));
     world.is_answered_by(&earlier, run_of(1), 5);
     world.is_answered_by(&later, run_of(2), 1);
@@ -122,7 +122,7 @@ fn the_last_words_of_a_replaced_run_do_not_bring_it_back_when_its_successor_dies
 }
 
 #[test]
-fn a_node_that_moves_on_before_its_last_move_was_taken_in_is_followed() {
+fn second_move_is_followed_while_the_first_is_pending() {
     let (mut world, first) = (World::new(), id("a", 5));
     let moved = |generation, host| NodeId::new("a", generation, Address::new(host, 7000));
     let (second, third) = (moved(6, "second"), moved(7, "third"));
@@ -138,7 +138,7 @@ fn a_node_that_moves_on_before_its_last_move_was_taken_in_is_followed() {
 }
 
 #[test]
-fn who_has_left_is_back_only_when_it_is_seen_later_than_that() {
+fn left_member_returns_only_if_seen_after_leaving() {
     let (mut world, a) = (World::new(), id("a", 5));
     world.is_told(&a, run_of(1), 0);
     world.silence(3);
@@ -158,7 +158,7 @@ fn who_has_left_is_back_only_when_it_is_seen_later_than_that() {
 }
 
 #[test]
-fn who_is_forgotten_while_it_says_goodbye_to_others_does_not_come_back() {
+fn member_forgotten_while_leaving_does_not_return() {
     let (mut world, a) = (World::new(), id("a", 5));
     world.is_told(&a, run_of(1), 0);
     world.silence(3);
@@ -176,7 +176,7 @@ fn who_is_forgotten_while_it_says_goodbye_to_others_does_not_come_back() {
 
 /// The tidings dialect carries no votes, so a run that waited for a majority would wait for ever.
 #[test]
-fn the_later_of_two_runs_in_conflict_takes_its_name_back_without_a_vote() {
+fn later_conflicting_run_regains_its_name_without_a_vote() {
     let (mut world, later) = (World::new(), id("a", 2));
     let earlier = NodeId::new("a", 1, Address::new("elsewhere", 7000));
     for counter in 1..40 {

@@ -26,7 +26,7 @@ fn syn(from: &str) -> Bytes {
 const A_MOMENT: Duration = Duration::from_nanos(1);
 
 #[test]
-fn a_dial_that_does_not_connect_is_cut_at_its_deadline_and_not_before() {
+fn unconnected_dial_is_aborted_exactly_at_its_deadline() {
     let (mut node, begin, transmit) = dialler();
     let due = begin + node.config().exchange_timeouts.connect;
     assert_eq!(node.poll_timeout(), Some(due));
@@ -39,7 +39,7 @@ fn a_dial_that_does_not_connect_is_cut_at_its_deadline_and_not_before() {
 }
 
 #[test]
-fn one_that_connects_has_new_time_for_the_answer() {
+fn connecting_restarts_the_deadline_for_the_answer() {
     let (mut node, begin, transmit) = dialler();
     let connected = begin + Duration::from_secs(2);
     assert!(node.handle_connected(connected, transmit.exchange));
@@ -52,7 +52,7 @@ fn one_that_connects_has_new_time_for_the_answer() {
 }
 
 #[test]
-fn each_packet_of_an_accepted_exchange_has_its_time_and_the_whole_has_an_end() {
+fn accepted_exchange_has_per_packet_and_overall_deadlines() {
     let (mut node, begin, transmit) = dialler();
     node.handle_closed(begin, transmit.exchange, Outcome::Refused);
     let exchange = node.accept(begin, PEER).unwrap();
@@ -85,7 +85,7 @@ fn each_packet_of_an_accepted_exchange_has_its_time_and_the_whole_has_an_end() {
 }
 
 #[test]
-fn after_an_abort_nothing_more_is_taken_and_a_close_does_nothing() {
+fn aborted_exchange_ignores_further_packets_and_close() {
     let (mut node, begin, _) = dialler();
     let exchange = node.accept(begin, PEER).unwrap();
     let late = begin + Duration::from_secs(3);
@@ -100,7 +100,7 @@ fn after_an_abort_nothing_more_is_taken_and_a_close_does_nothing() {
 }
 
 #[test]
-fn a_packet_that_waited_in_a_stopped_process_is_not_sent() {
+fn packet_queued_across_a_pause_is_not_sent() {
     let (mut node, begin, transmit) = dialler();
     let due = begin + node.config().exchange_timeouts.connect;
     assert!(node.clone().handle_connected(due, transmit.exchange), "in time");
@@ -114,7 +114,7 @@ fn a_packet_that_waited_in_a_stopped_process_is_not_sent() {
 }
 
 #[test]
-fn what_was_closed_in_time_is_not_cut() {
+fn exchange_closed_in_time_is_not_aborted() {
     let (mut node, begin, transmit) = dialler();
     node.handle_closed(begin + Duration::from_secs(1), transmit.exchange, Outcome::Refused);
     node.handle_timeout(begin + Duration::from_secs(60));
@@ -122,7 +122,7 @@ fn what_was_closed_in_time_is_not_cut() {
 }
 
 #[test]
-fn a_pause_of_this_process_times_nothing_out_that_can_still_be_read() {
+fn local_pause_does_not_time_out_readable_exchanges() {
     let mut config = config("a");
     config.seeds = vec![address("b")];
     let mut node = node_with(config);
@@ -152,7 +152,7 @@ fn a_pause_of_this_process_times_nothing_out_that_can_still_be_read() {
 }
 
 #[test]
-fn after_a_pause_what_does_not_come_is_cut_all_the_same() {
+fn silent_exchange_still_times_out_after_a_pause() {
     let (mut node, begin, transmit) = dialler();
     // Longer than the rounds are apart, so that it is taken for a pause.
     let awake = begin + Duration::from_secs(3 + 3_601);
@@ -166,7 +166,7 @@ fn after_a_pause_what_does_not_come_is_cut_all_the_same() {
 }
 
 #[test]
-fn a_transmit_that_nobody_takes_is_withdrawn_so_that_few_wait() {
+fn unpolled_transmits_are_withdrawn_and_stay_bounded() {
     let mut config = config("a");
     config.seeds = vec![address("b"), address("c")];
     config.max_concurrent_gossip = 2;
@@ -182,7 +182,7 @@ fn a_transmit_that_nobody_takes_is_withdrawn_so_that_few_wait() {
 }
 
 #[test]
-fn aborts_that_nobody_takes_are_no_more_than_exchanges_may_be_open() {
+fn unpolled_aborts_are_bounded_by_the_exchange_limit() {
     let mut config = config("a");
     config.seeds = vec![address("b"), address("c")];
     config.max_concurrent_gossip = 2;
@@ -202,7 +202,7 @@ fn aborts_that_nobody_takes_are_no_more_than_exchanges_may_be_open() {
 }
 
 #[test]
-fn of_many_exchanges_only_those_that_are_due_are_cut() {
+fn only_overdue_exchanges_are_aborted() {
     let mut config = config("a");
     config.gossip_interval = Duration::from_secs(3_600);
     config.limits.max_accepted_exchanges = 2_000;
@@ -222,7 +222,7 @@ fn of_many_exchanges_only_those_that_are_due_are_cut() {
 }
 
 #[test]
-fn exchanges_that_time_out_make_this_node_patient_and_a_farewell_go_on() {
+fn timeouts_raise_failure_ratio_and_redirect_the_farewell() {
     let mut net = Net::new(&["a", "b", "c", "d", "e", "f"], |_| {});
     net.run(10);
     let now = net.now;

@@ -19,7 +19,7 @@ fn syn_entries(transmit: &Transmit, node: &Node) -> Vec<String> {
 }
 
 #[test]
-fn the_first_packet_to_an_address_of_hearsay_tells_of_nobody_else() {
+fn first_packet_to_unproven_address_omits_other_members() {
     let mut net = Net::new(&["a", "b", "c"], |_| {});
     net.run(10);
     let at = Moment { now: net.now, active: net.now };
@@ -51,7 +51,7 @@ fn a_node_that_dials_from_the_address_it_advertises_is_proven() {
 }
 
 #[test]
-fn a_former_members_certificate_is_not_demanded_for_ever_and_its_successor_is_let_in() {
+fn former_members_tls_name_does_not_block_its_successor() {
     let former = NodeId::with_tls_name("former", 1, Address::new("x", 7000), Some("former.example".into()));
     let mut a = node("a");
     let at = |second| Moment { now: secs(second), active: secs(second) };
@@ -104,7 +104,7 @@ fn a_former_members_certificate_is_not_demanded_for_ever_and_its_successor_is_le
 }
 
 #[test]
-fn only_what_the_list_holds_is_dialled_and_the_rest_is_counted() {
+fn dials_outside_the_allowlist_are_skipped_and_counted() {
     for dialect in [Dialect::Aiocluster, Dialect::Tidings] {
         let mut config = config("a");
         config.dialect = Some(dialect);
@@ -164,7 +164,7 @@ fn rounds_go_on_while_many_probes_are_open() {
 }
 
 #[test]
-fn a_node_that_dials_one_per_round_dials_more_while_exchanges_hang() {
+fn fanout_of_one_grows_while_exchanges_hang() {
     let names = ["a", "b", "c", "d", "e", "f", "g", "h"];
     let mut net = Net::new(&names, |config| {
         config.gossip_count = 1;

@@ -10,7 +10,7 @@ fn member(net: &mut Net, of: &str, name: &str) -> Member {
 }
 
 #[test]
-fn a_live_member_says_from_whom_it_was_heard_and_how_soon_it_answers() {
+fn live_member_shows_heartbeat_source_and_round_trip_time() {
     for dialect in [Dialect::Aiocluster, Dialect::Tidings] {
         let mut net = Net::new(&["a", "b", "c"], |config| config.dialect = Some(dialect));
         net.run(60);
@@ -23,7 +23,7 @@ fn a_live_member_says_from_whom_it_was_heard_and_how_soon_it_answers() {
 }
 
 #[test]
-fn a_dead_member_says_why_and_what_becomes_of_dialling_it_until_it_is_back() {
+fn dead_member_shows_evidence_and_dial_failures_until_revived() {
     for (dialect, strength) in [(Dialect::Aiocluster, 6.0), (Dialect::Tidings, 12.0)] {
         let mut net = Net::new(&["a", "b"], |config| config.dialect = Some(dialect));
         net.run(60);
@@ -45,7 +45,7 @@ fn a_dead_member_says_why_and_what_becomes_of_dialling_it_until_it_is_back() {
 }
 
 #[test]
-fn who_tells_of_a_death_is_named() {
+fn death_evidence_names_its_reporter() {
     let mut net = Net::new(&["a", "b", "c", "d"], |config| config.dialect = Some(Dialect::Tidings));
     net.run(60);
     net.down.insert(address("d"));
@@ -58,7 +58,7 @@ fn who_tells_of_a_death_is_named() {
 }
 
 #[test]
-fn one_member_is_what_the_snapshot_has_of_it() {
+fn member_lookup_matches_the_snapshot() {
     let mut net = Net::new(&["a", "b"], |_| {});
     net.run(20);
     let now = net.now;
@@ -78,7 +78,7 @@ fn one_member_is_what_the_snapshot_has_of_it() {
 }
 
 #[test]
-fn under_its_own_name_a_node_shows_itself_whoever_else_goes_by_it() {
+fn lookup_of_own_name_returns_self_despite_duplicates() {
     for dialect in [Dialect::Aiocluster, Dialect::Tidings] {
         let mut net = Net::new(&["a", "b"], |config| config.dialect = Some(dialect));
         net.run(30);
@@ -110,7 +110,7 @@ fn under_its_own_name_a_node_shows_itself_whoever_else_goes_by_it() {
 }
 
 #[test]
-fn a_write_waits_until_another_node_is_heard_to_have_it() {
+fn write_is_unconfirmed_until_a_peer_holds_it() {
     for dialect in [Dialect::Tidings, Dialect::Aiocluster] {
         let mut net = Net::new(&["a", "b", "c"], |config| config.dialect = Some(dialect));
         net.run(20);
@@ -135,7 +135,7 @@ fn a_write_waits_until_another_node_is_heard_to_have_it() {
 }
 
 #[test]
-fn whoever_does_not_answer_is_probed_and_accused() {
+fn unresponsive_member_is_probed_and_accused() {
     let mut net = Net::new(&["a", "b", "c", "d"], |config| config.dialect = Some(Dialect::Tidings));
     net.run(20);
     let count =

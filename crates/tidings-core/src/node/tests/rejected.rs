@@ -116,7 +116,7 @@ fn ack() -> Bytes {
 }
 
 #[test]
-fn what_is_no_packet_is_malformed() {
+fn garbage_is_rejected_as_malformed() {
     let mut victim = Victim::new();
     let cut_off = syn_from("b");
     let too_long = vec![0; victim.node.config().limits.decode.max_packet_bytes + 1];
@@ -151,7 +151,7 @@ fn another_clusters_syn_is_answered_with_bad_cluster() {
 }
 
 #[test]
-fn another_clusters_syn_ack_ack_and_bad_cluster_are_not_answered() {
+fn other_clusters_non_syn_packets_get_no_answer() {
     let mut victim = Victim::new();
     let via = victim.dial();
     let syn_ack = packet("theirs", Message::SynAck { digest: digest_from("b"), delta: forged() });
@@ -192,7 +192,7 @@ fn forged() -> Delta {
 }
 
 #[test]
-fn a_message_out_of_turn_is_unexpected() {
+fn out_of_order_message_is_rejected_as_unexpected() {
     let mut victim = Victim::new();
     let mut rejects = |stage: fn(&mut Victim) -> Via, bytes: Bytes, name: &'static str| {
         let via = stage(&mut victim);
@@ -229,7 +229,7 @@ fn a_message_out_of_turn_is_unexpected() {
 }
 
 #[test]
-fn an_exchange_that_nobody_opened_is_unknown() {
+fn packet_for_an_unopened_exchange_is_rejected() {
     let mut victim = Victim::new();
     let Via::Accepted(accepted) = victim.accept() else { panic!() };
     let Via::Dialled(dialled) = victim.dial() else { panic!() };
@@ -246,7 +246,7 @@ fn an_exchange_that_nobody_opened_is_unknown() {
 }
 
 #[test]
-fn an_answer_from_another_than_the_dialled_node_is_from_the_wrong_peer() {
+fn answer_from_another_node_is_rejected_as_wrong_peer() {
     let mut victim = Victim::new();
     let via = victim.dial();
     let (rejected, answer) = victim.rejects(via, &syn_ack_from("c"));
@@ -255,7 +255,7 @@ fn an_answer_from_another_than_the_dialled_node_is_from_the_wrong_peer() {
 }
 
 #[test]
-fn another_run_of_the_dialled_node_and_whoever_is_behind_a_seed_are_no_wrong_peers() {
+fn new_runs_and_seeds_pass_the_wrong_peer_check() {
     let moved = NodeId::new("b", 2, Address::new("new-place", 7000));
     let another_at_its_address = NodeId::new("c", 1, address("b"));
     for successor in [id("b", 2), moved, another_at_its_address] {
@@ -295,7 +295,7 @@ fn reaches_itself(host: &str) -> Node {
 }
 
 #[test]
-fn a_node_that_reaches_itself_at_its_only_seed_tries_again_a_round_later() {
+fn sole_seed_leading_to_self_is_retried_next_round() {
     for host in ["10.0.0.7", "fd00::7"] {
         let mut node = reaches_itself(host);
         node.handle_timeout(secs(2));
@@ -310,7 +310,7 @@ fn a_node_that_reaches_itself_at_its_only_seed_tries_again_a_round_later() {
 
 /// Of a headless service the first node finds only itself, until others are there.
 #[test]
-fn a_name_that_leads_to_the_node_itself_may_lead_to_others_later() {
+fn host_name_leading_to_self_is_dialled_again() {
     let mut node = reaches_itself("all-nodes.example");
     node.handle_timeout(secs(2));
     let dialled = node.poll_transmit().expect("the name is tried again");
@@ -320,7 +320,7 @@ fn a_name_that_leads_to_the_node_itself_may_lead_to_others_later() {
 }
 
 #[test]
-fn the_answer_to_an_own_syn_tells_nothing_but_who_it_is() {
+fn own_syn_is_answered_with_only_the_nodes_id() {
     let mut victim = Victim::new();
     let via = victim.accept();
     let (rejected, answer) = victim.rejects(via, &syn_of_its_own());
@@ -342,7 +342,7 @@ fn greeting(cluster_id: &str, via: Via, tls_name: Option<&str>) -> Bytes {
 }
 
 #[test]
-fn nobody_speaks_as_a_node_whose_tls_name_its_certificate_does_not_hold() {
+fn sender_with_a_mismatched_certificate_is_rejected() {
     let held = Arc::new(CertificateNames::new(vec!["b.example".into()], Vec::new()));
     let shown = PeerIdentity::OptionalCertificate(held.clone());
     let demanded = PeerIdentity::RequiredCertificate(held.clone());
@@ -377,7 +377,7 @@ fn nobody_speaks_as_a_node_whose_tls_name_its_certificate_does_not_hold() {
 }
 
 #[test]
-fn each_other_cluster_is_reported_once_and_only_64_are() {
+fn foreign_clusters_are_reported_once_each_up_to_64() {
     let mut a = node("a");
     for number in 0..200 {
         let via = Via::Accepted(a.accept(Instant::ZERO, PEER).unwrap());

@@ -15,7 +15,7 @@ fn without_c(unreached: Outcome) -> Net {
 }
 
 #[test]
-fn a_death_is_told_at_its_instant_not_at_the_next_round() {
+fn death_is_reported_without_waiting_for_a_round() {
     let mut net = without_c(Outcome::Refused);
     let (rounds, phi) = loop {
         let rounds = net.node("a").stats().rounds;
@@ -32,7 +32,7 @@ fn a_death_is_told_at_its_instant_not_at_the_next_round() {
 }
 
 #[test]
-fn who_is_heard_shortly_before_its_instant_lives() {
+fn heartbeat_just_before_the_deadline_prevents_death() {
     let mut net = without_c(Outcome::Refused);
     // Until "a" has set its timer for the death of "c".
     let due = (0..100).find_map(|_| {
@@ -54,7 +54,7 @@ fn who_is_heard_shortly_before_its_instant_lives() {
 }
 
 #[test]
-fn while_exchanges_hang_others_may_be_silent_for_longer() {
+fn hanging_exchanges_delay_death_verdicts() {
     let mut refused = without_c(Outcome::Refused);
     refused.down.insert(address("b"));
     assert!(refused.node("a").failure_ratio() < 0.01);
@@ -78,7 +78,7 @@ fn while_exchanges_hang_others_may_be_silent_for_longer() {
 }
 
 #[test]
-fn a_node_that_has_just_started_is_patient() {
+fn newly_started_node_delays_death_verdicts() {
     let mut net = Net::new(&["a", "b"], |_| {});
     assert_eq!(net.node("a").failure_ratio(), 1.0);
     net.run(60);
@@ -86,7 +86,7 @@ fn a_node_that_has_just_started_is_patient() {
 }
 
 #[test]
-fn a_pause_moves_the_instant_of_a_death() {
+fn local_pause_postpones_the_death_deadline() {
     let mut net = without_c(Outcome::Refused);
     net.run(2);
     // "a" stops for a minute, and "b" with it.

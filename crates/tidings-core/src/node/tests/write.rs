@@ -25,7 +25,7 @@ fn a_batch_is_written_whole_or_not_at_all() {
 }
 
 #[test]
-fn limits_count_what_the_batch_has_set_before() {
+fn key_limit_counts_earlier_writes_in_the_batch() {
     let mut config = config("a");
     config.limits.max_keys_per_node = 2;
     let mut node = node_with(config);
@@ -35,7 +35,7 @@ fn limits_count_what_the_batch_has_set_before() {
 }
 
 #[test]
-fn a_key_is_written_only_if_it_has_the_version_that_was_seen() {
+fn conditional_write_requires_the_expected_version() {
     let mut node = node("a");
     let mut write = |version: Option<u64>, value: u64| {
         node.write(secs(1), &Batch::new().if_version("n", version).set("n", value)).map_err(|error| error.to_string())
@@ -55,7 +55,7 @@ fn a_key_is_written_only_if_it_has_the_version_that_was_seen() {
 }
 
 #[test]
-fn an_address_is_dialled_when_it_is_asked_for_and_its_node_is_a_member_then() {
+fn explicit_dial_adds_the_node_as_a_member() {
     for dialect in [Dialect::Aiocluster, Dialect::Tidings] {
         // Nobody has a seed but the first, which is its own.
         let mut net = Net::new(&["a", "b"], |config| {
@@ -74,7 +74,7 @@ fn an_address_is_dialled_when_it_is_asked_for_and_its_node_is_a_member_then() {
 }
 
 #[test]
-fn an_address_that_may_not_be_dialled_or_not_now_is_refused_with_the_reason() {
+fn forbidden_or_throttled_dial_is_refused_with_a_reason() {
     let mut config = config("a");
     config.dial_allowed = vec!["10.0.0.0/8".parse().unwrap()];
     config.max_concurrent_gossip = 1;

@@ -90,7 +90,7 @@ fn key_values_of(delta: &Delta) -> BTreeMap<&str, usize> {
 }
 
 #[test]
-fn everything_goes_where_everything_fits_and_not_with_one_byte_less() {
+fn delta_fits_its_exact_size_but_no_less() {
     let owners = [Owner::new("a", [1; 5]), Owner::new("b", [200; 2])];
     let news = owners.each_ref().map(Owner::news);
     let all = pack(&news, 10_000, &mut random(1));
@@ -104,7 +104,7 @@ fn everything_goes_where_everything_fits_and_not_with_one_byte_less() {
 }
 
 #[test]
-fn no_news_and_no_room_give_an_empty_delta() {
+fn delta_is_empty_without_news_or_space() {
     assert_eq!(pack(&[], 1_000, &mut random(1)).delta, Delta::default());
     let owner = Owner::new("a", [1; 5]);
     let packed = pack(&[owner.news()], 0, &mut random(1));
@@ -123,7 +123,7 @@ fn a_delta_cut_short_ends_at_its_last_key_value() {
 }
 
 #[test]
-fn a_bound_ends_the_news_as_if_there_were_no_more() {
+fn version_bound_ends_the_delta_without_marking_truncation() {
     let owner = Owner::new("a", [10; 9]);
     let packed = pack(&[News { up_to: 6, ..owner.news_since(4) }], 5_000, &mut random(1));
     let node_delta = &packed.delta.node_deltas[0];
@@ -131,7 +131,7 @@ fn a_bound_ends_the_news_as_if_there_were_no_more() {
 }
 
 #[test]
-fn news_without_a_key_value_still_tell_how_far_they_go() {
+fn delta_without_key_values_still_carries_its_max_version() {
     // Everything the owner ever had was deleted and collected.
     let mut owner = Owner::new("a", [1; 3]);
     owner.state.move_past(10);
@@ -164,7 +164,7 @@ fn a_node_with_thousands_of_keys_starves_nobody() {
 }
 
 #[test]
-fn the_smallest_news_goes_first_and_equals_share() {
+fn packing_prefers_small_deltas_and_splits_ties_evenly() {
     let (small, medium, large) = (Owner::new("s", [10]), Owner::new("m", [10; 30]), Owner::new("l", [10; 90]));
     let packed = pack(&[large.news(), medium.news(), small.news()], 1_000, &mut random(1));
     let order: Vec<&str> = packed.delta.node_deltas.iter().map(|node| node.node_id.name()).collect();
@@ -174,7 +174,7 @@ fn the_smallest_news_goes_first_and_equals_share() {
 }
 
 #[test]
-fn of_more_news_than_fits_peers_that_are_asked_at_once_draw_different_nodes_whole() {
+fn overflowing_delta_draws_whole_nodes_at_random() {
     let owners: Vec<Owner> = (0..100).map(|number| Owner::new(&format!("n{number:02}"), [20; 10])).collect();
     let mut drawn = BTreeSet::new();
     for seed in 0..40 {
@@ -189,7 +189,7 @@ fn of_more_news_than_fits_peers_that_are_asked_at_once_draw_different_nodes_whol
 }
 
 #[test]
-fn where_all_news_fits_or_some_is_large_others_are_drawn_beside_it() {
+fn draw_keeps_all_fitting_deltas_or_several_large_ones() {
     let small = [Owner::new("a", [20]), Owner::new("b", [20]), Owner::new("c", [])];
     let large: Vec<Owner> = (0..20).map(|number| Owner::new(&format!("n{number}"), [9_000])).collect();
     for seed in 0..20 {
@@ -204,7 +204,7 @@ fn where_all_news_fits_or_some_is_large_others_are_drawn_beside_it() {
 }
 
 #[test]
-fn a_value_larger_than_any_share_gets_its_turn() {
+fn value_exceeding_its_fair_share_is_eventually_packed() {
     let owners: Vec<Owner> = (0..9).map(|n| Owner::new(&format!("n{n}"), [10; 50])).collect();
     let big = Owner::new("big", [900]);
     let news: Vec<News<'_>> = owners.iter().chain([&big]).map(Owner::news).collect();
@@ -215,7 +215,7 @@ fn a_value_larger_than_any_share_gets_its_turn() {
 }
 
 #[test]
-fn a_value_that_fits_no_packet_takes_no_room_from_the_others() {
+fn oversized_value_takes_no_space_from_others() {
     let (huge, small) = (Owner::new("huge", [5_000]), Owner::new("small", [10; 5]));
     let news = [huge.news(), small.news()];
     for seed in 0..20 {
@@ -226,7 +226,7 @@ fn a_value_that_fits_no_packet_takes_no_room_from_the_others() {
 }
 
 #[test]
-fn packing_looks_no_further_than_the_room_goes() {
+fn packing_work_is_bounded_by_the_available_space() {
     let sized_for = |keys: usize, nodes: usize| {
         let owners: Vec<Owner> = (0..nodes).map(|n| Owner::new(&format!("n{n:03}"), vec![10; keys])).collect();
         let news: Vec<News<'_>> = owners.iter().map(Owner::news).collect();
@@ -247,7 +247,7 @@ fn packing_looks_no_further_than_the_room_goes() {
 }
 
 #[test]
-fn where_there_is_not_enough_for_one_key_value_of_each_the_short_go_first() {
+fn short_values_go_first_when_space_is_scarce() {
     let short: Vec<Owner> = (0..51).map(|n| Owner::new(&format!("short{n}"), [10])).collect();
     let long: Vec<Owner> = (0..3_000).map(|n| Owner::new(&format!("long{n}"), [90; 2])).collect();
     let news: Vec<News<'_>> = long.iter().chain(&short).map(Owner::news).collect();
@@ -279,7 +279,7 @@ fn owners() -> impl Strategy<Value = Vec<Owner>> {
 
 proptest! {
     #[test]
-    fn however_little_room_there_is_it_is_kept_to(owners in owners(), budget in 0..1_500_usize, seed: u64) {
+    fn packed_delta_never_exceeds_its_budget(owners in owners(), budget in 0..1_500_usize, seed: u64) {
         let news: Vec<News<'_>> = owners.iter().map(Owner::news).collect();
         let packed = pack(&news, budget, &mut random(seed));
         prop_assert!(packed.len <= budget);
@@ -302,7 +302,7 @@ proptest! {
     }
 
     #[test]
-    fn if_anything_fits_something_goes(owners in owners(), budget in 0..1_500_usize) {
+    fn delta_is_not_empty_if_any_value_fits(owners in owners(), budget in 0..1_500_usize) {
         let news: Vec<News<'_>> = owners.iter().map(Owner::news).collect();
         let smallest = news.iter().map(|news| Measure::new(news, news.lens(&Counted), &Counted).smallest).min().unwrap_or(usize::MAX);
         // In one round or another: chance may lead with another node.

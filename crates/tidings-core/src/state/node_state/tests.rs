@@ -86,7 +86,7 @@ fn write(state: &mut NodeState, now: Instant, key: &str, value: &str, status: Va
 }
 
 #[test]
-fn an_owner_counts_its_versions_up_and_a_tombstone_takes_one() {
+fn each_write_and_deletion_takes_the_next_version() {
     let mut owner = NodeState::default();
     assert_eq!(write(&mut owner, secs(1), "a", "1", ValueStatus::Set), 1);
     assert_eq!(write(&mut owner, secs(1), "b", "2", ValueStatus::Set), 2);
@@ -100,7 +100,7 @@ fn an_owner_counts_its_versions_up_and_a_tombstone_takes_one() {
 }
 
 #[test]
-fn a_prefix_is_read_in_order_and_reserved_keys_only_by_their_own_prefix() {
+fn prefix_scan_is_ordered_and_hides_reserved_keys() {
     let mut state = NodeState::default();
     for key in ["b/2", "a", "b/1", "b0", "tidings.left", "c"] {
         write(&mut state, secs(1), key, "v", ValueStatus::Set);
@@ -115,7 +115,7 @@ fn a_prefix_is_read_in_order_and_reserved_keys_only_by_their_own_prefix() {
 }
 
 #[test]
-fn deltas_in_order_build_the_copy_and_repeats_change_nothing() {
+fn ordered_deltas_build_the_replica_and_are_idempotent() {
     let mut replica = Replica::default();
     let first = [set("a", "1", 1), set("b", "2", 2)];
     assert_eq!(replica.apply(whole(0, 2), &first).taken, 2);
@@ -127,7 +127,7 @@ fn deltas_in_order_build_the_copy_and_repeats_change_nothing() {
 }
 
 #[test]
-fn a_delta_that_does_not_follow_on_the_copy_is_ignored_whole() {
+fn delta_after_a_version_gap_is_ignored() {
     let mut replica = Replica::with(&[set("a", "1", 1)], 1);
     let applied = replica.apply(whole(2, 3), &[set("c", "3", 3)]);
     assert_eq!(applied, Applied { ignored: true, ..Applied::default() });
@@ -135,7 +135,7 @@ fn a_delta_that_does_not_follow_on_the_copy_is_ignored_whole() {
 }
 
 #[test]
-fn a_delta_cut_short_moves_the_prefix_to_its_end_and_the_rest_comes_after() {
+fn truncated_delta_advances_the_replica_to_its_end() {
     let mut replica = Replica::default();
     replica.apply(Claim { as_of: 9, ..whole(0, 2) }, &[set("a", "1", 2)]);
     assert_eq!(replica.versions(), (0, 2));
@@ -144,7 +144,7 @@ fn a_delta_cut_short_moves_the_prefix_to_its_end_and_the_rest_comes_after() {
 }
 
 #[test]
-fn empty_news_moves_the_prefix_and_deletes_what_the_owner_no_longer_lists() {
+fn empty_delta_advances_version_and_clears_keys_on_reset() {
     let mut replica = Replica::with(&[set("a", "1", 1)], 1);
     replica.apply(whole(1, 7), &[]);
     assert_eq!((replica.reads().as_str(), replica.versions()), ("a=1@1", (0, 7)));
@@ -164,7 +164,7 @@ fn an_older_value_does_not_undo_a_deletion() {
 }
 
 #[test]
-fn collected_tombstones_go_and_live_keys_below_them_stay() {
+fn tombstone_collection_keeps_older_live_keys() {
     let mut replica = Replica::with(&[set("a", "1", 1), deleted("b", 2), fading("c", "3", 3), deleted("d", 4)], 4);
     replica.follow_gc(3);
     assert_eq!((replica.reads().as_str(), replica.versions()), ("a=1@1", (3, 4)));
@@ -177,7 +177,7 @@ fn collected_tombstones_go_and_live_keys_below_them_stay() {
 }
 
 #[test]
-fn a_whole_reset_leaves_what_it_lists_and_nothing_else() {
+fn complete_reset_keeps_only_the_listed_keys() {
     let mut replica = Replica::with(&[set("a", "1", 1), set("b", "2", 2), deleted("c", 3)], 3);
     let applied = replica.apply(collected(0, 12, 10), &[set("b", "2", 2), set("d", "4", 12)]);
     assert!(applied.reset);
@@ -186,7 +186,7 @@ fn a_whole_reset_leaves_what_it_lists_and_nothing_else() {
 }
 
 #[test]
-fn a_reset_cut_short_decides_only_up_to_its_end() {
+fn truncated_reset_applies_only_up_to_its_end() {
     let mut replica = Replica::with(&[set("a", "1", 1), set("b", "2", 2), set("c", "3", 3)], 3);
     let cut = Claim { as_of: 20, ..collected(0, 2, 10) };
     replica.apply(cut, &[set("b", "2", 2)]);
@@ -198,7 +198,7 @@ fn a_reset_cut_short_decides_only_up_to_its_end() {
 }
 
 #[test]
-fn what_a_newer_copy_knew_to_be_gone_stays_gone_whoever_starts_again() {
+fn reset_from_an_older_replica_revives_no_deleted_key() {
     let mut replica = Replica::with(&[set("a", "1", 1), set("b", "2", 2)], 2);
     let newer = |claim| Claim { as_of: 64, ..claim };
     assert!(replica.apply(newer(collected(0, 32, 23)), &[set("c", "3", 30)]).reset);
@@ -218,7 +218,7 @@ fn what_a_newer_copy_knew_to_be_gone_stays_gone_whoever_starts_again() {
 }
 
 #[test]
-fn a_reset_opens_no_way_back_for_a_value_that_was_overwritten_before_it() {
+fn reset_does_not_revive_an_overwritten_value() {
     let mut replica = Replica::with(&[set("a", "1", 1), set("b", "2", 4)], 4);
     // At 29 the owner had b anew, beyond the end of this delta.
     replica.apply(Claim { as_of: 29, ..whole(4, 16) }, &[set("c", "3", 16)]);
@@ -232,7 +232,7 @@ fn a_reset_opens_no_way_back_for_a_value_that_was_overwritten_before_it() {
 }
 
 #[test]
-fn in_the_midst_of_a_reset_older_copies_say_nothing_and_newer_ones_go_on() {
+fn partial_reset_continues_only_from_newer_replicas() {
     let mut replica = Replica::with(&[set("a", "1", 1)], 1);
     replica.apply(Claim { as_of: 20, ..collected(0, 2, 10) }, &[set("b", "2", 2)]);
     // Complete up to 9, and so without what was deleted at 10.
@@ -245,7 +245,7 @@ fn in_the_midst_of_a_reset_older_copies_say_nothing_and_newer_ones_go_on() {
 }
 
 #[test]
-fn no_reset_from_a_sender_that_collected_no_more_than_this_copy_knows() {
+fn replica_that_saw_all_tombstones_is_not_reset() {
     let mut replica = Replica::with(&[set("a", "1", 1), deleted("b", 8)], 8);
     let applied = replica.apply(collected(0, 9, 8), &[set("a", "1", 1), set("c", "3", 9)]);
     assert!(!applied.reset && !applied.ignored);
@@ -254,14 +254,14 @@ fn no_reset_from_a_sender_that_collected_no_more_than_this_copy_knows() {
 }
 
 #[test]
-fn news_beyond_tombstones_this_copy_never_saw_are_ignored_unless_they_start_again() {
+fn delta_past_unseen_tombstones_is_ignored_without_a_reset() {
     let mut replica = Replica::with(&[set("a", "1", 1)], 1);
     assert!(replica.apply(collected(1, 9, 5), &[set("c", "3", 9)]).ignored);
     assert_eq!((replica.reads().as_str(), replica.versions()), ("a=1@1", (0, 1)));
 }
 
 #[test]
-fn a_reset_by_an_unmarked_owner_deletes_whatever_it_does_not_list() {
+fn reset_by_an_unmarked_owner_deletes_unlisted_keys() {
     let mut replica = Replica::with(&[set("a", "1", 1), set("b", "2", 2), set("c", "3", 3)], 3);
     // It may have been cut short after b, and does not say so; c comes again if it is still there.
     let applied = replica.apply(unmarked_owner(0, 2, 10), &[set("b", "2", 2)]);
@@ -273,7 +273,7 @@ fn a_reset_by_an_unmarked_owner_deletes_whatever_it_does_not_list() {
 }
 
 #[test]
-fn a_fading_value_that_its_owner_collected_does_not_come_back_from_an_older_copy() {
+fn older_replica_cannot_revive_a_collected_expiring_value() {
     // The owner had "a" fade at 4 and collected it with the tombstone at 10. A reset, cut short, says so.
     let mut replica = Replica::default();
     replica.apply(Claim { as_of: 20, ..collected(0, 2, 10) }, &[set("b", "2", 2)]);
@@ -284,14 +284,14 @@ fn a_fading_value_that_its_owner_collected_does_not_come_back_from_an_older_copy
 }
 
 #[test]
-fn a_reset_ends_the_fading_values_at_or_below_the_collected_tombstones() {
+fn reset_drops_expiring_values_up_to_the_gc_version() {
     let mut replica = Replica::with(&[set("b", "2", 2), fading("a", "1", 4)], 4);
     replica.apply(Claim { as_of: 20, ..collected(0, 2, 10) }, &[set("b", "2", 2)]);
     assert_eq!((replica.reads().as_str(), replica.told()), ("b=2@2", vec!["-a".to_string()]));
 }
 
 #[test]
-fn a_relay_with_holes_gives_keys_but_does_not_move_the_prefix() {
+fn relay_with_gaps_adds_keys_without_advancing_the_version() {
     let mut replica = Replica::with(&[set("a", "1", 1)], 1);
     let applied = replica.apply(RELAY, &[set("b", "2", 50), deleted("c", 60)]);
     assert_eq!((applied.taken, applied.ignored), (2, false));
@@ -306,7 +306,7 @@ fn a_relay_with_holes_gives_keys_but_does_not_move_the_prefix() {
 }
 
 #[test]
-fn a_relay_with_holes_cannot_bring_back_what_was_deleted_and_collected() {
+fn relay_with_gaps_cannot_revive_collected_keys() {
     let mut replica = Replica::with(&[deleted("a", 9)], 9);
     replica.follow_gc(9);
     assert_eq!(replica.state.entries(), 0);
@@ -321,7 +321,7 @@ fn a_relay_with_holes_cannot_bring_back_what_was_deleted_and_collected() {
 }
 
 #[test]
-fn a_relay_with_holes_resets_nothing_and_collects_nothing() {
+fn relay_with_gaps_causes_no_reset_or_collection() {
     let mut replica = Replica::with(&[set("a", "1", 1), deleted("b", 2)], 2);
     let applied = replica.apply(Claim { last_gc: 90, ..RELAY }, &[set("c", "3", 95)]);
     assert!(!applied.reset);
@@ -329,7 +329,7 @@ fn a_relay_with_holes_resets_nothing_and_collects_nothing() {
 }
 
 #[test]
-fn of_two_keys_with_one_version_the_later_word_stands() {
+fn later_key_wins_when_two_share_a_version() {
     let mut replica = Replica::default();
     replica.apply(RELAY, &[set("a", "1", 5)]);
     replica.apply(RELAY, &[set("b", "2", 5)]);
@@ -337,7 +337,7 @@ fn of_two_keys_with_one_version_the_later_word_stands() {
 }
 
 #[test]
-fn a_value_to_be_deleted_is_read_until_its_grace_period_is_over() {
+fn expiring_value_is_readable_during_its_grace_period() {
     let mut owner = NodeState::default();
     write(&mut owner, secs(0), "a", "1", ValueStatus::DeleteAfterTtl);
     write(&mut owner, secs(60), "b", "2", ValueStatus::Set);
@@ -358,7 +358,7 @@ fn a_value_to_be_deleted_is_read_until_its_grace_period_is_over() {
 }
 
 #[test]
-fn tombstones_are_collected_up_to_the_first_that_has_not_had_its_grace_period() {
+fn collection_stops_at_the_first_unexpired_tombstone() {
     let mut owner = NodeState::default();
     write(&mut owner, secs(0), "a", "", ValueStatus::Deleted);
     write(&mut owner, secs(900), "b", "", ValueStatus::Deleted);
@@ -372,7 +372,7 @@ fn tombstones_are_collected_up_to_the_first_that_has_not_had_its_grace_period() 
 }
 
 #[test]
-fn a_new_version_of_a_live_key_changes_nothing_that_a_user_can_see() {
+fn republished_key_causes_no_visible_change() {
     let mut owner = NodeState::default();
     write(&mut owner, secs(0), "a", "1", ValueStatus::Set);
     write(&mut owner, secs(0), "b", "", ValueStatus::Deleted);
@@ -390,7 +390,7 @@ fn a_new_version_of_a_live_key_changes_nothing_that_a_user_can_see() {
 }
 
 #[test]
-fn an_owner_that_moves_past_a_version_starts_every_replica_again() {
+fn owner_skipping_past_a_version_resets_every_replica() {
     let mut owner = NodeState::default();
     write(&mut owner, secs(0), "a", "new", ValueStatus::Set);
     write(&mut owner, secs(0), "gone", "", ValueStatus::Deleted);
@@ -413,7 +413,7 @@ fn an_owner_that_moves_past_a_version_starts_every_replica_again() {
 }
 
 #[test]
-fn at_the_limit_of_keys_one_more_stays_out_and_stops_the_prefix() {
+fn replica_stops_advancing_at_the_key_limit() {
     let mut replica = Replica::default();
     replica.limits.max_keys_per_node = 2;
     replica.apply(whole(0, 2), &[set("a", "1", 1), set("b", "2", 2)]);
@@ -426,7 +426,7 @@ fn at_the_limit_of_keys_one_more_stays_out_and_stops_the_prefix() {
 }
 
 #[test]
-fn at_the_limit_of_bytes_one_more_stays_out() {
+fn replica_refuses_keys_past_the_byte_limit() {
     let mut replica = Replica::default();
     replica.limits.max_state_bytes_per_node = 10 + 2 * ENTRY_OVERHEAD;
     replica.apply(whole(0, 2), &[set("a", "1234", 1), set("b", "1234", 2)]);
@@ -440,7 +440,7 @@ fn at_the_limit_of_bytes_one_more_stays_out() {
 }
 
 #[test]
-fn news_are_read_in_order_of_version_between_two_versions() {
+fn version_range_is_read_in_version_order() {
     let replica = Replica::with(&[set("z", "1", 1), set("m", "2", 2), set("a", "3", 3)], 3);
     let keys = |from, up_to| replica.state.news(from, up_to).map(|entry| &*entry.key).collect::<Vec<_>>();
     assert_eq!(keys(0, u64::MAX), ["z", "m", "a"]);
@@ -450,7 +450,7 @@ fn news_are_read_in_order_of_version_between_two_versions() {
 }
 
 #[test]
-fn the_farewell_of_a_node_that_is_full_is_heard() {
+fn full_replica_still_accepts_a_farewell() {
     let mut replica = Replica::default();
     replica.limits.max_keys_per_node = 1;
     replica.apply(whole(0, 2), &[set("a", "1", 1), set(LEFT_KEY, "1", 2)]);
@@ -458,7 +458,7 @@ fn the_farewell_of_a_node_that_is_full_is_heard() {
 }
 
 #[test]
-fn a_farewell_hides_no_more_than_a_few_bytes() {
+fn oversized_farewell_cannot_bypass_the_state_limit() {
     for (len, is_taken) in [(LONGEST_FAREWELL, true), (LONGEST_FAREWELL + 1, false), (6 << 20, false)] {
         let mut replica = Replica::default();
         replica.limits.max_state_bytes_per_node = 100 + ENTRY_OVERHEAD;

@@ -65,7 +65,7 @@ fn for_secs(secs: u64) -> Lifetime {
 }
 
 #[test]
-fn a_key_set_for_ever_stays_and_setting_it_again_costs_no_version() {
+fn permanent_key_stays_and_identical_rewrite_takes_no_version() {
     let mut own = Own::default();
     assert_eq!(own.set(0, "a", "1", Lifetime::Forever), 1);
     assert_eq!(own.set(1, "a", "1", Lifetime::Forever), 1);
@@ -76,7 +76,7 @@ fn a_key_set_for_ever_stays_and_setting_it_again_costs_no_version() {
 }
 
 #[test]
-fn a_key_with_a_lifetime_is_a_plain_value_until_this_node_deletes_it() {
+fn key_with_lifetime_is_plain_until_its_owner_deletes_it() {
     let mut own = Own::default();
     own.set(0, "a", "1", for_secs(60));
     own.set(0, "b", "2", for_secs(30));
@@ -92,7 +92,7 @@ fn a_key_with_a_lifetime_is_a_plain_value_until_this_node_deletes_it() {
 }
 
 #[test]
-fn setting_it_again_starts_the_lifetime_anew_and_costs_no_version() {
+fn identical_rewrite_renews_lifetime_without_a_new_version() {
     let mut own = Own::default();
     assert_eq!(own.set(0, "a", "1", for_secs(60)), 1);
     assert_eq!(own.set(50, "a", "1", for_secs(60)), 1);
@@ -104,7 +104,7 @@ fn setting_it_again_starts_the_lifetime_anew_and_costs_no_version() {
 }
 
 #[test]
-fn setting_for_ever_or_deleting_ends_the_lifetime() {
+fn permanent_write_or_deletion_cancels_the_lifetime() {
     let mut own = Own::default();
     own.set(0, "a", "1", for_secs(60));
     own.set(1, "a", "1", Lifetime::Forever);
@@ -117,7 +117,7 @@ fn setting_for_ever_or_deleting_ends_the_lifetime() {
 }
 
 #[test]
-fn a_grace_value_is_read_for_the_grace_period_and_setting_it_again_starts_it_anew() {
+fn grace_period_value_expires_unless_rewritten() {
     let mut own = Own::default();
     assert_eq!(own.set(0, "a", "1", Lifetime::GracePeriod), 1);
     assert_eq!(own.own.state().get_versioned("a").unwrap().status, ValueStatus::DeleteAfterTtl);
@@ -130,7 +130,7 @@ fn a_grace_value_is_read_for_the_grace_period_and_setting_it_again_starts_it_ane
 }
 
 #[test]
-fn delete_after_ttl_keeps_the_value_for_the_grace_period_and_ends_a_lifetime() {
+fn delete_after_ttl_replaces_lifetime_with_the_grace_period() {
     let mut own = Own::default();
     own.set(0, "a", "1", for_secs(60));
     assert_eq!(own.own.delete_after_ttl(secs(10), "a", &mut own.changes), Some(2));
@@ -143,7 +143,7 @@ fn delete_after_ttl_keeps_the_value_for_the_grace_period_and_ends_a_lifetime() {
 }
 
 #[test]
-fn what_is_kept_outlives_a_collection_and_ends_on_time() {
+fn kept_expiring_value_survives_collection_and_expires_on_time() {
     let mut own = Own::default();
     own.set(0, "a", "1", Lifetime::GracePeriod);
     own.set(0, "b", "1", Lifetime::Forever);
@@ -159,7 +159,7 @@ fn what_is_kept_outlives_a_collection_and_ends_on_time() {
 }
 
 #[test]
-fn deleting_what_is_not_there_costs_no_version() {
+fn deleting_a_missing_key_takes_no_version() {
     let mut own = Own::default();
     assert_eq!(own.delete(0, "a"), None);
     own.set(0, "a", "1", Lifetime::Forever);
@@ -184,7 +184,7 @@ fn a_tombstone_is_collected_after_its_grace_period() {
 }
 
 #[test]
-fn what_belongs_to_the_protocol_cannot_be_set_and_is_not_seen() {
+fn reserved_keys_are_unwritable_and_hidden() {
     let mut own = Own::default();
     own.own.mark_left(secs(0));
     assert_eq!((own.own.state().get(LEFT_KEY), own.own.state().len()), (Some("1"), 0));
@@ -196,7 +196,7 @@ fn what_belongs_to_the_protocol_cannot_be_set_and_is_not_seen() {
 }
 
 #[test]
-fn a_lifetime_of_zero_is_an_error_and_the_shortest_is_none() {
+fn only_a_zero_lifetime_is_too_short() {
     let own = Own::default();
     let error = own.check_set("k", "v", Lifetime::For(Duration::ZERO), 10).unwrap_err().to_string();
     assert!(["\"k\"", "is zero", "delete the key"].iter().all(|part| error.contains(part)), "{error}");
@@ -204,7 +204,7 @@ fn a_lifetime_of_zero_is_an_error_and_the_shortest_is_none() {
 }
 
 #[test]
-fn at_each_limit_a_key_is_taken_and_past_it_the_error_names_field_value_and_way_out() {
+fn write_limits_are_exact_and_errors_name_the_remedy() {
     let mut own = Own::default();
     own.limits.decode.max_key_bytes = 4;
     own.limits.decode.max_value_bytes = 8;
@@ -239,7 +239,7 @@ fn at_each_limit_a_key_is_taken_and_past_it_the_error_names_field_value_and_way_
 }
 
 #[test]
-fn many_keys_of_many_lifetimes_end_each_at_its_time() {
+fn keys_with_different_lifetimes_each_expire_on_time() {
     let mut own = Own::default();
     for number in (1..=100).rev() {
         own.set(0, &alloc::format!("{number:03}"), "v", for_secs(number));

@@ -79,7 +79,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: ProptestConfig::default().cases / 4, ..ProptestConfig::default() })]
 
     #[test]
-    fn it_is_as_a_map_and_copies_stay_as_they_are(steps in prop::collection::vec(step(), 0..120)) {
+    fn tree_behaves_like_a_map_with_independent_clones(steps in prop::collection::vec(step(), 0..120)) {
         let (mut tree, mut map) = (Tree::<ByVersion>::default(), BTreeMap::new());
         let mut copies = Vec::new();
         let mut count = 0;
@@ -116,7 +116,7 @@ proptest! {
 }
 
 #[test]
-fn what_grows_at_its_end_fills_its_leaves() {
+fn ascending_inserts_fill_the_tree_leaves() {
     let mut tree = Tree::<ByKey>::default();
     for version in 0..(MAX * MAX) as u64 {
         tree.insert(entry(version));
@@ -127,7 +127,7 @@ fn what_grows_at_its_end_fills_its_leaves() {
 }
 
 #[test]
-fn a_change_copies_the_path_to_it_and_nothing_else() {
+fn tree_update_copies_only_the_changed_path() {
     fn leaves(node: &Arc<Node>, found: &mut Vec<Arc<Node>>) {
         match &**node {
             Node::Leaf(_) => found.push(node.clone()),
@@ -150,7 +150,7 @@ fn a_change_copies_the_path_to_it_and_nothing_else() {
 }
 
 #[test]
-fn a_tree_taken_apart_is_empty_and_takes_entries_again() {
+fn emptied_tree_accepts_new_entries() {
     let mut tree = Tree::<ByVersion>::default();
     for version in 0..2_000 {
         tree.insert(entry(version * 37 % 2_000));

@@ -48,7 +48,7 @@ fn phi_follows_aioclusters_formula() {
 }
 
 #[test]
-fn by_default_half_of_the_mean_is_a_gossip_interval_for_good() {
+fn default_prior_weighs_half_of_the_mean_interval() {
     let detector = detector(FailureDetectorConfig::default());
     for beats in [50, 5_000] {
         let (window, now) = heard(core::iter::repeat_n(300, beats), &detector);
@@ -58,7 +58,7 @@ fn by_default_half_of_the_mean_is_a_gossip_interval_for_good() {
 }
 
 #[test]
-fn it_is_suspected_from_the_instant_on_at_which_phi_passes_the_threshold() {
+fn suspicion_starts_exactly_when_phi_passes_the_threshold() {
     let detector = detector(FailureDetectorConfig::default());
     for interval in [1, 77, 333, 1_000, 9_999] {
         let (window, _) = heard([interval; 20], &detector);
@@ -69,7 +69,7 @@ fn it_is_suspected_from_the_instant_on_at_which_phi_passes_the_threshold() {
 }
 
 #[test]
-fn no_settings_make_an_instant_that_cannot_be() {
+fn extreme_settings_do_not_overflow_the_suspicion_deadline() {
     let settings = FailureDetectorConfig {
         phi_threshold: 1_000.0,
         initial_interval: Some(Duration::from_secs(24 * 60 * 60)),
@@ -85,7 +85,7 @@ fn no_settings_make_an_instant_that_cannot_be() {
 }
 
 #[test]
-fn who_reaches_nobody_is_patient() {
+fn poor_local_health_delays_suspicion() {
     let mut config = config("me");
     config.failure_detector.local_health_weight = 4.0;
     let (well, badly) = (Detector::new(&config, 0.0), Detector::new(&config, 0.5));
@@ -96,7 +96,7 @@ fn who_reaches_nobody_is_patient() {
 }
 
 #[test]
-fn a_gap_beyond_max_interval_is_no_sample() {
+fn gap_beyond_max_interval_is_not_sampled() {
     let detector = detector(FailureDetectorConfig::default());
     let mut window = HeartbeatWindow::default();
     window.report_heartbeat(at(0), &detector);
@@ -107,7 +107,7 @@ fn a_gap_beyond_max_interval_is_no_sample() {
 }
 
 #[test]
-fn a_reset_keeps_the_last_heartbeat_so_that_one_more_revives() {
+fn window_reset_keeps_the_last_heartbeat() {
     let detector = detector(FailureDetectorConfig::default());
     let mut window = HeartbeatWindow::default();
     window.report_heartbeat(at(0), &detector);
@@ -129,7 +129,7 @@ fn a_full_window_fades_old_samples() {
 }
 
 #[test]
-fn no_prior_and_no_time_between_beats_gives_a_number() {
+fn phi_stays_finite_with_zero_prior_and_interval() {
     let detector = detector(FailureDetectorConfig { prior_weight: 0.0, ..Default::default() });
     let mut window = HeartbeatWindow::default();
     window.report_heartbeat(at(5), &detector);
@@ -139,12 +139,12 @@ fn no_prior_and_no_time_between_beats_gives_a_number() {
 }
 
 #[test]
-fn a_window_is_small() {
+fn heartbeat_window_takes_little_memory() {
     assert!(size_of::<HeartbeatWindow>() <= 128);
 }
 
 #[test]
-fn a_node_that_is_told_of_few_waits_longer_and_never_without_end() {
+fn low_digest_coverage_delays_suspicion_within_a_bound() {
     let all = detector(FailureDetectorConfig::default());
     let last_for = |share| {
         let detector = all.with_coverage(share);

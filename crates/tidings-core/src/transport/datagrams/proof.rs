@@ -93,7 +93,7 @@ mod tests {
     use crate::testing::{random, secs};
 
     #[test]
-    fn a_token_proves_the_address_it_was_sent_to_and_its_own_age_for_a_minute() {
+    fn token_proves_address_and_age_for_one_minute() {
         let proofs = Proofs::new(&mut random(1));
         let [here, there]: [IpAddr; 2] = ["10.0.0.1", "2001:db8::1"].map(|address| address.parse().unwrap());
         let token = proofs.token(secs(100), here);
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn the_wait_of_a_token_for_a_starved_process_does_not_age_its_later_questions() {
+    fn token_delayed_by_starvation_does_not_age_later_requests() {
         let mut proofs = Proofs::new(&mut random(1));
         let (from, run) = ("10.0.0.1:7000".parse().unwrap(), Run::new(1).unwrap());
         proofs.note(from, run, 3_000, secs(0));
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_dates_the_questions_of_one_process_until_it_runs_ahead_or_goes_back() {
+    fn peer_clock_dates_requests_until_it_jumps() {
         let mut proofs = Proofs::new(&mut random(1));
         let (from, [run, other]) = ("10.0.0.1:7000".parse().unwrap(), [1, 2].map(|run| Run::new(run).unwrap()));
         assert_eq!(proofs.age(secs(10), from, run, 0), None);

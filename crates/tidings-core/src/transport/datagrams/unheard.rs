@@ -77,7 +77,7 @@ mod tests {
     use alloc::vec::Vec;
 
     #[test]
-    fn who_never_answers_is_asked_ever_more_rarely_and_who_does_as_always() {
+    fn datagrams_back_off_only_for_unresponsive_peers() {
         let (mut unheard, node) = (Unheard::default(), Address::new("10.0.0.1", 7000));
         let asked = (0..86_400).filter(|second| {
             let is_asked = unheard.may_answer(secs(*second), &node);
@@ -94,14 +94,14 @@ mod tests {
     }
 
     #[test]
-    fn one_stray_datagram_ends_their_use_for_a_minute_and_so_do_several_at_once() {
+    fn stray_datagrams_disable_udp_for_one_minute() {
         let (mut unheard, node) = (Unheard::default(), Address::new("10.0.0.1", 7000));
         (0..5).for_each(|_| unheard.missed(secs(0), node.clone(), Miss::Stray));
         assert_eq!([59, 60].map(|second| unheard.may_answer(secs(second), &node)), [false, true]);
     }
 
     #[test]
-    fn under_heavy_loss_it_takes_more_misses_to_give_datagrams_up() {
+    fn heavy_loss_raises_the_threshold_for_abandoning_udp() {
         let (mut unheard, node) = (Unheard::default(), Address::new("10.0.0.1", 7000));
         let gives_up = |_: &u32| {
             unheard.missed(secs(0), node.clone(), Miss::SilenceUnderLoss);

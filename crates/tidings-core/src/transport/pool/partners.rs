@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn one_partner_changes_in_thirty_rounds_and_all_change_when_the_cluster_has_doubled() {
+    fn partners_rotate_slowly_and_all_change_when_cluster_doubles() {
         let mut partners = Partners::default();
         assert_eq!(adopted(&mut partners, 90, 20), COUNT + 3);
         assert_eq!(adopted(&mut partners, 10, 39), 0);

@@ -83,7 +83,7 @@ mod tests {
     use crate::wire::aiocluster::Digest;
 
     #[test]
-    fn entries_of_any_length_are_encoded_as_in_a_whole_digest() {
+    fn cached_digest_entries_match_the_full_encoding() {
         // The id holds the name twice, and the heartbeat takes one byte or two.
         let entries =
             (1..200).chain([10_000]).flat_map(|len| [1, 200].map(|beat| entry(&id(&"n".repeat(len), 1), beat)));

@@ -21,7 +21,7 @@ use crate::wire::claim::DialectClaim;
 mod against_prost;
 
 #[test]
-fn the_fields_go_out_in_the_order_of_their_numbers() {
+fn fields_are_encoded_in_tag_order() {
     let packet = Packet {
         cluster_id: Arc::from("c"),
         protocol_revision: 1,
@@ -36,7 +36,7 @@ fn the_fields_go_out_in_the_order_of_their_numbers() {
 }
 
 #[test]
-fn what_is_no_packet_says_why() {
+fn invalid_packet_error_gives_the_reason() {
     let limits = DecodeLimits { max_name_bytes: 3, max_packet_bytes: 100, ..DecodeLimits::default() };
     let no_utf8 = PacketPb { cluster_id: "abc".into(), ..bad_cluster() };
     let mut no_utf8 = no_utf8.encode_to_vec();
@@ -71,7 +71,7 @@ fn what_is_no_packet_says_why() {
 }
 
 #[test]
-fn a_sender_with_a_wrong_entry_is_none() {
+fn invalid_sender_entry_rejects_the_packet() {
     for wrong in wrong_entries() {
         let bytes = syn(vec![wrong.clone(), entry("b")]).encode_to_vec();
         assert_eq!(decode(&bytes, &DecodeLimits::default()), Err(DecodeError::NoSender), "{wrong:?}");
@@ -79,7 +79,7 @@ fn a_sender_with_a_wrong_entry_is_none() {
 }
 
 #[test]
-fn an_id_may_be_split_between_its_fields_but_not_within_one() {
+fn id_may_be_split_only_between_its_fields() {
     let whole = id("a").encode_to_vec();
     for cut in 0..=whole.len() {
         let (first, second) = whole.split_at(cut);
@@ -91,7 +91,7 @@ fn an_id_may_be_split_between_its_fields_but_not_within_one() {
 }
 
 #[test]
-fn a_wrong_entry_further_on_is_left_out_and_counted() {
+fn invalid_digest_entry_is_skipped_and_counted() {
     for wrong in wrong_entries() {
         let bytes = syn(vec![entry("a"), wrong.clone(), entry("b")]).encode_to_vec();
         let (digest, skipped) = decode_digest(&bytes, &DecodeLimits::default());
@@ -100,7 +100,7 @@ fn a_wrong_entry_further_on_is_left_out_and_counted() {
 }
 
 #[test]
-fn of_a_node_twice_in_a_digest_the_first_counts() {
+fn first_of_duplicate_digest_entries_wins() {
     let again = NodeDigestPb { max_version: 9, ..entry("b") };
     let bytes = syn(vec![entry("a"), entry("b"), again, entry("a")]).encode_to_vec();
     let (digest, skipped) = decode_digest(&bytes, &DecodeLimits::default());
@@ -109,7 +109,7 @@ fn of_a_node_twice_in_a_digest_the_first_counts() {
 }
 
 #[test]
-fn a_known_id_is_found_however_it_is_written_and_not_made_anew() {
+fn known_id_is_reused_regardless_of_its_encoding() {
     let nested_id = |fields: &[Vec<u8>]| nested(tag::node_digest::NODE_ID, &fields.concat());
     let name = nested(encoded::NAME, b"b");
     let address = nested(encoded::GOSSIP_ADVERTISE_ADDR, &id("b").gossip_advertise_addr.unwrap().encode_to_vec());
@@ -134,7 +134,7 @@ fn a_known_id_is_found_however_it_is_written_and_not_made_anew() {
 }
 
 #[test]
-fn a_digest_over_its_limit_is_cut_off_and_so_partial() {
+fn oversized_digest_is_truncated_and_marked_partial() {
     let bytes = syn(vec![entry("a"), entry("b"), entry("c"), entry("d")]).encode_to_vec();
     let (digest, skipped) = decode_digest(&bytes, &DecodeLimits { max_digest_entries: 4, ..DecodeLimits::default() });
     assert_eq!((digest.entries.len(), skipped, digest.partial), (4, 0, false));
@@ -143,7 +143,7 @@ fn a_digest_over_its_limit_is_cut_off_and_so_partial() {
 }
 
 #[test]
-fn what_is_left_out_of_a_synack_is_counted_in_both_parts() {
+fn synack_counts_skipped_entries_of_digest_and_delta() {
     let digest = DigestPb { node_digests: vec![entry("a"), entry("a")], partial: false };
     let delta = DeltaPb { node_deltas: vec![NodeDeltaPb::default(), node_delta(vec![key_value(0), key_value(2)])] };
     let synack = SynAckPb { digest: Some(digest), delta: Some(delta) };
@@ -152,7 +152,7 @@ fn what_is_left_out_of_a_synack_is_counted_in_both_parts() {
 }
 
 #[test]
-fn a_name_host_or_certificate_name_may_be_as_long_as_its_limit() {
+fn names_and_hosts_of_maximum_length_are_accepted() {
     let limits = DecodeLimits { max_name_bytes: 9, ..DecodeLimits::default() };
     let with = |change: fn(&mut NodeIdPb, String), len| {
         let mut entry = entry("b");
@@ -170,14 +170,14 @@ fn a_name_host_or_certificate_name_may_be_as_long_as_its_limit() {
 }
 
 #[test]
-fn the_highest_version_and_heartbeat_are_taken() {
+fn maximum_version_and_heartbeat_are_accepted() {
     let highest = NodeDigestPb { heartbeat: MAX_VERSION, max_version: MAX_VERSION, ..entry("b") };
     let (digest, skipped) = decode_digest(&syn(vec![entry("a"), highest]).encode_to_vec(), &DecodeLimits::default());
     assert_eq!((digest.entries[1].max_version, digest.entries[1].heartbeat, skipped), (MAX_VERSION, MAX_VERSION, 0));
 }
 
 #[test]
-fn news_of_a_node_end_before_a_wrong_key_value() {
+fn node_delta_ends_before_an_invalid_key_value() {
     let limits = DecodeLimits { max_key_bytes: 4, max_value_bytes: 5, ..DecodeLimits::default() };
     let wrong = [
         KeyValueUpdatePb { status: 3, ..key_value(4) },
@@ -199,13 +199,13 @@ fn news_of_a_node_end_before_a_wrong_key_value() {
 }
 
 #[test]
-fn a_key_value_at_or_below_the_version_to_start_from_is_out_of_order() {
+fn key_value_not_above_start_version_is_rejected() {
     let (delta, skipped) = decode_delta(&ack(vec![node_delta(vec![key_value(1)])]).encode_to_vec(), &wide());
     assert_eq!((versions(&delta.node_deltas[0]), skipped), (vec![], 1));
 }
 
 #[test]
-fn an_empty_key_and_an_empty_value_are_taken_and_a_tombstone_has_no_value() {
+fn empty_keys_and_values_decode_and_tombstones_lose_values() {
     let empty = KeyValueUpdatePb { version: 2, ..KeyValueUpdatePb::default() };
     let tombstone = KeyValueUpdatePb { status: 1, value: "left over".into(), ..key_value(3) };
     let (delta, skipped) = decode_delta(&ack(vec![node_delta(vec![empty, tombstone])]).encode_to_vec(), &wide());
@@ -215,7 +215,7 @@ fn an_empty_key_and_an_empty_value_are_taken_and_a_tombstone_has_no_value() {
 }
 
 #[test]
-fn key_values_are_limited_over_all_nodes_together() {
+fn key_value_limit_spans_all_node_deltas() {
     let bytes = ack(vec![
         node_delta(vec![key_value(2), key_value(3)]),
         node_delta(vec![key_value(2), key_value(3)]),
@@ -233,7 +233,7 @@ fn key_values_are_limited_over_all_nodes_together() {
 }
 
 #[test]
-fn a_wrong_node_delta_and_one_over_the_limit_are_left_out_and_counted() {
+fn invalid_and_excess_node_deltas_are_skipped_and_counted() {
     let limits = DecodeLimits { max_node_deltas: 2, ..DecodeLimits::default() };
     let fine = || node_delta(vec![key_value(2)]);
     let wrong = [
@@ -270,7 +270,7 @@ fn a_packet_of_empty_entries_costs_no_memory() {
 }
 
 #[test]
-fn an_unmarked_peer_has_revision_zero_and_none_of_our_fields() {
+fn unmarked_peer_has_revision_zero_and_no_extensions() {
     let (digest, _) = decode_digest(&syn(vec![entry("a")]).encode_to_vec(), &DecodeLimits::default());
     let entry = &digest.entries[0];
     assert_eq!((entry.run, entry.complete_version, entry.released_version, entry.silence_ms), (None, None, None, None));
@@ -278,7 +278,7 @@ fn an_unmarked_peer_has_revision_zero_and_none_of_our_fields() {
 }
 
 #[test]
-fn fields_that_we_do_not_know_are_ignored_everywhere() {
+fn unknown_fields_are_ignored_at_every_level() {
     let unknown = [0x98, 0x7d, 1, 0xa2, 0x7d, 1, b'x'];
     let with_unknown = |tag, body: &[u8]| nested(tag, &[body, &unknown[..]].concat());
     let digest_entry = with_unknown(tag::digest::NODE_DIGESTS, &entry("a").encode_to_vec());
@@ -294,7 +294,7 @@ fn fields_that_we_do_not_know_are_ignored_everywhere() {
 /// A field of the schema whose value is of another type counts as unknown, as for protobuf's own decoders: the rest of the
 /// message is read as if it were not there.
 #[test]
-fn a_field_of_another_type_than_the_schema_s_is_passed_over() {
+fn field_with_wrong_wire_type_is_skipped() {
     let clean = synack_with(&|_| Vec::new());
     let expected = decode(&clean, &wide()).unwrap();
     assert!(matches!(&expected.packet.message, Message::SynAck { digest, delta }
@@ -307,7 +307,7 @@ fn a_field_of_another_type_than_the_schema_s_is_passed_over() {
 }
 
 #[test]
-fn a_packet_whose_only_message_is_of_another_type_has_none() {
+fn message_with_wrong_wire_type_counts_as_missing() {
     assert_eq!(decode(&[0x10, 1], &wide()), Err(DecodeError::NoMessage));
     assert_eq!(decode(&[0x13, 0x14], &wide()), Err(DecodeError::NoMessage));
     assert_eq!(decode(&nested(tag::packet::SYN, &[0x10, 1]), &wide()), Err(DecodeError::NoSender));

@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn extras_are_read_as_they_were_written_and_busy_members_only_fill_the_room_that_is_left() {
+    fn extras_round_trip_and_busy_list_fits_remaining_space() {
         let busy = |number| BusyMember {
             member: NodeHash(u64::MAX - number),
             age: Duration::from_millis(9_000 + number),

@@ -67,7 +67,7 @@ mod tests {
     use crate::wire::tidings::{Kind, Message, Packet, Told, Versions, encode_with};
 
     #[test]
-    fn the_clock_is_read_behind_the_message_and_wraps() {
+    fn trailing_clock_field_decodes_and_wraps() {
         let run = Run::new(7).unwrap();
         let message = Message { void_after_ms: 5_000, ..Message::new(Kind::Open, NodeHash(3), run, 9) };
         let packet = encode_with(&Packet { cluster_id: "".into(), message }, &Versions::NONE, &Told::default(), 0);

@@ -53,12 +53,12 @@ fn bytes_of(message: Message) -> Vec<u8> {
 
 proptest! {
     #[test]
-    fn what_we_write_we_read(packet in arbitrary::packet()) {
+    fn packets_round_trip_through_the_codec(packet in arbitrary::packet()) {
         prop_assert_eq!(decode(&encode(&packet), &wide()), Ok(Decoded { packet, skipped_entries: 0 }));
     }
 
     #[test]
-    fn what_we_write_prost_reads_and_writes_the_same(packet in arbitrary::packet()) {
+    fn prost_reencodes_our_packets_identically(packet in arbitrary::packet()) {
         let bytes = encode(&packet);
         let pb = TidingsPacketPb::decode(bytes.clone()).unwrap();
         prop_assert_eq!(pb.encoded_len(), bytes.len());
@@ -66,12 +66,12 @@ proptest! {
     }
 
     #[test]
-    fn no_bytes_panic(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
+    fn arbitrary_bytes_never_panic_the_decoder(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
         let _ = decode(&bytes, &DecodeLimits::default());
     }
 
     #[test]
-    fn a_packet_cut_off_anywhere_is_read_as_prost_reads_it(packet in arbitrary::packet(), cut in any::<prop::sample::Index>()) {
+    fn truncated_packet_decodes_as_in_prost(packet in arbitrary::packet(), cut in any::<prop::sample::Index>()) {
         let bytes = encode(&packet);
         let bytes = &bytes[..cut.index(bytes.len() + 1)];
         let not_protobuf = matches!(decode(bytes, &wide()), Err(DecodeError::NotProtobuf { message: _ }));
@@ -79,7 +79,7 @@ proptest! {
     }
 
     #[test]
-    fn an_entry_is_no_longer_than_foretold(packet in arbitrary::packet()) {
+    fn encoded_entry_fits_its_size_estimate(packet in arbitrary::packet()) {
         let without = encode(&Packet { message: plain(), ..packet.clone() }).len();
         for entry in &packet.message.rumours {
             let message = Message { rumours: vec![entry.clone()], ..plain() };
@@ -96,7 +96,7 @@ fn a_quiet_message_is_forty_bytes() {
 }
 
 #[test]
-fn what_no_revision_of_ours_understands_is_told_as_such() {
+fn unsupported_revision_is_reported_as_such() {
     let wrong: [Message; 2] =
         [Message { revision: 0, ..plain() }, Message { revision: 9, lowest_revision: REVISION + 1, ..plain() }];
     for message in wrong {
@@ -109,7 +109,7 @@ fn what_no_revision_of_ours_understands_is_told_as_such() {
 }
 
 #[test]
-fn a_wrong_entry_is_left_out_and_counted() {
+fn invalid_entry_is_skipped_and_counted() {
     let entry = |node, incarnation| Entry {
         node,
         run: Run::FIRST,
@@ -128,7 +128,7 @@ fn a_wrong_entry_is_left_out_and_counted() {
 }
 
 #[test]
-fn no_node_is_in_two_ranges() {
+fn decoded_ranges_never_overlap() {
     let range = |from, to| Range { from: NodeHash(from), to: NodeHash(to), entries: vec![] };
     let ranges = vec![range(5, 9), range(0, u64::MAX), range(9, 12), range(0, 4)];
     let decoded = decode(&bytes_of(Message { ranges, ..plain() }), &wide()).unwrap();
@@ -137,7 +137,7 @@ fn no_node_is_in_two_ranges() {
 
 /// As for protobuf's own decoders, it counts as a field that nobody knows.
 #[test]
-fn a_field_of_another_type_than_the_schema_s_is_passed_over() {
+fn field_with_wrong_wire_type_is_skipped() {
     let message = Message { messages: vec![UserMessage { id: 1, body: Bytes::new(), answers: None }], ..plain() };
     let expected = decode(&bytes_of(message.clone()), &wide());
     assert!(expected.is_ok());
@@ -166,7 +166,7 @@ fn a_field_of_another_type_than_the_schema_s_is_passed_over() {
 }
 
 #[test]
-fn a_node_of_aiocluster_finds_no_message_in_it() {
+fn aiocluster_decoder_finds_no_message_in_tidings_packets() {
     let bytes = bytes_of(plain());
     let read = crate::wire::aiocluster::decode(&bytes, &wide());
     assert_eq!(read.map(|_| ()), Err(DecodeError::NoMessage));

@@ -31,7 +31,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_loopback_address_beside_a_seed_elsewhere_is_warned_of() {
+    fn loopback_address_warns_only_with_a_remote_seed() {
         let is_warned_of = |advertised: &str, seeds: &[&str]| {
             let seeds: Vec<Address> = seeds.iter().map(|seed| seed.parse().unwrap()).collect();
             elsewhere(&advertised.parse().unwrap(), &seeds).is_some()

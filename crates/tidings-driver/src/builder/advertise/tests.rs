@@ -26,7 +26,7 @@ fn started(setting: &str, listening: &str, seeds: &str) -> Result<(Address, Opti
 }
 
 #[test]
-fn the_one_address_that_fits_is_chosen() {
+fn sole_matching_address_is_advertised() {
     on(INTERFACES, ROUTES);
     for (setting, listening, seeds, expected) in [
         ("auto", "0.0.0.0", "10.1.0.9 10.1.0.5", "10.1.0.5"),
@@ -53,7 +53,7 @@ fn the_one_address_that_fits_is_chosen() {
 }
 
 #[test]
-fn a_refusal_lists_the_candidates() {
+fn address_selection_error_lists_the_candidates() {
     on(INTERFACES, ROUTES);
     for (setting, listening, seeds, cause, candidates) in [
         ("auto", "0.0.0.0", "10.1.0.9 10.2.0.9", "reaches its seeds from several", "10.1.0.5 (eth1), 10.2.0.5 (two)"),
@@ -81,7 +81,7 @@ fn without_any_route_auto_takes_the_only_address() {
 }
 
 #[test]
-fn each_form_reads_back_as_it_prints() {
+fn advertise_forms_round_trip_through_text() {
     for text in ["auto", "interface:eth0", "interface:eth0:1", "network:10.0.0.0/8", "network:fd00::/8", "a:1"] {
         assert_eq!(text.parse::<Advertise>().unwrap().to_string(), text);
     }
@@ -91,7 +91,7 @@ fn each_form_reads_back_as_it_prints() {
 }
 
 #[test]
-fn other_text_is_refused_with_the_forms() {
+fn invalid_advertise_text_error_lists_the_valid_forms() {
     for (text, way_out) in [
         ("eth0", "interface:eth0"),
         ("10.0.0.0/8", "network:10.0.0.0/8"),
@@ -146,7 +146,7 @@ fn node_leaves_a_container_bridge_when_the_network_comes_up() {
 }
 
 #[test]
-fn node_between_two_leases_takes_no_address_that_is_left() {
+fn node_between_dhcp_leases_ignores_leftover_addresses() {
     for setting in ["auto", "interface:eth0", "network:10.1.0.0/16"] {
         on("eth0=10.1.0.5", "10.1.0.0/16=10.1.0.5");
         let mut follower = follower(setting, "0.0.0.0", "10.1.0.9 127.0.0.1:7001");
@@ -188,7 +188,7 @@ fn node_moves_to_a_standby_interface_only_while_that_is_up() {
 }
 
 #[test]
-fn node_that_listens_on_a_lost_address_says_so() {
+fn loss_of_the_listening_address_is_reported() {
     on("eth0=10.1.0.5", "");
     let mut follower = follower("auto", "10.1.0.5", "");
     on("eth0=10.1.0.6", "0.0.0.0/0=10.1.0.6");

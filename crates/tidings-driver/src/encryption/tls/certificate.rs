@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn the_names_are_the_dns_names_and_ip_addresses() {
+    fn certificate_names_include_dns_names_and_ip_addresses() {
         let names = names_of(&certificate(&["n1.example", "*.nodes.example", "10.0.0.7", "fd00::7"])).unwrap();
         let dns_names = ["n1.example", "*.nodes.example"].map(String::from);
         let ip_addresses = ["10.0.0.7", "fd00::7"].map(|text| text.parse().unwrap());
@@ -101,7 +101,7 @@ O0rQS7eaZpJnlW2wv6/HQFdGO/uR
 ";
 
     #[test]
-    fn a_certificate_without_names_says_so() {
+    fn nameless_or_version_1_certificate_is_reported_unfit() {
         let without = CertificateParams::default().self_signed(&KeyPair::generate().unwrap()).unwrap();
         assert!(unfit(without.der()).unwrap().unwrap().contains("no subject alternative name"));
         let old = CertificateDer::from_pem_slice(VERSION_1.as_bytes()).unwrap();
@@ -110,7 +110,7 @@ O0rQS7eaZpJnlW2wv6/HQFdGO/uR
     }
 
     #[test]
-    fn what_is_no_certificate_has_no_names() {
+    fn invalid_certificate_has_no_names() {
         let whole = certificate(&["n1.example"]);
         for bytes in [&[][..], b"not a certificate", &whole[..whole.len() - 1]] {
             assert!(names_of(&CertificateDer::from(bytes)).is_err());
@@ -120,7 +120,7 @@ O0rQS7eaZpJnlW2wv6/HQFdGO/uR
     /// rustls checks the name of a dialled node, and the core checks the name of a packet's sender. Both must accept
     /// the same names.
     #[test]
-    fn the_core_and_webpki_agree_on_who_holds_a_name() {
+    fn core_and_webpki_agree_on_name_matching() {
         let label_of_64 = format!("{}.example.org", "a".repeat(64));
         let held = [
             "n1",

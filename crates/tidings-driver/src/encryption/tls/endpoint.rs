@@ -351,7 +351,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_handshake_holds_until_the_first_certificate_that_it_may_have_needed_expires() {
+    fn handshake_validity_ends_at_the_earliest_certificate_expiry() {
         let at = |seconds| SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
         let left = |ends: &[u64]| time_left(&ends.iter().map(|end| [at(0), at(*end)]).collect::<Vec<_>>(), at(1_000));
         assert_eq!(left(&[]), None);
@@ -360,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_that_ends_soon_is_warned_of() {
+    fn certificate_near_expiry_causes_a_warning() {
         const DAY: Duration = Duration::from_secs(86_400);
         let begin = SystemTime::UNIX_EPOCH + 10_000 * DAY;
         let at = |lifetime: Duration, age: Duration| warning(begin, begin + lifetime, begin + age).unwrap_or_default();

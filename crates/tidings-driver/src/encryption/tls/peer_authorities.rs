@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_latest_dials_count_together() {
+    fn accepted_authorities_are_the_union_over_recent_dials() {
         let peer_authorities = PeerAuthorities::default();
         let accepts = |issuer: &[u8]| peer_authorities.accepts(&[b"other".to_vec(), issuer.to_vec()]);
         assert_eq!(accepts(b"old"), None);

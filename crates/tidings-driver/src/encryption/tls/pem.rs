@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_certificate_of_a_text_is_found_however_it_was_copied() {
+    fn pem_certificates_parse_despite_copy_and_paste_damage() {
         let pem = |data: &str| format!("-----BEGIN CERTIFICATE-----\n{data}\n-----END CERTIFICATE-----\n");
         let (one, two) = (pem("AAAA\nAQ=="), pem("AgIC"));
         let plain = format!("{one}{two}");
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn what_openssl_trusts_a_certificate_for_is_left_out() {
+    fn openssl_trust_attributes_are_stripped() {
         for (der, expected) in
             [(&[0x30, 1, 5, 0x30, 0][..], &[0x30, 1, 5][..]), (&[0x30, 0], &[0x30, 0]), (&[0x30], &[0x30])]
         {
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_with_a_password_is_told_from_others() {
+    fn password_protected_key_is_recognized() {
         let pem = |label: &str, data: &str| format!("-----BEGIN {label}-----\n{data}\n-----END {label}-----\n");
         let old = "Proc-Type: 4,ENCRYPTED\nDEK-Info: AES-256-CBC,00\n\nAAAA";
         for (text, expected) in [

@@ -105,7 +105,7 @@ mod tests {
     const BEFORE: &str = "2026-01-31T12:00:00.000Z  WARN TLS refused peer=192.168.100.100:50000 reason=";
 
     #[test]
-    fn a_refusal_is_a_short_line() {
+    fn tls_refusal_displays_as_one_short_line() {
         let name = |name: &str| name.to_owned().try_into().unwrap();
         let for_another =
             CertificateError::NotValidForNameContext { expected: name("node2.example"), presented: vec![] };

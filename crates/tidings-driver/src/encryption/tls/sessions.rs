@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sessions_last_until_a_certificate_begins_or_ends() {
+    fn sessions_last_until_a_certificates_validity_changes() {
         let at = |tens: u64| SystemTime::UNIX_EPOCH + Duration::from_secs(10 * tens);
         let within = |validities: &[[u64; 2]]| {
             let validities = validities.iter().map(|[begin, end]| [at(*begin), at(*end)]);

@@ -119,7 +119,7 @@ fn changed(change: impl FnOnce(&mut CertificateParams)) -> CertificateParams {
 /// No peer accepts these certificates, whatever it trusts. A node does not start with them, and a reload keeps the old
 /// ones.
 #[test]
-fn what_every_peer_would_refuse_is_refused() {
+fn certificate_that_no_peer_would_accept_is_refused() {
     let (authority, pem) = root("authority");
     let good = issue(&authority, node_params());
     let own_key = KeyPair::generate().unwrap();
@@ -173,7 +173,7 @@ fn what_every_peer_would_refuse_is_refused() {
 
 /// A peer may accept these certificates if it trusts another authority or its clock differs.
 #[test]
-fn what_some_peers_would_take_starts_but_replaces_nothing_that_all_take() {
+fn doubtful_certificate_starts_but_cannot_replace_a_good_one() {
     let (authority, pem) = root("authority");
     let (second, _) = intermediate(&authority, authority_params("second"));
     let (remade, _) = root("authority");
@@ -202,7 +202,7 @@ fn what_some_peers_would_take_starts_but_replaces_nothing_that_all_take() {
 
 /// An operator may rotate authorities in any order that the peers accept.
 #[test]
-fn what_peers_say_they_take_is_taken() {
+fn reload_accepts_an_issuer_that_peers_trust() {
     let (old, old_pem) = root("old");
     let (new, new_pem) = root("new");
     let files = Files::new(&issue(&old, node_params()), &old_pem);
@@ -230,7 +230,7 @@ fn what_peers_say_they_take_is_taken() {
 
 /// A self-signed certificate works if the peers trust it directly.
 #[test]
-fn a_certificate_of_its_own_making_is_taken() {
+fn self_signed_certificate_loads_and_reloads() {
     let identity = || {
         let key = KeyPair::generate().unwrap();
         Identity { certificate: node_params().self_signed(&key).unwrap().pem(), key: key.serialize_pem() }
@@ -247,7 +247,7 @@ fn a_certificate_of_its_own_making_is_taken() {
 
 /// With `server_auth_only`, the certificate need not permit client authentication.
 #[test]
-fn a_certificate_for_servers_is_enough_where_only_they_show_one() {
+fn server_only_certificate_suffices_without_client_authentication() {
     let (authority, pem) = root("authority");
     let files = Files::new(&issue(&authority, changed(|it| it.extended_key_usages = vec![ServerAuth])), &pem);
     assert!(Endpoint::new(files.tls().server_auth_only(), Some("n1.example".into())).is_ok());
@@ -308,7 +308,7 @@ impl Node {
 }
 
 #[test]
-fn a_resumed_session_still_knows_who_the_peer_is() {
+fn resumed_session_keeps_the_peer_identity() {
     let (authority, pem) = root("authority");
     let other = changed(|it| it.subject_alt_names.push(SanType::DnsName("n2.example".try_into().unwrap())));
     let [one, two, three] =
@@ -324,7 +324,7 @@ fn a_resumed_session_still_knows_who_the_peer_is() {
 }
 
 #[test]
-fn who_reads_its_files_again_resumes_nothing() {
+fn tls_reload_discards_resumable_sessions() {
     let (old, old_pem) = root("old");
     let (new, new_pem) = root("new");
     let files = [(); 2].map(|()| Files::new(&issue(&old, node_params()), &(old_pem.clone() + &new_pem)));
@@ -364,7 +364,7 @@ fn no_session_outlives_a_certificate() {
 
 /// In TLS 1.2, the dialled node sends the last handshake message, which must not be held back.
 #[test]
-fn a_peer_with_the_older_version_is_answered() {
+fn peer_with_older_tls_version_can_connect() {
     let (authority, pem) = root("authority");
     let identity = issue(&authority, node_params());
     let files = Files::new(&identity, &pem);

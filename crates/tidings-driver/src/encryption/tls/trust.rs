@@ -82,7 +82,7 @@ mod tests {
         ["issuers=1 trusted=1", "issuers=1 trusted=1,2", "issuers=2 trusted=1,2", "issuers=2 trusted=2"];
 
     #[test]
-    fn step_loses_only_a_peer_that_is_two_steps_behind() {
+    fn authority_rotation_loses_only_peers_two_steps_behind() {
         let steps = STEPS.map(Trust::parse);
         for step in 1..steps.len() {
             for peer in step.saturating_sub(2)..=step {
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn peer_with_unknown_authorities_prevents_nothing() {
+    fn peer_with_unknown_authorities_does_not_block_rotation() {
         let [first, .., last] = STEPS.map(Trust::parse);
         for peer in ["", "anything", "issuers= trusted=", "issuers=9 trusted=9 later=1"] {
             assert!(!first.would_lose(&last, &Trust::parse(peer)), "{peer}");
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn published_ids_never_change() {
+    fn published_authority_ids_are_stable() {
         let authority = TrustAnchor {
             subject: b"foo"[..].into(),
             subject_public_key_info: b"bar"[..].into(),

@@ -92,7 +92,7 @@ fn resolved(servers: &[Server]) -> Result<Vec<String>, String> {
 }
 
 #[test]
-fn target_is_found_with_its_port_beside_targets_that_fail() {
+fn srv_target_resolves_despite_other_failing_targets() {
     let beside = &[("gone.example.", 1), ("mute.example.", 2), ("one.example.", 7001)];
     assert_eq!(resolved(&[Server::Has(beside)]).unwrap(), ["10.0.0.1:7001"]);
     assert_eq!(resolved(&[Server::Has(TWO)]).unwrap(), ["[fd00::2]:7002"]);
@@ -129,7 +129,7 @@ fn silent_second_server_does_not_hold_up_a_negative_answer() {
 }
 
 #[test]
-fn dropped_queries_for_one_ip_version_do_not_hold_up_the_other() {
+fn dropped_queries_for_one_ip_version_block_no_others() {
     assert_eq!(resolved(&[Server::Drops(ONE, RecordType::AAAA)]).unwrap(), ["10.0.0.1:7001"]);
     assert_eq!(resolved(&[Server::Drops(TWO, RecordType::A)]).unwrap(), ["[fd00::2]:7002"]);
 }

@@ -89,13 +89,13 @@ end of 3
 ";
 
     #[test]
-    fn a_released_format_is_read() {
+    fn released_members_file_format_is_readable() {
         let addresses = [("10.0.0.1", 7000), ("fe80::1", 7002), ("node.example", 7001)].map(Address::from);
         assert_eq!(parse(FORMAT_1.as_bytes()).unwrap(), addresses);
     }
 
     #[test]
-    fn what_was_written_is_read_and_what_is_damaged_is_kept_aside() {
+    fn members_file_round_trips_and_is_moved_aside_if_damaged() {
         let folder = folder("damaged");
         let path = folder.join("members");
         assert_eq!(read(&path).unwrap(), []);

@@ -503,7 +503,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_that_describe_a_crash_need_one() {
+    fn crash_detail_flags_require_a_crash() {
         for flags in ["--power", "--crash-at 5s"] {
             assert!(parse(flags).unwrap_err().to_string().contains("--crash <NUMBER>"), "{flags}");
             assert!(parse(&format!("--crash 1 {flags}")).is_ok(), "{flags}");
@@ -512,7 +512,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_is_in_the_dialect_of_tidings_unless_a_scenario_states_another() {
+    fn dialect_defaults_to_tidings_unless_the_scenario_overrides() {
         let file = std::env::temp_dir().join(format!("tidings-sim-{}.toml", std::process::id()));
         let dialect_of = |flags: &str| setup(&parse(flags).unwrap()).unwrap().scenario.protocol.dialect;
         assert_eq!(dialect_of("--nodes 3"), Dialect::Tidings);
@@ -528,7 +528,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_written_is_refused_before_the_run() {
+    fn unwritable_output_is_refused_before_the_run() {
         for (flags, named) in [
             ("--plot missing/run.svg", "missing/run.svg"),
             ("--record-node 3 --record missing/node.tidings", "missing/node.tidings"),

@@ -43,7 +43,7 @@ fn long_value_arrives_within_5_s_after_its_owner_was_paused() {
 }
 
 #[test]
-fn long_value_arrives_within_5_s_after_a_reader_that_knew_of_it_was_paused() {
+fn long_value_arrives_within_5_s_after_reader_pause() {
     let begin = |sim: &mut Sim| {
         sim.block(Carrier::Tcp, NAMES, ["d"]);
         sim.run_for(2 * SECOND);

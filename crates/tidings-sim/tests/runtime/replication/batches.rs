@@ -24,7 +24,7 @@ fn shows_half_a_pair(sim: &mut Sim, nodes: &[Cluster]) -> bool {
 }
 
 #[test]
-fn batches_arrive_whole_while_no_member_lacks_more_than_400_bytes() {
+fn batches_are_atomic_while_lag_is_within_400_bytes() {
     let mut sim = Sim::new(1);
     let nodes = quiet_cluster(&mut sim, ["a", "b", "c", "d", "e"]);
     sim.set_loss(0.2);
@@ -40,7 +40,7 @@ fn batches_arrive_whole_while_no_member_lacks_more_than_400_bytes() {
 }
 
 #[test]
-fn member_that_is_far_behind_shows_part_of_a_batch_until_it_has_caught_up() {
+fn lagging_member_shows_partial_batch_until_caught_up() {
     let mut sim = Sim::new(1);
     let nodes = quiet_cluster(&mut sim, ["a", "b"]);
     for number in 0..3_000 {

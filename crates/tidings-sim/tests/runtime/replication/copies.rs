@@ -47,7 +47,7 @@ fn short_values_behind_a_missing_long_one_are_not_replicated() {
 }
 
 #[test]
-fn writer_that_is_cut_off_counts_as_replicated_but_has_no_copy() {
+fn isolated_writer_counts_as_replicated_without_copies() {
     let mut sim = Sim::new(1);
     let [writer, ..] = quiet_cluster(&mut sim, ["a", "b", "c"]);
     sim.partition(["a"], ["b", "c"]);
@@ -61,7 +61,7 @@ fn writer_that_is_cut_off_counts_as_replicated_but_has_no_copy() {
 }
 
 #[test]
-fn writer_that_has_not_joined_counts_as_replicated_but_has_no_copy() {
+fn unjoined_writer_counts_as_replicated_without_copies() {
     let mut sim = Sim::new(1);
     let writer = start(&mut sim, "b");
     let version = writer.set("key", "value").expect("a valid key");
@@ -70,7 +70,7 @@ fn writer_that_has_not_joined_counts_as_replicated_but_has_no_copy() {
 }
 
 #[test]
-fn each_count_is_confirmed_within_2_s_and_not_before_that_many_hold_the_write() {
+fn copy_count_is_confirmed_promptly_but_never_early() {
     for transport in [Transport::default(), Transport::Tcp] {
         let mut sim = Sim::new(1);
         let [writer, readers @ ..] =
@@ -108,7 +108,7 @@ fn copies_are_confirmed_in_aioclusters_dialect() {
 }
 
 #[test]
-fn holder_that_restarts_under_the_same_id_no_longer_counts() {
+fn restarted_holder_no_longer_counts_as_a_copy() {
     let mut sim = Sim::new(1);
     let writer = start(&mut sim, "a");
     let first_run = start_with(&mut sim, "b", |builder| builder.generation(1)).run();
@@ -122,7 +122,7 @@ fn holder_that_restarts_under_the_same_id_no_longer_counts() {
 }
 
 #[test]
-fn count_outside_1_to_6_is_refused_at_once() {
+fn copy_count_outside_1_to_6_is_refused() {
     let mut sim = Sim::new(1);
     let writer = start(&mut sim, "a");
     for count in [0, 7, usize::MAX] {

@@ -52,7 +52,7 @@ fn member_that_left_makes_room_for_its_successor() {
 }
 
 #[test]
-fn members_that_left_are_forgotten_first_then_the_longest_dead_and_only_as_needed() {
+fn eviction_takes_left_then_longest_dead_members_as_needed() {
     let mut sim = Sim::new(1);
     let reader = reader_with_1_mb(&mut sim);
     let mut events = reader.subscribe();
@@ -70,7 +70,7 @@ fn members_that_left_are_forgotten_first_then_the_longest_dead_and_only_as_neede
 }
 
 #[test]
-fn partitioned_member_that_was_forgotten_for_room_returns_with_its_keys() {
+fn evicted_partitioned_member_returns_with_its_keys() {
     let mut sim = Sim::new(1);
     let reader = reader_with_1_mb(&mut sim);
     let away = owner_of(&mut sim, "away", 600);
@@ -134,7 +134,7 @@ fn each_limit_is_reported_by_name_until_the_key_values_fit() {
 }
 
 #[test]
-fn ended_member_is_kept_if_its_room_would_not_help() {
+fn ended_member_is_kept_if_eviction_would_not_help() {
     let mut sim = Sim::new(1);
     let reader = reader_with(&mut sim, |limits| limits.max_state_bytes = 20_000);
     let old = owner_of(&mut sim, "old", 10);

@@ -40,7 +40,7 @@ fn transfer_stops_waiting_for_a_subscriber_that_has_lost_events() {
 }
 
 #[test]
-fn subscriber_that_keeps_reading_loses_no_event_beside_one_that_does_not_read() {
+fn stalled_subscriber_costs_an_active_subscriber_no_events() {
     let mut sim = Sim::new(1);
     let joiner = joiner(&mut sim);
     let _unread = joiner.subscribe();

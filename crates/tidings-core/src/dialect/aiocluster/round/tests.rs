@@ -72,20 +72,20 @@ fn nodes(prefix: &str, count: usize) -> Vec<NodeId> {
 }
 
 #[test]
-fn a_round_takes_three_of_the_live_nodes_each_as_often_as_the_others() {
+fn round_picks_three_live_nodes_uniformly() {
     let counts = Counts::of_nodes(&nodes("live", 10), &[], &[]);
     assert_eq!(counts.by_number, BTreeMap::from([(3, ROUNDS)]));
     (0..10).for_each(|number| counts.assert_share(&format!("live{number}"), 0.3));
 }
 
 #[test]
-fn fewer_live_nodes_than_that_are_all_taken() {
+fn round_picks_all_live_nodes_below_the_fanout() {
     let counts = Counts::of_nodes(&nodes("live", 2), &[], &[]);
     assert_eq!(counts.by_number, BTreeMap::from([(2, ROUNDS)]));
 }
 
 #[test]
-fn while_nobody_is_live_all_known_nodes_are_tried() {
+fn round_tries_all_known_nodes_when_none_is_live() {
     // The dead one on top is a draw of its own, and often one of the three again.
     let counts = Counts::of_nodes(&[], &nodes("dead", 6), &[]);
     (0..6).for_each(|number| counts.assert_share(&format!("dead{number}"), 0.5 + 0.5 / 6.0));
@@ -93,7 +93,7 @@ fn while_nobody_is_live_all_known_nodes_are_tried() {
 }
 
 #[test]
-fn a_dead_node_is_tried_with_the_probability_of_dead_over_live_and_one() {
+fn dead_node_dial_probability_follows_dead_to_live_ratio() {
     let counts = Counts::of_nodes(&nodes("live", 4), &nodes("dead", 2), &[]);
     counts.assert_share("dead0", 0.2);
     counts.assert_share("dead1", 0.2);
@@ -102,7 +102,7 @@ fn a_dead_node_is_tried_with_the_probability_of_dead_over_live_and_one() {
 }
 
 #[test]
-fn a_seed_is_tried_with_the_probability_of_seeds_over_known_nodes() {
+fn seed_dial_probability_is_seeds_over_known_nodes() {
     let counts = Counts::of_nodes(&nodes("live", 6), &nodes("dead", 2), &["seed0", "seed1"]);
     counts.assert_share("seed0", 0.125);
     counts.assert_share("seed1", 0.125);
@@ -118,7 +118,7 @@ fn a_seed_is_always_tried_while_nobody_is_live() {
 }
 
 #[test]
-fn no_seed_on_top_where_one_is_among_the_chosen_unless_there_are_more_seeds_than_live_nodes() {
+fn chosen_seed_prevents_another_unless_seeds_outnumber_live_nodes() {
     // "live0" is not among three of four one time in four; then 2 / 4 for a seed, and half of them for "away".
     let counts = Counts::of_nodes(&nodes("live", 4), &[], &["live0", "away"]);
     counts.assert_share("away", 0.25 * 0.5 * 0.5);
@@ -128,7 +128,7 @@ fn no_seed_on_top_where_one_is_among_the_chosen_unless_there_are_more_seeds_than
 }
 
 #[test]
-fn a_node_never_dials_itself_and_its_own_address_is_no_seed() {
+fn node_never_dials_itself_even_as_a_seed() {
     // Its old run is known, dead, at the same address; and a seed leads back to it.
     let counts = Counts::of_nodes(&nodes("live", 1), &[id("me", 0)], &["me", "me-by-another-name"]);
     assert_eq!(counts.by_number, BTreeMap::from([(1, ROUNDS)]));
@@ -139,7 +139,7 @@ fn a_node_never_dials_itself_and_its_own_address_is_no_seed() {
 }
 
 #[test]
-fn a_run_that_lays_claim_to_a_name_is_asked_beside_its_holder() {
+fn round_dials_both_challenger_and_holder_of_a_name() {
     let elsewhere = NodeId::new("live0", 2, Address::new("new-place", 7000));
     let members = members(&config("me"), &[nodes("live", 2), vec![elsewhere]].concat(), &[]);
     let counts = Counts::of(&members, &[]);
@@ -148,7 +148,7 @@ fn a_run_that_lays_claim_to_a_name_is_asked_beside_its_holder() {
 }
 
 #[test]
-fn of_a_large_cluster_only_some_nodes_ask_in_one_round_who_lays_claim_to_a_name() {
+fn only_part_of_a_large_cluster_dials_a_challenger() {
     let elsewhere = NodeId::new("live0", 2, Address::new("new-place", 7000));
     let members = members(&config("me"), &[nodes("live", 99), vec![elsewhere]].concat(), &[]);
     let asked = Counts::of(&members, &[]).by_host.get("new-place").copied().unwrap_or(0);
@@ -156,7 +156,7 @@ fn of_a_large_cluster_only_some_nodes_ask_in_one_round_who_lays_claim_to_a_name(
 }
 
 #[test]
-fn every_node_asks_a_silent_member_before_it_believes_its_relayed_farewell() {
+fn silent_member_is_dialled_before_its_relayed_farewell_counts() {
     let (config, leaving) = (config("me"), id("live0", 1));
     let mut members = members(&config, &nodes("live", 99), &[]);
     let (key, value) = (LEFT_KEY.into(), "1".into());
@@ -194,7 +194,7 @@ fn two_nodes_at_one_address_are_dialled_once() {
 }
 
 #[test]
-fn of_the_dead_those_that_were_live_are_tried_first_however_many_are_invented() {
+fn formerly_live_dead_nodes_are_dialled_before_forged_ones() {
     let mut members = members(&config("me"), &nodes("live", 2), &nodes("invented", 100));
     let after = Instant::from_secs(1_008);
     let (config, mut events, mut stats) = (config("me"), EventQueue::default(), Stats::default());
@@ -240,7 +240,7 @@ fn among_invented() -> Members {
 }
 
 #[test]
-fn a_silent_member_is_asked_however_many_invented_ones_beat() {
+fn silent_member_is_dialled_despite_forged_live_members() {
     let (config, members, mut random) = (config("me"), among_invented(), random(1));
     // Neither counts as answering any more, and both are overdue.
     let later = NOW + config.max_interval() * 4;
@@ -254,7 +254,7 @@ fn a_silent_member_is_asked_however_many_invented_ones_beat() {
 }
 
 #[test]
-fn a_silent_member_whose_dial_has_failed_waits_for_those_not_yet_tried() {
+fn untried_silent_members_are_dialled_before_failed_ones() {
     let (config, members, mut random) = (config("me"), among_invented(), random(1));
     let (real, later) = (nodes("real", 2), NOW + config.max_interval() * 4);
     let [failed, untried] = [0, 1].map(|number| real[number].gossip_advertise_addr());
@@ -273,7 +273,7 @@ fn a_silent_member_whose_dial_has_failed_waits_for_those_not_yet_tried() {
 }
 
 #[test]
-fn one_of_three_has_answered_lately_however_many_invented_ones_beat() {
+fn round_includes_a_responsive_peer_despite_forged_members() {
     let members = among_invented();
     let counts = Counts::of(&members, &[]);
     counts.assert_share("real0", 0.5);
@@ -285,7 +285,7 @@ fn one_of_three_has_answered_lately_however_many_invented_ones_beat() {
 }
 
 #[test]
-fn a_seed_is_tried_at_a_least_rate_however_many_nodes_are_known() {
+fn seeds_keep_a_minimum_dial_rate_in_large_clusters() {
     let counts = Counts::of_nodes(&nodes("live", 2), &nodes("invented", 200), &["seed"]);
     let tried = counts.by_host.get("seed").copied().unwrap_or(0);
     assert!((ROUNDS / 120..ROUNDS / 30).contains(&tried), "once in 60 of {ROUNDS}: {tried}");

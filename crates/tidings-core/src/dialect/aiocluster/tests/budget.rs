@@ -22,7 +22,7 @@ fn crowded(name: &str, count: usize, max_payload_size: usize) -> Gossip {
 }
 
 #[test]
-fn no_packet_is_over_its_limit_however_small_that_is() {
+fn packets_respect_even_tiny_size_limits() {
     for (count, max_payload_size, rounds) in [(0, 512, 1), (3, 512, 2), (60, 512, 60), (60, 700, 40), (60, 20_000, 1)] {
         for revision in [0, PROTOCOL_REVISION] {
             let (mut a, mut b) = (crowded("a", count, max_payload_size), crowded("b", count, max_payload_size));
@@ -36,7 +36,7 @@ fn no_packet_is_over_its_limit_however_small_that_is() {
 }
 
 #[test]
-fn with_tiny_packets_everything_comes_in_time() {
+fn state_converges_with_tiny_packets() {
     let (mut a, mut b) = (crowded("a", 60, 600), crowded("b", 60, 600));
     let lacking = |gossip: &Gossip| gossip.members.iter().filter(|(_, peer)| peer.state.entries() == 0).count();
     assert_eq!((lacking(&a), lacking(&b)), (30, 30));
@@ -92,7 +92,7 @@ fn told_to(gossip: &mut Gossip, now: Moment, to: &str) -> Vec<String> {
 }
 
 #[test]
-fn a_digest_that_does_not_fit_tells_of_the_reader_and_the_living_first() {
+fn partial_digest_lists_recipient_and_live_nodes_first() {
     let mut a = gossip(Config { max_payload_size: 700, ..config("a") });
     let teller = id("teller", 1);
     let hear_of = |a: &mut Gossip, now, names: &str, count: usize, heartbeat| {
@@ -112,7 +112,7 @@ fn a_digest_that_does_not_fit_tells_of_the_reader_and_the_living_first() {
 }
 
 #[test]
-fn a_digest_that_does_not_fit_tells_first_of_whose_heartbeat_is_new_and_gives_each_its_turn() {
+fn partial_digest_prefers_new_heartbeats_and_rotates_members() {
     let mut a = gossip(Config { max_payload_size: 512, ..config("a") });
     let teller = id("teller", 1);
     let digest = |names: &str, heartbeat| {
@@ -135,7 +135,7 @@ fn a_digest_that_does_not_fit_tells_first_of_whose_heartbeat_is_new_and_gives_ea
 }
 
 #[test]
-fn who_is_told_of_a_fifth_of_the_living_waits_longer_and_what_comes_unasked_does_not_count() {
+fn only_solicited_partial_digests_slow_failure_detection() {
     let mut a = node("a");
     let teller = id("teller", 1);
     let digest = |count, heartbeat, partial| Digest {

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn what_others_say_of_this_nodes_values_is_never_taken() {
+fn remote_updates_to_own_values_are_ignored() {
     let (mut a, b) = (node("a"), id("b", 1));
     own_set(&mut a, "k", "mine");
     for sender in [ours(&b), python(&b)] {
@@ -14,7 +14,7 @@ fn what_others_say_of_this_nodes_values_is_never_taken() {
 }
 
 #[test]
-fn a_node_that_restarts_with_the_same_generation_moves_past_what_its_peers_hold() {
+fn restart_with_same_generation_skips_past_replicated_versions() {
     let (mut a, mut b, mut c) = (node("a"), node("b"), node("c"));
     for (key, value) in [("k", "1"), ("k", "2"), ("old", "3")] {
         own_set(&mut a, key, value);
@@ -49,7 +49,7 @@ fn peer_of_a_first_run() -> Gossip {
 }
 
 #[test]
-fn a_restart_shows_by_the_heartbeat_where_the_versions_are_no_higher() {
+fn heartbeat_reveals_a_restart_when_versions_do_not() {
     for keys_of_the_second_run in [1, 3, 5] {
         let (mut a, mut b) = (node("a"), peer_of_a_first_run());
         ["k", "x", "y", "z", "m"][..keys_of_the_second_run].iter().for_each(|key| own_set(&mut a, key, "second run"));
@@ -61,7 +61,7 @@ fn a_restart_shows_by_the_heartbeat_where_the_versions_are_no_higher() {
 }
 
 #[test]
-fn a_restart_shows_by_the_run_whatever_the_numbers_are() {
+fn run_number_reveals_a_restart_regardless_of_versions() {
     for keys_of_the_second_run in [1, 3, 5] {
         let (mut a, mut b) = (node("a"), peer_of_a_first_run());
         a.knowledge.run = run(2);
@@ -77,7 +77,7 @@ fn a_restart_shows_by_the_run_whatever_the_numbers_are() {
 }
 
 #[test]
-fn one_more_is_more_and_as_much_is_not() {
+fn own_counters_advance_only_past_strictly_higher_claims() {
     let (mut a, b) = (node("a"), id("b", 1));
     own_set(&mut a, "k", "v");
     hear(&mut a, at(1), &said_of_a(1, 0, 1), ours(&b));
@@ -105,7 +105,7 @@ fn a_peer_that_holds_a_corrupt_higher_version_is_corrected() {
 }
 
 #[test]
-fn a_version_that_nobody_believes_is_refused_and_told_and_one_that_others_may_believe_is_moved_past() {
+fn own_version_overtakes_plausible_claims_and_refuses_others() {
     let (mut a, b) = (node("a"), id("b", 1));
     own_set(&mut a, "k", "v");
     let state = a.own.state().clone();
@@ -129,7 +129,7 @@ fn a_version_that_nobody_believes_is_refused_and_told_and_one_that_others_may_be
 }
 
 #[test]
-fn however_high_a_heartbeat_is_claimed_the_own_one_moves_past_it_so_slowly_that_all_follow() {
+fn own_heartbeat_overtakes_a_claim_in_bounded_steps() {
     let (mut a, liar) = (node("a"), id("liar", 1));
     let start = a.own.heartbeat;
     for second in 1..=20 {
@@ -146,7 +146,7 @@ fn however_high_a_heartbeat_is_claimed_the_own_one_moves_past_it_so_slowly_that_
 }
 
 #[test]
-fn a_lie_that_is_believed_reaches_its_node_and_is_believed_no_more() {
+fn owner_corrects_forged_counters_that_a_peer_accepted() {
     let (mut a, mut b, liar) = (node("a"), node("b"), id("liar", 1));
     own_set(&mut a, "k", "v");
     (1..6).for_each(|now| exchange(now, &mut a, &mut b));
@@ -166,7 +166,7 @@ fn a_lie_that_is_believed_reaches_its_node_and_is_believed_no_more() {
 }
 
 #[test]
-fn who_claims_again_and_again_makes_a_node_publish_all_it_has_once_in_some_rounds() {
+fn republishing_on_repeated_claims_is_rate_limited() {
     let (mut a, liar) = (node("a"), id("liar", 1));
     own_set(&mut a, "k", "v");
     for second in 1..=40 {
@@ -179,7 +179,7 @@ fn who_claims_again_and_again_makes_a_node_publish_all_it_has_once_in_some_round
 }
 
 #[test]
-fn a_python_peer_that_knows_a_higher_heartbeat_knows_an_earlier_run_and_a_node_of_ours_does_not() {
+fn higher_heartbeat_claim_triggers_republish_only_from_python_peers() {
     let (mut a, b) = (node("a"), id("b", 1));
     own_set(&mut a, "k", "v");
     let own_run = a.run;
@@ -196,7 +196,7 @@ fn a_python_peer_that_knows_a_higher_heartbeat_knows_an_earlier_run_and_a_node_o
 }
 
 #[test]
-fn key_values_of_another_process_under_one_id_are_neither_sent_nor_taken() {
+fn key_values_of_a_duplicate_id_are_not_exchanged() {
     let (mut a, owner, asker) = (node("a"), id("owner", 1), id("asker", 1));
     a.apply_known(&owner);
     let known = NodeDigest { run: Some(run(2)), ..entry(&owner, 1) };
@@ -209,7 +209,7 @@ fn key_values_of_another_process_under_one_id_are_neither_sent_nor_taken() {
 }
 
 #[test]
-fn a_stranger_that_is_no_node_of_ours_sets_nothing_that_its_owner_does_not_hear_of() {
+fn versions_forged_by_unmarked_stranger_are_shown_to_owner() {
     let (mut a, owner, stranger) = (node("a"), id("owner", 1), id("stranger", 1));
     a.apply_known(&owner);
     // Its digest shows nothing of what its delta holds.

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn defect_20_an_owner_adopts_what_a_python_peer_collected_behind_its_back() {
+fn defect_20_owner_adopts_a_python_peers_gc_version() {
     let (mut a, py) = (node("a"), id("b", 1));
     own_set(&mut a, "keep", "v");
     own_set(&mut a, "gone", "v");
@@ -15,7 +15,7 @@ fn defect_20_an_owner_adopts_what_a_python_peer_collected_behind_its_back() {
 }
 
 #[test]
-fn defect_3_a_python_peer_is_reset_only_with_versions_above_all_it_holds() {
+fn defect_3_python_peer_is_reset_with_higher_versions_only() {
     let (mut a, py) = (node("a"), id("b", 1));
     own_set(&mut a, "keep", "v");
     own_set(&mut a, "gone", "v");
@@ -30,7 +30,7 @@ fn defect_3_a_python_peer_is_reset_only_with_versions_above_all_it_holds() {
 }
 
 #[test]
-fn defect_1_an_owner_paces_python_peers_and_not_its_own_kind() {
+fn defect_1_owner_paces_only_python_peers() {
     let (mut a, py) = (node("a"), id("py", 1));
     (0..1_000).for_each(|number| own_set(&mut a, &format!("key{number}"), "v"));
     let sent_to = |a: &mut Gossip, sender: Sender<'_>, known: u64| {
@@ -46,7 +46,7 @@ fn defect_1_an_owner_paces_python_peers_and_not_its_own_kind() {
 }
 
 #[test]
-fn defect_1_a_live_owners_bound_holds_at_its_relays_and_a_dead_ones_does_not() {
+fn defect_1_relays_apply_release_bound_only_for_live_owners() {
     let (mut a, owner, py) = (node("a"), id("owner", 1), id("py", 1));
     let beat = |a: &mut Gossip, now: u64| {
         let of_owner = NodeDigest { max_version: 3, released_version: Some(2), ..entry(&owner, now) };
@@ -64,7 +64,7 @@ fn defect_1_a_live_owners_bound_holds_at_its_relays_and_a_dead_ones_does_not() {
 }
 
 #[test]
-fn a_python_relay_fills_no_holes_and_the_owner_does() {
+fn owner_fills_version_gaps_that_python_relays_cannot() {
     let (mut a, owner, relay) = (node("a"), id("owner", 1), id("relay", 1));
     let digest = digest_of([entry(&relay, 1), NodeDigest { max_version: 9, ..entry(&owner, 1) }]);
     hear(&mut a, at(1), &digest, python(&relay));
@@ -86,7 +86,7 @@ fn a_python_relay_fills_no_holes_and_the_owner_does() {
 }
 
 #[test]
-fn a_farewell_crosses_a_python_relay_and_is_no_key_of_the_users() {
+fn farewell_crosses_python_relay_and_stays_hidden_from_users() {
     let (mut a, leaver, relay) = (node("a"), id("leaver", 1), id("relay", 1));
     for beat in 1..6 {
         let digest = digest_of([entry(&relay, beat), entry(&leaver, beat)]);
@@ -135,14 +135,14 @@ fn told_by_a_relay() -> Gossip {
 }
 
 #[test]
-fn defect_5_an_owner_that_is_silent_of_itself_has_no_live_key() {
+fn defect_5_empty_delta_from_owner_clears_its_keys() {
     let (mut a, owner) = (told_by_a_relay(), id("owner", 1));
     let answer = answer_of_owner(&mut a, owner.gossip_advertise_addr(), &[], 12);
     assert_eq!((answer, keys(&a, &owner).as_str()), (Delta::default(), ""));
 }
 
 #[test]
-fn an_owner_reached_by_another_name_is_asked_for_all_that_is_missing() {
+fn owner_dialled_by_an_alias_supplies_all_missing_keys() {
     let (mut a, owner) = (told_by_a_relay(), id("owner", 1));
     // It holds all these, and has collected a tombstone at 6. Were it shown version 9, it would say nothing.
     let held = [set("w", "0", 3), set("x", "1", 4), set("y", "2", 9)];
@@ -152,7 +152,7 @@ fn an_owner_reached_by_another_name_is_asked_for_all_that_is_missing() {
 }
 
 #[test]
-fn a_python_peer_is_shown_the_forgotten_nodes_that_it_tells_of_and_one_of_ours_is_not() {
+fn digest_lists_forgotten_nodes_only_for_python_relays() {
     let (mut a, gone, relay, ours_too) = (node("a"), id("gone", 1), id("relay", 1), id("b", 1));
     let of_gone = NodeDigest { max_version: 5, ..entry(&gone, 3) };
     for second in 1..=40 {
@@ -170,7 +170,7 @@ fn a_python_peer_is_shown_the_forgotten_nodes_that_it_tells_of_and_one_of_ours_i
 
 /// What is absent from a digest, a Python relay takes for unknown and sends whole.
 #[test]
-fn a_python_relay_is_shown_a_dead_node_at_every_moment_until_it_tells_of_it_no_more() {
+fn digest_lists_dead_node_while_python_relay_gossips_it() {
     let grace = Duration::from_secs(120);
     let mut a = gossip(Config {
         failure_detector: crate::FailureDetectorConfig {

@@ -34,7 +34,7 @@ fn own_with(keys: usize) -> OwnState {
 }
 
 #[test]
-fn one_of_us_and_whoever_speaks_of_itself_are_trusted() {
+fn marked_peers_and_owners_are_trusted() {
     let (a, b) = (id("a", 1), id("b", 1));
     assert!(sender(&a, 1).provenance_of(&b).is_trusted());
     assert!(sender(&a, 0).provenance_of(&a).is_trusted());
@@ -43,7 +43,7 @@ fn one_of_us_and_whoever_speaks_of_itself_are_trusted() {
 }
 
 #[test]
-fn defect_1_an_unmarked_owner_is_complete_only_up_to_the_last_key_value_it_sent() {
+fn defect_1_unmarked_owners_delta_ends_at_last_sent_key() {
     let claim = claim_of(&cut_short(), sender(&id("owner", 1), 0));
     assert_eq!(claim, Claim { from: 5, complete_to: Some(7), as_of: 20, last_gc: 3, marks_truncation: false });
     let empty = NodeDelta { key_values: Vec::new(), ..cut_short() };
@@ -51,13 +51,13 @@ fn defect_1_an_unmarked_owner_is_complete_only_up_to_the_last_key_value_it_sent(
 }
 
 #[test]
-fn defects_1_3_and_20_an_unmarked_relay_says_nothing_of_where_it_stands() {
+fn defects_1_3_and_20_unmarked_relay_proves_no_completeness() {
     let claim = claim_of(&cut_short(), sender(&id("relay", 1), 0));
     assert_eq!((claim.complete_to, claim.last_gc), (None, 0));
 }
 
 #[test]
-fn one_of_us_is_taken_at_its_word() {
+fn marked_peers_version_claims_are_trusted() {
     let delta = NodeDelta { max_version: Some(7), sender_complete_version: Some(20), ..cut_short() };
     let claim = claim_of(&delta, sender(&id("relay", 1), 1));
     assert_eq!(claim, Claim { from: 5, complete_to: Some(7), as_of: 20, last_gc: 3, marks_truncation: true });
@@ -68,7 +68,7 @@ fn one_of_us_is_taken_at_its_word() {
 }
 
 #[test]
-fn defect_1_a_relay_with_holes_is_shown_the_highest_version_heard_and_the_owner_the_complete_one() {
+fn defect_1_relay_sees_highest_version_and_owner_the_complete() {
     let owner = id("owner", 1);
     let mut members = members(&config("me"), core::slice::from_ref(&owner), &[]);
     let peer = members.get_mut(&owner).unwrap();
@@ -102,7 +102,7 @@ fn bounded(
 }
 
 #[test]
-fn defect_3_an_unmarked_peer_is_told_of_no_collection_that_it_does_not_know() {
+fn defect_3_unmarked_peer_gets_no_newer_gc_version() {
     let own = own_with(10);
     assert_eq!(bounded(&own, 8, 2, 8, None, true), Some((8, 10, 2)));
     assert_eq!(bounded(&own, 8, 9, 8, None, false), Some((8, 10, 6)), "nor of more than there was");
@@ -111,14 +111,14 @@ fn defect_3_an_unmarked_peer_is_told_of_no_collection_that_it_does_not_know() {
 }
 
 #[test]
-fn defect_4_only_the_owner_starts_an_unmarked_peer_again() {
+fn defect_4_only_the_owner_resets_an_unmarked_peer() {
     let own = own_with(10);
     assert_eq!(bounded(&own, 4, 0, 0, None, false), None);
     assert_eq!(bounded(&own, 4, 0, 0, None, true), Some((0, 10, 6)));
 }
 
 #[test]
-fn defect_1_nothing_goes_out_beyond_the_released_version() {
+fn defect_1_deltas_stop_at_the_released_version() {
     let own = own_with(10);
     assert_eq!(bounded(&own, 3, 6, 3, Some(8), true), Some((3, 8, 6)));
     assert_eq!(bounded(&own, 8, 6, 8, Some(8), true), None);
@@ -127,7 +127,7 @@ fn defect_1_nothing_goes_out_beyond_the_released_version() {
 }
 
 #[test]
-fn defects_3_and_20_live_keys_at_or_below_the_collected_tombstones_get_new_versions_once() {
+fn defects_3_and_20_keys_below_gc_are_republished_once() {
     let mut own = own_with(3);
     own.delete(secs(1), "key0", &mut Vec::new());
     assert_eq!(own.keep_live_above_gc(), 0, "nothing collected");
@@ -155,7 +155,7 @@ fn unmarked(config: &Config, versions: &[u64]) -> Members {
 }
 
 #[test]
-fn only_live_unmarked_peers_need_care() {
+fn workarounds_apply_only_to_live_unmarked_peers() {
     let config = config("me");
     assert!(has_unmarked(&unmarked(&config, &[1])));
     assert!(!has_unmarked(&members(&config, &[id("ours", 1)], &[])));
@@ -165,7 +165,7 @@ fn only_live_unmarked_peers_need_care() {
 }
 
 #[test]
-fn defect_1_an_owner_stays_300_versions_ahead_of_the_slowest_unmarked_peer() {
+fn defect_1_owner_leads_slowest_unmarked_peer_by_300_versions() {
     let (config, own) = (config("me"), own_with(1_000));
     let released = |members: &Members| version_to_release(own.state(), members, NOW, &config);
     assert_eq!(released(&members(&config, &[id("ours", 1)], &[])), None, "no bound among us");
@@ -177,7 +177,7 @@ fn defect_1_an_owner_stays_300_versions_ahead_of_the_slowest_unmarked_peer() {
 }
 
 #[test]
-fn defect_1_an_owner_stays_half_a_packet_ahead_but_one_key_value_always_goes() {
+fn defect_1_owner_releases_half_a_packet_or_one_value() {
     let mut own = OwnState::default();
     for key in ["a", "b", "c", "d"] {
         own.set(secs(1), key, &"v".repeat(400), Lifetime::Forever, &mut Vec::new());
@@ -201,7 +201,7 @@ fn the_last_versions_are_released_with_the_last_key_value() {
 }
 
 #[test]
-fn a_peer_just_heard_of_holds_nothing_and_one_out_of_touch_holds_up_nobody() {
+fn pacing_counts_new_peers_as_empty_and_skips_stale_ones() {
     let (config, own) = (config("me"), own_with(1_000));
     let released = |members: &Members, now| version_to_release(own.state(), members, now, &config);
 

@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_asks_without_end_leaves_enough_for_others_from_the_next_round_on() {
+    fn greedy_host_is_limited_from_the_next_round() {
         let (greedy, other) = (Source::of_host(0, "greedy"), Source::of_host(0, "other"));
         let mut service = Service::default();
         assert_eq!(take_all(&mut service, greedy), A_ROUND, "nobody else asks");
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn half_is_for_key_values_alone() {
+    fn half_the_serving_budget_is_reserved_for_key_values() {
         let mut service = Service::default();
         (0..12).for_each(|host| service.serve(Source::of_host(0, &format!("host {host}")), 20 << 10));
         let next = Source::of_host(0, "next");

@@ -335,7 +335,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: ProptestConfig::default().cases / 2, ..ProptestConfig::default() })]
 
     #[test]
-    fn replicas_hold_what_their_owner_has_up_to_their_prefix(steps in prop::collection::vec(step(), 1..160)) {
+    fn replicas_match_their_owner_up_to_their_complete_version(steps in prop::collection::vec(step(), 1..160)) {
         let mut world = World::new();
         for step in &steps {
             world.take(step);

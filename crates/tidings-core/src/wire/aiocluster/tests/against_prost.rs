@@ -20,7 +20,7 @@ use crate::wire::aiocluster::{Digest, NodeDigest};
 
 proptest! {
     #[test]
-    fn what_we_write_prost_reads_and_the_sizes_are_exact(packet in arbitrary::packet()) {
+    fn prost_decodes_our_packets_and_sizes_are_exact(packet in arbitrary::packet()) {
         let bytes = encode(&packet);
         prop_assert_eq!(bytes.len(), packet.encoded_len());
         let pb = PacketPb::decode(bytes.clone()).unwrap();
@@ -29,19 +29,19 @@ proptest! {
     }
 
     #[test]
-    fn what_prost_writes_we_read(packet in arbitrary::packet()) {
+    fn packets_encoded_by_prost_are_decoded(packet in arbitrary::packet()) {
         let bytes = packet_pb(&packet).encode_to_vec();
         prop_assert_eq!(decode(&bytes, &wide()), Ok(Decoded { packet, skipped_entries: 0 }));
     }
 
     #[test]
-    fn what_we_write_we_read(packet in arbitrary::packet()) {
+    fn packets_round_trip_through_the_codec(packet in arbitrary::packet()) {
         let bytes = encode(&packet);
         prop_assert_eq!(decode(&bytes, &wide()), Ok(Decoded { packet, skipped_entries: 0 }));
     }
 
     #[test]
-    fn two_packets_in_a_row_are_merged_as_prost_merges_them(
+    fn concatenated_packets_merge_as_in_prost(
         first in arbitrary::packet(),
         second in arbitrary::packet(),
     ) {
@@ -52,7 +52,7 @@ proptest! {
     }
 
     #[test]
-    fn an_id_is_the_same_however_it_is_written(
+    fn equivalent_id_encodings_decode_equal(
         (name, host) in ("[a-z\u{f6}]{1,30}", "[a-z]{1,30}"),
         tls_name in "[a-z]{0,9}",
         (generation_id, port) in (any::<u64>(), 1..=u16::MAX),
@@ -83,12 +83,12 @@ proptest! {
     }
 
     #[test]
-    fn no_bytes_panic(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
+    fn arbitrary_bytes_never_panic_the_decoder(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
         let _ = decode(&bytes, &DecodeLimits::default());
     }
 
     #[test]
-    fn a_packet_cut_off_anywhere_is_read_as_prost_reads_it(packet in arbitrary::packet(), cut in any::<prop::sample::Index>()) {
+    fn truncated_packet_decodes_as_in_prost(packet in arbitrary::packet(), cut in any::<prop::sample::Index>()) {
         let bytes = encode(&packet);
         let bytes = &bytes[..cut.index(bytes.len() + 1)];
         let not_protobuf = matches!(decode(bytes, &wide()), Err(DecodeError::NotProtobuf { message: _ }));

@@ -60,12 +60,12 @@ fn versions() -> impl Strategy<Value = Versions> {
 
 proptest! {
     #[test]
-    fn what_is_written_is_read(versions in versions()) {
+    fn version_lists_round_trip(versions in versions()) {
         prop_assert_eq!(Versions::decode(&versions.to_vec(), &DecodeLimits::default()), Ok((versions, 0)));
     }
 
     #[test]
-    fn damaged_lists_are_refused_or_read_as_what_could_have_been_written(
+    fn damaged_version_list_is_refused_or_decodes_validly(
         versions in versions(), place in any::<usize>(), byte in any::<u8>()
     ) {
         let (mut bytes, limits) = (versions.to_vec(), DecodeLimits::default());
@@ -78,14 +78,14 @@ proptest! {
     }
 
     #[test]
-    fn a_slice_holds_the_hash_that_it_was_made_of(hash in any::<u64>(), bits in 0..8_u32) {
+    fn slice_contains_the_hash_it_was_built_from(hash in any::<u64>(), bits in 0..8_u32) {
         let (first, last) = Slice::of(NodeHash(hash), bits).range();
         prop_assert!((first.0..=last.0).contains(&hash));
         prop_assert_eq!(last.0 - first.0, u64::MAX >> bits);
     }
 
     #[test]
-    fn an_abbreviated_version_is_understood_by_a_reader_that_is_near(version in 0..1_000_u64, offset in -63..=63_i64) {
+    fn abbreviated_version_expands_from_a_nearby_version(version in 0..1_000_u64, offset in -63..=63_i64) {
         prop_assert_eq!(Hint::low(version).resolve(version.saturating_add_signed(offset)), version);
     }
 }
@@ -108,7 +108,7 @@ fn an_update_adds_seven_bytes_to_its_key_and_value() {
 }
 
 #[test]
-fn update_with_too_many_key_values_is_complete_only_up_to_the_limit() {
+fn oversized_update_is_complete_only_up_to_the_limit() {
     let key_values = vec![key_value(2, "short"), key_value(4, "one too many"), key_value(5, "short")];
     let update = Update { name: 0, from: 1, to: 5, as_of: 5, last_gc: 0, key_values: key_values.clone() };
     let limits = DecodeLimits { max_key_values: 1, ..DecodeLimits::default() };
@@ -117,7 +117,7 @@ fn update_with_too_many_key_values_is_complete_only_up_to_the_limit() {
 }
 
 #[test]
-fn a_list_that_is_longer_than_any_slice_is_refused() {
+fn version_list_longer_than_any_slice_is_refused() {
     for (len, is_read) in [(MOST_LISTED, true), (MOST_LISTED + 1, false)] {
         let offer = Some(Offer::All(vec![Hint::Low(1); len]));
         let lists = Lists { offer, ..Lists::new(Slice::of(NodeHash(0), 0), Some(1)) };

@@ -1,5 +1,5 @@
 # Rules for Prometheus. They expect one scrape job per cluster, named `tidings`. Each says why it matters and what
-# to do; docs/operations.md has more. alerts-test.yaml tests each rule.
+# to do; docs/troubleshooting.md has more. alerts-test.yaml tests each rule.
 #
 # Agents are scraped at different moments, and a restart removes a member for a second. So rules that compare agents
 # use a window of two minutes, and a rolling restart does not trigger them.
@@ -42,7 +42,7 @@ groups:
         annotations:
           summary: "Agents do not agree how many members are live: they are {{ $value }} apart"
           why: "The cluster is split, or only some agents can reach a member. News from one part does not reach the other."
-          action: "Compare `tidings members` of agents on both sides, then look at docs/operations.md, 'A split cluster'."
+          action: "Compare `tidings members` of agents on both sides, then look at docs/troubleshooting.md, 'A split cluster'."
 
       - alert: TidingsMembersMissing
         expr: >
@@ -73,7 +73,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} sees members die and come back, {{ printf \"%.0f\" $value }} times in 30 minutes"
           why: "Every change moves work between services. If one agent alone sees it, it is the agent's own host or network."
-          action: "See docs/operations.md, 'A flapping cluster'. Look at tidings_pauses_total and tidings_exchanges_total first, and at phi_threshold last."
+          action: "See docs/troubleshooting.md, 'A flapping cluster'. Look at tidings_pauses_total and tidings_exchanges_total first, and at phi_threshold last."
 
       - alert: TidingsRestarts
         expr: quantile(0.5, increase(tidings_events_total{job="tidings", kind="member-restarted"}[30m])) > 2

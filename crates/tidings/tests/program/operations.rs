@@ -61,7 +61,13 @@ fn every_metric_and_label_that_is_named_exists() {
 
     let samples: BTreeSet<&str> = served.lines().filter(|line| !line.starts_with('#')).collect();
     let mut checked = 0;
-    for file in ["alerts.yaml", "grafana-dashboard.json", "../operations.md", "../../crates/tidings/README.md"] {
+    for file in [
+        "alerts.yaml",
+        "grafana-dashboard.json",
+        "../operations.md",
+        "../troubleshooting.md",
+        "../../crates/tidings/README.md",
+    ] {
         for (name, labels) in named(&read(file)) {
             let of_name: Vec<&&str> = samples
                 .iter()

@@ -1,4 +1,4 @@
-//! `/guide`: serves docs/operations.md next to the cluster's page.
+//! `/guide`: serves docs/troubleshooting.md and docs/operations.md as one document, next to the cluster's page.
 
 use std::sync::LazyLock;
 
@@ -9,7 +9,9 @@ use crate::router::Problem;
 
 static GUIDE: LazyLock<String> = LazyLock::new(|| {
     let document = include_str!("guide.html").replace("{{style}}", include_str!("style.css"));
-    document.replace("{{text}}", &rendered(include_str!("../../../operations.md")))
+    let pages = [include_str!("../../../troubleshooting.md"), include_str!("../../../operations.md")].join("\n");
+    let pages = pages.replace("](troubleshooting.md#", "](#").replace("](operations.md#", "](#");
+    document.replace("{{text}}", &rendered(&pages))
 });
 
 pub(super) async fn guide() -> Result<Response, Problem> {

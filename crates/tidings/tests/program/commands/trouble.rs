@@ -1,4 +1,4 @@
-//! Reproduces each problem in docs/operations.md, and checks that `tidings members` prints the text that the page
+//! Reproduces each problem in docs/troubleshooting.md, and checks that `tidings members` prints the text that the page
 //! quotes.
 
 use rustix::process::Signal;
@@ -6,7 +6,7 @@ use rustix::process::Signal;
 use super::with_agents::Agent;
 use crate::support::{eventually, field};
 
-const DOCUMENT: &str = include_str!("../../../../../docs/operations.md");
+const DOCUMENT: &str = include_str!("../../../../../docs/troubleshooting.md");
 
 /// Waits for a line of `tidings members` with all `words` and `quoted`. The manual must quote each of `quoted`.
 fn shows(agent: &Agent, words: &[&str], quoted: &[&str]) -> String {

@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn families_are_named_as_their_samples_are() {
+    fn metric_family_names_match_their_samples() {
         let open_metrics = "# HELP a_seconds A \\\"time\\\".\n# TYPE a_seconds counter\n# UNIT a_seconds seconds\n\
                             a_seconds_total{x=\"# TYPE\"} 1\n# HELP b B.\n# TYPE b info\nb_info{v=\"1\"} 1\n\
                             # HELP c C.\n# TYPE c gauge\nc 0.5\n# EOF\n";

@@ -224,7 +224,7 @@ def test_every_command_of_the_page_is_run() -> None:
     assert sorted(COMMANDS) == sorted([*WITH_WORKERS, *reloaders, CELERY, BESIDE_AN_AGENT])
 
 
-def test_the_files_have_the_right_types(host: Host) -> None:
+def test_recipe_files_pass_type_checking(host: Host) -> None:
     flags = ["--strict", "--ignore-missing-imports", "--allow-untyped-decorators"]
     # mypy rejects a module name with a dot in it.
     (host.folder / "gunicorn.conf.py").rename(host.folder / "gunicorn_conf.py")
@@ -241,7 +241,7 @@ def test_sigterm_ends_a_program(host: Host, file: str) -> None:
 
 
 @pytest.mark.parametrize("command", WITH_WORKERS)
-def test_workers(host: Host, command: str) -> None:
+def test_server_workers_join_and_leave_on_reload(host: Host, command: str) -> None:
     host.serve(command)
     assert host.go_through(2, host.page, host.hang_up) <= host.members("left")
 
@@ -273,7 +273,7 @@ def test_server_serves_while_its_seed_is_silent_and_joins_later(host: Host, comm
     host.workers(1, host.page, set())
 
 
-def test_runserver_of_django(host: Host) -> None:
+def test_django_runserver_joins_but_migrate_does_not(host: Host) -> None:
     host.start_django_project()
     host.run("python", "manage.py", "migrate")
     assert not host.members("live", "suspect", "left", "dead")
@@ -281,30 +281,30 @@ def test_runserver_of_django(host: Host) -> None:
     assert host.go_through(1, host.page, lambda: host.edit("shop/urls.py")) <= host.members("dead")
 
 
-def test_django(host: Host) -> None:
+def test_django_workers_under_gunicorn_leave_on_reload(host: Host) -> None:
     host.start_django_project()
     host.serve("gunicorn shop.wsgi --workers 2 --preload")
     assert host.go_through(2, host.page, host.hang_up) <= host.members("left")
 
 
-def test_the_reloader_of_uvicorn(host: Host) -> None:
+def test_uvicorn_reload_makes_the_old_worker_leave(host: Host) -> None:
     host.serve(UVICORN_RELOADER)
     assert host.go_through(1, host.page, lambda: host.edit("asgi.py")) <= host.members("left")
 
 
-def test_the_reloader_of_flask(host: Host) -> None:
+def test_flask_reload_leaves_the_old_worker_dead(host: Host) -> None:
     host.serve(FLASK_RELOADER)
     assert host.go_through(1, host.page, lambda: host.edit("web.py")) <= host.members("dead")
 
 
-def test_celery(host: Host) -> None:
+def test_celery_workers_join_and_leave_on_reload(host: Host) -> None:
     (host.folder / "celeryconfig.py").write_text(CELERY_CONFIG)
     (host.folder / "queue").mkdir()
     host.serve(CELERY)
     assert host.go_through(2, host.task, host.hang_up) <= host.members("left")
 
 
-def test_workers_beside_an_agent(host: Host) -> None:
+def test_workers_using_an_agent_reload_without_membership_changes(host: Host) -> None:
     # Remove the gunicorn hooks, because these workers do not join the cluster.
     (host.folder / "gunicorn.conf.py").unlink()
     host.serve(BESIDE_AN_AGENT)

@@ -58,7 +58,7 @@ def test_settings_have_the_same_names_order_and_defaults(name: str) -> None:
     assert [field for field, _ in ours[len(real) :]] == (["tls"] if name == "Config" else [])
 
 
-def test_public_names_and_calls_are_there(library: Library) -> None:
+def test_aiocluster_public_names_and_methods_exist(library: Library) -> None:
     real = importlib.import_module("aiocluster")
     assert set(real.__all__) <= set(library.module.__all__)
     calls = {name for name in dir(real.Cluster) if not name.startswith("_")}
@@ -73,7 +73,7 @@ def test_public_names_and_calls_are_there(library: Library) -> None:
 
 
 @in_loop
-async def test_own_keys_before_and_after_the_start(library: Library) -> None:
+async def test_own_keys_are_writable_before_and_after_start(library: Library) -> None:
     cluster = library.module.Cluster(library.config("a"), initial_key_values={"one": "1", "two": "2"})
 
     def check() -> None:
@@ -164,7 +164,7 @@ async def test_writes_through_the_own_state_reach_others(library: Library) -> No
     assert heard.changed == []
 
 
-def test_a_state_by_itself(library: Library) -> None:
+def test_standalone_node_state_behaves_as_in_aiocluster(library: Library) -> None:
     entities, states = (importlib.import_module(f"{library.module.__name__}.{it}") for it in ("entities", "state"))
     node = entities.NodeId("a", 7, ("host", 1))
     assert node.long_name() == "a-7-host:1"
@@ -189,7 +189,7 @@ def test_a_state_by_itself(library: Library) -> None:
     assert state.digest() == entities.NodeDigest(node, 6, 10, 10)
 
 
-def test_an_empty_queue_for_hooks_is_refused(library: Library) -> None:
+def test_zero_size_hook_queue_is_refused(library: Library) -> None:
     with pytest.raises(ValueError, match="hook_queue_maxsize"):
         library.cluster("a", hook_queue_maxsize=0)
 
@@ -198,7 +198,7 @@ def test_an_empty_queue_for_hooks_is_refused(library: Library) -> None:
 
 
 @in_loop
-async def test_starting_and_closing_twice_or_in_the_wrong_order(library: Library) -> None:
+async def test_repeated_or_misordered_start_and_close_are_harmless(library: Library) -> None:
     cluster = library.cluster("a")
     await cluster.close()
     async with cluster as same:
@@ -213,7 +213,7 @@ async def test_starting_and_closing_twice_or_in_the_wrong_order(library: Library
 
 
 @in_loop
-async def test_localhost_is_an_address_of_ipv4(library: Library) -> None:
+async def test_localhost_resolves_to_ipv4(library: Library) -> None:
     config = library.config("a")
     node_id = dataclasses.replace(config.node_id, gossip_advertise_addr=("localhost", free_port()))
     async with library.module.Cluster(dataclasses.replace(config, node_id=node_id)) as cluster:
@@ -224,7 +224,7 @@ async def test_localhost_is_an_address_of_ipv4(library: Library) -> None:
 
 @pytest.mark.parametrize(("host", "kind"), [("0.0.0.0", int), ("127.0.0.1", str)])
 @in_loop
-async def test_a_wildcard_and_a_port_as_text(library: Library, host: str, kind: type) -> None:
+async def test_wildcard_host_and_string_port_are_accepted(library: Library, host: str, kind: type) -> None:
     first, port = library.cluster("first"), free_port()
     node_id = library.module.NodeId("second", gossip_advertise_addr=(host, kind(port)))
     config = dataclasses.replace(library.config("second", first), node_id=node_id)
@@ -239,7 +239,7 @@ async def test_a_wildcard_and_a_port_as_text(library: Library, host: str, kind: 
 
 
 @in_loop
-async def test_a_port_that_is_taken(library: Library) -> None:
+async def test_start_fails_on_a_port_in_use(library: Library) -> None:
     config = library.config("a")
     server = await asyncio.start_server(lambda _r, w: w.close(), *config.node_id.gossip_advertise_addr)
     async with server:
@@ -252,7 +252,7 @@ async def test_a_port_that_is_taken(library: Library) -> None:
 
 
 @in_loop
-async def test_nodes_of_both_libraries_meet_and_miss_each_other(library: Library, other: Library) -> None:
+async def test_both_libraries_see_each_other_join_and_die(library: Library, other: Library) -> None:
     def quick(each: Library) -> dict[str, Any]:
         return {"failure_detector": each.module.FailureDetectorConfig(initial_interval=timedelta(seconds=0.3))}
 
@@ -283,7 +283,7 @@ async def test_nodes_of_both_libraries_meet_and_miss_each_other(library: Library
 
 
 @in_loop
-async def test_one_cluster_of_aiocluster_of_this_package_and_of_rust() -> None:
+async def test_aiocluster_python_and_rust_nodes_form_one_cluster() -> None:
     real, ours = Library("aiocluster"), Library("tidings.aiocluster")
     first = real.cluster("real1")
     nodes = [first, real.cluster("real2", first), ours.cluster("ours1", first), ours.cluster("ours2", first)]
@@ -302,7 +302,7 @@ async def test_one_cluster_of_aiocluster_of_this_package_and_of_rust() -> None:
 
 
 @in_loop
-async def test_certificates_on_both_sides(library: Library, other: Library, authority: Authority) -> None:
+async def test_nodes_gossip_over_mutual_tls(library: Library, other: Library, authority: Authority) -> None:
     def settings(each: Library, name: str) -> dict[str, Any]:
         certificate, key = authority.issue(name)
         if not each.is_real:
@@ -357,7 +357,7 @@ def gate() -> Iterator[asyncio.Event]:
 
 
 @in_loop
-async def test_a_full_queue_drops_the_newest(library: Library, gate: asyncio.Event) -> None:
+async def test_full_hook_queue_drops_the_newest_event(library: Library, gate: asyncio.Event) -> None:
     cluster = library.cluster("a", hook_queue_maxsize=2)
     keys = []
 

@@ -23,7 +23,7 @@ def pair() -> Iterator[Pair]:
         yield one, two
 
 
-def test_keys_and_iterators(pair: Pair) -> None:
+def test_blocking_iterators_deliver_key_changes_and_events(pair: Pair) -> None:
     one, two = pair
     events, ports = one.events("port"), one.watch_key("port")
     assert next(ports) == {}
@@ -68,7 +68,7 @@ def test_threads_share_a_handle_and_an_iterator() -> None:
         assert sorted(int(key) for reader in readers for key in reader.result()) == list(range(400))
 
 
-def test_changes(pair: Pair) -> None:
+def test_changes_reports_added_updated_and_removed_members(pair: Pair) -> None:
     one, two = pair
     servers = one.changes(lambda member: one.is_running and "url" in member, keys=["url"])
 
@@ -110,7 +110,7 @@ def test_an_error_in_a_condition_reaches_the_reader() -> None:
         assert list(changes) == []
 
 
-def test_callbacks(caplog: pytest.LogCaptureFixture) -> None:
+def test_callbacks_run_on_their_thread_and_survive_errors(caplog: pytest.LogCaptureFixture) -> None:
     heard: SimpleQueue[object] = SimpleQueue()
     one = Cluster("one", preset="local")
 
@@ -161,7 +161,7 @@ def test_a_dropped_node_warns(caplog: pytest.LogCaptureFixture) -> None:
 
 
 @pytest.mark.parametrize("wait", ["two.wait_for_members(3)", "next(two.messages())"])
-def test_ctrl_c_interrupts_a_wait_and_the_exit_says_goodbye(wait: str, program: Program) -> None:
+def test_ctrl_c_interrupts_a_wait_and_exit_leaves_the_cluster(wait: str, program: Program) -> None:
     with Cluster("one", preset="local") as one:
         child = program(f"""
 import signal, threading, tidings

@@ -42,7 +42,7 @@ async def pair(**settings: Any) -> AsyncIterator[tuple[Cluster, Cluster]]:
 
 
 @in_loop
-async def test_members_and_keys() -> None:
+async def test_members_and_snapshots_show_replicated_keys() -> None:
     async with pair(key_values={"role": "web"}) as (one, two):
         assert [node.name for node in one.live_nodes()] == ["one", "two"]
         two.set("port", "8080")
@@ -70,7 +70,7 @@ async def test_members_and_keys() -> None:
 
 
 @in_loop
-async def test_writing() -> None:
+async def test_writes_check_versions_reserved_keys_and_value_types() -> None:
     async with Cluster("one") as one:
         version = one.set("count", "1")
         assert one.write({"count": "2", "more": "yes"}, expected={"count": version}) > version
@@ -131,7 +131,7 @@ async def test_a_slow_reader_is_told_what_it_lost() -> None:
 
 
 @in_loop
-async def test_nothing_is_lost_by_giving_up() -> None:
+async def test_cancelled_read_loses_no_event() -> None:
     async with Cluster("one") as one:
         events = one.events()
         for count in range(200):
@@ -149,7 +149,7 @@ async def test_nothing_is_lost_by_giving_up() -> None:
 
 
 @in_loop
-async def test_watches_show_the_latest() -> None:
+async def test_watches_yield_the_latest_state() -> None:
     async with pair() as (one, two):
         web = one.watch_members(lambda member: member.get("role") == "web")
         roles, live = one.watch_key("role"), one.watch_live_nodes()
@@ -169,7 +169,7 @@ async def test_watches_show_the_latest() -> None:
 
 
 @in_loop
-async def test_messages() -> None:
+async def test_direct_messages_broadcasts_and_queries_are_delivered() -> None:
     async with pair() as (one, two):
 
         async def serve() -> None:
@@ -229,7 +229,7 @@ async def test_errors_say_what_to_do() -> None:
 
 
 @in_loop
-async def test_values_of_members() -> None:
+async def test_member_values_can_be_filtered_and_decoded() -> None:
     async with pair() as (one, two):
         two.set_json("shards", [1, 2])
         two.write({"port": 8080, "role": "web"})
@@ -265,7 +265,7 @@ async def test_callbacks_may_be_async_and_end_before_leave_returns() -> None:
 
 
 @in_loop
-async def test_seeds_as_programs_have_them() -> None:
+async def test_seeds_and_addresses_accept_common_python_forms() -> None:
     port = free_port()
     async with Cluster("one", seeds=None, listen=("127.0.0.1", str(port))) as one:
         assert one.seeds() == []
@@ -306,7 +306,7 @@ async def test_the_transport_can_be_chosen() -> None:
 
 
 @in_loop
-async def test_keys_from_memory_can_be_changed() -> None:
+async def test_in_memory_cluster_keys_can_be_rotated() -> None:
     old, new = secrets.token_bytes(32), secrets.token_hex(32)
     async with pair(keys=old) as (one, two):
         assert one.encryption == "key"
@@ -332,7 +332,7 @@ def takes(node: Cluster, keys: list[str | bytes]) -> bool:
 
 
 @in_loop
-async def test_a_key_keeps_others_out(tmp_path: Path) -> None:
+async def test_cluster_key_keeps_outsiders_out(tmp_path: Path) -> None:
     key, wrong = tmp_path / "key", tmp_path / "wrong"
     for path in (key, wrong):
         path.write_text(secrets.token_hex(32))
@@ -347,7 +347,7 @@ async def test_a_key_keeps_others_out(tmp_path: Path) -> None:
 
 
 @in_loop
-async def test_tls(authority: Authority) -> None:
+async def test_tls_cluster_forms_and_reloads_certificates(authority: Authority) -> None:
     def files(name: str) -> Tls:
         return Tls(*authority.issue(f"{name}.test"), authority.certificate, default_server_name="one.test")
 

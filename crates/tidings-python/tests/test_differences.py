@@ -36,7 +36,7 @@ def test_the_node_keeps_its_own_versions() -> None:
             write()
 
 
-def test_what_is_missing_stands_in_the_manual() -> None:
+def test_manual_lists_the_missing_aiocluster_features() -> None:
     def public(library: str, module: str, name: str) -> set[str]:
         found = getattr(importlib.import_module(f"{library}.{module}"), name)
         return {each for each in dir(found) if not each.startswith("_")}
@@ -73,7 +73,7 @@ async def test_no_key_is_lost_however_many_there_are() -> None:
 
 
 @in_loop
-async def test_hooks_know_who_is_there_after_a_blocked_event_loop() -> None:
+async def test_hooks_track_membership_after_a_blocked_event_loop() -> None:
     ours = Library("tidings.aiocluster")
     first = ours.cluster("first", hook_queue_maxsize=1_000)
     second, third = ours.cluster("second", first), ours.cluster("third", first)

@@ -12,7 +12,7 @@ from conftest import PATIENCE, free_port, in_loop, patiently
 EXAMPLES = Path(__file__).parent.parent / "examples"
 
 
-def test_a_program_for_aiocluster() -> None:
+def test_simple_example_runs_on_both_libraries() -> None:
     program = (EXAMPLES / "simple.py").read_text()
     program = program.replace("(7000, 7001, 7002)", str((free_port(), free_port(), free_port())))
     for library in ("tidings.aiocluster", "aiocluster"):
@@ -24,7 +24,7 @@ def test_a_program_for_aiocluster() -> None:
 
 
 @in_loop
-async def test_the_web_service() -> None:
+async def test_web_service_example_shares_readiness_between_nodes() -> None:
     service = runpy.run_path(str(EXAMPLES / "web_service.py"))["service"]
     ports = [free_port() for _ in range(2)]
     runners = []

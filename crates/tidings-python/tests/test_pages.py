@@ -19,7 +19,7 @@ def run(*arguments: str | Path) -> str:
     return result.stdout
 
 
-def test_the_programs_of_pages(tmp_path: Path) -> None:
+def test_programs_in_the_manual_run(tmp_path: Path) -> None:
     programs = []
     for page in PAGES:
         for number, text in enumerate(re.findall("```python\n(.*?)```", page.read_text(), re.DOTALL)):

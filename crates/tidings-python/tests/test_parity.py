@@ -76,21 +76,21 @@ def public(kind: type) -> set[str]:
     return {name for name in dir(kind) if not name.startswith("_")}
 
 
-def test_the_handle() -> None:
+def test_cluster_methods_match_the_rust_api() -> None:
     assert in_rust("tidings-driver", "Cluster") - set(dir(Cluster("one"))) == set(HANDLE_LACKS)
 
 
-def test_the_settings() -> None:
+def test_constructor_arguments_match_the_rust_builder() -> None:
     ours = set(inspect.signature(Cluster).parameters) | public(Cluster)
     assert in_rust("tidings-driver", "Builder") - ours == set(BUILDER_LACKS)
 
 
-def test_snapshots_and_members() -> None:
+def test_snapshot_and_member_methods_match_the_rust_api() -> None:
     assert in_rust("tidings-core", "Snapshot") - public(Snapshot) == set(SNAPSHOT_LACKS)
     assert in_rust("tidings-core", "Member") - public(Member) == set(MEMBER_LACKS)
 
 
-def test_settings_that_are_a_part_of_protocol() -> None:
+def test_protocol_argument_reaches_the_node_config() -> None:
     protocol = {
         "detection": {"suspicion_time": 9},
         "dial_allowed": ["127.0.0.0/8"],

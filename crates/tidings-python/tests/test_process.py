@@ -32,7 +32,7 @@ def wait_for_no_threads() -> None:
         time.sleep(0.01)
 
 
-def test_no_thread_is_left(caplog: pytest.LogCaptureFixture) -> None:
+def test_stopped_cluster_leaves_no_thread_behind(caplog: pytest.LogCaptureFixture) -> None:
     async def leave() -> None:
         async with Cluster("one"):
             assert threads()
@@ -91,7 +91,7 @@ def run(program: str) -> subprocess.CompletedProcess[str]:
     )
 
 
-def test_a_fork_is_told_to_start_its_own() -> None:
+def test_forked_child_is_told_to_start_its_own_node() -> None:
     result = run("""
 import asyncio, os, tidings
 
@@ -120,7 +120,7 @@ asyncio.run(main())
     assert result.stdout.split()[-2:] == ["7", "3"], result
 
 
-def test_the_interpreter_ends_with_a_cluster_that_runs() -> None:
+def test_interpreter_exits_with_a_running_cluster() -> None:
     result = run("""
 import asyncio, logging, tidings
 logging.basicConfig(level=logging.DEBUG)
@@ -151,7 +151,7 @@ asyncio.run(main())
     assert result.stdout == "True True\n", result.stderr
 
 
-def test_ctrl_c_says_goodbye() -> None:
+def test_ctrl_c_leaves_the_cluster_gracefully() -> None:
     program = """
 import asyncio, signal, sys, tidings
 
@@ -206,7 +206,7 @@ asyncio.run(main())
 """
 
 
-def test_the_interpreter_waits_for_a_call_from_a_node_that_is_gone() -> None:
+def test_interpreter_exit_awaits_a_stopped_nodes_pending_call() -> None:
     program = [sys.executable, "-c", LATE_CALL % free_port()]
     result = subprocess.run(program, capture_output=True, text=True, timeout=PATIENCE, check=False)
     assert (result.returncode, result.stdout) == (0, "the call ended\n"), result.stderr

@@ -74,7 +74,7 @@ async def test_slow_callbacks_and_subscribers_in_a_loop_lose_no_event(seed: tupl
 
 
 @in_loop
-async def test_waiting_for_a_write_and_for_a_seed() -> None:
+async def test_sync_and_replication_waits_finish_or_name_the_failed_seed() -> None:
     async with Cluster("one", preset="local") as one, Cluster("two", preset="local", seeds=[one.address]) as two:
         await one.wait_until_synced(0)
         await two.wait_until_synced(PATIENCE)
@@ -95,7 +95,7 @@ async def test_waiting_for_a_write_and_for_a_seed() -> None:
             await three.wait_until_synced(0.01)
 
 
-def test_a_blocking_writer_waits_with_settings_of_its_own() -> None:
+def test_blocking_writer_replicates_with_custom_replication_settings() -> None:
     settings: dict[str, Any] = {"replication_interval": timedelta(milliseconds=20), "transfer_rate": 1 << 20}
     settings |= {"preset": "local", "transport": "tcp", "reuse_connections": False}
     with blocking.Cluster("one", **settings) as one, blocking.Cluster("two", seeds=[one.address], **settings) as two:

@@ -96,7 +96,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
 /// This must be the example's only test, because the signal goes to the whole process.
 #[cfg(unix)]
 #[tokio::test]
-async fn on_sigterm_it_leaves_its_cluster() -> Result<(), Box<dyn Error>> {
+async fn http_example_leaves_its_cluster_on_sigterm() -> Result<(), Box<dyn Error>> {
     use tidings_tokio::Liveness;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpStream;

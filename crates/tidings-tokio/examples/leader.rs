@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_that_may_leads_and_a_cluster_in_two_parts_has_two_leaders() {
+    fn oldest_eligible_member_leads_in_each_partition() {
         let (mut sim, members) = (Sim::new(1), Members::default());
         // The names are not in the order of age.
         for (name, may_lead) in [("a", "no"), ("d", "yes"), ("b", "yes"), ("c", "yes")] {

@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_keys_of_who_is_gone_move_and_its_former_run_writes_no_more() {
+    fn only_departed_members_keys_move_and_old_run_is_fenced() {
         let (mut sim, store, tokens) = (Sim::new(1), Store::default(), Arc::default());
         for name in ["one", "two", "three"] {
             host(&mut sim, name, &store, &tokens);
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn while_members_are_cut_off_from_each_other_one_process_writes_to_a_key() {
+    fn each_key_has_one_writer_during_a_partition() {
         let (mut sim, store, tokens) = (Sim::new(2), Store::default(), Arc::default());
         for name in ["one", "two", "three"] {
             host(&mut sim, name, &store, &tokens);

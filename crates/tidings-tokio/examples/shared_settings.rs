@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn after_a_partition_the_later_write_wins_and_outlives_every_process() {
+    fn later_write_wins_after_partition_and_survives_restarts() {
         let (mut sim, nodes) = start();
         sim.partition(["one"], ["two", "three"]);
         for (writer, colour) in [("two", "red"), ("one", "blue")] {
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_from_a_clock_that_is_ahead_can_be_overwritten() {
+    fn value_from_a_fast_clock_can_be_overwritten() {
         let (mut sim, nodes) = start();
         publish(&nodes.borrow()["one"], "setting/colour", (u64::MAX / 2, "red")).unwrap();
         sim.run_for(MINUTE);

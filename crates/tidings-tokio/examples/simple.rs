@@ -20,6 +20,6 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 }
 
 #[test]
-fn it_runs_to_its_end() {
+fn simple_example_runs_to_completion() {
     main().expect("web-1 finds the key of db-1");
 }

@@ -13,7 +13,7 @@ const V4: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::LOCALHOST, 7001);
 const V6: SocketAddrV6 = SocketAddrV6::new(Ipv6Addr::LOCALHOST, 7002, 0, 0);
 
 #[test]
-fn an_address_is_given_as_the_caller_has_it() {
+fn address_arguments_accept_common_types() {
     let (text, host, name) = (String::from("127.0.0.1:7000"), String::from("127.0.0.1"), Cluster::builder);
     let socket = SocketAddr::from(V4);
     let address = Address::from(socket);
@@ -109,7 +109,7 @@ fn key_values_are_text_numbers_or_addresses() {
 }
 
 #[test]
-fn names_and_paths_are_given_as_they_are() {
+fn name_and_path_arguments_need_no_conversion() {
     let (name, path) = (String::from("a"), Path::new("members"));
     for builder in [Cluster::builder(&name), Cluster::builder(name.clone()), Cluster::builder("a")] {
         builder.cluster_id(&name).tls_name(&name).remember_members(path).check().expect("valid settings");

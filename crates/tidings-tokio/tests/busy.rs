@@ -58,7 +58,7 @@ impl Drop for Peer {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn a_blocked_node_is_busy_for_itself_and_for_its_peer() {
+async fn blocked_node_is_busy_locally_and_at_its_peer() {
     let blocked = node("blocked").start().await.unwrap();
     let peer = Peer::joining(node("peer"), &blocked).await;
     let at_peer = || peer.cluster.member("blocked").unwrap().busy_for;
@@ -112,7 +112,7 @@ async fn a_connection_is_cancelled_when_the_late_datagram_is_answered() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn a_busy_node_begins_no_handshake_with_a_dialler_that_has_gone() {
+async fn busy_node_skips_handshakes_with_departed_diallers() {
     let key = KeyFile::new(&[OLD]);
     let blocked = node("blocked").key_file(key.path()).start().await.unwrap();
     until("the first round has run", || blocked.stats().core.rounds > 0).await;
@@ -132,12 +132,13 @@ async fn a_busy_node_begins_no_handshake_with_a_dialler_that_has_gone() {
 /// Re-runs itself in a child process with a low descriptor limit, so that other tests are not affected.
 #[cfg(unix)]
 #[tokio::test(flavor = "current_thread")]
-async fn a_dial_without_descriptors_is_not_opened() {
+async fn dial_without_file_descriptors_counts_as_not_opened() {
     const IS_LIMITED: &str = "TIDINGS_TEST_FEW_DESCRIPTORS";
     if env::var_os(IS_LIMITED).is_none() {
         let mut again = Command::new("sh");
         again.args(["-c", "ulimit -n 64 && exec \"$@\"", "sh"]).arg(env::current_exe().unwrap());
-        let output = again.arg("a_dial_without_descriptors_is_not_opened").env(IS_LIMITED, "1").output().unwrap();
+        let output =
+            again.arg("dial_without_file_descriptors_counts_as_not_opened").env(IS_LIMITED, "1").output().unwrap();
         let printed = String::from_utf8_lossy(&output.stdout);
         assert!(output.status.success() && printed.contains("1 passed"), "{printed}");
         return;

@@ -72,7 +72,7 @@ fn has_address(member: &Member) -> bool {
 }
 
 #[test]
-fn the_stream_begins_with_the_present_members_and_follows_the_condition() {
+fn change_stream_starts_with_current_members_and_follows_condition() {
     let mut hosts = Hosts::start(1, &["a", "b", "c"], |builder| builder);
     hosts.set("a", "address", "1");
     hosts.set("b", "address", "2");
@@ -95,7 +95,7 @@ fn the_stream_begins_with_the_present_members_and_follows_the_condition() {
 }
 
 #[test]
-fn only_keys_that_matter_cause_updates_but_the_condition_reads_all() {
+fn key_filter_limits_updates_but_not_the_condition() {
     let mut hosts = Hosts::start(2, &["a", "b"], |builder| builder.key_value("status", "starting"));
     let is_ready = |member: &Member| member.get("status") == Some("ready");
     let mut changes = hosts.node("a").changes(is_ready).keys(["address"]).key_prefix("shard/");
@@ -139,7 +139,7 @@ fn a_key_that_is_ignored_does_not_wake_the_reader() {
 }
 
 #[test]
-fn a_restart_is_a_removal_and_an_addition_even_with_the_same_id_and_keys() {
+fn identical_restart_is_a_removal_and_an_addition() {
     let configurations: [fn(Builder) -> Builder; 2] = [|builder| builder, |builder| builder.generation(7)];
     for configure in configurations {
         let mut hosts = Hosts::start(3, &["a", "b"], configure);
@@ -152,7 +152,7 @@ fn a_restart_is_a_removal_and_an_addition_even_with_the_same_id_and_keys() {
 }
 
 #[test]
-fn a_move_is_an_update() {
+fn address_change_is_reported_as_an_update() {
     let hosts = Hosts::start(4, &["a"], |builder| builder);
     let mut changes = hosts.node("a").changes(|_| true).keys(["address"]);
     assert_eq!(waiting(&mut changes).count(), 1);
@@ -172,7 +172,7 @@ fn a_slow_reader_gets_the_last_state_and_loses_no_events() {
 }
 
 #[test]
-fn a_waiting_reader_is_woken_by_a_departure_and_by_the_end_of_its_node() {
+fn reader_wakes_on_member_departure_and_node_shutdown() {
     let mut hosts = Hosts::start(6, &["a", "b"], |builder| builder);
     let (a, b) = (hosts.node("a"), hosts.node("b"));
     let mut changes = a.changes(|member| member.name() == "b");
@@ -198,7 +198,7 @@ fn a_waiting_reader_is_woken_by_a_departure_and_by_the_end_of_its_node() {
 }
 
 #[test]
-fn the_items_add_up_to_the_snapshot_through_random_faults() {
+fn changes_add_up_to_the_snapshot_under_random_faults() {
     const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
     let summary = |member: &Member| (member.id.clone(), member.get("address").map(str::to_owned));
     let mut hosts = Hosts::start(7, &NAMES, |builder| builder.key_value("address", "0"));

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tidings_tokio::{Cluster, LiveNodes, NodeId, Tls};
 
 #[tokio::test]
-async fn a_program_written_with_former_names_does_the_same() {
+async fn deprecated_api_names_behave_like_their_replacements() {
     let second = Duration::from_secs(1);
     let deaths = Arc::new(AtomicUsize::new(0));
     let builder = Cluster::builder("one").cluster_id("former-names").write_timeout(4 * second).read_timeout(2 * second);
@@ -40,7 +40,7 @@ async fn a_program_written_with_former_names_does_the_same() {
 }
 
 #[test]
-fn tls_with_a_former_name_is_the_same() {
+fn deprecated_tls_name_behaves_like_its_replacement() {
     let tls = || Tls::from_pem_files("node.crt", "node.key", "authorities.crt");
     assert_eq!(format!("{:?}", tls().server_only()), format!("{:?}", tls().server_auth_only()));
     assert_ne!(format!("{:?}", tls().server_only()), format!("{:?}", tls()));

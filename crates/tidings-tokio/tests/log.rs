@@ -63,7 +63,7 @@ fn warning_about(lines: &[String], peer: impl ToString) -> String {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn each_rejection_is_one_line_with_peer_and_reason() {
+async fn each_rejection_is_logged_once_with_peer_and_reason() {
     let (log, _guard) = collect();
     let node = Cluster::builder("noted").start().await.unwrap();
     let mut peers = Vec::new();
@@ -119,12 +119,12 @@ async fn refused(authority: &Authority, stranger: Builder, reason: &str) {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn who_speaks_no_tls_is_one_line_with_peer_and_reason() {
+async fn plaintext_peer_at_tls_node_is_logged_once() {
     refused(&Authority::new("authority"), Cluster::builder("stranger"), "the peer speaks no TLS").await;
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn who_shows_no_certificate_is_one_line_with_peer_and_reason() {
+async fn missing_client_certificate_is_logged_once() {
     let authority = Authority::new("authority");
     let files = Files::new(&authority.certify(&["stranger.example"]), &[&authority]);
     let stranger = Cluster::builder("stranger").tls_name("stranger.example").tls(files.tls().server_auth_only());
@@ -132,7 +132,7 @@ async fn who_shows_no_certificate_is_one_line_with_peer_and_reason() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn a_certificate_of_an_unknown_authority_is_one_line_with_peer_and_reason() {
+async fn unknown_certificate_authority_is_logged_once() {
     let (authority, other) = (Authority::new("authority"), Authority::new("other"));
     let files = Files::new(&other.certify(&["stranger.example"]), &[&authority]);
     let stranger = Cluster::builder("stranger").tls_name("stranger.example").tls(files.tls());
@@ -140,7 +140,7 @@ async fn a_certificate_of_an_unknown_authority_is_one_line_with_peer_and_reason(
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn a_peer_that_distrusts_this_node_is_one_line_with_peer_and_reason() {
+async fn peer_rejecting_our_certificate_is_logged_once() {
     let (authority, other) = (Authority::new("authority"), Authority::new("other"));
     let files = Files::new(&authority.certify(&["stranger.example"]), &[&other]);
     let stranger = Cluster::builder("stranger").tls_name("stranger.example").tls(files.tls());
@@ -157,7 +157,7 @@ async fn until(what: &str, log: &Log, holds: impl Fn() -> bool) {
 
 /// One peer with a valid certificate claims another member's name. Another uses a name that its certificate lacks.
 #[tokio::test(flavor = "current_thread")]
-async fn a_name_that_is_refused_is_told_with_the_way_out() {
+async fn refused_node_name_is_logged_with_a_remedy() {
     let (log, _guard) = collect();
     let authority = Authority::new("authority");
     let files: Vec<Files> = ["noted", "n1", "evil", "strict"]
@@ -217,7 +217,7 @@ fn relay(to: Arc<Mutex<SocketAddr>>) -> SocketAddr {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn a_wrong_peer_at_an_address_is_told_again_after_the_right_one_answered_there() {
+async fn wrong_peer_is_logged_again_after_a_correct_answer() {
     let (log, _guard) = collect();
     let member = |name: &str| Cluster::builder(name).gossip_interval(Duration::from_millis(50));
     let noted = member("noted").start().await.expect("a node starts");
@@ -256,7 +256,7 @@ async fn a_wrong_peer_at_an_address_is_told_again_after_the_right_one_answered_t
 
 /// Runs in virtual time, because on a loaded machine a real node stays busy.
 #[test]
-fn a_lack_of_processor_time_is_one_warning_and_its_end_one_line() {
+fn cpu_starvation_and_recovery_are_each_logged_once() {
     let (log, _guard) = collect();
     let mut sim = Sim::new(1);
     // Whether each of the two nodes considers the slow node busy.
@@ -295,7 +295,7 @@ fn a_lack_of_processor_time_is_one_warning_and_its_end_one_line() {
 }
 
 #[test]
-fn an_advertised_name_that_this_host_cannot_resolve_is_warned_of() {
+fn unresolvable_advertised_name_causes_a_warning() {
     let (log, _guard) = collect();
     let mut sim = Sim::new(1);
     sim.block_on(Duration::from_secs(60), async {

@@ -13,7 +13,7 @@ fn node(name: &str) -> Builder {
 }
 
 #[tokio::test]
-async fn members_are_found_by_name_by_key_and_by_the_event_about_them() {
+async fn members_are_found_by_name_key_or_event() {
     let one = node("one").start().await.expect("a node starts");
     let mut events = one.subscribe();
     let seed = one.local_addr().to_string();
@@ -47,7 +47,7 @@ async fn members_are_found_by_name_by_key_and_by_the_event_about_them() {
 
 /// After the peer shuts down, dials to its address are refused.
 #[tokio::test]
-async fn who_is_not_reached_has_the_reason_beside_its_name() {
+async fn unreachable_member_is_shown_with_the_reason() {
     let one = node("one").start().await.expect("a node starts");
     let two = node("two").seed(one.local_addr().to_string()).start().await.expect("a node starts");
     let reason = || one.member("two").and_then(|two| two.contact.failure);

@@ -4,7 +4,7 @@ const README: &str = include_str!("../../../README.md");
 const EXAMPLE: &str = include_str!("../examples/simple.rs");
 
 #[test]
-fn the_readme_shows_the_example_as_it_is() {
+fn readme_snippet_matches_the_example() {
     let (_, code) = EXAMPLE.split_once("\n\n").expect("a blank line after the example's attributes");
     let (code, _) = code.split_once("\n#[test]").expect("a test at the example's end");
     assert!(

@@ -23,7 +23,7 @@ fn keys_of_owner(cluster: &Cluster) -> usize {
 }
 
 #[test]
-fn a_subscriber_that_reads_slower_than_a_transfer_could_run_loses_no_event() {
+fn slow_subscriber_loses_no_event_during_a_transfer() {
     const KEYS: usize = 30_000;
     Sim::new(1).block_on(MINUTE, async {
         let _owner = owner(node("owner", 1), KEYS, 20).await;
@@ -40,7 +40,7 @@ fn a_subscriber_that_reads_slower_than_a_transfer_could_run_loses_no_event() {
 }
 
 #[test]
-fn a_subscriber_that_has_stopped_reading_does_not_stop_a_transfer() {
+fn stalled_subscriber_does_not_stop_a_transfer() {
     Sim::new(1).block_on(MINUTE, async {
         let _owner = owner(node("owner", 1), 2_000, 400).await;
         let joiner = node("joiner", 2).seed("test:1").event_buffer(100).start().await.expect("the node starts");
@@ -51,7 +51,7 @@ fn a_subscriber_that_has_stopped_reading_does_not_stop_a_transfer() {
 }
 
 #[test]
-fn a_node_without_seeds_is_synced_at_once_and_one_whose_seed_is_down_says_so() {
+fn sync_is_immediate_without_seeds_and_reports_failed_seeds() {
     Sim::new(1).block_on(MINUTE, async {
         let first = node("first", 1).start().await.expect("the node starts");
         assert_eq!(first.wait_until_synced(Duration::ZERO).await, Ok(()));
@@ -75,7 +75,7 @@ fn the_transfer_rate_bounds_how_fast_a_joiner_is_served() {
 }
 
 #[test]
-fn a_write_is_replicated_once_the_other_member_has_it_and_never_before_it_is_made() {
+fn write_counts_as_replicated_once_the_peer_holds_it() {
     Sim::new(1).block_on(MINUTE, async {
         let writer = node("owner", 1).start().await.expect("the node starts");
         let reader = node("reader", 2).seed("test:1").start().await.expect("the node starts");

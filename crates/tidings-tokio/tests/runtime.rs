@@ -51,7 +51,7 @@ fn a_node_ends_with_a_runtime_that_never_ran_it() {
 }
 
 #[test]
-fn exchanges_under_way_when_the_runtime_ends_are_closed_at_the_core() {
+fn runtime_shutdown_closes_open_exchanges_in_the_core() {
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let runtime = runtime();
     let builder = Cluster::builder("a").gossip_interval(Duration::from_millis(20));
@@ -96,7 +96,7 @@ fn commands_need_no_runtime() {
 
 /// Checks at compile time that handles, streams and futures can move into a spawned task.
 #[test]
-fn handles_and_futures_go_between_threads() {
+fn handles_and_futures_can_move_between_threads() {
     fn send<T: Send>(_: &T) {}
     fn shared<T: Send + Sync + Clone + 'static>(_: &T) {}
     fn stream<T: Send + Sync + Unpin + 'static>(_: Option<&T>) {}

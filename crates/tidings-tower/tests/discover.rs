@@ -19,7 +19,7 @@ async fn next(discover: &mut (impl Discover<Key = String, Service = u16> + Unpin
 }
 
 #[tokio::test]
-async fn services_follow_a_members_key_and_a_bad_value_only_removes_that_member() -> Result<(), Box<dyn Error>> {
+async fn discovery_follows_a_key_and_drops_members_with_bad_values() -> Result<(), Box<dyn Error>> {
     let node = Cluster::builder("one").cluster_id("discover").key_value("port", 1).start().await?;
     let changes = node.changes(|member| member.get("port").is_some()).keys(["port"]);
     let mut discover = tidings_tower::discover(changes, |member| member.get("port").unwrap_or_default().parse::<u16>());

@@ -68,7 +68,7 @@ impl Hosts {
 }
 
 #[test]
-fn a_partition_is_silence_and_keys_cross_it_after_the_repair() {
+fn partition_silences_peers_and_keys_sync_after_repair() {
     for (version, transport) in [(IpVersion::V4, Transport::default()), (IpVersion::V6, Transport::Tcp)] {
         let mut builder = simulation(1);
         builder.ip_version(version);
@@ -90,7 +90,7 @@ fn a_partition_is_silence_and_keys_cross_it_after_the_repair() {
 }
 
 #[test]
-fn a_crashed_host_is_dead_and_returns_as_a_new_run_although_the_test_keeps_its_handle() {
+fn crashed_host_restarts_as_new_run_despite_retained_handle() {
     let (sender, died) = channel();
     let mut hosts = Hosts::start(simulation(2), move |builder| {
         let sender = sender.clone();
@@ -140,7 +140,7 @@ fn a_client_sees_refusals_and_can_leave() {
 }
 
 #[test]
-fn a_handle_has_the_simulations_time_between_steps() {
+fn handle_uses_simulated_time_between_steps() {
     let mut hosts = Hosts::start(simulation(4), |builder| builder);
     hosts.run_for(Duration::from_secs(30));
     let lag = hosts
@@ -152,7 +152,7 @@ fn a_handle_has_the_simulations_time_between_steps() {
 }
 
 #[test]
-fn a_seed_repeats_its_run() {
+fn same_seed_gives_the_same_run() {
     let run = |seed| {
         let mut builder = simulation(seed);
         builder.fail_rate(0.02);
@@ -166,7 +166,7 @@ fn a_seed_repeats_its_run() {
 }
 
 #[test]
-fn a_node_does_not_take_its_address_from_the_real_machine() -> turmoil::Result {
+fn simulated_node_ignores_the_real_machines_addresses() -> turmoil::Result {
     let mut sim = simulation(7).build();
     sim.client("a", async {
         for advertise in ["auto", "interface:lo", "network:127.0.0.0/8"] {

@@ -97,12 +97,12 @@ mod tests {
     }
 
     #[test]
-    fn the_definition_is_sound() {
+    fn cli_definition_is_valid() {
         <Cli as clap::CommandFactory>::command().debug_assert();
     }
 
     #[test]
-    fn a_demo_has_three_nodes_and_no_end_unless_told() {
+    fn demo_defaults_to_three_nodes_and_no_time_limit() {
         let Ok(Command::Demo(args)) = parse(&["demo"]) else { panic!("not a demo") };
         assert_eq!((args.nodes, args.run_for, args.plain), (3, None, false));
         assert_eq!(args.gossip_interval, Duration::from_millis(200));
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_demo_serves_its_page_where_it_is_told_or_at_the_usual_port() {
+    fn demo_page_uses_the_given_or_default_port() {
         let http = |words: &[&str]| match parse(words) {
             Ok(Command::Demo(args)) => args.http.map(|address| address.to_string()),
             other => panic!("not a demo: {other:?}"),
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_flags_are_named_with_the_way_out() {
+    fn bad_flag_error_names_the_flag_and_a_remedy() {
         let cases: [(&[&str], &str, &str); 6] = [
             (&["demo", "--nodes", "0"], "--nodes", "1..=64"),
             (&["demo", "--nodes", "65"], "--nodes", "1..=64"),

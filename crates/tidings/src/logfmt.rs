@@ -42,13 +42,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fields_stand_side_by_side() {
+    fn logfmt_fields_are_separated_by_spaces() {
         let line = Line::new("summary").field("live", 3).field("agreed", true);
         assert_eq!(line.to_string(), "event=summary live=3 agreed=true");
     }
 
     #[test]
-    fn what_would_break_the_line_is_quoted_and_escaped() {
+    fn logfmt_quotes_and_escapes_special_characters() {
         let line = Line::new("set").field("key", "a b").field("value", "x=\"1\"\n\u{1b}[2J").field("old", "");
         assert_eq!(line.to_string(), r#"event=set key="a b" value="x=\"1\"\n\u{1b}[2J" old="""#);
     }

@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_list_has_commas_or_blanks() {
+    fn list_splits_on_commas_or_whitespace() {
         for text in ["a:1,b:2", "a:1, b:2,", "a:1 b:2\n", "\"a:1,b:2\"", "\"a:1\", \"b:2\""] {
             assert_eq!(list(text), ["a:1", "b:2"], "{text:?}");
         }
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pair_is_a_key_and_whatever_follows() {
+    fn pair_splits_at_the_first_equals_sign() {
         let pair = |text: &str| key_value(text).map(|(key, value)| format!("{key}|{value}"));
         for (text, expected) in [
             ("role=web", "role|web"),
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_means_one_thing() {
+    fn duration_parser_refuses_ambiguous_units() {
         for text in ["5m", " 5m ", "\"5m\"", "4m 60s", "5min"] {
             assert_eq!(duration(text), Ok(Duration::from_secs(300)), "{text:?}");
         }

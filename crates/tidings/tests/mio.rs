@@ -60,7 +60,7 @@ fn start_example(keys: &KeyFile, seed: &str) -> Running {
 }
 
 #[test]
-fn example_is_a_full_member_of_a_cluster_with_a_key() {
+fn mio_example_joins_an_encrypted_cluster() {
     let keys = KeyFile::new(&[OLD]);
     let one = Agent::start("one", &keys, &[]);
     let seed = field(&one.ready, "address");

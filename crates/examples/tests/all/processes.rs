@@ -39,7 +39,7 @@ async fn terminate(server: &mut Running) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_store_survives_a_rolling_restart_without_a_failed_call_and_kills_within_three_seconds() {
+async fn store_survives_rolling_restarts_and_recovers_from_kills() {
     let cluster = Cluster::builder("client").cluster_id("sharded").start().await.unwrap();
     let client = Client::new(&cluster, Endpoint::connect_lazy);
     let serving = async |count| timeout(PATIENCE, client.wait_for_servers(count)).await.expect("the servers");
@@ -77,7 +77,7 @@ async fn the_store_survives_a_rolling_restart_without_a_failed_call_and_kills_wi
 }
 
 #[test]
-fn the_balancer_follows_servers_that_come_leave_and_are_killed() {
+fn balancer_tracks_joining_leaving_and_killed_servers() {
     let output = Command::new(env!("CARGO_BIN_EXE_balanced")).output().unwrap();
     let out = String::from_utf8_lossy(&output.stdout);
     println!("{out}");
@@ -93,7 +93,7 @@ fn the_balancer_follows_servers_that_come_leave_and_are_killed() {
 }
 
 #[test]
-fn recipe_of_tidings_tower_is_part_of_the_tested_program() {
+fn tower_recipe_matches_the_tested_program() {
     let page = include_str!("../../../tidings-tower/README.md");
     let recipe = page.split("```").nth(1).unwrap().strip_prefix("rust").unwrap();
     let program: String = include_str!("../../src/bin/balanced.rs").split_whitespace().collect();

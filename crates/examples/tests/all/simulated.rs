@@ -70,7 +70,7 @@ fn run(test: impl AsyncFnOnce(Client, Control) + 'static) {
 }
 
 #[test]
-fn a_rolling_restart_under_load_fails_no_call_and_loses_no_key() {
+fn rolling_restart_under_load_loses_no_call_or_key() {
     run(async |client, control| {
         let load = Load::start(&client).await;
         for name in SERVERS {
@@ -86,7 +86,7 @@ fn a_rolling_restart_under_load_fails_no_call_and_loses_no_key() {
 }
 
 #[test]
-fn no_key_is_lost_when_both_of_its_owners_drain_at_once() {
+fn key_survives_both_owners_draining_at_once() {
     run(async |client, control| {
         let load = Load::start(&client).await;
         ["a", "b", "c"].into_iter().for_each(|name| control.drain(name));
@@ -96,7 +96,7 @@ fn no_key_is_lost_when_both_of_its_owners_drain_at_once() {
 }
 
 #[test]
-fn calls_recover_from_each_crash_and_the_keys_get_a_second_copy_again() {
+fn store_recovers_calls_and_redundancy_after_each_crash() {
     // A crashed turmoil host drops packets instead of refusing them, so detection is slower than for a killed process.
     const RECOVERY: Duration = Duration::from_secs(8);
     run(async |client, control| {

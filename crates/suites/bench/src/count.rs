@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_valgrind_that_is_not_there_is_named() {
+    fn missing_valgrind_is_named_in_the_error() {
         let (valgrind, this) = (Path::new("/nowhere/valgrind"), Path::new("tidings-bench"));
         let error = count(valgrind, this, Operation::TidingsAnswer, 10).unwrap_err().to_string();
         assert!(error.contains("/nowhere/valgrind is not there; install valgrind"), "{error}");

@@ -156,7 +156,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_operation_does_its_work() {
+    fn every_benchmark_operation_does_its_work() {
         for operation in Operation::all() {
             let mut subject = operation.subject(30).unwrap();
             let mut sent = Vec::new();

@@ -185,7 +185,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_are_those_of_the_simulator_and_read_back() {
+    fn addresses_match_the_simulator_and_map_back_to_indices() {
         for index in [0, 1, 254, 255, 300, 99_999] {
             let address = tidings_sim::address(index);
             assert_eq!(socket_address(index).to_string(), format!("{}:{}", address.host(), address.port()));

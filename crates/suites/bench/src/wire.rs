@@ -160,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_row_has_the_figures_of_one_node() {
+    fn result_row_shows_per_node_figures() {
         let plan =
             Plan { setup: Setup::TidingsKey, nodes: 40, warm_up: Duration::ZERO, quiet: Duration::ZERO, kills: 1 };
         let mut measured = Measured {
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn the_median_of_an_even_number_is_the_lower_of_two() {
+    fn median_of_an_even_count_is_the_lower_middle() {
         assert_eq!(
             (median::<u8>(&[]), median(&[7]), median(&[1, 2, 3]), median(&[1, 2])),
             (None, Some(7), Some(2), Some(1))

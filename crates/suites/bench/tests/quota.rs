@@ -37,7 +37,7 @@ fn group_of(process: u32) -> (CpuGroup, impl Fn() -> bool) {
 }
 
 #[test]
-fn a_quota_bites_and_the_exit_code_follows_the_criteria() {
+fn quota_throttles_nodes_and_criteria_decide_the_exit_code() {
     if !is_root() {
         return;
     }
@@ -56,7 +56,7 @@ fn a_quota_bites_and_the_exit_code_follows_the_criteria() {
 }
 
 #[test]
-fn nothing_is_left_when_it_is_killed() {
+fn killed_quota_benchmark_leaves_nothing_behind() {
     if !is_root() {
         return;
     }
@@ -75,7 +75,7 @@ fn nothing_is_left_when_it_is_killed() {
 }
 
 #[test]
-fn it_fails_without_control_groups() {
+fn quota_benchmark_fails_without_control_groups() {
     if !is_root() {
         return;
     }
@@ -86,7 +86,7 @@ fn it_fails_without_control_groups() {
 }
 
 #[test]
-fn what_cannot_be_measured_is_refused() {
+fn impossible_quota_measurement_is_refused() {
     for (arguments, says) in [
         ("--for 1s", "allowed: 5s to 1h"),
         ("--scale 0", "--scale is 0; allowed: 0.1 to 100"),

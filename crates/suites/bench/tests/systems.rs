@@ -34,7 +34,7 @@ fn build(kind: Kind, scenario: &Scenario) -> Box<dyn System> {
 }
 
 #[test]
-fn links_lose_as_many_packets_as_asked_and_take_as_long() {
+fn links_apply_the_configured_loss_and_latency() {
     for kind in [Kind::Chitchat, Kind::ChitchatV1, Kind::Foca, Kind::Kinship] {
         let mut system = build(kind, &scenario(12, 0.3));
         system.run_until(Instant::from_secs(120)).unwrap();
@@ -51,7 +51,7 @@ fn links_lose_as_many_packets_as_asked_and_take_as_long() {
 }
 
 #[test]
-fn a_crash_is_found_by_all_and_nobody_else_is_declared_dead() {
+fn all_nodes_detect_a_crash_without_false_deaths() {
     for kind in ALL {
         let outcome = run(kind, &with_crash(scenario(10, 0.0))).unwrap();
         assert_eq!(outcome.detection_s.count, 2 * 8, "{kind}");
@@ -62,7 +62,7 @@ fn a_crash_is_found_by_all_and_nobody_else_is_declared_dead() {
 }
 
 #[test]
-fn what_the_nodes_told_adds_up_to_what_they_show() {
+fn membership_events_add_up_to_the_live_set() {
     for kind in ALL {
         let scenario = scenario(8, 0.1);
         let mut system = build(kind, &scenario);
@@ -92,7 +92,7 @@ fn what_the_nodes_told_adds_up_to_what_they_show() {
 
 /// chitchat is the exception: it uses the process's random generator, so it reports no trace hash.
 #[test]
-fn the_same_seed_is_the_same_run_where_a_system_allows_it() {
+fn deterministic_systems_repeat_a_run_from_its_seed() {
     let json = |outcome: Outcome| {
         let mut json = serde_json::to_value(outcome).unwrap();
         json["node_hours_per_cpu_s"].take();
@@ -110,7 +110,7 @@ fn the_same_seed_is_the_same_run_where_a_system_allows_it() {
 }
 
 #[test]
-fn tidings_is_measured_as_tidings_sim_measures_it() {
+fn benchmark_results_for_tidings_match_the_simulator() {
     for (kind, name) in [(Kind::Tidings, "tidings"), (Kind::TidingsAiocluster, "tidings-aiocluster")] {
         // With some other seeds, the simulator has links that drop datagrams.
         let scenario = Scenario { checks: Checks::Off, seed: 8, ..with_crash(scenario(12, 0.2)) };
@@ -137,7 +137,7 @@ fn tidings_is_measured_as_tidings_sim_measures_it() {
 }
 
 #[test]
-fn what_a_system_cannot_have_is_refused() {
+fn scenario_unsupported_by_a_system_is_refused() {
     let mut scenario = with_crash(scenario(4, 0.0));
     scenario.faults[0].kind = FaultKind::Pause { duration: Duration::from_secs(1) };
     assert!(run(Kind::Foca, &scenario).unwrap_err().to_string().contains("allowed here: crash"));

@@ -45,7 +45,7 @@ fn each_system_is_measured_and_sees_a_death() {
 }
 
 #[test]
-fn what_cannot_be_measured_is_refused() {
+fn impossible_wire_measurement_is_refused() {
     for (arguments, says) in [
         (&["--nodes", "1"][..], "1 is not in 2..=1000"),
         (&["--nodes", "3", "--kills", "3"], "--kills is 3, allowed for 3 nodes: up to 2"),
@@ -58,7 +58,7 @@ fn what_cannot_be_measured_is_refused() {
 }
 
 #[test]
-fn its_processes_die_with_it() {
+fn member_processes_die_with_the_benchmark() {
     if !rustix::process::geteuid().is_root() {
         return assert!(complaint(&wire(&["--nodes", "4"])).contains("takes root"));
     }

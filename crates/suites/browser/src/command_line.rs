@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_definition_is_sound_and_knows_every_scenario() {
+    fn cli_definition_is_valid_and_lists_every_scenario() {
         <Arguments as clap::CommandFactory>::command().debug_assert();
         for scenario in scenario::ALL {
             Arguments::try_parse_from(["tidings-browser", "run", "--scenario", scenario.name]).unwrap();

@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_that_is_missing_is_named_with_the_way_out() {
+    fn missing_requirements_are_all_named_with_remedies() {
         let error = Chromium::find_with(|_| None, |_| None).unwrap_err().to_string();
         for word in ["apt-get install chromium`", "apt-get install chromium-driver`", "TIDINGS_CHROMIUM", "No scenario"]
         {
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_name_that_is_there_is_taken() {
+    fn first_installed_browser_name_is_chosen() {
         let has = |name: &str| ["google-chrome", "chromedriver"].contains(&name).then(|| name.into());
         let found = Chromium::find_with(|_| None, has).unwrap();
         assert_eq!((found.browser, found.driver), ("google-chrome".into(), "chromedriver".into()));

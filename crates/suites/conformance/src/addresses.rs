@@ -35,7 +35,7 @@ pub async fn listening_and_advertised_address_may_differ<R: Runtime>() {
 }
 
 /// `auto` and `network:` choose an address of the runtime's host to advertise: here loopback, where the seed is.
-pub async fn the_advertised_address_is_chosen<R: Runtime>() {
+pub async fn auto_and_network_forms_choose_the_advertised_address<R: Runtime>() {
     let first = start(node::<R>("first").listen("0.0.0.0:0").advertise("network:127.0.0.1/32")).await;
     let second =
         start(node::<R>("second").listen("0.0.0.0:0").advertise("auto").seed(first.id().gossip_advertise_addr())).await;
@@ -121,7 +121,7 @@ pub async fn the_advertised_address_changes_while_the_node_runs<R: Runtime>() {
 }
 
 /// The builder's setters decide the node's identity, even if `config` overwrites it.
-pub async fn the_identity_is_the_builders<R: Runtime>() {
+pub async fn builder_identity_overrides_the_config_closure<R: Runtime>() {
     let other = NodeId::new("other", 1, Address::new("elsewhere.example", 1));
     let builder = node::<R>("a").generation(7).config(move |config| config.node_id = other);
     let node = start(builder.config(|config| config.gossip_count = 1)).await;
@@ -232,3 +232,10 @@ impl<R: Runtime, const MILLIS: u64> Runtime for ThreeAddresses<R, MILLIS> {
         R::now()
     }
 }
+
+// Former names, kept for existing callers.
+#[doc(hidden)]
+pub use self::{
+    auto_and_network_forms_choose_the_advertised_address as the_advertised_address_is_chosen,
+    builder_identity_overrides_the_config_closure as the_identity_is_the_builders,
+};

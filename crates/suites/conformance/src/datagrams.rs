@@ -67,7 +67,7 @@ pub async fn a_node_without_datagrams_is_a_full_member<R: Runtime>() {
 }
 
 /// A node on port 0 gets the same port number for TCP and UDP, and releases the UDP port on shutdown.
-pub async fn one_port_serves_both<R: Runtime>() {
+pub async fn tcp_and_udp_share_one_port<R: Runtime>() {
     let node = start(node::<R>("one").transport(Transport::Udp)).await;
     let taken = UdpSocket::bind(node.local_addr()).expect_err("the node holds the UDP port");
     assert_eq!(taken.kind(), io::ErrorKind::AddrInUse);
@@ -76,7 +76,7 @@ pub async fn one_port_serves_both<R: Runtime>() {
 }
 
 /// If the UDP port is taken, the node runs without datagrams, or fails to start if its transport is `Udp`.
-pub async fn a_taken_udp_port_is_done_without<R: Runtime>() {
+pub async fn taken_udp_port_is_tolerated_unless_udp_is_required<R: Runtime>() {
     // The node needs the TCP port of the same number, so let the system pick a free TCP port.
     let hold = |_| UdpSocket::bind(TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).ok()?.local_addr().ok()?).ok();
     let held = (0..100).find_map(hold).expect("a port that is free for TCP and UDP");
@@ -94,7 +94,7 @@ pub async fn a_taken_udp_port_is_done_without<R: Runtime>() {
 }
 
 /// A node rate-limits a flood of junk datagrams and keeps gossiping.
-pub async fn a_flood_of_datagrams_is_held_back<R: Runtime>() {
+pub async fn datagram_flood_is_rate_limited<R: Runtime>() {
     const PER_SECOND: u128 = 10_000;
     let file = KeyFile::new(&[OLD]);
     let victim = start(node::<R>("victim").key_file(file.path()).transport(Transport::Udp)).await;
@@ -118,7 +118,7 @@ pub async fn a_flood_of_datagrams_is_held_back<R: Runtime>() {
 }
 
 /// Replayed datagrams have no effect.
-pub async fn datagrams_that_come_again_change_nothing<R: Runtime>() {
+pub async fn replayed_datagrams_change_nothing<R: Runtime>() {
     let file = KeyFile::new(&[OLD]);
     let members = members::<Replayed<R>>(&file, [Transport::Udp; 3]).await;
     news_travels(&members).await;
@@ -216,3 +216,12 @@ impl<R: Runtime> Runtime for Replayed<R> {
         R::random_seed()
     }
 }
+
+// Former names, kept for existing callers.
+#[doc(hidden)]
+pub use self::{
+    datagram_flood_is_rate_limited as a_flood_of_datagrams_is_held_back,
+    replayed_datagrams_change_nothing as datagrams_that_come_again_change_nothing,
+    taken_udp_port_is_tolerated_unless_udp_is_required as a_taken_udp_port_is_done_without,
+    tcp_and_udp_share_one_port as one_port_serves_both,
+};

@@ -186,7 +186,7 @@ pub async fn a_predicate_narrows_the_watch<R: Runtime>() {
 }
 
 /// An unread subscription does not delay a node's leave, and its events can still be read afterwards.
-pub async fn the_end_waits_for_no_subscriber_and_takes_nothing_from_it<R: Runtime>() {
+pub async fn unread_events_do_not_delay_leave<R: Runtime>() {
     let (first, second) = pair_with_patience::<R>().await;
     for ending in [&second, &first] {
         let (mut read_later, sequence) = (ending.subscribe(), ending.snapshot().sequence);
@@ -211,3 +211,7 @@ async fn pair_with_patience<R: Runtime>() -> (Cluster<R>, Cluster<R>) {
     until::<R>("both nodes see each other", || sees(&first, &second) && sees(&second, &first)).await;
     (first, second)
 }
+
+// Former name, kept for existing callers.
+#[doc(hidden)]
+pub use self::unread_events_do_not_delay_leave as the_end_waits_for_no_subscriber_and_takes_nothing_from_it;

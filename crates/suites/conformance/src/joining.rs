@@ -22,7 +22,7 @@ pub async fn a_running_node_joins_others<R: Runtime>() {
 }
 
 /// If no address leads to the cluster, the error of `join` gives the reason for each.
-pub async fn joining_in_vain_says_why<R: Runtime>() {
+pub async fn failed_join_reports_the_reason<R: Runtime>() {
     let cluster = started::<R>("a").await;
     let stranger = start(node::<R>("a").cluster_id("another")).await;
     let tried = [nobody(), cluster.local_addr(), stranger.local_addr()];
@@ -44,7 +44,7 @@ pub async fn joining_in_vain_says_why<R: Runtime>() {
 }
 
 /// A node whose seeds are all gone finds its cluster through its members file.
-pub async fn a_node_finds_its_cluster_by_whom_it_remembers<R: Runtime>() {
+pub async fn node_rejoins_through_remembered_members<R: Runtime>() {
     let file = MembersFile::new::<R>("found");
     let first = started::<R>("first").await;
     let port = first.local_addr().port();
@@ -67,7 +67,7 @@ pub async fn a_node_finds_its_cluster_by_whom_it_remembers<R: Runtime>() {
 }
 
 /// A node starts even if its members file is damaged or cannot be written. A damaged file is kept under another name.
-pub async fn a_damaged_file_of_members_stops_nobody<R: Runtime>() {
+pub async fn damaged_members_file_does_not_prevent_startup<R: Runtime>() {
     let file = MembersFile::new::<R>("damaged");
     fs::write(&file.0, "not ours").expect("the temporary folder is writable");
     let first = start(node::<R>("first").remember_members(&file.0)).await;
@@ -99,3 +99,11 @@ impl Drop for MembersFile {
         }
     }
 }
+
+// Former names, kept for existing callers.
+#[doc(hidden)]
+pub use self::{
+    damaged_members_file_does_not_prevent_startup as a_damaged_file_of_members_stops_nobody,
+    failed_join_reports_the_reason as joining_in_vain_says_why,
+    node_rejoins_through_remembered_members as a_node_finds_its_cluster_by_whom_it_remembers,
+};

@@ -53,7 +53,7 @@ pub async fn leaving_does_not_wait_for_a_round<R: Runtime>() {
 
 /// Over TLS a farewell is authenticated and takes effect on arrival. A plaintext farewell could be forged, so it takes
 /// effect only when the node falls silent, which here would take an hour.
-pub async fn leaving_over_tls_counts_at_once<R: Runtime>() {
+pub async fn farewell_over_tls_takes_effect_immediately<R: Runtime>() {
     let authority = Authority::new("authority");
     // A farewell lasts four rounds, so long rounds leave enough time on a busy machine.
     let (leaver, _leaver_files) = tls::member::<R>("leaver", &authority);
@@ -153,7 +153,7 @@ pub async fn dropping_the_last_handle_stops_the_node<R: Runtime>() {
 }
 
 /// A new node can bind the address of a dropped one immediately.
-pub async fn a_dropped_node_is_followed_by_the_next_at_its_port<R: Runtime>() {
+pub async fn dropped_nodes_port_can_be_rebound_immediately<R: Runtime>() {
     let mut former = started::<R>("a").await;
     let address = former.local_addr();
     for _ in 0..20 {
@@ -180,3 +180,10 @@ pub async fn leaving_has_a_deadline<R: Runtime>() {
     assert!(R::now() - begin >= patience, "{:?}", R::now() - begin);
     assert!(!quiet.is_running());
 }
+
+// Former names, kept for existing callers.
+#[doc(hidden)]
+pub use self::{
+    dropped_nodes_port_can_be_rebound_immediately as a_dropped_node_is_followed_by_the_next_at_its_port,
+    farewell_over_tls_takes_effect_immediately as leaving_over_tls_counts_at_once,
+};

@@ -47,8 +47,8 @@ macro_rules! scenarios {
                 host_names_are_resolved
                 all_addresses_of_a_host_are_tried
                 the_advertised_address_changes_while_the_node_runs
-                the_identity_is_the_builders
-                the_advertised_address_is_chosen
+                builder_identity_overrides_the_config_closure
+                auto_and_network_forms_choose_the_advertised_address
                 bad_settings_are_refused_with_a_reason
                 [
                     port_zero_is_reported
@@ -60,7 +60,7 @@ macro_rules! scenarios {
                 a_slow_subscriber_is_told_what_it_lost
                 the_watch_follows_the_live_nodes
                 a_predicate_narrows_the_watch
-                the_end_waits_for_no_subscriber_and_takes_nothing_from_it
+                unread_events_do_not_delay_leave
                 [
                     between_snapshot_and_events_there_is_no_gap
                 ];
@@ -100,8 +100,8 @@ macro_rules! scenarios {
                 ];
             messages:
                 a_message_is_acknowledged_and_read
-                all_others_are_told_and_asked
-                what_cannot_be_sent_is_refused_with_a_reason
+                broadcast_and_query_reach_all_other_members
+                unsendable_message_is_refused_with_a_reason
                 [];
             key:
                 a_cluster_with_a_key_forms
@@ -115,16 +115,16 @@ macro_rules! scenarios {
             datagrams:
                 datagrams_carry_gossip
                 a_node_without_datagrams_is_a_full_member
-                datagrams_that_come_again_change_nothing
-                a_flood_of_datagrams_is_held_back
+                replayed_datagrams_change_nothing
+                datagram_flood_is_rate_limited
                 [
-                    one_port_serves_both
-                    a_taken_udp_port_is_done_without
+                    tcp_and_udp_share_one_port
+                    taken_udp_port_is_tolerated_unless_udp_is_required
                 ];
             lifecycle:
                 a_node_that_leaves_is_seen_as_left
                 leaving_does_not_wait_for_a_round
-                leaving_over_tls_counts_at_once
+                farewell_over_tls_takes_effect_immediately
                 leaving_alone_tells_nobody
                 a_shutdown_frees_the_port
                 a_shutdown_finishes_open_exchanges
@@ -132,12 +132,12 @@ macro_rules! scenarios {
                 dropping_the_last_handle_stops_the_node
                 leaving_has_a_deadline
                 [
-                    a_dropped_node_is_followed_by_the_next_at_its_port
+                    dropped_nodes_port_can_be_rebound_immediately
                 ];
             names:
-                a_member_does_not_get_the_name_of_another
+                member_cannot_take_another_members_name
                 a_forgotten_name_is_free
-                names_must_be_tls_names_where_that_is_set
+                strict_node_names_must_match_tls_names
                 [
                     a_renewed_certificate_keeps_the_name
                 ];
@@ -150,26 +150,26 @@ macro_rules! scenarios {
                     bound_sockets_carry_gossip
                 ];
             seeds:
-                a_name_of_all_nodes_makes_a_cluster
-                a_name_that_is_only_this_node_is_kept
+                cluster_forms_from_one_shared_seed_name
+                seed_name_resolving_only_to_self_is_kept
                 a_name_is_not_resolved_at_each_dial
                 a_name_that_fails_is_resolved_again_at_once
-                a_name_outlives_its_resolver
+                resolved_addresses_survive_a_resolver_failure
                 seeds_can_be_replaced_at_run_time
-                a_seed_without_a_port_has_the_nodes_own
+                seed_port_defaults_to_the_nodes_own_port
                 srv_records_lead_to_the_cluster
                 an_srv_seed_proves_its_domain
                 three_nodes_form_over_ipv6
                 [
-                    what_may_not_be_dialled_is_not_dialled_whatever_its_name
-                    each_address_of_a_name_has_its_turn
+                    dial_allowlist_applies_to_resolved_names
+                    dials_rotate_through_a_seed_names_addresses
                     a_name_is_resolved_again_after_its_interval
                 ];
             tls:
                 a_cluster_with_certificates_on_both_sides_forms
                 a_cluster_with_certificates_on_one_side_forms
                 certificates_change_in_mid_traffic
-                a_bad_file_changes_nothing
+                reloading_a_bad_tls_file_changes_nothing
                 bad_tls_settings_are_refused_with_a_reason
                 [];
             kept:
@@ -187,15 +187,15 @@ macro_rules! scenarios {
                 a_server_that_speaks_as_another_is_refused
                 a_plain_text_peer_is_refused
                 a_tls_peer_at_a_plain_node_is_refused
-                who_is_refused_is_told
+                refused_peer_receives_a_tls_alert
                 [
                     silence_instead_of_tls_is_timed_out
                 ];
             recording:
-                a_recorded_run_comes_out_the_same
+                recorded_run_replays_identically
                 a_recording_is_on_disk_while_the_node_runs
                 change_of_encryption_reaches_the_core
-                a_full_recording_is_begun_anew
+                full_recording_is_rotated
                 the_recording_of_an_earlier_run_is_kept
                 names_of_peers_are_recorded_and_keys_are_not
                 a_recording_that_fails_leaves_the_node_running
@@ -208,22 +208,22 @@ macro_rules! scenarios {
                 ];
             joining:
                 a_running_node_joins_others
-                joining_in_vain_says_why
-                a_node_finds_its_cluster_by_whom_it_remembers
-                a_damaged_file_of_members_stops_nobody
+                failed_join_reports_the_reason
+                node_rejoins_through_remembered_members
+                damaged_members_file_does_not_prevent_startup
                 [];
             waiting:
                 [
-                    a_wait_ends_when_it_is_so
-                    a_wait_in_vain_says_what_there_was
+                    wait_returns_once_its_condition_holds
+                    timed_out_wait_reports_the_observed_state
                     watches_follow_members_and_keys
                 ];
             writing:
                 [
-                    whatever_can_be_printed_is_a_value
+                    printable_types_can_be_written_as_values
                     keys_written_together_arrive_together
-                    a_key_that_was_written_meanwhile_is_left_alone
-                    what_is_written_after_the_end_is_refused
+                    conditional_write_fails_after_a_concurrent_change
+                    write_after_shutdown_is_refused
                 ];
         }
     };

@@ -28,7 +28,7 @@ pub async fn a_message_is_acknowledged_and_read<R: Runtime>() {
 }
 
 /// A broadcast and a query reach all other members, and answers come back until the query times out.
-pub async fn all_others_are_told_and_asked<R: Runtime>() {
+pub async fn broadcast_and_query_reach_all_other_members<R: Runtime>() {
     // Slow rounds, since a broadcast is relayed a limited number of times and accepted only from verified members.
     let node = |name| node::<R>(name).gossip_interval(Duration::from_millis(500));
     let first = start(node("first")).await;
@@ -63,7 +63,7 @@ pub async fn all_others_are_told_and_asked<R: Runtime>() {
 }
 
 /// A message that cannot be sent is refused with a reason, and stopping the node ends all waits.
-pub async fn what_cannot_be_sent_is_refused_with_a_reason<R: Runtime>() {
+pub async fn unsendable_message_is_refused_with_a_reason<R: Runtime>() {
     let (first, second) = pair::<R>().await;
     let nobody = NodeId::new("nobody", 1, second.id().gossip_advertise_addr().clone());
     assert_eq!(first.send(&nobody, "hello").await, Err(MessageError::NotLive { node: nobody }));
@@ -88,3 +88,10 @@ pub async fn what_cannot_be_sent_is_refused_with_a_reason<R: Runtime>() {
     assert_eq!(other.broadcast("hello"), Err(MessageError::OtherDialect));
     assert_eq!(started::<R>("alone").await.broadcast("hello"), Ok(()), "a broadcast succeeds without peers");
 }
+
+// Former names, kept for existing callers.
+#[doc(hidden)]
+pub use self::{
+    broadcast_and_query_reach_all_other_members as all_others_are_told_and_asked,
+    unsendable_message_is_refused_with_a_reason as what_cannot_be_sent_is_refused_with_a_reason,
+};

@@ -30,7 +30,7 @@ async fn members<R: Runtime>(authority: &Authority) -> ([Cluster<R>; 2], [Files;
 
 /// A node with a valid certificate and a higher generation cannot take another member's name. It replaces nobody, its
 /// keys stay hidden, and a `NameRefused` event reports it.
-pub async fn a_member_does_not_get_the_name_of_another<R: Runtime>() {
+pub async fn member_cannot_take_another_members_name<R: Runtime>() {
     let authority = Authority::new("authority");
     let ([n1, n2], _files) = members::<R>(&authority).await;
     let mut events = n2.subscribe();
@@ -102,7 +102,7 @@ pub async fn a_forgotten_name_is_free<R: Runtime>() {
 }
 
 /// With `strict_node_names`, a node whose name differs from its `tls_name` is refused, even if the name is unused.
-pub async fn names_must_be_tls_names_where_that_is_set<R: Runtime>() {
+pub async fn strict_node_names_must_match_tls_names<R: Runtime>() {
     let authority = Authority::new("authority");
     let strict = |name: &str| {
         let (builder, files) = named::<R>(name, name, &authority);
@@ -124,3 +124,10 @@ pub async fn names_must_be_tls_names_where_that_is_set<R: Runtime>() {
     assert!(n1.node_state(&other.id()).is_none() && sees(&n1, &n2));
     assert_eq!(n1.stats().core.names_refused, 0, "the name belongs to no other node");
 }
+
+// Former names, kept for existing callers.
+#[doc(hidden)]
+pub use self::{
+    member_cannot_take_another_members_name as a_member_does_not_get_the_name_of_another,
+    strict_node_names_must_match_tls_names as names_must_be_tls_names_where_that_is_set,
+};

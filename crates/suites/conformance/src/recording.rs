@@ -69,7 +69,7 @@ fn assert_same<R: Runtime>(replayed: &Replayed, real: &Cluster<R>) {
 }
 
 /// Replaying a run with joins, writes and leaves gives the same state. Corruption and truncation are detected.
-pub async fn a_recorded_run_comes_out_the_same<R: Runtime>() {
+pub async fn recorded_run_replays_identically<R: Runtime>() {
     let folder = Folder::new();
     let first = start(node::<R>("first").key_value("early", "1").record(folder.path(), NO_LIMIT)).await;
     let seed = first.local_addr().to_string();
@@ -129,7 +129,7 @@ pub async fn a_recording_is_on_disk_while_the_node_runs<R: Runtime>() {
 }
 
 /// A full recording is rotated, and each file replays on its own.
-pub async fn a_full_recording_is_begun_anew<R: Runtime>() {
+pub async fn full_recording_is_rotated<R: Runtime>() {
     const MAX_BYTES: u64 = 256 << 10;
     let folder = Folder::new();
     let first = start(node::<R>("first").record(folder.path(), MAX_BYTES)).await;
@@ -270,3 +270,10 @@ pub async fn change_of_encryption_reaches_the_core<R: Runtime>() {
     let mut steps = std::iter::from_fn(|| recording.next_step().expect("a step"));
     assert!(steps.any(|step| matches!(step.input, Input::SetHandshake { handshake: Handshake::Key })));
 }
+
+// Former names, kept for existing callers.
+#[doc(hidden)]
+pub use self::{
+    full_recording_is_rotated as a_full_recording_is_begun_anew,
+    recorded_run_replays_identically as a_recorded_run_comes_out_the_same,
+};

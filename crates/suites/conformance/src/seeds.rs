@@ -15,7 +15,7 @@ const HOUR: Duration = Duration::from_secs(3_600);
 
 /// Nodes form a cluster from one seed name that resolves to all of them. A node stops dialling an address once it finds
 /// that the address is its own.
-pub async fn a_name_of_all_nodes_makes_a_cluster<R: Runtime>() {
+pub async fn cluster_forms_from_one_shared_seed_name<R: Runtime>() {
     let all = Zone("all-nodes.example");
     all.answers(Answer::Fails);
     let first = start(node::<Named<R>>("first").seed(all.seed())).await;
@@ -42,7 +42,7 @@ pub async fn a_name_of_all_nodes_makes_a_cluster<R: Runtime>() {
 }
 
 /// A seed name that resolves only to the node itself is kept, since other nodes may be added to it.
-pub async fn a_name_that_is_only_this_node_is_kept<R: Runtime>() {
+pub async fn seed_name_resolving_only_to_self_is_kept<R: Runtime>() {
     let all = Zone("first-of-all.example");
     all.answers(Answer::Fails);
     let first = start(node::<Named<R>>("first").seed(all.seed()).resolve_interval(HOUR)).await;
@@ -57,7 +57,7 @@ pub async fn a_name_that_is_only_this_node_is_kept<R: Runtime>() {
 }
 
 /// A node dials only those addresses of a name that `dial_allowed` permits, and refuses a literal seed outside it.
-pub async fn what_may_not_be_dialled_is_not_dialled_whatever_its_name<R: Runtime>() {
+pub async fn dial_allowlist_applies_to_resolved_names<R: Runtime>() {
     let both = Zone("inside-and-outside.example");
     let ((inside, inside_at), (outside, outside_at)) = (silent_listener(), silent_listener());
     both.leads_to([outside_at]);
@@ -89,7 +89,7 @@ pub async fn what_may_not_be_dialled_is_not_dialled_whatever_its_name<R: Runtime
 }
 
 /// Exchanges with a name go to all its addresses, not to the first alone.
-pub async fn each_address_of_a_name_has_its_turn<R: Runtime>() {
+pub async fn dials_rotate_through_a_seed_names_addresses<R: Runtime>() {
     let many = Zone("many.example");
     let listeners = [silent_listener(), silent_listener(), silent_listener()];
     many.leads_to([0, 1, 2].map(|number: usize| listeners[number].1));
@@ -147,7 +147,7 @@ pub async fn a_name_that_fails_is_resolved_again_at_once<R: Runtime>() {
 }
 
 /// A node keeps using the last addresses of a peer's name when the resolver fails or hangs.
-pub async fn a_name_outlives_its_resolver<R: Runtime>() {
+pub async fn resolved_addresses_survive_a_resolver_failure<R: Runtime>() {
     let name = Zone("member.example");
     name.answers(Answer::Fails);
     let first = start(node::<Named<R>>("first").advertise("member.example:0")).await;
@@ -216,7 +216,7 @@ async fn rounds<R: Runtime>(node: &Cluster<R>, count: u64) {
 }
 
 /// A host without a port gets the node's own port in `seed`, `set_seeds` and `join`, unless the system chose that port.
-pub async fn a_seed_without_a_port_has_the_nodes_own<R: Runtime>() {
+pub async fn seed_port_defaults_to_the_nodes_own_port<R: Runtime>() {
     let first = started::<R>("first").await;
     // Names lead to the real ports, since two nodes cannot share a port on a system with one loopback address.
     let own = Zone("own.portless.example");
@@ -279,3 +279,14 @@ pub async fn an_srv_seed_proves_its_domain<R: Runtime>() {
     second.set_seeds(["dnssrv+_gossip._tcp.first.example"]).expect("a seed");
     until::<R>("both are alive", || sees(&first, &second) && sees(&second, &first)).await;
 }
+
+// Former names, kept for existing callers.
+#[doc(hidden)]
+pub use self::{
+    cluster_forms_from_one_shared_seed_name as a_name_of_all_nodes_makes_a_cluster,
+    dial_allowlist_applies_to_resolved_names as what_may_not_be_dialled_is_not_dialled_whatever_its_name,
+    dials_rotate_through_a_seed_names_addresses as each_address_of_a_name_has_its_turn,
+    resolved_addresses_survive_a_resolver_failure as a_name_outlives_its_resolver,
+    seed_name_resolving_only_to_self_is_kept as a_name_that_is_only_this_node_is_kept,
+    seed_port_defaults_to_the_nodes_own_port as a_seed_without_a_port_has_the_nodes_own,
+};

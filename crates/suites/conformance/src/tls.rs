@@ -184,7 +184,7 @@ pub async fn certificates_change_in_mid_traffic<R: Runtime>() {
 }
 
 /// A failed reload returns the reason, and the node keeps its current certificates.
-pub async fn a_bad_file_changes_nothing<R: Runtime>() {
+pub async fn reloading_a_bad_tls_file_changes_nothing<R: Runtime>() {
     let authority = Authority::new("authority");
     let (n1, files) = started::<R>("n1", &authority).await;
     let (n2, _files2) = member::<R>("n2", &authority);
@@ -248,3 +248,7 @@ pub async fn bad_tls_settings_are_refused_with_a_reason<R: Runtime>() {
     let (plain, _other) = pair::<R>().await;
     assert!(matches!(plain.reload_tls(), Err(TlsError::NotConfigured)));
 }
+
+// Former name, kept for existing callers.
+#[doc(hidden)]
+pub use self::reloading_a_bad_tls_file_changes_nothing as a_bad_file_changes_nothing;

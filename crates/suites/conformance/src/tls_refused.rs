@@ -218,7 +218,7 @@ pub async fn silence_instead_of_tls_is_timed_out<R: Runtime>() {
 }
 
 /// A refused peer receives a TLS alert, even if it sent surplus bytes, and so does a refused server.
-pub async fn who_is_refused_is_told<R: Runtime>() {
+pub async fn refused_peer_receives_a_tls_alert<R: Runtime>() {
     let authority = Authority::new("authority");
     let victim = listener::<R>(&authority).await;
     let mut peer = Peer::<R>::dial(victim.local_addr()).await;
@@ -245,3 +245,7 @@ pub async fn who_is_refused_is_told<R: Runtime>() {
     // Both sides saw an alert, never just a closed connection.
     assert_eq!((victim.stats().driver.failed, distrusting.stats().driver.failed), (0, 0));
 }
+
+// Former name, kept for existing callers.
+#[doc(hidden)]
+pub use self::refused_peer_receives_a_tls_alert as who_is_refused_is_told;

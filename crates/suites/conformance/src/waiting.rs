@@ -13,7 +13,7 @@ use crate::{node, pair, start, started};
 const AT_ONCE: Duration = Duration::from_millis(1);
 
 /// Each wait returns when its condition holds, whether it held already or becomes true later.
-pub async fn a_wait_ends_when_it_is_so<R: Runtime>() {
+pub async fn wait_returns_once_its_condition_holds<R: Runtime>() {
     let first = started::<R>("first").await;
     let joining = async { start(node::<R>("second").seed(first.local_addr()).key_value("port", "80")).await };
     let waiting = zip(first.wait_for_members(2, PATIENCE), first.wait_for_key("second", "port", PATIENCE));
@@ -33,7 +33,7 @@ pub async fn a_wait_ends_when_it_is_so<R: Runtime>() {
 }
 
 /// A wait that times out names its condition and the current members. A wait fails at once when the node stops.
-pub async fn a_wait_in_vain_says_what_there_was<R: Runtime>() {
+pub async fn timed_out_wait_reports_the_observed_state<R: Runtime>() {
     let (first, second) = pair::<R>().await;
     let errors = [
         first.wait_for_members(3, AT_ONCE).await.expect_err("there are two"),
@@ -81,3 +81,10 @@ pub async fn watches_follow_members_and_keys<R: Runtime>() {
     first.shutdown().await;
     assert_eq!((ports.changed().await, web.changed().await.is_none()), (None, true));
 }
+
+// Former names, kept for existing callers.
+#[doc(hidden)]
+pub use self::{
+    timed_out_wait_reports_the_observed_state as a_wait_in_vain_says_what_there_was,
+    wait_returns_once_its_condition_holds as a_wait_ends_when_it_is_so,
+};

@@ -12,7 +12,7 @@ use crate::wait::{PATIENCE, soon};
 use crate::{pair, started};
 
 /// Any `Display` or JSON value can be written, and peers read it as text.
-pub async fn whatever_can_be_printed_is_a_value<R: Runtime>() {
+pub async fn printable_types_can_be_written_as_values<R: Runtime>() {
     let (first, second) = pair::<R>().await;
     second.set("port", 8080).expect("a short key");
     second.set(String::from("zone"), String::from("b")).expect("a short key");
@@ -54,7 +54,7 @@ pub async fn keys_written_together_arrive_together<R: Runtime>() {
 }
 
 /// Four threads increment one key with `compare_and_set`, and no increment is lost.
-pub async fn a_key_that_was_written_meanwhile_is_left_alone<R: Runtime>() {
+pub async fn conditional_write_fails_after_a_concurrent_change<R: Runtime>() {
     let cluster = started::<R>("a").await;
     let count_up = || {
         let mut done = 0;
@@ -73,7 +73,7 @@ pub async fn a_key_that_was_written_meanwhile_is_left_alone<R: Runtime>() {
 }
 
 /// Writes to a stopped node fail with `WriteError::Stopped`.
-pub async fn what_is_written_after_the_end_is_refused<R: Runtime>() {
+pub async fn write_after_shutdown_is_refused<R: Runtime>() {
     let (first, second) = pair::<R>().await;
     second.set("key", "last word").expect("a short key");
     assert!(matches!(second.set("tidings.key", 1), Err(WriteError::Refused(SetError::ReservedKey { .. }))));
@@ -85,3 +85,11 @@ pub async fn what_is_written_after_the_end_is_refused<R: Runtime>() {
     assert_eq!(second.get("key").as_deref(), Some("last word"));
     drop(first);
 }
+
+// Former names, kept for existing callers.
+#[doc(hidden)]
+pub use self::{
+    conditional_write_fails_after_a_concurrent_change as a_key_that_was_written_meanwhile_is_left_alone,
+    printable_types_can_be_written_as_values as whatever_can_be_printed_is_a_value,
+    write_after_shutdown_is_refused as what_is_written_after_the_end_is_refused,
+};

@@ -139,7 +139,7 @@ async fn listen(node: &Cluster) -> Result {
 }
 
 #[tokio::test]
-async fn what_the_page_says_of_messages_works() -> Result {
+async fn documented_messaging_snippets_run() -> Result {
     let worker = Cluster::builder("worker-1").key_value("role", "web").start().await?;
     let node = Cluster::builder("web-1").seed(worker.local_addr()).start().await?;
     let limit = Duration::from_secs(60);
@@ -154,7 +154,7 @@ async fn what_the_page_says_of_messages_works() -> Result {
 
 /// The snippet in the README of `tidings-tokio`.
 #[tokio::test]
-async fn what_the_readme_of_the_crate_says_works() -> Result {
+async fn tokio_readme_snippet_runs() -> Result {
     use std::time::Duration;
 
     use tidings_tokio::Cluster;

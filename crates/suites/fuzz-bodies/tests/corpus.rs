@@ -40,7 +40,7 @@ fn every_target_can_be_run() {
 }
 
 #[test]
-fn dearest_packet_gets_behind_the_decoder() {
+fn dearest_packet_seeds_get_past_the_decoder() {
     let work = |name| dearest_packet(&seed("dearest_packet", name));
     assert!(work("short_syn").is_some_and(|work| work.visited > 500), "{:?}", work("short_syn"));
     assert!(work("generations").is_some_and(|work| work.visited > 1_200), "{:?}", work("generations"));
@@ -49,7 +49,7 @@ fn dearest_packet_gets_behind_the_decoder() {
 
 /// Random bytes generate messages varied enough that this test needs no fuzzer.
 #[test]
-fn our_reader_takes_from_any_fields_what_prosts_takes() {
+fn decoder_agrees_with_prost_on_arbitrary_fields() {
     let mut rng = ChaCha8Rng::seed_from_u64(1);
     for _ in 0..2_000 {
         let mut input = vec![0; rng.next_u32() as usize % 96];
@@ -59,14 +59,14 @@ fn our_reader_takes_from_any_fields_what_prosts_takes() {
 }
 
 #[test]
-fn link_and_endpoint_hold_for_their_seeds() {
+fn link_and_endpoint_fuzz_targets_pass_their_seeds() {
     replay("link", &seeds::of("link"), tidings_fuzz_bodies::link);
     replay("endpoint", &seeds::of("endpoint"), tidings_fuzz_bodies::endpoint);
 }
 
 /// Sets each number of a recorded state to its maximum in turn, which a fuzzer would do only by chance.
 #[test]
-fn no_number_in_a_recorded_state_is_too_high_to_play() {
+fn replay_survives_huge_numbers_in_recorded_state() {
     const HIGHEST: [&[u8]; 2] = [b"\xff\xff\xff\xff\x0f", b"\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01"];
     for name in ["messages", "from_later_on"] {
         let seed = seed("recording", name);
@@ -85,7 +85,7 @@ fn no_number_in_a_recorded_state_is_too_high_to_play() {
 }
 
 #[test]
-fn recordings_are_framed_as_is_written() {
+fn recording_seeds_replay_and_their_checksums_are_repaired() {
     for name in ["from_its_start", "from_later_on"] {
         let input = seed("recording", name);
         assert_eq!(recordings::repaired(&input), input, "{name}: a valid recording needs no repair");

@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn version_2_enables_the_controller_and_has_quota_and_period_in_one_file() {
+    fn cgroup_v2_enables_controller_and_writes_one_quota_file() {
         with_files("2", &["cgroup.controllers", "cgroup.procs", "cgroup.subtree_control"], |root| {
             let root = root.unwrap();
             let group = root.create("a").unwrap();
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn version_1_has_a_file_for_each() {
+    fn cgroup_v1_writes_separate_quota_and_period_files() {
         with_files("1", &["cpu/cgroup.procs"], |root| {
             let group = root.unwrap().create("a").unwrap();
             let written = || ["cpu.cfs_quota_us", "cpu.cfs_period_us"].map(|file| group.read(file).unwrap());
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_without_the_controller_is_an_error() {
+    fn missing_cpu_controller_is_an_error() {
         with_files("0", &["memory/cgroup.procs"], |root| {
             assert!(root.unwrap_err().to_string().contains("cannot limit a CPU"));
         });

@@ -134,20 +134,20 @@ mod tests {
     }
 
     #[test]
-    fn a_field_is_read_from_the_line_that_says_ready() {
+    fn field_is_parsed_from_the_ready_line() {
         let running = shell("echo starting; echo event=ready name=a generation_id=17; sleep 60").unwrap();
         assert_eq!((running.field("name").unwrap(), running.field("generation_id").unwrap()), ("a", "17"));
         assert!(running.field("id").is_err(), "part of a field name must not match");
     }
 
     #[test]
-    fn one_that_ends_before_it_is_ready_is_an_error_with_its_log() {
+    fn exit_before_ready_is_an_error_with_the_log() {
         let error = format!("{:#}", shell("echo event=readying; echo broken >&2").unwrap_err());
         assert!(error.contains("the process exited"), "{error}");
     }
 
     #[test]
-    fn later_lines_are_waited_for() {
+    fn process_handle_waits_for_later_output_lines() {
         let running = shell("echo event=ready; echo event=one; echo t=2 event=two n=2").unwrap();
         assert_eq!(running.line_with("event=two", START_TIMEOUT).unwrap(), "t=2 event=two n=2");
         assert!(running.line_with("event=two", START_TIMEOUT).is_err());

@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_that_is_not_there_is_named() {
+    fn missing_program_is_named_in_the_error() {
         let error = format!("{:#}", Program::at("/nowhere/tidings".into()).unwrap_err());
         assert!(error.contains("--program") && error.contains("/nowhere/tidings"), "{error}");
         let error = format!("{:#}", Program::at("/".into()).unwrap_err());

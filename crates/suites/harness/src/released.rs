@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn a_commit_is_unpacked_or_the_error_says_how_to_get_it() {
+    fn released_commit_unpacks_or_error_explains_fetching_it() {
         let folder = env::temp_dir().join(format!("tidings-released-{}", process::id()));
         let (whole, shallow, plain) = (folder.join("whole"), folder.join("shallow"), folder.join("plain"));
         let first = two_commits(&whole);

@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_busy_process_takes_time_and_memory() {
+    fn busy_process_shows_cpu_and_memory_usage() {
         let script = "i=0; while [ $i -lt 20000 ]; do i=$((i+1)); done; echo event=ready; sleep 60";
         let running = Running::start(Command::new("sh").args(["-c", script]), "event=ready").unwrap();
         let (time, memory) = (running.cpu_time().unwrap(), running.memory().unwrap());

@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn packets_are_kept_in_order_and_arrive_unchanged() {
+    async fn relay_records_packets_in_order_and_forwards_them_unchanged() {
         let (mut relay, mut initiator, mut responder) = relayed().await;
         initiator.write_all(&framed(b"question")).await.unwrap();
         let mut question = [0; 12];
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_packet_cut_off_breaks_the_exchange_off() {
+    async fn truncated_packet_aborts_the_relayed_exchange() {
         let (mut relay, mut initiator, mut responder) = relayed().await;
         initiator.write_all(&framed(b"question")[..7]).await.unwrap();
         drop(initiator);

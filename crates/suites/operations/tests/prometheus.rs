@@ -65,7 +65,7 @@ fn every_alert_says_why_and_what_to_do() {
 
 /// `promtool test rules` runs the cases; this test checks only that none is missing.
 #[test]
-fn every_alert_has_a_case_for_it_and_one_against_it() {
+fn every_alert_has_a_firing_and_a_quiet_case() {
     let cases: Value = serde_norway::from_str(&read("alerts-test.yaml").expect("the cases")).expect("YAML");
     let mut fires: BTreeMap<String, BTreeSet<bool>> = BTreeMap::new();
     for case in cases["tests"].as_array().expect("tests") {
@@ -89,7 +89,7 @@ fn dashboard() -> Value {
 }
 
 #[test]
-fn every_panel_asks_for_the_chosen_agents_and_is_explained() {
+fn every_panel_filters_by_agent_and_has_a_description() {
     let variables = ["$__rate_interval", "$job", "$instance"];
     let mut ids = BTreeSet::new();
     for panel in panels() {
@@ -115,7 +115,7 @@ fn every_panel_asks_for_the_chosen_agents_and_is_explained() {
 }
 
 #[test]
-fn panels_lie_beside_each_other_within_the_width() {
+fn dashboard_panels_fit_the_width_without_overlap() {
     let place = |panel: &Value| {
         ["x", "y", "w", "h"].map(|side| panel["gridPos"][side].as_u64().unwrap_or_else(|| panic!("{side}: {panel}")))
     };

@@ -48,7 +48,7 @@ fn differences(crate_name: &str, released: &str, now: &str, gone: &str) -> Vec<S
 }
 
 #[test]
-fn every_released_line_is_still_there() {
+fn every_released_api_item_still_exists() {
     // For each crate, the listings of all releases one after the other.
     let mut released: BTreeMap<String, String> = BTreeMap::new();
     for release in Release::all() {
@@ -69,7 +69,7 @@ fn every_released_line_is_still_there() {
 }
 
 #[test]
-fn what_is_gone_needs_a_reason_and_what_moved_behind_a_name_does_not() {
+fn api_comparison_flags_removals_and_accepts_moved_types() {
     let released = "pub fn a::f() -> tidings_core::id::NodeId\npub fn a::g()\n";
     let moved = "pub fn a::f() -> tidings_core::node::NodeId\npub fn a::g()\npub fn a::h()\n";
     assert_eq!(differences("a", released, moved, ""), [""; 0]);

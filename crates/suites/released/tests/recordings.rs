@@ -30,7 +30,7 @@ fn samples() -> Vec<(u32, PathBuf)> {
 }
 
 #[test]
-fn all_steps_can_be_read_and_the_commit_that_replays_them_is_named() {
+fn released_recordings_decode_and_name_their_replay_commit() {
     for (format, path) in samples() {
         let (bytes, path) = (fs::read(&path).unwrap(), path.display());
         let mut steps = Steps::new(&bytes).unwrap_or_else(|error| panic!("{path}: {error}"));
@@ -45,7 +45,7 @@ fn all_steps_can_be_read_and_the_commit_that_replays_them_is_named() {
 
 /// If the node state changes shape, the format number must rise, or old recordings would be misread.
 #[test]
-fn a_state_of_another_shape_has_another_format() {
+fn changed_state_layout_requires_a_new_recording_format() {
     for (_, path) in samples().into_iter().filter(|(format, _)| *format == FORMAT) {
         if let Err(error) = record::play(&fs::read(&path).unwrap()) {
             panic!(

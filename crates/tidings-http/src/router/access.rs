@@ -192,7 +192,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_loopback_names_are_this_machine() {
+    fn only_loopback_host_names_count_as_local() {
         for host in ["localhost", "LocalHost:8000", "127.0.0.1:8000", "127.9.9.9", "[::1]:8000", "[::ffff:127.0.0.1]"] {
             assert!(is_this_machine(host), "{host}");
         }
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_is_encoded_utf8() {
+    fn request_path_must_be_percent_encoded_utf8() {
         for good in ["", "/a", "/%20%c3%BC", "a=%25"] {
             assert!(is_percent_encoded(good), "{good}");
         }

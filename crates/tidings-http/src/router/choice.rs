@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_query_names_keys_and_words_each_perhaps_several_times() {
+    fn query_string_accepts_repeated_show_and_search_parameters() {
         let choice = Choice::parse("show=role&search=&show=a%2Cb&search=Web+1").unwrap();
         let expected =
             Choice { keys: vec!["role".into(), "a,b".into()], words: vec!["web 1".into()], ..Choice::default() };

@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_document_is_whole_and_refers_to_nothing_outside() {
+    fn status_page_is_complete_and_self_contained() {
         assert_eq!(DOCUMENT.matches("{{").count(), 2, "a part is missing");
         assert_eq!(DOCUMENT.matches("nonce=\"{{nonce}}\"").count(), 2);
         for outside in ["src=\"", "@import", "url(", "import(", "https:", "<link rel=\"stylesheet"] {
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn every_nonce_is_another() {
+    fn page_nonces_are_unique() {
         let (one, two) = (nonce().unwrap(), nonce().unwrap());
         assert!(one.len() == 32 && one != two);
     }

@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_client_gets_what_it_reads() {
+    fn accept_header_selects_the_metrics_format() {
         let asked = |accept: &[&str]| {
             let values = accept.iter().map(|value| (header::ACCEPT, value.parse().unwrap()));
             Format::asked_for(&values.collect())

@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn no_counter_is_left_out() {
+    fn stats_include_every_counter() {
         let core_stats = format!("{:?}", Stats::default());
         let driver_stats = format!("{:?}", DriverStats::default());
         let event_stats = format!("{:?}", EventStats::default());

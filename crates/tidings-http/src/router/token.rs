@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn the_whole_token_alone_opens() {
+    fn only_the_exact_token_grants_access() {
         assert_eq!(shown("Bearer 0123456789abcdef"), Some(true));
         assert_eq!(shown("bearer  0123456789abcdef "), Some(true));
         assert_eq!(shown("Bearer \"0123456789abcdef\""), Some(true));
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proof_is_good_for_one_agent_and_does_not_hold_the_token() {
+    fn token_proof_is_agent_specific_and_hides_the_token() {
         let token = Token::new(SECRET).unwrap();
         let proof = token.proof_for("one");
         assert!(proof.len() == PROOF.len() + 65 && !proof.contains(SECRET), "{proof}");

@@ -183,7 +183,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn few_are_asked_of_many_and_evenly() {
+    fn view_comparison_samples_members_evenly() {
         assert_eq!(spread((0..5).collect(), 8), [0, 1, 2, 3, 4]);
         assert_eq!(spread((0..9).collect(), 3), [2, 5, 8]);
         assert_eq!(spread((0..5_000).collect(), 16).len(), 16);

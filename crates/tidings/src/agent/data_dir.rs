@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clock_that_was_set_back_leaves_at_most_the_whole_lifetime() {
+    fn clock_set_back_never_exceeds_the_full_key_lifetime() {
         let row = Row { key: "k".into(), value: None, setting: None, written_ms: 5_000, expires_ms: Some(8_000) };
         let left = [0, 6_000, 9_000].map(|now| time_left(&row, now).unwrap().as_millis());
         assert_eq!(left, [3_000, 2_000, 0]);

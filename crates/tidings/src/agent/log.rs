@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_a_filter_for_many_programs_the_own_part_counts() {
+    fn shared_log_filter_keeps_only_our_directives() {
         for (filter, own) in [
             ("my_service", ""),
             ("my_service=debug,hyper=info", ""),
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn colours_are_for_terminals_of_users_who_want_them() {
+    fn log_colours_need_a_terminal_and_respect_user_preference() {
         let with = |is_terminal, variable: Option<(&str, &str)>| {
             let value = |name: &str| variable.filter(|(set, _)| *set == name).map(|(_, value)| value.into());
             has_colours(is_terminal, value)

@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn gossip_has_up_to_half_and_more_where_http_leaves_it() {
+    fn gossip_and_http_share_scarce_file_descriptors_fairly() {
         assert_eq!(shares(2_560, [2_048, 512]), None);
         assert_eq!(shares(1_000, [2_048, 512]), Some([500, 500]));
         assert_eq!(shares(1_000, [2_048, 300]), Some([700, 300]));

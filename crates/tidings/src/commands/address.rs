@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_has_a_host_a_port_and_perhaps_a_path() {
+    fn api_address_parses_host_port_and_optional_path() {
         let v6 = parse("http://[::1]:8000/").unwrap();
         assert_eq!((v6.host(), v6.port(), v6.authority().as_str()), ("::1", 8000, "[::1]:8000"));
         assert_eq!((v6.path("/v1/state").as_str(), v6.to_string().as_str()), ("/v1/state", "http://[::1]:8000"));
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_address_is_refused_with_the_way_out() {
+    fn invalid_api_address_is_refused_with_a_remedy() {
         for bad in ["", "localhost", ":8000", "/v1", "https://h:1", "http://h:1/?a=b", "http://", "http://a b", "a b:1"]
         {
             let error = parse(bad).expect_err(bad);

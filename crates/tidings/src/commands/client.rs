@@ -206,14 +206,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn any_name_or_key_fits_a_path() {
+    fn names_and_keys_are_escaped_for_url_paths() {
         assert_eq!(segment("role"), "role");
         assert_eq!(segment("a/b c?d#e%f"), "a%2Fb%20c%3Fd%23e%25f");
         assert_eq!((segment("ü").as_str(), segment(""), segment("..")), ("%C3%BC", String::new(), "..".to_string()));
     }
 
     #[test]
-    fn a_token_is_one_visible_word() {
+    fn token_must_be_one_printable_word() {
         for good in ["abc", " abc\n", "\"abc\"", "\u{feff}abc\r\n"] {
             assert_eq!(bearer(good).unwrap().to_str().unwrap(), "Bearer abc");
         }

@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn trouble_comes_first_and_fits_a_terminal() {
+    fn member_table_lists_unhealthy_first_and_fits_the_terminal() {
         let members = members();
         assert_eq!(summary(&members), "cluster c\\u{1b}[2J, as a-web-server sees it: 1 live, 2 dead, 1 left");
         assert_eq!(told(&members.warnings[0], 24), ["! no seed answers (for", "  1m 1s)", "  look there"]);
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn members_are_chosen_by_state_and_key_value_and_sorted() {
+    fn members_are_filtered_by_state_and_value_and_sorted() {
         let members = members();
         let names = |words: &[&str]| -> Vec<String> {
             let lines = shown(&members, words);
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn programs_are_given_the_same_members_in_the_same_order() {
+    fn machine_readable_member_list_matches_the_table_order() {
         let document = r#"{"self":"a","members":[{"name":"a","generation_id":18446744073709551615},{"name":"b"}]}"#;
         let expected = r#"{"members":[{"name":"b"},{"generation_id":18446744073709551615,"name":"a"}],"self":"a"}"#;
         assert_eq!(with_members(document, &[1, 0]).unwrap(), expected);

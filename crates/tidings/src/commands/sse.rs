@@ -91,7 +91,7 @@ mod tests {
         data: one\r\ndata:  two\r\n\r\ndata: \xc3\xbc\r\rid: 7-9\n\nevent: nothing\n\nretry: 5\nother\n\nid: 8-1\ndata: cut o";
 
     #[test]
-    fn events_come_whole_from_pieces_of_any_size() {
+    fn sse_parser_handles_any_chunk_size() {
         let expected = [
             event("member-live", "{\"a\":1}", Some("7-1")),
             event("key-changed", "one\n two", Some("7-2")),
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_stream_of_events_is_refused() {
+    fn invalid_event_stream_is_refused() {
         assert_eq!(Parser::default().take(b"data: \xff\n"), Err(NotEvents));
         let mut parser = Parser::default();
         assert_eq!(parser.take(&vec![b'x'; MAX_BYTES]), Ok(Vec::new()));

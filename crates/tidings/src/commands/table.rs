@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn columns_are_aligned_by_what_is_seen() {
+    fn columns_are_aligned_by_display_width() {
         assert_eq!(
             lines(None),
             [
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn the_widest_text_gives_way_where_there_is_no_room() {
+    fn narrow_table_truncates_the_widest_column() {
         let whole = lines(None);
         assert_eq!(lines(Some(50)), whole);
         let narrow = lines(Some(40));
@@ -148,14 +148,14 @@ mod tests {
     }
 
     #[test]
-    fn an_address_keeps_its_port() {
+    fn truncated_address_keeps_its_port() {
         let mut table = Table::new([text("A"), address("B")]);
         table.row(["x", "a-long-name.example:7000"]);
         assert_eq!(table.lines(Some(16)).nth(1).unwrap(), "x  a-long-…:7000");
     }
 
     #[test]
-    fn a_table_without_rows_has_its_heads() {
+    fn empty_table_still_prints_its_header() {
         assert_eq!(Table::new([text("A"), number("B")]).lines(Some(80)).collect::<Vec<_>>(), ["A  B"]);
     }
 }

@@ -98,14 +98,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_can_be_seen_stays_as_it_is() {
+    fn printable_text_is_not_escaped() {
         for text in ["web", "a b", "grün", "名前", "a=\"b\"", "it's", "{\"a\": 1}"] {
             assert_eq!(visible(text), text);
         }
     }
 
     #[test]
-    fn what_steers_a_terminal_or_hides_is_escaped() {
+    fn control_and_invisible_characters_are_escaped() {
         let cases = [
             ("", "\"\""),
             ("\"\"", "\\\"\""),
@@ -124,14 +124,14 @@ mod tests {
     }
 
     #[test]
-    fn two_texts_are_never_shown_alike() {
+    fn escaping_keeps_distinct_texts_distinct() {
         let texts = ["\n", "\\n", "\\\\n", "", "\"\"", "\\\"\"", "\u{1b}", "\\u{1b}"];
         let shown: std::collections::BTreeSet<String> = texts.iter().map(|text| visible(text)).collect();
         assert_eq!(shown.len(), texts.len(), "{shown:?}");
     }
 
     #[test]
-    fn what_is_cut_says_so_and_fits() {
+    fn truncated_text_is_marked_and_fits_the_width() {
         assert_eq!((cut("abcdef", 6), cut("abcdef", 5)), ("abcdef".into(), "abcd…".into()));
         // Each of these characters is two columns wide.
         assert_eq!(cut("名前名前", 6), "名前…");

@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn a_split_is_a_small_table() {
+    fn split_cluster_prints_as_a_small_table() {
         let agreed = views(&[&["one", "two"]], serde_json::json!([]));
         assert_eq!(summary(&agreed), "2 agents agree on who is live");
         let names = ["a", "b", "c", "d", "e"];

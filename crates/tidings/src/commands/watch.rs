@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn people_read_who_what_and_when() {
+    fn watch_line_shows_member_event_and_time() {
         let cases = [
             (
                 event("member-live", r#"{"name":"two","generation_id":7,"address":"h:1","at_ms":1795298149057}"#),
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn any_time_is_a_date_or_a_number() {
+    fn any_timestamp_prints_as_a_date_or_number() {
         let cases = [
             (0, "1970-01-01T00:00:00.000Z"),
             (253_402_300_799_999, "9999-12-31T23:59:59.999Z"),
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn programs_read_one_object() {
+    fn watch_json_prints_one_object_per_event() {
         let line = for_programs(&event("lagged", r#"{"missed":3,"sequence":18446744073709551615}"#)).unwrap();
         assert_eq!(line, r#"{"event":"lagged","id":"7-8","missed":3,"sequence":18446744073709551615}"#);
         assert!(for_programs(&event("lagged", "3")).is_err());

@@ -232,7 +232,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn nodes_that_have_not_spoken_have_not_converged() {
+    async fn nodes_are_not_converged_before_gossiping() {
         let long = Duration::from_secs(600);
         let lone = Nodes::start(1, long).await.unwrap();
         assert!(lone.have_converged());
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_watcher_is_not_killed_and_a_revived_node_is_a_new_generation() {
+    async fn demo_spares_the_watcher_and_revives_with_new_generation() {
         let mut nodes = Nodes::start(2, Duration::from_secs(600)).await.unwrap();
         assert_eq!(nodes.kill(0), None);
         let first = nodes.slots[1].cluster.as_ref().unwrap().id().clone();

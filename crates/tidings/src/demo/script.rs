@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn twelve_seconds_hold_a_death_and_a_return() {
+    fn demo_script_kills_and_revives_within_twelve_seconds() {
         let done = play(3, 12, Duration::from_secs(3));
         assert_eq!(deeds(&done), [Action::Kill { node: 2 }, Action::Revive { node: 2 }]);
     }
@@ -171,12 +171,12 @@ mod tests {
     }
 
     #[test]
-    fn a_death_nobody_notices_is_waited_for() {
+    fn demo_script_waits_until_a_death_is_noticed() {
         assert_eq!(deeds(&play(3, 60, Duration::from_secs(100))), [Action::Kill { node: 2 }]);
     }
 
     #[test]
-    fn writes_begin_once_formed_and_end_before_the_end() {
+    fn demo_writes_start_after_formation_and_stop_early() {
         let done = play(3, 20, Duration::from_secs(1));
         let writes: Vec<Duration> =
             done.iter().filter(|(_, action)| matches!(action, Action::Write { .. })).map(|(at, _)| *at).collect();

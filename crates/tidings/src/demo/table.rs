@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_reads_well() {
+    fn demo_table_renders_the_expected_layout() {
         let view = view(&[State::Live, State::Live, State::Dead]);
         let lines = render(&view, &heading(), &[note(1), note(2)], 80, 24);
         let expected = [
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn a_page_that_is_served_is_named_above_the_table() {
+    fn page_url_is_shown_above_the_table() {
         let heading = Heading { page: Some("http://127.0.0.1:8080/".to_string()), ..heading() };
         let lines = render(&view(&[State::Live]), &heading, &[], 80, 24);
         assert_eq!(lines[1].text, "in a browser: http://127.0.0.1:8080/");
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn no_size_of_screen_is_overrun() {
+    fn demo_table_fits_any_screen_size() {
         let view = view(&[State::Live; 9]);
         let notes: Vec<Note> = (0..30).map(note).collect();
         for height in 0..40 {
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn a_low_screen_keeps_the_rows_and_says_what_is_missing() {
+    fn short_screen_keeps_rows_and_reports_omissions() {
         let view = view(&[State::Live, State::Live, State::Live, State::Live, State::Dead]);
         let lines = render(&view, &heading(), &[note(1)], 80, 5);
         let texts = texts(&lines);
@@ -222,14 +222,14 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_notes_stay() {
+    fn demo_table_keeps_the_newest_notes() {
         let notes: Vec<Note> = (0..30).map(note).collect();
         let lines = render(&view(&[State::Live]), &heading(), &notes, 80, 10);
         assert_eq!(lines.last().unwrap().text, "  29.0s  note 29");
     }
 
     #[test]
-    fn a_name_cannot_steer_the_terminal() {
+    fn node_name_cannot_inject_terminal_escapes() {
         let mut view = view(&[State::Live]);
         view.rows[0].name = "a\u{1b}[2J\nb".to_string();
         let lines = render(&view, &heading(), &[], 80, 24);
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn sizes_stay_short() {
+    fn sizes_are_formatted_compactly() {
         let sizes = [0, 999, 1_000, 999_949, 1_500_000, 2_000_000_000].map(size);
         assert_eq!(sizes, ["0 B", "999 B", "1.0 kB", "999.9 kB", "1.5 MB", "2.0 GB"]);
     }

@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_that_never_was_whole_has_not_formed() {
+    fn cluster_never_fully_connected_does_not_count_as_formed() {
         let mut tally = Tally::new(3);
         assert!(!tally.observe(&view(&[State::Live, State::Live, State::New])));
         assert_eq!(tally.summary(&view(&[State::Live]), false).formed_after, None);

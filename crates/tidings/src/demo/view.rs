@@ -93,7 +93,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn whole_means_that_every_node_sees_every_node() {
+    fn view_is_whole_when_all_nodes_see_each_other() {
         let mut view = view(&[State::Live; 3]);
         assert!(view.is_whole(3));
         assert!(!view.is_whole(4), "a fourth node is missing");
@@ -102,7 +102,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn lost_means_that_nobody_sees_it_live() {
+    fn node_is_lost_when_nobody_sees_it_live() {
         let mut view = view(&[State::Live, State::Live, State::Dead]);
         assert!(view.is_lost(2) && !view.is_lost(1) && !view.is_lost(9));
         view.rows[2].live_at = 1;

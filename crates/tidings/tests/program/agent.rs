@@ -119,7 +119,7 @@ fn a_search_finds_each_of_its_words() {
 }
 
 #[test]
-fn what_has_stopped_is_so_for_longer_and_longer_until_it_is_forgotten() {
+fn stopped_members_age_grows_until_it_is_forgotten() {
     let one = Agent::start("one", &[]);
     let mut two = Agent::joining("two", &one, &[]);
     one.waits_for("two", "live");
@@ -143,7 +143,7 @@ fn what_has_stopped_is_so_for_longer_and_longer_until_it_is_forgotten() {
 }
 
 #[test]
-fn an_agent_that_is_told_to_stop_has_left_and_comes_back_as_a_new_generation() {
+fn stopped_agent_leaves_and_returns_as_a_new_generation() {
     let stays = Agent::start("stays", &[]);
     let mut goes = Agent::joining("goes", &stays, &[]);
     stays.waits_for("goes", "live");
@@ -170,7 +170,7 @@ fn a_killed_agent_is_dead_and_not_left() {
 }
 
 #[test]
-fn a_taken_http_port_is_named() {
+fn http_port_in_use_is_named_in_the_error() {
     let first = Agent::start("one", &[]);
     let taken = field(&first.ready, "http");
     let (code, _, err) = run(&["agent", "--name", "two", "--listen", "127.0.0.1:0", "--http", taken]);
@@ -195,7 +195,7 @@ fn a_key_with_a_lifetime_ends_by_itself() {
 }
 
 #[test]
-fn exchanges_and_counters_tell_who_gossips_with_whom() {
+fn exchange_history_and_counters_show_gossip_peers() {
     let one = Agent::start("one", &[]);
     let two = Agent::joining("two", &one, &[]);
     one.waits_for("two", "live");
@@ -248,7 +248,7 @@ fn a_leave_over_http_ends_the_agent_as_a_signal_does() {
 }
 
 #[test]
-fn who_is_leaving_is_not_healthy_and_takes_no_writes() {
+fn leaving_agent_is_unhealthy_and_refuses_writes() {
     let stays = Agent::start("stays", &[]);
     // The only peer is suspended before it can be notified, so that leaving takes a while.
     let goes = Agent::joining("goes", &stays, &["--leave-timeout", "30s", "--gossip-interval", "5s"]);
@@ -265,7 +265,7 @@ fn who_is_leaving_is_not_healthy_and_takes_no_writes() {
 }
 
 #[test]
-fn a_joiner_is_ready_as_synced_only_once_it_holds_the_clusters_key_values() {
+fn synced_readiness_waits_for_the_clusters_key_values() {
     let one = Agent::start("one", &["--cluster-id", "synced", "--transfer-rate", "65536"]);
     assert_eq!(one.get("/readyz?synced"), "ok", "it has no seeds");
     for key in 0..40 {
@@ -277,7 +277,7 @@ fn a_joiner_is_ready_as_synced_only_once_it_holds_the_clusters_key_values() {
 }
 
 #[test]
-fn who_has_reached_nobody_is_not_ready_and_who_has_lost_all_others_still_is() {
+fn readiness_needs_first_contact_and_survives_isolation() {
     let one = Agent::start("one", &["--cluster-id", "ready"]);
     assert_eq!(one.get("/readyz"), "ok", "a node without seeds is ready");
     let first = Agent::start("first", &["--advertise", "localhost:1", "--seed", "localhost:1"]);

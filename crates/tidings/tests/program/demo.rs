@@ -34,7 +34,7 @@ fn three_members_form_a_cluster_one_dies_and_comes_back() {
 }
 
 #[test]
-fn a_demo_with_an_end_closes_with_equal_key_values_everywhere() {
+fn timed_demo_ends_with_converged_key_values() {
     let (code, out, err) = run(&["demo", "--nodes", "4", "--for", "6s", "--plain"]);
     let end = out.lines().last().unwrap();
     assert_eq!(code, Some(0), "{out}{err}");
@@ -45,7 +45,7 @@ fn a_demo_with_an_end_closes_with_equal_key_values_everywhere() {
 }
 
 #[test]
-fn an_output_that_is_no_terminal_gets_lines() {
+fn demo_prints_plain_lines_without_a_terminal() {
     let (code, out, _) = run(&["demo", "--nodes", "1", "--for", "1500ms"]);
     assert_eq!(code, Some(0));
     assert!(out.lines().any(|line| line.contains("event=summary live=1")), "{out}");
@@ -53,7 +53,7 @@ fn an_output_that_is_no_terminal_gets_lines() {
 }
 
 #[test]
-fn a_cluster_without_time_to_form_is_a_failure() {
+fn demo_fails_if_the_cluster_has_not_formed() {
     let (code, out, err) = run(&["demo", "--for", "0s", "--plain"]);
     assert_eq!(code, Some(1), "{out}{err}");
     assert_eq!(field(out.lines().last().unwrap(), "formed_after"), "never");
@@ -61,7 +61,7 @@ fn a_cluster_without_time_to_form_is_a_failure() {
 }
 
 #[test]
-fn one_page_looks_through_all_nodes_and_a_killed_one_is_not_there_for_a_while() {
+fn demo_page_serves_every_node_except_while_it_is_killed() {
     let mut demo = Running::start(&["demo", "--plain", "--http", "127.0.0.1:0"]);
     let start = demo.line("start", |line| line.contains("event=start"));
     let page = field(&start, "page");
@@ -89,7 +89,7 @@ fn one_page_looks_through_all_nodes_and_a_killed_one_is_not_there_for_a_while() 
 }
 
 #[test]
-fn a_port_that_is_taken_is_named() {
+fn demo_error_names_the_port_in_use() {
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();
     let (code, _, err) = run(&["demo", "--http", &address]);

@@ -69,7 +69,7 @@ impl Service {
 }
 
 #[test]
-fn the_commands_read_a_service() {
+fn cli_commands_read_an_embedded_api() {
     let service = Service::start(|api| api);
     let _agent = service.agent();
     eventually("both members", || {
@@ -86,7 +86,7 @@ fn the_commands_read_a_service() {
 }
 
 #[test]
-fn by_default_no_documented_request_changes_anything() {
+fn embedded_api_is_read_only_by_default() {
     let service = Service::start(|api| api.on_leave(|| panic!("asked to leave")));
     let document: Value = serde_json::from_str(&service.call("GET", "/cluster/v1/openapi.json").1).unwrap();
     let mut refused = 0;
@@ -128,7 +128,7 @@ fn a_writable_service_decides_about_leaving_and_reloading() {
 }
 
 #[test]
-fn a_token_guards_the_api_and_none_of_the_services_own_paths() {
+fn token_guards_the_api_but_not_the_services_routes() {
     let with_token = |api: ApiBuilder| api.token(Token::new(TOKEN).unwrap()).loopback_only();
     let nested = Service::start(with_token);
     let merged = Service::mounting(with_token, |own, api| own.merge(api.router()));
@@ -145,7 +145,7 @@ fn a_token_guards_the_api_and_none_of_the_services_own_paths() {
 }
 
 #[test]
-fn a_request_of_http_2_has_its_host_in_the_uri() {
+fn http2_host_is_taken_from_the_uri() {
     let service = Service::start(|api| api.loopback_only().writable());
     let status = |uri: &str, origin: &str| {
         let request = Request::put(uri).version(Version::HTTP_2).header("origin", origin).body(Body::empty()).unwrap();

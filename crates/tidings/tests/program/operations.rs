@@ -46,7 +46,7 @@ fn label(text: &str) -> Option<Matcher> {
 }
 
 #[test]
-fn every_metric_and_label_that_is_named_exists() {
+fn operations_files_reference_only_existing_metrics_and_labels() {
     let start = |name: &str, more: &[&str]| {
         let own =
             ["agent", "--name", name, "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--gossip-interval", "100ms"];
@@ -107,7 +107,7 @@ fn printed(file: &Path, more: &[&str]) -> String {
 }
 
 #[test]
-fn the_file_for_systemd_is_taken() {
+fn agent_accepts_the_systemd_config_file() {
     let out = printed(&folder().join("agent.toml"), &["--name", "host", "--advertise", "host:7000"]);
     for setting in
         ["cluster_id = \"production\"", "listen = \"0.0.0.0:7000\"", "/etc/tidings/http-token", "/etc/tidings/key\""]
@@ -120,7 +120,7 @@ fn the_file_for_systemd_is_taken() {
 }
 
 #[test]
-fn the_file_in_the_kubernetes_manifest_is_taken() {
+fn agent_accepts_the_kubernetes_manifest_config() {
     let manifest = read("kubernetes.yaml");
     let (_, block) = manifest.split_once("  agent.toml: |\n").unwrap();
     let lines = block.lines().map_while(|line| if line.is_empty() { Some("") } else { line.strip_prefix("    ") });
@@ -143,7 +143,7 @@ fn the_file_in_the_kubernetes_manifest_is_taken() {
 }
 
 #[test]
-fn the_commands_for_compose_are_taken() {
+fn agent_accepts_the_compose_commands() {
     let compose = read("compose.yaml");
     let commands = compose.lines().filter_map(|line| line.trim().strip_prefix("command: "));
     let commands: Vec<Vec<String>> = commands.map(|command| serde_json::from_str(command).unwrap()).collect();

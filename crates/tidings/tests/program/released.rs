@@ -4,7 +4,7 @@ use crate::agent::Agent;
 use crate::support::Running;
 
 #[test]
-fn each_command_ends_with_the_same_exit_code() {
+fn commands_keep_their_released_exit_codes() {
     let agent = Agent::start("two", &["--set", "role=web"]);
     let api = agent.http();
     for line in include_str!("../released/exits.txt").lines() {

@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn each_kind_of_change_is_found() {
+    fn every_kind_of_mutation_site_is_found() {
         let text = "fn f(a: u8) -> bool {\n    g(a);\n    if a < 7 && let Some(b) = h(a) { return b; }\n    a == 3\n}";
         assert_eq!(
             found(text),
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_switched_and_what_no_user_sees_is_left_alone() {
+    fn mutation_skips_unswitchable_and_unobservable_code() {
         let text = "const A: u8 = 1 + 1;\nconst fn b() -> u8 { 3 }\n#[cfg(test)]\nmod tests { fn c() { d(); } }
             impl Debug for E { fn fmt(&self) { f(1); } }\nfn g() -> &str { let _: [u8; 4]; match h { 1 | 2..=3 => i } }";
         assert_eq!(found(text), [""; 0]);

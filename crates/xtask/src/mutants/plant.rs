@@ -193,7 +193,7 @@ mod tests {
     use crate::mutants::places::places;
 
     #[test]
-    fn only_mutants_that_do_not_meet_are_planted_and_the_compiler_knows_them_again() {
+    fn planted_mutants_are_disjoint_and_traceable_from_compiler_errors() {
         let text = "fn f(a: u8) {\n    g(a + 1);\n    h(2);\n}";
         let drawn = places(Path::new("a.rs"), text).unwrap();
         let changes = |chosen: &[usize]| chosen.iter().map(|n| drawn[*n].change.to_string()).collect::<Vec<_>>();

@@ -133,7 +133,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn links_are_followed_as_a_reader_would() -> Result<()> {
+    fn link_check_resolves_relative_paths_and_anchors() -> Result<()> {
         let folder = tempfile::tempdir()?;
         fs::create_dir(folder.path().join("docs"))?;
         fs::write(folder.path().join("LICENSE"), "")?;

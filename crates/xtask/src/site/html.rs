@@ -116,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_leads_nowhere_is_found() -> Result<()> {
+    fn dead_html_links_are_found() -> Result<()> {
         let folder = tempfile::tempdir()?;
         fs::create_dir(folder.path().join("a"))?;
         fs::write(folder.path().join("a/index.html"), "<h1 id=\"top\">A</h1><a href=\"https://x.example/\">x</a>")?;

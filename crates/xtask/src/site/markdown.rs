@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_page_has_anchors_links_and_code() {
+    fn markdown_parser_extracts_anchors_links_and_code() {
         let page = Page::new(
             "# A `b`, c_d\n\n[x](y.md#z) ![](p.png)\n\n    one\n    two\n\n```sh\nthree\n```\n\n## Same\n\n## Same\n"
                 .into(),

@@ -135,7 +135,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_page_has_steps() {
+    fn console_blocks_parse_into_commands_and_expected_output() {
         let page = Page::new("```console\n$ one\n$ two\nNODE 4s 90da541\n```\n\n```sh\n$ three\n```\n".into());
         let [one, two] = &steps(&page)[..] else { panic!("{:?}", steps(&page)) };
         assert_eq!((one.command.line, one.output.len()), (2, 0));

@@ -103,7 +103,7 @@ mod tests {
     use crate::site::play::PLAYED;
 
     #[test]
-    fn commands_are_told_from_other_code() {
+    fn shell_commands_are_distinguished_from_other_code() {
         let source = format!(
             "Run `cargo test -p a`, and see `tidings`.\n\n    $ tidings members\n    tidings = {{ path = \"x\" }}\n    one\n\n\
              ```sh\ncargo build \\\n    --release\n```\n\n```{PLAYED}\n$ tidings keys\n```\n"

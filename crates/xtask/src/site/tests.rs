@@ -14,14 +14,14 @@ fn every_link_leads_somewhere() {
 }
 
 #[test]
-fn every_command_is_run_by_something_or_says_why_not() {
+fn every_documented_command_is_run_or_has_an_exemption() {
     let runners = Runners::read(include_str!("commands.txt"), &repository()).expect("the table");
     let missing = runners.missing(&Book::read(&repository()).expect("the pages"));
     assert!(missing.is_empty(), "complete crates/xtask/src/site/commands.txt:\n{}", missing.join("\n"));
 }
 
 #[test]
-fn all_rust_of_the_pages_stands_in_code_that_is_compiled() {
+fn every_rust_snippet_in_the_manual_is_compiled() {
     let mut sources = Vec::new();
     read_sources(&repository().join("crates"), &mut sources).expect("the sources");
     let missing = Book::read(&repository()).expect("the pages").rust_of_nobody(&sources);

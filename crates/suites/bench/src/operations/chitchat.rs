@@ -303,7 +303,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whoever_applies_the_answer_to_a_join_knows_all() {
+    fn join_answer_transfers_the_whole_state() {
         let nodes = 100;
         let mut apply = Apply::new(nodes).unwrap();
         apply.prepare().unwrap();

@@ -282,7 +282,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lost_frame_stalls_its_connection_until_kinship_gives_it_up() {
+    fn lost_frame_stalls_a_kinship_connection_until_it_is_dropped() {
         for (loss, known) in [(0.0, vec![0]), (1.0, vec![])] {
             let mut scenario = Scenario::default();
             scenario.link.loss = loss;

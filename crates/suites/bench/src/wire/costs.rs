@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dialling_and_accepting_are_told_apart() {
+    fn exchange_cost_splits_into_dialling_and_accepting() {
         let [dialling, accepting] = of_one_exchange([10.0 * 3.0 + 2.0, 3.0 + 10.0 * 2.0], 11.0);
         assert!((dialling - 3.0).abs() < 1e-9 && (accepting - 2.0).abs() < 1e-9, "{dialling} {accepting}");
     }

@@ -95,7 +95,7 @@ Inter-|   Receive                                                |  Transmit
 ";
 
     #[test]
-    fn traffic_is_what_loopback_has_sent() {
+    fn traffic_counter_reads_bytes_sent_on_loopback() {
         assert_eq!(Traffic::parse(DEV), Some(Traffic { bytes: 1200, packets: 10 }));
         // The kernel writes no space before a long number.
         assert_eq!(Traffic::parse("lo:1 2 0 0 0 0 0 0 3 4 0"), Some(Traffic { bytes: 3, packets: 4 }));
@@ -105,7 +105,7 @@ Inter-|   Receive                                                |  Transmit
     }
 
     #[test]
-    fn load_is_all_but_idle_time() {
+    fn cpu_load_counts_all_but_idle_time() {
         let before = Processors::parse("cpu  10 10 10 10 10 10 10 10 0 0\ncpu0 1").unwrap();
         let after = Processors::parse("cpu  50 20 20 30 15 15 15 15 7 7\ncpu0 2").unwrap();
         assert_eq!(after.load_since(before), 0.75);
@@ -113,7 +113,7 @@ Inter-|   Receive                                                |  Transmit
     }
 
     #[test]
-    fn sockets_in_time_wait_are_those_of_tcp() {
+    fn time_wait_count_comes_from_tcp_statistics() {
         let text = "sockets: used 4\nTCP: inuse 3 orphan 0 tw 188 alloc 1 mem 347\nUDP: inuse 0 mem 0\n";
         assert_eq!(parse_time_wait(text), Some(188));
         assert_eq!(parse_time_wait("sockets: used 4\nTCP: inuse 3\nUDP: inuse 0 tw 1"), None);

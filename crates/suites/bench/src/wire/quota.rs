@@ -198,7 +198,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_case_brings_its_twin_and_tls_is_only_for_tidings() {
+    fn plan_adds_control_runs_and_limits_tls_to_tidings() {
         let clusters = |cases: &[Case], setups: &[Setup]| {
             let (cases, setups, length) = (cases.to_vec(), setups.to_vec(), Duration::ZERO);
             let plan = Plan { cases, setups, nodes: WRITERS, warm_up: length, length, scale: None };

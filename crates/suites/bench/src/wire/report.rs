@@ -155,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_death_is_told_once_and_read_back() {
+    fn death_is_reported_once_and_parses_back() {
         let at = SystemTime::UNIX_EPOCH + Duration::from_micros(1_767_168_000_123_456);
         let mut report = Report { own: 0, live: BTreeSet::from([3, 7]) };
         let line = report.line(7, Change::Died, at).unwrap();

@@ -235,7 +235,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_victim_is_healthy_and_comes_before_its_watcher() {
+    fn chosen_victim_is_healthy_and_precedes_its_watcher() {
         let window = Window::starting(SystemTime::UNIX_EPOCH, Duration::ZERO);
         let trial = Trial { starved: 2, ..Trial::new(Setup::Tidings, vec![Role::default(); 6], window) };
         let victims = |ring: &[usize]| [Watcher::Healthy, Watcher::Starved].map(|watcher| trial.victim(ring, watcher));

@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_definition_is_sound() {
+    fn cli_definition_is_valid() {
         <Arguments as clap::CommandFactory>::command().debug_assert();
     }
 }

@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_our_groups_have_an_owner() {
+    fn owner_pid_is_parsed_only_from_our_cgroup_names() {
         assert_eq!(owner("tidings-faults-4711"), Some(4711));
         for other in ["", "user.slice", "tidings-faults-", "tidings-faults-4711-0-host-1"] {
             assert_eq!(owner(other), None, "{other}");

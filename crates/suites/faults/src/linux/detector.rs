@@ -29,7 +29,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_longer_a_member_was_heard_the_shorter_its_silence_may_be() {
+    fn tolerated_silence_shrinks_with_heartbeat_history() {
         let silence = |seconds| longest_silence(Duration::from_secs(seconds), Duration::from_millis(200)).as_millis();
         // Nothing but the prior: four times 6 times 1 s.
         assert_eq!(silence(0), 24_000);

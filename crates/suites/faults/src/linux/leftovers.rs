@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_process_of_another_name_is_no_run() {
+    fn unrelated_process_does_not_count_as_a_running_suite() {
         // Init, and an id beyond the highest that Linux gives.
         assert!(!is_running(1));
         assert!(!is_running(1 << 22));

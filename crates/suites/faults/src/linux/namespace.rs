@@ -150,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_our_names_have_an_owner() {
+    fn owner_pid_is_parsed_only_from_our_namespace_names() {
         assert_eq!(owner("tidings-faults-4711-0-host-1"), Some(4711));
         for other in ["", "blue", "tidings-faults", "tidings-faults-", "tidings-faults-blue-1", "tidings-faults-4711"] {
             assert_eq!(owner(other), None, "{other}");

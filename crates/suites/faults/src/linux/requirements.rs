@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_that_is_missing_is_named_with_the_way_out() {
+    fn missing_requirements_are_all_named_with_remedies() {
         assert!(missing(true, |_| true).is_empty());
 
         let missing = missing(false, |program| program == "ip");

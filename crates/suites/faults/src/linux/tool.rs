@@ -37,12 +37,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn input_goes_in_and_output_comes_out() {
+    fn tool_runner_passes_stdin_and_returns_stdout() {
         assert_eq!(run(&mut Command::new("cat"), "a\nb").unwrap(), "a\nb");
     }
 
     #[test]
-    fn a_failure_tells_what_was_called_and_why_it_failed() {
+    fn tool_failure_names_the_command_and_the_cause() {
         let error = run(Command::new("sh").args(["-c", "echo broken >&2; exit 3"]), "").unwrap_err().to_string();
         assert!(error.contains("sh") && error.contains("broken") && error.contains('3'), "{error}");
     }

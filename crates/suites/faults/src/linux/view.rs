@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_is_read_and_the_live_generation_counts() {
+    fn view_parses_and_prefers_the_live_generation() {
         let view: View = serde_json::from_str(
             r#"{"cluster_id": "c", "self": "a", "members": [
                 {"name": "a", "generation_id": 1, "address": "h:1", "state": "live", "phi": null, "heartbeat": 3,

@@ -37,7 +37,7 @@ fn port(name: &Value) -> &'static str {
 }
 
 #[test]
-fn every_selector_takes_the_pods() {
+fn every_selector_matches_the_pods() {
     let labels = &pod()["metadata"]["labels"];
     let set = one("StatefulSet", "tidings");
     let policy = one("NetworkPolicy", "tidings");
@@ -67,7 +67,7 @@ fn the_headless_service_is_the_seed() {
 }
 
 #[test]
-fn ports_have_the_numbers_of_the_settings() {
+fn manifest_ports_match_the_agent_settings() {
     let config = one("ConfigMap", "tidings");
     let config = config["data"]["agent.toml"].as_str().expect("the file");
     for name in ["gossip", "http"] {
@@ -86,7 +86,7 @@ fn ports_have_the_numbers_of_the_settings() {
 }
 
 #[test]
-fn files_are_where_the_agent_looks_for_them() {
+fn mounted_files_match_the_configured_paths() {
     let spec = pod()["spec"].clone();
     let container = &spec["containers"][0];
     let mounted = |volume: &str| {
@@ -117,7 +117,7 @@ fn files_are_where_the_agent_looks_for_them() {
 }
 
 #[test]
-fn there_is_time_to_leave() {
+fn termination_grace_period_covers_leave_and_shutdown() {
     // The sum of `leave_timeout`, `shutdown_timeout` and the time to stop the HTTP server.
     let longest = Duration::from_secs(5 + 5 + 1);
     let grace = pod()["spec"]["terminationGracePeriodSeconds"].as_u64().map(Duration::from_secs).expect("a time");

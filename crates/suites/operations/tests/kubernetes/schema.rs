@@ -59,7 +59,7 @@ fn differences(at: &str, written: &Value, kept: &Value) -> Vec<String> {
 }
 
 #[test]
-fn every_document_is_one_of_kubernetes() {
+fn every_manifest_document_matches_the_kubernetes_schema() {
     let documents = documents();
     assert!(documents.len() >= 6, "{}", documents.len());
     for document in &documents {
@@ -69,7 +69,7 @@ fn every_document_is_one_of_kubernetes() {
 }
 
 #[test]
-fn what_is_none_of_kubernetes_is_found() {
+fn schema_check_rejects_invalid_kubernetes_documents() {
     type Break = (fn(&mut Value), &'static str);
     let breaks: [Break; 8] = [
         (

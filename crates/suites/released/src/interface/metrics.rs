@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_is_gone_counts() {
+    fn metrics_comparison_reports_losses_and_ignores_additions() {
         let released = "# TYPE a counter\na_total{kind=\"x\",member=\"m\"} 1\n";
         let cases = [
             ("# TYPE a counter\na_total{kind=\"x\",member=\"n\",more=\"1\"} 2\nb 1\n", 0),

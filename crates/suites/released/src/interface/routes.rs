@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_document_lacks_is_found() {
+    fn openapi_comparison_finds_breaking_changes() {
         let released =
             json!({"paths": {"/a": {"get": {"parameters": [{"name": "q"}]}, "put": {}}}, "enum": ["a", "b"]});
         let cases = [

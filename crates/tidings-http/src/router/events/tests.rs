@@ -33,7 +33,7 @@ fn sequences(frames: &Bytes) -> Vec<u64> {
 }
 
 #[test]
-fn what_follows_is_read_and_what_is_not_told_of_is_passed_over() {
+fn event_log_reads_onward_and_skips_internal_events() {
     let log = log(2, "v");
     log.push(&Event { sequence: 6, kind: EventKind::LeaveFinished { notified: 1, missing: 0 } }, 0);
     let Read::Frames { frames, sequence } = log.read(4, &Filter::default()) else { panic!("nothing") };
@@ -50,7 +50,7 @@ fn what_follows_is_read_and_what_is_not_told_of_is_passed_over() {
 }
 
 #[test]
-fn a_filter_leaves_out_and_moves_on() {
+fn filtered_events_still_advance_the_cursor() {
     let log = log(2, "v");
     let nobody = Filter { member: Some("two".to_string()), key_prefix: None };
     assert_eq!(log.read(3, &nobody), Read::Frames { frames: Bytes::new(), sequence: 5 });
@@ -59,7 +59,7 @@ fn a_filter_leaves_out_and_moves_on() {
 }
 
 #[test]
-fn neither_more_events_nor_more_bytes_are_kept_than_agreed() {
+fn event_log_is_bounded_by_count_and_bytes() {
     let many = log(MAX_EVENTS as u64 + 1, "v");
     assert_eq!(many.lock().entries.len(), MAX_EVENTS);
     assert_eq!(many.read(3, &Filter::default()), Read::Lagged { missed: 1, sequence: 4 });
@@ -72,7 +72,7 @@ fn neither_more_events_nor_more_bytes_are_kept_than_agreed() {
 }
 
 #[test]
-fn a_reader_gets_a_chunk_at_a_time_and_a_long_event_as_it_is() {
+fn event_log_reads_in_chunks_and_shares_long_frames() {
     let short = log(1_000, &"x".repeat(100));
     let (mut after, mut read) = (3, Vec::new());
     while let Read::Frames { frames, sequence } = short.read(after, &Filter::default()) {
@@ -89,7 +89,7 @@ fn a_reader_gets_a_chunk_at_a_time_and_a_long_event_as_it_is() {
 }
 
 #[test]
-fn events_that_were_lost_on_the_way_here_are_lost_for_all() {
+fn upstream_event_loss_is_reported_to_every_reader() {
     let log = log(2, "v");
     log.lose_all_before(10);
     log.push(&key_changed(10, "k", "v"), 0);
@@ -100,7 +100,7 @@ fn events_that_were_lost_on_the_way_here_are_lost_for_all() {
 }
 
 #[test]
-fn a_start_is_an_event_of_this_run_or_lost() {
+fn resume_id_outside_this_run_counts_as_lost() {
     let log = log(2, "v");
     assert_eq!(log.start(None, 6), Some(Start::After(6)));
     assert_eq!(log.start(Some("7-4"), 6), Some(Start::After(4)));
@@ -114,7 +114,7 @@ fn a_start_is_an_event_of_this_run_or_lost() {
 }
 
 #[test]
-fn no_value_can_break_out_of_its_line() {
+fn values_cannot_inject_lines_into_the_event_stream() {
     let log = EventLog::new(own(), 0);
     log.push(&key_changed(1, "k\n\nevent: fake", "v\r\ndata: fake\u{2028}"), 0);
     let Read::Frames { frames, .. } = log.read(0, &Filter::default()) else { panic!("nothing") };

@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn headings_can_be_linked_to_and_other_documents_cannot() {
+    fn guide_links_to_headings_but_not_other_documents() {
         let text = rendered("## A split, `here`\n\n[up](#a-split-here), [there](other.md)\n");
         assert_eq!(
             text,

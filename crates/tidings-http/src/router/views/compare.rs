@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn who_agrees_is_one_side_and_nothing_differs() {
+    fn agreeing_views_form_one_side_without_differences() {
         let all = [seen("a", &[("a", "live"), ("b", "live")]), seen("b", &[("a", "live"), ("b", "live")])];
         assert_eq!(compared(&all), "a+b |  | 0");
         // A dead member that only one agent has forgotten does not count as a difference.
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_in_halves_is_two_by_two() {
+    fn split_cluster_gives_a_two_by_two_comparison() {
         let left = [("a", "live"), ("b", "live"), ("c", "dead"), ("d", "dead"), ("e", "live")];
         let right = [("a", "dead"), ("b", "dead"), ("c", "live"), ("d", "live"), ("e", "live")];
         let all = [seen("a", &left), seen("b", &left), seen("c", &right)];
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_only_just_changed_is_left_out_and_strangers_are_unknown() {
+    fn comparison_skips_recent_changes_and_marks_strangers_unknown() {
         let all = [seen("a", &[("a", "live"), ("x", "dead!")]), seen("b", &[("a", "live"), ("x", "live")])];
         assert_eq!(compared(&all), "a+b |  | 0");
         let all = [seen("a", &[("a", "live")]), seen("b", &[("b", "live")])];
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_stays_short() {
+    fn view_comparison_table_is_bounded() {
         // Each of 20 agents sees a different group of 30 members as dead.
         let name = |agent: usize, member: usize| format!("m{agent}-{member}");
         let all: Vec<Seen> = (0..20)

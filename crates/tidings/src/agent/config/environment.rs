@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_meant_by_a_variable_that_is_none_is_told() {
+    fn unknown_environment_variable_gets_a_suggestion() {
         for (name, meant) in [
             ("TIDINGS_HTTP", "TIDINGS_HTTP_LISTEN"),
             ("TIDINGS_SET", "TIDINGS_KEY_VALUES"),
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_and_the_variables_of_others_are_no_slips() {
+    fn valid_and_unrelated_variables_are_not_flagged_as_typos() {
         let ours = ["TIDINGS_NAME", "TIDINGS_HTTP_TOKEN", "TIDINGS_API", "TIDINGS_CONFIG", "TIDINGS_LOG_FILTER"];
         let others = ["TIDINGS_VERSION", "TIDINGS_IMAGE", "TIDINGS_REPLICAS", "GOSSIP_INTERVAL", "RUST_LOG", "TIDING"];
         for name in ours.into_iter().chain(others) {

@@ -56,7 +56,7 @@ fn the_example_holds_every_setting_with_its_default() {
 }
 
 #[test]
-fn what_is_commented_out_in_the_example_can_be_used() {
+fn commented_out_example_settings_are_valid() {
     let uncommented: String = EXAMPLE
         .lines()
         .map(|line| line.strip_prefix('#').filter(|rest| !rest.starts_with(' ')).unwrap_or(line))
@@ -76,7 +76,7 @@ fn what_is_commented_out_in_the_example_can_be_used() {
 }
 
 #[test]
-fn what_is_printed_is_read_again_as_the_same() {
+fn printed_config_loads_back_unchanged() {
     let words =
         ["--name", "a \"b\"\n", "--set", "k=v=\\", "--set", "é=", "--gossip-interval", "1m 500ms", "--seed", "[::1]:2"];
     let more = ["--failure-detector-phi-threshold", "0.5", "--tls-server-auth-only", "--generation", "7"];
@@ -96,7 +96,7 @@ fn preset_equals_that_of_the_library() {
 }
 
 #[test]
-fn single_setting_overrides_the_preset_and_a_copied_default_is_doubted() {
+fn setting_overrides_preset_and_a_copied_default_warns() {
     let file = TemporaryFile::new("preset", "[detection]\nsuspicion_time = '20s'\nprobe_timeout = '500ms'");
     let loaded = load(&["--config", file.path(), "--preset", "wan"], &[]).unwrap();
     assert_eq!(loaded.settings.protocol.detection.suspicion_time, Duration::from_secs(20));
@@ -106,7 +106,7 @@ fn single_setting_overrides_the_preset_and_a_copied_default_is_doubted() {
 }
 
 #[test]
-fn flags_win_over_the_environment_and_that_over_the_file() {
+fn flags_override_environment_which_overrides_the_file() {
     let file =
         TemporaryFile::new("order", "cluster_id = 'file'\nname = 'file'\nseeds = ['file:1']\n[http]\nmax_streams = 7");
     let env = [
@@ -134,7 +134,7 @@ fn flags_win_over_the_environment_and_that_over_the_file() {
 }
 
 #[test]
-fn former_names_still_work_and_are_told_of() {
+fn deprecated_setting_names_work_with_a_warning() {
     let file = TemporaryFile::new("former", "write_timeout = '2s'\nread_timeout = '5s'\n[tls]\nserver_only = true");
     let loaded = load(&["--config", file.path()], &[("TIDINGS_INBOUND_TIMEOUT", "20s")]).unwrap();
     let times = |loaded: &Loaded| {
@@ -187,7 +187,7 @@ fn every_setting_has_a_flag_and_a_variable_of_its_own() {
 }
 
 #[test]
-fn each_error_of_a_file_names_file_setting_value_and_way_out() {
+fn config_error_names_file_setting_value_and_remedy() {
     let cases = [
         ("gossip_intervall = '1s'", &["unknown setting gossip_intervall", "did you mean gossip_interval?"][..]),
         ("[failure_detektor]\nphi_threshold = 1.0", &["failure_detektor", "did you mean failure_detector?"]),
@@ -238,7 +238,7 @@ fn each_error_of_a_file_names_file_setting_value_and_way_out() {
 }
 
 #[test]
-fn each_error_of_flags_and_variables_names_them() {
+fn flag_and_variable_errors_name_their_source() {
     let flags: [(&[&str], &str, &str); 10] = [
         (&["--seed", "here:"], "--seed", "write host:port"),
         (&["--set", "role"], "--set", "write KEY=VALUE"),
@@ -260,7 +260,7 @@ fn each_error_of_flags_and_variables_names_them() {
 }
 
 #[test]
-fn an_api_for_others_needs_a_token() {
+fn non_loopback_api_requires_a_token() {
     for good in ["127.0.0.1:8000", "127.8.9.1:0", "[::1]:8000", "localhost:8000", "[::ffff:127.0.0.1]:1"] {
         let loaded = load(&["--name", "a", "--http", good], &[]).unwrap();
         assert!(loaded.settings.http.listen.is_some() && loaded.check(false).is_ok(), "{good}");
@@ -278,7 +278,7 @@ fn an_api_for_others_needs_a_token() {
 }
 
 #[test]
-fn a_list_given_by_flags_is_in_order() {
+fn repeated_flags_build_an_ordered_list() {
     let loaded = load(&["--seed", "a:1", "--set", "k=v=w", "--seed", "[::1]:2", "--set", "empty="], &[]).unwrap();
     assert_eq!(loaded.settings.seeds, ["a:1", "[::1]:2"]);
     let pairs = [("k", "v=w"), ("empty", "")].map(|(key, value)| (key.to_string(), value.to_string()));
@@ -290,7 +290,7 @@ fn a_list_given_by_flags_is_in_order() {
 
 /// Covers the quotes, blanks and line endings that shells, argument lists, env files and editors add to a value.
 #[test]
-fn a_setting_is_the_same_however_it_was_written() {
+fn equivalent_spellings_give_the_same_setting() {
     let same = |words: &[&str], env: &[(&str, &str)], text: &str| {
         let file = TemporaryFile::new("written", text);
         let loaded = load(&[words, &["--config", file.path()]].concat(), env).unwrap();
@@ -345,7 +345,7 @@ fn a_setting_is_the_same_however_it_was_written() {
 }
 
 #[test]
-fn what_may_have_been_meant_otherwise_is_told() {
+fn likely_config_mistakes_cause_warnings() {
     let doubts = |words: &[&str], env: &[(&str, &str)]| load(words, env).unwrap().doubts.join("; ");
     for (words, env, told) in [
         (&["--cluster-id", "prod "][..], &[][..], &["--cluster-id", "\"prod \""][..]),
@@ -380,7 +380,7 @@ fn key_values_are_published_as_they_are_written() {
 }
 
 #[test]
-fn a_number_is_a_name_and_one_text_a_list() {
+fn config_accepts_numeric_names_and_comma_separated_lists() {
     let file = TemporaryFile::new("unquoted", "name = 7\ncluster_id = 2026\nseeds = 'a, dnssrv+b'");
     let settings = load(&["--config", file.path()], &[]).unwrap().settings;
     assert_eq!((&*settings.name, &*settings.protocol.cluster_id), ("7", "2026"));
@@ -388,7 +388,7 @@ fn a_number_is_a_name_and_one_text_a_list() {
 }
 
 #[test]
-fn every_setting_below_key_values_is_warned_of() {
+fn setting_misplaced_under_key_values_causes_a_warning() {
     for key in Name::all().map(|name| name.name).chain(["key-file", "KEY_FILE"]) {
         let file = TemporaryFile::new("appended", &format!("[key_values]\nrole = 'web'\n{key} = 'hidden'"));
         // The warning remains even though --set replaces the table, because the setting is still unset.
@@ -399,7 +399,7 @@ fn every_setting_below_key_values_is_warned_of() {
 }
 
 #[test]
-fn a_path_that_is_meant_relative_to_the_file_is_warned_of() {
+fn path_relative_to_the_config_file_causes_a_warning() {
     let key = TemporaryFile::new("beside", "");
     let name = key.0.file_name().unwrap().to_str().unwrap();
     let file = TemporaryFile::new("relative", &format!("tls.key = '{name}'"));
@@ -411,7 +411,7 @@ fn a_path_that_is_meant_relative_to_the_file_is_warned_of() {
 }
 
 #[test]
-fn rust_log_is_for_other_programs_too() {
+fn rust_log_directives_for_other_programs_are_ignored() {
     let filter = |words: &[&str], env: &[(&str, &str)]| load(words, env).unwrap().settings.log.filter;
     let rust_log = |text| ("RUST_LOG", text);
     assert_eq!(filter(&[], &[rust_log("my_service")]), "info");
@@ -422,7 +422,7 @@ fn rust_log_is_for_other_programs_too() {
 
 #[cfg(unix)]
 #[test]
-fn a_variable_that_is_no_text_is_named_and_its_value_is_not_shown() {
+fn non_unicode_variable_is_named_without_its_value() {
     use std::os::unix::ffi::OsStringExt;
     for name in ["TIDINGS_HTTP_TOKEN", "TIDINGS_NAME", "TIDINGS_CONFIG"] {
         let value = std::ffi::OsString::from_vec(b"caf\xe9-caf\xe9-caf\xe9-".to_vec());
@@ -433,7 +433,7 @@ fn a_variable_that_is_no_text_is_named_and_its_value_is_not_shown() {
 }
 
 #[test]
-fn what_is_printed_is_toml_whatever_was_given() {
+fn printed_config_is_always_valid_toml() {
     let large = u64::MAX.to_string();
     let words = [
         "--set",
@@ -461,7 +461,7 @@ fn what_is_printed_is_toml_whatever_was_given() {
 
 /// The README need not list other settings: agent.toml has them, and their flags and variables derive from their names.
 #[test]
-fn the_readme_lists_former_names_and_flags_of_another_name() {
+fn readme_lists_deprecated_names_and_differently_named_flags() {
     let readme = include_str!("../../../README.md");
     for name in Name::all() {
         let row = match (name.is_former(), name.flag()) {

@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn changed_byte_is_reported_or_harmless_and_never_overwritten() {
+    fn corrupt_store_byte_is_reported_or_harmless_never_overwritten() {
         let directory = tempfile::tempdir().unwrap();
         let mut store = Store::open(directory.path(), &owner()).unwrap();
         put(&mut store, "mode", Some("serving"), 1_000, None);

@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn some_come_at_once_and_then_one_in_a_while() {
+    fn log_limiter_allows_a_burst_then_a_steady_rate() {
         let start = Instant::now();
         let mut kind = Kind { rested: start, held_back: 0, level: Level::WARN, example: String::new() };
         let mut passed = |at: Duration| (0..100).filter(|_| kind.may_pass(start + at)).count();
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn an_example_is_cut_where_it_is_long() {
+    fn long_example_in_a_log_summary_is_truncated() {
         let mut text = String::new();
         let _ = write!(Message(&mut text), "{} {}", "é".repeat(50), "x".repeat(50));
         assert_eq!(text, format!("{} {}…", "é".repeat(50), "x".repeat(9)));

@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn who_logs_never_waits_and_what_is_lost_is_counted() {
+    fn logging_never_blocks_and_counts_dropped_lines() {
         let ((said, lines), (allow, allowed)) = (channel(), channel());
         let mut log = Writer::to(Slow(said, allowed)).unwrap();
         log.write_all(b"first\n").unwrap();

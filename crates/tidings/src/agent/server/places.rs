@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_caller_gets_half_and_all_together_no_more_than_there_are() {
+    fn http_slots_are_limited_per_caller_and_overall() {
         let places = Places::new(4);
         let take = |ip: &str| places.take(ip.parse().unwrap());
         let mut held = vec![take("10.0.0.1").unwrap(), take("::ffff:10.0.0.1").unwrap()];

@@ -101,7 +101,7 @@ fn restarted_agent_rejoins_while_its_only_seed_is_down() {
 }
 
 #[test]
-fn unusable_store_stops_the_start_and_stays_as_it_is() {
+fn unusable_store_fails_startup_and_is_left_untouched() {
     let directory = Directory::new();
     let agent = directory.agent(&[]);
     agent.set("mode", "maintenance");
@@ -149,7 +149,7 @@ fn write_that_cannot_be_stored_is_refused_and_never_published() {
 
 /// `tests/data-dirs/README.md` says how the sample was made.
 #[test]
-fn sample_of_format_1_opens_whole() {
+fn format_1_sample_store_loads_completely() {
     let directory = Directory::new();
     for file in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data-dirs/1")).unwrap() {
         let file = file.unwrap();

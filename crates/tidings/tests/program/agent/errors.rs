@@ -8,7 +8,7 @@ use super::specification;
 use super::{Agent, head};
 
 #[test]
-fn what_is_wrong_is_told_with_the_way_out() {
+fn api_errors_name_the_problem_and_a_remedy() {
     let agent = Agent::start("one", &["--set", "k=v"]);
     let before = agent.get("/v1/nodes/one/keys");
 
@@ -56,7 +56,7 @@ fn a_key_over_the_limit_is_refused() {
 }
 
 #[test]
-fn no_other_site_gets_anything_through_a_browser() {
+fn cross_site_browser_requests_are_refused() {
     let agent = Agent::start("one", &["--set", "k=v"]);
     let own = format!("http://{}", agent.http());
     // DNS rebinding: a foreign name that resolves to this machine is rejected.
@@ -79,7 +79,7 @@ fn no_other_site_gets_anything_through_a_browser() {
 }
 
 #[test]
-fn what_is_no_request_is_refused_and_hurts_nobody() {
+fn malformed_http_request_is_refused_harmlessly() {
     let agent = Agent::start("one", &[]);
     let many: String = (0..100).map(|number| format!("x-{number}: 1\r\n")).collect();
     let long = "x".repeat(200_000);
@@ -100,7 +100,7 @@ fn what_is_no_request_is_refused_and_hurts_nobody() {
 }
 
 #[test]
-fn a_request_names_one_host() {
+fn request_must_have_exactly_one_host() {
     let agent = Agent::start("one", &[]);
     let cases = [
         ("GET /healthz HTTP/1.1\r\n", 400),
@@ -120,7 +120,7 @@ fn a_request_names_one_host() {
 }
 
 #[test]
-fn no_answer_is_for_the_pages_of_others() {
+fn responses_carry_nosniff_and_same_origin_headers() {
     let agent = Agent::start("one", &[]);
     for path in ["/", "/v1/members", "/v1/events", "/metrics", "/none", "/v1/nodes/none/keys"] {
         let mut stream = agent.send(&format!("GET {path} HTTP/1.0\r\nhost: localhost\r\n\r\n"));
@@ -132,7 +132,7 @@ fn no_answer_is_for_the_pages_of_others() {
 }
 
 #[test]
-fn the_document_is_served_and_lists_every_path() {
+fn openapi_document_is_served_and_lists_every_path() {
     let agent = Agent::start("one", &[]);
     assert_eq!(&agent.get("/v1/openapi.json"), specification::document());
     let page = agent.get("/page.json");

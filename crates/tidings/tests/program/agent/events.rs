@@ -13,7 +13,7 @@ use super::stream::{Frame, Stream};
 use crate::support::{eventually, field};
 
 #[test]
-fn a_members_life_is_told_in_order() {
+fn member_lifecycle_events_arrive_in_order() {
     let one = Agent::start("one", &[]);
     let mut events = Stream::open(&one, "?member=two", "");
     let greeting = events.frame().unwrap();
@@ -49,7 +49,7 @@ fn a_members_life_is_told_in_order() {
 
 /// The old run's state exceeds a packet, with `role` written last. The new run has only `role`.
 #[test]
-fn of_a_restarted_node_nothing_old_is_told_after_the_new() {
+fn old_run_emits_no_events_after_a_restart() {
     let one = Agent::start("one", &[]);
     let large = "x".repeat(2_000);
     let mut sets: Vec<String> = (0..120).map(|number| format!("k{number}={large}")).collect();
@@ -107,7 +107,7 @@ fn of_a_restarted_node_nothing_old_is_told_after_the_new() {
 }
 
 #[test]
-fn a_death_is_told_and_in_time_forgotten() {
+fn dead_member_is_reported_and_later_forgotten() {
     let forgets_soon = ["--failure-detector-dead-node-grace-period", "2s"];
     let one = Agent::start("one", &forgets_soon);
     let mut events = Stream::open(&one, "", "");
@@ -121,7 +121,7 @@ fn a_death_is_told_and_in_time_forgotten() {
 }
 
 #[test]
-fn a_stream_goes_on_where_another_ended() {
+fn event_stream_resumes_where_another_ended() {
     let one = Agent::start("one", &[]);
     let state = one.get("/v1/state");
     let mut first = Stream::open(&one, &format!("?after={}", state["sequence"]), "");
@@ -177,7 +177,7 @@ fn state_and_stream_fit_together_without_a_gap() {
 }
 
 #[test]
-fn filters_leave_out_what_is_not_wanted_and_ids_go_on() {
+fn event_filters_drop_events_while_ids_advance() {
     let one = Agent::start("one", &[]);
     let mut events = Stream::open(&one, "?key_prefix=a%2F&member=one", "");
     events.frame().unwrap();
@@ -212,7 +212,7 @@ fn set_without_waiting(agent: &Agent, times: usize) {
 }
 
 #[test]
-fn what_is_gone_is_told_as_lagged() {
+fn dropped_events_are_reported_as_lagged() {
     let one = Agent::start("one", &[]);
     let generation = field(&one.ready, "generation_id").to_string();
     let mut begin = Stream::open(&one, "", "");
@@ -256,7 +256,7 @@ fn what_is_gone_is_told_as_lagged() {
 
 /// The web page requests the last fifty events, even if the log has fewer.
 #[test]
-fn what_was_before_the_log_is_not_counted_as_lost() {
+fn events_predating_the_log_do_not_count_as_lost() {
     let one = Agent::start("one", &["--set", "k=v"]);
     let mut events = Stream::open(&one, "?after=0", "");
     assert_eq!(events.event().unwrap().event.as_deref(), Some("lagged"));
@@ -265,7 +265,7 @@ fn what_was_before_the_log_is_not_counted_as_lost() {
 }
 
 #[test]
-fn streams_end_with_the_agent_and_tell_all_before() {
+fn event_streams_flush_and_end_at_agent_shutdown() {
     let mut one = Agent::start("one", &[]);
     let mut events = Stream::open(&one, "", "");
     events.frame().unwrap();

@@ -36,7 +36,7 @@ impl Drop for Folder {
 }
 
 #[test]
-fn a_new_key_is_for_its_owner_and_replaces_none() {
+fn generated_key_file_is_private_and_never_overwrites() {
     let folder = Folder::new("new");
     let path = folder.key("key");
     assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
@@ -54,7 +54,7 @@ fn a_new_key_is_for_its_owner_and_replaces_none() {
 }
 
 #[test]
-fn agents_with_one_key_are_one_cluster_and_a_hangup_changes_it() {
+fn keyed_agents_form_a_cluster_and_rotate_on_sighup() {
     let folder = Folder::new("change");
     let (key, stranger) = (folder.key("key"), folder.key("stranger"));
     let mut one = Agent::start("one", &["--key-file", &key]);
@@ -83,7 +83,7 @@ fn agents_with_one_key_are_one_cluster_and_a_hangup_changes_it() {
 }
 
 #[test]
-fn a_key_file_for_everybody_is_refused() {
+fn world_readable_key_file_is_refused() {
     let folder = Folder::new("public");
     let key = folder.key("key");
     fs::set_permissions(Path::new(&key), fs::Permissions::from_mode(0o644)).unwrap();
@@ -193,7 +193,7 @@ fn the_text_of_a_key_does_not_stay_in_memory() {
 
 /// Checks the log, and the notices that `tidings members` and the web page show.
 #[test]
-fn who_lets_everybody_join_is_warned_once() {
+fn unauthenticated_cluster_causes_one_warning() {
     let folder = Folder::new("open");
     let closed = folder.key("key");
     let half = folder.0.join("half").to_str().unwrap().to_owned();

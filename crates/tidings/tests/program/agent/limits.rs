@@ -28,7 +28,7 @@ fn open_streams(agent: &Agent) -> f64 {
 }
 
 #[test]
-fn a_thousand_idle_streams_cost_little_and_all_hear() {
+fn thousand_idle_streams_are_cheap_and_all_get_events() {
     let agent = Agent::start("one", &[]);
     #[cfg(target_os = "linux")]
     let before = memory_kb(&agent);
@@ -51,7 +51,7 @@ fn a_thousand_idle_streams_cost_little_and_all_hear() {
 }
 
 #[test]
-fn a_stream_too_many_is_refused_until_another_ends() {
+fn stream_past_the_limit_is_refused_until_another_ends() {
     let agent = Agent::start("one", &["--http-max-streams", "2"]);
     let first = Stream::open(&agent, "", "");
     let _second = Stream::open(&agent, "", "");
@@ -66,7 +66,7 @@ fn a_stream_too_many_is_refused_until_another_ends() {
 }
 
 #[test]
-fn a_reader_that_takes_nothing_is_bounded_and_cut_off_and_hinders_nobody() {
+fn stalled_stream_reader_is_disconnected_without_blocking_others() {
     let agent = Agent::start("one", &["--http-write-timeout", "2s"]);
     let mut reads = Stream::open(&agent, "", "");
     reads.frame().unwrap();
@@ -100,7 +100,7 @@ fn a_reader_that_takes_nothing_is_bounded_and_cut_off_and_hinders_nobody() {
 }
 
 #[test]
-fn a_slow_reader_that_reads_on_is_told_what_it_missed() {
+fn slow_stream_reader_is_told_what_it_missed() {
     let agent = Agent::start("one", &["--http-write-timeout", "10m"]);
     let mut slow = Stream::open(&agent, "", "");
     let before = slow.frame().unwrap().sequence();
@@ -124,7 +124,7 @@ fn a_slow_reader_that_reads_on_is_told_what_it_missed() {
 }
 
 #[test]
-fn a_request_that_is_never_whole_ends_in_time() {
+fn incomplete_http_request_times_out() {
     let agent = Agent::start("one", &["--http-read-timeout", "1s"]);
     let begin = Instant::now();
     let mut no_head = agent.send("GET /v1/members HTTP/1.1\r\nhost: local");
@@ -149,7 +149,7 @@ fn a_request_that_is_never_whole_ends_in_time() {
 }
 
 #[test]
-fn an_answer_may_take_longer_than_its_request() {
+fn response_may_outlast_the_request_timeout() {
     let agent = Agent::start("one", &["--http-read-timeout", "1s"]);
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = silent.local_addr().unwrap().to_string();
@@ -157,7 +157,7 @@ fn an_answer_may_take_longer_than_its_request() {
 }
 
 #[test]
-fn past_the_limit_a_caller_is_told_so_and_health_is_answered() {
+fn overloaded_api_refuses_callers_but_answers_health_checks() {
     // One client may use half of the connections, and all requests here come from one address.
     let agent = Agent::start("one", &["--http-max-connections", "4"]);
     let request = |path: &str| format!("GET {path} HTTP/1.1\r\nhost: localhost\r\n\r\n");
@@ -184,7 +184,7 @@ fn past_the_limit_a_caller_is_told_so_and_health_is_answered() {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn callers_of_a_large_state_take_little_memory_together() {
+fn concurrent_reads_of_large_state_use_little_memory() {
     let agent = Agent::start("one", &[]);
     let value = "x".repeat(60_000);
     for number in 0..100 {
@@ -234,7 +234,7 @@ fn with_files(count: u32) -> impl FnOnce(&[&str]) -> Running {
 /// With a low limit on open files, idle HTTP connections must not use up the descriptors for gossip.
 #[test]
 #[cfg(target_os = "linux")]
-fn idle_callers_leave_files_for_gossip() {
+fn idle_http_clients_leave_file_descriptors_for_gossip() {
     let mut agent = Agent::start_by("one", &[], with_files(136));
     // Fill the listen backlog while the agent is stopped, so that it accepts all connections in one burst.
     agent.process.signal(Signal::STOP);
@@ -256,7 +256,7 @@ fn idle_callers_leave_files_for_gossip() {
 /// Four hosts hold as many gossip connections as they can, and an honest node still joins.
 #[test]
 #[cfg(target_os = "linux")]
-fn a_few_hosts_cannot_take_all_places_for_gossip() {
+fn few_hosts_cannot_exhaust_the_gossip_slots() {
     use std::net::SocketAddr;
     use tokio::net::TcpSocket;
 
@@ -302,7 +302,7 @@ fn exchanges_over(agent: &Agent, rounds: u64) -> (f64, f64) {
 /// honest member must still complete exchanges at half its previous rate or better.
 #[test]
 #[cfg(target_os = "linux")]
-fn a_flood_and_a_siege_leave_honest_exchanges_their_pace() {
+fn honest_exchanges_keep_pace_during_a_connection_flood() {
     use std::net::SocketAddr;
     use tokio::io::AsyncReadExt;
     use tokio::net::TcpSocket;

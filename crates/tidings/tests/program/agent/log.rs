@@ -35,7 +35,7 @@ fn goes_on(mut agent: Agent, loses: bool) {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn a_full_disk_under_the_log_never_hurts() {
+fn agent_survives_logging_to_a_full_disk() {
     let full = || File::options().write(true).open("/dev/full").unwrap();
     goes_on(Agent::start_by("one", &[], logging_to(full())), true);
     let (code, _) = {
@@ -47,14 +47,14 @@ fn a_full_disk_under_the_log_never_hurts() {
 }
 
 #[test]
-fn a_reader_of_the_log_that_is_gone_never_hurts() {
+fn agent_survives_a_closed_log_pipe() {
     let (reader, writer) = pipe().unwrap();
     drop(reader);
     goes_on(Agent::start_by("one", &[], logging_to(writer)), true);
 }
 
 #[test]
-fn a_log_that_nobody_reads_never_hurts() {
+fn unread_log_does_not_block_the_agent() {
     let (_reader, mut writer) = pipe().unwrap();
     // Fill the pipe, so that the agent's first log line blocks forever.
     ioctl_fionbio(&writer, true).unwrap();
@@ -64,7 +64,7 @@ fn a_log_that_nobody_reads_never_hurts() {
 }
 
 #[test]
-fn an_output_that_cannot_take_the_ready_line_never_hurts() {
+fn agent_survives_failing_to_print_the_ready_line() {
     // Without the ready line the agent's ports are unknown, so observe it through its seed.
     let (reader, writer) = pipe().unwrap();
     drop(reader);
@@ -79,7 +79,7 @@ fn an_output_that_cannot_take_the_ready_line_never_hurts() {
 }
 
 #[test]
-fn what_a_stranger_repeats_is_summed_up() {
+fn repeated_log_lines_about_a_stranger_are_summarized() {
     let mut agent = Agent::start("one", &["--limits-max-accepted-exchanges", "1", "--packet-timeout", "10m"]);
     let address = field(&agent.ready, "address").to_string();
     let _strangers: Vec<_> = (0..200).map(|_| TcpStream::connect(&address).unwrap()).collect();
@@ -96,7 +96,7 @@ fn what_a_stranger_repeats_is_summed_up() {
 }
 
 #[test]
-fn a_line_is_short_and_names_who_it_is_about_and_a_death_is_a_warning() {
+fn log_lines_are_short_name_members_and_warn_of_deaths() {
     let mut one = Agent::start("one", &[]);
     let two = Agent::joining("two", &one, &[]);
     one.waits_for("two", "live");

@@ -94,7 +94,7 @@ fn scrape(agent: &Agent) -> BTreeMap<String, Samples> {
 
 /// Scrapers without OpenMetrics support get the same samples, each in a family with the sample's name.
 #[test]
-fn who_does_not_ask_for_openmetrics_gets_the_older_format() {
+fn metrics_default_to_the_prometheus_text_format() {
     let agent = Agent::start("one", &[]);
     let samples_of = |text: &str| -> BTreeSet<String> {
         let samples = text.lines().filter(|line| !line.starts_with('#'));
@@ -115,7 +115,7 @@ fn who_does_not_ask_for_openmetrics_gets_the_older_format() {
 }
 
 #[test]
-fn what_is_counted_is_told_as_openmetrics() {
+fn counters_are_exposed_as_openmetrics() {
     let hostile = "a \"quoted\" \\ name";
     let one = Agent::start(hostile, &["--cluster-id", "measured"]);
     let two = Agent::joining("two", &one, &["--cluster-id", "measured", "--set", "k=v"]);
@@ -157,7 +157,7 @@ fn what_is_counted_is_told_as_openmetrics() {
 }
 
 #[test]
-fn a_name_that_two_processes_use_is_counted_as_a_conflict() {
+fn duplicate_node_name_is_counted_as_a_conflict() {
     let one = Agent::start("one", &[]);
     let conflicts = |agent: &Agent| value(&scrape(agent), "tidings_name_conflicts", &[]);
     let first = Agent::joining("same", &one, &[]);
@@ -170,7 +170,7 @@ fn a_name_that_two_processes_use_is_counted_as_a_conflict() {
 }
 
 #[test]
-fn requests_are_counted_by_route_whatever_is_asked_for() {
+fn request_metrics_are_labelled_by_route_not_path() {
     let agent = Agent::start("one", &[]);
     for number in 0..20 {
         agent.call("GET", &format!("/v1/nodes/{number}/keys"), b"");

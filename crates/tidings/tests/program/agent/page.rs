@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::Agent;
 
 #[test]
-fn the_page_is_one_document_whose_policy_lets_its_own_script_run_and_no_other() {
+fn page_security_policy_allows_only_its_own_script() {
     let agent = Agent::start("one", &[]);
     let load = || {
         let mut response = ureq::get(format!("http://{}/", agent.http())).call().unwrap();
@@ -34,7 +34,7 @@ fn the_page_is_one_document_whose_policy_lets_its_own_script_run_and_no_other() 
 }
 
 #[test]
-fn the_page_is_told_through_which_node_it_looks() {
+fn status_page_knows_which_node_serves_it() {
     let agent = Agent::start("one", &[]);
     let mut response = ureq::get(format!("http://{}/page.json", agent.http())).call().unwrap();
     let page: Value = serde_json::from_str(&response.body_mut().read_to_string().unwrap()).unwrap();

@@ -62,7 +62,7 @@ fn reload(agent: &Agent, more: &[&str]) -> Result<(), String> {
 
 /// The kubelet writes a new folder, and renames a link to it over the old link.
 #[test]
-fn renewal_through_a_swapped_link_is_loaded_and_so_is_a_rollback() {
+fn certificate_symlink_swap_loads_renewals_and_rollbacks() {
     let authority = Authority::new("agents");
     let ends = [1, 2].map(|hours| SystemTime::now() + hours * HOUR);
     let versions = ends.map(|end| Files::new(&authority.certify_between(&NAMES, UNIX_EPOCH, end), &[&authority]));
@@ -83,7 +83,7 @@ fn renewal_through_a_swapped_link_is_loaded_and_so_is_a_rollback() {
 }
 
 #[test]
-fn half_written_pair_and_missing_key_are_waited_out() {
+fn renewal_waits_out_half_written_or_missing_files() {
     let authority = Authority::new("agents");
     let ([one, two], [files, _others]) = pair(&authority, &[]);
     let end = SystemTime::now() + HOUR;
@@ -101,7 +101,7 @@ fn half_written_pair_and_missing_key_are_waited_out() {
 }
 
 #[test]
-fn certificate_from_a_fast_clock_is_loaded_only_once_it_is_valid() {
+fn future_dated_certificate_loads_only_once_valid() {
     let authority = Authority::new("agents");
     let files = Files::new(&authority.certify(&NAMES), &[&authority]);
     let agent = start("one", &files, None, &[]);
@@ -113,7 +113,7 @@ fn certificate_from_a_fast_clock_is_loaded_only_once_it_is_valid() {
 }
 
 #[test]
-fn running_agent_warns_in_the_last_tenth_until_the_renewal() {
+fn agent_warns_near_certificate_expiry_until_renewal() {
     let authority = Authority::new("agents");
     let last_tenth = SystemTime::now() + 4 * SECOND;
     let files = Files::new(&authority.certify_between(&NAMES, last_tenth - 9 * HOUR, last_tenth + HOUR), &[&authority]);
@@ -127,7 +127,7 @@ fn running_agent_warns_in_the_last_tenth_until_the_renewal() {
 
 /// The manual's command gives each authority the same name.
 #[test]
-fn early_step_in_a_change_of_authority_is_refused_unless_forced() {
+fn premature_authority_rotation_step_is_refused_unless_forced() {
     let [old, new] = ["tidings authority"; 2].map(Authority::new);
     let ([mut one, two], files) = pair(&old, &["--tls-watch=false"]);
     let is_refused = || {
@@ -155,7 +155,7 @@ fn early_step_in_a_change_of_authority_is_refused_unless_forced() {
 }
 
 #[test]
-fn agent_takes_an_early_step_by_itself_once_its_peer_has_caught_up() {
+fn deferred_rotation_step_applies_once_the_peer_catches_up() {
     let [old, new] = ["old", "new"].map(Authority::new);
     let ([one, two], files) = pair(&old, &["--tls-server-auth-only"]);
     let end = SystemTime::now() + HOUR;

@@ -38,7 +38,7 @@ impl Drop for Manager {
 }
 
 #[test]
-fn the_service_manager_hears_of_start_life_and_end() {
+fn service_manager_is_notified_of_start_liveness_and_stop() {
     let manager = Manager::new("life");
     let env = [("NOTIFY_SOCKET", manager.path.to_str().unwrap()), ("WATCHDOG_USEC", "200000")];
     let mut agent = Agent::start_with("one", &[], &env);
@@ -55,7 +55,7 @@ fn the_service_manager_hears_of_start_life_and_end() {
 /// In containers, `NOTIFY_SOCKET` may be an abstract socket name, whose leading zero byte is written as `@`.
 #[cfg(target_os = "linux")]
 #[test]
-fn a_service_manager_may_have_a_name_without_a_file() {
+fn service_manager_socket_may_be_abstract() {
     use std::os::linux::net::SocketAddrExt;
     use std::os::unix::net::SocketAddr;
 
@@ -69,7 +69,7 @@ fn a_service_manager_may_have_a_name_without_a_file() {
 }
 
 #[test]
-fn an_agent_that_does_not_start_is_not_ready() {
+fn failed_startup_does_not_notify_readiness() {
     let manager = Manager::new("taken");
     let taken = Agent::start("one", &[]);
     let args = ["agent", "--name", "two", "--listen", "127.0.0.1:0", "--http", &taken.http()];
@@ -80,7 +80,7 @@ fn an_agent_that_does_not_start_is_not_ready() {
 }
 
 #[test]
-fn a_second_signal_ends_it_without_a_goodbye_unless_it_is_the_echo_of_the_first() {
+fn second_signal_skips_the_leave_unless_it_is_an_echo() {
     // Leaving lasts four rounds, or until the peer is declared dead, which takes more than one round. The first round
     // may be a minute away, so the other agent has to dial.
     let mut goes = Agent::start("goes", &["--leave-timeout", "10m", "--gossip-interval", "60s"]);
@@ -103,7 +103,7 @@ fn a_second_signal_ends_it_without_a_goodbye_unless_it_is_the_echo_of_the_first(
 }
 
 #[test]
-fn an_agent_that_cannot_tell_its_peers_in_time_does_not_end_well() {
+fn agent_exits_with_failure_when_its_leave_times_out() {
     let stays = Agent::start("stays", &[]);
     let mut goes = Agent::joining("goes", &stays, &["--leave-timeout", "300ms", "--shutdown-timeout", "100ms"]);
     goes.waits_for("stays", "live");

@@ -31,7 +31,7 @@ fn an_agent_runs_from_a_file_alone_and_flags_win() {
 }
 
 #[test]
-fn settings_that_are_of_no_use_end_it_with_the_way_out() {
+fn invalid_settings_stop_the_agent_with_a_remedy() {
     let agent = ["agent", "--name", "a", "--listen", "127.0.0.1:0"];
     let given = |more: &[&'static str]| [&agent[..], more].concat();
     let cases: [(Vec<&str>, i32, &[&str]); 14] = [
@@ -71,7 +71,7 @@ fn settings_that_are_of_no_use_end_it_with_the_way_out() {
 }
 
 #[test]
-fn the_settings_are_printed_with_where_they_come_from() {
+fn printed_settings_show_their_sources() {
     let (code, out, err) = run(&["agent", "--name", "one", "--gossip-count", "5", "--print-config"]);
     assert_eq!((code, err.as_str()), (Some(0), ""));
     assert!(out.contains("name = \"one\"  # from --name\n"), "{out}");
@@ -80,7 +80,7 @@ fn the_settings_are_printed_with_where_they_come_from() {
 }
 
 #[test]
-fn a_port_can_be_seen_by_everybody_who_asks_for_it() {
+fn advertised_port_zero_becomes_the_listening_port() {
     let agent = Agent::start("one", &["--advertise", "localhost:0"]);
     let address = field(&agent.ready, "address");
     let port = field(&agent.ready, "listen").rsplit_once(':').unwrap().1;
@@ -129,7 +129,7 @@ fn settings_are_checked_without_a_start() {
 }
 
 #[test]
-fn variables_without_effect_are_told_and_those_of_kubernetes_are_not() {
+fn unused_variables_warn_except_those_from_kubernetes() {
     let variables = [
         ("TIDINGS_HTTP", "127.0.0.1:0"),
         ("TIDINGS_HTTP_PORT", "tcp://10.0.0.1:80"),
@@ -146,7 +146,7 @@ fn variables_without_effect_are_told_and_those_of_kubernetes_are_not() {
 }
 
 #[test]
-fn a_former_name_works_and_the_log_says_so_once() {
+fn deprecated_setting_works_and_is_logged_once() {
     let mut agent = Agent::start_with("one", &["--inbound-timeout", "7s"], &[("TIDINGS_WRITE_TIMEOUT", "4s")]);
     agent.process.signal(rustix::process::Signal::TERM);
     agent.process.wait();
@@ -161,7 +161,7 @@ fn a_former_name_works_and_the_log_says_so_once() {
 
 #[test]
 #[cfg(feature = "tls")]
-fn a_file_of_the_first_released_version_means_what_it_meant() {
+fn first_released_config_file_keeps_its_meaning() {
     use tidings_conformance::certificates::{Authority, Files};
     use toml::{Table, Value};
 
@@ -188,7 +188,7 @@ fn a_file_of_the_first_released_version_means_what_it_meant() {
 }
 
 #[test]
-fn the_log_says_what_became_of_advertise() {
+fn log_shows_the_chosen_advertise_address() {
     let logged = |advertise: &str| {
         let mut agent = Agent::start("one", &["--advertise", advertise]);
         agent.process.signal(rustix::process::Signal::TERM);
@@ -211,7 +211,7 @@ fn the_log_says_what_became_of_advertise() {
 }
 
 #[test]
-fn a_setting_below_key_values_and_a_relative_path_are_explained() {
+fn misplaced_setting_and_relative_path_are_explained() {
     let path = std::env::temp_dir().join(format!("tidings-appended-{}.toml", std::process::id()));
     fs::write(&path, "[key_values]\nport = 8080\nkey_file = '/etc/tidings/key'\n").unwrap();
     let mut agent = Agent::start("one", &["--config", path.to_str().unwrap()]);

@@ -153,7 +153,7 @@ fn released_events_keep_their_schemas() {
 }
 
 #[test]
-fn the_document_is_sound() {
+fn openapi_document_is_valid() {
     for name in TODAY.json["components"]["schemas"].as_object().unwrap().keys() {
         TODAY.compile(json!({"$ref": format!("#/components/schemas/{name}")}));
     }
@@ -179,7 +179,7 @@ fn the_document_is_sound() {
 }
 
 #[test]
-fn a_wrong_answer_would_be_noticed() {
+fn schema_check_rejects_a_wrong_response() {
     let good = json!({"k": {"value": "v", "version": 1, "status": "set"}});
     check("GET", "/v1/nodes/one/keys", 200, "application/json", &good);
     let wrong: [(&str, u16, &str, Value); 5] = [

@@ -20,7 +20,7 @@ pub(super) fn paths(files: &Files) -> [String; 3] {
 }
 
 #[test]
-fn agents_with_certificates_are_one_cluster_and_a_stranger_is_not_in_it() {
+fn tls_agents_form_a_cluster_and_exclude_strangers() {
     let authority = Authority::new("agents");
     let files: Vec<Files> = (1..=3)
         .map(|number| Files::new(&authority.certify(&[&format!("node{number}.example"), "127.0.0.1"]), &[&authority]))
@@ -46,7 +46,7 @@ fn agents_with_certificates_are_one_cluster_and_a_stranger_is_not_in_it() {
 }
 
 #[test]
-fn who_takes_the_name_of_another_is_refused_and_told_of_until_that_is_forgotten() {
+fn name_theft_is_refused_and_reported_until_holder_is_forgotten() {
     let authority = Authority::new("agents");
     let certified = |name: &str| Files::new(&authority.certify(&[name, "127.0.0.1"]), &[&authority]);
     let (files_one, files_two, files_evil) =
@@ -77,7 +77,7 @@ fn who_takes_the_name_of_another_is_refused_and_told_of_until_that_is_forgotten(
 }
 
 #[test]
-fn an_agent_may_demand_that_names_are_those_of_certificates() {
+fn agent_can_require_node_names_to_match_certificates() {
     let authority = Authority::new("agents");
     let files = ["node1.example", "node2.example", "node3.example"]
         .map(|name| Files::new(&authority.certify(&[name, "127.0.0.1"]), &[&authority]));
@@ -92,7 +92,7 @@ fn an_agent_may_demand_that_names_are_those_of_certificates() {
 }
 
 #[test]
-fn a_hangup_reads_the_files_again_and_bad_ones_change_nothing() {
+fn sighup_reloads_tls_files_and_ignores_bad_ones() {
     let (old, new) = (Authority::new("old"), Authority::new("new"));
     let files = Files::new(&old.certify(&["node1.example", "127.0.0.1"]), &[&old]);
     let others = Files::new(&new.certify(&["node2.example", "127.0.0.1"]), &[&new]);
@@ -119,7 +119,7 @@ fn a_hangup_reads_the_files_again_and_bad_ones_change_nothing() {
 }
 
 #[test]
-fn what_tls_lacks_is_named() {
+fn incomplete_tls_settings_name_the_missing_part() {
     let authority = Authority::new("agents");
     let files = Files::new(&authority.certify(&["node1.example"]), &[&authority]);
     let [certificates, key, authorities] = paths(&files);
@@ -142,7 +142,7 @@ fn what_tls_lacks_is_named() {
 }
 
 #[test]
-fn a_certificate_that_no_peer_would_take_is_refused_at_the_start() {
+fn unusable_certificate_is_refused_at_startup() {
     let authority = Authority::new("agents");
     let agent = ["agent", "--name", "one", "--listen", "127.0.0.1:0"];
     for (identity, words) in [
@@ -201,7 +201,7 @@ fn a_bad_renewal_fails_and_the_node_stays_in_its_cluster() {
 }
 
 #[test]
-fn an_agent_without_tls_says_that_there_is_nothing_to_read_again() {
+fn agent_without_tls_reports_nothing_to_reload() {
     let agent = Agent::start("one", &[]);
     let (code, _, err) = run(&["reload", "--api", &agent.http()]);
     assert_eq!(code, Some(1), "{err}");
@@ -210,7 +210,7 @@ fn an_agent_without_tls_says_that_there_is_nothing_to_read_again() {
 }
 
 #[test]
-fn the_end_of_a_certificate_is_told_and_who_speaks_tls_to_whom() {
+fn certificate_expiry_and_tls_mismatch_are_reported() {
     let authority = Authority::new("agents");
     let files = Files::new(&authority.certify(&["node1.example", "127.0.0.1"]), &[&authority]);
     let mut plain = Agent::start("plain", &[]);

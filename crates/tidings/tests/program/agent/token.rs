@@ -29,7 +29,7 @@ impl Drop for TokenFile {
 }
 
 #[test]
-fn with_a_token_nothing_of_the_cluster_is_told_without_it() {
+fn protected_api_reveals_no_cluster_data_without_the_token() {
     let file = TokenFile::new("closed", &format!("{TOKEN}\n"));
     let mut agent = Agent::start("one", &["--http", "0.0.0.0:0", "--http-token-file", file.path(), "--set", "k=v"]);
     let closed = [
@@ -68,7 +68,7 @@ fn with_a_token_nothing_of_the_cluster_is_told_without_it() {
 }
 
 #[test]
-fn the_token_can_come_from_the_environment_and_a_flag_wins() {
+fn token_flag_overrides_the_environment_variable() {
     let file = TokenFile::new("wins", "another-token-altogether");
     let env = [("TIDINGS_HTTP_TOKEN", TOKEN)];
     let mut agent = Agent::start_with("one", &[], &env);
@@ -88,7 +88,7 @@ fn the_token_can_come_from_the_environment_and_a_flag_wins() {
 }
 
 #[test]
-fn a_bad_token_file_is_named_and_the_token_is_not_shown() {
+fn bad_token_file_is_named_without_showing_the_token() {
     let short = TokenFile::new("short", "hunter2");
     let with = |path: &str| run(&["agent", "--name", "a", "--listen", "127.0.0.1:0", "--http-token-file", path]);
     let (code, _, err) = with(short.path());

@@ -39,7 +39,7 @@ fn json_answer(stream: &mut TcpStream, body: &Value) {
 }
 
 #[test]
-fn agents_with_one_token_compare_whom_they_see_and_it_is_not_sent() {
+fn agents_compare_views_without_sending_their_token() {
     let start = |name: &str, token: &str, more: &[&str]| {
         let mut agent = Agent::start_with(name, &[&ANNOUNCE, more].concat(), &[("TIDINGS_HTTP_TOKEN", token)]);
         agent.token = Some(token.to_owned());
@@ -81,7 +81,7 @@ fn agents_with_one_token_compare_whom_they_see_and_it_is_not_sent() {
 }
 
 #[test]
-fn who_sees_the_cluster_otherwise_is_another_side() {
+fn agent_with_a_different_view_forms_another_side() {
     let one = Agent::start("one", &[]);
     let two = Agent::joining("two", &one, &[]);
     one.waits_for("two", "live");
@@ -99,7 +99,7 @@ fn who_sees_the_cluster_otherwise_is_another_side() {
 }
 
 #[test]
-fn what_is_no_agent_is_told_so_and_holds_nobody_up() {
+fn non_agent_endpoint_is_reported_without_delaying_comparison() {
     let other = json!({"self": "three", "members": []});
     let apis = [
         (1, "connection refused"),
@@ -135,7 +135,7 @@ fn what_is_no_agent_is_told_so_and_holds_nobody_up() {
 }
 
 #[test]
-fn where_dial_allowed_does_not_hold_the_api_nobody_asks_there() {
+fn view_comparison_skips_apis_outside_the_dial_allowlist() {
     let one = Agent::start("one", &[]);
     let address = field(&one.ready, "address").to_owned();
     let two = Agent::joining("two", &one, &["--dial-allowed", &address]);

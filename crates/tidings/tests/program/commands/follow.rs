@@ -20,7 +20,7 @@ fn follow(agent: &Agent, flags: &[&str], script: &str) -> Running {
 }
 
 #[test]
-fn command_runs_at_the_start_and_only_when_its_list_changes() {
+fn follow_runs_at_start_and_on_list_changes_only() {
     let a = Agent::start("a", &["--set", "web=1"]);
     let mut follower = follow(&a, &["web", "mode!=off"], PRINT);
     assert_eq!(follower.next_line(), "[a 1;]");
@@ -36,7 +36,7 @@ fn command_runs_at_the_start_and_only_when_its_list_changes() {
 }
 
 #[test]
-fn text_of_members_adds_no_line_or_field() {
+fn member_text_cannot_inject_lines_or_fields() {
     let value = "x\ny\tz \\\0\u{2028}%;$'";
     let agent = Agent::start("a b", &["--set", "empty=", "--set", "dash=-"]);
     agent.set("odd", value);
@@ -48,7 +48,7 @@ fn text_of_members_adds_no_line_or_field() {
 }
 
 #[test]
-fn changes_during_a_run_cause_one_more_and_sigterm_lets_it_finish() {
+fn follow_reruns_once_after_changes_and_finishes_on_sigterm() {
     let folder = tempfile::tempdir().unwrap();
     let gate = folder.path().join("gate");
     let wait = format!("for _ in $(seq 600); do rm '{}' 2>/dev/null && break; sleep 0.1; done", gate.display());
@@ -69,7 +69,7 @@ fn changes_during_a_run_cause_one_more_and_sigterm_lets_it_finish() {
 }
 
 #[test]
-fn close_changes_are_merged() {
+fn follow_merges_changes_in_quick_succession() {
     let agent = Agent::start("a", &["--set", "n=0"]);
     let mut follower = follow(&agent, &["n", "--settle", "3s"], PRINT);
     assert_eq!(follower.next_line(), "[a 0;]");

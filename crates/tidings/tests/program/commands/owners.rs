@@ -19,7 +19,7 @@ fn get(agent: &Agent, path: &str) -> (u16, Value) {
 }
 
 #[test]
-fn the_command_agrees_with_the_test_vectors_and_applies_conditions() {
+fn owners_command_matches_test_vectors_and_applies_conditions() {
     let one = Agent::start("one", &["--set", "zone=a", "--set", "weight=1", "--set", "role=store"]);
     let seed = field(&one.ready, "address");
     let _two = Agent::start("two", &["--set", "zone=b", "--set", "weight=2", "--set", "role=a=b", "--seed", seed]);
@@ -51,7 +51,7 @@ fn the_command_agrees_with_the_test_vectors_and_applies_conditions() {
 }
 
 #[test]
-fn the_answers_are_as_documented_and_a_bad_query_is_explained() {
+fn owners_route_answers_as_documented_and_explains_bad_queries() {
     let one = Agent::start("one", &["--set", "grpc=10.0.0.7:50051"]);
     let address = field(&one.ready, "address");
     let owner = json!({"name": "one", "address": address, "state": "live", "values": {"grpc": "10.0.0.7:50051"}});

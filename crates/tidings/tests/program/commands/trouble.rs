@@ -21,7 +21,7 @@ fn shows(agent: &Agent, words: &[&str], quoted: &[&str]) -> String {
 }
 
 #[test]
-fn a_member_is_dead_since_nobody_listens_or_nobody_answers() {
+fn dead_member_shows_refusal_or_silence_as_the_cause() {
     let one = Agent::start("one", &[]);
     let [killed, stopped] = ["killed", "stopped"].map(|name| Agent::joining(name, &one));
     let leaves = Agent::joining("leaves", &one);
@@ -37,7 +37,7 @@ fn a_member_is_dead_since_nobody_listens_or_nobody_answers() {
 }
 
 #[test]
-fn that_a_port_refuses_is_told_unless_that_is_turned_off() {
+fn refused_port_is_reported_unless_detection_is_disabled() {
     for is_on in [true, false] {
         let one = Agent::start("one", &[&format!("--detection-refusals={is_on}")]);
         let killed = Agent::joining("killed", &one);
@@ -68,7 +68,7 @@ fn tables_fit_columns_without_a_terminal() {
 }
 
 #[test]
-fn the_stats_name_what_carries_gossip() {
+fn stats_name_the_gossip_transport() {
     let cases: [(&[&str], &[&str]); 3] =
         [(&[], &["udp", "tcp"]), (&["--transport", "tcp"], &["tcp"]), (&["--dialect", "aiocluster"], &["tcp"])];
     for (flags, carriers) in cases {
@@ -80,7 +80,7 @@ fn the_stats_name_what_carries_gossip() {
 }
 
 #[test]
-fn a_member_that_stalls_is_short_of_processor_time() {
+fn stalling_member_is_reported_as_short_of_cpu() {
     let one = Agent::start("one", &[]);
     let slow = Agent::joining("slow", &one);
     one.waits_for("slow", "live");
@@ -92,7 +92,7 @@ fn a_member_that_stalls_is_short_of_processor_time() {
 }
 
 #[test]
-fn a_member_that_cannot_be_dialled_lives_and_that_is_told() {
+fn undiallable_member_stays_live_and_is_reported() {
     let (one, two) = (Agent::start("one", &[]), Agent::start("two", &[]));
     let nobody = "127.0.0.1:1";
     let seeds = ["--seed", field(&one.ready, "address"), "--seed", field(&two.ready, "address")];
@@ -101,7 +101,7 @@ fn a_member_that_cannot_be_dialled_lives_and_that_is_told() {
 }
 
 #[test]
-fn seeds_that_do_not_answer_are_told_with_the_reason() {
+fn unresponsive_seeds_are_reported_with_the_reason() {
     let nobody = "127.0.0.1:1";
     let lone = Agent::start("lone", &["--seed", nobody, "--seed", "no-such-host.invalid:7000"]);
     shows(&lone, &["! ", nobody, "no-such-host.invalid:7000"], &["no seed answers"]);
@@ -116,7 +116,7 @@ fn seeds_that_do_not_answer_are_told_with_the_reason() {
 }
 
 #[test]
-fn one_name_of_two_processes_is_told_by_both_and_by_a_third() {
+fn name_conflict_is_reported_by_both_sides_and_observers() {
     let one = Agent::start("one", &["--set", "role=web"]);
     let third = Agent::joining("third", &one);
     third.waits_for("one", "live");
@@ -137,7 +137,7 @@ fn one_name_of_two_processes_is_told_by_both_and_by_a_third() {
 }
 
 #[test]
-fn an_agent_that_lost_the_others_says_so_and_so_does_one_with_other_settings() {
+fn agent_reports_isolation_and_differing_settings() {
     let one = Agent::start("one", &[]);
     let [two, three] = ["two", "three"].map(|name| Agent::joining(name, &one));
     one.waits_for("two", "live");

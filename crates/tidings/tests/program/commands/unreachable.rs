@@ -7,7 +7,7 @@ use super::tidings::{command, tidings, with_input};
 const NOBODY: &str = "http://127.0.0.1:1";
 
 #[test]
-fn where_nobody_listens_each_command_says_so_and_exits_with_3() {
+fn commands_exit_with_3_when_no_agent_listens() {
     let commands: [&[&str]; 11] = [
         &["members"],
         &["keys"],
@@ -29,7 +29,7 @@ fn where_nobody_listens_each_command_says_so_and_exits_with_3() {
 }
 
 #[test]
-fn the_environment_says_where_the_agent_is_unless_a_flag_does() {
+fn api_flag_overrides_the_environment_variable() {
     let (variable, flag) = (NOBODY, "http://127.0.0.1:2");
     let run = |args: &[&str]| {
         let mut command = command(args);
@@ -41,7 +41,7 @@ fn the_environment_says_where_the_agent_is_unless_a_flag_does() {
 }
 
 #[test]
-fn bad_usage_exits_with_2_and_names_the_way_out() {
+fn bad_usage_exits_with_2_and_suggests_a_fix() {
     let cases: [(&[&str], &[&str]); 9] = [
         (&["members", "--api", "localhost"], &["--api", "HOST:PORT"]),
         (&["members", "--api", "https://127.0.0.1:8000"], &["--api", "HOST:PORT"]),
@@ -63,7 +63,7 @@ fn bad_usage_exits_with_2_and_names_the_way_out() {
 }
 
 #[test]
-fn what_answers_as_no_agent_does_is_told_apart_and_exits_with_4() {
+fn non_agent_response_exits_with_4() {
     let answers = [
         answer("200 OK", "text/html", "<html>"),
         answer("200 OK", "application/json", "{}"),
@@ -80,7 +80,7 @@ fn what_answers_as_no_agent_does_is_told_apart_and_exits_with_4() {
 }
 
 #[test]
-fn an_answer_that_does_not_come_to_its_end_exits_with_3() {
+fn incomplete_response_exits_with_3() {
     let cut = "HTTP/1.1 200 OK\r\ncontent-length: 100\r\n\r\n{".to_string();
     for (text, then) in [
         (String::new(), Then::Hold),
@@ -96,7 +96,7 @@ fn an_answer_that_does_not_come_to_its_end_exits_with_3() {
 }
 
 #[test]
-fn a_refusal_is_told_as_the_agent_tells_it() {
+fn command_prints_the_agents_refusal_verbatim() {
     let detail = r#"{"status":401,"code":"missing-token","title":"Unauthorized","detail":"no token came"}"#;
     let fake = Fake::start(vec![(answer("401 Unauthorized", "application/problem+json", detail), Then::Close)]);
     let ended = tidings(&["leave", "--api", &fake.url()]);
@@ -136,7 +136,7 @@ fn requests_carry_token_path_and_value_as_they_are() {
 }
 
 #[test]
-fn whoever_has_read_enough_ends_it_without_a_word() {
+fn closed_stdout_ends_the_command_silently_with_success() {
     let fake = Fake::start(vec![(super::fake::members(1), Then::Close)]);
     let (reader, writer) = std::io::pipe().unwrap();
     drop(reader);

@@ -70,7 +70,7 @@ fn asks_for(request: &str, path: &str, last_id: &str) {
 }
 
 #[test]
-fn a_lost_connection_is_made_again_and_goes_on_where_it_was() {
+fn watch_reconnects_and_resumes_after_a_lost_connection() {
     let problem = r#"{"status":503,"code":"too-many-streams","detail":"later"}"#;
     let fake = Fake::start(vec![
         // Only the starting id arrives, so the client resumes from that id.
@@ -96,7 +96,7 @@ fn a_lost_connection_is_made_again_and_goes_on_where_it_was() {
 }
 
 #[test]
-fn what_another_try_would_not_mend_ends_it() {
+fn watch_exits_on_errors_that_retrying_cannot_fix() {
     let problem = |status: u16| format!(r#"{{"status":{status},"code":"a-code","detail":"why"}}"#);
     let refused =
         |status: u16| (answer(&format!("{status} X"), "application/problem+json", &problem(status)), Then::Close);

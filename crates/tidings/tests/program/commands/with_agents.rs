@@ -60,7 +60,7 @@ impl Agent {
 }
 
 #[test]
-fn a_key_goes_from_one_agent_to_the_other_and_back_by_commands_alone() {
+fn commands_write_and_read_keys_across_two_agents() {
     let one = Agent::start("one", &["--set", "role=web"]);
     let two = Agent::joining("two", &one);
     one.waits_for("two", "live");
@@ -82,7 +82,7 @@ fn a_key_goes_from_one_agent_to_the_other_and_back_by_commands_alone() {
 }
 
 #[test]
-fn keys_and_pairs_are_taken_as_people_write_them() {
+fn commands_accept_common_key_and_pair_spellings() {
     let one = Agent::start("one", &["--set", "role = web", "--set=-k=dashed"]);
     let behind_dashes =
         |command: &str, words: &[&str]| tidings(&[&[command, "--api", &one.api, "--"], words].concat()).done();
@@ -103,7 +103,7 @@ fn keys_and_pairs_are_taken_as_people_write_them() {
 }
 
 #[test]
-fn the_ports_of_gossip_and_http_are_told_apart() {
+fn confusing_gossip_and_http_ports_is_diagnosed() {
     let mut one = Agent::start("one", &[]);
     let gossip = field(&one.ready, "address").to_string();
     let port = gossip.rsplit_once(':').unwrap().1;
@@ -143,7 +143,7 @@ fn members_and_keys_are_tables_with_a_line_each() {
 }
 
 #[test]
-fn former_commands_do_the_same_and_say_what_to_write() {
+fn deprecated_commands_work_and_name_their_replacements() {
     let one = Agent::start("one", &["--set", "a=1"]);
     for (former, present, advice) in
         [(&["state", "one"][..], &["keys", "one"][..], "write 'keys'"), (&["members", "--all"], &["members"], "--all")]
@@ -157,7 +157,7 @@ fn former_commands_do_the_same_and_say_what_to_write() {
 }
 
 #[test]
-fn who_is_dead_is_shown_first_with_since_and_why() {
+fn dead_members_are_listed_first_with_time_and_cause() {
     let stays = Agent::start("stays", &["--set", "role=web"]);
     let dies = Agent::start("dies", &["--seed", field(&stays.ready, "address"), "--set", "role=db"]);
     let address = field(&dies.ready, "address").to_string();
@@ -184,7 +184,7 @@ fn who_is_dead_is_shown_first_with_since_and_why() {
 }
 
 #[test]
-fn an_agent_is_told_whom_to_join_and_says_who_does_not_answer() {
+fn join_command_joins_and_reports_unresponsive_addresses() {
     let (one, two) = (Agent::start("one", &[]), Agent::start("two", &[]));
     let address = field(&two.ready, "address").to_string();
     let joined = one.run(&["join", &address]).done();
@@ -204,7 +204,7 @@ fn an_agent_is_told_whom_to_join_and_says_who_does_not_answer() {
 }
 
 #[test]
-fn agents_say_whether_they_agree_who_is_live() {
+fn agents_report_whether_their_member_views_agree() {
     let announce = ["--http-announce"];
     let one = Agent::start("one", &announce);
     assert!(one.run(&["views"]).done().contains("--http-announce"));
@@ -214,7 +214,7 @@ fn agents_say_whether_they_agree_who_is_live() {
 }
 
 #[test]
-fn what_would_steer_a_terminal_is_escaped_in_tables_and_whole_for_programs() {
+fn control_characters_are_escaped_in_tables_but_kept_for_programs() {
     let one = Agent::start("one", &[]);
     let hostile = "\u{1b}[2J\r\nroot: \u{202e}ok";
     let input = with_input(command(&["set", hostile, "-", "--api", &one.api]), hostile.as_bytes()).done();
@@ -235,7 +235,7 @@ fn a_key_with_a_ttl_ends_by_itself() {
 }
 
 #[test]
-fn what_the_agent_refuses_is_told_and_exits_with_1() {
+fn refused_command_prints_the_reason_and_exits_with_1() {
     let one = Agent::start("one", &[]);
     one.run(&["get", "nobody", "k"]).failed(1, &["404 unknown-node", "nobody"]);
     one.run(&["keys", "nobody"]).failed(1, &["404 unknown-node", "nobody"]);
@@ -247,7 +247,7 @@ fn what_the_agent_refuses_is_told_and_exits_with_1() {
 }
 
 #[test]
-fn an_agent_with_a_token_is_asked_with_it() {
+fn commands_authenticate_with_the_api_token() {
     let file = std::env::temp_dir().join(format!("tidings-token-of-an-agent-{}", std::process::id()));
     let token = "0123456789abcdef";
     std::fs::write(&file, format!("{token}\n")).unwrap();
@@ -294,7 +294,7 @@ fn watch_prints_what_happens_and_nothing_else() {
 }
 
 #[test]
-fn watch_outlives_the_agent_and_tells_of_the_gap() {
+fn watch_survives_agent_restart_and_reports_the_gap() {
     let one = Agent::start("one", &[]);
     let http = field(&one.ready, "http").to_string();
     let mut watch = Watch::start(&one.api, &[]);
@@ -314,7 +314,7 @@ fn watch_outlives_the_agent_and_tells_of_the_gap() {
 }
 
 #[test]
-fn watch_tells_people_in_a_line() {
+fn watch_prints_one_readable_line_per_event() {
     let one = Agent::start("one", &[]);
     let mut child = command(&["watch", "--api", &one.api]);
     let child = child.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();
@@ -349,7 +349,7 @@ fn a_node_that_was_restarted_is_shown_once() {
 }
 
 #[test]
-fn a_node_that_has_stopped_can_be_forgotten_and_a_live_one_cannot() {
+fn forget_accepts_stopped_nodes_and_refuses_live_ones() {
     let stays = Agent::start("stays", &[]);
     let goes = Agent::joining("goes", &stays);
     stays.waits_for("goes", "live");

@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn death_that_is_taken_back_is_not_detected() {
+    fn retracted_death_does_not_count_as_detection() {
         let mut history = history(&[(0, 3, Seen::Died, 22), (1, 3, Seen::Died, 21), (1, 3, JOINED, 23)]);
         history.end(3, at(20), Ending::Kill);
         assert_eq!(history.detection(&[3]).median_and(100), "2.00 / 2.00 s, 2 never");

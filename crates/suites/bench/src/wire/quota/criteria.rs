@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn one_death_in_one_run_is_a_miss() {
+    fn single_death_in_any_run_fails_the_criteria() {
         for case in [Case::Shared, Case::Eight, Case::Tls] {
             assert_eq!(missed(case, |_, _| {}), "");
             let missed = missed(case, |figures, _| figures.deaths_of_starved = 1);
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn other_systems_are_not_judged() {
+    fn criteria_apply_only_to_tidings() {
         let kinship = |figures: &mut Figures, twin: &mut Figures| {
             (figures.setup, twin.setup, figures.deaths_of_healthy) = (Setup::Kinship, Setup::Kinship, 1);
         };
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn each_node_may_dial_twice_as_often_or_once_a_second() {
+    fn dial_criterion_allows_double_rate_or_one_per_second() {
         for (free, starved, is_met) in [(0.0, 1.0, true), (0.4, 1.1, false), (3.0, 6.0, true), (3.0, 6.1, false)] {
             let missed = missed(Case::Eight, |figures, twin| {
                 (twin.connections_of_each[2], figures.connections_of_each[2]) = (free, starved);
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn traffic_afterwards_is_neither_higher_nor_lower() {
+    fn traffic_after_the_quota_must_stay_near_the_control() {
         for (bytes, is_met) in [(740.0, false), (760.0, true), (1_240.0, true), (1_260.0, false)] {
             assert_eq!(
                 missed(Case::Crawl, |figures, _| figures.bytes_afterwards = bytes).is_empty(),
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_starved_watcher_has_longer() {
+    fn starved_watcher_gets_a_longer_detection_deadline() {
         let is_met = |watcher, millis: Option<u64>| {
             missed(Case::Kill, |figures, _| figures.known = vec![(watcher, millis.map(Duration::from_millis))])
                 .is_empty()

@@ -191,13 +191,13 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_row_has_the_figures() {
+    fn quota_figures_format_as_a_table_row() {
         let row = "| eight | tidings-key | 0.90 / 1.00 | 7 | 0 / 0 | 0.15 / 0.30 | 0.6 s / 2.0 s | 900 / 1000 |  |";
         assert_eq!(calm(Case::Eight).row(), row);
     }
 
     #[test]
-    fn a_death_is_false_from_the_beginning_of_the_quota_until_a_kill() {
+    fn deaths_between_quota_start_and_kill_count_as_false() {
         let mut record = record();
         record.kills.push(Kill { victim: 2, at: at(15), watcher: Watcher::Starved });
         record.told[2].connections = None;
@@ -213,7 +213,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_cluster_has_formed_once_each_has_met_all() {
+    fn cluster_counts_as_formed_once_all_nodes_have_met() {
         let mut record = record();
         record.told[1].verdicts.pop();
         tell(&mut record, 1, 0, true, 12);

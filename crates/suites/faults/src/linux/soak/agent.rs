@@ -187,7 +187,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_metric_is_summed_over_its_labels_and_a_missing_one_is_not_zero() {
+    fn metric_sums_its_labels_and_absence_is_not_zero() {
         let metrics = "# HELP members 7\nmembers{state=\"live\"} 3\nmembers{state=\"dead\"} 1\nmembers_unreached 2\n";
         assert_eq!(total(metrics, "members").unwrap(), 4.0);
         assert!(total(metrics, "member").is_err());

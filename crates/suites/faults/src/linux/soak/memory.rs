@@ -36,18 +36,18 @@ mod tests {
     }
 
     #[test]
-    fn filling_buffers_and_a_short_peak_are_flat() {
+    fn leak_check_tolerates_filling_buffers_and_short_peaks() {
         assert_eq!(judge(&hour(|minute| 5.0 + minute.min(15.0))).unwrap(), 0.0);
         assert_eq!(judge(&hour(|minute| if minute == 55.0 { 30.0 } else { 10.0 })).unwrap(), 0.0);
     }
 
     #[test]
-    fn one_agent_that_gains_a_megabyte_an_hour_fails() {
+    fn leak_check_fails_on_one_megabyte_per_hour() {
         assert!(judge(&hour(|minute| 10.0 + minute / 60.0)).is_err());
     }
 
     #[test]
-    fn a_run_without_samples_fails() {
+    fn leak_check_fails_without_samples() {
         assert!(judge(&[]).is_err());
     }
 }

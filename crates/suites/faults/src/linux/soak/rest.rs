@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_socket_too_many_is_no_rest() {
+    fn idle_check_fails_on_one_extra_socket() {
         let with = |sockets| Reading { sockets, ..Reading::default() };
         assert_eq!(Rest(with(6.0)).is_reached("a", &with(6.0)), Attempt::Done(()));
         assert_eq!(Rest(with(6.0)).is_reached("a", &with(7.0)), Attempt::NotYet("a has 7 sockets, not 6".into()));

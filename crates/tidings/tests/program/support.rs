@@ -89,6 +89,11 @@ impl Running {
         self.line("line", |_| true)
     }
 
+    /// Returns the next line on stdout if it has already arrived.
+    pub(crate) fn line_if_any(&self) -> Option<String> {
+        self.lines.try_recv().ok()
+    }
+
     pub(crate) fn signal(&self, signal: Signal) {
         kill_process(Pid::from_child(&self.child), signal).unwrap();
     }

@@ -99,7 +99,6 @@ impl Agent {
         value.unwrap_or_else(|| panic!("no {name} in {metrics}")).parse().unwrap()
     }
 
-    /// Sets one of the agent's keys through the API.
     /// Returns the text of the notice with this code, if the agent has one.
     pub(crate) fn notice(&self, code: &str) -> Option<String> {
         let members = self.get("/v1/members");
@@ -107,6 +106,7 @@ impl Agent {
         Some(notice["text"].as_str().unwrap().to_owned())
     }
 
+    /// Sets one of the agent's keys through the API.
     pub(crate) fn set(&self, key: &str, value: &str) {
         let answer = self.call("PUT", &format!("/v1/keys/{key}"), value.as_bytes());
         assert_eq!(answer.status, 200, "{key}: {}", answer.json);

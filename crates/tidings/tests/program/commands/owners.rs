@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::with_agents::Agent;
+use crate::agent::Agent;
 use crate::agent::specification::check;
 use crate::support::{eventually, field, http_client, run};
 
@@ -73,7 +73,7 @@ fn owners_route_answers_as_documented_and_explains_bad_queries() {
 
 #[test]
 fn member_without_a_usable_weight_or_zone_is_named_with_the_cause() {
-    let one = crate::agent::Agent::start("one", &[]);
+    let one = Agent::start("one", &[]);
     let is_excluded = |parameter: &str, cause: &str| {
         let answer = one.get(&format!("/v1/owners/key?{parameter}"));
         assert_eq!((names(&answer), &answer["excluded"][0]["name"]), (json!([]), &json!("one")), "{cause}");

@@ -3,7 +3,7 @@
 
 use rustix::process::Signal;
 
-use super::with_agents::Agent;
+use crate::agent::Agent;
 use crate::support::{eventually, field};
 
 const DOCUMENT: &str = include_str!("../../../../../docs/troubleshooting.md");
@@ -23,10 +23,10 @@ fn shows(agent: &Agent, words: &[&str], quoted: &[&str]) -> String {
 #[test]
 fn dead_member_shows_refusal_or_silence_as_the_cause() {
     let one = Agent::start("one", &[]);
-    let [killed, stopped] = ["killed", "stopped"].map(|name| Agent::joining(name, &one));
-    let leaves = Agent::joining("leaves", &one);
+    let [killed, stopped] = ["killed", "stopped"].map(|name| Agent::joining(name, &one, &[]));
+    let leaves = Agent::joining("leaves", &one, &[]);
     for name in ["killed", "stopped", "leaves"] {
-        one.waits_for(name, "live");
+        one.waits_until_listed(name, "live");
     }
     leaves.run(&["leave"]).done();
     shows(&one, &["leaves"], &["left", "said goodbye"]);
@@ -40,8 +40,8 @@ fn dead_member_shows_refusal_or_silence_as_the_cause() {
 fn refused_port_is_reported_unless_detection_is_disabled() {
     for is_on in [true, false] {
         let one = Agent::start("one", &[&format!("--detection-refusals={is_on}")]);
-        let killed = Agent::joining("killed", &one);
-        one.waits_for("killed", "live");
+        let killed = Agent::joining("killed", &one, &[]);
+        one.waits_until_listed("killed", "live");
         drop(killed);
         let row = shows(&one, &["killed"], &["dead", "connection refused"]);
         assert_eq!(row.contains("no process"), is_on, "{row}");
@@ -51,13 +51,13 @@ fn refused_port_is_reported_unless_detection_is_disabled() {
 #[test]
 fn tables_fit_columns_without_a_terminal() {
     let one = Agent::start("one", &["--set", &format!("long={}", "v".repeat(200))]);
-    let killed = Agent::joining("a-member-with-a-name-as-long-as-that-of-a-pod", &one);
-    one.waits_for("a-member-with-a-name-as-long-as-that-of-a-pod", "live");
+    let killed = Agent::joining("a-member-with-a-name-as-long-as-that-of-a-pod", &one, &[]);
+    one.waits_until_listed("a-member-with-a-name-as-long-as-that-of-a-pod", "live");
     drop(killed);
     shows(&one, &["a-member"], &["dead", "connection refused"]);
     for (command, columns) in [("members", 80), ("members", 100), ("keys", 60)] {
         let widest = |columns: &str| {
-            let mut program = crate::support::command(&[command, "--api", &one.api], &[("COLUMNS", columns)]);
+            let mut program = crate::support::command(&[command, "--api", &one.api()], &[("COLUMNS", columns)]);
             let output = program.output().expect("the program");
             assert!(output.status.success(), "{output:?}");
             let text = String::from_utf8_lossy(&output.stdout);
@@ -73,7 +73,8 @@ fn stats_name_the_gossip_transport() {
         [(&[], &["udp", "tcp"]), (&["--transport", "tcp"], &["tcp"]), (&["--dialect", "aiocluster"], &["tcp"])];
     for (flags, carriers) in cases {
         let one = Agent::start("one", flags);
-        let mut answer = crate::support::http_client().get(format!("{}/v1/stats", one.api)).call().expect("an answer");
+        let mut answer =
+            crate::support::http_client().get(format!("{}/v1/stats", one.api())).call().expect("an answer");
         let stats: serde_json::Value = serde_json::from_str(&answer.body_mut().read_to_string().unwrap()).unwrap();
         assert_eq!(stats["carriers"], serde_json::json!(carriers), "{flags:?}");
     }
@@ -82,8 +83,8 @@ fn stats_name_the_gossip_transport() {
 #[test]
 fn stalling_member_is_reported_as_short_of_cpu() {
     let one = Agent::start("one", &[]);
-    let slow = Agent::joining("slow", &one);
-    one.waits_for("slow", "live");
+    let slow = Agent::joining("slow", &one, &[]);
+    one.waits_until_listed("slow", "live");
     slow.process.stall();
     shows(&slow, &["! ", "(for "], &["this node is short of processor time"]);
     shows(&one, &["slow", "(for "], &["live", "short of processor time"]);
@@ -106,21 +107,21 @@ fn unresponsive_seeds_are_reported_with_the_reason() {
     let lone = Agent::start("lone", &["--seed", nobody, "--seed", "no-such-host.invalid:7000"]);
     shows(&lone, &["! ", nobody, "no-such-host.invalid:7000"], &["no seed answers"]);
     let other = Agent::start("other", &["--cluster-id", "another"]);
-    let stranger = Agent::joining("stranger", &other);
+    let stranger = Agent::joining("stranger", &other, &[]);
     shows(&stranger, &["! ", "another"], &["no seed answers"]);
 
     let one = Agent::start("one", &[]);
     let two = Agent::start("two", &["--seed", field(&one.ready, "address"), "--seed", nobody]);
-    two.waits_for("one", "live");
+    two.waits_until_listed("one", "live");
     shows(&two, &["! ", nobody], &["a seed has never answered"]);
 }
 
 #[test]
 fn name_conflict_is_reported_by_both_sides_and_observers() {
     let one = Agent::start("one", &["--set", "role=web"]);
-    let third = Agent::joining("third", &one);
-    third.waits_for("one", "live");
-    let other = Agent::joining("one", &third);
+    let third = Agent::joining("third", &one, &[]);
+    third.waits_until_listed("one", "live");
+    let other = Agent::joining("one", &third, &[]);
     let [here, there] = [&one, &other].map(|agent| field(&agent.ready, "address"));
     shows(&one, &["! ", there], &["another process runs under this node's name"]);
     shows(&other, &["! ", here], &["another process runs under this node's name"]);
@@ -139,14 +140,14 @@ fn name_conflict_is_reported_by_both_sides_and_observers() {
 #[test]
 fn agent_reports_isolation_and_differing_settings() {
     let one = Agent::start("one", &[]);
-    let [two, three] = ["two", "three"].map(|name| Agent::joining(name, &one));
-    one.waits_for("two", "live");
-    one.waits_for("three", "live");
+    let [two, three] = ["two", "three"].map(|name| Agent::joining(name, &one, &[]));
+    one.waits_until_listed("two", "live");
+    one.waits_until_listed("three", "live");
     drop((two, three));
     shows(&one, &["! "], &["this node reaches"]);
 
     let brief = ["--failure-detector-dead-node-grace-period", "10m"];
     let other = Agent::start("other", &[&["--seed", field(&one.ready, "address")], &brief[..]].concat());
-    other.waits_for("one", "live");
+    other.waits_until_listed("one", "live");
     shows(&other, &["! ", "10m to 1h"], &["the members' settings differ"]);
 }

@@ -1,63 +1,22 @@
 //! Tests how `tidings watch` handles broken connections.
 
-use std::io::{BufRead, BufReader, Read};
-use std::process::{Child, Stdio};
-use std::sync::mpsc::{Receiver, channel};
-use std::thread;
-
 use serde_json::{Value, json};
 
 use super::fake::{Fake, Then, answer, events};
-use super::tidings::{command, tidings};
-use crate::support::DEADLINE;
+use super::tidings::tidings;
+use crate::support::Running;
 
-/// A running `tidings watch`, killed on drop.
-pub(crate) struct Watch {
-    child: Child,
-    lines: Receiver<String>,
+/// Starts `tidings watch --json` with the extra arguments `more`.
+pub(crate) fn start_watch(api: &str, more: &[&str]) -> Running {
+    Running::start(&[&["watch", "--json", "--api", api], more].concat())
 }
 
-impl Watch {
-    /// Starts `tidings watch --json` with the extra arguments `more`.
-    pub(crate) fn start(api: &str, more: &[&str]) -> Watch {
-        let mut command = command(&[&["watch", "--json", "--api", api], more].concat());
-        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        Watch::of(command.spawn().unwrap())
-    }
-
-    pub(crate) fn of(mut child: Child) -> Watch {
-        let out = BufReader::new(child.stdout.take().unwrap());
-        let (sender, lines) = channel();
-        thread::spawn(move || out.lines().map_while(Result::ok).try_for_each(|line| sender.send(line)));
-        Watch { child, lines }
-    }
-
-    pub(crate) fn line(&mut self) -> Value {
-        serde_json::from_str(&self.lines.recv_timeout(DEADLINE).unwrap()).unwrap()
-    }
-
-    pub(crate) fn line_if_any(&mut self) -> Option<Value> {
-        self.text_if_any().map(|line| serde_json::from_str(&line).unwrap())
-    }
-
-    pub(crate) fn text_if_any(&mut self) -> Option<String> {
-        self.lines.try_recv().ok()
-    }
-
-    /// Kills the process and returns its stderr.
-    pub(crate) fn end(mut self) -> String {
-        self.child.kill().unwrap();
-        let mut err = String::new();
-        self.child.stderr.take().unwrap().read_to_string(&mut err).unwrap();
-        err
-    }
+pub(crate) fn next_event(watch: &mut Running) -> Value {
+    serde_json::from_str(&watch.next_line()).unwrap()
 }
 
-impl Drop for Watch {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
+pub(crate) fn event_if_any(watch: &Running) -> Option<Value> {
+    watch.line_if_any().map(|line| serde_json::from_str(&line).unwrap())
 }
 
 fn event(id: &str, name: &str) -> String {
@@ -81,12 +40,12 @@ fn watch_reconnects_and_resumes_after_a_lost_connection() {
         (events(&format!("id: 7-50\n\n{}", event("7-51", "three"))), Then::Close),
         (events("id: 8-9\nevent: lagged\ndata: {\"missed\":null,\"sequence\":9}\n\n"), Then::Hold),
     ]);
-    let mut watch = Watch::start(&fake.url(), &["--member", "a b", "--key-prefix", "x/"]);
+    let mut watch = start_watch(&fake.url(), &["--member", "a b", "--key-prefix", "x/"]);
     let path = "/v1/events?member=a%20b&key_prefix=x%2F";
-    assert_eq!(watch.line(), json!({"event": "member-live", "id": "7-42", "name": "two", "at_ms": 1}));
-    assert_eq!(watch.line(), json!({"event": "member-live", "id": "7-51", "name": "three", "at_ms": 1}));
-    assert_eq!(watch.line(), json!({"event": "lagged", "id": "8-9", "missed": null, "sequence": 9}));
-    let err = watch.end();
+    assert_eq!(next_event(&mut watch), json!({"event": "member-live", "id": "7-42", "name": "two", "at_ms": 1}));
+    assert_eq!(next_event(&mut watch), json!({"event": "member-live", "id": "7-51", "name": "three", "at_ms": 1}));
+    assert_eq!(next_event(&mut watch), json!({"event": "lagged", "id": "8-9", "missed": null, "sequence": 9}));
+    let err = watch.log();
 
     for last_id in ["", "7-41", "7-42", "7-42", "7-51"] {
         asks_for(&fake.request(), path, last_id);

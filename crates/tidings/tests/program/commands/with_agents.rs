@@ -1,37 +1,20 @@
 //! Tests of the client commands against real agents.
 
-use std::process::Stdio;
-
 use serde_json::{Value, json};
 
 use super::tidings::{Ended, command, tidings, with_input};
-use super::watch::Watch;
+use super::watch::{event_if_any, next_event, start_watch};
+use crate::agent::Agent;
 use crate::support::{Running, eventually, field};
 
-pub(crate) struct Agent {
-    pub(crate) process: Running,
-    pub(crate) api: String,
-    pub(crate) ready: String,
-}
-
+/// Runs client commands against the agent.
 impl Agent {
-    pub(crate) fn start(name: &str, more: &[&str]) -> Agent {
-        Agent::serving(name, "127.0.0.1:0", more)
-    }
-
-    fn serving(name: &str, http: &str, more: &[&str]) -> Agent {
-        let own = ["agent", "--name", name, "--listen", "127.0.0.1:0", "--http", http, "--gossip-interval", "100ms"];
-        let mut process = Running::start(&[&own, more].concat());
-        let ready = process.line("agent", |line| line.starts_with("event=ready"));
-        Agent { process, api: format!("http://{}", field(&ready, "http")), ready }
-    }
-
-    pub(crate) fn joining(name: &str, other: &Agent) -> Agent {
-        Agent::start(name, &["--seed", field(&other.ready, "address")])
+    pub(crate) fn api(&self) -> String {
+        format!("http://{}", self.http())
     }
 
     pub(crate) fn run(&self, args: &[&str]) -> Ended {
-        tidings(&[args, &["--api", &self.api]].concat())
+        tidings(&[args, &["--api", &self.api()]].concat())
     }
 
     /// Returns the output of `members`, without the two-line notice that an agent adds on a loaded machine.
@@ -50,8 +33,8 @@ impl Agent {
         serde_json::from_str(&out).unwrap()
     }
 
-    /// Waits until this agent shows the member `name` in `state`.
-    pub(crate) fn waits_for(&self, name: &str, state: &str) {
+    /// Waits until `tidings members` shows the member `name` in `state`.
+    pub(crate) fn waits_until_listed(&self, name: &str, state: &str) {
         eventually(&format!("{name} {state}"), || {
             let members = self.json(&["members"])["members"].as_array().unwrap().clone();
             members.iter().any(|member| member["name"] == name && member["state"] == state).then_some(())
@@ -62,9 +45,9 @@ impl Agent {
 #[test]
 fn commands_write_and_read_keys_across_two_agents() {
     let one = Agent::start("one", &["--set", "role=web"]);
-    let two = Agent::joining("two", &one);
-    one.waits_for("two", "live");
-    two.waits_for("one", "live");
+    let two = Agent::joining("two", &one, &[]);
+    one.waits_until_listed("two", "live");
+    two.waits_until_listed("one", "live");
 
     assert_eq!(two.run(&["set", "colour", "green"]).done(), "set colour, version 1\n");
     let value = eventually("the key at the other", || {
@@ -85,7 +68,7 @@ fn commands_write_and_read_keys_across_two_agents() {
 fn commands_accept_common_key_and_pair_spellings() {
     let one = Agent::start("one", &["--set", "role = web", "--set=-k=dashed"]);
     let behind_dashes =
-        |command: &str, words: &[&str]| tidings(&[&[command, "--api", &one.api, "--"], words].concat()).done();
+        |command: &str, words: &[&str]| tidings(&[&[command, "--api", &one.api(), "--"], words].concat()).done();
     assert_eq!(behind_dashes("get", &["one", "role"]), "web\n");
     assert_eq!(behind_dashes("get", &["-k"]), "dashed\n");
     assert_eq!(behind_dashes("get", &["one", "-k"]), "dashed\n");
@@ -108,7 +91,7 @@ fn confusing_gossip_and_http_ports_is_diagnosed() {
     let gossip = field(&one.ready, "address").to_string();
     let port = gossip.rsplit_once(':').unwrap().1;
     tidings(&["members", "--api", &gossip]).failed(3, &["--http", &format!("{port} is its gossip port")]);
-    let http = one.api.strip_prefix("http://").unwrap().to_string();
+    let http = one.api().strip_prefix("http://").unwrap().to_string();
     one.run(&["join", &http]).failed(1, &[&http, "the peer speaks HTTP"]);
     one.run(&["leave"]).done();
     one.process.wait();
@@ -161,9 +144,9 @@ fn dead_members_are_listed_first_with_time_and_cause() {
     let stays = Agent::start("stays", &["--set", "role=web"]);
     let dies = Agent::start("dies", &["--seed", field(&stays.ready, "address"), "--set", "role=db"]);
     let address = field(&dies.ready, "address").to_string();
-    stays.waits_for("dies", "live");
+    stays.waits_until_listed("dies", "live");
     drop(dies);
-    stays.waits_for("dies", "dead");
+    stays.waits_until_listed("dies", "dead");
     let row = eventually("why", || {
         let members = stays.members();
         assert!(members.starts_with("cluster default-cluster, as stays sees it: 1 live, 1 dead\n"), "{members}");
@@ -189,8 +172,8 @@ fn join_command_joins_and_reports_unresponsive_addresses() {
     let address = field(&two.ready, "address").to_string();
     let joined = one.run(&["join", &address]).done();
     assert_eq!(joined, format!("joined two at {address}\n"));
-    one.waits_for("two", "live");
-    two.waits_for("one", "live");
+    one.waits_until_listed("two", "live");
+    two.waits_until_listed("one", "live");
 
     let nobody = "127.0.0.1:1";
     let lone = Agent::start("lone", &["--seed", nobody]);
@@ -217,7 +200,7 @@ fn agents_report_whether_their_member_views_agree() {
 fn control_characters_are_escaped_in_tables_but_kept_for_programs() {
     let one = Agent::start("one", &[]);
     let hostile = "\u{1b}[2J\r\nroot: \u{202e}ok";
-    let input = with_input(command(&["set", hostile, "-", "--api", &one.api]), hostile.as_bytes()).done();
+    let input = with_input(command(&["set", hostile, "-", "--api", &one.api()]), hostile.as_bytes()).done();
     let shown = r"\u{1b}[2J\r\nroot: \u{202e}ok";
     assert_eq!(input, format!("set {shown}, version 1\n"));
     let table = one.run(&["keys"]).done();
@@ -242,7 +225,7 @@ fn refused_command_prints_the_reason_and_exits_with_1() {
     one.run(&["get", "k"]).failed(1, &["404 unknown-key"]);
     one.run(&["delete", "k"]).failed(1, &["404 unknown-key"]);
     one.run(&["set", "tidings.left", "x"]).failed(1, &["400 ", "tidings."]);
-    let large = with_input(command(&["set", "k", "-", "--api", &one.api]), &[b'x'; 65_507]);
+    let large = with_input(command(&["set", "k", "-", "--api", &one.api()]), &[b'x'; 65_507]);
     large.failed(1, &["413 ", "shorten the value"]);
 }
 
@@ -256,7 +239,7 @@ fn commands_authenticate_with_the_api_token() {
     one.run(&["members"]).failed(1, &["401 missing-token", "--token-file", "TIDINGS_HTTP_TOKEN"]);
     assert!(one.run(&["members", "--token-file", path]).done().contains("1 live"));
     let with_variable = |token: &str| {
-        let mut command = command(&["members", "--api", &one.api]);
+        let mut command = command(&["members", "--api", &one.api()]);
         command.env("TIDINGS_HTTP_TOKEN", token);
         with_input(command, b"")
     };
@@ -269,11 +252,11 @@ fn commands_authenticate_with_the_api_token() {
 #[test]
 fn watch_prints_what_happens_and_nothing_else() {
     let one = Agent::start("one", &["--set", "before=1"]);
-    let mut watch = Watch::start(&one.api, &["--key-prefix", "a/", "--member", "one"]);
+    let mut watch = start_watch(&one.api(), &["--key-prefix", "a/", "--member", "one"]);
     // `watch` prints only events after it has connected, so write until one arrives.
     let first = eventually("an event", || {
         one.run(&["set", "a/ready", &format!("{:?}", std::time::Instant::now())]).done();
-        watch.line_if_any()
+        event_if_any(&watch)
     });
     assert_eq!(
         (&first["event"], &first["name"], &first["key"]),
@@ -284,44 +267,42 @@ fn watch_prints_what_happens_and_nothing_else() {
     one.run(&["delete", "a/last"]).done();
     let mut told = Vec::new();
     while told.last() != Some(&(json!("key-deleted"), json!("a/last"))) {
-        let line = watch.line();
+        let line = next_event(&mut watch);
         told.push((line["event"].clone(), line["key"].clone()));
     }
     let others = told.iter().filter(|(_, key)| key != "a/ready");
     let expected = [(json!("key-changed"), json!("a/last")), (json!("key-deleted"), json!("a/last"))];
     assert!(others.eq(&expected), "{told:?}");
-    assert_eq!(watch.end(), "");
+    assert_eq!(watch.log(), "");
 }
 
 #[test]
 fn watch_survives_agent_restart_and_reports_the_gap() {
     let one = Agent::start("one", &[]);
     let http = field(&one.ready, "http").to_string();
-    let mut watch = Watch::start(&one.api, &[]);
+    let mut watch = start_watch(&one.api(), &[]);
     eventually("an event", || {
         one.run(&["set", "k", &format!("{:?}", std::time::Instant::now())]).done();
-        watch.line_if_any()
+        event_if_any(&watch)
     });
     drop(one);
 
-    let again = Agent::serving("one", &http, &[]);
-    let lagged = eventually("`lagged` event", || watch.line_if_any().filter(|line| line["event"] == "lagged"));
+    let again = Agent::start("one", &["--http", &http]);
+    let lagged = eventually("`lagged` event", || event_if_any(&watch).filter(|line| line["event"] == "lagged"));
     assert_eq!(lagged["missed"], Value::Null);
     again.run(&["set", "after", "1"]).done();
-    assert_eq!(watch.line()["key"], "after");
-    let err = watch.end();
+    assert_eq!(next_event(&mut watch)["key"], "after");
+    let err = watch.log();
     assert!(err.contains("Retrying") && err.contains("answers again"), "{err}");
 }
 
 #[test]
 fn watch_prints_one_readable_line_per_event() {
     let one = Agent::start("one", &[]);
-    let mut child = command(&["watch", "--api", &one.api]);
-    let child = child.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();
-    let mut watch = Watch::of(child);
+    let watch = Running::start(&["watch", "--api", &one.api()]);
     let line = eventually("an event", || {
         one.run(&["set", "k", &format!("a {:?}", std::time::Instant::now())]).done();
-        watch.text_if_any()
+        watch.line_if_any()
     });
     let (time, rest) = line.split_once("  ").unwrap();
     assert!(humantime::parse_rfc3339(time).is_ok(), "{line}");
@@ -331,10 +312,10 @@ fn watch_prints_one_readable_line_per_event() {
 #[test]
 fn a_node_that_was_restarted_is_shown_once() {
     let stays = Agent::start("stays", &[]);
-    let goes = Agent::joining("goes", &stays);
-    stays.waits_for("goes", "live");
+    let goes = Agent::joining("goes", &stays, &[]);
+    stays.waits_until_listed("goes", "live");
     drop(goes);
-    let back = Agent::joining("goes", &stays);
+    let back = Agent::joining("goes", &stays, &[]);
     let generation = || {
         let members = stays.json(&["members"]);
         let goes = members["members"].as_array().unwrap().iter().find(|member| member["name"] == "goes").cloned();
@@ -351,13 +332,13 @@ fn a_node_that_was_restarted_is_shown_once() {
 #[test]
 fn forget_accepts_stopped_nodes_and_refuses_live_ones() {
     let stays = Agent::start("stays", &[]);
-    let goes = Agent::joining("goes", &stays);
-    stays.waits_for("goes", "live");
+    let goes = Agent::joining("goes", &stays, &[]);
+    stays.waits_until_listed("goes", "live");
     let refused = stays.run(&["forget", "goes"]);
     assert_eq!((refused.code, refused.out.as_str()), (Some(1), ""));
     assert!(refused.err.contains("409 still-live") && refused.err.contains("stop it first"), "{}", refused.err);
     goes.run(&["leave"]).done();
-    stays.waits_for("goes", "left");
+    stays.waits_until_listed("goes", "left");
     assert_eq!(stays.run(&["forget", "goes"]).done(), "forgot goes\n");
     assert_eq!(stays.json(&["members"])["members"].as_array().unwrap().len(), 1);
     let unknown = stays.run(&["forget", "goes"]);
@@ -368,11 +349,11 @@ fn forget_accepts_stopped_nodes_and_refuses_live_ones() {
 #[test]
 fn leave_ends_the_agent_and_the_others_see_that_it_left() {
     let stays = Agent::start("stays", &[]);
-    let mut goes = Agent::joining("goes", &stays);
-    stays.waits_for("goes", "live");
-    goes.waits_for("stays", "live");
+    let mut goes = Agent::joining("goes", &stays, &[]);
+    stays.waits_until_listed("goes", "live");
+    goes.waits_until_listed("stays", "live");
     assert_eq!(goes.run(&["leave"]).done(), "the agent is leaving the cluster and will stop\n");
     let (status, _) = goes.process.wait();
     assert!(status.success(), "{status}: {}", goes.process.log());
-    stays.waits_for("goes", "left");
+    stays.waits_until_listed("goes", "left");
 }

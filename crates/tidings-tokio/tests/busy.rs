@@ -12,24 +12,16 @@ use std::time::{Duration, Instant};
 use std::{env, iter, thread};
 
 use tidings_conformance::key::{KeyFile, OLD};
-use tidings_tokio::{Builder, Cluster, ExchangeOutcome, Outcome, RecentExchange, Transport};
+use tidings_conformance::wait::{PATIENCE, until};
+use tidings_tokio::{Builder, Cluster, ExchangeOutcome, Outcome, RecentExchange, Tokio, Transport};
 use tokio::runtime::Runtime;
 
-const PATIENCE: Duration = Duration::from_secs(60);
 /// Long enough to make a node busy.
 const STALL: Duration = Duration::from_millis(400);
 
 fn node(name: &str) -> Builder {
     let cluster = thread::current().name().unwrap_or("busy").to_owned();
     Cluster::builder(name).cluster_id(cluster).gossip_interval(Duration::from_millis(100))
-}
-
-async fn until(what: &str, holds: impl Fn() -> bool) {
-    let begin = Instant::now();
-    while !holds() {
-        assert!(begin.elapsed() < PATIENCE, "not within {PATIENCE:?}: {what}");
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
 }
 
 /// A node on its own runtime, which keeps running while the test blocks its thread.
@@ -44,7 +36,7 @@ impl Peer {
             tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a runtime");
         let started = runtime.spawn(builder.seed(other.local_addr()).start()).await;
         let cluster = started.expect("no panic").expect("a free port");
-        until("both are live", || cluster.is_live(&other.id()) && other.is_live(&cluster.id())).await;
+        until::<Tokio>("both are live", || cluster.is_live(&other.id()) && other.is_live(&cluster.id())).await;
         Peer { cluster, runtime: Some(runtime) }
     }
 }
@@ -63,8 +55,8 @@ async fn blocked_node_is_busy_locally_and_at_its_peer() {
     let peer = Peer::joining(node("peer"), &blocked).await;
     let at_peer = || peer.cluster.member("blocked").unwrap().busy_for;
     thread::sleep(STALL);
-    until("the node is busy", || blocked.busy_for().is_some()).await;
-    until("the peer sees the node as busy", || at_peer().is_some()).await;
+    until::<Tokio>("the node is busy", || blocked.busy_for().is_some()).await;
+    until::<Tokio>("the peer sees the node as busy", || at_peer().is_some()).await;
     for busy_for in [blocked.busy_for(), blocked.member("blocked").unwrap().busy_for, at_peer()] {
         assert!(busy_for >= Some(STALL / 2), "busy_for counts from the start of the stall: {busy_for:?}");
     }
@@ -74,7 +66,7 @@ async fn blocked_node_is_busy_locally_and_at_its_peer() {
 #[tokio::test(flavor = "current_thread")]
 async fn datagrams_that_wait_are_read_before_overdue_timers_run() {
     let blocked = node("blocked").transport(Transport::Udp).start().await.unwrap();
-    until("the first round has run", || blocked.stats().core.rounds > 0).await;
+    until::<Tokio>("the first round has run", || blocked.stats().core.rounds > 0).await;
     let (before, sender) = (blocked.stats().core.rounds, UdpSocket::bind("127.0.0.1:0").unwrap());
     for _ in 0..5 {
         sender.send_to(b"x", blocked.local_addr()).unwrap();
@@ -96,7 +88,7 @@ async fn a_connection_is_cancelled_when_the_late_datagram_is_answered() {
     let blocked = keyed("blocked").start().await.unwrap();
     let peer = Peer::joining(keyed("peer"), &blocked).await;
     let stats = || peer.cluster.stats();
-    until("datagrams carry exchanges", || stats().core.datagrams_received > 20).await;
+    until::<Tokio>("datagrams carry exchanges", || stats().core.datagrams_received > 20).await;
     // Only a connection that is cut during its handshake has sent no bytes of a packet.
     let is_cancelled = |it: &RecentExchange| it.outcome == ExchangeOutcome::Cancelled && it.bytes_sent == 0;
     let begin = Instant::now();
@@ -115,7 +107,7 @@ async fn a_connection_is_cancelled_when_the_late_datagram_is_answered() {
 async fn busy_node_skips_handshakes_with_departed_diallers() {
     let key = KeyFile::new(&[OLD]);
     let blocked = node("blocked").key_file(key.path()).start().await.unwrap();
-    until("the first round has run", || blocked.stats().core.rounds > 0).await;
+    until::<Tokio>("the first round has run", || blocked.stats().core.rounds > 0).await;
     // A node that began the handshake would refuse these bytes.
     let [gone, _waiting] = [(); 2].map(|()| {
         let mut stream = TcpStream::connect(blocked.local_addr()).unwrap();
@@ -124,7 +116,7 @@ async fn busy_node_skips_handshakes_with_departed_diallers() {
     });
     drop(gone);
     thread::sleep(STALL);
-    until("both connections have ended", || blocked.stats().driver.accepted_outcomes.total() >= 2).await;
+    until::<Tokio>("both connections have ended", || blocked.stats().driver.accepted_outcomes.total() >= 2).await;
     let outcomes = blocked.stats().driver.accepted_outcomes;
     assert_eq!((outcomes.cancelled, outcomes.key_refused), (1, 1), "{outcomes:?}");
 }

@@ -8,7 +8,6 @@
 mod list;
 mod peer;
 mod resolver;
-mod wait;
 
 pub mod addresses;
 pub mod certificates;
@@ -30,6 +29,7 @@ pub mod recording;
 pub mod seeds;
 pub mod tls;
 pub mod tls_refused;
+pub mod wait;
 pub mod waiting;
 pub mod writing;
 

@@ -7,11 +7,11 @@ use futures_lite::future;
 use tidings_driver::Runtime;
 
 /// The deadline of every wait, ample even on a busy machine.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub const PATIENCE: Duration = Duration::from_secs(60);
 const BETWEEN_LOOKS: Duration = Duration::from_millis(10);
 
-/// Waits until `holds` is true.
-pub(crate) async fn until<R: Runtime>(what: &str, mut holds: impl FnMut() -> bool) {
+/// Waits until `holds` is true. Panics after [`PATIENCE`].
+pub async fn until<R: Runtime>(what: &str, mut holds: impl FnMut() -> bool) {
     let deadline = R::now() + PATIENCE;
     while !holds() {
         assert!(R::now() < deadline, "not within {PATIENCE:?}: {what}");

@@ -1,16 +1,14 @@
 //! One cluster of three nodes with a key, each on a runtime of its own.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tidings_async_std::AsyncStd;
 use tidings_conformance::key::{KeyFile, OLD};
+use tidings_conformance::wait::until;
 use tidings_driver::core::NodeId;
 use tidings_driver::{Builder, Cluster, Runtime, Transport};
 use tidings_smol::Smol;
 use tidings_tokio::Tokio;
-
-/// The deadline of every wait, ample even on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
 
 #[tokio::test]
 async fn three_nodes_on_three_runtimes_are_one_cluster() {
@@ -23,16 +21,18 @@ async fn three_nodes_on_three_runtimes_are_one_cluster() {
 
     let owners =
         [(on_tokio.id().clone(), "tokio"), (on_smol.id().clone(), "smol"), (on_async_std.id().clone(), "async-std")];
-    until("all nodes see each other and each other's keys", || {
+    until::<Tokio>("all nodes see each other and each other's keys", || {
         sees_all(&on_tokio, &owners) && sees_all(&on_smol, &owners) && sees_all(&on_async_std, &owners)
     })
     .await;
 
     on_smol.set("news", "fresh").unwrap();
-    until("the news is everywhere", || has_news(&on_tokio, &on_smol.id()) && has_news(&on_async_std, &on_smol.id()))
-        .await;
+    until::<Tokio>("the news is everywhere", || {
+        has_news(&on_tokio, &on_smol.id()) && has_news(&on_async_std, &on_smol.id())
+    })
+    .await;
 
-    until("each node receives datagrams", || {
+    until::<Tokio>("each node receives datagrams", || {
         [on_tokio.stats(), on_smol.stats(), on_async_std.stats()].iter().all(|it| it.core.datagrams_received >= 8)
     })
     .await;
@@ -40,7 +40,7 @@ async fn three_nodes_on_three_runtimes_are_one_cluster() {
     let gone = on_async_std.id().clone();
     let report = on_async_std.leave().await;
     assert!(report.notified >= 1 && !report.timed_out, "{report:?}");
-    until("the others see it as left", || {
+    until::<Tokio>("the others see it as left", || {
         on_tokio.left_nodes().contains(&gone) && on_smol.left_nodes().contains(&gone)
     })
     .await;
@@ -65,12 +65,4 @@ fn sees_all<R: Runtime>(observer: &Cluster<R>, owners: &[(NodeId, &str)]) -> boo
 
 fn has_news<R: Runtime>(observer: &Cluster<R>, owner: &NodeId) -> bool {
     observer.node_state(owner).is_some_and(|state| state.get("news") == Some("fresh"))
-}
-
-async fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let begin = Instant::now();
-    while !holds() {
-        assert!(begin.elapsed() < PATIENCE, "not within {PATIENCE:?}: {what}");
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
 }

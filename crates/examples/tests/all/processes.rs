@@ -28,14 +28,9 @@ fn start(name: &str, seed: &Cluster) -> Running {
 }
 
 /// Sends SIGTERM, and waits until the server has drained.
-async fn terminate(server: &mut Running) {
-    let signal = format!("kill -TERM {}", server.child().id());
-    assert!(block_in_place(|| Command::new("sh").args(["-c", &signal]).status()).unwrap().success());
-    let deadline = Instant::now() + PATIENCE;
-    while server.ended().unwrap().is_none() && Instant::now() < deadline {
-        sleep(Duration::from_millis(20)).await;
-    }
-    assert!(server.ended().unwrap().is_some_and(|status| status.success()), "{:?}", server.log());
+fn terminate(server: &mut Running) {
+    let status = block_in_place(|| server.terminate(PATIENCE));
+    assert!(status.is_ok_and(|status| status.success()), "{:?}", server.log());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -51,7 +46,7 @@ async fn store_survives_rolling_restarts_and_recovers_from_kills() {
     while calls <= 1_000 {
         let load = Load::start(&client).await;
         for (server, name) in servers.iter_mut().zip(SERVERS) {
-            terminate(server).await;
+            terminate(server);
             *server = start(name, &cluster);
             serving(4).await;
             sleep(SETTLE).await;

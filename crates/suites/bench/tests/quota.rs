@@ -2,11 +2,12 @@
 #![cfg(target_os = "linux")]
 
 use std::process::{Command, Output, Stdio};
-use std::time::{Duration, Instant};
-use std::{env, fs, thread};
+use std::time::Duration;
+use std::{env, fs};
 
-use tidings_harness::CpuGroup;
+use tidings_harness::{CpuGroup, Wait};
 
+const WAIT: Wait = Wait { timeout: Duration::from_secs(60), interval: Duration::from_millis(20) };
 const BENCH: &str = env!("CARGO_BIN_EXE_tidings-bench");
 
 fn quota(arguments: &str) -> Command {
@@ -64,14 +65,15 @@ fn killed_quota_benchmark_leaves_nothing_behind() {
     let (group, is_left) = group_of(run.id());
     let list = group.child("shared-foca/starved").path().join("cgroup.procs");
     let mut nodes = String::new();
-    wait_until(|| {
+    WAIT.until("ten nodes", || {
         nodes = fs::read_to_string(&list).unwrap_or_default();
-        nodes.lines().count() == 10
-    });
+        Ok(nodes.lines().count() == 10)
+    })
+    .unwrap();
     run.kill().unwrap();
     run.wait().unwrap();
     let has_ended = |node| fs::read(format!("/proc/{node}/cmdline")).unwrap_or_default().is_empty();
-    wait_until(|| !is_left() && nodes.lines().all(has_ended));
+    WAIT.until("the end of the group and its processes", || Ok(!is_left() && nodes.lines().all(has_ended))).unwrap();
 }
 
 #[test]
@@ -94,13 +96,5 @@ fn impossible_quota_measurement_is_refused() {
     ] {
         let complaint = complaint(&quota(arguments).output().unwrap());
         assert!(complaint.contains(says), "{complaint}");
-    }
-}
-
-fn wait_until(mut is_so: impl FnMut() -> bool) {
-    let end = Instant::now() + Duration::from_secs(60);
-    while !is_so() {
-        assert!(Instant::now() < end, "the condition did not hold within 60 s");
-        thread::sleep(Duration::from_millis(20));
     }
 }

@@ -2,8 +2,12 @@
 #![cfg(target_os = "linux")]
 
 use std::process::{Command, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use std::{fs, thread};
+
+use tidings_harness::Wait;
+
+const WAIT: Wait = Wait { timeout: Duration::from_secs(60), interval: Duration::from_millis(20) };
 
 fn wire(arguments: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_tidings-bench")).arg("wire").args(arguments).output().expect("the command")
@@ -68,23 +72,19 @@ fn member_processes_die_with_the_benchmark() {
         .stdout(Stdio::null());
     let mut command = command.spawn().unwrap();
     let (mut clusters, mut nodes) = (Vec::new(), Vec::new());
-    wait_until(|| {
+    WAIT.until("three nodes", || {
         clusters = started_by(command.id());
         nodes = clusters.iter().copied().flat_map(started_by).collect();
-        nodes.len() == 3
-    });
+        Ok(nodes.len() == 3)
+    })
+    .unwrap();
     // SIGKILL gives the command no chance to clean up.
     command.kill().unwrap();
     command.wait().unwrap();
-    wait_until(|| clusters.iter().chain(&nodes).all(|process| call(*process).is_empty()));
-}
-
-fn wait_until(mut is_so: impl FnMut() -> bool) {
-    let end = Instant::now() + Duration::from_secs(60);
-    while !is_so() {
-        assert!(Instant::now() < end, "the condition did not hold within 60 s");
-        thread::sleep(Duration::from_millis(20));
-    }
+    WAIT.until("the end of all processes", || {
+        Ok(clusters.iter().chain(&nodes).all(|process| call(*process).is_empty()))
+    })
+    .unwrap();
 }
 
 /// Returns the cluster and node processes started by `process`, which their arguments name as parent.

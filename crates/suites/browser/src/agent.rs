@@ -1,23 +1,14 @@
-//! Real agents, and their HTTP API.
+//! Starts real agents.
 
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
-use serde_json::Value;
-use tidings_harness::{Program, Running};
+use anyhow::{Context, Result};
+use tidings_harness::{Agent, Program};
 
 /// The timeout of an HTTP request to an agent.
-pub(crate) const HTTP_TIMEOUT: Duration = Duration::from_secs(5);
-/// The size limit of a response, enough for the screenshot of a large page.
-const MOST_BYTES: u64 = 64 << 20;
+const HTTP_TIMEOUT: Duration = Duration::from_secs(5);
 const GOSSIP_INTERVAL: &str = "100ms";
-
-/// A running agent, killed on drop without a farewell.
-#[derive(Debug)]
-pub(crate) struct Agent {
-    process: Running,
-}
 
 /// The settings that an agent starts with. Port `0` lets the system choose.
 #[derive(Clone, Debug)]
@@ -55,56 +46,6 @@ impl Launch {
         if let Some(token) = &self.token {
             command.env("TIDINGS_HTTP_TOKEN", token);
         }
-        let process =
-            Running::start(&mut command, "event=ready").with_context(|| format!("the agent {}", self.name))?;
-        Ok(Agent { process })
+        Agent::start(&mut command, HTTP_TIMEOUT).with_context(|| format!("the agent {}", self.name))
     }
-}
-
-impl Agent {
-    /// Returns the agent's gossip address.
-    pub(crate) fn address(&self) -> Result<&str> {
-        self.process.field("address")
-    }
-
-    /// Returns the address of the agent's HTTP API, as `host:port`.
-    pub(crate) fn http(&self) -> Result<&str> {
-        self.process.field("http")
-    }
-
-    /// Returns the URL of the agent's web page.
-    pub(crate) fn page(&self) -> Result<String> {
-        Ok(format!("http://{}/", self.http()?))
-    }
-
-    /// Sets one of the agent's keys, which may contain any character.
-    pub(crate) fn set(&self, key: &str, value: &str) -> Result<()> {
-        let encoded: String = key.bytes().map(|byte| format!("%{byte:02X}")).collect();
-        let (status, answer) = call("PUT", &format!("{}v1/keys/{encoded}", self.page()?), value, HTTP_TIMEOUT)?;
-        ensure!(status == 200, "setting {key:?} was answered with {status}: {answer}");
-        Ok(())
-    }
-
-    /// Returns the member `name` as this agent sees it, including its key-values.
-    pub(crate) fn member(&self, name: &str) -> Result<Value> {
-        let (status, answer) = call("GET", &format!("{}v1/state", self.page()?), "", HTTP_TIMEOUT)?;
-        ensure!(status == 200, "the state was answered with {status}: {answer}");
-        let state: Value = serde_json::from_str(&answer)?;
-        let member = state["members"].as_array().into_iter().flatten().find(|member| member["name"] == name);
-        Ok(member.cloned().unwrap_or_default())
-    }
-}
-
-/// Sends an HTTP request and returns the response's status and body.
-pub(crate) fn call(method: &str, url: &str, body: &str, timeout: Duration) -> Result<(u16, String)> {
-    let client = ureq::Agent::config_builder().http_status_as_error(false).timeout_global(Some(timeout)).build();
-    let request = ureq::http::Request::builder().method(method).uri(url).body(body.to_owned())?;
-    let mut response = ureq::Agent::from(client).run(request).with_context(|| format!("{method} {url}"))?;
-    let text = response
-        .body_mut()
-        .with_config()
-        .limit(MOST_BYTES)
-        .read_to_string()
-        .with_context(|| format!("{method} {url}"))?;
-    Ok((response.status().as_u16(), text))
 }

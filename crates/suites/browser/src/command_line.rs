@@ -5,9 +5,8 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
-use clap::builder::{PossibleValue, PossibleValuesParser};
 use clap::{Parser, Subcommand};
-use tidings_harness::{Program, build_folder};
+use tidings_harness::{Program, build_folder, scenarios};
 
 use crate::requirements::Chromium;
 use crate::scenario;
@@ -27,7 +26,7 @@ enum Command {
     /// Run the scenarios and report the results
     Run {
         /// Run only this scenario; may be repeated [default: all]
-        #[arg(long = "scenario", value_name = "NAME", value_parser = scenario_names())]
+        #[arg(long = "scenario", value_name = "NAME", value_parser = scenarios::names(scenario::ALL))]
         scenarios: Vec<String>,
         /// Run this `tidings` binary instead of building one
         #[arg(long, value_name = "PATH")]
@@ -36,11 +35,6 @@ enum Command {
         #[arg(long, value_name = "DIRECTORY")]
         screenshots: Option<PathBuf>,
     },
-}
-
-fn scenario_names() -> PossibleValuesParser {
-    let names = scenario::ALL.iter().map(|scenario| PossibleValue::new(scenario.name).help(scenario.about));
-    PossibleValuesParser::new(names)
 }
 
 /// Parses the command line and runs the subcommand.
@@ -64,16 +58,16 @@ fn tell_environment() -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn run(scenarios: &[String], program: Option<PathBuf>, screenshots: Option<PathBuf>) -> Result<ExitCode> {
+fn run(chosen: &[String], program: Option<PathBuf>, screenshots: Option<PathBuf>) -> Result<ExitCode> {
     let chromium = Chromium::find()?;
     let program = program.map_or_else(Program::build, Program::at)?;
     let screenshots = screenshots.unwrap_or_else(|| build_folder().join("browser"));
     std::fs::create_dir_all(&screenshots)
         .with_context(|| format!("cannot make {}; name another with --screenshots", screenshots.display()))?;
     let stage = Stage::set(program, &chromium, screenshots)?;
-    let report = scenario::run(&stage, scenarios)?;
-    writeln!(std::io::stdout(), "{report}\nscreenshots: {}", stage.screenshots().display())?;
-    Ok(if report.is_success() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    let code = scenarios::run(scenario::ALL, chosen, "", |scenario| scenario.run(&stage))?;
+    writeln!(std::io::stdout(), "screenshots: {}", stage.screenshots().display())?;
+    Ok(code)
 }
 
 #[cfg(test)]

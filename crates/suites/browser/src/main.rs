@@ -6,7 +6,6 @@
 mod agent;
 mod command_line;
 mod fake;
-mod report;
 mod requirements;
 mod scenario;
 mod stage;

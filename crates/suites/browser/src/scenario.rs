@@ -8,20 +8,25 @@ mod many;
 mod table;
 mod token;
 
-use std::io::Write as _;
-use std::time::Instant;
-
 use anyhow::Result;
+use tidings_harness::scenarios::{self, Outcome};
 
-use crate::report::{Report, Row};
 use crate::stage::Stage;
 
 pub(crate) struct Scenario {
-    /// The scenario's name on the command line.
     pub(crate) name: &'static str,
-    /// A one-line description of what the scenario checks.
-    pub(crate) about: &'static str,
+    about: &'static str,
     play: fn(&Stage) -> Result<()>,
+}
+
+impl scenarios::Scenario for Scenario {
+    fn name(&self) -> &'static str {
+        self.name
+    }
+
+    fn about(&self) -> &'static str {
+        self.about
+    }
 }
 
 /// All scenarios, in the order in which they are played.
@@ -70,22 +75,8 @@ pub(crate) const ALL: &[Scenario] = &[
     Scenario { name: "demo", about: "the demo's page shows all its nodes, and one that it killed", play: demo::demo },
 ];
 
-/// Runs the scenarios in `names`, or all if `names` is empty. A failed scenario appears in the report and is not an
-/// error.
-pub(crate) fn run(stage: &Stage, names: &[String]) -> Result<Report> {
-    let chosen = |scenario: &&Scenario| names.is_empty() || names.iter().any(|name| name == scenario.name);
-    let mut report = Report::default();
-    let mut out = std::io::stdout();
-    for scenario in ALL.iter().filter(chosen) {
-        writeln!(out, "{}: {}", scenario.name, scenario.about)?;
-        let start = Instant::now();
-        let result = (scenario.play)(stage);
-        let (has_passed, seconds) = (result.is_ok(), start.elapsed().as_secs_f64());
-        if let Err(error) = result {
-            writeln!(out, "    FAILED: {error:#}")?;
-        }
-        writeln!(out, "    {} ({seconds:.1} s)", if has_passed { "passed" } else { "FAILED" })?;
-        report.rows.push(Row { scenario: scenario.name, has_passed, seconds });
+impl Scenario {
+    pub(crate) fn run(&self, stage: &Stage) -> Outcome {
+        Outcome::from((self.play)(stage))
     }
-    Ok(report)
 }

@@ -2,17 +2,15 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::thread;
-use std::time::Instant;
 
-use anyhow::{Context, Result, ensure};
-use tidings_harness::{Program, Running};
+use anyhow::{Context, Result};
+use tidings_harness::{Agent, Program, Running};
 use tokio::runtime::Runtime;
 
-use crate::agent::{Agent, Launch};
+use crate::agent::Launch;
 use crate::fake::{Fake, Names};
 use crate::requirements::Chromium;
-use crate::tab::{Look, SOON, Tab};
+use crate::tab::{Look, Tab};
 use crate::webdriver::Driver;
 
 /// The `tidings` binary, the browser driver, and the folder for screenshots.
@@ -60,7 +58,7 @@ impl Stage {
     /// Starts a fake agent that serves the web page of a real one.
     pub(crate) fn fake(&self, names: Names) -> Result<Fake> {
         let agent = self.start(&Launch::named("page"))?;
-        Fake::serve(&self.runtime, names, &agent.page()?)
+        Fake::serve(&self.runtime, names, &agent.page())
     }
 
     /// Opens `url` in a new tab.
@@ -74,16 +72,6 @@ impl Stage {
     pub(crate) fn picture(&self, tab: &Tab, name: &str) -> Result<()> {
         tab.screenshot(&self.screenshots.join(format!("{name}.png")))
     }
-}
-
-/// Polls `holds` until it returns true, and fails after `SOON`.
-pub(crate) fn until(what: &str, mut holds: impl FnMut() -> Result<bool>) -> Result<()> {
-    let end = Instant::now() + SOON;
-    while !holds()? {
-        ensure!(Instant::now() < end, "not within {SOON:?}: {what}");
-        thread::sleep(std::time::Duration::from_millis(50));
-    }
-    Ok(())
 }
 
 /// Returns a fake cluster of `count` members with realistic names and key-values.

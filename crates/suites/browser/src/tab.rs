@@ -1,11 +1,11 @@
 //! Inspects and operates one page in Chromium.
 
 use std::path::Path;
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::{Value, json};
+use tidings_harness::{Attempt, Wait};
 
 use crate::watch::WATCH;
 use crate::webdriver::{Driver, Session};
@@ -13,7 +13,7 @@ use crate::webdriver::{Driver, Session};
 /// The deadline for changes that the page shows within a second or two. It is generous for busy machines; a passing run
 /// never waits it out.
 pub(crate) const SOON: Duration = Duration::from_secs(30);
-const BETWEEN_LOOKS: Duration = Duration::from_millis(50);
+pub(crate) const WAIT: Wait = Wait { timeout: SOON, interval: Duration::from_millis(50) };
 
 /// A tab's emulated viewport and user preferences.
 #[derive(Clone, Copy, Debug)]
@@ -76,19 +76,14 @@ impl Tab {
     }
 
     pub(crate) fn until_within(&self, within: Duration, what: &str, expression: &str) -> Result<Value> {
-        let end = Instant::now() + within;
-        loop {
+        let result = Wait { timeout: within, ..WAIT }.poll(|| {
             let value = self.ask(&format!("return ({expression})"))?;
             if !matches!(&value, Value::Null | Value::Bool(false)) && value != 0 && value != "" {
-                return Ok(value);
+                return Ok(Attempt::Done(value));
             }
-            ensure!(
-                Instant::now() < end,
-                "not within {within:?}: {what} ({expression}); the page says:\n{}",
-                self.told()
-            );
-            thread::sleep(BETWEEN_LOOKS);
-        }
+            Ok(Attempt::NotYet(format!("still waiting for: {what} ({expression})")))
+        });
+        result.map_err(|error| anyhow!("{error:#}; the page says:\n{}", self.told()))
     }
 
     /// Checks that the expression holds now.

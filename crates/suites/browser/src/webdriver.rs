@@ -7,9 +7,8 @@ use anyhow::{Context, Result, bail, ensure};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::{Value, json};
-use tidings_harness::Running;
+use tidings_harness::{Api, Running};
 
-use crate::agent::call;
 use crate::requirements::Chromium;
 
 /// How long one command may take, a browser's start included.
@@ -111,7 +110,7 @@ impl Drop for Session {
 
 fn command(method: &str, url: &str, body: &Value) -> Result<Value> {
     let body = if body.is_null() { String::new() } else { body.to_string() };
-    let (status, answer) = call(method, url, &body, COMMAND_TIMEOUT)?;
+    let (status, answer) = Api::new(url.to_owned(), COMMAND_TIMEOUT).request(method, "", &body)?;
     let answer: Value = serde_json::from_str(&answer).with_context(|| format!("the driver answered {answer:?}"))?;
     let value = &answer["value"];
     if let Some(error) = value["error"].as_str() {

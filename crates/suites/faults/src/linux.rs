@@ -8,7 +8,6 @@ mod crashes;
 mod detector;
 mod encryption;
 mod fault;
-mod interrupt;
 mod leftovers;
 mod measure;
 mod name_server;

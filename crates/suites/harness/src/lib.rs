@@ -1,16 +1,28 @@
-//! Support for the suites that test the `tidings` binary from outside: locates or builds the binary, runs it, and
-//! builds released versions to compare with.
+//! Support for the suites that test the `tidings` binary from outside: builds the current and the released versions,
+//! runs agents, waits for conditions, and plays scenarios.
 
+#[cfg(feature = "agent")]
+mod agent;
+#[cfg(feature = "agent")]
+mod api;
 mod counter;
 mod cpu;
+pub mod interrupt;
 #[cfg(unix)]
 mod keys;
 mod port;
 mod process;
 mod program;
 mod released;
+#[cfg(feature = "scenarios")]
+pub mod scenarios;
 mod usage;
+mod wait;
 
+#[cfg(feature = "agent")]
+pub use agent::Agent;
+#[cfg(feature = "agent")]
+pub use api::Api;
 pub use counter::network_counter;
 pub use cpu::CpuGroup;
 #[cfg(unix)]
@@ -19,3 +31,4 @@ pub use port::free_port;
 pub use process::{Running, field_of};
 pub use program::Program;
 pub use released::{Release, build_folder, repository};
+pub use wait::{Attempt, Wait};

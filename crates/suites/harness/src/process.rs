@@ -2,17 +2,22 @@
 
 use std::io::{BufRead as _, BufReader, Read};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, Result, bail};
+#[cfg(unix)]
+use rustix::process::{Pid, Signal, kill_process};
+
+use crate::wait::{Attempt, Wait};
 
 /// How long a process may take to become ready, even on a busy machine.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
+const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// A child process that has printed its ready line. It is killed on drop.
+/// A child process, killed on drop.
 #[derive(Debug)]
 pub struct Running {
     child: Child,
@@ -25,16 +30,23 @@ impl Running {
     /// Starts `command` and waits for an output line with the word `sign`, such as `event=ready`. Fails with the
     /// process's log if no such line comes within two minutes.
     pub fn start(command: &mut Command, sign: &str) -> Result<Running> {
-        let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
-        let mut child = child.with_context(|| format!("{} did not start", command.get_program().display()))?;
-        let lines = child.stdout.take().map(lines_of);
-        let log = child.stderr.take().map(collected).unwrap_or_default();
-        let lines = lines.context("the process has no output")?;
-        let mut running = Running { child, lines, log, ready: String::new() };
+        let mut running = Running::spawn(command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()))?;
         running.ready = running
             .line_with(sign, START_TIMEOUT)
             .with_context(|| format!("the process is not ready; its log:\n{}", running.log().join("\n")))?;
         Ok(running)
+    }
+
+    /// Starts `command` without waiting for a ready line, and captures whichever of its outputs are piped.
+    pub fn spawn(command: &mut Command) -> Result<Running> {
+        let mut child =
+            command.spawn().with_context(|| format!("{} did not start", command.get_program().display()))?;
+        let (sender, lines) = channel();
+        if let Some(output) = child.stdout.take() {
+            forward_lines(output, sender);
+        }
+        let log = child.stderr.take().map(collected).unwrap_or_default();
+        Ok(Running { child, lines, log, ready: String::new() })
     }
 
     /// Returns the value of the field `name=value` in the ready line. The value must not contain spaces.
@@ -75,7 +87,7 @@ impl Running {
         self.log.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Returns the child process, so that the caller can signal it by id.
+    /// Returns the child process.
     pub fn child(&self) -> &Child {
         &self.child
     }
@@ -83,6 +95,27 @@ impl Running {
     /// Sends SIGKILL to the process without waiting for it to exit.
     pub fn kill(&mut self) {
         let _ = self.child.kill();
+    }
+
+    /// Sends `signal` to the process.
+    #[cfg(unix)]
+    pub fn signal(&self, signal: Signal) -> Result<()> {
+        kill_process(Pid::from_child(&self.child), signal).context("the process has already exited")
+    }
+
+    /// Sends SIGTERM and waits for the process to exit. Fails after `timeout`.
+    #[cfg(unix)]
+    pub fn terminate(&mut self, timeout: Duration) -> Result<ExitStatus> {
+        self.signal(Signal::TERM)?;
+        self.wait(timeout)
+    }
+
+    /// Waits for the process to exit. Fails after `timeout`.
+    pub fn wait(&mut self, timeout: Duration) -> Result<ExitStatus> {
+        Wait { timeout, interval: EXIT_POLL_INTERVAL }.poll(|| match self.ended()? {
+            Some(status) => Ok(Attempt::Done(status)),
+            None => Ok(Attempt::NotYet("the process is still running".to_owned())),
+        })
     }
 
     /// Returns the exit status, or `None` if the process is still running.
@@ -103,15 +136,13 @@ pub fn field_of<'a>(line: &'a str, name: &str) -> Option<&'a str> {
     line.split(' ').find_map(|field| field.strip_prefix(name)?.strip_prefix('='))
 }
 
-fn lines_of(output: impl Read + Send + 'static) -> Receiver<(SystemTime, String)> {
-    let (sender, lines) = channel();
+fn forward_lines(output: impl Read + Send + 'static, sender: Sender<(SystemTime, String)>) {
     // Keep reading after the receiver is dropped: a full pipe would block the process.
     thread::spawn(move || {
         for line in BufReader::new(output).lines().map_while(Result::ok) {
             let _ = sender.send((SystemTime::now(), line));
         }
     });
-    lines
 }
 
 fn collected(output: impl Read + Send + 'static) -> Arc<Mutex<Vec<String>>> {

@@ -1,4 +1,4 @@
-//! Reads a process's resource usage from `/proc`.
+//! Reads a process's state and resource usage from `/proc`.
 
 use std::fs;
 use std::time::Duration;
@@ -40,6 +40,13 @@ impl Running {
         // An unreadable link is a descriptor that was closed in the meantime.
         let targets = open.filter_map(|descriptor| fs::read_link(descriptor.ok()?.path()).ok());
         Ok(targets.map(|target| target.display().to_string()).collect())
+    }
+
+    /// Returns whether the kernel reports the process as stopped.
+    pub fn is_stopped(&self) -> Result<bool> {
+        let stat = fs::read_to_string(format!("/proc/{}/stat", self.child().id())).context("the process has ended")?;
+        // The state follows the parenthesised process name, which may contain any character.
+        Ok(stat.rsplit_once(") ").is_some_and(|(_, rest)| rest.starts_with('T')))
     }
 
     fn status(&self, label: &str) -> Result<u32> {

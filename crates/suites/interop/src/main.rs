@@ -19,8 +19,8 @@ use std::io::Write as _;
 use std::process::ExitCode;
 
 use anyhow::Result;
-use clap::builder::{PossibleValue, PossibleValuesParser};
 use clap::{Parser, Subcommand};
+use tidings_harness::scenarios;
 
 use crate::environment::Environment;
 
@@ -38,7 +38,7 @@ enum Command {
     /// Run the scenarios and report each member's final view
     Run {
         /// Run only this scenario; may be repeated [default: all]
-        #[arg(long = "scenario", value_name = "NAME", value_parser = scenario_names())]
+        #[arg(long = "scenario", value_name = "NAME", value_parser = scenarios::names(scenario::ALL))]
         scenarios: Vec<String>,
     },
     /// Record golden packets from real aiocluster nodes into proto/vectors
@@ -49,14 +49,8 @@ enum Command {
     },
 }
 
-fn scenario_names() -> PossibleValuesParser {
-    let names = scenario::ALL.iter().map(|scenario| PossibleValue::new(scenario.name).help(scenario.about));
-    PossibleValuesParser::new(names)
-}
-
-#[tokio::main]
-async fn main() -> ExitCode {
-    match obey(Arguments::parse().command).await {
+fn main() -> ExitCode {
+    match obey(Arguments::parse().command) {
         Ok(code) => code,
         Err(error) => {
             let _ = writeln!(std::io::stderr(), "error: {error:#}");
@@ -65,22 +59,23 @@ async fn main() -> ExitCode {
     }
 }
 
-async fn obey(command: Command) -> Result<ExitCode> {
+fn obey(command: Command) -> Result<ExitCode> {
     let environment = Environment::prepare()?;
+    let runtime = tokio::runtime::Runtime::new()?;
     let mut out = std::io::stdout();
     match command {
-        Command::Run { scenarios } => {
-            let report = scenario::run(&environment, &scenarios).await?;
-            writeln!(out, "{report}")?;
-            return Ok(if report.is_success() { ExitCode::SUCCESS } else { ExitCode::FAILURE });
+        Command::Run { scenarios: chosen } => {
+            return scenarios::run(scenario::ALL, &chosen, report::HEADING, |scenario| {
+                runtime.block_on(scenario.run(&environment))
+            });
         }
         Command::Env => writeln!(out, "{}", environment.python.display())?,
         Command::Record { check: true } => {
-            let packets = record::check(&environment).await?;
+            let packets = runtime.block_on(record::check(&environment))?;
             writeln!(out, "{packets} packets, each as it is in proto/vectors")?;
         }
         Command::Record { check: false } => {
-            let packets = record::record(&environment).await?;
+            let packets = runtime.block_on(record::record(&environment))?;
             writeln!(out, "{packets} packets recorded in proto/vectors")?;
         }
     }

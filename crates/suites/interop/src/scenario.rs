@@ -14,15 +14,15 @@ mod replacement;
 mod tls;
 
 use std::future::Future;
-use std::io::Write as _;
 use std::pin::Pin;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use tidings_harness::scenarios::{self, Outcome};
 
 use crate::environment::Environment;
 use crate::mixed_cluster::{MixedCluster, Setup};
-use crate::report::{Report, Row};
+use crate::report;
 
 /// The longest that a scenario may take; each wait in it has a shorter limit of its own.
 const SCENARIO_TIMEOUT: Duration = Duration::from_secs(180);
@@ -30,14 +30,26 @@ const SCENARIO_TIMEOUT: Duration = Duration::from_secs(180);
 type Story<'a> = Pin<Box<dyn Future<Output = Result<()>> + Send + 'a>>;
 
 pub(crate) struct Scenario {
-    /// The scenario's name on the command line.
     pub(crate) name: &'static str,
-    /// A one-line description of what the scenario checks.
-    pub(crate) about: &'static str,
+    about: &'static str,
     /// How many times the scenario runs, each time in a new cluster.
     runs: u32,
     setup: fn() -> Setup,
     play: for<'a> fn(&'a mut MixedCluster) -> Story<'a>,
+}
+
+impl scenarios::Scenario for Scenario {
+    fn name(&self) -> &'static str {
+        self.name
+    }
+
+    fn about(&self) -> &'static str {
+        self.about
+    }
+
+    fn runs(&self) -> u32 {
+        self.runs
+    }
 }
 
 /// All scenarios, in the order in which they are played.
@@ -233,43 +245,12 @@ pub(crate) const ALL: &[Scenario] = &[
     },
 ];
 
-/// Runs the scenarios in `names`, or all if `names` is empty. A failed scenario appears in the report and is not an
-/// error.
-pub(crate) async fn run(environment: &Environment, names: &[String]) -> Result<Report> {
-    let chosen = |scenario: &&Scenario| names.is_empty() || names.iter().any(|name| name == scenario.name);
-    let mut report = Report::default();
-    for scenario in ALL.iter().filter(chosen) {
-        report.rows.push(scenario.run(environment).await?);
-    }
-    Ok(report)
-}
-
 impl Scenario {
-    async fn run(&self, environment: &Environment) -> Result<Row> {
-        let mut out = std::io::stdout();
-        writeln!(out, "{}: {}", self.name, self.about)?;
-        let start = Instant::now();
-        let mut row = Row { scenario: self.name, runs: self.runs, passed_runs: 0, seconds: 0.0, views: Vec::new() };
-        for run in 1..=self.runs {
-            if self.runs > 1 {
-                writeln!(out, "  run {run} of {}", self.runs)?;
-            }
-            let (views, result) = self.play_to_the_end(environment).await;
-            row.views = views;
-            match result {
-                Ok(()) => row.passed_runs += 1,
-                Err(error) => writeln!(out, "    FAILED: {error:#}")?,
-            }
-        }
-        row.seconds = start.elapsed().as_secs_f64();
-        writeln!(out, "    {} ({:.1} s)\n", row.result(), row.seconds)?;
-        Ok(row)
-    }
-
-    async fn play_to_the_end(&self, environment: &Environment) -> (Vec<crate::view::View>, Result<()>) {
+    /// Plays the scenario once, in a new cluster.
+    pub(crate) async fn run(&self, environment: &Environment) -> Outcome {
         let mut cluster = match MixedCluster::start(environment, &(self.setup)()).await {
             Ok(cluster) => cluster,
-            Err(error) => return (Vec::new(), Err(error.context("the cluster did not start"))),
+            Err(error) => return Outcome::from(Err(error.context("the cluster did not start"))),
         };
         let played = match tokio::time::timeout(SCENARIO_TIMEOUT, (self.play)(&mut cluster)).await {
             Ok(result) => result,
@@ -284,7 +265,7 @@ impl Scenario {
             (Err(error), Ok(())) => Err(anyhow::anyhow!("at the end: {error:#}")),
             (Ok(_), Ok(())) => no_python_node_is_at_a_loss(&cluster).await,
         };
-        (views.unwrap_or_default(), result)
+        Outcome { result, details: views.unwrap_or_default().iter().map(report::line).collect() }
     }
 }
 

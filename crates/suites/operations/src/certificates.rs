@@ -7,7 +7,7 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use tidings_operations::read;
 
-use crate::agent::{agent, eventually};
+use crate::agent::{WAIT, agent};
 
 /// Runs the manual's certificate commands in `folder`, and checks that two agents form a TLS cluster with the result.
 /// Also checks that the unit's reload command refuses a certificate that peers would reject.
@@ -29,14 +29,14 @@ pub(crate) fn check(program: &Path, folder: &Path) -> Result<()> {
         let tls = ["--tls-certificates", &certificate, "--tls-key", &key, "--tls-authorities", &authorities];
         agent(program, name, &[&tls[..], &["--tls-name", name], more].concat())
     };
-    let (_one, gossip, _) = start("node1.example", &[])?;
+    let one = start("node1.example", &[])?;
     // Expect the name that a node expects behind the manual's SRV seed.
     let settings = read("../settings.md")?;
     let domain = settings.split("dnssrv+_gossip._tcp.").nth(1).and_then(|rest| rest.split('"').next());
-    let seed = ["--seed", &gossip, "--tls-default-server-name", domain.context("settings.md has no SRV seed")?];
-    let (_two, _, http) = start("node2.example", &seed)?;
-    eventually("the two agents to form a cluster", || {
-        let metrics = ureq::get(format!("http://{http}/metrics")).call()?.body_mut().read_to_string()?;
+    let seed = ["--seed", one.address()?, "--tls-default-server-name", domain.context("settings.md has no SRV seed")?];
+    let two = start("node2.example", &seed)?;
+    WAIT.until("the two agents to form a cluster", || {
+        let metrics = two.api.call("GET", "/metrics", "")?;
         Ok(metrics.contains("tidings_members{state=\"live\"} 2\n"))
     })?;
 
@@ -46,7 +46,7 @@ pub(crate) fn check(program: &Path, folder: &Path) -> Result<()> {
     fs::write(folder.join("http-token"), "any")?;
     let reload = || {
         let words = command.replace("/etc/tidings/", &format!("{}/", folder.display()));
-        let output = Command::new(program).args(words.split(' ')).env("TIDINGS_API", &http).output()?;
+        let output = Command::new(program).args(words.split(' ')).env("TIDINGS_API", two.http()?).output()?;
         Ok::<_, anyhow::Error>((output.status.success(), String::from_utf8_lossy(&output.stderr).into_owned()))
     };
     let (is_done, said) = reload()?;

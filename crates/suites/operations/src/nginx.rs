@@ -11,7 +11,7 @@ use anyhow::{Result, anyhow, ensure};
 use rustix::process::Signal;
 
 use self::site::{BACKENDS, PROXY, Site, get};
-use crate::agent::eventually;
+use crate::agent::WAIT;
 use crate::passed;
 
 const BETWEEN_REQUESTS: Duration = Duration::from_millis(20);
@@ -49,7 +49,7 @@ pub(crate) fn check(program: &Path, folder: &Path) -> Result<()> {
 
 /// Waits until exactly these backends answer.
 fn served_by(site: &Site, backends: &[usize]) -> Result<()> {
-    eventually(&format!("answers from the backends {backends:?}"), || {
+    WAIT.until(&format!("answers from the backends {backends:?}"), || {
         let seen: Result<BTreeSet<_>> = (0..9).map(|_| get(site.port(PROXY))).collect();
         Ok(seen.is_ok_and(|seen| seen.iter().eq(backends)))
     })
@@ -89,7 +89,7 @@ fn publish_invalid_values(site: &Site) -> Result<()> {
     for value in values {
         let runs = site.read("runs")?;
         site.set(PROXY, "service.orders", value)?;
-        eventually("a reload", || Ok(site.read("runs")? != runs))?;
+        WAIT.until("a reload", || Ok(site.read("runs")? != runs))?;
         ensure!(site.read("upstream.conf")? == upstream, "{value:?} has changed the configuration");
     }
     passed("invalid values stay out of the configuration")

@@ -7,9 +7,10 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
+use tidings_harness::Running;
 use tidings_operations::{path, read};
 
-use crate::agent::{DEADLINE, Running, agent, eventually};
+use crate::agent::{DEADLINE, WAIT, agent};
 use crate::manual::{adapted, block};
 
 const PACKAGE: &str = "prometheus";
@@ -33,25 +34,25 @@ pub(crate) fn scrape(program: &Path, folder: &Path) -> Result<()> {
     let token = folder.join("token");
     fs::write(&token, TOKEN)?;
     let token_file = ["--http-token-file", token.to_str().context("the temporary folder's path is not UTF-8")?];
-    let (_one, gossip, http) = agent(program, "one", &token_file)?;
-    let (two, _, other_http) = agent(program, "two", &[&token_file[..], &["--seed", &gossip]].concat())?;
-    check_metrics(folder, &http)?;
-    let (_prometheus, url) = start(folder, &token, &[&http, &other_http])?;
+    let one = agent(program, "one", &token_file)?;
+    let two = agent(program, "two", &[&token_file[..], &["--seed", one.address()?]].concat())?;
+    check_metrics(folder, one.http()?)?;
+    let (_prometheus, url) = start(folder, &token, &[one.http()?, two.http()?])?;
 
     let both = || Ok(query(&url, "sum(up{job=\"tidings\"})")?.first().is_some_and(|sample| sample["value"][1] == "2"));
-    eventually("two agents that Prometheus reaches", both)?;
+    WAIT.until("two agents that Prometheus reaches", both)?;
     let dashboard: Value = serde_json::from_str(&read("grafana-dashboard.json")?)?;
     let panels = dashboard["panels"].as_array().context("the dashboard has no panels")?;
     let mut asked = 0;
     for target in panels.iter().filter_map(|panel| panel["targets"].as_array()).flatten() {
         let expr = target["expr"].as_str().context("a target without an expression")?;
         let expr = expr.replace("$__rate_interval", "10s").replace("$job", "tidings").replace("$instance", ".+");
-        eventually(&format!("an answer to {expr}"), || Ok(!query(&url, &expr)?.is_empty()))?;
+        WAIT.until(&format!("an answer to {expr}"), || Ok(!query(&url, &expr)?.is_empty()))?;
         asked += 1;
     }
     ensure!(asked > 20, "the dashboard has only {asked} queries");
 
-    eventually("each rule evaluated", || {
+    WAIT.until("each rule evaluated", || {
         let rules = get(&url, "/api/v1/rules", &[])?;
         let rules = rules["groups"][0]["rules"].as_array().context("no rules")?.clone();
         if let Some(bad) = rules.iter().find(|rule| rule["health"] == "err") {
@@ -60,7 +61,7 @@ pub(crate) fn scrape(program: &Path, folder: &Path) -> Result<()> {
         Ok(rules.len() > 10 && rules.iter().all(|rule| rule["health"] == "ok"))
     })?;
     drop(two);
-    eventually("an alert for an agent that was killed", || {
+    WAIT.until("an alert for an agent that was killed", || {
         let alerts = get(&url, "/api/v1/alerts", &[])?;
         let alerts = alerts["alerts"].as_array().context("no alerts")?;
         Ok(alerts.iter().any(|alert| alert["labels"]["alertname"] == "TidingsAgentDown"))
@@ -69,19 +70,19 @@ pub(crate) fn scrape(program: &Path, folder: &Path) -> Result<()> {
 
 /// Has Prometheus discover two agents' own metrics with the manual's configuration, then kills one agent.
 pub(crate) fn discover(program: &Path, folder: &Path) -> Result<()> {
-    let (_one, gossip, http) = agent(program, "one", &["--set", "zone=a"])?;
-    let (two, _, other_http) = agent(program, "two", &["--set", "zone=b", "--seed", &gossip])?;
-    for api in [&http, &other_http] {
-        ureq::put(format!("http://{api}/v1/keys/metrics.orders")).send(api)?;
+    let one = agent(program, "one", &["--set", "zone=a"])?;
+    let two = agent(program, "two", &["--set", "zone=b", "--seed", one.address()?])?;
+    for agent in [&one, &two] {
+        agent.api.set("metrics.orders", agent.http()?)?;
     }
-    let config = adapted(&block("yaml")?, &[("127.0.0.1:8000", &http), ("15s", "1s")])?;
+    let config = adapted(&block("yaml")?, &[("127.0.0.1:8000", one.http()?), ("15s", "1s")])?;
     fs::create_dir(folder)?;
     let (_prometheus, url) = start_with(folder, &format!("global: {{scrape_interval: 1s}}\n{config}"))?;
     for target in [r#"up{node="one", zone="a"} == 1"#, r#"up{node="two", zone="b"} == 1"#] {
-        eventually(target, || Ok(query(&url, target)?.len() == 1))?;
+        WAIT.until(target, || Ok(query(&url, target)?.len() == 1))?;
     }
     drop(two);
-    eventually("only the target of the live member", || {
+    WAIT.until("only the target of the live member", || {
         let targets = &get(&url, "/api/v1/targets", &[])?["activeTargets"];
         Ok(targets[0]["labels"]["node"] == "one" && targets[1].is_null())
     })
@@ -118,24 +119,24 @@ fn start_with(folder: &Path, text: &str) -> Result<(Running, String)> {
     // If another process takes the port first, Prometheus fails to start and logs why.
     let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port();
     let log = folder.join("prometheus.log");
-    let child = Command::new("prometheus")
+    let mut command = Command::new("prometheus");
+    command
         .arg(format!("--config.file={}", config.display()))
         .arg(format!("--storage.tsdb.path={}", folder.join("data").display()))
         .arg(format!("--web.listen-address=127.0.0.1:{port}"))
         .stdin(Stdio::null())
         .stdout(Stdio::null())
-        .stderr(File::create(&log)?)
-        .spawn()
+        .stderr(File::create(&log)?);
+    let mut running = Running::spawn(&mut command)
         .with_context(|| format!("cannot run prometheus; on Debian, install it with 'apt-get install {PACKAGE}'"))?;
-    let mut running = Running(child);
     let url = format!("http://127.0.0.1:{port}");
     let ready = || {
-        if let Some(status) = running.0.try_wait()? {
+        if let Some(status) = running.ended()? {
             bail!("prometheus ended ({status}):\n{}", fs::read_to_string(&log)?);
         }
         Ok(ureq::get(format!("{url}/-/ready")).call().is_ok())
     };
-    eventually("a Prometheus that is ready", ready)?;
+    WAIT.until("a Prometheus that is ready", ready)?;
     Ok((running, url))
 }
 

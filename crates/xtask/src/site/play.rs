@@ -1,22 +1,20 @@
 //! Runs a page's commands in one shell, and compares their output with the page.
 
+use std::env;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
-use std::{env, thread};
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use tidings_harness::{Program, repository};
+use tidings_harness::{Attempt, Program, Wait, repository};
 
 use super::markdown::{Found, Page};
 
 /// The language tag of the code blocks whose commands are run.
 pub(crate) const PLAYED: &str = "console";
-/// How long a command is retried until its output matches the page.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// Delay between two attempts of a command.
-const PAUSE: Duration = Duration::from_millis(500);
+/// How a command is retried until its output matches the page.
+const WAIT: Wait = Wait { timeout: Duration::from_secs(60), interval: Duration::from_millis(500) };
 /// The marker that the shell prints after each command.
 const DONE: &str = "-- done --";
 
@@ -84,18 +82,13 @@ pub fn play(steps: &[Step], program: &Program) -> Result<()> {
     };
     let played = steps.iter().try_for_each(|step| {
         writeln!(std::io::stdout(), "$ {}", step.command.text)?;
-        let end = Instant::now() + PATIENCE;
-        loop {
-            let shown = run(&step.command.text)?;
-            if step.output.is_empty() || alike(&step.output, &shown) {
-                return Ok(());
-            }
-            if Instant::now() > end {
-                let (line, shown) = (step.command.line, shown.join("\n"));
-                bail!("line {line}: {:?} does not match the page; it printed:\n{shown}", step.command.text);
-            }
-            thread::sleep(PAUSE);
-        }
+        let Found { line, text } = &step.command;
+        WAIT.poll(|| {
+            let shown = run(text)?;
+            Ok(Attempt::done_if(step.output.is_empty() || alike(&step.output, &shown), || {
+                format!("line {line}: {text:?} does not match the page; it printed:\n{}", shown.join("\n"))
+            }))
+        })
     });
     drop(input);
     shell.wait()?;

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 
-use crate::agent::{Agent, Launch};
+use crate::agent::Launch;
 use crate::fake::Names;
-use crate::stage::{Stage, until};
-use crate::tab::{DESKTOP, PHONE, Tab};
+use crate::stage::Stage;
+use crate::tab::{DESKTOP, PHONE, Tab, WAIT};
 
 /// The deadline for a death, which takes some rounds, and longer the less is known of the member.
 const DEATH: Duration = Duration::from_secs(90);
@@ -36,7 +36,7 @@ fn in_log(text: &str) -> String {
 
 pub(super) fn members(stage: &Stage) -> Result<()> {
     let agents = stage.cluster(&["one", "two", "three"])?;
-    let tab = stage.open(&agents[0].page()?, DESKTOP)?;
+    let tab = stage.open(&agents[0].page(), DESKTOP)?;
     all_live(&tab, &["one", "two", "three"])?;
     tab.until("three are counted", "document.getElementById('count-live').textContent === '3'")?;
     tab.until(
@@ -59,7 +59,7 @@ pub(super) fn members(stage: &Stage) -> Result<()> {
     let before = tab.ask(&format!("Date.now = () => 0; return {drawn}.length"))?;
     let is_inside = "(([, x]) => +x <= document.getElementById('traffic').viewBox.baseVal.width)";
     tab.until("traffic goes on", &format!("{drawn}.length > {before} && {drawn}.every{is_inside}"))?;
-    let generation = agents[0].member("one")?["generation_id"].to_string();
+    let generation = agents[0].api.member("one")?["generation_id"].to_string();
     ensure!(tab.text("#facts")?.contains(&generation), "generation {generation} is not shown digit by digit");
     stage.picture(&tab, "three-agents")?;
     tab.has_nothing_wrong()
@@ -67,16 +67,16 @@ pub(super) fn members(stage: &Stage) -> Result<()> {
 
 pub(super) fn keys(stage: &Stage) -> Result<()> {
     let agents = stage.cluster(&["one", "two"])?;
-    let tab = stage.open(&agents[0].page()?, DESKTOP)?;
+    let tab = stage.open(&agents[0].page(), DESKTOP)?;
     all_live(&tab, &["one", "two"])?;
     listening(&tab)?;
 
-    agents[1].set("colour", "green")?;
+    agents[1].api.set("colour", "green")?;
     tab.until("the event", &in_log("two set colour to green"))?;
     tab.click("#rows tr[data-name=two]")?;
     let shown = "document.querySelector('#key-rows tr[data-key=colour]')?.cells[1].textContent";
     tab.until("the value", &format!("{shown} === 'green'"))?;
-    agents[1].set("colour", "blue")?;
+    agents[1].api.set("colour", "blue")?;
     tab.until("the next value", &format!("{shown} === 'blue'"))?;
     tab.holds("only own keys can be set", "document.getElementById('setter').hidden")?;
 
@@ -85,7 +85,7 @@ pub(super) fn keys(stage: &Stage) -> Result<()> {
     tab.write("#set-key", "a/b c")?;
     tab.write("#set-value", "grün ☘")?;
     tab.click("#setter button")?;
-    until("agent two has the key", || Ok(agents[1].member("one")?["keys"]["a/b c"]["value"] == "grün ☘"))?;
+    WAIT.until("agent two has the key", || Ok(agents[1].api.member("one")?["keys"]["a/b c"]["value"] == "grün ☘"))?;
     let row = "document.querySelector('#key-rows tr[data-key=\"a/b c\"]')";
     tab.until("the key's row appears", &format!("{row}?.cells[1].textContent === 'grün ☘'"))?;
 
@@ -99,21 +99,21 @@ pub(super) fn keys(stage: &Stage) -> Result<()> {
     let button = "#key-rows tr[data-key=\"a/b c\"] button";
     tab.click(button)?;
     tab.until("the button asks for confirmation", &format!("{row}.querySelector('button').textContent === 'sure?'"))?;
-    ensure!(agents[0].member("one")?["keys"]["a/b c"].is_object(), "one click deleted the key");
+    ensure!(agents[0].api.member("one")?["keys"]["a/b c"].is_object(), "one click deleted the key");
     tab.click(button)?;
     tab.until("the key's row is gone", &format!("!{row}"))?;
     tab.until("the event", &in_log("one deleted a/b c"))?;
-    until("agent two no longer has the key", || Ok(agents[1].member("one")?["keys"]["a/b c"].is_null()))?;
+    WAIT.until("agent two no longer has the key", || Ok(agents[1].api.member("one")?["keys"]["a/b c"].is_null()))?;
     tab.has_nothing_wrong()
 }
 
 pub(super) fn values(stage: &Stage) -> Result<()> {
     let agents = stage.cluster(&["one", "two", "three"])?;
     for (agent, (role, zone)) in agents.iter().zip([("web", "eu-1"), ("db", "eu-2"), ("web", "us-1")]) {
-        agent.set("role", role)?;
-        agent.set("zone", zone)?;
+        agent.api.set("role", role)?;
+        agent.api.set("zone", zone)?;
     }
-    let tab = stage.open(&agents[0].page()?, DESKTOP)?;
+    let tab = stage.open(&agents[0].page(), DESKTOP)?;
     all_live(&tab, &["one", "two", "three"])?;
     tab.holds("the troubles panel is hidden", "document.getElementById('troubles').hidden")?;
     let foot = "document.querySelector('.about').textContent";
@@ -123,7 +123,7 @@ pub(super) fn values(stage: &Stage) -> Result<()> {
     )?;
 
     let heads = "[...document.querySelectorAll('#heads .key')].map((head) => head.textContent).join()";
-    agents[1].set("constructor", "x")?;
+    agents[1].api.set("constructor", "x")?;
     tab.until("common keys get columns", &format!("{heads} === 'constructor,role,zone'"))?;
     tab.write("#columns", "role, zone")?;
     tab.press(['\u{e007}'])?;
@@ -138,7 +138,7 @@ pub(super) fn values(stage: &Stage) -> Result<()> {
     tab.write("#search", "role=web us-")?;
     let names = "[...document.querySelectorAll('#rows tr')].map((row) => row.dataset.name).join()";
     tab.until("the search matches values", &format!("{names} === 'three'"))?;
-    tab.go(&format!("{}guide", agents[0].page()?))?;
+    tab.go(&format!("{}guide", agents[0].page()))?;
     tab.until("the guide", "document.querySelector('h2#what-you-see-what-it-means-what-to-do')")?;
     stage.picture(&tab, "guide")?;
     tab.has_nothing_wrong()
@@ -146,11 +146,11 @@ pub(super) fn values(stage: &Stage) -> Result<()> {
 
 pub(super) fn death(stage: &Stage) -> Result<()> {
     let mut agents = stage.cluster(&["one", "two", "three"])?;
-    let tab = stage.open(&agents[0].page()?, DESKTOP)?;
+    let tab = stage.open(&agents[0].page(), DESKTOP)?;
     all_live(&tab, &["one", "two", "three"])?;
     listening(&tab)?;
     // After 60 heartbeats, the mean interval is short enough to detect a death within seconds.
-    until("a member that is known well", || Ok(agents[0].member("three")?["heartbeat"].as_u64() >= Some(60)))?;
+    WAIT.until("a member that is known well", || Ok(agents[0].api.member("three")?["heartbeat"].as_u64() >= Some(60)))?;
 
     drop(agents.pop().context("three agents")?);
     tab.until_within(DEATH, "three is dead", &format!("{} === 'dead'", state_of("three")))?;
@@ -182,14 +182,14 @@ pub(super) fn death(stage: &Stage) -> Result<()> {
 
 pub(super) fn split(stage: &Stage) -> Result<()> {
     let agents = stage.cluster(&["one", "two", "three"])?;
-    let tab = stage.open(&agents[0].page()?, DESKTOP)?;
+    let tab = stage.open(&agents[0].page(), DESKTOP)?;
     all_live(&tab, &["one", "two", "three"])?;
     tab.holds("the views panel is hidden", "document.getElementById('views').hidden")?;
 
     // Point agent two's API address at a fake agent that knows neither of the others.
     let members = ["two", "four"].map(str::to_owned).into();
     let other = stage.fake(Names { members, key_values: vec![("k".into(), "v".into())] })?;
-    agents[1].set("agent.http", &other.port().to_string())?;
+    agents[1].api.set("agent.http", &other.port().to_string())?;
     let text = "document.getElementById('views').innerText.replace(/\\s+/g, ' ')";
     tab.until("both sides", &format!("/seen by one two one, three live unknown four unknown live/.test({text})"))?;
     stage.picture(&tab, "split")?;
@@ -198,7 +198,7 @@ pub(super) fn split(stage: &Stage) -> Result<()> {
     tab.until("the page does not overflow sideways", "document.documentElement.scrollWidth <= innerWidth")?;
     stage.picture(&tab, "split-phone")?;
 
-    agents[1].set("agent.http", "none")?;
+    agents[1].api.set("agent.http", "none")?;
     tab.until("the views panel is hidden again", "document.getElementById('views').hidden")?;
     tab.has_nothing_wrong()
 }
@@ -214,7 +214,7 @@ pub(super) fn restart(stage: &Stage) -> Result<()> {
         role: Some("new".to_owned()),
         ..first
     };
-    let tab = stage.open(&agent.page()?, DESKTOP)?;
+    let tab = stage.open(&agent.page(), DESKTOP)?;
     all_live(&tab, &["watched", "other"])?;
     listening(&tab)?;
     let role = "document.querySelector('#key-rows tr[data-key=role]')?.cells[1].textContent";
@@ -228,14 +228,14 @@ pub(super) fn restart(stage: &Stage) -> Result<()> {
     stage.picture(&tab, "unreachable")?;
 
     tab.ask("performance.clearResourceTimings()")?;
-    let agent: Agent = stage.start(&again)?;
+    let agent = stage.start(&again)?;
     tab.until("the alarm is over", &format!("{alarm}.hidden"))?;
     listening(&tab)?;
     tab.until("the log reports the missed events", &in_log("Some events were missed; the state was read again"))?;
     all_live(&tab, &["watched", "other"])?;
     // The new value has the same version as the old one.
     tab.until("the new role", &format!("{role} === 'new'"))?;
-    other.set("after", "restart")?;
+    other.api.set("after", "restart")?;
     tab.until("events go on", &in_log("other set after to restart"))?;
     // The new run numbers its exchanges afresh, so the page must request them from the start.
     tab.until(

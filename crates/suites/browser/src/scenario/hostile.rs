@@ -18,9 +18,9 @@ fn stayed_text(tab: &Tab) -> Result<()> {
 pub(super) fn hostile(stage: &Stage) -> Result<()> {
     let agent = stage.start(&Launch::named("target"))?;
     for (i, text) in HOSTILE.iter().enumerate() {
-        agent.set(text, HOSTILE[(i + 1) % HOSTILE.len()])?;
+        agent.api.set(text, HOSTILE[(i + 1) % HOSTILE.len()])?;
     }
-    let tab = stage.open(&agent.page()?, DESKTOP)?;
+    let tab = stage.open(&agent.page(), DESKTOP)?;
     tab.until("all key-values", &format!("document.querySelectorAll('#key-rows tr').length === {}", HOSTILE.len()))?;
     tab.until("their events", &format!("document.querySelectorAll('#log li').length >= {}", HOSTILE.len()))?;
     let cells = tab.text("#key-rows")?;

@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 
-use crate::agent::{HTTP_TIMEOUT, Launch, call};
+use crate::agent::Launch;
 use crate::stage::Stage;
 use crate::tab::DESKTOP;
 
@@ -12,10 +12,10 @@ const NEXT_TOKEN: &str = "the-next-token-of-the-suite-0123456789";
 pub(super) fn token(stage: &Stage) -> Result<()> {
     let first = Launch { token: Some(TOKEN.to_owned()), ..Launch::named("guarded") };
     let agent = stage.start(&first)?;
-    let (status, _) = call("GET", &format!("{}v1/members", agent.page()?), "", HTTP_TIMEOUT)?;
+    let (status, _) = agent.api.request("GET", "/v1/members", "")?;
     ensure!(status == 401, "the agent asks for no token: {status}");
 
-    let tab = stage.open(&agent.page()?, DESKTOP)?;
+    let tab = stage.open(&agent.page(), DESKTOP)?;
     let asks = "document.getElementById('asks').open";
     tab.until("the question", asks)?;
     tab.holds("its field has the focus", "document.activeElement.id === 'token'")?;
@@ -36,14 +36,14 @@ pub(super) fn token(stage: &Stage) -> Result<()> {
     tab.write("#set-value", "v")?;
     tab.click("#setter button")?;
     tab.until("the key", "document.querySelector('#key-rows tr[data-key=k]')?.cells[1].textContent === 'v'")?;
-    tab.go(&agent.page()?)?;
+    tab.go(&agent.page())?;
     tab.until("the member again", "document.querySelector('#rows tr')?.dataset.name === 'guarded'")?;
     tab.holds("the token is not asked for again", &format!("!{asks}"))?;
     tab.holds("the token does not outlive the tab", "localStorage.length === 0 && document.cookie === ''")?;
     tab.holds("the token is not in the URL", "!location.href.includes('token-of')")?;
     tab.has_nothing_wrong()?;
 
-    let other = stage.open(&agent.page()?, DESKTOP)?;
+    let other = stage.open(&agent.page(), DESKTOP)?;
     other.until("another browser is asked", asks)?;
 
     // After a restart with another token, the page asks again and then shows everything.

@@ -9,13 +9,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use rustix::process::Signal;
-use tidings_harness::Program;
+use tidings_harness::{Attempt, Program, Running, Wait, interrupt};
 
-use crate::linux::agent::{self, Agent};
+use crate::linux::agent;
 use crate::linux::detector::longest_silence;
 use crate::linux::encryption::{Encryption, Secrets};
 use crate::linux::fault::{Drops, Rule};
-use crate::linux::interrupt;
 use crate::linux::network::{ALL_HOSTS, Addressing, Host, Network};
 use crate::linux::view::{Liveness, View};
 
@@ -63,7 +62,7 @@ impl Default for Setup {
 #[derive(Debug)]
 pub(crate) struct Cluster<'a> {
     // Declared before `network` so that it drops first: a namespace lives as long as any process in it.
-    agents: BTreeMap<String, Agent>,
+    agents: BTreeMap<String, Running>,
     network: Network,
     program: &'a Program,
     seed: String,
@@ -100,7 +99,7 @@ impl<'a> Cluster<'a> {
         let host = self.network.host(name)?;
         let mut flags = self.secrets.flags(name, &host.address().to_string());
         flags.extend(more.iter().map(|flag| flag.to_string()));
-        let agent = Agent::start(self.program, host, &seeds, self.gossip_interval, &flags)?;
+        let agent = agent::start(self.program, host, &seeds, self.gossip_interval, &flags)?;
         self.agents.insert(name.to_owned(), agent);
         Ok(())
     }
@@ -113,9 +112,9 @@ impl<'a> Cluster<'a> {
             let flags = self.secrets.flags(name, &host.address().to_string());
             let program = self.program;
             let gossip_interval = self.gossip_interval;
-            starts.push(move || Agent::start(program, host, &[ALL_HOSTS.to_owned()], gossip_interval, &flags));
+            starts.push(move || agent::start(program, host, &[ALL_HOSTS.to_owned()], gossip_interval, &flags));
         }
-        let agents: Vec<Agent> = thread::scope(|scope| {
+        let agents: Vec<Running> = thread::scope(|scope| {
             let starting: Vec<_> = starts.into_iter().map(|start| scope.spawn(start)).collect();
             starting.into_iter().map(|it| it.join().map_err(|_| anyhow!("a start panicked"))?).collect::<Result<_>>()
         })?;
@@ -125,9 +124,9 @@ impl<'a> Cluster<'a> {
 
     /// Sends the agent SIGTERM, so that it leaves, and waits for it to exit successfully.
     pub(crate) fn leave(&mut self, name: &str) -> Result<()> {
-        let agent = self.agents.remove(name).with_context(|| format!("{name} has no agent"))?;
+        let mut agent = self.agents.remove(name).with_context(|| format!("{name} has no agent"))?;
         let start = Instant::now();
-        let status = agent.leave(LEAVE_TIMEOUT).with_context(|| format!("making {name} leave"))?;
+        let status = agent.terminate(LEAVE_TIMEOUT).with_context(|| format!("making {name} leave"))?;
         ensure!(status.success(), "the agent of {name} did not leave cleanly: {status}");
         self.tell(format_args!("{name} was sent SIGTERM and ended ({:.1} s)", start.elapsed().as_secs_f64()));
         Ok(())
@@ -138,7 +137,7 @@ impl<'a> Cluster<'a> {
         self.agents.remove(name).map(drop).with_context(|| format!("{name} has no agent"))
     }
 
-    fn agent(&self, name: &str) -> Result<&Agent> {
+    fn agent(&self, name: &str) -> Result<&Running> {
         self.agents.get(name).with_context(|| format!("{name} has no agent"))
     }
 
@@ -154,7 +153,7 @@ impl<'a> Cluster<'a> {
 
     /// Returns the agent's process id.
     pub(crate) fn process_id(&self, name: &str) -> Result<u32> {
-        Ok(self.agent(name)?.process_id())
+        Ok(self.agent(name)?.child().id())
     }
 
     pub(crate) fn host(&self, name: &str) -> Result<&Host> {
@@ -172,7 +171,7 @@ impl<'a> Cluster<'a> {
     }
 
     pub(crate) fn generation_id(&self, name: &str) -> Result<u64> {
-        Ok(self.agent(name)?.generation_id())
+        self.agent(name)?.field("generation_id")?.parse().context("generation_id is not a number")
     }
 
     /// Takes the host's link down. Returns the deadline by which the host and the others must declare each other dead.
@@ -268,32 +267,20 @@ impl<'a> Cluster<'a> {
         condition: impl Fn(&View) -> bool,
     ) -> Result<()> {
         let start = Instant::now();
-        loop {
+        Wait { timeout: within, interval: POLL_INTERVAL }.poll(|| {
             let views = self.views_at(at)?;
-            if views.iter().all(&condition) {
-                self.tell(format_args!(
-                    "{what} ({:.1} s of {:.1})",
-                    start.elapsed().as_secs_f64(),
-                    within.as_secs_f64()
-                ));
-                return Ok(());
-            }
-            if start.elapsed() > within {
-                bail!("not within {within:.1?}: {what}{}", verdicts(&views, condition));
-            }
-            interrupt::sleep(POLL_INTERVAL)?;
-        }
+            let holds = views.iter().all(&condition);
+            Ok(Attempt::done_if(holds, || format!("still waiting for: {what}{}", verdicts(&views, &condition))))
+        })?;
+        self.tell(format_args!("{what} ({:.1} s of {:.1})", start.elapsed().as_secs_f64(), within.as_secs_f64()));
+        Ok(())
     }
 
     /// Polls the view of host `at` rapidly until `condition` holds, without printing anything.
     pub(crate) fn arrival(&self, at: &str, within: Duration, condition: impl Fn(&View) -> bool) -> Result<()> {
-        let start = Instant::now();
         let host = self.network.host(at)?;
-        while !condition(&agent::view(host)?) {
-            ensure!(start.elapsed() <= within, "nothing arrived at {at} within {within:.1?}");
-            interrupt::sleep(ARRIVAL_POLL_INTERVAL)?;
-        }
-        Ok(())
+        let wait = Wait { timeout: within, interval: ARRIVAL_POLL_INTERVAL };
+        wait.until(&format!("an arrival at {at}"), || Ok(condition(&agent::view(host)?)))
     }
 
     /// Checks that `condition` keeps holding for every agent's view throughout `time`.

@@ -4,14 +4,14 @@ use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use anyhow::Result;
-use clap::builder::{PossibleValue, PossibleValuesParser};
+use anyhow::{Context, Result};
 use clap::{Parser, Subcommand};
-use tidings_harness::Program;
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
+use tidings_harness::{Program, interrupt, scenarios};
 
 use crate::linux::measure::{self, Measurement};
 use crate::linux::soak::{self, Plan};
-use crate::linux::{crashes, interrupt, leftovers, requirements, scenario};
+use crate::linux::{crashes, leftovers, report, requirements, scenario};
 
 /// The exit code that shells report for a process ended by Ctrl-C.
 const INTERRUPTED: u8 = 130;
@@ -28,7 +28,7 @@ enum Command {
     /// Run the scenarios and report each agent's final view
     Run {
         /// Run only this scenario; may be repeated [default: all]
-        #[arg(long = "scenario", value_name = "NAME", value_parser = scenario_names())]
+        #[arg(long = "scenario", value_name = "NAME", value_parser = scenarios::names(scenario::ALL))]
         scenarios: Vec<String>,
         /// Run this `tidings` binary on the hosts instead of building one
         #[arg(long, value_name = "PATH")]
@@ -60,11 +60,6 @@ enum Command {
     },
 }
 
-fn scenario_names() -> PossibleValuesParser {
-    let names = scenario::ALL.iter().map(|scenario| PossibleValue::new(scenario.name).help(scenario.about));
-    PossibleValuesParser::new(names)
-}
-
 /// Parses the command line and runs the subcommand.
 pub(crate) fn obey() -> ExitCode {
     let done = match Arguments::parse().command {
@@ -82,18 +77,24 @@ pub(crate) fn obey() -> ExitCode {
     }
 }
 
-fn run(scenarios: &[String], program: Option<PathBuf>) -> Result<ExitCode> {
+/// Makes Ctrl-C, SIGTERM and SIGHUP raise the interrupt flag instead of ending the process.
+fn listen_for_signals() -> Result<()> {
+    for signal in [SIGINT, SIGTERM, SIGHUP] {
+        signal_hook::flag::register(signal, interrupt::flag()).context("cannot listen for signals")?;
+    }
+    Ok(())
+}
+
+fn run(chosen: &[String], program: Option<PathBuf>) -> Result<ExitCode> {
     requirements::check()?;
-    interrupt::listen()?;
+    listen_for_signals()?;
     leftovers::remove()?;
     let program = program.map_or_else(Program::build, Program::at)?;
-    let report = scenario::run(&program, scenarios)?;
-    writeln!(std::io::stdout(), "{report}")?;
-    Ok(if report.is_success() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    scenarios::run(scenario::ALL, chosen, report::HEADING, |scenario| scenario.run(&program))
 }
 
 fn measure(wanted: &Measurement, program: Option<PathBuf>) -> Result<ExitCode> {
-    interrupt::listen()?;
+    listen_for_signals()?;
     let program = program.map_or_else(Program::build, Program::at)?;
     writeln!(std::io::stdout(), "{}", measure::measure(&program, wanted)?)?;
     Ok(ExitCode::SUCCESS)
@@ -101,7 +102,7 @@ fn measure(wanted: &Measurement, program: Option<PathBuf>) -> Result<ExitCode> {
 
 fn crashes(wanted: &crashes::Plan, program: Option<PathBuf>) -> Result<ExitCode> {
     requirements::check()?;
-    interrupt::listen()?;
+    listen_for_signals()?;
     leftovers::remove()?;
     let program = program.map_or_else(Program::build, Program::at)?;
     writeln!(std::io::stdout(), "\n{}", crashes::measure(&program, wanted)?)?;
@@ -109,7 +110,7 @@ fn crashes(wanted: &crashes::Plan, program: Option<PathBuf>) -> Result<ExitCode>
 }
 
 fn soak(wanted: &Plan, program: Option<PathBuf>) -> Result<ExitCode> {
-    interrupt::listen()?;
+    listen_for_signals()?;
     leftovers::remove()?;
     let program = program.map_or_else(Program::build, Program::at)?;
     soak::run(&program, wanted)?;

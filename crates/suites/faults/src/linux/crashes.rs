@@ -3,14 +3,13 @@
 use std::fmt::Write as _;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use clap::Args;
-use tidings_harness::{Program, network_counter};
+use tidings_harness::{Program, Wait, interrupt, network_counter};
 
 use crate::linux::cluster::{Cluster, SOON, Setup};
 use crate::linux::cpu::Share;
 use crate::linux::fault::Rule;
-use crate::linux::interrupt;
 
 const HOSTS: u8 = 20;
 /// How long to wait for the start-up traffic to subside.
@@ -89,10 +88,10 @@ fn crash(cluster: &mut Cluster<'_>, victim: &str, how: Crash, loss: &[Rule<'_>])
     }
     let crashed = Instant::now();
     cluster.kill(victim)?;
-    while deaths_of(cluster, victim)?.iter().zip(&before).any(|(now, before)| now == before) {
-        ensure!(crashed.elapsed() < SOON, "not all have declared {victim} dead within {SOON:?}");
-        interrupt::sleep(POLL_INTERVAL)?;
-    }
+    let wait = Wait { timeout: SOON.saturating_sub(crashed.elapsed()), interval: POLL_INTERVAL };
+    wait.until(&format!("all have declared {victim} dead"), || {
+        Ok(deaths_of(cluster, victim)?.iter().zip(&before).all(|(now, before)| now != before))
+    })?;
     let known = crashed.elapsed();
     cluster.tell(format_args!("all have declared {victim} dead ({:.1} s)", known.as_secs_f64()));
 

@@ -10,14 +10,13 @@ use std::fmt;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use tidings_harness::Program;
+use tidings_harness::{Program, interrupt};
 
 use self::crowd::Crowd;
 use self::flock::Flock;
 pub(crate) use self::usage::resets;
 use self::usage::{Usage, Wire};
 use crate::linux::encryption::{Encryption, Secrets};
-use crate::linux::interrupt;
 
 /// How long a cluster runs before it is measured, so that the start-up traffic has subsided.
 const SETTLING: Duration = Duration::from_secs(20);
@@ -91,14 +90,15 @@ fn flock(program: &Program, count: u8, encryption: Encryption, time: Duration) -
 
 fn among(program: &Program, count: u16, time: Duration) -> Result<Row> {
     let crowd = Crowd::start(count)?;
-    let agent = flock::Agent::start(program, 0, Some(&crowd.seed()), &mut Secrets::None)?;
-    agent.waits_for_live(usize::from(count) + 1, JOINING)?;
+    let agent = flock::start_agent(program, 0, Some(&crowd.seed()), &mut Secrets::None)?;
+    flock::wait_for_live(&agent, usize::from(count) + 1, JOINING)?;
     interrupt::sleep(SETTLING)?;
-    let (held, all) = (agent.metric("tidings_key_values")?, flock::KEYS * (usize::from(count) + 1));
+    let held: usize = agent.api.metric("tidings_key_values")?;
+    let all = flock::KEYS * (usize::from(count) + 1);
     ensure!(held == all, "the agent holds {held} key-values, not {all}");
     let (usage, _) = usage::over(time, [&agent])?;
     // If the agent lost members meanwhile, the measurement was not of a quiet cluster.
-    agent.waits_for_live(usize::from(count) + 1, Duration::ZERO)?;
+    flock::wait_for_live(&agent, usize::from(count) + 1, Duration::ZERO)?;
     Ok(Row { cluster: format!("1 agent among {count} members"), usage, on_wire: None })
 }
 

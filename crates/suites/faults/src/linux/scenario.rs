@@ -15,29 +15,35 @@ mod simulated;
 mod slow;
 mod syncing;
 
-use std::io::Write as _;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use tidings_harness::Program;
+use tidings_harness::scenarios::{self, Outcome};
+use tidings_harness::{Program, interrupt};
 
 use crate::linux::cluster::{Cluster, Setup};
 use crate::linux::encryption::Encryption;
-use crate::linux::interrupt;
 use crate::linux::network::Addressing;
-use crate::linux::report::{Report, Row};
-use crate::linux::view::View;
+use crate::linux::report;
 
 /// How many lines of each agent's log are printed after a failure.
 const LOG_LINES: usize = 12;
 
 pub(crate) struct Scenario {
-    /// The scenario's name on the command line.
-    pub(crate) name: &'static str,
-    /// A one-line description of what the scenario checks.
-    pub(crate) about: &'static str,
+    name: &'static str,
+    about: &'static str,
     setup: fn() -> Setup,
     play: fn(&mut Cluster<'_>) -> Result<()>,
+}
+
+impl scenarios::Scenario for Scenario {
+    fn name(&self) -> &'static str {
+        self.name
+    }
+
+    fn about(&self) -> &'static str {
+        self.about
+    }
 }
 
 /// All scenarios, in the order in which they are played.
@@ -244,38 +250,16 @@ fn with_key() -> Setup {
     Setup { encryption: Encryption::Key, ..Setup::default() }
 }
 
-/// Runs the scenarios in `names`, or all if `names` is empty. A failed scenario appears in the report and is not an
-/// error.
-pub(crate) fn run(program: &Program, names: &[String]) -> Result<Report> {
-    let chosen = |scenario: &&Scenario| names.is_empty() || names.iter().any(|name| name == scenario.name);
-    let mut report = Report::default();
-    for scenario in ALL.iter().filter(chosen) {
-        report.rows.push(scenario.run(program)?);
-    }
-    Ok(report)
-}
-
 impl Scenario {
-    fn run(&self, program: &Program) -> Result<Row> {
-        let mut out = std::io::stdout();
-        writeln!(out, "{}: {}", self.name, self.about)?;
-        let start = Instant::now();
-        let (views, result) = match Cluster::start(program, (self.setup)()) {
+    /// Plays the scenario in a new cluster.
+    pub(crate) fn run(&self, program: &Program) -> Outcome {
+        match Cluster::start(program, (self.setup)()) {
             Ok(mut cluster) => self.play_in(&mut cluster),
-            Err(error) => (Vec::new(), Err(error.context("the cluster did not start"))),
-        };
-        // An interrupted scenario does not count as failed.
-        interrupt::check()?;
-        let has_passed = result.is_ok();
-        if let Err(error) = result {
-            writeln!(out, "    FAILED: {error:#}")?;
+            Err(error) => Outcome::from(Err(error.context("the cluster did not start"))),
         }
-        let seconds = start.elapsed().as_secs_f64();
-        writeln!(out, "    {} ({seconds:.1} s)\n", if has_passed { "passed" } else { "FAILED" })?;
-        Ok(Row { scenario: self.name, has_passed, seconds, views })
     }
 
-    fn play_in(&self, cluster: &mut Cluster<'_>) -> (Vec<View>, Result<()>) {
+    fn play_in(&self, cluster: &mut Cluster<'_>) -> Outcome {
         let mut result = (self.play)(cluster).and_then(|()| {
             ensure!(!cluster.has_fault(), "the scenario ended with the network broken");
             Ok(())
@@ -290,6 +274,6 @@ impl Scenario {
         if result.is_err() && !interrupt::is_raised() {
             cluster.tell(format_args!("the end of each log:\n{}", cluster.log_tails(LOG_LINES)));
         }
-        (views, result)
+        Outcome { result, details: views.iter().map(report::line).collect() }
     }
 }

@@ -11,7 +11,6 @@ mod history;
 mod memory;
 mod picture;
 mod rest;
-mod wait;
 mod watchers;
 
 use std::io::{Write as _, stdout};
@@ -19,11 +18,14 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use tidings_harness::Program;
+use tidings_harness::{Program, Wait};
 
 use self::cluster::Cluster;
 use self::rest::Rest;
 use crate::linux::namespace::Namespace;
+
+/// Every wait of the soak test. Only a stuck run reaches the timeout: normal waits take seconds.
+const WAIT: Wait = Wait { timeout: Duration::from_secs(600), interval: Duration::from_millis(200) };
 
 /// The shortest run whose memory trend is checked. In shorter runs, the agents' bounded buffers are still filling.
 const MINUTES_TO_JUDGE_MEMORY: u16 = 45;

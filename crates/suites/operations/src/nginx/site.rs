@@ -8,12 +8,12 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use serde_json::Value;
-use tidings_harness::free_port;
+use tidings_harness::{Running, free_port};
 use tidings_operations::read;
 
-use crate::agent::{DEADLINE, Running, eventually};
+use crate::agent::{DEADLINE, WAIT};
 use crate::manual::{adapted, block};
 
 /// The hosts of the service. The first is the only seed.
@@ -53,7 +53,7 @@ impl Site {
             site.ports.push(Ports { gossip: free_port()?, api: free_port()?, service: free_port()? });
             site.configure(host, &format!("return 200 {host};"))?;
             site.services.push(site.nginx(host)?);
-            eventually("nginx", || Ok(get(site.port(host)).is_ok()))?;
+            WAIT.until("nginx", || Ok(get(site.port(host)).is_ok()))?;
             site.agents.push(site.agent(host)?);
         }
         let no_retries = "proxy_next_upstream off; proxy_read_timeout 3s;";
@@ -76,15 +76,15 @@ impl Site {
     }
 
     pub(super) fn signal_service(&self, host: usize, signal: Signal) -> Result<()> {
-        Ok(kill_process(Pid::from_child(&self.services[host].0), signal)?)
+        self.services[host].signal(signal)
     }
 
     pub(super) fn restart_agents(&mut self, hosts: &[usize], signal: Signal) -> Result<()> {
         for host in hosts {
-            kill_process(Pid::from_child(&self.agents[*host].0), signal)?;
+            self.agents[*host].signal(signal)?;
         }
         for host in hosts {
-            self.agents[*host].0.wait()?;
+            self.agents[*host].wait(DEADLINE)?;
         }
         thread::sleep(DOWNTIME);
         for host in hosts {
@@ -97,7 +97,7 @@ impl Site {
     pub(super) fn wait_until_formed(&self) -> Result<()> {
         for host in 0..=PROXY {
             let url = format!("http://{}/v1/members?having=service.orders&state=live", self.api(host));
-            eventually(&format!("a complete list at agent {host}"), || {
+            WAIT.until(&format!("a complete list at agent {host}"), || {
                 let Ok(mut response) = ureq::get(&url).call() else { return Ok(false) };
                 let list: Value = serde_json::from_str(&response.body_mut().read_to_string()?)?;
                 Ok(list["synced"] == true && list["members"].as_array().map(Vec::len) == Some(BACKENDS.len()))
@@ -170,8 +170,8 @@ impl Site {
 
     fn spawn(&self, command: &mut Command, name: &str) -> Result<Running> {
         let log = File::options().create(true).append(true).open(self.folder.join(format!("{name}.log")))?;
-        let child = command.current_dir(&self.folder).stdout(log.try_clone()?).stderr(log).spawn();
-        Ok(Running(child.with_context(|| format!("cannot start {name}"))?))
+        command.current_dir(&self.folder).stdout(log.try_clone()?).stderr(log);
+        Running::spawn(command).with_context(|| format!("cannot start {name}"))
     }
 }
 
@@ -179,8 +179,8 @@ impl Drop for Site {
     fn drop(&mut self) {
         self.follower = None;
         // SIGKILL would leave the proxy's workers running.
-        if self.services.len() > PROXY && self.signal_service(PROXY, Signal::TERM).is_ok() {
-            let _ = self.services[PROXY].0.wait();
+        if let Some(proxy) = self.services.get_mut(PROXY) {
+            let _ = proxy.terminate(DEADLINE);
         }
     }
 }

@@ -1,16 +1,15 @@
 //! Checks that an agent's ready line and metrics still have everything that a release had.
 
 use std::collections::BTreeSet;
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use anyhow::{Result, ensure};
-use tidings_harness::Program;
+use anyhow::Result;
+use tidings_harness::{Attempt, Program, Wait};
 
-use crate::agent::Agent;
+use crate::agent;
 
 /// How long two agents may take to produce all metrics. It is generous; a passing run never waits it out.
-const PATIENCE: Duration = Duration::from_secs(90);
+const WAIT: Wait = Wait { timeout: Duration::from_secs(90), interval: Duration::from_millis(200) };
 
 /// Labels with a fixed set of values, which are part of the released interface too.
 const WORDS: [&str; 6] = ["direction", "outcome", "kind", "reason", "state", "transport"];
@@ -27,20 +26,19 @@ pub(super) fn lost_metrics(released: &Program, today: &Program) -> Result<Vec<St
 fn measure(program: &Program) -> Result<(String, String)> {
     let start = |name: &str, more: &[&str]| {
         let flags = [&["--name", name, "--listen", "127.0.0.1:0", "--set", "k=v"], more].concat();
-        Agent::start(program, &flags.into_iter().map(str::to_owned).collect::<Vec<_>>())
+        agent::start(program, &flags.into_iter().map(str::to_owned).collect::<Vec<_>>())
     };
     let one = start("one", &[])?;
-    let two = start("two", &["--seed", one.process().field("address")?])?;
-    let end = Instant::now() + PATIENCE;
-    loop {
-        let metrics = two.metrics()?;
+    let two = start("two", &["--seed", one.address()?])?;
+    let api = two.api.accepting("application/openmetrics-text, application/json");
+    WAIT.poll(|| {
+        let metrics = api.call("GET", "/metrics", "")?;
         // The last series to appear.
         if metrics.contains("\ntidings_member_phi{") {
-            return Ok((two.process().ready().to_owned(), metrics));
+            return Ok(Attempt::Done((two.process.ready().to_owned(), metrics)));
         }
-        ensure!(Instant::now() < end, "{} shows no tidings_member_phi:\n{metrics}", program.path().display());
-        thread::sleep(Duration::from_millis(200));
-    }
+        Ok(Attempt::NotYet(format!("{} shows no tidings_member_phi:\n{metrics}", program.path().display())))
+    })
 }
 
 /// Lists the metric families and series of `released` that `today` lacks. A series may gain labels.

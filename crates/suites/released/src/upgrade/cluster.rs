@@ -7,11 +7,11 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use tidings_conformance::certificates::{Authority, Files};
-use tidings_harness::{KeyFile, Program, free_port};
+use tidings_harness::{Agent, Attempt, KeyFile, Program, Wait, free_port};
 
-use crate::agent::{Agent, Datagrams, Keys};
+use crate::agent::{self, Datagrams, Keys, PATIENCE};
 
 /// How long an update may take to reach every agent. It is generous; a passing run never waits it out.
 const NEWS: Duration = Duration::from_secs(90);
@@ -104,9 +104,10 @@ impl Cluster {
             (member.agent.take(), member.keys.clone())
         };
         if let Some(agent) = former {
-            agent.check().and_then(|()| agent.leave()).with_context(|| format!("the former {name}"))?;
+            // If its farewell reaches too few members and one declares it dead, a later check reports that.
+            agent::check(&agent).and_then(|()| agent.leave(PATIENCE)).with_context(|| format!("the former {name}"))?;
         }
-        let agent = Agent::start(program, &self.flags(place, &keys)).with_context(|| format!("the agent {name}"))?;
+        let agent = agent::start(program, &self.flags(place, &keys)).with_context(|| format!("the agent {name}"))?;
         place.member().agent = Some(agent);
         Ok(())
     }
@@ -154,16 +155,14 @@ impl Cluster {
     pub(crate) fn change_keys(&self, lines: &[&str]) -> Result<()> {
         for place in &self.places {
             place.keys.as_ref().context("no key file")?.write(lines)?;
-            let end = Instant::now() + NEWS;
-            // The writer goes on meanwhile.
-            let reload = || place.member().agent.as_ref().map_or(Ok(()), Agent::reload);
             // An agent refuses a step until it knows that all others have made the previous one.
-            while let Err(error) = reload() {
-                if Instant::now() >= end {
-                    return Err(error.context(format!("{} did not load {} keys", place.name, lines.len())));
+            // The writer goes on meanwhile.
+            Wait { timeout: NEWS, interval: Duration::from_millis(50) }.poll(|| match place.reload() {
+                Ok(()) => Ok(Attempt::Done(())),
+                Err(error) => {
+                    Ok(Attempt::NotYet(format!("{} did not load {} keys: {error:#}", place.name, lines.len())))
                 }
-                thread::sleep(Duration::from_millis(50));
-            }
+            })?;
             thread::sleep(NEXT_HOST);
         }
         Ok(())
@@ -174,7 +173,7 @@ impl Cluster {
     pub(crate) fn lags(&self, time: Duration) -> Result<Vec<Duration>> {
         let (end, mut lags) = (Instant::now() + time, Vec::new());
         for reader in self.places.iter().cycle().take_while(|_| Instant::now() < end) {
-            let view = reader.member().agent.as_ref().context("an agent does not run")?.live_members()?;
+            let view = agent::live_members(reader.member().agent.as_ref().context("an agent does not run")?)?;
             let now = Instant::now();
             for owner in self.places.iter().filter(|owner| owner.name != reader.name) {
                 let held = view.get(&owner.name).and_then(|keys| keys.get("count")?.parse::<u64>().ok());
@@ -211,19 +210,19 @@ impl Cluster {
         let members: Vec<MutexGuard<'_, Member>> = self.places.iter().map(Place::member).collect();
         let named = self.places.iter().zip(&members);
         let agents: Vec<_> = named.filter_map(|(place, member)| Some((&place.name, member.agent.as_ref()?))).collect();
-        if agents.first().context("no agent runs")?.1.datagrams()?.is_none() {
+        if agent::datagrams(agents.first().context("no agent runs")?.1)?.is_none() {
             return Ok(None);
         }
         let end = Instant::now() + NEWS;
         for (name, agent) in agents {
-            let counts = loop {
-                let counts = agent.datagrams()?.with_context(|| format!("{name} counts no datagrams"))?;
+            let timeout = end.saturating_duration_since(Instant::now());
+            let counts = Wait { timeout, interval: Duration::from_millis(200) }.poll(|| {
+                let counts = agent::datagrams(agent)?.with_context(|| format!("{name} counts no datagrams"))?;
                 if counts.exchanges >= EXCHANGES {
-                    break counts;
+                    return Ok(Attempt::Done(counts));
                 }
-                ensure!(Instant::now() < end, "{name} has opened only {} exchanges in {NEWS:?}", counts.exchanges);
-                thread::sleep(Duration::from_millis(200));
-            };
+                Ok(Attempt::NotYet(format!("{name} has opened only {} exchanges", counts.exchanges)))
+            })?;
             let Datagrams { exchanges, sent, unanswered } = counts;
             if unanswered >= UNANSWERED || sent < EXCHANGES / 2 {
                 return Ok(Some(format!(
@@ -249,21 +248,17 @@ impl Cluster {
             .collect();
         let end = Instant::now() + NEWS;
         for (name, agent) in &agents {
-            loop {
-                let view = agent.live_members()?;
-                if view == truth {
-                    break;
-                }
-                if Instant::now() >= end {
-                    let log = agent.last_lines();
-                    bail!("after {NEWS:?} {name} sees {view:?} instead of {truth:?}; its log ends with\n  {log}");
-                }
-                thread::sleep(Duration::from_millis(100));
-            }
+            let timeout = end.saturating_duration_since(Instant::now());
+            Wait { timeout, interval: Duration::from_millis(100) }.poll(|| {
+                let view = agent::live_members(agent)?;
+                Ok(Attempt::done_if(view == truth, || {
+                    format!("{name} sees {view:?} instead of {truth:?}; its log ends with\n  {}", agent.last_lines())
+                }))
+            })?;
         }
         for (name, agent) in agents {
-            agent.check().with_context(|| format!("the agent {name}"))?;
-            let dialect = agent.dialect()?;
+            agent::check(agent).with_context(|| format!("the agent {name}"))?;
+            let dialect = agent.api.get("/v1/stats")?["dialect"].take();
             ensure!(dialect == self.variant.dialect, "{name} speaks {dialect}");
         }
         Ok(())
@@ -271,6 +266,14 @@ impl Cluster {
 }
 
 impl Place {
+    /// Makes the agent reload its key file, if it runs.
+    fn reload(&self) -> Result<()> {
+        if let Some(agent) = &self.member().agent {
+            agent.api.call("POST", "/v1/reload", "")?;
+        }
+        Ok(())
+    }
+
     fn member(&self) -> MutexGuard<'_, Member> {
         self.member.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -281,13 +284,16 @@ impl Member {
     fn write_next(&mut self, count: u64) -> Result<()> {
         let Some(agent) = &self.agent else { return Ok(()) };
         let value = count.to_string();
-        agent.write("count", Some(&value))?;
+        agent.api.set("count", &value)?;
         self.keys.insert("count".to_owned(), value.clone());
         self.counted_at.insert(count, Instant::now());
         if count.is_multiple_of(5) {
-            let passing = self.keys.remove("passing").is_none().then_some(value);
-            agent.write("passing", passing.as_deref())?;
-            self.keys.extend(passing.map(|value| ("passing".to_owned(), value)));
+            if self.keys.remove("passing").is_some() {
+                agent.api.delete("passing")?;
+            } else {
+                agent.api.set("passing", &value)?;
+                self.keys.insert("passing".to_owned(), value);
+            }
             self.writes += 1;
         }
         self.writes += 1;

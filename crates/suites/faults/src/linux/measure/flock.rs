@@ -7,12 +7,10 @@ use std::sync::mpsc::Sender;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, bail};
-use serde_json::Value;
-use tidings_harness::{Program, Running};
+use anyhow::{Context as _, Result};
+use tidings_harness::{Agent, Attempt, Program, Wait, interrupt};
 
 use crate::linux::encryption::{Encryption, Secrets};
-use crate::linux::interrupt;
 
 const HTTP_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a cluster may take to form.
@@ -21,86 +19,39 @@ const BETWEEN_LOOKS: Duration = Duration::from_millis(500);
 /// The number of key-values per agent, each of about 50 bytes.
 pub(super) const KEYS: usize = 10;
 
-/// A running agent; killed when dropped.
-#[derive(Debug)]
-pub(super) struct Agent {
-    process: Running,
-    name: String,
-    http: String,
-    gossip: String,
+/// Starts an agent whose name and loopback address derive from `number`.
+pub(super) fn start_agent(program: &Program, number: u8, seed: Option<&str>, secrets: &mut Secrets) -> Result<Agent> {
+    let host = host(number);
+    let (name, gossip, http) = (format!("agent-{number}"), format!("{host}:7000"), format!("{host}:8000"));
+    let mut command = Command::new(program.path());
+    command.args(["agent", "--name", &name, "--listen", &gossip, "--http", &http, "--dialect", "tidings"]);
+    command.args(seed.iter().flat_map(|seed| ["--seed", seed]));
+    command.args((0..KEYS).flat_map(|key| ["--set".into(), format!("key-{key}=a value of the usual length, {key}")]));
+    command.args(secrets.flags(&name, &host));
+    command.env_remove("RUST_LOG").process_group(0);
+    Agent::start(&mut command, HTTP_TIMEOUT).context(name)
 }
 
-impl Agent {
-    /// Starts an agent whose name and loopback address derive from `number`.
-    pub(super) fn start(program: &Program, number: u8, seed: Option<&str>, secrets: &mut Secrets) -> Result<Agent> {
-        let host = host(number);
-        let (name, gossip, http) = (format!("agent-{number}"), format!("{host}:7000"), format!("{host}:8000"));
-        let mut command = Command::new(program.path());
-        command.args(["agent", "--name", &name, "--listen", &gossip, "--http", &http, "--dialect", "tidings"]);
-        command.args(seed.iter().flat_map(|seed| ["--seed", seed]));
-        command
-            .args((0..KEYS).flat_map(|key| ["--set".into(), format!("key-{key}=a value of the usual length, {key}")]));
-        command.args(secrets.flags(&name, &host));
-        command.env_remove("RUST_LOG").process_group(0);
-        let process = Running::start(&mut command, "event=ready").with_context(|| name.clone())?;
-        Ok(Agent { process, name, http, gossip })
-    }
+/// Waits until the agent sees exactly `count` members as live or suspect, including itself.
+pub(super) fn wait_for_live(agent: &Agent, count: usize, timeout: Duration) -> Result<()> {
+    let address = agent.address()?;
+    let members = |state| agent.api.metric::<usize>(&format!("tidings_members{{state=\"{state}\"}}"));
+    Wait { timeout, interval: BETWEEN_LOOKS }.poll(|| {
+        let live = members("live")? + members("suspect")?;
+        Ok(Attempt::done_if(live == count, || format!("{address} sees {live} live members, expected {count}")))
+    })
+}
 
-    pub(super) fn process(&self) -> &Running {
-        &self.process
-    }
-
-    pub(super) fn get(&self, path: &str) -> Result<Value> {
-        let text = self.text(path)?;
-        serde_json::from_str(&text).with_context(|| format!("{} answers {text}", self.name))
-    }
-
-    fn text(&self, path: &str) -> Result<String> {
-        let client: ureq::Agent = ureq::Agent::config_builder().timeout_global(Some(HTTP_TIMEOUT)).build().into();
-        let response = client.get(format!("http://{}{path}", self.http)).call();
-        Ok(response.with_context(|| self.name.clone())?.body_mut().read_to_string()?)
-    }
-
-    /// Reads one of the agent's metrics. `sample` is the metric's name, with its labels if it has any.
-    pub(super) fn metric(&self, sample: &str) -> Result<usize> {
-        let metrics = self.text("/metrics")?;
-        let value = metrics.lines().find_map(|line| line.strip_prefix(sample)?.strip_prefix(' ')?.parse().ok());
-        value.with_context(|| format!("{} has no {sample}", self.name))
-    }
-
-    /// Returns how many members the agent sees as live or suspect, including itself.
-    fn live(&self) -> Result<usize> {
-        let [live, suspect] =
-            ["live", "suspect"].map(|state| self.metric(&format!("tidings_members{{state=\"{state}\"}}")));
-        Ok(live? + suspect?)
-    }
-
-    /// Waits until the agent sees exactly `count` live members, including itself.
-    pub(super) fn waits_for_live(&self, count: usize, within: Duration) -> Result<()> {
-        let start = Instant::now();
-        loop {
-            let live = self.live()?;
-            if live == count {
-                return Ok(());
-            }
-            if start.elapsed() >= within {
-                bail!("{} sees {live} live members after {within:?}, expected {count}", self.name);
-            }
-            interrupt::sleep(BETWEEN_LOOKS)?;
-        }
-    }
-
-    /// Forwards the agent's events to the channel `to` until the agent exits.
-    pub(super) fn follow(&self, to: Sender<Told>) -> Result<()> {
-        let response =
-            ureq::get(format!("http://{}/v1/events", self.http)).call().with_context(|| self.name.clone())?;
-        let lines = BufReader::new(response.into_body().into_reader()).lines().map_while(Result::ok);
-        thread::spawn(move || {
-            let mut codes = lines.filter_map(|line| Some(line.strip_prefix("event:")?.trim().to_owned()));
-            codes.try_for_each(|code| to.send(Told { code, at: Instant::now() }))
-        });
-        Ok(())
-    }
+/// Forwards the agent's events to the channel `to` until the agent exits.
+pub(super) fn follow(agent: &Agent, to: Sender<Told>) -> Result<()> {
+    let url = agent.api.url("/v1/events");
+    let response = ureq::get(&url).call().context(url)?;
+    let lines = BufReader::new(response.into_body().into_reader()).lines().map_while(Result::ok);
+    thread::spawn(move || {
+        let mut codes = lines.filter_map(|line| Some(line.strip_prefix("event:")?.trim().to_owned()));
+        codes.try_for_each(|code| to.send(Told { code, at: Instant::now() }))
+    });
+    Ok(())
 }
 
 /// The code of an agent's event, and when the event arrived.
@@ -122,12 +73,12 @@ impl<'a> Flock<'a> {
     /// Starts `count` agents and waits until each sees all of them as live.
     pub(super) fn start(program: &'a Program, count: u8, encryption: Encryption) -> Result<Flock<'a>> {
         let mut secrets = Secrets::new(encryption, program)?;
-        let seed = Agent::start(program, 0, None, &mut secrets)?;
-        let gossip = seed.gossip.clone();
+        let seed = start_agent(program, 0, None, &mut secrets)?;
+        let gossip = seed.address()?.to_owned();
         let mut agents = vec![seed];
         for number in 1..count {
             interrupt::check()?;
-            agents.push(Agent::start(program, number, Some(&gossip), &mut secrets)?);
+            agents.push(start_agent(program, number, Some(&gossip), &mut secrets)?);
         }
         let flock = Flock { program, agents, secrets };
         flock.is_whole()?;
@@ -143,14 +94,14 @@ impl<'a> Flock<'a> {
         let at = usize::from(number);
         drop(self.agents.remove(at));
         interrupt::sleep(down)?;
-        let seed = self.agents.first().context("nobody is left")?.gossip.clone();
-        self.agents.insert(at, Agent::start(self.program, number, Some(&seed), &mut self.secrets)?);
+        let seed = self.agents.first().context("nobody is left")?.address()?.to_owned();
+        self.agents.insert(at, start_agent(self.program, number, Some(&seed), &mut self.secrets)?);
         self.is_whole()?;
         Ok(&self.agents[at])
     }
 
     fn is_whole(&self) -> Result<()> {
-        self.agents.iter().try_for_each(|agent| agent.waits_for_live(self.agents.len(), SOON))
+        self.agents.iter().try_for_each(|agent| wait_for_live(agent, self.agents.len(), SOON))
     }
 }
 

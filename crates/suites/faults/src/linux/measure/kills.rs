@@ -4,12 +4,11 @@ use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use tidings_harness::Program;
+use tidings_harness::{Program, interrupt};
 
 use super::SETTLING;
-use super::flock::{Flock, Told};
+use super::flock::{Flock, Told, follow};
 use crate::linux::encryption::Encryption;
-use crate::linux::interrupt;
 
 pub(super) const HEAD: &str =
     "| agents | suspect at all | dead, median | dead, last | rolling restart |\n|---|---|---|---|---|";
@@ -25,12 +24,12 @@ const BACK_AFTER: Duration = Duration::from_millis(900);
 pub(super) fn row(program: &Program, count: u8, encryption: Encryption) -> Result<String> {
     let mut flock = Flock::start(program, count, encryption)?;
     let (sender, events) = channel();
-    flock.agents().iter().try_for_each(|agent| agent.follow(sender.clone()))?;
+    flock.agents().iter().try_for_each(|agent| follow(agent, sender.clone()))?;
     interrupt::sleep(SETTLING)?;
     let others = usize::from(count) - 1;
     let mut restart = |number, down, rest| {
         let killed = Instant::now();
-        flock.restart(number, down)?.follow(sender.clone())?;
+        follow(flock.restart(number, down)?, sender.clone())?;
         interrupt::sleep(rest)?;
         let told: Vec<Told> = events.try_iter().collect();
         anyhow::Ok(["member-suspected", "member-dead", "member-restarted"].map(|code| times(&told, code, killed)))

@@ -4,9 +4,7 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
-
-use super::flock::Agent;
-use crate::linux::interrupt;
+use tidings_harness::{Agent, interrupt};
 
 /// The resource usage of one agent.
 #[derive(Clone, Copy, Debug)]
@@ -81,22 +79,22 @@ impl Wire {
 
 fn since(agent: &Agent, before: &Reading) -> Result<Usage> {
     // Read the CPU time first, because answering the stats request costs CPU.
-    let (cpu, at) = (agent.process().cpu_time()?, Instant::now());
+    let (cpu, at) = (agent.process.cpu_time()?, Instant::now());
     let after = read(agent)?;
     let seconds = after.at.duration_since(before.at).as_secs_f64();
     Ok(Usage {
         sent: (after.sent - before.sent) / seconds,
         received: (after.received - before.received) / seconds,
         cpu: cpu.saturating_sub(before.cpu).as_secs_f64() / at.duration_since(before.at).as_secs_f64(),
-        memory: agent.process().memory()?,
+        memory: agent.process.memory()?,
     })
 }
 
 fn read(agent: &Agent) -> Result<Reading> {
-    let stats = agent.get("/v1/stats")?;
+    let stats = agent.api.get("/v1/stats")?;
     let bytes = |name: &str| stats["driver"][name].as_f64().with_context(|| format!("no {name} in {stats}"));
     let (sent, received) = (bytes("bytes_sent")?, bytes("bytes_received")?);
-    Ok(Reading { sent, received, cpu: agent.process().cpu_time()?, at: Instant::now() })
+    Ok(Reading { sent, received, cpu: agent.process.cpu_time()?, at: Instant::now() })
 }
 
 /// Reads how many TCP resets a network namespace has sent from its `snmp` file at `path`.

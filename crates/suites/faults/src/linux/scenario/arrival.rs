@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use rustix::process::Signal;
+use tidings_harness::interrupt;
 
 use super::slow;
+use crate::linux::agent;
 use crate::linux::cluster::{Cluster, SOON, Setup};
 use crate::linux::encryption::Encryption;
 use crate::linux::fault::Rule;
 use crate::linux::view::Liveness;
-use crate::linux::{agent, interrupt};
 
 const OWNER: &str = "host-2";
 const READER: &str = "host-3";

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use tidings_harness::interrupt;
 
 use crate::linux::agent::metric;
 use crate::linux::cluster::Cluster;
-use crate::linux::interrupt;
 use crate::linux::measure::resets;
 
 /// Long enough for every agent to dial and be dialled by every other.

@@ -4,10 +4,10 @@ use std::fs;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use tidings_harness::interrupt;
 
 use crate::linux::cluster::Cluster;
 use crate::linux::fault::Rule;
-use crate::linux::interrupt;
 use crate::linux::network::GOSSIP_PORT;
 
 const DIALLER: &str = "host-5";

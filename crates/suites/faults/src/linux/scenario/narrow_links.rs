@@ -3,10 +3,11 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+use tidings_harness::interrupt;
 
 use crate::linux::cluster::Cluster;
 use crate::linux::network::Host;
-use crate::linux::{agent, interrupt, tool};
+use crate::linux::{agent, tool};
 
 const VALUE_BYTES: usize = 60_000;
 const LONG_KEYS: [&str; 3] = ["first", "second", "third"];

@@ -4,12 +4,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
+use tidings_harness::interrupt;
 use tidings_sim::Report;
 
 use crate::linux::cluster::{Cluster, SOON, Setup};
 use crate::linux::crashes;
 use crate::linux::fault::Rule;
-use crate::linux::interrupt;
 use crate::linux::scenario::slow;
 
 /// How long to wait for the start-up traffic to subside.

@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use rustix::process::Signal;
+use tidings_harness::interrupt;
 
 use crate::linux::agent;
 use crate::linux::cluster::{Cluster, SOON, Setup};
 use crate::linux::cpu::Share;
-use crate::linux::interrupt;
 use crate::linux::network::Host;
 use crate::linux::view::Liveness;
 

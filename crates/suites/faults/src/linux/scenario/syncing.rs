@@ -4,10 +4,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use rustix::process::Signal;
+use tidings_harness::interrupt;
 
+use crate::linux::agent;
 use crate::linux::cluster::{Cluster, Setup};
 use crate::linux::network::Addressing;
-use crate::linux::{agent, interrupt};
 
 const OLD: usize = 3;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);

@@ -1,28 +1,27 @@
 //! One agent of the soak test, and the key-values that it should be publishing.
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 
-use anyhow::{Context as _, Result, bail, ensure};
-use rustix::process::{Pid, Signal, kill_process};
-use tidings_harness::{KeyFile, Program, Running};
+use anyhow::{Context as _, Result, bail};
+use rustix::process::Signal;
+use tidings_harness::{Attempt, KeyFile, Program};
 
+use super::WAIT;
 use super::history::Reading;
-use super::wait::{Attempt, PATIENCE, until};
 use crate::linux::view::View;
 
 /// How many key-values an agent keeps.
 const KEYS: usize = 10;
-/// The exit code of an agent whose farewell reached too few members in time.
-const TOO_FEW_TOLD: i32 = 3;
 
-/// A running agent, killed on drop.
+/// A running agent, and what was written to it.
 #[derive(Debug)]
 pub(super) struct Agent {
     number: u16,
-    process: Running,
+    inner: tidings_harness::Agent,
     published: BTreeMap<String, String>,
     writes: usize,
 }
@@ -38,8 +37,8 @@ impl Agent {
         // The default grace periods are hours long, so a run would never see anything removed.
         command.args(["--marked-for-deletion-grace-period", "10s", "--failure-detector-dead-node-grace-period", "30s"]);
         command.env("RUST_LOG", "warn").env_remove("TIDINGS_HTTP_TOKEN").process_group(0);
-        let process = Running::start(&mut command, "event=ready").with_context(|| name(number))?;
-        Ok(Agent { number, process, published: BTreeMap::new(), writes: 0 })
+        let inner = tidings_harness::Agent::start(&mut command, WAIT.timeout).with_context(|| name(number))?;
+        Ok(Agent { number, inner, published: BTreeMap::new(), writes: 0 })
     }
 
     pub(super) const fn number(&self) -> u16 {
@@ -95,12 +94,12 @@ impl Agent {
 
     pub(super) fn read(&self) -> Result<Reading> {
         // List the descriptors before the request, which itself uses a socket.
-        let descriptors = self.process.descriptors()?;
+        let descriptors = self.inner.process.descriptors()?;
         let sockets = descriptors.iter().filter(|target| target.starts_with("socket:")).count();
         let metrics = self.get("/metrics")?;
         Ok(Reading {
-            megabytes: self.process.memory()? / 1e6,
-            threads: self.process.threads()?.into(),
+            megabytes: self.inner.process.memory()? / 1e6,
+            threads: self.inner.process.threads()?.into(),
             sockets: sockets as f64,
             other_descriptors: (descriptors.len() - sockets) as f64,
             members: total(&metrics, "tidings_members")?,
@@ -111,21 +110,17 @@ impl Agent {
     }
 
     pub(super) fn signal(&self, signal: Signal) -> Result<()> {
-        kill_process(Pid::from_child(self.process.child()), signal).with_context(|| self.name())
+        self.inner.process.signal(signal).with_context(|| self.name())
     }
 
     /// Makes the agent leave the cluster and waits for it to exit.
-    pub(super) fn leave(mut self) -> Result<()> {
-        self.signal(Signal::TERM)?;
-        let goes_on = || Attempt::NotYet(format!("{} has not left", name(self.number)));
-        let status = until(|| Ok(self.process.ended()?.map_or_else(goes_on, Attempt::Done)))?;
-        ensure!(matches!(status.code(), Some(0 | TOO_FEW_TOLD)), "{} left with {status}", self.name());
-        Ok(())
+    pub(super) fn leave(self) -> Result<()> {
+        self.inner.leave(WAIT.timeout).with_context(|| name(self.number))
     }
 
     /// Fails if the agent's log shows a panic, which the process may have survived.
     pub(super) fn check_log(&self) -> Result<()> {
-        match self.process.log().iter().find(|line| line.contains("panicked")) {
+        match self.inner.process.log().iter().find(|line| line.contains("panicked")) {
             Some(line) => bail!("{}: {line}", self.name()),
             None => Ok(()),
         }
@@ -142,24 +137,20 @@ impl Agent {
     /// Sends an HTTP request, and retries it if it hits one of the agent's time limits, as it may on a busy machine.
     fn request(&self, method: &str, path: &str, body: &str, expected: &[u16]) -> Result<(u16, String)> {
         let call = format!("{method} {path} at {}", self.name());
-        until(|| match self.request_once(method, path, body) {
+        WAIT.poll(|| match self.inner.api.request(method, path, body) {
             Ok((status, answer)) if expected.contains(&status) => Ok(Attempt::Done((status, answer))),
             Ok((408 | 503, answer)) => Ok(Attempt::NotYet(format!("{call}: {answer}"))),
             Ok((status, answer)) => bail!("{call} was answered with {status}: {answer}"),
-            Err(ureq::Error::Io(error)) if error.kind() == std::io::ErrorKind::ConnectionRefused => {
-                bail!("{} has ended; its log:\n{}", self.name(), self.process.log().join("\n"))
+            Err(error) if is_refused(&error) => {
+                bail!("{} has ended; its log:\n{}", self.name(), self.inner.process.log().join("\n"))
             }
-            Err(error) => Ok(Attempt::NotYet(format!("{call}: {error}"))),
+            Err(error) => Ok(Attempt::NotYet(format!("{}: {error:#}", self.name()))),
         })
     }
+}
 
-    fn request_once(&self, method: &str, path: &str, body: &str) -> Result<(u16, String), ureq::Error> {
-        let config = ureq::Agent::config_builder().proxy(None).http_status_as_error(false);
-        let client: ureq::Agent = config.timeout_global(Some(PATIENCE)).build().into();
-        let url = format!("http://{}{path}", self.http());
-        let mut response = client.run(ureq::http::Request::builder().method(method).uri(url).body(body)?)?;
-        Ok((response.status().as_u16(), response.body_mut().read_to_string()?))
-    }
+fn is_refused(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref(), Some(ureq::Error::Io(error)) if error.kind() == ErrorKind::ConnectionRefused)
 }
 
 fn name(number: u16) -> String {

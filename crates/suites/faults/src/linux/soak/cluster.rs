@@ -4,11 +4,11 @@ use std::mem;
 
 use anyhow::{Context as _, Result};
 use rustix::process::Signal;
-use tidings_harness::{KeyFile, Program, new_key};
+use tidings_harness::{Attempt, KeyFile, Program, new_key};
 
+use super::WAIT;
 use super::agent::Agent;
 use super::history::History;
-use super::wait::{Attempt, until};
 use super::watchers::Watchers;
 
 /// The number of agents that join and leave. The others, the residents, run throughout and are measured.
@@ -108,7 +108,7 @@ impl<'a> Cluster<'a> {
 
     /// Keeps writing keys and replacing watchers until `attempt` is done.
     pub(super) fn work_until(&mut self, attempt: impl Fn(&Self) -> Result<Attempt>) -> Result<()> {
-        until(|| {
+        WAIT.poll(|| {
             self.step()?;
             self.measure()?;
             attempt(self)
@@ -118,7 +118,7 @@ impl<'a> Cluster<'a> {
     /// Leaves the agents without writes and watchers until `attempt` is done.
     pub(super) fn idle_until(&mut self, attempt: impl Fn(&Self) -> Result<Attempt>) -> Result<()> {
         self.watchers.dismiss();
-        until(|| {
+        WAIT.poll(|| {
             self.measure()?;
             attempt(self)
         })

@@ -1,9 +1,9 @@
 //! One cycle of the soak test: the load and faults between two idle checks.
 
 use anyhow::{Context as _, Result};
+use tidings_harness::Attempt;
 
 use super::cluster::Cluster;
-use super::wait::Attempt;
 use crate::linux::view::Liveness;
 
 /// Each cycle's load continues until this many more watchers have received events.

@@ -1,11 +1,11 @@
 //! The idle baseline that every agent must return to when the load ends.
 
 use anyhow::Result;
+use tidings_harness::Attempt;
 
 use super::agent::Agent;
 use super::cluster::Cluster;
 use super::history::{GAUGES, Reading};
-use super::wait::Attempt;
 use crate::linux::view::{Liveness, View};
 
 /// Agents publish the ids of their keys under this name.

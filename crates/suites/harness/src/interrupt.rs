@@ -5,35 +5,31 @@ use std::sync::{Arc, LazyLock};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
-use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
+use anyhow::{Result, ensure};
 
 static RAISED: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
 
 /// The longest time that a sleep goes without checking the interrupt flag.
 const LONGEST_NAP: Duration = Duration::from_millis(50);
 
-/// Installs handlers so that Ctrl-C, SIGTERM and SIGHUP raise the interrupt flag instead of ending the process.
-pub(crate) fn listen() -> Result<()> {
-    for signal in [SIGINT, SIGTERM, SIGHUP] {
-        signal_hook::flag::register(signal, Arc::clone(&RAISED)).context("cannot listen for signals")?;
-    }
-    Ok(())
+/// Returns the flag for a signal handler to raise. A suite that installs no handler is simply ended by the signal.
+pub fn flag() -> Arc<AtomicBool> {
+    Arc::clone(&RAISED)
 }
 
 /// Returns whether a signal has interrupted the run.
-pub(crate) fn is_raised() -> bool {
+pub fn is_raised() -> bool {
     RAISED.load(Ordering::Relaxed)
 }
 
 /// Fails if a signal has interrupted the run.
-pub(crate) fn check() -> Result<()> {
+pub fn check() -> Result<()> {
     ensure!(!is_raised(), "stopped by a signal");
     Ok(())
 }
 
 /// Sleeps for `time`, but fails as soon as a signal interrupts the run.
-pub(crate) fn sleep(time: Duration) -> Result<()> {
+pub fn sleep(time: Duration) -> Result<()> {
     let end = Instant::now() + time;
     loop {
         check()?;

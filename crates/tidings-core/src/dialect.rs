@@ -17,7 +17,7 @@ pub(crate) mod tidings;
 pub(crate) fn tidings_of(knowledge: &mut Knowledge) -> Option<Box<tidings::Tidings>> {
     let is_spoken = knowledge.dialect() == config::Dialect::Tidings;
     knowledge.members.note_changes(is_spoken);
-    is_spoken.then(|| Box::new(tidings::Tidings::new(knowledge)))
+    if is_spoken { Some(Box::new(tidings::Tidings::new(knowledge))) } else { None }
 }
 
 impl Config {

@@ -11,14 +11,13 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::basics::id::{Address, NodeId};
+use crate::basics::id::Address;
 use crate::basics::protobuf::Fields;
 use crate::basics::time::{Instant, Moment};
 use crate::config::settings::Settings;
 use crate::config::{Config, Dialect};
 use crate::knowledge::Knowledge;
-use crate::members::Peer;
-use crate::reconcile::{Budget, Delta, Lengths, News, NodeDelta, Packed, news_of, pack};
+use crate::reconcile::{Budget, Delta, Known, Lengths, News, NodeDelta, Packed, news_of, pack};
 use crate::state::{LEFT_KEY, ValueStatus};
 use crate::status::snapshot::Liveness;
 use crate::wire::aiocluster::size::{self, Sizes};
@@ -85,7 +84,8 @@ impl Aiocluster {
         sender: Sender<'_>,
     ) -> Bytes {
         self.hear(knowledge, at, digest, &mut subjects, sender);
-        let (room, reader) = (room_in_syn_ack(knowledge), Reader::Node(sender.id));
+        let room = room_in_syn_ack(knowledge);
+        let reader = Reader::Node(sender.id);
         let whole = self.whole_digest(knowledge, at, reader, room);
         // If digest and delta do not both fit, each gets its share. A larger value may take all the room except this
         // node's own entry, because a node that is never dialled receives key-values only in SynAcks.
@@ -126,7 +126,8 @@ impl Aiocluster {
         let told = |own: &NodeDelta| own.node_id == *own_id && own.max_version == Some(own_version);
         let knew = |entry: &NodeDigest| entry.complete_version() >= own_version;
         let is_told_all = delta.node_deltas.iter().any(told) || subjects.entry_of_reader(digest).is_some_and(knew);
-        (packet(knowledge, at, Outgoing::Ack(&delta)), is_told_all.then_some(own_version))
+        let told_version = if is_told_all { Some(own_version) } else { None };
+        (packet(knowledge, at, Outgoing::Ack(&delta)), told_version)
     }
 
     /// Builds a SynAck that only introduces this node.
@@ -178,19 +179,10 @@ impl Aiocluster {
         // The reader knows another run under this node's id, and accepts nothing from this run until it learns better.
         let knows_other = of_own.is_some_and(|entry| entry.run.is_some_and(|known| known != *run));
         let known_of_own = of_own.map(NodeDigest::known);
-        let released_by = |peer: &Peer| peer.released_version().filter(|_| peer.liveness() == Liveness::Live);
-        let is_told_of = |peer: &Peer| !peer.is_scheduled_for_deletion(at.now, config);
-        // If the reader knows a different run of a member, it cannot use this node's key-values, and its versions are
-        // irrelevant.
-        let is_same =
-            |id: &NodeId, peer: &Peer, entry: &NodeDigest| entry.node_id == *id && !peer.is_other_run(entry.run);
-        let bound = |news, known, released: Option<u64>, is_owner| {
-            if reader.is_marked() { Some(news) } else { unmarked::bound_news(news, known, released, is_owner) }
-        };
         let mut news: Vec<News<'_>> = Vec::new();
         if (!digest.partial || known_of_own.is_some()) && !knows_other {
             let own = news_of(&config.node_id, Some(*run), own.state(), known_of_own);
-            news.extend(own.and_then(|own| bound(own, known_of_own, self.released, true)));
+            news.extend(own.and_then(|own| news_for(reader, own, known_of_own, self.released, true)));
         }
         let told_of = digest.entries.iter().enumerate().filter_map(|(number, entry)| {
             let (id, peer) = members.at_position(subjects.of_entry(number).position()?)?;
@@ -203,16 +195,23 @@ impl Aiocluster {
         let mut looked_at = 0;
         for (id, peer, entry) in told_of.chain(untold.map(|(_, id, peer)| (id, peer, None))) {
             looked_at += 1;
-            if entry.is_some_and(|entry| !is_same(id, peer, entry)) {
+            // If the reader knows a different run of a member, it cannot use this node's key-values, and its versions
+            // are irrelevant.
+            if entry.is_some_and(|entry| entry.node_id != *id || peer.is_other_run(entry.run)) {
                 continue;
             }
             let known = entry.map(NodeDigest::known);
-            if known.is_some_and(|known| peer.has_nothing_above(known)) || !is_told_of(peer) {
+            if known.is_some_and(|known| peer.has_nothing_above(known))
+                || peer.is_scheduled_for_deletion(at.now, config)
+            {
                 continue;
             }
             // Never send the reader its own key-values.
-            if let Some(of_peer) = news_of(id, peer.run(), &peer.state, known).filter(|_| id != reader.id) {
-                news.extend(bound(of_peer, known, released_by(peer), false));
+            if id != reader.id
+                && let Some(of_peer) = news_of(id, peer.run(), &peer.state, known)
+            {
+                let released = if peer.liveness() == Liveness::Live { peer.released_version() } else { None };
+                news.extend(news_for(reader, of_peer, known, released, false));
             }
         }
         let packed = pack(&news, budget, &Sizes, random);
@@ -223,18 +222,32 @@ impl Aiocluster {
     }
 }
 
+/// Returns the part of `news` that `reader` may be sent. A tidings node may be sent all of it.
+fn news_for<'a>(
+    reader: Sender<'_>,
+    news: News<'a>,
+    known: Option<Known>,
+    released: Option<u64>,
+    is_owner: bool,
+) -> Option<News<'a>> {
+    if reader.is_marked() { Some(news) } else { unmarked::bound_news(news, known, released, is_owner) }
+}
+
 /// Applies the delta of a SynAck or an Ack.
 pub(crate) fn apply(knowledge: &mut Knowledge, at: Moment, delta: &Delta, sender: Sender<'_>) {
     for node_delta in &delta.node_deltas {
         knowledge.stats.work.visit(1 + node_delta.key_values.len());
-        let (id, run) = (&node_delta.node_id, node_delta.run);
-        let (mut claim, provenance) = (unmarked::claim_of(node_delta, sender), sender.provenance_of(id));
+        let id = &node_delta.node_id;
+        let run = node_delta.run;
+        let mut claim = unmarked::claim_of(node_delta, sender);
+        let provenance = sender.provenance_of(id);
         let mut key_values = &*node_delta.key_values;
         // While the cluster speaks the tidings dialect, no heartbeat would expose a forged farewell, so an unproved one
         // is dropped. A node that really leaves says so in that dialect.
-        let is_asked = || knowledge.members.get(id).is_some_and(|peer| peer.pulse.is_by_verdict());
-        let farewell = key_values.iter().position(|update| *update.key == *LEFT_KEY);
-        if let Some(farewell) = farewell.filter(|_| !provenance.is_proved() && is_asked()) {
+        if !provenance.is_proved()
+            && let Some(farewell) = key_values.iter().position(|update| *update.key == *LEFT_KEY)
+            && knowledge.members.get(id).is_some_and(|peer| peer.pulse.is_by_verdict())
+        {
             key_values = &key_values[..farewell];
             claim.complete_to = None;
         }
@@ -246,7 +259,7 @@ fn packet(knowledge: &mut Knowledge, at: Moment, message: Outgoing<'_>) -> Bytes
     let is_introduced = matches!(message, Outgoing::Syn(_) | Outgoing::SynAck(..));
     let settings = if is_introduced { knowledge.settings() } else { Settings::default() };
     let speaks_tidings = knowledge.config.dialect != Some(Dialect::Aiocluster);
-    let dialect = (is_introduced && speaks_tidings).then(|| knowledge.agreement.claim(at.now));
+    let dialect = if is_introduced && speaks_tidings { Some(knowledge.agreement.claim(at.now)) } else { None };
     knowledge.stats.packets_sent.count(message.kind());
     let bytes = Bytes::from(envelope(&knowledge.config, message, settings, dialect).to_vec());
     let stats = &mut knowledge.stats;
@@ -267,7 +280,7 @@ fn envelope<'a>(
 
 /// Returns the length of a packet around an `empty` message, with all length prefixes at their longest.
 fn envelope_len(config: &Config, settings: Settings, empty: Outgoing<'_>) -> usize {
-    let dialect = config.speaks_tidings().then_some(DialectClaim::LONGEST);
+    let dialect = if config.speaks_tidings() { Some(DialectClaim::LONGEST) } else { None };
     envelope(config, empty, settings, dialect).body_len() + size::GROWTH_OF_LENGTHS
 }
 

@@ -48,7 +48,7 @@ pub(super) fn room_for_two(config: &Config) -> usize {
 
 /// Converts a silence to its digest form: rounded up, and omitted if it is short.
 fn silence_ms(silence: Duration) -> Option<u64> {
-    (silence > Duration::from_millis(FRESH_MS)).then(|| millis(silence))
+    if silence > Duration::from_millis(FRESH_MS) { Some(millis(silence)) } else { None }
 }
 
 /// Builds the entry for a forgotten node, with the numbers that a Python relay showed for it.
@@ -70,7 +70,7 @@ pub(crate) fn known_id(members: &Members, own: &NodeId, encoded: &[u8]) -> Optio
     if let Some((position, id)) = members.by_encoded(encoded) {
         return Some((id.clone(), Subject::Peer(position)));
     }
-    (encoded == own.encoded()).then(|| (own.clone(), Subject::Reader))
+    if encoded == own.encoded() { Some((own.clone(), Subject::Reader)) } else { None }
 }
 
 impl NodeDigest {
@@ -93,7 +93,7 @@ impl NodeDigest {
         NodeReport {
             id: &self.node_id,
             // aiocluster peers know nothing of run numbers.
-            run: self.run.filter(|_| sender.is_marked()),
+            run: if sender.is_marked() { self.run } else { None },
             provenance,
             written: sender.written,
             silence: said.map(|said| Duration::from_millis(said) + allowance),
@@ -161,8 +161,8 @@ impl<'a> Page<'a> {
     /// Returns the reader if digests for other peers no longer list it.
     fn readers_beyond<'m>(&self, members: &'m Members) -> impl Iterator<Item = (&'m NodeId, &'m Peer)> {
         let node = match self.reader {
-            Reader::At(_) => None,
-            Reader::Node(node) => members.get_full(node).filter(|_| !members.is_listed(node)),
+            Reader::Node(node) if !members.is_listed(node) => members.get_full(node),
+            Reader::Node(_) | Reader::At(_) => None,
         };
         node.into_iter()
     }
@@ -257,7 +257,7 @@ impl Aiocluster {
             }
         }
         env.stats.work.touch(digest.len());
-        (digest.len() <= room).then_some(digest)
+        if digest.len() <= room { Some(digest) } else { None }
     }
 
     /// Returns a partial digest for `reader` that fits `room`: this node's own entry, the reader's, and then the others
@@ -286,20 +286,20 @@ impl Aiocluster {
         let count = members.listed_len() + challengers.len() + 1;
         let mut looked_at = members.challengers_looked_at();
         'full: for rank in Rank::ALL {
-            let (mut drawn, of_rank) = (0, members.ranked_len(rank));
+            let mut drawn = 0;
+            let of_rank = members.ranked_len(rank);
             loop {
                 looked_at += 1;
                 let waiting = if rank == Rank::Suspect { challengers.len() } else { 0 };
-                let entry = match random.chance(waiting, of_rank - drawn + waiting) {
-                    true => challengers.swap_remove(random.index(waiting)),
-                    false => {
-                        let Some((id, peer)) = members.draw(rank, drawn, &mut random) else { break };
-                        drawn += 1;
-                        if page.is_for(id) {
-                            continue;
-                        }
-                        page.entry(id, peer)
+                let entry = if random.chance(waiting, of_rank - drawn + waiting) {
+                    challengers.swap_remove(random.index(waiting))
+                } else {
+                    let Some((id, peer)) = members.draw(rank, drawn, &mut random) else { break };
+                    drawn += 1;
+                    if page.is_for(id) {
+                        continue;
                     }
+                    page.entry(id, peer)
                 };
                 if !digest.push_within(&entry, room) {
                     break 'full;
@@ -334,7 +334,8 @@ impl Aiocluster {
 
     fn tell_truncation(&mut self, knowledge: &mut Knowledge, left_out: usize, is_usual: bool) {
         knowledge.stats.digests_truncated += 1;
-        if is_usual && !core::mem::replace(&mut self.digest_truncation_reported, true) {
+        if is_usual && !self.digest_truncation_reported {
+            self.digest_truncation_reported = true;
             let max_payload_size = knowledge.config.max_payload_size;
             knowledge.emit(EventKind::DigestTruncated { left_out, max_payload_size });
         }
@@ -384,8 +385,8 @@ impl Aiocluster {
         }
         let of_me = subjects.entry_of_reader(digest);
         if of_me.is_some() || !digest.partial {
-            let (version, own_version) =
-                (of_me.map_or(0, NodeDigest::complete_version), knowledge.own.state().max_version());
+            let version = of_me.map_or(0, NodeDigest::complete_version);
+            let own_version = knowledge.own.state().max_version();
             knowledge.members.hear_holding(sender.id, at.active, version, own_version);
         }
         if !sender.is_marked() {

@@ -1,7 +1,6 @@
 //! Selects the peers of a round, as aiocluster does, but by node instead of by address.
 
 use alloc::vec::Vec;
-use core::cell::Cell;
 
 use crate::basics::id::Address;
 use crate::basics::rng::Random;
@@ -51,105 +50,164 @@ pub(crate) fn targets(
     random: &mut Random,
     stats: &mut Stats,
 ) -> Vec<Address> {
-    let Dialling { avoided, backoff, hanging, detector } = dialling;
-    let active = at.active;
-    let (held_back, refused) = (Cell::new(0), Cell::new(0));
-    let may_dial = |address: &Address| config.allows_dial(address);
-    let addresses_of = |is_live: bool, is_wanted: &dyn Fn(&Peer) -> bool| {
-        let mut addresses = members.addresses_of(|peer| is_wanted(peer) && !peer.is_leaving());
-        addresses.retain(|address| !avoided.contains(address));
-        if !config.dial_allowed.is_empty() {
-            let all = addresses.len();
-            addresses.retain(|address| may_dial(address));
-            refused.set(refused.get() + (all - addresses.len()) as u64);
-        }
-        let all = addresses.len();
-        addresses.retain(|address| !backoff.is_held_back(at.now, address, is_live));
-        held_back.set(held_back.get() + (all - addresses.len()) as u64);
-        addresses
-    };
-    let live = addresses_of(true, &|peer| peer.liveness() == Liveness::Live);
-    let dead = addresses_of(false, &|peer| peer.liveness() == Liveness::Dead);
-    stats.dials_deferred += held_back.get();
-    stats.dials_refused += refused.get();
-    // Among formerly live nodes, prefer those that answered this node. One known only from heartbeats may have been
-    // invented.
-    let once_live = || {
-        let of = |peer: &Peer| peer.liveness() == Liveness::Dead && peer.was_live();
-        let answered = addresses_of(false, &|peer| of(peer) && peer.has_proved_itself());
-        if answered.is_empty() { addresses_of(false, &of) } else { answered }
-    };
-    let mut proven = match live.is_empty() {
-        true => once_live(),
-        false => addresses_of(true, &|peer| peer.liveness() == Liveness::Live && peer.answers(active, config)),
-    };
-    let seeds: Vec<&Address> = seeds.iter().filter(|seed| !avoided.contains(seed) && may_dial(seed)).collect();
+    let round = Round { members, dialling, at, config };
+    let live = round.candidates(Liveness::Live, |_| true);
+    let dead = round.candidates(Liveness::Dead, |_| true);
+    stats.dials_deferred += live.held_back + dead.held_back;
+    stats.dials_refused += live.forbidden + dead.forbidden;
+    let live = live.addresses;
+    let dead = dead.addresses;
+    let seeds: Vec<&Address> = seeds.iter().filter(|seed| round.may_dial(seed)).collect();
 
-    let count = live_count(members, hanging, at, config);
-    let of_proven = count / ANSWERING_PART + usize::from(random.chance(count % ANSWERING_PART, ANSWERING_PART));
-    random.choose(&mut proven, of_proven.max(1));
-    let reserve = proven.first().copied().filter(|_| of_proven == 0);
-    proven.truncate(of_proven);
-    let mut targets = proven;
-    let mut others = if live.is_empty() { dead.clone() } else { live.clone() };
-    others.retain(|other| !targets.contains(other));
-    let rest = count - targets.len();
-    ration(&mut others, rest, backoff, random);
-    random.keep(&mut others, rest);
-    targets.extend(others);
-    // If most live members are invented, a node that dials few would otherwise reach no real peer for several rounds.
-    if !targets.iter().any(|target| backoff.is_proven(target)) {
-        targets.extend(reserve);
-    }
-
+    let mut targets = round.choose_partners(&live, &dead, random);
     let has_seed = targets.iter().any(|target| seeds.contains(target));
     if !dead.is_empty() && random.chance(dead.len(), live.len() + 1) {
-        let once_live = once_live();
-        let (numerator, denominator) = DEAD_ONCE_LIVE;
-        let prefers = !once_live.is_empty() && random.chance(numerator, denominator);
-        let from = if prefers { once_live } else { dead.clone() };
-        targets.push(from[random.index(from.len())]);
+        targets.push(round.choose_dead(&dead, random));
     }
     let may_seed = !has_seed || live.len() < seeds.len();
     let one_in = (live.len() + dead.len()).min(seeds.len() * SEED_ROUNDS);
     if may_seed && !seeds.is_empty() && (live.is_empty() || random.chance(seeds.len(), one_in)) {
         targets.push(seeds[random.index(seeds.len())]);
     }
-    let mut in_question: Vec<_> = members.in_question(active, detector, config.max_interval()).collect();
-    in_question.retain(|(to, _)| !avoided.contains(to) && may_dial(to) && !backoff.is_held_back(at.now, to, true));
-    // Among silent members, prefer those whose last dial has not failed. After a mass failure, one of them may still run.
-    let is_silent = |question: &Question| matches!(question, Question::Silence);
-    if in_question.iter().any(|(to, question)| is_silent(question) && backoff.failures(to) == 0) {
-        in_question.retain(|(to, question)| !is_silent(question) || backoff.failures(to) == 0);
+    targets.extend(round.choose_in_question(live.len(), random));
+    within_allowance(&targets, &seeds, dialling.backoff, stats)
+}
+
+/// What every step of a round's choice reads.
+struct Round<'a> {
+    members: &'a Members,
+    dialling: Dialling<'a>,
+    at: Moment,
+    config: &'a Config,
+}
+
+/// The addresses that may be dialled now, and how many others were left out.
+#[derive(Default)]
+struct Candidates<'a> {
+    addresses: Vec<&'a Address>,
+    /// Excluded by `dial_allowed`.
+    forbidden: u64,
+    /// Backing off after a failure.
+    held_back: u64,
+}
+
+impl<'a> Round<'a> {
+    fn may_dial(&self, address: &Address) -> bool {
+        !self.dialling.avoided.contains(address) && self.config.allows_dial(address)
     }
-    random.keep(&mut in_question, MOST_IN_QUESTION);
-    // Only a few of the nodes with the same question ask it, so that a large cluster does not dial one node all at once.
-    in_question.retain(|(_, question)| match question {
-        Question::Claim => random.chance(ASKED_BY, live.len() + 1),
-        // Only nodes that the member has answered ask this. They are about as many as have answered this node, and
-        // invented members do not add to that number.
-        Question::Silence => {
-            let answered = members.with_liveness(Liveness::Live).filter(|(_, peer)| peer.has_proved_itself());
-            random.chance(ASKED_BY, answered.count())
+
+    /// Returns the addresses of the wanted members that have this `liveness` and are not leaving.
+    fn candidates(&self, liveness: Liveness, is_wanted: impl Fn(&Peer) -> bool) -> Candidates<'a> {
+        let all =
+            self.members.addresses_of(|peer| peer.liveness() == liveness && is_wanted(peer) && !peer.is_leaving());
+        let mut candidates = Candidates::default();
+        for address in all {
+            if self.dialling.avoided.contains(address) {
+                continue;
+            }
+            if !self.config.allows_dial(address) {
+                candidates.forbidden += 1;
+            } else if self.dialling.backoff.is_held_back(self.at.now, address, liveness == Liveness::Live) {
+                candidates.held_back += 1;
+            } else {
+                candidates.addresses.push(address);
+            }
         }
-        // A farewell may be forged for a single node.
-        Question::Farewell => true,
-    });
-    targets.extend(in_question.into_iter().map(|(to, _)| to));
-    let mut seen = Vec::with_capacity(targets.len());
+        candidates
+    }
+
+    /// Returns the dead members that were live here. If some have answered this node, returns only those: one
+    /// known only from heartbeats may have been invented.
+    fn once_live(&self) -> Vec<&'a Address> {
+        let answered = self.candidates(Liveness::Dead, |peer| peer.was_live() && peer.has_proved_itself()).addresses;
+        if answered.is_empty() { self.candidates(Liveness::Dead, Peer::was_live).addresses } else { answered }
+    }
+
+    /// Draws the round's regular partners: from `live`, or from `dead` while no member is live.
+    fn choose_partners(&self, live: &[&'a Address], dead: &[&'a Address], random: &mut Random) -> Vec<&'a Address> {
+        let backoff = self.dialling.backoff;
+        let mut proven = if live.is_empty() {
+            self.once_live()
+        } else {
+            self.candidates(Liveness::Live, |peer| peer.answers(self.at.active, self.config)).addresses
+        };
+        let count = live_count(self.members, self.dialling.hanging, self.at, self.config);
+        let of_proven = count / ANSWERING_PART + usize::from(random.chance(count % ANSWERING_PART, ANSWERING_PART));
+        random.choose(&mut proven, of_proven.max(1));
+        let reserve = if of_proven == 0 { proven.first().copied() } else { None };
+        proven.truncate(of_proven);
+        let mut targets = proven;
+        let mut others = if live.is_empty() { dead.to_vec() } else { live.to_vec() };
+        others.retain(|other| !targets.contains(other));
+        let rest = count - targets.len();
+        ration(&mut others, rest, backoff, random);
+        random.keep(&mut others, rest);
+        targets.extend(others);
+        // If most live members are invented, a node that dials few would otherwise reach no real peer for several
+        // rounds.
+        if !targets.iter().any(|target| backoff.is_proven(target)) {
+            targets.extend(reserve);
+        }
+        targets
+    }
+
+    /// Draws one of `dead`, which must not be empty.
+    fn choose_dead(&self, dead: &[&'a Address], random: &mut Random) -> &'a Address {
+        let once_live = self.once_live();
+        let (numerator, denominator) = DEAD_ONCE_LIVE;
+        let prefers = !once_live.is_empty() && random.chance(numerator, denominator);
+        let from = if prefers { &once_live } else { dead };
+        from[random.index(from.len())]
+    }
+
+    /// Draws the nodes in question that this node asks. `live` is the number of live members that it may dial.
+    fn choose_in_question(&self, live: usize, random: &mut Random) -> Vec<&'a Address> {
+        let Round { members, at, config, .. } = *self;
+        let Dialling { backoff, detector, .. } = self.dialling;
+        let mut in_question: Vec<_> = members.in_question(at.active, detector, config.max_interval()).collect();
+        in_question.retain(|(to, _)| self.may_dial(to) && !backoff.is_held_back(at.now, to, true));
+        // Among silent members, prefer those whose last dial has not failed. After a mass failure, one of them may
+        // still run.
+        let is_silent = |question: &Question| matches!(question, Question::Silence);
+        if in_question.iter().any(|(to, question)| is_silent(question) && backoff.failures(to) == 0) {
+            in_question.retain(|(to, question)| !is_silent(question) || backoff.failures(to) == 0);
+        }
+        random.keep(&mut in_question, MOST_IN_QUESTION);
+        // Only a few of the nodes with the same question ask it, so that a large cluster does not dial one node all
+        // at once.
+        in_question.retain(|(_, question)| match question {
+            Question::Claim => random.chance(ASKED_BY, live + 1),
+            // Only nodes that the member has answered ask this. They are about as many as have answered this node, and
+            // invented members do not add to that number.
+            Question::Silence => {
+                let answered = members.with_liveness(Liveness::Live).filter(|(_, peer)| peer.has_proved_itself());
+                random.chance(ASKED_BY, answered.count())
+            }
+            // A farewell may be forged for a single node.
+            Question::Farewell => true,
+        });
+        in_question.into_iter().map(|(to, _)| to).collect()
+    }
+}
+
+/// Returns `targets` without duplicates, and without the unproven addresses that exceed the allowance.
+fn within_allowance(targets: &[&Address], seeds: &[&Address], backoff: &Backoff, stats: &mut Stats) -> Vec<Address> {
     let mut allowance = backoff.allowance();
-    targets.retain(|target| {
-        let is_new = !seen.contains(target);
-        seen.push(*target);
-        if !is_new || backoff.is_proven(target) || seeds.contains(target) {
-            return is_new;
+    let mut allowed = Vec::new();
+    for (position, &target) in targets.iter().enumerate() {
+        if targets[..position].contains(&target) {
+            continue;
         }
-        let is_allowed = allowance > 0;
-        allowance = allowance.saturating_sub(1);
-        stats.dials_deferred += u64::from(!is_allowed);
-        is_allowed
-    });
-    targets.into_iter().cloned().collect()
+        if backoff.is_proven(target) || seeds.contains(&target) {
+            allowed.push(target.clone());
+        } else if allowance > 0 {
+            allowance -= 1;
+            allowed.push(target.clone());
+        } else {
+            stats.dials_deferred += 1;
+        }
+    }
+    allowed
 }
 
 /// Returns how many live nodes a round dials.

@@ -9,6 +9,7 @@ use alloc::collections::BTreeSet;
 
 use super::*;
 use crate::DecodeLimits;
+use crate::basics::id::NodeId;
 use crate::basics::identity::Proof;
 use crate::basics::time::Instant;
 use crate::config::Config;

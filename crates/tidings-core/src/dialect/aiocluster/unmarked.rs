@@ -6,6 +6,8 @@
 //! of docs/protocol-aiocluster.md. Without such peers, this file could be deleted: for marked peers, every function has a
 //! trivial result.
 
+use core::time::Duration;
+
 use crate::basics::id::{Address, NodeId};
 use crate::basics::time::Instant;
 use crate::config::Config;
@@ -28,7 +30,9 @@ pub(crate) fn claim_of(delta: &NodeDelta, sender: Sender<'_>) -> Claim {
     if sender.is_marked() {
         return delta.claim();
     }
-    let (from, last_sent, last_gc) = (delta.from_version_excluded, delta.last_sent(), delta.last_gc_version);
+    let from = delta.from_version_excluded;
+    let last_sent = delta.last_sent();
+    let last_gc = delta.last_gc_version;
     let as_of = delta.max_version.unwrap_or(last_sent).max(last_gc);
     if *sender.id == delta.node_id {
         return Claim { from, complete_to: Some(last_sent), as_of, last_gc, marks_truncation: false };
@@ -46,8 +50,7 @@ pub(crate) fn claim_of(delta: &NodeDelta, sender: Sender<'_>) -> Claim {
 pub(crate) fn versions_to_show(peer: &Peer, to_owner: impl FnOnce() -> bool) -> (u64, Option<u64>) {
     let complete = peer.complete_version;
     let heard = peer.heard_version.max(complete);
-    let is_for_owner = || !peer.is_marked() && to_owner();
-    if heard == complete || is_for_owner() { (complete, None) } else { (heard, Some(complete)) }
+    if heard == complete || (!peer.is_marked() && to_owner()) { (complete, None) } else { (heard, Some(complete)) }
 }
 
 /// Returns the claim that an unmarked owner implies by sending none of its own key-values in a SynAck.
@@ -66,7 +69,10 @@ pub(crate) fn claim_of_silence<'a>(
     delta: &Delta,
     sender: Sender<'_>,
 ) -> Option<(&'a NodeId, Claim)> {
-    let own = digest.entries.first().filter(|_| !sender.is_marked())?;
+    if sender.is_marked() {
+        return None;
+    }
+    let own = digest.entries.first()?;
     let was_asked = own.node_id.gossip_advertise_addr() == dialled;
     if !was_asked
         || own.last_gc_version == 0
@@ -74,7 +80,8 @@ pub(crate) fn claim_of_silence<'a>(
     {
         return None;
     }
-    let (as_of, last_gc) = (own.max_version, own.last_gc_version);
+    let as_of = own.max_version;
+    let last_gc = own.last_gc_version;
     Some((&own.node_id, Claim { from: 0, complete_to: Some(0), as_of, last_gc, marks_truncation: false }))
 }
 
@@ -104,7 +111,7 @@ pub(crate) fn bound_news<'a>(
         news.last_gc = news.last_gc.min(known_gc);
     }
     news.up_to = news.up_to.min(released.unwrap_or(u64::MAX));
-    (news.up_to > known_version).then_some(news)
+    if news.up_to > known_version { Some(news) } else { None }
 }
 
 /// Returns whether any live member is unmarked, and so may hold a replica of this node's state.
@@ -145,20 +152,23 @@ pub(crate) fn version_to_release(own: &NodeState, members: &Members, active: Ins
 fn slowest_unmarked(members: &Members, active: Instant, config: &Config) -> Option<u64> {
     let rounds = u32::try_from(members.len()).unwrap_or(u32::MAX).max(30);
     let patience = config.gossip_interval.saturating_mul(rounds);
-    let version_of = |peer: &Peer| {
-        let first_heard = peer.pulse.first_heard();
-        let is_new = active <= first_heard + config.max_interval();
-        if peer.is_marked() || !(peer.liveness() == Liveness::Live || is_new) {
-            return None;
-        }
-        match peer.holding() {
-            // The peer is in touch but accepts nothing. It may not even be a real member.
-            Some(held) if held.behind_since.is_some_and(|since| active > since + patience) => None,
-            Some(held) => (active <= held.said_at + patience).then_some(held.version),
-            None => (active <= first_heard + patience).then_some(0),
-        }
-    };
-    members.iter().filter_map(|(_, peer)| version_of(peer)).min()
+    members.iter().filter_map(|(_, peer)| awaited_version(peer, active, patience, config)).min()
+}
+
+/// Returns the version of this node that `peer` holds, if it is an aiocluster node that is still worth waiting for.
+fn awaited_version(peer: &Peer, active: Instant, patience: Duration, config: &Config) -> Option<u64> {
+    let first_heard = peer.pulse.first_heard();
+    let is_new = active <= first_heard + config.max_interval();
+    if peer.is_marked() || !(peer.liveness() == Liveness::Live || is_new) {
+        return None;
+    }
+    match peer.holding() {
+        // The peer is in touch but accepts nothing. It may not even be a real member.
+        Some(held) if held.behind_since.is_some_and(|since| active > since + patience) => None,
+        Some(held) if active <= held.said_at + patience => Some(held.version),
+        None if active <= first_heard + patience => Some(0),
+        _ => None,
+    }
 }
 
 #[cfg(test)]

@@ -99,7 +99,8 @@ impl Knowledge {
     pub(crate) fn members(&mut self, at: Moment) -> (&mut Members, Env<'_>) {
         let detector = self.detector();
         let Knowledge { members, config, events, stats, .. } = self;
-        let (source, speaker) = (Source::default(), None);
+        let source = Source::default();
+        let speaker = None;
         (members, Env { now: at.now, active: at.active, detector, source, speaker, config, events, stats })
     }
 
@@ -157,7 +158,8 @@ impl Knowledge {
     /// Returns the name to demand of the certificate at a peer's address. If the peer is not live, its name is demanded
     /// only half of the time: it may be gone for good, and its name would lock out a successor at that address.
     pub(crate) fn demanded(&mut self, tls_name: Option<String>, is_live: bool) -> Option<String> {
-        tls_name.filter(|_| is_live || self.random.chance(1, 2))
+        let tls_name = tls_name?;
+        if is_live || self.random.chance(1, 2) { Some(tls_name) } else { None }
     }
 
     /// Records that `holder` has this node's key-values up to `version`.

@@ -235,7 +235,7 @@ impl Members {
         let taken = self.peers.at(position)?.1.state.bytes();
         let limits = Limits { max_state_bytes: taken.saturating_add(self.unused_bytes(limits)), ..limits.clone() };
         let now = env.now;
-        let last = key_values.last().filter(|_| provenance.is_proved()).map_or(0, |last| last.version);
+        let last = if provenance.is_proved() { key_values.last().map_or(0, |last| last.version) } else { 0 };
         let says_so = |update: &KeyValueUpdate| *update.key == *LEFT_KEY && update.status != ValueStatus::Deleted;
         self.change_keys_then(
             env,
@@ -318,15 +318,14 @@ impl Members {
     /// Returns the highest counter value, so that a restore can reject one that might overflow.
     #[cfg(feature = "record")]
     pub(crate) fn highest_number(&self) -> u64 {
-        let of_peer = |peer: &Peer| {
-            let challenger = peer.challenger().map_or(0, |of| of.pulse().heartbeat().max(of.heard_version()));
-            [peer.pulse.heartbeat(), peer.heard_version, peer.state.highest_number(), challenger]
-        };
-        let numbers = self.peers.peers().flat_map(of_peer);
-        numbers
-            .chain([self.ended.highest_number(), self.unproven.highest_number(), self.state_bytes as u64])
-            .max()
-            .unwrap_or(0)
+        let mut highest = self.ended.highest_number().max(self.unproven.highest_number()).max(self.state_bytes as u64);
+        for peer in self.peers.peers() {
+            highest = highest.max(peer.pulse.heartbeat()).max(peer.heard_version).max(peer.state.highest_number());
+            if let Some(challenger) = peer.challenger() {
+                highest = highest.max(challenger.pulse().heartbeat()).max(challenger.heard_version());
+            }
+        }
+        highest
     }
 
     pub(crate) fn bindings_len(&self) -> usize {

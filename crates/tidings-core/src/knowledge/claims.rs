@@ -50,7 +50,8 @@ impl Knowledge {
     ) {
         let state = self.own.state();
         let version = heard.max(held.complete_version).max(held.last_gc_version);
-        let (own_version, own_gc) = (state.max_version(), state.last_gc_version());
+        let own_version = state.max_version();
+        let own_gc = state.last_gc_version();
         if !is_of_earlier_run && version <= own_version {
             self.own_is_confirmed(at, by, Complete(held.complete_version));
         }

@@ -47,10 +47,14 @@ impl Addresses {
 
     /// Returns the position of one wanted peer for each address, in order.
     pub(super) fn one_of_each(&self, is_wanted: impl Fn(usize) -> bool) -> impl Iterator<Item = usize> {
-        let mut last = None;
-        let wanted = self.positions.iter().filter(|(_, position)| is_wanted(*position as usize));
-        let one_of_each = wanted.filter(|(hash, _)| last.replace(*hash) != Some(*hash));
-        let mut positions: Vec<u32> = one_of_each.map(|(_, position)| *position).collect();
+        let mut last_hash = None;
+        let mut positions = Vec::new();
+        for &(hash, position) in &self.positions {
+            if is_wanted(position as usize) && last_hash != Some(hash) {
+                last_hash = Some(hash);
+                positions.push(position);
+            }
+        }
         // The order of hashes is not the same on every machine.
         positions.sort_unstable();
         positions.into_iter().map(|position| position as usize)

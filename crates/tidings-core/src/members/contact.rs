@@ -77,7 +77,7 @@ impl Peer {
             Some(failure) => self.pulse.last_seen().instant() > failure.at,
             None => !self.is_farewell_confirmed(),
         };
-        self.has_doubtful_farewell() || is_open && self.outlives_farewell(config)
+        self.has_doubtful_farewell() || (is_open && self.outlives_farewell(config))
     }
 
     /// Returns when the last dial was refused, if it was.
@@ -90,12 +90,15 @@ impl Peer {
     pub(crate) fn shut_at(&self) -> Option<Instant> {
         const MANY: u32 = 16;
         let failure = self.cold()?.failure?;
-        self.refused_at().or((failure.consecutive_failures >= MANY).then_some(failure.at))
+        if failure.consecutive_failures >= MANY { Some(failure.at) } else { self.refused_at() }
     }
 
     /// Clears the last dial failure, which no longer matters once the peer is live.
     pub(super) fn forget_failure(&mut self) {
-        self.clear_cold(|cold| (cold.failure, cold.connection_failure) = (None, None));
+        self.clear_cold(|cold| {
+            cold.failure = None;
+            cold.connection_failure = None;
+        });
     }
 
     /// Returns how this node hears from and reaches the peer, for users.

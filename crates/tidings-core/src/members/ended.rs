@@ -108,7 +108,8 @@ impl EndedRuns {
     /// Updates the heartbeat and the signs of life of a forgotten run.
     fn update(&mut self, of: &RunId, heartbeat: u64, signs: Signs) {
         if let Some(row) = self.rows.get_mut(of) {
-            (row.heartbeat, row.fate) = (heartbeat, Fate::Forgotten(signs));
+            row.heartbeat = heartbeat;
+            row.fate = Fate::Forgotten(signs);
         }
     }
 
@@ -168,7 +169,10 @@ impl EndedRuns {
     pub(super) fn readmit(&mut self, id: &NodeId, run: Option<Run>) -> Option<RunId> {
         let (earlier, heartbeat, _) = self.forgotten(id)?;
         self.remove(id);
-        let predecessor = Run::differ(earlier, run).then(|| RunId { id: id.clone(), run: earlier })?;
+        if !Run::differ(earlier, run) {
+            return None;
+        }
+        let predecessor = RunId { id: id.clone(), run: earlier };
         self.rows.insert(predecessor.clone(), EndedRun::replaced(heartbeat, 0, None, false));
         Some(predecessor)
     }
@@ -275,7 +279,7 @@ impl EndedRuns {
     /// Returns the last heartbeat of the reported run, if that run was forgotten.
     pub(super) fn heartbeat_of(&self, report: &NodeReport<'_>) -> Option<u64> {
         let (run, heartbeat, _) = self.forgotten(report.id)?;
-        (!Run::differ(run, report.run)).then_some(heartbeat)
+        if Run::differ(run, report.run) { None } else { Some(heartbeat) }
     }
 
     /// Returns the forgotten nodes that aiocluster nodes still relay, with the versions that those reported.
@@ -365,7 +369,8 @@ impl Signs {
             return false;
         }
         if self.beats == 0 || env.detector.is_long_after(self.beat_at, env.active) {
-            (self.beats, self.beats_since) = (0, env.active);
+            self.beats = 0;
+            self.beats_since = env.active;
         }
         self.beats += 1;
         self.beat_at = env.active;

@@ -24,7 +24,8 @@ impl Members {
             return None;
         }
         if let Some(position) = self.holder_of(report.id) {
-            return self.hear_of_challenger(env, position, report).then_some(position);
+            let has_taken_over = self.hear_of_challenger(env, position, report);
+            return if has_taken_over { Some(position) } else { None };
         }
         if !self.is_welcome(env, report) {
             return None;
@@ -40,8 +41,10 @@ impl Members {
 
     /// Handles a report about the node that was at `position` when the message was decoded.
     pub(crate) fn hear_of_peer(&mut self, env: &mut Env<'_>, position: usize, report: &NodeReport<'_>) {
-        let is_reported = |id: &NodeId, peer: &Peer| id == report.id && !peer.is_other_run(report.run);
-        let heard = self.change(position, |id, peer| is_reported(id, peer).then(|| peer.hear(env, report)));
+        let heard = self.change(position, |id, peer| {
+            let is_reported = id == report.id && !peer.is_other_run(report.run);
+            if is_reported { Some(peer.hear(env, report)) } else { None }
+        });
         let Some(heard) = heard.flatten() else {
             // If the names differ, an earlier entry of the same message has evicted the node from this position.
             if self.holder_of(report.id) == Some(position) && self.refuses_name(env, report.id).is_none() {
@@ -79,8 +82,13 @@ impl Members {
         if is_new && *self.usual_settings != settings {
             self.usual_settings = Arc::new(settings);
         }
-        let kept =
-            if is_new { settings.if_known().map(|_| self.usual_settings.clone()) } else { peer.settings.clone() };
+        let kept = if !is_new {
+            peer.settings.clone()
+        } else if settings.if_known().is_some() {
+            Some(self.usual_settings.clone())
+        } else {
+            None
+        };
         self.change_by_id(id, |peer| peer.settings = kept);
     }
 
@@ -89,7 +97,7 @@ impl Members {
         self.change_by_id(id, |peer| {
             let unmoved = peer.holding().filter(|before| before.version >= version);
             let since = unmoved.and_then(|before| before.behind_since).unwrap_or(active);
-            let behind_since = (version < own_version).then_some(since);
+            let behind_since = if version < own_version { Some(since) } else { None };
             peer.cold_mut().holding = Some(Holding { version, said_at: active, behind_since });
         });
     }
@@ -112,8 +120,8 @@ impl Members {
     /// the replica advanced.
     #[inline]
     pub(crate) fn follow_gc(&mut self, env: &mut Env<'_>, position: usize, last_gc_version: u64) -> bool {
-        let can_follow = |peer: &Peer| (peer.last_gc_version + 1..=peer.complete_version).contains(&last_gc_version);
-        if !self.peers.at(position).is_some_and(|(_, peer)| can_follow(peer)) {
+        let Some((_, peer)) = self.peers.at(position) else { return false };
+        if !(peer.last_gc_version + 1..=peer.complete_version).contains(&last_gc_version) {
             return false;
         }
         let now = env.now;
@@ -124,8 +132,8 @@ impl Members {
     /// Handles the owner's own statement of its `max_version`. A replica far above that holds versions that the owner
     /// never wrote, and is reset. Returns whether it was.
     pub(crate) fn correct(&mut self, env: &mut Env<'_>, position: usize, max_version: u64) -> bool {
-        let is_far = |peer: &Peer| peer.complete_version.max(peer.last_gc_version) > max_version + HEARSAY_STEP;
-        if !self.peers.at(position).is_some_and(|(_, peer)| is_far(peer)) {
+        let Some((_, peer)) = self.peers.at(position) else { return false };
+        if peer.complete_version.max(peer.last_gc_version) <= max_version + HEARSAY_STEP {
             return false;
         }
         let now = env.now;

@@ -59,7 +59,7 @@ impl Members {
     #[inline]
     pub(super) fn note(&mut self, env: &Env<'_>, position: usize) {
         let Some((_, peer)) = self.peers.at(position) else { return };
-        let rank = (!peer.is_scheduled_for_deletion(env.now, env.config)).then(|| peer.rank(env));
+        let rank = if peer.is_scheduled_for_deletion(env.now, env.config) { None } else { Some(peer.rank(env)) };
         let has_state = peer.complete_version > 0 || peer.last_gc_version > 0;
         self.listed.set_rank(position, rank);
         self.listed.stateful.set(position, has_state && rank.is_some());
@@ -116,7 +116,10 @@ impl Members {
     /// all are drawn.
     pub(crate) fn draw(&mut self, rank: Rank, drawn: usize, random: &mut Random) -> Option<(&NodeId, &Peer)> {
         let positions = &mut self.listed.ranks[rank as usize];
-        let left = positions.len().checked_sub(drawn).filter(|left| *left > 0)?;
+        if drawn >= positions.len() {
+            return None;
+        }
+        let left = positions.len() - drawn;
         positions.swap(drawn, drawn + random.index(left));
         self.peers.at(positions.get(drawn)?)
     }

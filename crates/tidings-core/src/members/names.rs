@@ -42,7 +42,8 @@ impl Peer {
     /// Weighs the holder `id` against its challenger, if it has one, and reports any conflict.
     fn contest(&mut self, env: &mut Env<'_>, id: &NodeId) -> Option<Contest> {
         let mut challenger = self.take_challenger()?;
-        let (standing, other) = (self.standing(id, env), challenger.standing(env));
+        let standing = self.standing(id, env);
+        let other = challenger.standing(env);
         let has_stayed_alive = challenger.has_stayed_alive(env);
         let both_stayed_alive =
             has_stayed_alive && self.is_alive(env) && self.pulse.has_stayed_alive_since(challenger.since, env);
@@ -62,7 +63,8 @@ impl Peer {
         let is_seen_twice = history.was_replaced && standing.beats && other.proof > Some(Proof::Presence);
         let is_conflict = both_stayed_alive || is_seen_twice;
         challenger.conflict_reported &= challenger.is_alive(env) || other.proof.is_some();
-        if is_conflict && !core::mem::replace(&mut challenger.conflict_reported, true) {
+        if is_conflict && !challenger.conflict_reported {
+            challenger.conflict_reported = true;
             env.emit(EventKind::NodeConflict { node: id.clone(), other: challenger.id.clone() });
         }
         if ruling == Ruling::Yields {
@@ -70,6 +72,18 @@ impl Peer {
         }
         self.cold_mut().challenger = Some(challenger);
         Some(Contest { is_conflict, winner: None })
+    }
+
+    /// Returns the reason to dial this member out of turn, if there is one.
+    fn question(&self, active: Instant, detector: &Detector, is_in_conflict: bool) -> Option<Question> {
+        let may_leave = self.has_doubtful_farewell();
+        if (may_leave || self.has_proved_itself()) && self.is_overdue(active, detector) {
+            Some(if may_leave { Question::Farewell } else { Question::Silence })
+        } else if self.is_doubted || is_in_conflict {
+            Some(Question::Claim)
+        } else {
+            None
+        }
     }
 }
 
@@ -83,8 +97,8 @@ impl Members {
         let replaced = peer.predecessor().filter(is_reported).and_then(|run| self.ended.get(run));
         let is_old_news = replaced.is_some_and(|run| !report.is_news(run.heartbeat, peer.pulse.last_seen()))
             || self.ended.is_old_news(report);
-        let (was_replaced, conflict_reported) =
-            (replaced.is_some(), replaced.is_some_and(EndedRun::was_conflict_reported));
+        let was_replaced = replaced.is_some();
+        let conflict_reported = replaced.is_some_and(EndedRun::was_conflict_reported);
         let last_heartbeat = replaced.map(|run| run.heartbeat).or_else(|| self.ended.heartbeat_of(report));
         let is_heard = self.change(position, |id, peer| {
             let is_same_process = report.run.is_some() && report.run == peer.run();
@@ -134,20 +148,25 @@ impl Members {
     /// Replaces the node at `position` with its challenger.
     fn take_over(&mut self, env: &mut Env<'_>, position: usize, challenger: Challenger) {
         let Some((old_id, old)) = self.peers.at(position) else { return };
-        let (old_id, new_id) = (old_id.clone(), challenger.id.clone());
+        let old_id = old_id.clone();
+        let new_id = challenger.id.clone();
         let has_moved = challenger.is_moved(&old_id, old.run());
-        let (old_run, ended) = (RunId { id: old_id.clone(), run: old.run() }, old.replaced_by(env, &challenger));
-        let successor = match has_moved {
-            true => Peer::moved(env, &challenger, old_run, old),
-            false => Peer::succeeding(env, challenger, old_run, self.no_state.clone()),
+        let old_run = RunId { id: old_id.clone(), run: old.run() };
+        let ended = old.replaced_by(env, &challenger);
+        let successor = if has_moved {
+            Peer::moved(env, &challenger, old_run, old)
+        } else {
+            Peer::succeeding(env, challenger, old_run, self.no_state.clone())
         };
         let is_conflict = self.conflicts.contains(&old_id);
         let Some((_, old)) = self.replace(env, position, new_id.clone(), successor) else { return };
-        self.conflicts.extend(is_conflict.then(|| new_id.clone()));
+        if is_conflict {
+            self.conflicts.insert(new_id.clone());
+        }
         self.ended.replace(env, &old_id, &old, ended, &new_id);
         let told_by = self.unproven.remove(position);
         if self.peers.at(position).is_some_and(|(_, successor)| !successor.was_live()) {
-            let source = told_by.filter(|_| has_moved).unwrap_or(env.source);
+            let source = if has_moved { told_by.unwrap_or(env.source) } else { env.source };
             self.unproven.insert(source, old.spoke, position);
         }
         match old.liveness() {
@@ -183,7 +202,8 @@ impl Members {
     pub(super) fn settle_namesake(&mut self, env: &mut Env<'_>) {
         let Some(namesake) = &mut self.namesake else { return };
         namesake.conflict_reported &= namesake.is_alive(env);
-        if namesake.has_stayed_alive(env) && !core::mem::replace(&mut namesake.conflict_reported, true) {
+        if namesake.has_stayed_alive(env) && !namesake.conflict_reported {
+            namesake.conflict_reported = true;
             env.emit(EventKind::NodeConflict { node: env.config.node_id.clone(), other: namesake.id.clone() });
         }
         if namesake.is_spent(env) {
@@ -264,13 +284,8 @@ impl Members {
         self.peers.iter().flat_map(move |(id, peer)| {
             let challenger = peer.challenger();
             let challenger = challenger.filter(|challenger| challenger.is_worth_asking(active, max_interval));
-            let may_leave = peer.has_doubtful_farewell();
-            let question = if (may_leave || peer.has_proved_itself()) && peer.is_overdue(active, &detector) {
-                Some(if may_leave { Question::Farewell } else { Question::Silence })
-            } else {
-                let is_in_conflict = challenger.is_some_and(|challenger| challenger.conflict_reported);
-                (peer.is_doubted || is_in_conflict).then_some(Question::Claim)
-            };
+            let is_in_conflict = challenger.is_some_and(|challenger| challenger.conflict_reported);
+            let question = peer.question(active, &detector, is_in_conflict);
             let challenger = challenger.map(|challenger| (challenger.id.gossip_advertise_addr(), Question::Claim));
             challenger.into_iter().chain(question.map(|question| (id.gossip_advertise_addr(), question)))
         })

@@ -174,8 +174,13 @@ impl Peer {
     /// Returns what to remember of this run when `challenger` replaces it.
     pub(super) fn replaced_by(&self, env: &Env<'_>, challenger: &Challenger) -> EndedRun {
         let proof = challenger.proof.in_force(env.active, env.detector.max_interval());
-        let failed_at = || self.account().standing().filter(|_| !self.is_alive(env)).map(|of| of.failed_at.instant());
-        let at = if proof > Some(Proof::Presence) { Some(env.now) } else { failed_at() };
+        let at = if proof > Some(Proof::Presence) {
+            Some(env.now)
+        } else if self.is_alive(env) {
+            None
+        } else {
+            self.account().standing().map(|accusation| accusation.failed_at.instant())
+        };
         EndedRun::replaced(self.pulse.heartbeat(), self.incarnation, at, challenger.conflict_reported)
     }
 
@@ -287,7 +292,8 @@ impl Peer {
 
     /// Returns what this node tells others about the peer's liveness.
     pub(crate) fn account(&self) -> Account {
-        let (accusation, replaced) = self.cold().map_or((None, None), |cold| (cold.accusation, cold.replaced));
+        let accusation = self.cold().and_then(|cold| cold.accusation);
+        let replaced = self.cold().and_then(|cold| cold.replaced);
         Account { incarnation: self.incarnation, seen: self.pulse.last_seen(), accusation, replaced }
     }
 
@@ -299,7 +305,8 @@ impl Peer {
         self.pulse.see(account.seen, env.speaker);
         if account.standing().is_some() {
             let cold = self.cold_mut();
-            (cold.accusation, cold.replaced) = (account.accusation, account.replaced);
+            cold.accusation = account.accusation;
+            cold.replaced = account.replaced;
         }
     }
 
@@ -429,9 +436,12 @@ impl Peer {
     /// active time). If heartbeats decide, only a round asks the peer, so one must come first.
     pub(super) fn farewell_doubted_until(&self, env: &Env<'_>) -> Option<Instant> {
         let is_asked_in_round = self.has_doubtful_farewell() && !self.pulse.is_by_verdict();
-        let farewell = is_asked_in_round.then(|| self.state.get_versioned(LEFT_KEY))??;
+        if !is_asked_in_round {
+            return None;
+        }
+        let farewell = self.state.get_versioned(LEFT_KEY)?;
         let until = farewell.changed_at + env.config.gossip_interval * 3 / 2;
-        (until > env.now).then(|| env.active + until.saturating_duration_since(env.now))
+        if until > env.now { Some(env.active + until.saturating_duration_since(env.now)) } else { None }
     }
 
     /// Returns whether the peer is listed as left but was seen alive after its farewell must have ended. The farewell
@@ -466,20 +476,26 @@ impl Peer {
     /// Returns whether the peer should be forgotten: it has been silent for the whole grace period, or was never live
     /// and still shows no signs of life.
     pub(super) fn is_over(&self, env: &Env<'_>) -> bool {
-        // A newly heard-of peer gets time to send a heartbeat, however long the report may have been in transit.
-        let is_gone = || match self.was_never_live() {
-            true => (!self.is_alive(env) && self.pulse.has_had_its_time(env)) || self.pulse.is_over(env),
-            false => self.gone_for(env.now) >= env.config.failure_detector.dead_node_grace_period,
-        };
-        self.liveness() != Liveness::Live && is_gone()
+        if self.liveness() == Liveness::Live {
+            return false;
+        }
+        if self.was_never_live() {
+            // A newly heard-of peer gets time to send a heartbeat, however long the report may have been in transit.
+            return (!self.is_alive(env) && self.pulse.has_had_its_time(env)) || self.pulse.is_over(env);
+        }
+        self.gone_for(env.now) >= env.config.failure_detector.dead_node_grace_period
     }
 
     /// Returns how long ago the peer ended. Without relayed heartbeats, the last sign of life known here may be much
     /// older than that, so a standing accusation gives the start of the silence.
     pub(super) fn gone_for(&self, now: Instant) -> Duration {
         // A node that missed a farewell may find the member silent much later.
-        let accusation = self.account().standing().filter(|_| self.liveness() != Liveness::Left);
-        accusation.map_or(self.pulse.last_seen(), |accusation| accusation.silent_since).silence(now)
+        if self.liveness() != Liveness::Left
+            && let Some(accusation) = self.account().standing()
+        {
+            return accusation.silent_since.silence(now);
+        }
+        self.silence(now)
     }
 
     /// Returns an upper bound on how long the peer has been silent.
@@ -490,9 +506,13 @@ impl Peer {
     /// Returns the suspicion level. If probes decide liveness, this is 0 for a live peer and the strength of the
     /// evidence for a suspect.
     pub(crate) fn phi(&self, active: Instant, detector: &Detector) -> Option<f64> {
+        if !self.pulse.is_by_verdict() {
+            return self.pulse.phi(active, detector);
+        }
+        if self.liveness() != Liveness::Live {
+            return None;
+        }
         match self.evidence() {
-            _ if !self.pulse.is_by_verdict() => self.pulse.phi(active, detector),
-            _ if self.liveness() != Liveness::Live => None,
             Some(evidence) => evidence.strength,
             None => Some(0.0),
         }

@@ -86,6 +86,7 @@ impl Peers {
 
     /// Appends a peer. No other peer may have its name.
     fn push(&mut self, id: NodeId, peer: Peer) {
+        debug_assert!(self.holder(id.name_bytes()).is_none(), "a name has one holder");
         if self.peers.len() == self.peers.capacity() {
             // The default is to double, but this table is most of a node's memory in a large cluster.
             self.peers.reserve_exact(self.peers.len() / 8 + 4);

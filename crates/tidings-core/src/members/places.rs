@@ -37,7 +37,8 @@ impl Members {
             self.peers.len() < env.config.limits.max_nodes && self.unproven.len() < most_unproven(env.config);
         let position = if has_room { self.peers.len() } else { self.place_to_give(env, spoke)? };
         let report = &report.with_at_least(self.ended.heartbeat_of(report));
-        let (id, mut peer) = (report.id.clone(), Peer::new(env, report, self.no_state.clone()));
+        let id = report.id.clone();
+        let mut peer = Peer::new(env, report, self.no_state.clone());
         // If this id was forgotten, the node is either a new run or the same one returning.
         if self.ended.is_forgotten(&id) {
             match self.ended.readmit(&id, peer.run()) {
@@ -77,11 +78,14 @@ impl Members {
                 let (_, peer) = self.peers.at(first)?;
                 let had_its_time = env.detector.is_long_after(peer.pulse.first_heard(), env.active);
                 let gives_way = if spoke { !peer.spoke || had_its_time } else { !peer.spoke && had_its_time };
-                Some(first).filter(|_| gives_way)?
+                if !gives_way {
+                    return None;
+                }
+                first
             }
         };
         self.unproven.remove(position);
-        (position < self.peers.len()).then_some(position)
+        if position < self.peers.len() { Some(position) } else { None }
     }
 
     /// If all places are taken, forgets some of the nodes that ended longest ago.

@@ -28,7 +28,7 @@ impl LastProof {
     /// Returns the proof, unless it has expired.
     pub(super) fn in_force(self, active: Instant, max_interval: Duration) -> Option<Proof> {
         let (proof, at) = self.0?;
-        (active <= at + max_interval * INTERVALS).then_some(proof)
+        if active <= at + max_interval * INTERVALS { Some(proof) } else { None }
     }
 }
 

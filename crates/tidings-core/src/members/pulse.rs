@@ -153,7 +153,7 @@ impl Pulse {
 
     /// Returns when the run will count as dead if no more heartbeats arrive (in active time).
     pub(super) fn suspect_at(&self, env: &Env<'_>) -> Option<Instant> {
-        self.window.suspect_at(&env.detector).filter(|_| !self.is_by_verdict)
+        if self.is_by_verdict { None } else { self.window.suspect_at(&env.detector) }
     }
 
     /// Lets probes decide the run's liveness.
@@ -164,7 +164,8 @@ impl Pulse {
     /// Records that the run was alive at `seen`, according to `by`.
     pub(super) fn see(&mut self, seen: LastSeen, by: Option<&NodeId>) {
         if seen > self.last_seen {
-            (self.last_seen, self.heard_from) = (seen, by.cloned());
+            self.last_seen = seen;
+            self.heard_from = by.cloned();
         }
     }
 

@@ -40,7 +40,7 @@ impl Peer {
             let is_behind = self.heard_version > self.complete_version;
             return if is_news || is_behind { Rank::News } else { Rank::Live };
         }
-        let suspect = || env.config.max_interval() * SUSPECT_INTERVALS;
-        if self.was_live() && env.now <= self.since() + suspect() { Rank::Suspect } else { Rank::Rest }
+        let is_suspect = self.was_live() && env.now <= self.since() + env.config.max_interval() * SUSPECT_INTERVALS;
+        if is_suspect { Rank::Suspect } else { Rank::Rest }
     }
 }

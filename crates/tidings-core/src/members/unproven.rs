@@ -48,7 +48,8 @@ impl Unproven {
     /// Adds a node with the next sequence number.
     pub(super) fn insert(&mut self, source: Source, spoke: bool, position: usize) {
         self.last += 1;
-        let (position, place) = (short(position), Place(self.last | if spoke { Place::SPOKE } else { 0 }));
+        let position = short(position);
+        let place = Place(self.last | if spoke { Place::SPOKE } else { 0 });
         self.all.insert(position, (source, place));
         self.change(source, |places| _ = places.insert(place, position));
     }

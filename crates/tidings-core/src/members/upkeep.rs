@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use crate::basics::id::NodeId;
 use crate::basics::time::{Instant, Timers};
 use crate::members::peer::Finding;
-use crate::members::{Env, Members};
+use crate::members::{Env, Members, Peer};
 use crate::state::LEFT_KEY;
 use crate::status::snapshot::Liveness;
 
@@ -26,23 +26,7 @@ impl Members {
         if may_be_succeeded == Some(true) && self.settle(env, position) {
             return;
         }
-        let is_first_join = self.change(position, |id, peer| {
-            let (is_alive, was_live) = (peer.is_alive(env), peer.was_live());
-            // A relayed farewell may be forged, so it is not believed while the node shows signs of life or is to be
-            // asked.
-            let is_doubted = || peer.goes_on(env) || (is_alive && peer.farewell_doubted_until(env).is_some());
-            let has_left = peer.is_leaving() && (peer.is_farewell_confirmed() || !is_doubted());
-            let finding = match (has_left, is_alive) {
-                (true, _) => Finding::Left,
-                (false, true) => Finding::Alive,
-                (false, false) => Finding::Gone,
-            };
-            peer.conclude(env, id, finding);
-            if !is_alive {
-                peer.pulse.stop();
-            }
-            peer.was_live() && !was_live
-        });
+        let is_first_join = self.change(position, |id, peer| update_liveness(env, id, peer));
         if is_first_join == Some(true) {
             self.unproven.remove(position);
         }
@@ -125,12 +109,13 @@ impl Members {
         self.refresh(env, position);
         self.refresh_challenger(env, position);
         let (id, peer) = self.peers.at(position)?;
-        peer.is_over(env).then(|| id.clone())
+        if peer.is_over(env) { Some(id.clone()) } else { None }
     }
 
     /// Deletes the members' key-values whose grace period is over.
     fn expire(&mut self, env: &mut Env<'_>) {
-        let (now, grace) = (env.now, env.config.marked_for_deletion_grace_period);
+        let now = env.now;
+        let grace = env.config.marked_for_deletion_grace_period;
         while let Some((_, id)) = self.ending.pop(now) {
             let Some(position) = self.peers.position(&id) else { continue };
             self.change_keys(env, position, |state, changes| state.expire(now, grace, changes));
@@ -176,10 +161,33 @@ impl Members {
         }
         let until = env.active + env.config.gossip_interval;
         let dead_at = peer.pulse.suspect_at(env);
-        let left_at = || peer.pulse.stops_beating_at(env).max(peer.farewell_doubted_until(env));
-        let at = if peer.is_leaving() { left_at().min(dead_at) } else { dead_at };
+        let at = if peer.is_leaving() {
+            let left_at = peer.pulse.stops_beating_at(env).max(peer.farewell_doubted_until(env));
+            left_at.min(dead_at)
+        } else {
+            dead_at
+        };
         if let Some(at) = at.filter(|at| *at > env.active && *at < until) {
             self.due.set(id.clone(), at);
         }
     }
+}
+
+/// Concludes whether the member has left, is alive or is gone. Returns whether it has become live for the first time.
+fn update_liveness(env: &mut Env<'_>, id: &NodeId, peer: &mut Peer) -> bool {
+    let is_alive = peer.is_alive(env);
+    let was_live = peer.was_live();
+    // A relayed farewell may be forged, so it is not believed while the node shows signs of life or is to be asked.
+    let is_doubted = || peer.goes_on(env) || (is_alive && peer.farewell_doubted_until(env).is_some());
+    let has_left = peer.is_leaving() && (peer.is_farewell_confirmed() || !is_doubted());
+    let finding = match (has_left, is_alive) {
+        (true, _) => Finding::Left,
+        (false, true) => Finding::Alive,
+        (false, false) => Finding::Gone,
+    };
+    peer.conclude(env, id, finding);
+    if !is_alive {
+        peer.pulse.stop();
+    }
+    peer.was_live() && !was_live
 }

@@ -24,8 +24,11 @@ impl Members {
             // A replaced run is not reported as suspect. Users are told once its successor is known here, or once it is
             // declared dead.
             let account = peer.account();
-            let accusation = account.standing().filter(|_| !was_accused && !account.is_replaced());
-            let Some((accusation, by)) = accusation.zip(by) else { return };
+            if was_accused || account.is_replaced() {
+                return;
+            }
+            let Some(accusation) = account.standing() else { return };
+            let Some(by) = by else { return };
             let silent_for = accusation.silent_since.silence(env.now);
             let evidence = Evidence {
                 silent_for,
@@ -76,9 +79,10 @@ impl Members {
     pub(crate) fn hear_incarnation(&mut self, id: &NodeId, claimed: u64, is_own_word: bool) -> bool {
         let has_risen = self.change_by_id(id, |peer| {
             let known = peer.incarnation;
-            peer.incarnation = match is_own_word && known.abs_diff(claimed) > INCARNATION_STEP {
-                true => claimed,
-                false => known.max(followed(known, claimed)),
+            peer.incarnation = if is_own_word && known.abs_diff(claimed) > INCARNATION_STEP {
+                claimed
+            } else {
+                known.max(followed(known, claimed))
             };
             peer.incarnation > known
         });

@@ -63,7 +63,10 @@ impl Account {
     pub(crate) fn standing(&self) -> Option<Accusation> {
         let accusation = self.accusation.filter(|accusation| accusation.incarnation >= self.incarnation)?;
         let is_refuted = self.seen.is_later_than(accusation.failed_at);
-        (!is_refuted).then(|| Accusation { silent_since: accusation.silent_since.max(self.seen), ..accusation })
+        if is_refuted {
+            return None;
+        }
+        Some(Accusation { silent_since: accusation.silent_since.max(self.seen), ..accusation })
     }
 }
 

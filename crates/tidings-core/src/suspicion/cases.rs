@@ -254,11 +254,13 @@ impl Cases {
     pub(crate) fn take_turn(&mut self, now: Instant, who: NodeHash, is_slow: bool, config: &Config) -> Option<Turn> {
         let needed = config.detection.threshold / self.links.worth() / f64::from(INSTANTS);
         let a_batch = (1..MOST_A_BATCH).find(|probes| f64::from(*probes) >= needed).unwrap_or(MOST_A_BATCH);
-        let (a_batch, batch) = if is_slow { (1, BATCH * SLOWER) } else { (a_batch, BATCH) };
+        let a_batch = if is_slow { 1 } else { a_batch };
+        let batch = if is_slow { BATCH * SLOWER } else { BATCH };
         let case = self.open.get_mut(&who)?;
         let begins_batch = case.probes_left == 0;
         case.batches = case.batches.saturating_add(u32::from(begins_batch));
-        case.probes_left = if begins_batch { a_batch } else { case.probes_left.min(a_batch) } - 1;
+        let probes_left = if begins_batch { a_batch } else { case.probes_left.min(a_batch) };
+        case.probes_left = probes_left - 1;
         // A relayed probe counts only if both the request and the report arrive, so most probes are direct.
         let asks_helper = (a_batch - case.probes_left) % 2 == 1;
         if case.batches > MAX_BATCHES {

@@ -109,14 +109,16 @@ fn sqrt(number: f64) -> f64 {
 fn log10(number: f64) -> f64 {
     const LN_10: f64 = core::f64::consts::LN_10;
     // Scale the number to near 1, then use the series of artanh.
-    let (mut mantissa, mut twos) = (number, 0.0);
+    let mut mantissa = number;
+    let mut twos = 0.0;
     while mantissa < 0.75 && twos < 64.0 {
         mantissa *= 2.0;
         twos += 1.0;
     }
     let quotient = (mantissa - 1.0) / (mantissa + 1.0);
     let square = quotient * quotient;
-    let (mut term, mut sum) = (quotient, 0.0);
+    let mut term = quotient;
+    let mut sum = 0.0;
     for odd in [1.0, 3.0, 5.0, 7.0, 9.0, 11.0, 13.0] {
         sum += term / odd;
         term *= square;

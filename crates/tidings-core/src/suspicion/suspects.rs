@@ -110,7 +110,8 @@ impl Suspects {
         let Some(accusation) = account.standing() else {
             return self.refute(&mut cases.links, who, account.seen.instant());
         };
-        let (silent_since, failed_at) = (accusation.silent_since, accusation.failed_at);
+        let silent_since = accusation.silent_since;
+        let failed_at = accusation.failed_at;
         let usual_patience = self.patience(now, who, false);
         if let Some(known) = self.suspicions.get_mut(&who) {
             if known.is_lone && by.is_some_and(|by| !by.is_lone) {
@@ -121,7 +122,9 @@ impl Suspects {
                 }
             }
             let is_news = failed_at.is_later_than(known.failed_at);
-            known.failed_at = if is_news { failed_at } else { known.failed_at };
+            if is_news {
+                known.failed_at = failed_at;
+            }
             return is_news;
         }
         let is_lone = by.is_some_and(|by| by.is_lone);
@@ -134,7 +137,7 @@ impl Suspects {
         if failed_at.silence(now) > OLD {
             due = due.max(now + config.detection.suspicion_time);
         }
-        let verdict_at = is_dead.then_some(now);
+        let verdict_at = if is_dead { Some(now) } else { None };
         self.suspicions.insert(who, Suspicion { failed_at, verdict_at, is_lone, is_uncounted });
         if !is_dead {
             self.verdicts.set(who, due);
@@ -161,7 +164,8 @@ impl Suspects {
     /// Returns the time until a verdict, in multiples of `suspicion_time`.
     fn patience(&self, now: Instant, who: NodeHash, is_lone: bool) -> u32 {
         let false_verdicts = self.false_verdicts.get(&who).filter(|(_, until)| now < *until);
-        false_verdicts.map_or(1, |(times, _)| times.saturating_add(1).min(MOST_LENIENCY)) * if is_lone { 2 } else { 1 }
+        let patience = false_verdicts.map_or(1, |(times, _)| times.saturating_add(1).min(MOST_LENIENCY));
+        if is_lone { 2 * patience } else { patience }
     }
 
     fn end_suspicion(&mut self, links: &mut Links, who: NodeHash) -> bool {
@@ -191,8 +195,13 @@ impl Suspects {
             let Some(seen) = seen(who) else { continue };
             let usual = due_of(Instant::ZERO, seen, self.patience(now, who, self.is_lone(who)), config);
             let rested = links.woke_at.map_or(Instant::ZERO, |at| at + time_to_refute(config));
-            let longest = |since: LastSeen| since.plus(config.detection.suspicion_time * MOST_LENIENCY).instant();
-            let awaited = awaited_since(who).map_or(Instant::ZERO, |since| longest(since).min(now + BATCH * SLOWER));
+            let awaited = match awaited_since(who) {
+                Some(since) => {
+                    let longest = since.plus(config.detection.suspicion_time * MOST_LENIENCY).instant();
+                    longest.min(now + BATCH * SLOWER)
+                }
+                None => Instant::ZERO,
+            };
             let later = usual.max(rested).max(awaited);
             if later > due && later > now {
                 self.verdicts.set(who, later);

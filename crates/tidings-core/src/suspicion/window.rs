@@ -115,7 +115,7 @@ impl HeartbeatWindow {
 
     /// Returns the time of the last heartbeat.
     pub(crate) fn last_heartbeat(&self) -> Option<Instant> {
-        (self.heartbeats > 0).then_some(self.last)
+        if self.heartbeats > 0 { Some(self.last) } else { None }
     }
 
     /// Returns the number of intervals in the sum.

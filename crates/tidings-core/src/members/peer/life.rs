@@ -104,7 +104,11 @@ impl Peer {
                 }
             }
             Finding::Cleared => {
-                self.clear_cold(|cold| (cold.accusation, cold.replaced, cold.evidence) = (None, None, None));
+                self.clear_cold(|cold| {
+                    cold.accusation = None;
+                    cold.replaced = None;
+                    cold.evidence = None;
+                });
             }
             Finding::Alive | Finding::Gone | Finding::Left => {}
         }

@@ -138,7 +138,7 @@ impl Members {
 
     /// Turns the list of `take_changed` on or off.
     pub(crate) fn note_changes(&mut self, is_asked_for: bool) {
-        self.peers.changed = is_asked_for.then(Vec::new);
+        self.peers.changed = if is_asked_for { Some(Vec::new()) } else { None };
     }
 
     /// Returns the members that may have changed, been added or been removed since the last call.

@@ -329,7 +329,8 @@ impl Exchanges {
     /// Restarts the packet timeout for the next packet, in either direction.
     pub(crate) fn begin_step(&mut self, timing: Timing<'_>, id: ExchangeId) {
         if let Some(exchange) = self.open.get_mut(&id) {
-            (exchange.step, exchange.step_began_at) = (Deadline::Packet, timing.active);
+            exchange.step = Deadline::Packet;
+            exchange.step_began_at = timing.active;
             self.deadlines.set(id, exchange.due(timing));
         }
     }
@@ -369,9 +370,10 @@ impl Exchanges {
     /// Queues an [`Abort`], so that the caller cuts the connection of an exchange that is about to be closed.
     pub(crate) fn abort(&mut self, id: ExchangeId) {
         if let Some((exchange, due)) = self.open.get(&id).zip(self.deadlines.of(id)) {
-            let (deadline, since) = match due < exchange.total_due {
-                true => (exchange.step, exchange.step_began_at),
-                false => (Deadline::Total, exchange.opened_at),
+            let (deadline, since) = if due < exchange.total_due {
+                (exchange.step, exchange.step_began_at)
+            } else {
+                (Deadline::Total, exchange.opened_at)
             };
             let after = due.saturating_duration_since(since);
             self.aborts.push_back(Abort { exchange: id, deadline, after, peer: exchange.peer.clone() });
@@ -444,8 +446,9 @@ impl Exchanges {
     /// only fetches an answer that the peer has already written.
     pub(crate) fn redial(&mut self, timing: Timing<'_>, id: ExchangeId, is_answered: bool) -> Option<ExchangeId> {
         self.renumber(timing, id, |exchange| {
-            (exchange.step, exchange.carried_since, exchange.is_answered) =
-                (Deadline::Connect, timing.now, is_answered);
+            exchange.step = Deadline::Connect;
+            exchange.carried_since = timing.now;
+            exchange.is_answered = is_answered;
         })
     }
 
@@ -453,8 +456,10 @@ impl Exchanges {
     /// That answer proves that the peer was alive when the datagram was sent, and no later.
     pub(crate) fn return_to_datagrams(&mut self, timing: Timing<'_>, id: ExchangeId) -> Option<ExchangeId> {
         self.renumber(timing, id, |exchange| {
-            (exchange.step, exchange.is_established) = (Deadline::Packet, false);
-            (exchange.asked_at, exchange.carried_since) = (exchange.sent, exchange.sent);
+            exchange.step = Deadline::Packet;
+            exchange.is_established = false;
+            exchange.asked_at = exchange.sent;
+            exchange.carried_since = exchange.sent;
             if let Stage::Message { asked_at, .. } = &mut exchange.stage {
                 *asked_at = exchange.sent;
             }
@@ -470,7 +475,8 @@ impl Exchanges {
 
     /// Gives an exchange the id of the kept connection that carries it.
     pub(crate) fn move_to(&mut self, id: ExchangeId, connection: ExchangeId) {
-        let (due, late_at) = (self.deadlines.both(id), self.late.get(&id));
+        let due = self.deadlines.both(id);
+        let late_at = self.late.get(&id);
         if let Some((due, exchange)) = due.zip(self.remove(id)) {
             self.insert_as(connection, due, exchange);
             if let Some(late_at) = late_at {
@@ -500,7 +506,9 @@ impl Exchanges {
     pub(crate) fn take_over(&mut self, connection: ExchangeId, begun: ExchangeId) {
         let Some(Exchange { stage, asked_at, peer, .. }) = self.remove(begun) else { return };
         if let Some(exchange) = self.open.get_mut(&connection) {
-            (exchange.stage, exchange.asked_at, exchange.peer) = (stage, asked_at, peer);
+            exchange.stage = stage;
+            exchange.asked_at = asked_at;
+            exchange.peer = peer;
         }
     }
 
@@ -589,7 +597,8 @@ impl Exchanges {
         let was_postponed = self.open.get(&id)?.wait == Wait::Postponed;
         let pending = self.take_pending(id);
         let Exchange { stage, measures_reach, to, is_unanswered, .. } = self.remove(id)?;
-        Some(Closed { stage, measures_reach, unanswered: to.filter(|_| is_unanswered), pending, was_postponed })
+        let unanswered = if is_unanswered { to } else { None };
+        Some(Closed { stage, measures_reach, unanswered, pending, was_postponed })
     }
 
     fn remove(&mut self, id: ExchangeId) -> Option<Exchange> {

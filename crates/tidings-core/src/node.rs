@@ -18,7 +18,7 @@ use crate::dialect::aiocluster::Aiocluster;
 use crate::dialect::tidings::Tidings;
 use crate::exchange::{Abort, Closed, ExchangeId, Exchanges, Outcome, Pending, Purpose, Stage, Timing, Transmit};
 use crate::knowledge::Knowledge;
-use crate::members::{ForgetError, Peer};
+use crate::members::ForgetError;
 use crate::node::founding::Founding;
 use crate::node::isolation::Isolation;
 use crate::node::leaving::Leaving;
@@ -160,8 +160,11 @@ impl Node {
         self.input(now, |node, at| {
             node.lose_pooled(at, exchange, outcome);
             node.close(exchange, outcome);
-            let watched = node.kept.remove(exchange).filter(|_| outcome != Outcome::Cancelled);
-            if let Some((tidings, member)) = node.tidings.as_mut().zip(watched) {
+            let watched = node.kept.remove(exchange);
+            if outcome != Outcome::Cancelled
+                && let Some(member) = watched
+                && let Some(tidings) = &mut node.tidings
+            {
                 tidings.prober(&mut node.knowledge, at).hung_up(member);
             }
         });
@@ -273,8 +276,8 @@ impl Node {
                 return Ok(old);
             }
             let Some(generation) = old.generation_id().checked_add(1) else {
-                let (value, allowed) =
-                    (old.generation_id().to_string(), String::from("less, so that it can go up by one"));
+                let value = old.generation_id().to_string();
+                let allowed = String::from("less, so that it can go up by one");
                 return Err(ConfigError { field: "node_id.generation_id", value, allowed });
             };
             let new = NodeId::with_tls_name(old.name(), generation, address, old.tls_name().map(String::from));
@@ -388,10 +391,22 @@ impl Node {
         let tolerance = self.knowledge.config.gossip_interval.max(MIN_PAUSE);
         // Of several inputs after a stall, only the first is late.
         let least = if self.knowledge.pacer.detects_lateness { LATE } else { tolerance };
-        let deadline = if self.now >= before + least { self.next_deadline(before) } else { None };
-        let Some(expected) = deadline.map(|deadline| deadline.max(before)) else { return self.last_moment() };
+        if self.now >= before + least
+            && let Some(deadline) = self.next_deadline(before)
+        {
+            self.note_delay(before, deadline.max(before), tolerance);
+        }
+        self.last_moment()
+    }
+
+    /// Accounts for an input that may have come later than `expected`. The previous one came at `before`.
+    ///
+    /// A delay has up to three effects, each with a threshold of its own: from [`LATE`] it slows the pacer, beyond
+    /// [`LONGEST_STALL`] it prevents verdicts, and beyond `tolerance` it is a pause, which the active clock leaves out.
+    fn note_delay(&mut self, before: Instant, expected: Instant, tolerance: Duration) {
         self.note_lateness(self.now.saturating_duration_since(expected));
-        if let Some(tidings) = self.tidings.as_mut().filter(|_| self.now > expected + LONGEST_STALL) {
+        let is_long = self.now > expected + LONGEST_STALL;
+        if is_long && let Some(tidings) = &mut self.tidings {
             tidings.detection.stalls.note(expected, self.now, &self.knowledge.config);
         }
         if self.clock.notice(self.now, expected, tolerance) {
@@ -400,12 +415,11 @@ impl Node {
             self.exchanges.spare_until(self.clock.at(self.now) + MIN_PAUSE);
             let at = self.last_moment();
             // A node that detects its lateness allows for short stalls anyway. If each dropped its cases, none would end.
-            let is_stall = self.knowledge.pacer.detects_lateness && self.now <= expected + LONGEST_STALL;
-            if let Some(tidings) = self.tidings.as_mut().filter(|_| !is_stall) {
+            let is_short_stall = self.knowledge.pacer.detects_lateness && !is_long;
+            if !is_short_stall && let Some(tidings) = &mut self.tidings {
                 tidings.woke(&self.knowledge, at, before);
             }
         }
-        self.last_moment()
     }
 
     /// Returns the time of the last input.
@@ -459,8 +473,9 @@ impl Node {
             }
             self.seed_search.hurry(self.now);
         }
-        if let Some(address) =
-            unanswered.filter(|address| !self.seeds.contains(address) && !self.failure_opens_case(address))
+        if let Some(address) = unanswered
+            && !self.seeds.contains(&address)
+            && !self.failure_opens_case(&address)
         {
             let Knowledge { config, random, .. } = &mut self.knowledge;
             self.backoff.failed(self.now, &address, config.gossip_interval, random);
@@ -469,7 +484,10 @@ impl Node {
             self.knowledge.health.exchange_over(outcome);
         }
         let at = self.last_moment();
-        if let (Some(tidings), Some(pending)) = (&mut self.tidings, pending.filter(|pending| !pending.is_late)) {
+        if let Some(tidings) = &mut self.tidings
+            && let Some(pending) = pending
+            && !pending.is_late
+        {
             tidings.prober(&mut self.knowledge, at).failed(pending, Some(blamed));
         }
         let acknowledged = match stage {
@@ -502,8 +520,10 @@ impl Node {
             _ => outcome,
         };
         // An unanswered datagram says less than a refused connection, and does not replace it.
-        let is_news = |peer: &Peer| carrier == Carrier::Connection || peer.refused_at().is_none();
-        if let Some(id) = self.peer_at(address).filter(|(_, peer)| is_news(peer)).map(|(id, _)| id.clone()) {
+        if let Some((id, peer)) = self.peer_at(address)
+            && (carrier == Carrier::Connection || peer.refused_at().is_none())
+        {
+            let id = id.clone();
             self.knowledge.members.failed(&id, self.now, outcome);
             if carrier == Carrier::Connection {
                 self.knowledge.members.connected(&id, self.now, Some(outcome));
@@ -531,7 +551,10 @@ impl Node {
     /// for the exchange.
     fn withdraw(&mut self, exchange: ExchangeId) -> bool {
         let position = self.transmits.iter().position(|(_, transmit)| transmit.exchange == exchange);
-        let was_polled = position.and_then(|position| self.transmits.remove(position)).is_none();
+        if let Some(position) = position {
+            self.transmits.remove(position);
+        }
+        let was_polled = position.is_none();
         (was_polled && !self.datagrams.carry(exchange)) || self.is_reusable(exchange)
     }
 }

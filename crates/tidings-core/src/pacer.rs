@@ -168,8 +168,10 @@ impl Pacer {
         let is_starved = |index: &usize| others[*index].passed_over >= MOST_PASSED_OVER;
         let mut candidates = (0..others.len()).filter(|index| ready[*index].is_some());
         let chosen = candidates.clone().find(is_starved).or_else(|| candidates.next())?;
-        for (queue, _) in others.iter_mut().zip(ready).filter(|(_, position)| position.is_some()) {
-            queue.passed_over = queue.passed_over.saturating_add(1);
+        for (queue, position) in others.iter_mut().zip(ready) {
+            if position.is_some() {
+                queue.passed_over = queue.passed_over.saturating_add(1);
+            }
         }
         others[chosen].passed_over = 0;
         others[chosen].dials.remove(ready[chosen]?).map(|(_, dial)| dial)
@@ -206,7 +208,8 @@ impl Pacer {
 
     /// Returns when a waiting dial may be released, if that is after `now`.
     pub(crate) fn due(&self, now: Instant) -> Option<Instant> {
-        let (allowed_at, probes_at) = (self.allowance.opens_at(), self.probes.opens_at(PROBE_BURST));
+        let allowed_at = self.allowance.opens_at();
+        let probes_at = self.probes.opens_at(PROBE_BURST);
         if allowed_at <= now && probes_at <= now {
             return None;
         }

@@ -103,12 +103,14 @@ impl Deadlines {
     }
 
     /// Returns whether exactly these exchanges have deadlines.
-    pub(super) fn are(&self, mut exchanges: impl Iterator<Item = ExchangeId>) -> bool {
-        let is_due = |id: ExchangeId| self.usual.get(&id).is_some() && self.crowded.get(&id).is_some();
+    pub(super) fn are(&self, exchanges: impl Iterator<Item = ExchangeId>) -> bool {
         let mut count = 0;
-        exchanges.all(|id| {
+        for id in exchanges {
+            if self.both(id).is_none() {
+                return false;
+            }
             count += 1;
-            is_due(id)
-        }) && (self.usual.len(), self.crowded.len()) == (count, count)
+        }
+        self.usual.len() == count && self.crowded.len() == count
     }
 }

@@ -44,7 +44,10 @@ impl Source {
 
     /// Returns the source for a peer that answered at `host`, a name or an IP address.
     pub(crate) fn of_host(seed: u64, host: &str) -> Source {
-        host.parse().map_or_else(|_| Source::of(seed, host.as_bytes()), |ip| Source::of_ip(seed, ip))
+        match host.parse() {
+            Ok(ip) => Source::of_ip(seed, ip),
+            Err(_) => Source::of(seed, host.as_bytes()),
+        }
     }
 
     fn of(seed: u64, bytes: &[u8]) -> Source {

@@ -70,7 +70,9 @@ impl Exchanges {
     ) -> ExchangeId {
         let id = self.dial(timing, to, purpose, matches!(purpose, Purpose::Round(_)));
         if let Some(exchange) = self.open.get_mut(&id) {
-            (exchange.stage, exchange.priority, exchange.wait) = (stage, priority, Wait::InTime);
+            exchange.stage = stage;
+            exchange.priority = priority;
+            exchange.wait = Wait::InTime;
             self.late.set(id, late_at);
         }
         id
@@ -114,7 +116,8 @@ impl Exchanges {
     pub(crate) fn take_pending(&mut self, id: ExchangeId) -> Option<Pending> {
         let exchange = self.open.get_mut(&id).filter(|exchange| exchange.wait != Wait::Over)?;
         self.late.cancel(&id);
-        let is_late = matches!(core::mem::replace(&mut exchange.wait, Wait::Over), Wait::Late { .. });
+        let is_late = matches!(exchange.wait, Wait::Late { .. });
+        exchange.wait = Wait::Over;
         Some(Pending {
             purpose: exchange.purpose?,
             sent: exchange.sent,
@@ -128,7 +131,8 @@ impl Exchanges {
         let (_, id) = self.late.pop(now)?;
         let exchange = self.open.get_mut(&id)?;
         exchange.wait = Wait::Late { counted_to: now };
-        let (sent, carried_since) = (exchange.sent, exchange.carried_since);
+        let sent = exchange.sent;
+        let carried_since = exchange.carried_since;
         Some((id, exchange.to.clone()?, Pending { purpose: exchange.purpose?, sent, carried_since, is_late: false }))
     }
 

@@ -91,8 +91,8 @@ impl Node {
         let members = &self.knowledge.members;
         let is_former = |peer: &Peer| peer.was_live() && peer.liveness() != Liveness::Live;
         let is_known = members.at(dialled).any(|(_, peer)| !is_former(peer));
-        let is_named = || members.holder(got.name()).is_some_and(|holder| holder.gossip_advertise_addr() == dialled);
-        is_known && !is_named()
+        let is_named = members.holder(got.name()).is_some_and(|holder| holder.gossip_advertise_addr() == dialled);
+        is_known && !is_named
     }
 
     /// Marks a known node's advertised address as proven if the node dialled from that IP: the address is not invented.

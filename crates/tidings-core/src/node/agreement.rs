@@ -152,9 +152,10 @@ impl Node {
         let mut answer = tidings.who_are_you(&mut self.knowledge, Kind::Answer);
         answer.who = asks;
         let answer = tidings.packet(&mut self.knowledge, at, answer, &Versions::NONE);
-        Ok(match asks {
-            true => self.exchanges.wait_for(via, Stage::unintroduced(at.now), Some(answer)),
-            false => self.exchanges.complete(via, None, Some(answer)),
+        Ok(if asks {
+            self.exchanges.wait_for(via, Stage::unintroduced(at.now), Some(answer))
+        } else {
+            self.exchanges.complete(via, None, Some(answer))
         })
     }
 }

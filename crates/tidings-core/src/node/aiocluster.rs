@@ -43,19 +43,21 @@ impl Node {
             || *cluster_id != *self.config().cluster_id
         {
             let rejected = self.reject_cluster(cluster_id, sender_of(&message));
-            let answer = is_opening.then(|| self.aiocluster.bad_cluster(&mut self.knowledge, at));
+            let answer = if is_opening { Some(self.aiocluster.bad_cluster(&mut self.knowledge, at)) } else { None };
             return Ok(Reply::rejecting(rejected, answer));
         }
         if sender_of(&message) == Some(self.id()) {
             if let Message::Syn { digest } | Message::SynAck { digest, .. } = &message
                 && let Some(entry) = digest.entries.first()
             {
-                let (written, transit, proof) = (at.now, Duration::ZERO, Proof::Presence);
+                let written = at.now;
+                let transit = Duration::ZERO;
+                let proof = Proof::Presence;
                 let sender = Sender { id: &entry.node_id, source, protocol_revision, proof, written, transit };
                 self.hear_itself(at, dialled, &entry.report(sender));
             }
             // Answer anyway, so that the dialler learns which node it has reached.
-            let answer = is_opening.then(|| self.aiocluster.introduction(&mut self.knowledge, at));
+            let answer = if is_opening { Some(self.aiocluster.introduction(&mut self.knowledge, at)) } else { None };
             return Ok(Reply::rejecting(Rejected::OwnPacket, answer));
         }
 
@@ -66,7 +68,8 @@ impl Node {
                 // The Syn was written before the connection was established.
                 let timeouts = &self.knowledge.config.exchange_timeouts;
                 let under_way = timeouts.total.min(timeouts.connect + timeouts.packet);
-                let (written, transit) = (accepted_at, under_way + may_have_waited);
+                let written = accepted_at;
+                let transit = under_way + may_have_waited;
                 self.hear_claim(at, Claimant { id: &from, proof, written, transit }, dialect);
                 if self.tidings.is_some() && dialect.is_some() {
                     // The sender has missed a change of dialect. The answer tells it so, and it dials again.
@@ -89,7 +92,8 @@ impl Node {
                 let from = first_of(digest).ok_or(unexpected)?;
                 let proof = self.admit(dialled, from, is_certified)?;
                 self.backoff.answered(to);
-                let (written, transit) = (asked_at, Duration::ZERO);
+                let written = asked_at;
+                let transit = Duration::ZERO;
                 self.hear_claim(at, Claimant { id: from, proof, written, transit }, dialect);
                 if self.tidings.is_some() && dialect.is_some() {
                     return Ok(self.exchanges.complete(via, None, None));

@@ -45,57 +45,65 @@ impl Node {
 
     /// Handles a datagram that came from `from`. Returns why the packet in it was rejected, if it was. Log this.
     pub fn handle_datagram(&mut self, now: Instant, from: SocketAddr, datagram: &[u8]) -> Option<Rejected> {
-        self.input(now, |node, at| {
-            node.knowledge.stats.datagrams_received += 1;
-            if !node.datagrams.is_used() {
+        self.input(now, |node, at| node.take_datagram(at, from, datagram))
+    }
+
+    /// Finds or opens the exchange that a datagram belongs to, and passes its packet on.
+    fn take_datagram(&mut self, at: Moment, from: SocketAddr, datagram: &[u8]) -> Option<Rejected> {
+        self.knowledge.stats.datagrams_received += 1;
+        if !self.datagrams.is_used() {
+            return None;
+        }
+        let Some((number, body)) = datagram::decode(datagram) else {
+            self.knowledge.stats.rejected.malformed += 1;
+            return None;
+        };
+        let (via, packet) = match body {
+            Body::Question { to, packet } => (self.accept_question(at, from, number, to, packet)?, packet),
+            Body::More(packet) => (Via::Accepted(self.datagrams.accepted(number, from.ip())?), packet),
+            Body::Answer(packet) => (Via::Dialled(self.accept_answer(at, number, packet)?), packet),
+            Body::Connect => {
+                match self.datagrams.dialled(number)? {
+                    Answered::InDatagrams(exchange) => self.resume(at, exchange, b""),
+                    Answered::Late(connection) => drop(self.datagrams.leave_to(connection)),
+                }
                 return None;
             }
-            let Some((number, body)) = datagram::decode(datagram) else {
-                node.knowledge.stats.rejected.malformed += 1;
+            Body::Prove(token) => {
+                self.datagrams.prove(at.now, number, token, |exchange| self.exchanges.is_fresh(exchange, at.now));
                 return None;
-            };
-            let (via, packet) = match body {
-                Body::Question { to, packet } => (node.accept_question(at, from, number, to, packet)?, packet),
-                Body::More(packet) => (Via::Accepted(node.datagrams.accepted(number, from.ip())?), packet),
-                Body::Answer(packet) => (Via::Dialled(node.accept_answer(at, number, packet)?), packet),
-                Body::Connect => {
-                    match node.datagrams.dialled(number)? {
-                        Answered::InDatagrams(exchange) => node.resume(at, exchange, b""),
-                        Answered::Late(connection) => drop(node.datagrams.leave_to(connection)),
-                    }
-                    return None;
-                }
-                Body::Prove(token) => {
-                    node.datagrams.prove(at.now, number, token, |exchange| node.exchanges.is_fresh(exchange, at.now));
-                    return None;
-                }
-                Body::Part(body) => {
-                    node.take_part(at, number, body);
-                    return None;
-                }
-                Body::Resume(_) | Body::End => {
-                    node.knowledge.stats.rejected.malformed += 1;
-                    return None;
-                }
-            };
-            let exchange = via.exchange();
-            node.datagrams.received(exchange, datagram.len());
-            let Reply { packet, next, rejected } = node.handle_packet(now, via, packet, &PeerIdentity::Plaintext);
-            if let Via::Accepted(exchange) = via {
-                node.allow_for_connecting(at, exchange);
             }
-            if let Some(packet) = packet
-                && !node.datagrams.go_on(exchange, &packet, next)
-            {
-                if let Via::Dialled(exchange) = via {
-                    node.resume(at, exchange, &packet);
-                }
-            } else if next == Next::Close {
-                let outcome = if rejected.is_some() { Outcome::Rejected } else { Outcome::Done };
-                node.handle_closed(now, exchange, outcome);
+            Body::Part(body) => {
+                self.take_part(at, number, body);
+                return None;
             }
-            rejected
-        })
+            Body::Resume(_) | Body::End => {
+                self.knowledge.stats.rejected.malformed += 1;
+                return None;
+            }
+        };
+        self.datagrams.received(via.exchange(), datagram.len());
+        self.answer_datagram(at, via, packet)
+    }
+
+    /// Handles a packet that came in a datagram. If the reply does not fit in one, the exchange moves to a connection.
+    fn answer_datagram(&mut self, at: Moment, via: Via, packet: &[u8]) -> Option<Rejected> {
+        let exchange = via.exchange();
+        let Reply { packet, next, rejected } = self.handle_packet(at.now, via, packet, &PeerIdentity::Plaintext);
+        if let Via::Accepted(exchange) = via {
+            self.allow_for_connecting(at, exchange);
+        }
+        if let Some(packet) = packet
+            && !self.datagrams.go_on(exchange, &packet, next)
+        {
+            if let Via::Dialled(exchange) = via {
+                self.resume(at, exchange, &packet);
+            }
+        } else if next == Next::Close {
+            let outcome = if rejected.is_some() { Outcome::Rejected } else { Outcome::Done };
+            self.handle_closed(at.now, exchange, outcome);
+        }
+        rejected
     }
 
     /// Accepts an exchange that a peer opens with a datagram, if the source address is proved and the datagram is neither
@@ -110,7 +118,7 @@ impl Node {
     ) -> Option<Via> {
         let origin = self.origin_of(packet)?;
         let own = self.knowledge.hash_of(self.id());
-        if (origin.sender, origin.run) == (own, self.knowledge.run) {
+        if origin.sender == own && origin.run == self.knowledge.run {
             // This node's own question has come back.
             self.datagrams.answered(at.now, number, own);
             return None;
@@ -241,8 +249,8 @@ impl Node {
             (Via::Accepted(connection), (number, Body::Resume(rest))) => {
                 let last = Reply { packet: None, next: Next::Close, rejected: None };
                 let reply = self.take_over(at, connection, number, rest, peer).unwrap_or(last);
-                let end = || datagram::encode(number, &Body::End);
-                Some(Reply { packet: reply.packet.or_else(|| Some(end())), ..reply })
+                let packet = reply.packet.unwrap_or_else(|| datagram::encode(number, &Body::End));
+                Some(Reply { packet: Some(packet), ..reply })
             }
             (Via::Dialled(exchange), (_, Body::End)) if self.datagrams.is_used() => {
                 self.hear_end(at, exchange);

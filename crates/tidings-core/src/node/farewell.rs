@@ -93,7 +93,8 @@ impl Node {
     pub(super) fn finish_farewell(&mut self) {
         let Knowledge { members, config, .. } = &self.knowledge;
         if let Some(leaving) = self.leaving.take_if(|leaving| leaving.is_over(self.now, members, config)) {
-            let (notified, missing) = (leaving.notified(members, config), leaving.missing_live(members, config));
+            let notified = leaving.notified(members, config);
+            let missing = leaving.missing_live(members, config);
             self.knowledge.emit(EventKind::LeaveFinished { notified, missing });
         }
     }

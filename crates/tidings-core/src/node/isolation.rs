@@ -43,7 +43,8 @@ impl Isolation {
             let together = TOGETHER.max(config.gossip_interval.saturating_mul(TOGETHER_ROUNDS));
             self.counts_from = self.counts_from.max(now - together);
             if now >= self.period_began + together {
-                (self.most_live, self.period_began) = ([self.most_live[1], self.reachable], now);
+                self.most_live = [self.most_live[1], self.reachable];
+                self.period_began = now;
             }
         }
         self.counts_from
@@ -55,7 +56,8 @@ impl Isolation {
         let was_isolated = self.is_isolated();
         self.most_live[1] = self.most_live[1].max(live);
         let [before, since] = self.most_live;
-        (self.reachable, self.known) = (live, (live + lost).min(before.max(since)));
+        self.reachable = live;
+        self.known = (live + lost).min(before.max(since));
         let Isolation { reachable, known, .. } = *self;
         match (was_isolated, self.is_isolated()) {
             (false, true) => Some(EventKind::Isolated { reachable, known }),

@@ -55,7 +55,8 @@ pub(crate) struct Leaving {
 
 impl Leaving {
     pub(crate) fn new(now: Instant, version: u64, config: &Config, watcher: Option<NodeId>) -> Leaving {
-        let (first, deadline) = (watcher.map(|id| id.gossip_advertise_addr().clone()), now + config.longest_farewell());
+        let first = watcher.map(|id| id.gossip_advertise_addr().clone());
+        let deadline = now + config.longest_farewell();
         Leaving { version, first, notified: BTreeSet::new(), tried: BTreeSet::new(), behind: BTreeSet::new(), deadline }
     }
 
@@ -116,10 +117,16 @@ impl Leaving {
     }
 
     pub(crate) fn is_over(&self, now: Instant, members: &Members, config: &Config) -> bool {
+        if now >= self.deadline {
+            return true;
+        }
+        if self.missing(members, config) > 0 {
+            return false;
+        }
         // If this node may dial no member, it waits, so that members can dial it and learn of the farewell.
-        let mut staying = members.with_liveness(Liveness::Live).filter(|(_, peer)| !peer.is_leaving());
-        let mut is_waiting = || staying.next().is_some() && candidates(members, config).is_empty();
-        now >= self.deadline || (self.missing(members, config) == 0 && !is_waiting())
+        let any_stays = members.with_liveness(Liveness::Live).any(|(_, peer)| !peer.is_leaving());
+        let is_waiting = any_stays && candidates(members, config).is_empty();
+        !is_waiting
     }
 
     /// Returns how many live members should have been notified and were not.

@@ -41,7 +41,9 @@ impl OwnAddresses {
         let doublings = before.map_or(0, |wait| wait.doublings.saturating_add(1).min(MAX_DOUBLINGS));
         if before.is_none() && self.addresses.len() >= MAX_ADDRESSES {
             let soonest = self.addresses.iter().min_by_key(|(_, wait)| wait.until).map(|(address, _)| address.clone());
-            soonest.and_then(|address| self.addresses.remove(&address));
+            if let Some(soonest) = soonest {
+                self.addresses.remove(&soonest);
+            }
         }
         // The next round is the first one that skips the address.
         let until = now + gossip_interval * (1 << doublings) + gossip_interval / 2;

@@ -56,7 +56,7 @@ impl Node {
         if late >= LATE && self.knowledge.pacer.detects_lateness {
             self.knowledge.stats.timers_late += 1;
             let becomes_busy = self.knowledge.pacer.ran_late(self.now, late, &self.knowledge.config);
-            if let Some(tidings) = self.tidings.as_mut().filter(|_| becomes_busy) {
+            if becomes_busy && let Some(tidings) = &mut self.tidings {
                 tidings.announce(self.now - late);
             }
             self.exchanges.postpone(late);
@@ -80,14 +80,14 @@ impl Node {
             let may_repeat = self.may_repeat(at.now);
             let Node { knowledge, exchanges, datagrams, .. } = self;
             let is_datagram = |dial: &Dial| dial.purpose.is_brief() && datagrams.may_reach(at.now, &dial.to);
-            let may_hang = |dial: &Dial| !may_repeat && !is_datagram(dial);
-            let awaits_turn = |dial: &Dial| {
+            let released = knowledge.pacer.release(at.now, |dial| {
                 let may_wait = dial.purpose.may_share_connection() && dial.priority != Priority::Probe;
-                may_wait && knowledge.pool.is_worth_waiting(&dial.to) && !is_datagram(dial)
-            };
-            let is_blocked = |dial: &Dial| awaits_turn(dial) || (may_hang(dial) && must_wait(exchanges, dial));
-            let Some(dial) = knowledge.pacer.release(at.now, is_blocked) else { return };
-            if may_hang(&dial) && self.count_waiting_as_probe(at, &dial) {
+                let awaits_turn = may_wait && knowledge.pool.is_worth_waiting(&dial.to);
+                !is_datagram(dial) && (awaits_turn || (!may_repeat && must_wait(exchanges, dial)))
+            });
+            let Some(dial) = released else { return };
+            let may_hang = !may_repeat && !is_datagram(&dial);
+            if may_hang && self.count_waiting_as_probe(at, &dial) {
                 continue;
             }
             let purpose = dial.purpose;
@@ -119,8 +119,11 @@ impl Node {
     /// Returns whether a connection that the member has accepted and not answered takes the place of this probe. A
     /// stopped process accepts connections too, so each timeout that passes counts as a failed probe.
     fn count_waiting_as_probe(&mut self, at: Moment, dial: &Dial) -> bool {
-        let hanging = hanging(&self.exchanges, &dial.to, dial.purpose).filter(|_| dial.purpose.is_probe());
-        let Some((Unanswered { id, .. }, tidings)) = hanging.zip(self.tidings.as_mut()) else { return false };
+        if !dial.purpose.is_probe() {
+            return false;
+        }
+        let Some(Unanswered { id, .. }) = hanging(&self.exchanges, &dial.to, dial.purpose) else { return false };
+        let Some(tidings) = &mut self.tidings else { return false };
         let timeout = tidings.detection.timeout(&self.knowledge, Carrier::Connection);
         let sent = match dial.purpose {
             Purpose::Relay { .. } => Some(at.now - timeout),
@@ -139,10 +142,14 @@ impl Node {
             self.knowledge.stats.dials_refused += 1;
             return None;
         }
-        let (purpose, priority) = (dial.purpose, dial.priority);
-        let opening = match self.tidings.is_some() {
-            true => self.make_room(&dial).then(|| self.dial_tidings(at, dial)).flatten(),
-            false => self.dial_aiocluster(at, dial).map(|transmit| Opening { transmit, datagram: None, pooled: None }),
+        let purpose = dial.purpose;
+        let priority = dial.priority;
+        let opening = if self.tidings.is_none() {
+            self.dial_aiocluster(at, dial).map(|transmit| Opening { transmit, datagram: None, pooled: None })
+        } else if self.make_room(&dial) {
+            self.dial_tidings(at, dial)
+        } else {
+            None
         };
         let Some(opening) = opening else {
             self.knowledge.stats.exchanges_not_opened += 1;
@@ -159,30 +166,31 @@ impl Node {
 
     /// Returns whether a place is free for `dial`. If none is, an unanswered exchange that matters less gives up its own.
     fn make_room(&mut self, dial: &Dial) -> bool {
-        let is_full = |node: &Node| {
-            let (config, gossip) = (&node.knowledge.config, node.exchanges.gossip());
-            match dial.purpose.is_gossip() {
-                true => gossip >= config.max_concurrent_gossip,
-                false => node.exchanges.dialled() - gossip >= config.max_dialled() - config.max_concurrent_gossip,
-            }
-        };
         // Connections that the caller has yet to cut count too.
         let uncut = self.exchanges.aborts().len();
-        if !is_full(self) {
+        if !self.is_full(dial.purpose) {
             return self.exchanges.dialled() + uncut < self.knowledge.config.max_dialled() + MOST_GIVEN_UP;
         }
-        let gives_way = |other: &Unanswered<'_>| {
-            let is_outranked = dial.priority <= Priority::Probe && other.priority > Priority::Probe;
-            let is_spent = other.is_late && !other.purpose.is_worth_waiting();
-            other.purpose.is_gossip() == dial.purpose.is_gossip() && (is_spent || is_outranked)
-        };
-        let others = self.exchanges.unanswered().filter(gives_way);
+        let others = self.exchanges.unanswered().filter(|other| gives_way(other, dial));
         let least = others.min_by_key(|other| (!other.is_late, core::cmp::Reverse(other.priority)));
-        if let Some(exchange) = least.map(|other| other.id).filter(|_| uncut < MOST_GIVEN_UP) {
+        if uncut < MOST_GIVEN_UP
+            && let Some(Unanswered { id: exchange, .. }) = least
+        {
             self.give_up_connection(exchange);
             self.close(exchange, Outcome::Cancelled);
         }
-        !is_full(self)
+        !self.is_full(dial.purpose)
+    }
+
+    /// Returns whether all places for exchanges with this purpose are taken. Gossip has places of its own.
+    fn is_full(&self, purpose: Purpose) -> bool {
+        let config = &self.knowledge.config;
+        let gossip = self.exchanges.gossip();
+        if purpose.is_gossip() {
+            gossip >= config.max_concurrent_gossip
+        } else {
+            self.exchanges.dialled() - gossip >= config.max_dialled() - config.max_concurrent_gossip
+        }
     }
 
     /// Sends an opening packet: in a datagram if it may and fits, and otherwise over a connection.
@@ -219,14 +227,16 @@ impl Node {
     /// tells a refusal from silence for all probes of a member, except under heavy packet loss.
     pub(super) fn may_fall_back(&self, now: Instant, exchange: ExchangeId) -> bool {
         let Some(this) = self.exchanges.unanswered().find(|other| other.id == exchange) else { return false };
-        let is_enough = |other: Unanswered<'_>| {
-            let is_dialling = this.purpose.is_probe() && !other.is_late && !self.datagrams.carry(other.id);
-            other.is_like(this.to, this.purpose) && (other.is_established || is_dialling)
-        };
         // Each failed probe is evidence. If UDP is blocked, one lost segment would otherwise fail all probes of a case.
         let needs_own_try = self.may_repeat(now) && self.probes_member_in_doubt(this.purpose);
         self.knowledge.pacer.admits(now, this.priority)
-            && (needs_own_try || !self.exchanges.unanswered().any(is_enough))
+            && (needs_own_try || !self.exchanges.unanswered().any(|other| self.stands_in_for(&other, &this)))
+    }
+
+    /// Returns whether the connection of `other` will show all that a connection for `this` would.
+    fn stands_in_for(&self, other: &Unanswered<'_>, this: &Unanswered<'_>) -> bool {
+        let is_dialling = this.purpose.is_probe() && !other.is_late && !self.datagrams.carry(other.id);
+        other.is_like(this.to, this.purpose) && (other.is_established || is_dialling)
     }
 
     fn probes_member_in_doubt(&self, purpose: Purpose) -> bool {
@@ -255,6 +265,13 @@ pub(super) struct Question {
 /// Returns a connection for the same purpose that the node at `to` has accepted and not answered.
 fn hanging<'a>(exchanges: &'a Exchanges, to: &Address, purpose: Purpose) -> Option<Unanswered<'a>> {
     exchanges.unanswered().find(|other| other.is_established && other.is_like(to, purpose))
+}
+
+/// Returns whether `other` may be cancelled to make room for `dial`.
+fn gives_way(other: &Unanswered<'_>, dial: &Dial) -> bool {
+    let is_outranked = dial.priority <= Priority::Probe && other.priority > Priority::Probe;
+    let is_spent = other.is_late && !other.purpose.is_worth_waiting();
+    other.purpose.is_gossip() == dial.purpose.is_gossip() && (is_spent || is_outranked)
 }
 
 /// Returns whether `dial` waits for the outcome of such a connection. A probe does not if that already gives its result.

@@ -71,13 +71,11 @@ impl Node {
         // The round trip decides how long a datagram may take, and one over a connection may include retransmissions
         // or a piece of a transfer.
         let has_datagrams = self.datagrams.may_reach(at.now, id.gossip_advertise_addr());
-        if !self.datagrams.carry(exchange) && (has_datagrams || matches!(purpose, Some(Purpose::Transfer(_)))) {
-            round_trip = self
-                .knowledge
-                .members
-                .get(&id)
-                .and_then(Peer::round_trip)
-                .map_or(round_trip, |last| last.min(round_trip));
+        if !self.datagrams.carry(exchange)
+            && (has_datagrams || matches!(purpose, Some(Purpose::Transfer(_))))
+            && let Some(last) = self.knowledge.members.get(&id).and_then(Peer::round_trip)
+        {
+            round_trip = round_trip.min(last);
         }
         if !self.datagrams.carry(exchange) {
             self.knowledge.members.connected(&id, at.now, None);
@@ -89,7 +87,7 @@ impl Node {
 
     fn count_rejected(&mut self, rejected: &Rejected) {
         let counts = &mut self.knowledge.stats.rejected;
-        *match rejected {
+        let count = match rejected {
             Rejected::Malformed(_) => &mut counts.malformed,
             Rejected::OtherCluster { .. } => &mut counts.other_cluster,
             Rejected::UnexpectedMessage { .. } => &mut counts.unexpected_message,
@@ -99,6 +97,7 @@ impl Node {
             Rejected::WrongName { .. } | Rejected::NameTaken { .. } | Rejected::NodeNameMismatch { .. } => {
                 &mut counts.wrong_name
             }
-        } += 1;
+        };
+        *count += 1;
     }
 }

@@ -18,7 +18,8 @@ impl Node {
     /// Everything that this node knows at the moment. Snapshots share key-values instead of copying them.
     #[must_use]
     pub fn snapshot(&self, now: Instant) -> Snapshot {
-        let (view, peers) = (self.view(now), self.knowledge.members.iter_sorted());
+        let view = self.view(now);
+        let peers = self.knowledge.members.iter_sorted();
         let mut members: Vec<Member> = peers.map(|(id, peer)| view.member(id, peer)).collect();
         let position = members.partition_point(|member| member.id < *self.id());
         members.insert(position, self.as_member(now));
@@ -83,8 +84,12 @@ impl Node {
     /// The live nodes, starting with this one.
     #[must_use]
     pub fn live_nodes(&self) -> Vec<NodeId> {
-        let own = core::iter::once(self.id().clone()).filter(|_| !self.knowledge.own.has_left());
-        own.chain(self.ids_with(Liveness::Live)).collect()
+        let mut live = Vec::new();
+        if !self.knowledge.own.has_left() {
+            live.push(self.id().clone());
+        }
+        live.extend(self.ids_with(Liveness::Live));
+        live
     }
 
     /// The nodes that are silent, and those not yet heard from often enough to count as live.
@@ -96,8 +101,12 @@ impl Node {
     /// The nodes that have left gracefully.
     #[must_use]
     pub fn left_nodes(&self) -> Vec<NodeId> {
-        let own = core::iter::once(self.id().clone()).filter(|_| self.knowledge.own.has_left());
-        own.chain(self.ids_with(Liveness::Left)).collect()
+        let mut left = Vec::new();
+        if self.knowledge.own.has_left() {
+            left.push(self.id().clone());
+        }
+        left.extend(self.ids_with(Liveness::Left));
+        left
     }
 
     pub(super) fn ids_with(&self, liveness: Liveness) -> impl Iterator<Item = NodeId> {
@@ -204,13 +213,14 @@ struct View<'a> {
 
 impl View<'_> {
     fn member(&self, id: &NodeId, peer: &Peer) -> Member {
-        let tidings = self
-            .node
-            .tidings
-            .as_ref()
-            .filter(|tidings| tidings.detection.busy.has_any() && peer.liveness() == Liveness::Live);
-        let busy_since =
-            tidings.and_then(|tidings| tidings.detection.busy.since(self.now, self.node.knowledge.hash_of(id)));
+        let busy_since = if let Some(tidings) = &self.node.tidings
+            && tidings.detection.busy.has_any()
+            && peer.liveness() == Liveness::Live
+        {
+            tidings.detection.busy.since(self.now, self.node.knowledge.hash_of(id))
+        } else {
+            None
+        };
         Member {
             id: id.clone(),
             liveness: peer.shown(),

@@ -151,9 +151,8 @@ impl Node {
 
     /// Handles a further datagram of a reply, if this node awaits any under this number.
     pub(super) fn take_part(&mut self, at: Moment, number: u32, body: &[u8]) {
-        let Some((giver, tidings)) = self.datagrams.parts.take(at.now, number).zip(self.tidings.as_mut()) else {
-            return;
-        };
+        let Some(giver) = self.datagrams.parts.take(at.now, number) else { return };
+        let Some(tidings) = &mut self.tidings else { return };
         let stats = &mut self.knowledge.stats;
         stats.bytes_received += body.len() as u64;
         stats.work.touch(body.len());

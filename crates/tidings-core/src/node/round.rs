@@ -55,25 +55,31 @@ impl Node {
             self.found_or_ask_seeds(at);
             self.follow_and_dial();
         } else {
-            let (hanging, detector) = (self.exchanges.dialled(), self.knowledge.detector());
-            let dialling = round::Dialling { avoided: &avoided, backoff: &self.backoff, hanging, detector };
-            let Knowledge { members, config, random, stats, .. } = &mut self.knowledge;
-            let targets = round::targets(members, &self.seeds, dialling, at, config, random, stats);
-            // The first targets spread this node's heartbeat, which is its only proof of life in this dialect.
-            let vital = config.gossip_count;
-            for (number, target) in targets.into_iter().enumerate() {
-                let priority = if number < vital { Priority::Vital } else { Priority::Repair };
-                self.want(Dial::new(target, Purpose::Try).with(priority));
-            }
-            self.release_dials(at);
-            if self.knowledge.members.live_len() == 0 {
-                // The targets already include one seed.
-                self.begin_seed_search(at.now, &avoided, 1);
-            }
+            self.dial_aiocluster_round(at, &avoided);
         }
         if let Some(leaving) = &mut self.leaving {
             leaving.try_again();
             self.dial_for_farewell(at);
+        }
+    }
+
+    /// Dials the peers of a round in aiocluster's dialect, and searches the seeds while no member is live.
+    fn dial_aiocluster_round(&mut self, at: Moment, avoided: &[Address]) {
+        let hanging = self.exchanges.dialled();
+        let detector = self.knowledge.detector();
+        let dialling = round::Dialling { avoided, backoff: &self.backoff, hanging, detector };
+        let Knowledge { members, config, random, stats, .. } = &mut self.knowledge;
+        let targets = round::targets(members, &self.seeds, dialling, at, config, random, stats);
+        // The first targets spread this node's heartbeat, which is its only proof of life in this dialect.
+        let vital = config.gossip_count;
+        for (number, target) in targets.into_iter().enumerate() {
+            let priority = if number < vital { Priority::Vital } else { Priority::Repair };
+            self.want(Dial::new(target, Purpose::Try).with(priority));
+        }
+        self.release_dials(at);
+        if self.knowledge.members.live_len() == 0 {
+            // The targets already include one seed.
+            self.begin_seed_search(at.now, avoided, 1);
         }
     }
 
@@ -98,11 +104,16 @@ impl Node {
 
     /// Checks whether this node is cut off from most of the members that it knew, and emits an event if that changed.
     pub(super) fn look_at_reach(&mut self) {
-        let (members, then) = (&self.knowledge.members, self.isolation.counts_from(self.now, &self.knowledge.config));
-        let by_heartbeats = || (members.live_len(), members.lost_since(then));
-        let tidings = self.tidings.as_ref();
-        let (live, lost) = tidings.map_or_else(by_heartbeats, |tidings| tidings.view().reach(&self.knowledge, then));
-        if let Some(news) = self.isolation.note(live, lost).filter(|_| !self.knowledge.own.has_left()) {
+        let members = &self.knowledge.members;
+        let then = self.isolation.counts_from(self.now, &self.knowledge.config);
+        let (live, lost) = match &self.tidings {
+            Some(tidings) => tidings.view().reach(&self.knowledge, then),
+            None => (members.live_len(), members.lost_since(then)),
+        };
+        let news = self.isolation.note(live, lost);
+        if let Some(news) = news
+            && !self.knowledge.own.has_left()
+        {
             self.knowledge.emit(news);
         }
     }

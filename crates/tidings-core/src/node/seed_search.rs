@@ -48,7 +48,7 @@ impl SeedSearch {
 
     /// Returns when to dial the next seeds.
     pub(crate) fn due(&self) -> Option<Instant> {
-        (!self.waiting.is_empty()).then_some(self.next_at)
+        if self.waiting.is_empty() { None } else { Some(self.next_at) }
     }
 
     /// Removes and returns the seeds to dial now.

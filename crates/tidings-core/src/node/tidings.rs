@@ -34,7 +34,8 @@ impl Node {
         const LATE: Duration = Duration::from_secs(2);
         let step = self.tidings.as_ref()?.detection.timeout(&self.knowledge, Carrier::Connection);
         let configured = &self.knowledge.config.exchange_timeouts;
-        let (connect, packet) = ((step * 2 + LATE).min(configured.connect), (step + LATE).min(configured.packet));
+        let connect = (step * 2 + LATE).min(configured.connect);
+        let packet = (step + LATE).min(configured.packet);
         Some(ExchangeTimeouts { connect, packet, total: configured.total })
     }
 
@@ -93,12 +94,14 @@ impl Node {
 
     /// Opens an exchange in the tidings dialect, and builds its first packet.
     pub(super) fn dial_tidings(&mut self, at: Moment, dial: Dial) -> Option<Opening> {
-        let (timeouts, tidings) = self.tidings_timeouts().zip(self.tidings.as_ref())?;
+        let timeouts = self.tidings_timeouts()?;
+        let tidings = self.tidings.as_ref()?;
         let peer = tidings.membership.dialled(&self.knowledge, dial.purpose).or_else(|| self.peer_at(&dial.to));
         let is_live = peer.is_some_and(|(_, peer)| peer.liveness() == Liveness::Live);
         let hashed = peer.map(|(id, peer)| (self.knowledge.hash_of(id), peer));
-        let reader = hashed.filter(|_| dial.purpose.is_brief() && self.datagrams.may_reach(at.now, &dial.to));
-        let member = peer.filter(|_| is_live && reader.is_none()).map(|(id, _)| id);
+        let suits_datagrams = dial.purpose.is_brief() && self.datagrams.may_reach(at.now, &dial.to);
+        let reader = if suits_datagrams { hashed } else { None };
+        let member = if is_live && reader.is_none() { peer.map(|(id, _)| id) } else { None };
         let route = member.and_then(|member| self.route(at.now, &dial, member));
         let carrier = match route {
             Some(Route::Reuse(_)) => Carrier::Reused,
@@ -163,7 +166,8 @@ impl Node {
         if message.own.is_some() && *cluster_id != *self.config().cluster_id {
             let rejected = self.reject_cluster(cluster_id, introduced(&message));
             // Answer with this node's id and cluster id, so that the peer detects the mismatch too.
-            return Ok(Reply::rejecting(rejected, opens.then(|| self.who_are_you(Kind::Answer)).flatten()));
+            let answer = if opens { self.who_are_you(Kind::Answer) } else { None };
+            return Ok(Reply::rejecting(rejected, answer));
         }
         if self.tidings.is_none() {
             return self.take_stray_tidings(at, incoming, &message);
@@ -209,10 +213,8 @@ impl Node {
         if id == self.id() {
             self.hear_own_message(at, dialled, message);
             // Answer anyway, so that the dialler learns which node it has reached.
-            return Ok(Reply::rejecting(
-                Rejected::OwnPacket,
-                is_first.then(|| self.who_are_you(Kind::Answer)).flatten(),
-            ));
+            let answer = if is_first { self.who_are_you(Kind::Answer) } else { None };
+            return Ok(Reply::rejecting(Rejected::OwnPacket, answer));
         }
         let (lived, is_opening, is_announced, acknowledged, table_request) = match stage {
             Stage::Syn { accepted_at, .. } => (accepted_at, true, false, None, None),
@@ -229,7 +231,8 @@ impl Node {
         }
         self.exchanges.introduce(via, id);
         // An answer was written after this node's question. An opening message may be older than its exchange.
-        let (hash, extras) = (message.sender, Extras::of(packet));
+        let hash = message.sender;
+        let extras = Extras::of(packet);
         let mut from = Sender {
             id,
             hash,
@@ -293,8 +296,14 @@ impl Node {
             self.datagrams.await_parts(at.now, from.exchange, from.hash, MOST_DATAGRAMS - 1);
         }
         let is_kept = !reads_on && self.keep(via, id, message, answered);
-        let answer = answer.map(|answer| Message { more: answer.more || is_kept, ..answer }).zip(self.tidings.as_mut());
-        let answer = answer.map(|(answer, tidings)| tidings.packet(&mut self.knowledge, at, answer, &versions));
+        let answer = if let Some(mut answer) = answer
+            && let Some(tidings) = &mut self.tidings
+        {
+            answer.more |= is_kept;
+            Some(tidings.packet(&mut self.knowledge, at, answer, &versions))
+        } else {
+            None
+        };
         if is_transfer {
             let piece = if from.is_dialler { answer.as_ref().map_or(0, Bytes::len) } else { packet.len() };
             self.exchanges.prolong(timing(&self.knowledge.config, at), from.exchange, piece);

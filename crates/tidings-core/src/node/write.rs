@@ -72,19 +72,9 @@ impl Node {
     /// would reject a change. Nothing changes in that case.
     pub fn write(&mut self, now: Instant, batch: &Batch) -> Result<u64, SetError> {
         self.input(now, |node, at| {
+            check_expected(&node.knowledge.own, batch)?;
             // The clone is cheap: it shares all unchanged key-values.
             let mut own = node.knowledge.own.clone();
-            for expected in batch.expected() {
-                let held = own.state().get_versioned(&expected.key);
-                let is_as_expected = match expected.version {
-                    Some(version) => held.is_some_and(|held| held.version == version),
-                    None => !held.is_some_and(VersionedValue::is_readable),
-                };
-                if !is_as_expected {
-                    let (expected, held) = (expected.clone(), held.map(|held| held.version));
-                    return Err(SetError::VersionMismatch { key: expected.key, expected: expected.version, held });
-                }
-            }
             let mut changes = Vec::new();
             for change in batch.changes() {
                 match change {
@@ -99,10 +89,30 @@ impl Node {
                 }
             }
             let version = own.state().max_version();
-            node.knowledge.change_own(at, |state, made| (*state, *made) = (own, changes));
+            node.knowledge.change_own(at, |state, made| {
+                *state = own;
+                *made = changes;
+            });
             Ok(version)
         })
     }
+}
+
+/// Checks that each key on which `batch` depends has the expected version.
+fn check_expected(own: &OwnState, batch: &Batch) -> Result<(), SetError> {
+    for expected in batch.expected() {
+        let held = own.state().get_versioned(&expected.key);
+        let is_as_expected = match expected.version {
+            Some(version) => held.is_some_and(|held| held.version == version),
+            None => !held.is_some_and(VersionedValue::is_readable),
+        };
+        if !is_as_expected {
+            let expected = expected.clone();
+            let held = held.map(|held| held.version);
+            return Err(SetError::VersionMismatch { key: expected.key, expected: expected.version, held });
+        }
+    }
+    Ok(())
 }
 
 /// Checks that this key-value may be set in `own`: this node's current state, or the copy that a batch is changing.

@@ -83,13 +83,15 @@ impl Allowance {
             self.halve(now, connection, config);
         }
         self.late_members.clear();
-        (self.late_surplus, self.spent) = (0, [0, self.spent[0]]);
-        let Some((limit, halved_at)) = self.limit.filter(|(_, halved_at)| now >= *halved_at + period(config)) else {
+        self.late_surplus = 0;
+        self.spent = [0, self.spent[0]];
+        let Some((limit, halved_at)) = self.limit else { return };
+        if now < halved_at + period(config) {
             return;
-        };
+        }
         let step = if now >= halved_at + CALM { limit } else { limit / 4 + 1 };
         let raised = limit.saturating_add(step.saturating_mul(periods_a_round(config)));
-        self.limit = (raised < UNLIMITED).then_some((raised, halved_at));
+        self.limit = if raised < UNLIMITED { Some((raised, halved_at)) } else { None };
     }
 }
 

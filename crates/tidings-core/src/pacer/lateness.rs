@@ -29,12 +29,14 @@ impl Lateness {
     pub(super) fn note(&mut self, now: Instant, late: Duration) {
         let due = now - late;
         if self.sum.is_zero() || due >= self.last_at + MEMORY {
-            (self.sum, self.first_at) = (Duration::ZERO, due);
+            self.sum = Duration::ZERO;
+            self.first_at = due;
         }
-        (self.sum, self.last_at) = (self.sum.saturating_add(late).min(BUSY), now);
+        self.sum = self.sum.saturating_add(late).min(BUSY);
+        self.last_at = now;
     }
 
     pub(super) fn busy_since(&self, now: Instant) -> Option<Instant> {
-        (self.sum >= BUSY && now < self.last_at + MEMORY).then_some(self.first_at)
+        if self.sum >= BUSY && now < self.last_at + MEMORY { Some(self.first_at) } else { None }
     }
 }

@@ -227,7 +227,8 @@ impl Datagrams {
         if !self.fits(&transmit.packet) {
             return Err(transmit);
         }
-        let (mut number, exchange) = (self.random.number(), transmit.exchange);
+        let mut number = self.random.number();
+        let exchange = transmit.exchange;
         while self.dialled.contains_key(&number) {
             number = number.wrapping_add(1);
         }
@@ -466,13 +467,11 @@ impl Datagrams {
     /// Checks that the indexes match the open exchanges, for `invariants`. `is_open` tells whether the node still has
     /// an exchange.
     pub(crate) fn check(&self, is_open: impl Fn(ExchangeId) -> bool) -> Result<(), &'static str> {
-        let sides = self.open.iter().map(|(exchange, open)| match &open.side {
+        let all_are_indexed = self.open.iter().all(|(exchange, open)| match &open.side {
             Side::Dialled { .. } => self.dialled.get(&open.number) == Some(exchange),
             Side::Accepted { from, .. } => self.accepted.get(&(open.number, from.ip())) == Some(exchange),
         });
-        if !sides.into_iter().all(|is_found| is_found)
-            || self.dialled.len() + self.accepted.len() != self.open.len() + self.redialled.len()
-        {
+        if !all_are_indexed || self.dialled.len() + self.accepted.len() != self.open.len() + self.redialled.len() {
             return Err("the indexes by datagram number do not match the exchanges");
         }
         if !self.open.keys().chain(self.redialled.keys()).all(|exchange| is_open(*exchange)) {

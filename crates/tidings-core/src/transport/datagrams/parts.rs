@@ -42,7 +42,7 @@ impl Parts {
 impl Datagrams {
     /// Returns the most bytes of a packet in an exchange, or `None` if a connection carries it.
     pub(crate) fn room(&self, exchange: ExchangeId) -> Option<usize> {
-        self.carry(exchange).then(|| self.max_bytes.saturating_sub(HEADER + TOKEN))
+        if self.carry(exchange) { Some(self.max_bytes.saturating_sub(HEADER + TOKEN)) } else { None }
     }
 
     /// Accepts up to `most` parts from the peer of an exchange, if datagrams carry it.

@@ -64,7 +64,7 @@ impl Proofs {
     pub(super) fn issued_at(&self, now: Instant, address: IpAddr, token: u64) -> Option<Instant> {
         let now_ms = now.as_millis();
         let issued_at = Instant::from_millis(now_ms.checked_sub(now_ms.wrapping_sub(token) & ISSUED)?);
-        (self.token(issued_at, address) == token).then_some(issued_at)
+        if self.token(issued_at, address) == token { Some(issued_at) } else { None }
     }
 
     /// Records that the process `run` at `from` has returned a token that was issued `at`, when its clock showed `clock_ms`.
@@ -81,7 +81,10 @@ impl Proofs {
     pub(super) fn age(&mut self, now: Instant, from: SocketAddr, run: Run, clock_ms: u32) -> Option<Duration> {
         let reading = self.proved.get_mut(&from).filter(|reading| reading.run == run)?;
         let written = reading.at + Duration::from_millis(clock_ms.wrapping_sub(reading.clock_ms).into());
-        let age = (written <= now + DRIFT).then(|| now.saturating_duration_since(written))?;
+        if written > now + DRIFT {
+            return None;
+        }
+        let age = now.saturating_duration_since(written);
         reading.least_age = reading.least_age.min(age);
         Some(age - reading.least_age + DRIFT)
     }

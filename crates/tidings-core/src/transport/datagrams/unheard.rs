@@ -63,7 +63,10 @@ impl Unheard {
             return;
         }
         let most = if miss == Miss::SilenceUnderLoss { MOST_MISSES_UNDER_LOSS } else { MOST_MISSES };
-        record.times = record.times.saturating_add(1).max(if miss == Miss::Stray { most } else { 0 });
+        record.times = record.times.saturating_add(1);
+        if miss == Miss::Stray {
+            record.times = record.times.max(most);
+        }
         if let Some(again) = record.times.checked_sub(most) {
             record.until = now + WITHOUT * (1 << again.min(MOST_DOUBLINGS));
         }

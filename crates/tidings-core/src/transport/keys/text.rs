@@ -24,9 +24,10 @@ fn entry(word: &str) -> Result<Entry, &'static str> {
     // base64.
     let mut buffer = Zeroizing::new([0; 66]);
     let digits = word.strip_prefix("0x").unwrap_or(word);
-    let bytes = match is_hexadecimal(digits.as_bytes()) {
-        true => hexadecimal(digits, &mut *buffer).ok_or("does not have the 64 hexadecimal digits of a key")?,
-        false => base64(word, &mut *buffer).ok_or(NO_KEY)?,
+    let bytes = if is_hexadecimal(digits.as_bytes()) {
+        hexadecimal(digits, &mut *buffer).ok_or("does not have the 64 hexadecimal digits of a key")?
+    } else {
+        base64(word, &mut *buffer).ok_or(NO_KEY)?
     };
     match (bytes.try_into(), bytes.len()) {
         (Ok(secret), _) => Entry::of(secret),
@@ -47,7 +48,10 @@ fn is_hexadecimal(digits: &[u8]) -> bool {
 
 /// Decodes exactly 64 hexadecimal digits into `buffer`.
 fn hexadecimal<'a>(digits: &str, buffer: &'a mut [u8]) -> Option<&'a [u8]> {
-    let bytes = buffer.get_mut(..32).filter(|_| digits.len() == 64)?;
+    if digits.len() != 64 {
+        return None;
+    }
+    let bytes = buffer.get_mut(..32)?;
     for (index, byte) in bytes.iter_mut().enumerate() {
         *byte = u8::from_str_radix(digits.get(2 * index..2 * index + 2)?, 16).ok()?;
     }
@@ -57,8 +61,9 @@ fn hexadecimal<'a>(digits: &str, buffer: &'a mut [u8]) -> Option<&'a [u8]> {
 /// Decodes standard or URL-safe base64, with or without padding.
 fn base64<'a>(word: &str, buffer: &'a mut [u8]) -> Option<&'a [u8]> {
     let word = word.trim_end_matches('=');
-    match word.contains(['-', '_']) {
-        true => Base64UrlUnpadded::decode(word, buffer).ok(),
-        false => Base64Unpadded::decode(word, buffer).ok(),
+    if word.contains(['-', '_']) {
+        Base64UrlUnpadded::decode(word, buffer).ok()
+    } else {
+        Base64Unpadded::decode(word, buffer).ok()
     }
 }

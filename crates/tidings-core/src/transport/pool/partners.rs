@@ -39,8 +39,10 @@ impl Partners {
             return self.drawn.clear();
         }
         let biased = self.drawn.iter().position(|(_, among)| among.saturating_mul(2) <= members);
-        let oldest = (self.rounds_unchanged >= ROUNDS).then_some(0);
-        if let Some(position) = biased.or(oldest).filter(|_| self.is_full()) {
+        let oldest = if self.rounds_unchanged >= ROUNDS { Some(0) } else { None };
+        if self.is_full()
+            && let Some(position) = biased.or(oldest)
+        {
             self.drawn.remove(position);
             self.rounds_unchanged = 0;
         }

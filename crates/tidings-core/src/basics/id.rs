@@ -58,7 +58,8 @@ impl NodeId {
         gossip_advertise_addr: Address,
         tls_name: Option<String>,
     ) -> NodeId {
-        let (name, tls_name) = (name.into(), tls_name.unwrap_or_default());
+        let name = name.into();
+        let tls_name = tls_name.unwrap_or_default();
         NodeId::of(name.as_bytes(), generation_id, gossip_advertise_addr, tls_name.as_bytes(), None)
     }
 
@@ -112,7 +113,8 @@ impl NodeId {
     /// The name in the node's certificate, if it has one.
     #[must_use]
     pub fn tls_name(&self) -> Option<&str> {
-        Some(self.text(self.0.places.tls_name())).filter(|name| !name.is_empty())
+        let name = self.text(self.0.places.tls_name());
+        if name.is_empty() { None } else { Some(name) }
     }
 
     /// Returns the string at `place` in the encoded field.
@@ -173,7 +175,8 @@ impl Ord for NodeId {
         if Arc::ptr_eq(&self.0, &other.0) {
             return Ordering::Equal;
         }
-        let (a, b) = (&*self.0, &*other.0);
+        let a = &*self.0;
+        let b = &*other.0;
         self.cmp_name(other)
             .then_with(|| a.generation_id.cmp(&b.generation_id))
             .then_with(|| a.gossip_advertise_addr.cmp(&b.gossip_advertise_addr))
@@ -214,10 +217,14 @@ struct Named<'a> {
 #[cfg(feature = "serde")]
 impl serde::Serialize for NodeId {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let (name, generation_id, address, tls_name) =
-            (self.name(), self.generation_id(), self.gossip_advertise_addr(), self.tls_name());
+        let name = self.name();
+        let generation_id = self.generation_id();
+        let address = self.gossip_advertise_addr();
+        let tls_name = self.tls_name();
         if serializer.is_human_readable() {
-            let (name, address, tls_name) = (name.into(), Cow::Borrowed(address), tls_name.map(Cow::from));
+            let name = name.into();
+            let address = Cow::Borrowed(address);
+            let tls_name = tls_name.map(Cow::from);
             Named { name, generation_id, address, tls_name }.serialize(serializer)
         } else {
             (name, generation_id, address, tls_name).serialize(serializer)

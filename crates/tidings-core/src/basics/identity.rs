@@ -124,12 +124,13 @@ fn dns_name_matches(held: &str, tls_name: &str) -> bool {
 
 /// Returns whether `text` is a valid DNS name for a certificate, without a wildcard or a trailing dot.
 fn is_dns_name(text: &str) -> bool {
-    let is_label = |label: &str| {
-        let is_made_of_letters = label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_');
-        (1..=63).contains(&label.len()) && is_made_of_letters && !label.starts_with('-') && !label.ends_with('-')
-    };
     let last = text.rsplit('.').next().unwrap_or(text);
     text.len() <= 253 && text.split('.').all(is_label) && !last.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+fn is_label(label: &str) -> bool {
+    let is_made_of_letters = label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_');
+    (1..=63).contains(&label.len()) && is_made_of_letters && !label.starts_with('-') && !label.ends_with('-')
 }
 
 #[cfg(test)]

@@ -69,7 +69,10 @@ pub(crate) trait Sink: Sized {
     /// Writes an integer, unless it is zero.
     #[inline]
     fn uint(&mut self, tag: u32, value: impl Into<u64>) {
-        self.optional(tag, Some(value.into()).filter(|value| *value != 0));
+        let value = value.into();
+        if value != 0 {
+            self.optional(tag, Some(value));
+        }
     }
 
     /// Writes an optional integer. `Some(0)` is written too.

@@ -37,20 +37,20 @@ pub(crate) mod seconds {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
     pub(crate) fn serialize<S: Serializer>(duration: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
-        match serializer.is_human_readable() {
-            true => serializer.serialize_f64(duration.as_secs_f64()),
-            false => duration.serialize(serializer),
+        if serializer.is_human_readable() {
+            serializer.serialize_f64(duration.as_secs_f64())
+        } else {
+            duration.serialize(serializer)
         }
     }
 
     pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
-        match deserializer.is_human_readable() {
-            true => {
-                let seconds = f64::deserialize(deserializer)?;
-                Duration::try_from_secs_f64(seconds)
-                    .map_err(|error| D::Error::custom(format_args!("{seconds} is no number of seconds: {error}")))
-            }
-            false => Duration::deserialize(deserializer),
+        if deserializer.is_human_readable() {
+            let seconds = f64::deserialize(deserializer)?;
+            Duration::try_from_secs_f64(seconds)
+                .map_err(|error| D::Error::custom(format_args!("{seconds} is no number of seconds: {error}")))
+        } else {
+            Duration::deserialize(deserializer)
         }
     }
 }

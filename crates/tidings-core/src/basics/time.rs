@@ -115,9 +115,10 @@ impl fmt::Debug for Instant {
 #[cfg(feature = "serde")]
 impl serde::Serialize for Instant {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        match serializer.is_human_readable() {
-            true => crate::basics::readable::seconds::serialize(&Duration::from_nanos(self.0), serializer),
-            false => self.0.serialize(serializer),
+        if serializer.is_human_readable() {
+            crate::basics::readable::seconds::serialize(&Duration::from_nanos(self.0), serializer)
+        } else {
+            self.0.serialize(serializer)
         }
     }
 }
@@ -125,9 +126,10 @@ impl serde::Serialize for Instant {
 #[cfg(feature = "serde")]
 impl<'de> serde::Deserialize<'de> for Instant {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Instant, D::Error> {
-        match deserializer.is_human_readable() {
-            true => crate::basics::readable::seconds::deserialize(deserializer).map(|since| Instant::ZERO + since),
-            false => u64::deserialize(deserializer).map(Instant),
+        if deserializer.is_human_readable() {
+            crate::basics::readable::seconds::deserialize(deserializer).map(|since| Instant::ZERO + since)
+        } else {
+            u64::deserialize(deserializer).map(Instant)
         }
     }
 }

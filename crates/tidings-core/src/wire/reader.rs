@@ -113,7 +113,8 @@ impl<'a> Fields<'a> {
             5 => Part::Value(Value::Fixed32(u32::from_le_bytes(self.take(4)?.try_into().ok()?))),
             _ => return None,
         };
-        (key >> 3 != 0).then_some((key >> 3, part))
+        let tag = key >> 3;
+        if tag == 0 { None } else { Some((tag, part)) }
     }
 
     /// Skips the rest of the group `tag`, including nested groups.
@@ -131,7 +132,9 @@ impl<'a> Fields<'a> {
                 }
                 (tag, Part::GroupEnd) => {
                     depth -= 1;
-                    (open[depth] == tag).then_some(())?;
+                    if open[depth] != tag {
+                        return None;
+                    }
                 }
             }
         }

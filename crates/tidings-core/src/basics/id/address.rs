@@ -114,7 +114,6 @@ impl Address {
 
 /// The host without its brackets, if `text` is a host without a port.
 fn host_alone(text: &str) -> Option<&str> {
-    let is_ipv6 = |host: &str| host.split_once('%').map_or(host, |(ip, _)| ip).parse::<Ipv6Addr>().is_ok();
     if let Some(host) = text.strip_prefix('[') {
         return host.strip_suffix(']').filter(|host| is_ipv6(host));
     }
@@ -122,7 +121,13 @@ fn host_alone(text: &str) -> Option<&str> {
         Some((host, port)) => is_ipv6(text) && !(is_ipv6(host) && port.parse::<u16>().is_ok()),
         None => is_dns_name(text) || text.parse::<IpAddr>().is_ok(),
     };
-    is_host.then_some(text)
+    if is_host { Some(text) } else { None }
+}
+
+/// Returns whether `host` is an IPv6 address, with or without a scope.
+fn is_ipv6(host: &str) -> bool {
+    let ip = host.split_once('%').map_or(host, |(ip, _)| ip);
+    ip.parse::<Ipv6Addr>().is_ok()
 }
 
 /// The last label of a name is never a number. Resolvers take `7000` and `10.7` for IPv4 addresses.
@@ -150,7 +155,8 @@ impl<'de> serde::Deserialize<'de> for Address {
 /// `host:port`, with brackets around IPv6 addresses, or `dnssrv+NAME`.
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (host, port) = (self.host(), self.port);
+        let host = self.host();
+        let port = self.port;
         if self.srv_name().is_some() {
             return f.write_str(host);
         }

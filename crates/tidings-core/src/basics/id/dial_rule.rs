@@ -141,7 +141,7 @@ fn split(text: &str) -> Option<(&str, Option<&str>)> {
 fn ports_of(text: &str) -> Option<RangeInclusive<u16>> {
     let (first, last) = text.split_once('-').unwrap_or((text, text));
     let ports = first.parse().ok()?..=last.parse().ok()?;
-    (!ports.is_empty()).then_some(ports)
+    if ports.is_empty() { None } else { Some(ports) }
 }
 
 #[cfg(test)]

@@ -49,10 +49,10 @@ impl serde::Serialize for Run {
 #[cfg(feature = "serde")]
 impl<'de> serde::Deserialize<'de> for Run {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Run, D::Error> {
-        let parse = |text: &str| {
+        fn parse(text: &str) -> Result<Run, &'static str> {
             let number = u32::from_str_radix(text, 16).ok();
             number.and_then(Run::new).ok_or("a run is a hexadecimal number from 1 to fffffff")
-        };
+        }
         crate::basics::readable::deserialize(deserializer, parse, Run)
     }
 }

@@ -58,7 +58,9 @@ impl<K: Ord + Clone> Timers<K> {
 
     /// Removes and returns the earliest deadline and its key, if it is due by `now`.
     pub(crate) fn pop(&mut self, now: Instant) -> Option<(Instant, K)> {
-        self.first().filter(|(at, _)| *at <= now)?;
+        if self.next()? > now {
+            return None;
+        }
         let (at, key) = self.by_time.pop_first()?;
         self.by_key.remove(&key);
         Some((at, key))

@@ -45,7 +45,8 @@ pub(crate) fn decode_known(
 ) -> Result<(Decoded, Subjects), DecodeError> {
     let mut protocol_revision = 0;
     let mut settings = Settings::default();
-    let (mut dialect_changes, mut aiocluster_heard_ms) = (None, None);
+    let mut dialect_changes = None;
+    let mut aiocluster_heard_ms = None;
     let mut body: Option<Body> = None;
     let cluster_id = read_packet("PacketPb", bytes, limits, |tag, value| {
         match (tag, value) {

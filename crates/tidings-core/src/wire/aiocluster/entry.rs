@@ -205,8 +205,11 @@ fn node_delta_header(
     known: KnownIds<'_>,
 ) -> Result<Option<(NodeDelta, usize)>, DecodeError> {
     let mut id = Cow::Borrowed(&[][..]);
-    let (mut from_version_excluded, mut last_gc_version) = (0, 0);
-    let (mut max_version, mut sender_complete_version, mut run) = (None, None, None);
+    let mut from_version_excluded = 0;
+    let mut last_gc_version = 0;
+    let mut max_version = None;
+    let mut sender_complete_version = None;
+    let mut run = None;
     let mut key_values = 0;
     read_fields("NodeDeltaPb", bytes, |tag, value| {
         match (tag, value) {
@@ -228,18 +231,17 @@ fn node_delta_header(
     if !versions.into_iter().flatten().all(in_range) {
         return Ok(None);
     }
-    Ok(node_id.map(|(node_id, _)| {
-        let node_delta = NodeDelta {
-            node_id,
-            from_version_excluded,
-            last_gc_version,
-            key_values: Vec::new(),
-            max_version,
-            sender_complete_version,
-            run,
-        };
-        (node_delta, key_values)
-    }))
+    let Some((node_id, _)) = node_id else { return Ok(None) };
+    let node_delta = NodeDelta {
+        node_id,
+        from_version_excluded,
+        last_gc_version,
+        key_values: Vec::new(),
+        max_version,
+        sender_complete_version,
+        run,
+    };
+    Ok(Some((node_delta, key_values)))
 }
 
 /// Decodes a digest entry and finds the node that it describes. Returns `None` if it is invalid.
@@ -249,8 +251,13 @@ fn node_digest(
     known: KnownIds<'_>,
 ) -> Result<Option<(NodeDigest, Subject)>, DecodeError> {
     let mut id = Cow::Borrowed(&[][..]);
-    let (mut heartbeat, mut last_gc_version, mut max_version) = (0, 0, 0);
-    let (mut complete_version, mut released_version, mut run, mut silence_ms) = (None, None, None, None);
+    let mut heartbeat = 0;
+    let mut last_gc_version = 0;
+    let mut max_version = 0;
+    let mut complete_version = None;
+    let mut released_version = None;
+    let mut run = None;
+    let mut silence_ms = None;
     read_fields("NodeDigestPb", bytes, |tag, value| {
         match (tag, value) {
             (tag::node_digest::NODE_ID, Value::Bytes(bytes)) => add_piece(&mut id, bytes)?,
@@ -270,19 +277,18 @@ fn node_digest(
     if !numbers.into_iter().chain(complete_version).chain(released_version).all(in_range) {
         return Ok(None);
     }
-    Ok(node_id.map(|(node_id, subject)| {
-        let entry = NodeDigest {
-            node_id,
-            heartbeat,
-            last_gc_version,
-            max_version,
-            complete_version,
-            run,
-            released_version,
-            silence_ms,
-        };
-        (entry, subject)
-    }))
+    let Some((node_id, subject)) = node_id else { return Ok(None) };
+    let entry = NodeDigest {
+        node_id,
+        heartbeat,
+        last_gc_version,
+        max_version,
+        complete_version,
+        run,
+        released_version,
+        silence_ms,
+    };
+    Ok(Some((entry, subject)))
 }
 
 /// Appends a piece to an encoded id. An id nearly always comes in one piece, but protobuf allows the field to repeat,
@@ -328,8 +334,13 @@ pub(in crate::wire) fn find_node_id(
 
 fn node_id(encoded: &[u8], limits: &DecodeLimits) -> Result<Option<NodeId>, DecodeError> {
     const MESSAGE: &str = "NodeIdPb";
-    let (mut name, mut generation_id, mut host, mut port, mut tls_name) = (&[][..], 0, &[][..], 0, &[][..]);
-    let (mut last, mut is_in_order) = (0, true);
+    let mut name = &[][..];
+    let mut generation_id = 0;
+    let mut host = &[][..];
+    let mut port = 0;
+    let mut tls_name = &[][..];
+    let mut last = 0;
+    let mut is_in_order = true;
     read_fields(MESSAGE, encoded, |tag, value| {
         is_in_order &= tag > last;
         last = tag;
@@ -358,14 +369,20 @@ fn node_id(encoded: &[u8], limits: &DecodeLimits) -> Result<Option<NodeId>, Deco
         is_right &= is_plain(bytes) || refused_char(text(MESSAGE, bytes)?).is_none();
         is_right &= bytes.len() <= limits.max_name_bytes;
     }
-    let written = is_in_order.then_some(encoded);
-    Ok(is_right.then(|| NodeId::of(name, generation_id, Address::of(host, port), tls_name, written)))
+    if !is_right {
+        return Ok(None);
+    }
+    let written = if is_in_order { Some(encoded) } else { None };
+    Ok(Some(NodeId::of(name, generation_id, Address::of(host, port), tls_name, written)))
 }
 
 /// Decodes a key-value. Returns `None` if it is invalid or exceeds a limit.
 fn key_value(bytes: &[u8], limits: &DecodeLimits) -> Result<Option<KeyValueUpdate>, DecodeError> {
     const MESSAGE: &str = "KeyValueUpdatePb";
-    let (mut key, mut value, mut version, mut status) = ("", "", 0, 0);
+    let mut key = "";
+    let mut value = "";
+    let mut version = 0;
+    let mut status = 0;
     read_fields(MESSAGE, bytes, |tag, field| {
         match (tag, field) {
             (tag::key_value::KEY, Value::Bytes(bytes)) => key = text(MESSAGE, bytes)?,

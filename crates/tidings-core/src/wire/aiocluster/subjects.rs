@@ -68,7 +68,8 @@ impl Subjects {
 
     /// Sets the bit of the peer at this position. Returns `false` if it was already set.
     fn mark(&mut self, position: usize) -> bool {
-        let (word, bit) = (position / 64, 1 << (position % 64));
+        let word = position / 64;
+        let bit = 1 << (position % 64);
         if self.peers.len() <= word {
             self.peers.resize(word + 1, 0);
         }

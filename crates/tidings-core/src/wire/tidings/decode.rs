@@ -96,7 +96,7 @@ impl Reader<'_> {
         match (tag, value) {
             (tag::message::OWN, Value::Bytes(body)) => {
                 if let Some(own) = self.entry(body)? {
-                    let own = Some(own).filter(|own| matches!(own.node, Named::Id(_)));
+                    let own = if matches!(own.node, Named::Id(_)) { Some(own) } else { None };
                     self.skipped += put(&mut self.message.own, own);
                 }
             }
@@ -128,7 +128,9 @@ impl Reader<'_> {
     }
 
     fn range(&mut self, body: &[u8]) -> Result<(), DecodeError> {
-        let (mut from, mut to, mut entries) = (NodeHash(0), NodeHash(0), Vec::new());
+        let mut from = NodeHash(0);
+        let mut to = NodeHash(0);
+        let mut entries = Vec::new();
         read_fields("RangePb", body, |tag, value| {
             match (tag, value) {
                 (tag::range::FROM, Value::Fixed64(hash)) => from = NodeHash(hash),
@@ -150,10 +152,8 @@ impl Reader<'_> {
 
     /// Decodes an entry. Returns `None` and counts it as skipped if it is invalid or exceeds `max_digest_entries`.
     fn entry(&mut self, body: &[u8]) -> Result<Option<Entry>, DecodeError> {
-        let entry = match self.entries < self.limits.max_digest_entries {
-            true => entry(body, self.limits, self.known)?,
-            false => None,
-        };
+        let entry =
+            if self.entries < self.limits.max_digest_entries { entry(body, self.limits, self.known)? } else { None };
         self.entries += usize::from(entry.is_some());
         self.skipped += usize::from(entry.is_none());
         Ok(entry)
@@ -168,11 +168,16 @@ impl Reader<'_> {
             4 => Kind::More,
             _ => return Err(DecodeError::NoMessage),
         };
-        let (lowest, highest) = (message.lowest_revision, message.revision);
+        let lowest = message.lowest_revision;
+        let highest = message.revision;
         if highest < LOWEST_REVISION || lowest > REVISION {
             return Err(DecodeError::OtherRevision { lowest, highest, own: REVISION });
         }
-        let (sender, run) = sender.zip(run).filter(|_| in_range(message.counter)).ok_or(DecodeError::NoSender)?;
+        let sender = sender.ok_or(DecodeError::NoSender)?;
+        let run = run.ok_or(DecodeError::NoSender)?;
+        if !in_range(message.counter) {
+            return Err(DecodeError::NoSender);
+        }
         let (delta, skipped) = self.delta.finish();
         Ok((Message { kind, sender, run, delta, ..message }, self.skipped + skipped))
     }
@@ -224,8 +229,14 @@ fn numbers(bytes: &[u8], most: usize) -> (impl Iterator<Item = u64>, usize) {
 
 fn entry(body: &[u8], limits: &DecodeLimits, known: KnownIds<'_>) -> Result<Option<Entry>, DecodeError> {
     let mut id = Cow::Borrowed(&[][..]);
-    let (mut hash, mut run, mut incarnation, mut status) = (NodeHash(0), None, 0, 0);
-    let (mut seen_ms, mut failed_ms, mut max_version, mut last_gc_version) = (0, 0, 0, 0);
+    let mut hash = NodeHash(0);
+    let mut run = None;
+    let mut incarnation = 0;
+    let mut status = 0;
+    let mut seen_ms = 0;
+    let mut failed_ms = 0;
+    let mut max_version = 0;
+    let mut last_gc_version = 0;
     read_fields("EntryPb", body, |tag, value| {
         match (tag, value) {
             (tag::entry::NODE_ID, Value::Bytes(bytes)) => add_piece(&mut id, bytes)?,
@@ -241,9 +252,10 @@ fn entry(body: &[u8], limits: &DecodeLimits, known: KnownIds<'_>) -> Result<Opti
         }
         Ok(())
     })?;
-    let node = match id.is_empty() {
-        true => Some(Named::Hash(hash)),
-        false => find_node_id(&id, limits, known)?.map(|(id, _): (NodeId, _)| Named::Id(id)),
+    let node = if id.is_empty() {
+        Some(Named::Hash(hash))
+    } else {
+        find_node_id(&id, limits, known)?.map(|(id, _): (NodeId, _)| Named::Id(id))
     };
     let status = match status {
         0 => Status::Live { seen_ms },
@@ -254,13 +266,20 @@ fn entry(body: &[u8], limits: &DecodeLimits, known: KnownIds<'_>) -> Result<Opti
         _ => return Ok(None),
     };
     let is_in_range = [incarnation, max_version, last_gc_version].iter().all(|number| in_range(*number));
-    let parts = node.zip(run).filter(|_| is_in_range);
-    Ok(parts.map(|(node, run)| Entry { node, run, incarnation, status, max_version, last_gc_version }))
+    if is_in_range
+        && let Some(node) = node
+        && let Some(run) = run
+    {
+        return Ok(Some(Entry { node, run, incarnation, status, max_version, last_gc_version }));
+    }
+    Ok(None)
 }
 
 /// Decodes a probe report. Returns `None` unless it has a target and exactly one outcome.
 fn report(body: &[u8]) -> Result<Option<Report>, DecodeError> {
-    let (mut target, mut alive, mut failed) = (None, None, None);
+    let mut target = None;
+    let mut alive = None;
+    let mut failed = None;
     read_fields("ReportPb", body, |tag, value| {
         match (tag, value) {
             (tag::report::TARGET, Value::Fixed64(hash)) => target = Some(NodeHash(hash)),
@@ -275,24 +294,24 @@ fn report(body: &[u8]) -> Result<Option<Report>, DecodeError> {
 
 /// Appends `item` if it is valid (`Some`) and the list is not full. Returns the number of skipped items, 0 or 1.
 fn add<T>(list: &mut Vec<T>, item: Option<T>) -> usize {
-    match item.filter(|_| list.len() < MAX_MESSAGES) {
-        Some(item) => {
+    match item {
+        Some(item) if list.len() < MAX_MESSAGES => {
             list.push(item);
             0
         }
-        None => 1,
+        _ => 1,
     }
 }
 
 /// Stores a part that may occur only once, if it is valid (`Some`) and the first. Returns the number of skipped parts,
 /// 0 or 1.
 fn put<T>(place: &mut Option<T>, part: Option<T>) -> usize {
-    match part.filter(|_| place.is_none()) {
-        Some(part) => {
+    match part {
+        Some(part) if place.is_none() => {
             *place = Some(part);
             0
         }
-        None => 1,
+        _ => 1,
     }
 }
 
@@ -353,5 +372,5 @@ fn broadcast(bytes: &[u8]) -> Result<Option<Broadcast>, DecodeError> {
         }
         Ok(())
     })?;
-    Ok(Some(broadcast).filter(|_| !is_too_long))
+    if is_too_long { Ok(None) } else { Ok(Some(broadcast)) }
 }

@@ -68,7 +68,8 @@ impl<'a> Extras<'a> {
         let _ = read_fields("TidingsPacketPb", packet, |tag, value| {
             match (tag, value) {
                 (tag::REFUSING, Value::Bytes(hashes)) => found.refusing = Refusing(hashes),
-                (tag::BUSY_MS, Value::Varint(ms)) => found.busy_for = (ms > 0).then(|| Duration::from_millis(ms)),
+                (tag::BUSY_MS, Value::Varint(0)) => found.busy_for = None,
+                (tag::BUSY_MS, Value::Varint(ms)) => found.busy_for = Some(Duration::from_millis(ms)),
                 (tag::BUSY_MEMBERS, Value::Bytes(list)) => found.busy_members = BusyMembers(list),
                 (tag::UNSYNCED, Value::Bytes(lead)) => {
                     found.unsynced = Some(Unsynced { lead: SyncedMember::decode(lead) })

@@ -27,7 +27,11 @@ pub(crate) struct Origin {
 impl Origin {
     /// Reads the fields without decoding the rest. Returns `None` if the packet holds no message.
     pub(crate) fn of(packet: &[u8]) -> Option<Origin> {
-        let (mut sender, mut run, mut counter, mut void_after_ms, mut clock_ms) = (None, None, 0, 0, None);
+        let mut sender = None;
+        let mut run = None;
+        let mut counter = 0;
+        let mut void_after_ms = 0;
+        let mut clock_ms = None;
         read_fields("TidingsPacketPb", packet, |tag, value| match (tag, value) {
             (tag::TIDINGS, Value::Bytes(body)) => read_fields("TidingsPb", body, |tag, value| {
                 match (tag, value) {

@@ -149,8 +149,8 @@ impl Hint {
             Hint::Exact(version) => version,
             Hint::Low(low) => {
                 let ahead = u64::from(low).wrapping_sub(own) & 0x7f;
-                let behind = own.checked_sub(0x80 - ahead).filter(|_| ahead > 0x40);
-                behind.unwrap_or(own.saturating_add(ahead))
+                let behind = 0x80 - ahead;
+                if behind < ahead && behind <= own { own - behind } else { own.saturating_add(ahead) }
             }
         }
     }

@@ -101,9 +101,10 @@ impl<T: Item> Fields for Named<'_, T> {
     fn write(&self, out: &mut impl Sink) {
         let mut next = 0;
         for item in self.items {
-            match self.by_place {
-                true => out.varint(item.name().saturating_sub(next)),
-                false => out.raw(&item.name().to_le_bytes()),
+            if self.by_place {
+                out.varint(item.name().saturating_sub(next));
+            } else {
+                out.raw(&item.name().to_le_bytes());
             }
             next = item.name().saturating_add(1);
             item.write(out);
@@ -140,7 +141,7 @@ impl Item for Update {
 
     fn write(&self, out: &mut impl Sink) {
         let last = self.key_values.last().map_or(self.from, |last| last.version);
-        let is_plain = (self.to, self.as_of, self.last_gc) == (last, last, 0);
+        let is_plain = self.to == last && self.as_of == last && self.last_gc == 0;
         out.varint(self.from);
         out.varint((self.key_values.len() as u64) << 1 | u64::from(!is_plain));
         let mut before = self.from;
@@ -195,8 +196,15 @@ impl Versions {
     /// Decodes a `VersionsPb`. Also returns the number of key-values that were skipped because there were too many.
     pub(crate) fn decode(bytes: &[u8], limits: &DecodeLimits) -> Result<(Versions, usize), DecodeError> {
         let mut versions = Versions::default();
-        let (mut slice, mut sum, mut pull_bytes, mut key_values) = (None, None, None, None);
-        let (mut all, mut changed, mut asks, mut updates, mut long) = (None, None, &[][..], &[][..], &[][..]);
+        let mut slice = None;
+        let mut sum = None;
+        let mut pull_bytes = None;
+        let mut key_values = None;
+        let mut all = None;
+        let mut changed = None;
+        let mut asks = &[][..];
+        let mut updates = &[][..];
+        let mut long = &[][..];
         let size = |number| Some(usize::try_from(number).unwrap_or(usize::MAX));
         read_fields(MESSAGE, bytes, |tag, value| {
             match (tag, value) {
@@ -244,9 +252,13 @@ impl Versions {
 
 /// Reads a list of at most [`MOST_LISTED`] items.
 fn items<'a, T>(list: &'a [u8], mut item: impl FnMut(&mut Rest<'a>) -> Option<T>) -> Result<Vec<T>, DecodeError> {
-    let (mut rest, mut items) = (Rest(list), Vec::new());
+    let mut rest = Rest(list);
+    let mut items = Vec::new();
     while !rest.0.is_empty() {
-        items.push(item(&mut rest).filter(|_| items.len() < MOST_LISTED).ok_or(INVALID)?);
+        if items.len() >= MOST_LISTED {
+            return Err(INVALID);
+        }
+        items.push(item(&mut rest).ok_or(INVALID)?);
     }
     Ok(items)
 }
@@ -297,15 +309,19 @@ impl<'a> Rest<'a> {
     fn hint(&mut self) -> Option<Hint> {
         let number = self.varint()?;
         match number.checked_sub(EXACT) {
-            Some(version) => (version <= MAX_VERSION).then_some(Hint::Exact(version)),
+            Some(version) if version <= MAX_VERSION => Some(Hint::Exact(version)),
+            Some(_) => None,
             None => Some(Hint::low(number)),
         }
     }
 
     /// Reads an update. It ends early if the packet holds too many key-values.
     fn update(&mut self, name: u64, count: &mut Count) -> Option<Update> {
-        let (from, head) = (self.above(0)?, self.varint()?);
-        let (mut key_values, mut version, mut is_cut) = (Vec::new(), from, false);
+        let from = self.above(0)?;
+        let head = self.varint()?;
+        let mut key_values = Vec::new();
+        let mut version = from;
+        let mut is_cut = false;
         for _ in 0..head >> 1 {
             version = self.above(version).filter(|next| *next > version)?;
             let key_head = self.varint()?;
@@ -325,10 +341,13 @@ impl<'a> Rest<'a> {
                 key_values.push(KeyValueUpdate { key: Arc::from(key), value: Arc::from(value), version, status });
             }
         }
-        let (mut to, mut as_of, mut last_gc) = (version, version, 0);
+        let mut to = version;
+        let mut as_of = version;
+        let mut last_gc = 0;
         if head & 1 == 1 {
             to = self.above(version)?;
-            (as_of, last_gc) = (self.above(to)?, self.above(0)?);
+            as_of = self.above(to)?;
+            last_gc = self.above(0)?;
         }
         if is_cut {
             to = key_values.last().map_or(from, |last: &KeyValueUpdate| last.version);

@@ -414,7 +414,8 @@ impl Config {
 impl FailureDetectorConfig {
     fn validate(&self) -> Result<(), ConfigError> {
         if !(self.phi_threshold >= f64::MIN_POSITIVE && self.phi_threshold <= 1_000.0) {
-            let (value, allowed) = (format!("{:?}", self.phi_threshold), "more than 0, up to 1000".to_string());
+            let value = format!("{:?}", self.phi_threshold);
+            let allowed = "more than 0, up to 1000".to_string();
             return Err(ConfigError { field: "failure_detector.phi_threshold", value, allowed });
         }
         within("failure_detector.sampling_window_size", self.sampling_window_size, 1..=1_000_000)?;
@@ -422,7 +423,9 @@ impl FailureDetectorConfig {
             ("failure_detector.max_interval", self.max_interval),
             ("failure_detector.initial_interval", self.initial_interval),
         ] {
-            value.map_or(Ok(()), |value| within(field, value, MILLISECOND..=DAY))?;
+            if let Some(value) = value {
+                within(field, value, MILLISECOND..=DAY)?;
+            }
         }
         within("failure_detector.prior_weight", self.prior_weight, 0.0..=1_000.0)?;
         within("failure_detector.local_health_weight", self.local_health_weight, 0.0..=100.0)?;

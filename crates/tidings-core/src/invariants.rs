@@ -146,7 +146,8 @@ pub fn ownership(owner: &Node, replica: &Node) -> Result<(), Violation> {
         format!("{}: max_version {} exceeds the owner's {}", place(), copy.max_version(), truth.max_version())
     })?;
     ensure(1, copy.last_gc_version() <= truth.last_gc_version(), || {
-        let (copy, truth) = (copy.last_gc_version(), truth.last_gc_version());
+        let copy = copy.last_gc_version();
+        let truth = truth.last_gc_version();
         format!("{}: last_gc_version {copy} exceeds the owner's {truth}", place())
     })?;
     for (key, held) in copy.iter_all() {
@@ -174,10 +175,11 @@ fn same_run<'a>(owner: &'a Node, replica: &'a Node) -> Option<(&'a NodeState, &'
 
 /// Returns whether two values of the same version match. The grace period may already have ended on one side.
 fn is_same_value(a: &VersionedValue, b: &VersionedValue) -> bool {
-    let has_expired = |v: &VersionedValue, other: &VersionedValue| {
-        v.status == ValueStatus::Deleted && other.status == ValueStatus::DeleteAfterTtl
-    };
     (a.status == b.status && a.value == b.value) || has_expired(a, b) || has_expired(b, a)
+}
+
+fn has_expired(value: &VersionedValue, earlier: &VersionedValue) -> bool {
+    value.status == ValueStatus::Deleted && earlier.status == ValueStatus::DeleteAfterTtl
 }
 
 /// Invariant 2: if `replica` is at `max_version` v of `owner`, it holds every key that the owner holds at versions up
@@ -225,7 +227,8 @@ pub fn convergence(nodes: &[&Node]) -> Result<(), Violation> {
         let live = node.live_nodes();
         for owner in nodes {
             ensure(5, live.contains(owner.id()), || format!("{} does not consider {} live", node.id(), owner.id()))?;
-            let (truth, copy) = (readable(owner, owner.id()), readable(node, owner.id()));
+            let truth = readable(owner, owner.id());
+            let copy = readable(node, owner.id());
             ensure(5, truth == copy, || {
                 format!("{}'s copy of {} is {copy:?}, but the owner has {truth:?}", node.id(), owner.id())
             })?;
@@ -261,7 +264,8 @@ pub fn accuracy(node: &Node, running: &[&NodeId]) -> Result<(), Violation> {
 /// # Errors
 /// Returns an error if the packet is larger.
 pub fn budget(node: &Node, packet: &[u8]) -> Result<(), Violation> {
-    let (is, max) = (packet.len(), node.config().max_payload_size);
+    let is = packet.len();
+    let max = node.config().max_payload_size;
     ensure(7, is <= max, || format!("{} produced a packet of {is} bytes, but the limit is {max}", node.id()))
 }
 
@@ -311,15 +315,8 @@ pub fn rejection(now: Instant, node: &Node, via: Via, packet: &[u8]) -> Result<(
     let mut after = node.clone();
     let reply = after.handle_packet(now, via, packet, &PeerIdentity::default());
     if let Some(rejected) = &reply.rejected {
-        let view = |node: &Node| {
-            let mut members = node.snapshot(now).members;
-            // Ignore the node's own heartbeat: it rises with each message sent, and the node may have answered.
-            for own in members.iter_mut().filter(|member| member.id == *node.id()) {
-                own.heartbeat = 0;
-            }
-            members
-        };
-        let (was, is) = (view(node), view(&after));
+        let was = members_without_own_heartbeat(now, node);
+        let is = members_without_own_heartbeat(now, &after);
         ensure(10, was == is, || format!("a rejected packet ({rejected}) changed the members from {was:?} to {is:?}"))?;
     }
     if let Some(answer) = &reply.packet {
@@ -328,6 +325,15 @@ pub fn rejection(now: Instant, node: &Node, via: Via, packet: &[u8]) -> Result<(
     work(node.stats().work, &after, packet.len() + reply.packet.as_ref().map_or(0, Bytes::len))?;
     check(&after)?;
     Ok((after, reply))
+}
+
+/// The node's own heartbeat rises with each message sent, even with the answer to a rejected packet.
+fn members_without_own_heartbeat(now: Instant, node: &Node) -> Vec<Member> {
+    let mut members = node.snapshot(now).members;
+    for own in members.iter_mut().filter(|member| member.id == *node.id()) {
+        own.heartbeat = 0;
+    }
+    members
 }
 
 /// Invariant 14: the work for an input is limited by the size of the input and its answer, however much the node
@@ -391,7 +397,8 @@ impl Monitor {
     /// Returns what decreased or came back.
     pub fn observe(&mut self, now: Instant, node: &Node) -> Result<(), Violation> {
         let snapshot = node.snapshot(now);
-        let (observer, members) = (node.id(), &snapshot.members);
+        let observer = node.id();
+        let members = &snapshot.members;
         // The tidings dialect relays no heartbeats, only how long ago a member was alive.
         let tells_lives = node.dialect() == Dialect::Tidings;
         let remembered_until = self.observed_at + node.config().failure_detector.dead_node_grace_period * 2;
@@ -427,7 +434,8 @@ impl Monitor {
                 *seen = Seen::default();
             }
             seen.observe(observer, member)?;
-            (seen.since, seen.lived) = (since, lived);
+            seen.since = since;
+            seen.lived = lived;
         }
         Ok(())
     }
@@ -439,7 +447,8 @@ impl Seen {
         ensure(3, member.heartbeat >= self.heartbeat, || {
             format!("{}: the heartbeat went from {} to {}", place(), self.heartbeat, member.heartbeat)
         })?;
-        (self.run, self.heartbeat) = (member.run, member.heartbeat);
+        self.run = member.run;
+        self.heartbeat = member.heartbeat;
         if self.state.as_ref().is_some_and(|state| Arc::ptr_eq(state, &member.state)) {
             return Ok(());
         }
@@ -464,7 +473,9 @@ impl Seen {
                 })?;
             }
         }
-        (self.version, self.readable, self.state) = (version, readable, Some(member.state.clone()));
+        self.version = version;
+        self.readable = readable;
+        self.state = Some(member.state.clone());
         Ok(())
     }
 }

@@ -89,7 +89,8 @@ impl Messages {
     /// dialect without messages. The inbox is kept.
     pub(crate) fn end(&mut self) {
         for id in self.outbox.clear() {
-            let (message, result) = (MessageId(id), Err(MessageError::NoAnswer));
+            let message = MessageId(id);
+            let result = Err(MessageError::NoAnswer);
             self.respond(Response::Sent { message, result });
         }
         for query in self.queries.clear() {
@@ -123,7 +124,8 @@ impl Messages {
         config: &Config,
     ) -> Result<(), Refusal> {
         // The sender may move between two attempts, and its id changes with its address.
-        let (hash, limits) = (hash_of_name(from), &config.limits);
+        let hash = hash_of_name(from);
+        let limits = &config.limits;
         if self.taken.holds(hash, message.id) {
             return Ok(());
         }

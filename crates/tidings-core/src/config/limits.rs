@@ -110,7 +110,8 @@ impl Limits {
     /// Checks that a digest with `max_nodes` other nodes is read completely. Otherwise, this node would never hear of
     /// the nodes past the limit.
     fn digests_hold_all_nodes(&self) -> Result<(), ConfigError> {
-        let (entries, nodes) = (self.decode.max_digest_entries, self.max_nodes);
+        let entries = self.decode.max_digest_entries;
+        let nodes = self.max_nodes;
         if entries > nodes {
             return Ok(());
         }

@@ -32,7 +32,7 @@ impl Settings {
 
     /// Returns `None` if no settings were reported, as with an aiocluster node.
     pub(crate) fn if_known(self) -> Option<Settings> {
-        (self != Settings::default()).then_some(self)
+        if self == Settings::default() { None } else { Some(self) }
     }
 
     /// The node's `gossip_interval`.
@@ -75,7 +75,6 @@ impl SettingsRange {
     /// Returns the range of these settings, or `None` if there are none.
     pub(crate) fn of(all: impl Iterator<Item = Settings>) -> Option<SettingsRange> {
         let both = |value: Duration| (value, value);
-        let wider = |(least, most): (Duration, Duration), (a, b): (Duration, Duration)| (least.min(a), most.max(b));
         let ranges = all.map(|settings| SettingsRange {
             gossip_interval: both(settings.gossip_interval()),
             suspicion_time: both(settings.suspicion_time()),
@@ -94,6 +93,11 @@ impl SettingsRange {
         let SettingsRange { gossip_interval, suspicion_time, dead_node_grace_period } = self;
         [gossip_interval, suspicion_time, dead_node_grace_period].into_iter().any(|(least, most)| *most > *least * 2)
     }
+}
+
+/// Returns the smallest range, as (least, most), that contains both ranges.
+fn wider(a: (Duration, Duration), b: (Duration, Duration)) -> (Duration, Duration) {
+    (a.0.min(b.0), a.1.max(b.1))
 }
 
 #[cfg(test)]

@@ -91,7 +91,9 @@ impl Broadcasts {
     fn pass_on(&mut self, broadcast: Passing) {
         if self.on_their_way.len() >= MOST_ON_THEIR_WAY {
             let most_told = (0..self.on_their_way.len()).max_by_key(|position| self.on_their_way[*position].told);
-            most_told.map(|position| self.on_their_way.remove(position));
+            if let Some(position) = most_told {
+                self.on_their_way.remove(position);
+            }
         }
         self.on_their_way.push(broadcast);
     }
@@ -102,7 +104,8 @@ impl Broadcasts {
             |passing: &Passing| passing.until.is_some_and(|until| until <= now) || passing.sent_at + LIFE <= now;
         self.on_their_way.retain(|passing| passing.told < most && !is_over(passing));
         self.on_their_way.sort_by_key(|passing| passing.told);
-        let (mut told, mut room) = (Vec::new(), ROOM);
+        let mut told = Vec::new();
+        let mut room = ROOM;
         for passing in &mut self.on_their_way {
             let len = passing.body.len() + WIRE_OVERHEAD;
             if len > room && !told.is_empty() {

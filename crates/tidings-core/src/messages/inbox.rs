@@ -21,7 +21,8 @@ fn bytes_of(message: &Message) -> usize {
 
 impl Inbox {
     pub(super) fn has_room_for(&self, message: &Message, limits: &Limits) -> bool {
-        let (new, max) = (bytes_of(message), limits.max_queued_message_bytes);
+        let new = bytes_of(message);
+        let max = limits.max_queued_message_bytes;
         let its_own = self.bytes_of.get(&message.from).copied().unwrap_or(0);
         self.queue.is_empty() || (self.bytes + new <= max && its_own + new <= max / 2)
     }
@@ -36,6 +37,7 @@ impl Inbox {
     pub(super) fn pop(&mut self) -> Option<Message> {
         let message = self.queue.pop_front()?;
         let old = bytes_of(&message);
+        debug_assert!(old <= self.bytes, "every queued message is counted");
         self.bytes = self.bytes.saturating_sub(old);
         match self.bytes_of.get_mut(&message.from) {
             Some(bytes) if *bytes > old => *bytes -= old,

@@ -86,14 +86,16 @@ impl Outbox {
 
     /// Returns the members to dial now, and marks their exchanges as open.
     pub(crate) fn take_due(&mut self, now: Instant) -> Vec<NodeHash> {
-        let due = self.of.iter_mut().filter(|(_, queue)| !queue.is_open && queue.next_try <= now);
-        due.map(|(to, queue)| {
-            queue.is_open = true;
-            // Forget the last refusal: the member may accept this attempt, and its acknowledgement may get lost.
-            queue.refusal = None;
-            *to
-        })
-        .collect()
+        let mut due = Vec::new();
+        for (to, queue) in &mut self.of {
+            if !queue.is_open && queue.next_try <= now {
+                queue.is_open = true;
+                // Forget the last refusal: the member may accept this attempt, and its acknowledgement may get lost.
+                queue.refusal = None;
+                due.push(*to);
+            }
+        }
+        due
     }
 
     /// Returns the next messages for a member that fit in `room` bytes.
@@ -135,7 +137,8 @@ impl Outbox {
         let over: Vec<Outgoing> = queue.waiting.iter().filter(|message| is_taken(message)).cloned().collect();
         queue.waiting.retain(|message| !is_taken(message));
         if !over.is_empty() && refusal.is_none() {
-            (queue.pause, queue.next_try) = (FIRST_PAUSE, now);
+            queue.pause = FIRST_PAUSE;
+            queue.next_try = now;
         }
         self.over(by, over)
     }
@@ -171,7 +174,9 @@ impl Outbox {
     /// Updates the byte count and the deadline after `messages` were removed from a member's queue. Returns the ids to
     /// report to the user: all except those of answers to queries.
     fn over(&mut self, to: NodeHash, messages: Vec<Outgoing>) -> Vec<u64> {
-        self.bytes = self.bytes.saturating_sub(messages.iter().map(|message| weight(&message.body)).sum());
+        let freed: usize = messages.iter().map(|message| weight(&message.body)).sum();
+        debug_assert!(freed <= self.bytes, "every waiting message is counted");
+        self.bytes = self.bytes.saturating_sub(freed);
         if let Some(queue) = self.of.get_mut(&to) {
             match queue.waiting.iter().map(|message| message.due).min() {
                 Some(due) => queue.due = due,

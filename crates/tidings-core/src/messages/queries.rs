@@ -67,7 +67,10 @@ impl Queries {
 
     pub(super) fn expire(&mut self, now: Instant) -> Vec<MessageId> {
         let over: Vec<u64> = self.0.iter().filter(|(_, query)| query.until <= now).map(|(id, _)| *id).collect();
-        over.into_iter().filter_map(|id| self.0.remove(&id).map(|_| MessageId(id))).collect()
+        for id in &over {
+            self.0.remove(id);
+        }
+        over.into_iter().map(MessageId).collect()
     }
 
     pub(super) fn clear(&mut self) -> Vec<MessageId> {

@@ -47,7 +47,8 @@ impl NodeDelta {
     pub(crate) fn claim(&self) -> Claim {
         let complete_to = self.max_version.unwrap_or(self.last_sent());
         let as_of = self.sender_complete_version.unwrap_or(complete_to);
-        let (from, last_gc) = (self.from_version_excluded, self.last_gc_version);
+        let from = self.from_version_excluded;
+        let last_gc = self.last_gc_version;
         Claim { from, complete_to: Some(complete_to), as_of, last_gc, marks_truncation: true }
     }
 }

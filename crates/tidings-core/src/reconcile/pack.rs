@@ -57,7 +57,8 @@ pub(crate) fn draw(news: &mut Vec<News<'_>>, room: usize, lengths: &impl Lengths
     let first = random.index(news.len());
     news.rotate_left(first);
     let most = (room / LARGEST_PART).max(1);
-    let (mut left, mut drawn) = (room, 0);
+    let mut left = room;
+    let mut drawn = 0;
     for news in news.iter() {
         let mut len = lengths.node_delta_header_len(&news.header());
         let mut lens = news.lens(lengths);
@@ -106,7 +107,8 @@ pub(crate) fn pack(news: &[News<'_>], budget: Budget, lengths: &impl Lengths, ra
     let mut reserved = order.get(lead).map(|measure| measure.smallest).filter(|len| *len <= most).unwrap_or(0);
     let mut left = budget.usual.saturating_sub(reserved);
     for (position, measure) in order.iter().enumerate() {
-        let (news, smallest) = (measure.news, measure.smallest);
+        let news = measure.news;
+        let smallest = measure.smallest;
         // Share the remaining room only among as many nodes as can fit a key-value in it.
         let sharing = (order.len() - position).min(left / smallest_from[position].max(1)).max(1);
         let room = if position == lead {
@@ -116,10 +118,12 @@ pub(crate) fn pack(news: &[News<'_>], budget: Budget, lengths: &impl Lengths, ra
             left / sharing
         };
         let whole_len = measure.len(lengths);
-        let (node_delta, len) = match () {
-            () if measure.is_whole && whole_len <= room => (Some(news.whole()), whole_len),
-            () if smallest <= room => news.cut(lengths, room),
-            () => (None, 0),
+        let (node_delta, len) = if measure.is_whole && whole_len <= room {
+            (Some(news.whole()), whole_len)
+        } else if smallest <= room {
+            news.cut(lengths, room)
+        } else {
+            (None, 0)
         };
         let is_cut = node_delta.as_ref().is_none_or(|node_delta| node_delta.max_version != Some(news.up_to));
         packed.truncated += u64::from(is_cut);
@@ -136,7 +140,7 @@ pub(crate) fn pack_whole(news: &News<'_>, most: usize, lengths: &impl Lengths) -
     let mut measure = Measure::new(news, news.lens(lengths), lengths);
     measure.measure_to(most, lengths);
     let len = measure.len(lengths);
-    (measure.is_whole && len <= most).then(|| (news.whole(), len))
+    if measure.is_whole && len <= most { Some((news.whole(), len)) } else { None }
 }
 
 /// The news of one node, with its length measured only as far as needed.
@@ -160,7 +164,8 @@ impl<'a, I: Iterator<Item = usize>> Measure<'a, I> {
         let first = lens.next();
         let key_values_len = first.unwrap_or(0);
         let smallest = lengths.node_delta_len(header_len, key_values_len);
-        let (measured, is_whole) = (first.iter().count(), first.is_none());
+        let measured = usize::from(first.is_some());
+        let is_whole = first.is_none();
         Measure { news, lens, header_len, key_values_len, measured, smallest, is_whole }
     }
 
@@ -182,7 +187,10 @@ impl<'a, I: Iterator<Item = usize>> Measure<'a, I> {
     fn measure_to(&mut self, limit: usize, lengths: &impl Lengths) {
         while !self.is_whole && self.len(lengths) <= limit {
             match self.lens.next() {
-                Some(len) => (self.key_values_len, self.measured) = (self.key_values_len + len, self.measured + 1),
+                Some(len) => {
+                    self.key_values_len += len;
+                    self.measured += 1;
+                }
                 None => self.is_whole = true,
             }
         }
@@ -194,16 +202,19 @@ impl<'a, I: Iterator<Item = usize>> Measure<'a, I> {
 fn measure<I: Iterator<Item = usize>>(order: &mut [Measure<'_, I>], budget: usize, lengths: &impl Lengths) {
     // After a few rounds, the remaining news differs little in length.
     const ROUNDS: usize = 8;
-    let (mut left, mut waiting) = (budget, order.len());
+    let mut left = budget;
+    let mut waiting = order.len();
     for _ in 0..ROUNDS {
         let Some(share) = left.checked_div(waiting) else { return };
         let before = waiting;
-        (left, waiting) = (budget, 0);
+        left = budget;
+        waiting = 0;
         for measure in order.iter_mut() {
             measure.measure_to(share, lengths);
-            match measure.is_whole {
-                true => left = left.saturating_sub(measure.len(lengths)),
-                false => waiting += 1,
+            if measure.is_whole {
+                left = left.saturating_sub(measure.len(lengths));
+            } else {
+                waiting += 1;
             }
         }
         if waiting == before {

@@ -137,7 +137,8 @@ impl Mark {
         let exchanges = node.exchanges();
         let sequence = node.knowledge().events.last_sequence();
         let responses = node.knowledge().messages.responses().len();
-        let (aborts, datagrams) = (exchanges.aborts().len(), node.datagrams().waiting().len());
+        let aborts = exchanges.aborts().len();
+        let datagrams = node.datagrams().waiting().len();
         Mark { sequence, exchange: exchanges.last_id(), aborts, responses, datagrams }
     }
 

@@ -174,7 +174,8 @@ impl<'a> Steps<'a> {
             Ok((record, [])) => record,
             _ => return Err(self.damaged("the checksum is right, the record is not")),
         };
-        (self.at, self.records) = (frames.at, frames.records);
+        self.at = frames.at;
+        self.records = frames.records;
         Ok(Some(record))
     }
 

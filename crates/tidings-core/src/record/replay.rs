@@ -80,12 +80,20 @@ impl fmt::Display for Difference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Difference { step, at, input, recorded, played } = self;
         write!(f, "step {step} at {at:?}, {input}: the outputs differ from the recorded ones")?;
-        let (recorded, played) = (recorded.to_string(), played.to_string());
-        let (recorded, played): (Vec<&str>, Vec<&str>) = (recorded.lines().collect(), played.lines().collect());
-        let is_in_both = |line: &&&str| recorded.contains(*line) && played.contains(*line);
-        recorded.iter().filter(is_in_both).try_for_each(|line| write!(f, "\n    {line}"))?;
-        recorded.iter().filter(|line| !is_in_both(line)).try_for_each(|line| write!(f, "\n  - {line}"))?;
-        played.iter().filter(|line| !is_in_both(line)).try_for_each(|line| write!(f, "\n  + {line}"))
+        let recorded = recorded.to_string();
+        let played = played.to_string();
+        let recorded: Vec<&str> = recorded.lines().collect();
+        let played: Vec<&str> = played.lines().collect();
+        for line in recorded.iter().filter(|line| played.contains(line)) {
+            write!(f, "\n    {line}")?;
+        }
+        for line in recorded.iter().filter(|line| !played.contains(line)) {
+            write!(f, "\n  - {line}")?;
+        }
+        for line in played.iter().filter(|line| !recorded.contains(line)) {
+            write!(f, "\n  + {line}")?;
+        }
+        Ok(())
     }
 }
 

@@ -32,8 +32,10 @@ impl NodeState {
     /// Returns an error if the value is not valid JSON or does not match the type. Other nodes can set any value, so
     /// expect this.
     pub fn get_json<T: DeserializeOwned>(&self, key: &str) -> Result<Option<T>, JsonError> {
-        let read = |value| serde_json::from_str(value);
-        let error = |error: serde_json::Error| JsonError { key: key.into(), reason: error.to_string() };
-        self.get(key).map(read).transpose().map_err(error)
+        let Some(text) = self.get(key) else { return Ok(None) };
+        match serde_json::from_str(text) {
+            Ok(value) => Ok(Some(value)),
+            Err(error) => Err(JsonError { key: key.into(), reason: error.to_string() }),
+        }
     }
 }

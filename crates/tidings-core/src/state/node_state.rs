@@ -67,7 +67,7 @@ impl KeyChange {
     /// Returns whether users can see the change. A new version alone is not visible.
     fn is_seen(&self) -> bool {
         fn seen(value: &VersionedValue) -> Option<(&str, ValueStatus)> {
-            value.is_readable().then_some((&value.value, value.status))
+            if value.is_readable() { Some((&value.value, value.status)) } else { None }
         }
         self.old.as_ref().and_then(seen) != seen(&self.new)
     }
@@ -400,7 +400,10 @@ impl NodeState {
         for entry in invented {
             self.remove_with_change(now, &entry.key, changes);
         }
-        (self.max_version, self.last_gc_version, self.prefix_as_of, self.known_to) = (0, 0, 0, 0);
+        self.max_version = 0;
+        self.last_gc_version = 0;
+        self.prefix_as_of = 0;
+        self.known_to = 0;
     }
 
     /// Checks `update`, which would replace `held`, against the limits.
@@ -519,7 +522,7 @@ impl NodeState {
 
 /// Returns the entries with versions in `(from, up_to]`.
 fn between(tree: &Tree<ByVersion>, from: u64, up_to: u64) -> impl Iterator<Item = &Arc<Entry>> {
-    let entries = (from < up_to).then(|| tree.iter_from(&(from + 1)));
+    let entries = if from < up_to { Some(tree.iter_from(&(from + 1))) } else { None };
     entries.into_iter().flatten().take_while(move |entry| entry.value.version <= up_to)
 }
 
@@ -529,8 +532,12 @@ fn is_over(entry: &Entry, now: Instant, grace: Duration) -> bool {
 
 /// Returns the change that users see when an entry is removed, or `None` if it was a tombstone.
 fn deletion(now: Instant, old: &Entry) -> Option<KeyChange> {
-    let old_value = old.value.is_readable().then(|| old.value.clone())?;
-    let (version, status) = (old_value.version, ValueStatus::Deleted);
+    if !old.value.is_readable() {
+        return None;
+    }
+    let old_value = old.value.clone();
+    let version = old_value.version;
+    let status = ValueStatus::Deleted;
     let new = VersionedValue { value: Arc::from(""), version, status, changed_at: now };
     Some(KeyChange { key: old.key.clone(), old: Some(old_value), new })
 }

@@ -162,6 +162,7 @@ impl Node {
             Node::Branch(children) => {
                 let at = child_at(children, &|held| compare(held, &entry));
                 let is_last_child = at + 1 == children.len();
+                debug_assert!(at < children.len(), "a branch has at least one child");
                 let Some(child) = children.get_mut(at) else { return (None, None) };
                 let node = Arc::make_mut(&mut child.node);
                 let (old, right) = node.insert(entry, compare, is_last && is_last_child);
@@ -194,8 +195,10 @@ impl Node {
         match (self, &*right) {
             (Node::Leaf(left), Node::Leaf(right)) => join(left, right).map(|right| Arc::new(Node::Leaf(right))),
             (Node::Branch(left), Node::Branch(right)) => join(left, right).map(|right| Arc::new(Node::Branch(right))),
-            // Cannot happen: all leaves have the same depth.
-            _ => Some(right),
+            _ => {
+                debug_assert!(false, "all leaves have the same depth");
+                Some(right)
+            }
         }
     }
 }
@@ -265,7 +268,7 @@ fn room_for_more(len: usize) -> usize {
 /// Merges the underfull child at `at` with a neighbour, into one node or two of about equal length.
 fn join_neighbour(children: &mut Vec<Child>, at: usize) {
     let left = at.saturating_sub(1);
-    let right = (children.len() > left + 1).then(|| children.remove(left + 1));
+    let right = if children.len() > left + 1 { Some(children.remove(left + 1)) } else { None };
     let Some(child) = children.get_mut(left) else { return };
     let rest = right.and_then(|right| Arc::make_mut(&mut child.node).join(right.node));
     child.update();
@@ -276,7 +279,7 @@ fn join_neighbour(children: &mut Vec<Child>, at: usize) {
 
 fn join<T: Clone>(left: &mut Vec<T>, right: &[T]) -> Option<Vec<T>> {
     left.extend_from_slice(right);
-    let rest = (left.len() > MAX).then(|| left.split_off(left.len() / 2));
+    let rest = if left.len() > MAX { Some(left.split_off(left.len() / 2)) } else { None };
     left.shrink_to(MAX);
     rest
 }

@@ -205,7 +205,8 @@ impl fmt::Display for EventKind {
                 )
             }
             EventKind::KeyChanged { node, key, new, .. } if new.is_readable() => {
-                let (key, value) = (Beginning(key), Beginning(&new.value));
+                let key = Beginning(key);
+                let value = Beginning(&new.value);
                 write!(f, "{} set {key} to {value} (version {})", node.name(), new.version)
             }
             EventKind::KeyChanged { node, key, new, .. } => {
@@ -398,6 +399,7 @@ impl EventQueue {
 
     pub(crate) fn pop(&mut self) -> Option<Event> {
         let event = self.queue.pop_front()?;
+        debug_assert!(event.bytes() <= self.bytes, "every queued event is counted");
         self.bytes = self.bytes.saturating_sub(event.bytes());
         if self.queue.is_empty() {
             // Release the memory of a burst, such as thousands of nodes joining.

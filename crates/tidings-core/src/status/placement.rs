@@ -44,7 +44,8 @@ impl Snapshot {
         count: usize,
         mut condition: impl FnMut(&Member) -> bool,
     ) -> Vec<&Member> {
-        first(key.as_ref(), count, self.candidates(), |member, score| condition(member).then_some(Reverse(score)))
+        let rank = |member, score| if condition(member) { Some(Reverse(score)) } else { None };
+        first(key.as_ref(), count, self.candidates(), rank)
     }
 
     /// Like [`owners`](Snapshot::owners), but each member is the primary owner of a share of the keys in proportion to
@@ -124,7 +125,8 @@ fn first<'a, T: Copy, R: Ord>(
     let mut after_key = Mixer::default();
     after_key.bytes(key);
     // The heap refers to candidates by their index in `taken`, since they have no order of their own.
-    let (mut best, mut taken) = (BinaryHeap::new(), Vec::new());
+    let mut best = BinaryHeap::new();
+    let mut taken = Vec::new();
     for (name, candidate) in candidates {
         let mut mixer = after_key;
         mixer.bytes(name);
@@ -143,7 +145,10 @@ fn first<'a, T: Copy, R: Ord>(
 
 /// The rank of a candidate with this score and weight. A weight of 0 has none.
 fn weighted(score: u64, weight: u32) -> Option<(Ratio, Reverse<u64>)> {
-    (weight > 0).then(|| (Ratio { distance: distance(score), weight }, Reverse(score)))
+    if weight == 0 {
+        return None;
+    }
+    Some((Ratio { distance: distance(score), weight }, Reverse(score)))
 }
 
 /// Computes `-log2(score / 2^64)` with 32 fractional bits, by repeated squaring. A higher score never has a greater
@@ -151,7 +156,8 @@ fn weighted(score: u64, weight: u32) -> Option<(Ratio, Reverse<u64>)> {
 fn distance(score: u64) -> u64 {
     let score = score | 1;
     let zeros = score.leading_zeros();
-    let (mut mantissa, mut fraction) = (score << zeros, 0);
+    let mut mantissa = score << zeros;
+    let mut fraction = 0;
     for _ in 0..32 {
         let square = (u128::from(mantissa).pow(2) >> 64) as u64;
         let bit = square >> 63;

@@ -160,8 +160,9 @@ impl Member {
     #[must_use]
     pub fn failing_connections(&self) -> Option<Outcome> {
         const RECENT: Duration = Duration::from_secs(120);
-        let failure = self.contact.connection_failure.filter(|_| self.is_live())?;
-        (failure.consecutive_failures >= 3 && failure.ago <= RECENT).then_some(failure.outcome)
+        let failure = self.contact.connection_failure?;
+        let keeps_failing = failure.consecutive_failures >= 3 && failure.ago <= RECENT;
+        if self.is_live() && keeps_failing { Some(failure.outcome) } else { None }
     }
 
     /// The value of one of the member's keys. `None` if the key does not exist or is deleted.

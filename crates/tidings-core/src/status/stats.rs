@@ -122,12 +122,13 @@ pub struct PacketCounts {
 
 impl PacketCounts {
     pub(crate) fn count(&mut self, kind: MessageKind) {
-        *match kind {
+        let count = match kind {
             MessageKind::Syn => &mut self.syn,
             MessageKind::SynAck => &mut self.syn_ack,
             MessageKind::Ack => &mut self.ack,
             MessageKind::BadCluster => &mut self.bad_cluster,
-        } += 1;
+        };
+        *count += 1;
     }
 
     /// The sum of all kinds.

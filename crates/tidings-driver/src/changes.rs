@@ -124,7 +124,7 @@ impl Changes {
                 let old = std::mem::replace(reported, new.clone());
                 let is_updated =
                     old.id != new.id || keys_differ(self.reader.selection().as_deref(), &old.state, &new.state);
-                is_updated.then(|| Change::Updated { old: Box::new(old), new })
+                if is_updated { Some(Change::Updated { old: Box::new(old), new }) } else { None }
             }
             successor => {
                 // The next comparison adds a restarted member.
@@ -182,5 +182,8 @@ fn keys_differ(selection: Option<&Selection>, old: &Arc<NodeState>, new: &Arc<No
 /// Returns whether two states belong to the same process. Compares runs, because a move changes the id and a restart
 /// may keep it. aiocluster nodes have no run, so their ids are compared.
 fn is_same_process(old: &Member, new: &Member) -> bool {
-    old.run.zip(new.run).map_or(old.id == new.id, |(old, new)| old == new)
+    match (old.run, new.run) {
+        (Some(old_run), Some(new_run)) => old_run == new_run,
+        _ => old.id == new.id,
+    }
 }

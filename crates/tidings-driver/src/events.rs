@@ -150,10 +150,8 @@ impl EventBus {
         const OVERHEAD: usize = 512;
         let mut waiting = self.waiting();
         let len = usize::try_from(waiting.pace.longest_backlog(now)?).unwrap_or(usize::MAX).min(waiting.offsets.len());
-        let free =
-            |most: usize, taken: usize| (most / 2).saturating_sub(taken + 1).checked_ilog2().map_or(0, |log| 1 << log);
-        let bytes = free(waiting.max_bytes, waiting.bytes_of_last(len));
-        Some(EventRoom { events: free(self.sender.capacity(), len).min(bytes / OVERHEAD), bytes })
+        let bytes = free_of_half(waiting.max_bytes, waiting.bytes_of_last(len));
+        Some(EventRoom { events: free_of_half(self.sender.capacity(), len).min(bytes / OVERHEAD), bytes })
     }
 
     /// Closes the bus. Subscribers can still read the remaining events.
@@ -182,6 +180,12 @@ impl EventBus {
             keys_changed: counters.keys_changed.get(),
         }
     }
+}
+
+/// Returns the largest power of two that can be added to `taken` without reaching half of `most`, or 0.
+fn free_of_half(most: usize, taken: usize) -> usize {
+    let free = (most / 2).saturating_sub(taken + 1);
+    if free == 0 { 0 } else { 1 << free.ilog2() }
 }
 
 /// The number of events that this subscriber lost because the buffer was full.
@@ -303,7 +307,7 @@ impl Subscription {
         if self.cursor.is_lagging() && event.sequence >= self.shared.bus.waiting().pace.published {
             self.cursor.set_lagging(false);
         }
-        self.wants(&event).then(|| Ok(Arc::unwrap_or_clone(event)))
+        if self.wants(&event) { Some(Ok(Arc::unwrap_or_clone(event))) } else { None }
     }
 
     fn wants(&self, event: &Event) -> bool {

@@ -90,8 +90,11 @@ pub(crate) fn accept<R: Runtime>(shared: &Arc<Shared>, stream: NetworkStream, pe
 
 /// Records the end of an exchange, then runs further exchanges on a kept connection until the connection closes.
 async fn go_on<R: Runtime>(mut open: Open, mut end: Option<Result<Option<Rejected>, Failure>>, mut left: Left) {
-    let (shared, control) = (Arc::clone(&open.shared), Arc::clone(&open.control));
-    let (exchange, direction, address) = (open.exchange, open.direction, open.address.clone());
+    let shared = Arc::clone(&open.shared);
+    let control = Arc::clone(&open.control);
+    let exchange = open.exchange;
+    let direction = open.direction;
+    let address = open.address.clone();
     let last = loop {
         let mut secured = match std::mem::take(&mut left) {
             Left::Kept(secured) => secured,
@@ -251,7 +254,9 @@ async fn converse(
     mut opening: Option<Bytes>,
     left: &mut Left,
 ) -> Result<Option<Rejected>, Failure> {
-    let (shared, peer, exchange) = (&*open.shared, &open.address, open.exchange);
+    let shared = &*open.shared;
+    let peer = &open.address;
+    let exchange = open.exchange;
     let via = if open.direction == Direction::Dialled { Via::Dialled(exchange) } else { Via::Accepted(exchange) };
     loop {
         let packet = match opening.take() {
@@ -299,10 +304,12 @@ async fn connect<R: Runtime>(shared: &Shared, transmit: &Transmit) -> Result<(Ne
     let share = transmit.connect_timeout / u32::try_from(addresses.len()).unwrap_or(u32::MAX).max(1);
     let share = share.min(NEXT_ADDRESS);
     let mut waiting = addresses.into_iter();
-    let (mut open, mut failure) = (Vec::new(), Failure::ConnectTimedOut);
+    let mut open = Vec::new();
+    let mut failure = Failure::ConnectTimedOut;
     loop {
-        let address = waiting.next();
-        open.extend(address.map(|address| Box::pin(connect_to(shared, transmit, address))));
+        if let Some(address) = waiting.next() {
+            open.push(Box::pin(connect_to(shared, transmit, address)));
+        }
         let ended = match waiting.len() {
             0 => next(&mut open).await,
             _ => match within::<R, _>(share, next(&mut open)).await {
@@ -430,7 +437,9 @@ impl Open {
             Some(Err(failure)) => (failure.outcome(), failure.reason()),
             None => (ExchangeOutcome::Cancelled, Outcome::Cancelled),
         };
-        if let Some(end) = end.as_ref().filter(|_| self.direction == Direction::Dialled) {
+        if self.direction == Direction::Dialled
+            && let Some(end) = &end
+        {
             self.reason = match end {
                 Ok(None) => "the peer did not identify itself".to_owned(),
                 Ok(Some(rejected)) => in_words(Outcome::Rejected, rejected),
@@ -472,7 +481,9 @@ impl Open {
             && let Some(failure) = member.contact.failure
             && self.is_news(&failure.outcome)
         {
-            let (name, address, outcome) = (member.name(), &self.address, failure.outcome);
+            let name = member.name();
+            let address = &self.address;
+            let outcome = failure.outcome;
             let is_cut_off = matches!(outcome, Outcome::Refused | Outcome::TimedOut | Outcome::Unreachable);
             let advice = if is_cut_off { "; check its firewall" } else { "" };
             warn!(parent: &self.shared.span, "{name} is live, but cannot be reached at {address}: {outcome}{advice}");
@@ -481,7 +492,8 @@ impl Open {
 
     /// Logs that a member answers over TCP but not over UDP.
     fn note_failing_datagrams(&self) {
-        let member = self.shared.read(|node, now| node.uses_datagrams().then(|| node.member_at(now, &self.address))?);
+        let member =
+            self.shared.read(|node, now| if node.uses_datagrams() { node.member_at(now, &self.address) } else { None });
         if let Some(member) = member.filter(|member| member.contact.datagrams_fail)
             && self.shared.log_limiter.is_news(
                 self.shared.clock.system_now(),
@@ -489,7 +501,8 @@ impl Open {
                 "no UDP".to_owned(),
             )
         {
-            let (name, address) = (member.name(), &self.address);
+            let name = member.name();
+            let address = &self.address;
             tracing::info!(
                 parent: &self.shared.span,
                 "{name} answers at {address} over TCP only: it uses no UDP, or datagrams are dropped or reach another node"
@@ -538,9 +551,10 @@ impl Open {
 impl Drop for Open {
     fn drop(&mut self) {
         let (outcome, reason) = self.outcome;
-        let peer = match self.is_kept.load(Ordering::Relaxed) {
-            true => self.shared.read(|node, _| node.exchange_peer(self.exchange).cloned()),
-            false => self.shared.close(self.exchange, reason),
+        let peer = if self.is_kept.load(Ordering::Relaxed) {
+            self.shared.read(|node, _| node.exchange_peer(self.exchange).cloned())
+        } else {
+            self.shared.close(self.exchange, reason)
         };
         if self.direction == Direction::Dialled && !matches!(reason, Outcome::Done | Outcome::Cancelled) {
             self.note_member();
@@ -552,8 +566,11 @@ impl Drop for Open {
             self.note_missing_values();
         }
         let peer = peer.or_else(|| self.control.abort()?.peer.clone());
-        let answered = peer.clone().filter(|_| outcome == ExchangeOutcome::Completed);
-        self.control.end(answered.ok_or_else(|| std::mem::take(&mut self.reason)));
+        let end = match &peer {
+            Some(peer) if outcome == ExchangeOutcome::Completed => Ok(peer.clone()),
+            _ => Err(std::mem::take(&mut self.reason)),
+        };
+        self.control.end(end);
         let ended = self.shared.clock.system_now();
         self.shared.history.push(RecentExchange {
             sequence: 0,
@@ -561,7 +578,7 @@ impl Drop for Open {
             address: self.address.clone(),
             peer,
             outcome,
-            failure: (reason != Outcome::Done).then_some(reason),
+            failure: if reason == Outcome::Done { None } else { Some(reason) },
             ended,
             duration: ended.saturating_duration_since(self.opened),
             bytes_sent: self.traffic.sent.get(),

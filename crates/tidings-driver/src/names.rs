@@ -59,7 +59,9 @@ impl Names {
     ) -> Names {
         let mut known = Known { names: BTreeMap::new(), own: BTreeMap::new(), first_turn };
         let own: Vec<SocketAddr> = own.into_iter().collect();
-        own.iter().for_each(|address| known.add_own(*address));
+        for address in &own {
+            known.add_own(*address);
+        }
         Names {
             interface: own.iter().find_map(|address| interface_of(*address)),
             clock,
@@ -101,10 +103,13 @@ impl Names {
         if let Some(address) = to.to_socket_addr() {
             return self.on_own_link(address).first().copied();
         }
-        let (mut known, now) = (self.known(), R::now());
+        let mut known = self.known();
+        let now = R::now();
         if known.fresh_until(to)? <= now {
             known.trust(to, now + self.resolve_interval);
-            let (lookups, learn, to) = (Arc::clone(&self.lookups), self.learn::<R>(to), to.clone());
+            let lookups = Arc::clone(&self.lookups);
+            let learn = self.learn::<R>(to);
+            let to = to.clone();
             R::spawn(async move {
                 if let Err(reason) = lookups.resolve::<R, _>(&to, learn).await {
                     debug!(host = %to, %reason, "host name not resolved; using its previous addresses");
@@ -120,8 +125,7 @@ impl Names {
         match (address, self.interface) {
             (SocketAddr::V6(v6), Some(interface)) if v6.ip().is_unicast_link_local() && v6.scope_id() != interface => {
                 let here = SocketAddrV6::new(*v6.ip(), v6.port(), v6.flowinfo(), interface);
-                let as_given = Some(address).filter(|_| v6.scope_id() != 0);
-                [Some(here.into()), as_given].into_iter().flatten().collect()
+                if v6.scope_id() == 0 { vec![here.into()] } else { vec![here.into(), address] }
             }
             _ => vec![address],
         }
@@ -149,8 +153,10 @@ impl Names {
         &self,
         to: &Address,
     ) -> impl Fn(io::Result<Vec<SocketAddr>>) -> Result<(), Failure> + Send + Sync + 'static {
-        let (known, is_allowed) = (Arc::clone(&self.known), Arc::clone(&self.is_allowed));
-        let (to, resolve_interval) = (to.clone(), self.resolve_interval);
+        let known = Arc::clone(&self.known);
+        let is_allowed = Arc::clone(&self.is_allowed);
+        let to = to.clone();
+        let resolve_interval = self.resolve_interval;
         move |resolved| {
             let mut addresses = resolved.map_err(Failure::of_lookup)?;
             if addresses.is_empty() {
@@ -185,8 +191,8 @@ impl Names {
 
     /// Returns whether `address` is one where this node listens, or that it advertises.
     pub(crate) fn is_own(&self, address: &Address) -> bool {
-        let own = |address| matches!(self.known().own.get(&canonical(address)), Some(Own::Always));
-        address.to_socket_addr().is_some_and(own)
+        let Some(address) = address.to_socket_addr() else { return false };
+        matches!(self.known().own.get(&canonical(address)), Some(Own::Always))
     }
 
     /// Returns whether `name` has an address that is not known to lead to this node.
@@ -244,7 +250,9 @@ impl Known {
     /// empty.
     fn next(&mut self, now: Instant, name: &Address) -> Vec<SocketAddr> {
         let addresses = self.others(now, name);
-        if let Some(name) = self.names.get_mut(name).filter(|_| !addresses.is_empty()) {
+        if !addresses.is_empty()
+            && let Some(name) = self.names.get_mut(name)
+        {
             name.turn = name.turn.wrapping_add(1);
         }
         addresses
@@ -253,18 +261,22 @@ impl Known {
     /// Like [`next`](Known::next), without advancing the rotation.
     fn others(&self, now: Instant, name: &Address) -> Vec<SocketAddr> {
         let Some(name) = self.names.get(name) else { return Vec::new() };
-        let is_other = |address: &SocketAddr| match self.own.get(&canonical(*address)) {
-            Some(Own::Always) => false,
-            Some(Own::Until { again, .. }) => now >= *again,
-            None => true,
-        };
-        let mut addresses: Vec<_> = name.addresses.iter().copied().filter(is_other).collect();
+        let mut addresses = name.addresses.clone();
+        addresses.retain(|address| !self.counts_as_own(now, *address));
         if !addresses.is_empty() {
             let first = name.turn % addresses.len();
             addresses.rotate_left(first);
             addresses.truncate(MOST_TRIED);
         }
         addresses
+    }
+
+    fn counts_as_own(&self, now: Instant, address: SocketAddr) -> bool {
+        match self.own.get(&canonical(address)) {
+            Some(Own::Always) => true,
+            Some(Own::Until { again, .. }) => now < *again,
+            None => false,
+        }
     }
 
     fn learn(&mut self, name: &Address, mut addresses: Vec<SocketAddr>, fresh_until: Instant) {
@@ -280,7 +292,9 @@ impl Known {
         let turn = self.names.get(name).map_or(self.first_turn, |known| known.turn);
         if self.names.len() >= MOST_NAMES && !self.names.contains_key(name) {
             let oldest = self.names.iter().min_by_key(|(_, name)| name.fresh_until).map(|(name, _)| name.clone());
-            oldest.and_then(|name| self.names.remove(&name));
+            if let Some(oldest) = oldest {
+                self.names.remove(&oldest);
+            }
         }
         self.names.insert(name.clone(), Name { addresses, fresh_until, turn });
     }
@@ -319,7 +333,7 @@ impl Known {
 /// The interface of a link-local address.
 fn interface_of(address: SocketAddr) -> Option<u32> {
     match address {
-        SocketAddr::V6(v6) if v6.ip().is_unicast_link_local() => Some(v6.scope_id()).filter(|scope| *scope != 0),
+        SocketAddr::V6(v6) if v6.ip().is_unicast_link_local() && v6.scope_id() != 0 => Some(v6.scope_id()),
         _ => None,
     }
 }

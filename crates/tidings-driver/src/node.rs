@@ -353,7 +353,8 @@ impl Shared {
     /// read.
     fn tell_event_room(&self, core: &mut Core, now: tidings_core::Instant) {
         let room = self.bus.room(now);
-        if std::mem::replace(&mut core.event_room, room) != room {
+        if core.event_room != room {
+            core.event_room = room;
             core.node.set_event_room(now, room);
         }
     }
@@ -461,7 +462,8 @@ impl Shared {
     }
 
     pub(crate) fn driver_stats(&self) -> DriverStats {
-        let [dialled, accepted] = [Direction::Dialled, Direction::Accepted].map(|it| self.history.counts(it));
+        let dialled = self.history.counts(Direction::Dialled);
+        let accepted = self.history.counts(Direction::Accepted);
         self.counters.read(self.open_exchanges() as u64, self.protection.handshakes(), dialled, accepted)
     }
 
@@ -475,7 +477,9 @@ impl Shared {
     }
 
     pub(crate) fn exchange_closed(&self) {
-        if self.open.fetch_sub(1, Ordering::SeqCst) == 1 {
+        let before = self.open.fetch_sub(1, Ordering::SeqCst);
+        debug_assert!(before > 0, "an exchange is closed once, after it was opened");
+        if before == 1 {
             self.idle.notify(usize::MAX);
         }
     }

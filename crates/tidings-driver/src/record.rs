@@ -193,7 +193,7 @@ impl RecordFile {
         // Hold the node's lock only to take the buffer and, rarely, a checkpoint. Encode and write without it.
         let (Chunk { bytes, has_gap }, checkpoint) = shared.recorder(|node| {
             let taken = node.take();
-            let checkpoint = (is_full || taken.has_gap).then(|| node.begin(MAX_BUFFERED));
+            let checkpoint = if is_full || taken.has_gap { Some(node.begin(MAX_BUFFERED)) } else { None };
             (taken, checkpoint)
         });
         self.append(&bytes)?;

@@ -101,8 +101,10 @@ impl Seeds {
             Dialled::Answered => {
                 record.answered = Some(now);
                 let before = std::mem::replace(&mut record.state, SeedState::Reachable);
-                let was_told = matches!(before, SeedState::Unreachable { consecutive_failures, .. } if consecutive_failures >= WARNED_AFTER);
-                was_told.then_some(News::ReachableAgain)
+                match before {
+                    SeedState::Unreachable { consecutive_failures: WARNED_AFTER.., .. } => Some(News::ReachableAgain),
+                    _ => None,
+                }
             }
             Dialled::ThisNode => {
                 record.state = SeedState::ThisNode;
@@ -123,17 +125,7 @@ impl Seeds {
     /// Returns the records of these seeds, in their order.
     pub(crate) fn read(&self, now: Instant, seeds: &[Address]) -> Vec<Seed> {
         let records = self.lock();
-        let seed = |address: &Address| {
-            let Record { state, answered, failed } = records.get(address).cloned().unwrap_or_default();
-            let failure = match (&state, failed) {
-                (SeedState::Unreachable { consecutive_failures, .. }, Some((outcome, at))) => {
-                    Some(DialFailure::new(outcome, now.saturating_duration_since(at), *consecutive_failures))
-                }
-                _ => None,
-            };
-            Seed { address: address.clone(), state, answered, failure }
-        };
-        seeds.iter().map(seed).collect()
+        seeds.iter().map(|address| records.get(address).cloned().unwrap_or_default().into_seed(now, address)).collect()
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Address, Record>> {
@@ -147,12 +139,24 @@ impl Record {
             SeedState::Unreachable { since, consecutive_failures, .. } => (since, consecutive_failures),
             _ => (now, 0),
         };
-        let (reason, consecutive_failures) = (reason.to_owned(), before.saturating_add(1));
+        let reason = reason.to_owned();
+        let consecutive_failures = before.saturating_add(1);
         self.state = SeedState::Unreachable { reason: reason.clone(), since, consecutive_failures };
         let is_told = consecutive_failures >= WARNED_AFTER
             && consecutive_failures.is_power_of_two()
             && consecutive_failures.ilog2() % 2 == 0;
-        is_told.then_some(News::Unreachable { reason, consecutive_failures })
+        if is_told { Some(News::Unreachable { reason, consecutive_failures }) } else { None }
+    }
+
+    fn into_seed(self, now: Instant, address: &Address) -> Seed {
+        let Record { state, answered, failed } = self;
+        let failure = match (&state, failed) {
+            (SeedState::Unreachable { consecutive_failures, .. }, Some((outcome, at))) => {
+                Some(DialFailure::new(outcome, now.saturating_duration_since(at), *consecutive_failures))
+            }
+            _ => None,
+        };
+        Seed { address: address.clone(), state, answered, failure }
     }
 }
 

@@ -60,18 +60,20 @@ fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<Vec<u8>> {
 /// Returns whether `text` appears to contain a key, even a damaged one: 32 or more hexadecimal digits, 16 or more bytes
 /// in base64, or a private key in PEM.
 pub fn holds_secret(text: &str) -> bool {
-    let is_secret = |word: &str| {
-        let has = |is: fn(&u8) -> bool| word.as_bytes().iter().any(is);
-        let is_mixed = has(u8::is_ascii_uppercase) && has(u8::is_ascii_lowercase);
-        let digits = word.strip_prefix("0x").unwrap_or(word);
-        match word.strip_suffix('=') {
-            Some(encoded) => encoded.len() >= 22 && is_mixed,
-            None if word.len() == 43 && is_mixed => true,
-            None => digits.len() >= 32 && digits.bytes().all(|byte| byte.is_ascii_hexdigit()),
-        }
-    };
     let words = text.split(|c: char| !c.is_ascii_alphanumeric() && !"+/=-_".contains(c));
     text.contains("PRIVATE KEY-----") || words.flat_map(|word| word.split_inclusive('=')).any(is_secret)
+}
+
+/// Returns whether `word` looks like a key in base64 or in hexadecimal digits.
+fn is_secret(word: &str) -> bool {
+    let is_mixed =
+        word.bytes().any(|byte| byte.is_ascii_uppercase()) && word.bytes().any(|byte| byte.is_ascii_lowercase());
+    let digits = word.strip_prefix("0x").unwrap_or(word);
+    match word.strip_suffix('=') {
+        Some(encoded) => encoded.len() >= 22 && is_mixed,
+        None if word.len() == 43 && is_mixed => true,
+        None => digits.len() >= 32 && digits.bytes().all(|byte| byte.is_ascii_hexdigit()),
+    }
 }
 
 /// Returns whether `path` does not exist and looks like a secret that was given in place of a file name.
@@ -87,8 +89,10 @@ pub fn shown_path(path: &Path) -> String {
         return "(not shown: the value looks like a secret, not like a path)".to_owned();
     }
     let shown = path.display();
+    if path.is_absolute() {
+        return shown.to_string();
+    }
     match std::env::current_dir() {
-        _ if path.is_absolute() => shown.to_string(),
         Ok(directory) => {
             let home = if path.starts_with("~") { "; only a shell expands ~" } else { "" };
             format!("{shown} (relative to the working directory {}{home})", directory.display())

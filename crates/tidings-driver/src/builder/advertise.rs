@@ -46,15 +46,13 @@ impl Advertise {
 
     /// Parses `auto`, `interface:NAME` or `network:NETWORK`. Returns `None` for any other text.
     fn choice(text: &str) -> Option<Result<Advertise, String>> {
-        let lower = text.to_ascii_lowercase();
-        let after = |prefix: &str| lower.starts_with(prefix).then(|| text[prefix.len()..].trim());
-        if let Some(name) = after("interface:") {
+        if let Some(name) = after_keyword(text, "interface:") {
             return Some(match name {
                 "" => Err(format!("{text:?} names no interface; write interface:NAME, such as interface:eth0")),
                 name => Ok(Advertise::Interface(name.to_owned())),
             });
         }
-        if let Some(network) = after("network:") {
+        if let Some(network) = after_keyword(text, "network:") {
             let has_ports = network.split_once(['/', ']', '.']).is_some_and(|(_, rest)| rest.contains(':'));
             return Some(match network.parse::<DialRule>() {
                 Ok(rule) if !has_ports => Ok(Advertise::Network(rule)),
@@ -64,8 +62,14 @@ impl Advertise {
                 )),
             });
         }
-        (lower == "auto").then_some(Ok(Advertise::Auto))
+        if text.eq_ignore_ascii_case("auto") { Some(Ok(Advertise::Auto)) } else { None }
     }
+}
+
+/// Returns the trimmed rest of `text`, if it begins with `keyword` in upper or lower case.
+fn after_keyword<'a>(text: &'a str, keyword: &str) -> Option<&'a str> {
+    let (head, rest) = text.split_at_checked(keyword.len())?;
+    if head.eq_ignore_ascii_case(keyword) { Some(rest.trim()) } else { None }
 }
 
 impl FromStr for Advertise {

@@ -84,7 +84,9 @@ impl<R: Runtime> Builder<R> {
         node.reuse_connections(clock.now(), self.reuses_connections);
         node.detect_lateness(clock.now(), true);
         node.set_handshake(clock.now(), protection.handshake());
-        if let Some(overhead) = protection.datagram_overhead().filter(|_| datagrams.is_some()) {
+        if datagrams.is_some()
+            && let Some(overhead) = protection.datagram_overhead()
+        {
             node.set_max_datagram_bytes(clock.now(), self.max_datagram_bytes - overhead);
         }
         let record = self.record.map(|target| RecordFile::create(target, &mut node)).transpose()?;
@@ -140,12 +142,13 @@ impl<R: Runtime> Builder<R> {
     /// Validates each setting, and loads the TLS files.
     fn prepare(&mut self) -> Result<Prepared, StartError> {
         self.check_driver()?;
-        let named = |field| move |source| StartError::Address { field, source };
-        let listen = self.listen.clone().transpose().map_err(named("listen"))?;
+        let listen =
+            self.listen.clone().transpose().map_err(|source| StartError::Address { field: "listen", source })?;
         let listen = listen.unwrap_or_else(|| self.network.local_addr().into());
         let prepared = Prepared {
             advertise: self.advertise.take().map(Advertise::given).transpose()?,
-            seeds: convert::seeds(mem::take(&mut self.seeds), seed_port(&listen)).map_err(named("seed"))?,
+            seeds: convert::seeds(mem::take(&mut self.seeds), seed_port(&listen))
+                .map_err(|source| StartError::Address { field: "seed", source })?,
             listen,
             #[cfg(feature = "tls-no-provider")]
             tls: self.tls.take().map(|tls| Endpoint::new(tls, self.tls_name.clone())).transpose()?,
@@ -177,7 +180,10 @@ impl<R: Runtime> Builder<R> {
         tls: Option<Endpoint>,
         clock: Clock,
     ) -> Result<(Node, Protection, [u8; 32]), StartError> {
-        let generation = self.generation.map_or_else(generation_from_wall_clock::<R>, Ok)?;
+        let generation = match self.generation {
+            Some(generation) => generation,
+            None => generation_from_wall_clock::<R>()?,
+        };
         let node_id = NodeId::with_tls_name(mem::take(&mut self.name), generation, advertised, self.tls_name.take());
         let mut config = Config::new(node_id.clone());
         config.seeds = seeds;
@@ -206,8 +212,12 @@ impl<R: Runtime> Builder<R> {
 
         let seed = R::random_seed().map_err(StartError::Random)?;
         let mut node = Node::new(config, clock.now(), seed)?;
-        self.replication_interval.map_or(Ok(()), |interval| node.set_replication_interval(clock.now(), interval))?;
-        self.transfer_rate.map_or(Ok(()), |rate| node.set_transfer_rate(clock.now(), rate))?;
+        if let Some(interval) = self.replication_interval {
+            node.set_replication_interval(clock.now(), interval)?;
+        }
+        if let Some(rate) = self.transfer_rate {
+            node.set_transfer_rate(clock.now(), rate)?;
+        }
         for (key, value) in protection.published().into_iter().chain(mem::take(&mut self.key_values)) {
             if let Err(source) = node.set(clock.now(), &key, &value, Lifetime::Forever) {
                 return Err(StartError::KeyValue { key, source });
@@ -248,7 +258,7 @@ fn generation_from_wall_clock<R: Runtime>() -> Result<u64, StartError> {
 
 /// Returns the default port for seeds: the listening port, unless the system chooses that.
 fn seed_port(listen: &Address) -> Option<u16> {
-    Some(listen.port()).filter(|port| *port != 0)
+    if listen.port() == 0 { None } else { Some(listen.port()) }
 }
 
 /// The address that others dial: `address`, with the actual port in place of port 0.
@@ -265,7 +275,7 @@ fn advertised_address(address: &Address, listening_port: u16) -> Result<Address,
 /// The addresses that are known to lead to this node. There may be more, for example if it listens on all interfaces;
 /// it discovers those later.
 fn own_addresses(local_addr: SocketAddr, advertised: &Address) -> impl Iterator<Item = SocketAddr> {
-    let listening = Some(local_addr).filter(|address| !address.ip().is_unspecified());
+    let listening = if local_addr.ip().is_unspecified() { None } else { Some(local_addr) };
     listening.into_iter().chain(advertised.to_socket_addr())
 }
 

@@ -83,7 +83,10 @@ impl Reader {
     /// Applies `mark` and wakes the stream, unless the cause is a change of a `key` that the stream ignores.
     fn mark(&self, key: Option<&str>, mark: impl FnOnce(&mut Stale)) {
         let mut state = lock(&self.0);
-        if key.zip(state.selection.as_deref()).is_some_and(|(key, selection)| selection.ignores(key)) {
+        if let Some(key) = key
+            && let Some(selection) = &state.selection
+            && selection.ignores(key)
+        {
             return;
         }
         mark(&mut state.stale);
@@ -108,7 +111,9 @@ struct Registry {
 
 impl Registry {
     fn mark(&self, key: Option<&str>, mark: impl Fn(&mut Stale)) {
-        self.readers.iter().filter_map(Weak::upgrade).for_each(|reader| reader.mark(key, &mark));
+        for reader in self.readers.iter().filter_map(Weak::upgrade) {
+            reader.mark(key, &mark);
+        }
     }
 }
 
@@ -129,7 +134,8 @@ impl Readers {
     pub(crate) fn note(&self, event: &Event) {
         let mut registry = lock(&self.0);
         // The core drops events if one input causes more than it queues.
-        let follows_gap = mem::replace(&mut registry.last_sequence, event.sequence) + 1 != event.sequence;
+        let follows_gap = registry.last_sequence + 1 != event.sequence;
+        registry.last_sequence = event.sequence;
         if follows_gap || matches!(event.kind, EventKind::LeaveFinished { .. }) {
             registry.mark(None, |stale| *stale = Stale::Everyone);
         } else if let EventKind::KeyChanged { node, key, .. } = &event.kind {

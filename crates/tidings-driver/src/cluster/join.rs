@@ -38,11 +38,11 @@ impl fmt::Display for JoinError {
             JoinError::NoAnswer { tried } => {
                 f.write_str("no member of this cluster answered: ")?;
                 let mut separator = "";
-                tried.iter().try_for_each(|(address, reason)| {
+                for (address, reason) in tried {
                     write!(f, "{separator}{address} ({reason})")?;
                     separator = ", ";
-                    Ok(())
-                })
+                }
+                Ok(())
             }
         }
     }
@@ -95,7 +95,8 @@ pub(crate) async fn join_one_of(
     // Leave half of the concurrent exchanges to this node's regular gossip.
     let (timeout, most) =
         shared.read(|node, _| (node.config().exchange_timeouts.total, node.config().max_concurrent_gossip.div_ceil(2)));
-    let (mut tried, mut open) = (Vec::new(), Vec::new());
+    let mut tried = Vec::new();
+    let mut open = Vec::new();
     loop {
         while open.len() < most
             && let Some(address) = waiting.pop_front()

@@ -134,10 +134,7 @@ impl<R: Runtime> Cluster<R> {
         &self,
         act: impl FnOnce(&mut crate::record::Machine, tidings_core::Instant) -> Result<T, MessageError>,
     ) -> Result<T, MessageError> {
-        match self.shared().stopping.is_raised() {
-            true => Err(MessageError::Stopped),
-            false => self.shared().with_node(act),
-        }
+        if self.shared().stopping.is_raised() { Err(MessageError::Stopped) } else { self.shared().with_node(act) }
     }
 
     fn awaited(

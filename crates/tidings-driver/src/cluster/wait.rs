@@ -92,7 +92,7 @@ impl<R: Runtime> Cluster<R> {
         let caller = Location::caller();
         self.until(
             timeout,
-            move |snapshot| condition(&snapshot).then_some(snapshot),
+            move |snapshot| if condition(&snapshot) { Some(snapshot) } else { None },
             move |snapshot| (format!("the condition at {caller}"), describe(&snapshot.members)),
         )
     }
@@ -106,7 +106,7 @@ impl<R: Runtime> Cluster<R> {
     pub async fn wait_for_members(&self, count: usize, timeout: Duration) -> Result<Vec<NodeId>, WaitError> {
         let enough = |snapshot: Snapshot| {
             let live: Vec<_> = live(&snapshot).map(|member| member.id.clone()).collect();
-            (live.len() >= count).then_some(live)
+            if live.len() >= count { Some(live) } else { None }
         };
         self.until(timeout, enough, |snapshot| (format!("{count} live members"), describe(&snapshot.members))).await
     }
@@ -124,11 +124,7 @@ impl<R: Runtime> Cluster<R> {
         timeout: Duration,
     ) -> Result<(NodeId, Arc<str>), WaitError> {
         let name = name.into();
-        let is_wanted = |member: &Member| name.is_none_or(|name| member.id.name() == name);
-        let with_key = |snapshot: Snapshot| {
-            let wanted = live(&snapshot).filter(|member| is_wanted(member));
-            wanted.filter_map(|member| Some((member.id.clone(), value_of(member, key)?))).next()
-        };
+        let with_key = |snapshot: Snapshot| find_key(&snapshot, name, key);
         let explain = |snapshot: &Snapshot| {
             let of = name.map_or_else(|| "any live member".to_owned(), |name| format!("{name:?}"));
             (format!("key {key:?} of {of}"), describe(&snapshot.members))
@@ -150,15 +146,8 @@ impl<R: Runtime> Cluster<R> {
     ///
     /// Returns an error if the timeout passes or the node stops. The error says what is missing.
     pub async fn wait_until_synced(&self, timeout: Duration) -> Result<(), WaitError> {
-        let explain = |snapshot: &Snapshot| {
-            let awaited = match self.versions_behind() {
-                0 if live(snapshot).count() > 1 => "the key-values that a synced member holds".to_owned(),
-                0 => "the list of members from a seed (the first node of a cluster waits for a second one)".to_owned(),
-                behind => format!("{behind} versions of other members' key-values"),
-            };
-            (awaited, describe(&snapshot.members))
-        };
-        self.after_each(&self.shared().progress, timeout, || self.is_synced().then_some(()), explain).await
+        let look = || if self.is_synced() { Some(()) } else { None };
+        self.after_each(&self.shared().progress, timeout, look, |snapshot| self.explain_sync(snapshot)).await
     }
 
     /// Waits until three other live members, or all if there are fewer, have confirmed that they hold `version` of this
@@ -173,12 +162,8 @@ impl<R: Runtime> Cluster<R> {
     ///
     /// Returns an error if the timeout passes or the node stops. The error says which version is replicated.
     pub async fn wait_until_replicated(&self, version: u64, timeout: Duration) -> Result<(), WaitError> {
-        let explain = |snapshot: &Snapshot| {
-            let (written, replicated) = (self.version(), self.replicated_version());
-            let found = format!("this node has written version {written}, and {replicated} is replicated");
-            (format!("the replication of version {version}"), format!("{found}; {}", describe(&snapshot.members)))
-        };
-        let look = || (self.replicated_version() >= version).then_some(());
+        let explain = |snapshot: &Snapshot| self.explain_replication(snapshot, version);
+        let look = || if self.replicated_version() >= version { Some(()) } else { None };
         self.after_each(&self.shared().progress, timeout, look, explain).await
     }
 
@@ -208,12 +193,7 @@ impl<R: Runtime> Cluster<R> {
             return Err(WaitError::InvalidCount { count });
         }
         let shared = self.shared();
-        let explain = |snapshot: &Snapshot| {
-            let noun = if count == 1 { "copy" } else { "copies" };
-            let found =
-                format!("{} confirmed, and this node has written version {}", self.copies(version), self.version());
-            (format!("{count} {noun} of version {version}"), format!("{found}; {}", describe(&snapshot.members)))
-        };
+        let explain = |snapshot: &Snapshot| self.explain_copies(snapshot, version, count);
         let look = || if self.copies(version) >= count { Some(()) } else { None };
         let keep_asking = async {
             while !shared.stopped.is_raised() {
@@ -252,6 +232,31 @@ impl<R: Runtime> Cluster<R> {
         self.shared().read(|node, _| node.versions_behind())
     }
 
+    /// Returns what `wait_until_synced` awaited and what it found, for its error.
+    fn explain_sync(&self, snapshot: &Snapshot) -> (String, String) {
+        let awaited = match self.versions_behind() {
+            0 if live(snapshot).count() > 1 => "the key-values that a synced member holds".to_owned(),
+            0 => "the list of members from a seed (the first node of a cluster waits for a second one)".to_owned(),
+            behind => format!("{behind} versions of other members' key-values"),
+        };
+        (awaited, describe(&snapshot.members))
+    }
+
+    /// Returns what `wait_until_replicated` awaited and what it found, for its error.
+    fn explain_replication(&self, snapshot: &Snapshot, version: u64) -> (String, String) {
+        let written = self.version();
+        let replicated = self.replicated_version();
+        let found = format!("this node has written version {written}, and {replicated} is replicated");
+        (format!("the replication of version {version}"), format!("{found}; {}", describe(&snapshot.members)))
+    }
+
+    /// Returns what `wait_for_copies` awaited and what it found, for its error.
+    fn explain_copies(&self, snapshot: &Snapshot, version: u64, count: usize) -> (String, String) {
+        let noun = if count == 1 { "copy" } else { "copies" };
+        let found = format!("{} confirmed, and this node has written version {}", self.copies(version), self.version());
+        (format!("{count} {noun} of version {version}"), format!("{found}; {}", describe(&snapshot.members)))
+    }
+
     /// Checks a snapshot again after each change, until there is a result.
     async fn until<T>(
         &self,
@@ -273,7 +278,6 @@ impl<R: Runtime> Cluster<R> {
         explain: impl FnOnce(&Snapshot) -> (String, String),
     ) -> Result<T, WaitError> {
         let shared = self.shared();
-        let snapshot = || shared.read(|node, now| node.snapshot(now));
         let looking = async {
             loop {
                 // Register the listener before checking the state, so that no change is missed.
@@ -285,22 +289,23 @@ impl<R: Runtime> Cluster<R> {
             }
         };
         let mut looking = pin!(looking);
-        let found = loop {
+        loop {
             let deadline = shared.clock.after(timeout);
-            let found = shared.by(deadline, looking.as_mut()).await;
+            if let Some(found) = shared.by(deadline, looking.as_mut()).await {
+                return Ok(found);
+            }
             // Keep waiting if the timeout is longer than one timer supports.
-            if found.is_some() || timeout <= LONGEST_TIMEOUT || shared.stopped.is_raised() {
-                break found;
+            if timeout <= LONGEST_TIMEOUT || shared.stopped.is_raised() {
+                break;
             }
-        };
-        found.ok_or_else(|| {
-            let (awaited, found) = explain(&snapshot());
-            let found = found + &crate::seeds::failures(&self.seeds());
-            match shared.stopped.is_raised() {
-                true => WaitError::Stopped { awaited, found },
-                false => WaitError::TimedOut { awaited, found, after: timeout },
-            }
-        })
+        }
+        let (awaited, found) = explain(&self.snapshot());
+        let found = found + &crate::seeds::failures(&self.seeds());
+        if shared.stopped.is_raised() {
+            Err(WaitError::Stopped { awaited, found })
+        } else {
+            Err(WaitError::TimedOut { awaited, found, after: timeout })
+        }
     }
 }
 
@@ -312,6 +317,12 @@ pub(crate) fn live(snapshot: &Snapshot) -> impl Iterator<Item = &Member> {
 pub(crate) fn value_of(member: &Member, key: &str) -> Option<Arc<str>> {
     let value = member.state.get_versioned(key).filter(|value| value.is_readable())?;
     Some(Arc::clone(&value.value))
+}
+
+/// Returns the first live member that has `key`, and its value. With a `name`, only that member counts.
+fn find_key(snapshot: &Snapshot, name: Option<&str>, key: &str) -> Option<(NodeId, Arc<str>)> {
+    let mut wanted = live(snapshot).filter(|member| name.is_none_or(|name| member.name() == name));
+    wanted.find_map(|member| Some((member.id.clone(), value_of(member, key)?)))
 }
 
 /// Lists up to ten members with their liveness, for an error text.

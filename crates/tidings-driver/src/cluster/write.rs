@@ -91,7 +91,8 @@ impl<R: Runtime> Cluster<R> {
     /// The same as for [`set`](Cluster::set).
     pub fn set_with(&self, key: impl AsRef<str>, value: impl Display, lifetime: Lifetime) -> Result<u64, WriteError> {
         // Run the caller's conversions before locking the node, because they may use the cluster.
-        let (key, value) = (key.as_ref(), value.to_string());
+        let key = key.as_ref();
+        let value = value.to_string();
         self.unless_stopped(|node, now| node.set(now, key, &value, lifetime))
     }
 
@@ -216,9 +217,12 @@ impl<R: Runtime> Cluster<R> {
     ) -> Result<T, WriteError> {
         let shared = self.shared();
         // Check while the node is locked, so that every accepted write precedes the leave notice.
-        shared.with_node(|node, now| match shared.leaving.is_raised() || shared.stopping.is_raised() {
-            true => Err(WriteError::Stopped),
-            false => act(node, now).map_err(WriteError::Refused),
+        shared.with_node(|node, now| {
+            if shared.leaving.is_raised() || shared.stopping.is_raised() {
+                Err(WriteError::Stopped)
+            } else {
+                act(node, now).map_err(WriteError::Refused)
+            }
         })
     }
 }

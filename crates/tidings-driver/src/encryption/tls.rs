@@ -80,7 +80,9 @@ impl Tls {
         key: impl Into<PathBuf>,
         authorities: impl Into<PathBuf>,
     ) -> Tls {
-        let (certificates, key, authorities) = (certificates.into(), key.into(), authorities.into());
+        let certificates = certificates.into();
+        let key = key.into();
+        let authorities = authorities.into();
         Tls::new(Source::Files(PemFiles { certificates, key, authorities }))
     }
 

@@ -48,6 +48,9 @@ impl fmt::Display for Death {
             (None, Some(evidence)) => evidence.fmt(f),
             (None, None) => f.write_str("silent"),
         }?;
-        self.failure.map_or(Ok(()), |failure| write!(f, "; {}", failure.outcome))
+        if let Some(failure) = self.failure {
+            write!(f, "; {}", failure.outcome)?;
+        }
+        Ok(())
     }
 }

@@ -68,10 +68,10 @@ impl Hooks {
                 self.joined(new, counters);
             }
             EventKind::KeyChanged { node, key, old, new } => {
-                let text = |value: &VersionedValue| value.is_readable().then(|| value.value.clone());
-                let (old, new) = (old.as_ref().and_then(text), text(new));
+                let old = old.as_ref().and_then(readable_text);
+                let new = readable_text(new);
                 for (_, hook) in self.key_change.iter_mut().filter(|(prefix, _)| key.starts_with(prefix.as_str())) {
-                    guarded(counters, || hook(node, key, old.as_deref(), new.as_deref()));
+                    guarded(counters, || hook(node, key, old, new));
                 }
             }
             _ => {}
@@ -80,19 +80,25 @@ impl Hooks {
 
     fn joined(&mut self, node: &NodeId, counters: &HookCounters) {
         if self.live.insert(node.clone()) {
-            self.join.iter_mut().for_each(|hook| guarded(counters, || hook(node)));
+            for hook in &mut self.join {
+                guarded(counters, || hook(node));
+            }
         }
     }
 
     fn left(&mut self, node: &NodeId, counters: &HookCounters) {
         if self.live.remove(node) {
-            self.leave.iter_mut().for_each(|hook| guarded(counters, || hook(node)));
+            for hook in &mut self.leave {
+                guarded(counters, || hook(node));
+            }
         }
     }
 
     fn died(&mut self, death: &Death, counters: &HookCounters) {
         if self.live.remove(&death.node) {
-            self.death.iter_mut().for_each(|hook| guarded(counters, || hook(death)));
+            for hook in &mut self.death {
+                guarded(counters, || hook(death));
+            }
         }
     }
 
@@ -115,14 +121,22 @@ impl Hooks {
         let now: BTreeSet<NodeId> = others.map(|member| member.id.clone()).collect();
         for node in self.live.difference(&now).cloned().collect::<Vec<_>>() {
             let member = snapshot.get(&node);
-            match now.iter().find(|new| new.name() == node.name()) {
-                _ if member.is_some_and(|member| member.liveness == Liveness::Left) => self.left(&node, counters),
-                Some(new) => self.died(&Death::by_restart(node, new.clone()), counters),
-                None => self.died(&Death::of(node, None, member), counters),
+            if member.is_some_and(|member| member.liveness == Liveness::Left) {
+                self.left(&node, counters);
+            } else if let Some(new) = now.iter().find(|new| new.name() == node.name()) {
+                self.died(&Death::by_restart(node, new.clone()), counters);
+            } else {
+                self.died(&Death::of(node, None, member), counters);
             }
         }
-        now.iter().for_each(|node| self.joined(node, counters));
+        for node in &now {
+            self.joined(node, counters);
+        }
     }
+}
+
+fn readable_text(value: &VersionedValue) -> Option<&str> {
+    if value.is_readable() { Some(&value.value) } else { None }
 }
 
 /// Calls a hook, and logs and counts a panic instead of propagating it.

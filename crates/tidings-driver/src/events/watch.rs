@@ -61,16 +61,18 @@ impl<T: Clone + Unpin> Watch<T> {
 impl Watch<Vec<NodeId>> {
     /// The live nodes accepted by the builder's predicate, starting with this one.
     pub(crate) fn live_nodes(shared: &Arc<Shared>) -> Watch<Vec<NodeId>> {
-        let look = |shared: &Shared| {
-            let Some(predicate) = &shared.predicate else { return shared.read(|node, _| node.live_nodes()) };
-            let candidates = shared.read(|node, _| {
-                let with_state = |id: NodeId| node.node_state(&id).cloned().map(|state| (id, state));
-                node.live_nodes().into_iter().filter_map(with_state).collect::<Vec<_>>()
-            });
-            candidates.into_iter().filter(|(id, state)| predicate(id, state)).map(|(id, _)| id).collect()
-        };
-        Watch::new(shared, look, PartialEq::eq)
+        Watch::new(shared, live_by_predicate, PartialEq::eq)
     }
+}
+
+/// Returns the live nodes that the liveness predicate accepts. The predicate runs while the node is unlocked.
+fn live_by_predicate(shared: &Shared) -> Vec<NodeId> {
+    let Some(predicate) = &shared.predicate else { return shared.read(|node, _| node.live_nodes()) };
+    let candidates = shared.read(|node, _| {
+        let with_state = |id: NodeId| node.node_state(&id).cloned().map(|state| (id, state));
+        node.live_nodes().into_iter().filter_map(with_state).collect::<Vec<_>>()
+    });
+    candidates.into_iter().filter(|(id, state)| predicate(id, state)).map(|(id, _)| id).collect()
 }
 
 impl Watch<Vec<Member>> {
@@ -101,10 +103,11 @@ impl Watch<BTreeMap<NodeId, Arc<str>>> {
 /// Returns whether two members look the same to a user. Heartbeats and suspicion levels, which change all the time, are
 /// ignored.
 fn is_same(a: &Member, b: &Member) -> bool {
-    let texts = |member: &Member| -> Vec<_> {
-        member.state.iter().map(|(key, value)| (key.to_owned(), Arc::clone(&value.value))).collect()
-    };
-    (&a.id, a.liveness) == (&b.id, b.liveness) && (Arc::ptr_eq(&a.state, &b.state) || texts(a) == texts(b))
+    a.id == b.id && a.liveness == b.liveness && (Arc::ptr_eq(&a.state, &b.state) || texts(a).eq(texts(b)))
+}
+
+fn texts(member: &Member) -> impl Iterator<Item = (&str, &Arc<str>)> {
+    member.state.iter().map(|(key, held)| (key, &held.value))
 }
 
 impl<T: Clone + Unpin> Stream for Watch<T> {

@@ -37,7 +37,8 @@ impl Lookups {
     ) -> Result<T, Failure> {
         let place = self.place().await;
         let answer = Arc::new(Answer { learned: Mutex::new(None), is_there: Signal::default() });
-        let (to, answered) = (to.clone(), Arc::clone(&answer));
+        let to = to.clone();
+        let answered = Arc::clone(&answer);
         R::spawn(async move {
             let _place = place;
             let whole = async { answered.give(learn(look_up::<R>(&to).await)) };

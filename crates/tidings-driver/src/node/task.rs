@@ -84,7 +84,8 @@ async fn turns<R: Runtime>(shared: &Arc<Shared>, port: &Port) {
     let mut carrier = Carrier::new::<R>(shared, port);
     let mut busy_log = BusyLog::default();
     let mut limit_log = LimitLog::default();
-    let (mut held_turns, mut has_slept) = (0, false);
+    let mut held_turns = 0;
+    let mut has_slept = false;
     loop {
         // Register the listener before polling the core, so that no wake-up is missed.
         let woken = shared.wake.listen();

@@ -96,7 +96,8 @@ impl Remembered {
             }
             return;
         }
-        (self.looks_alone, self.pause) = (0, 1);
+        self.looks_alone = 0;
+        self.pause = 1;
         if live != self.addresses && (is_last || self.looks_since_write >= LOOKS_A_WRITE) {
             self.looks_since_write = 0;
             self.write::<R>(live).await;
@@ -123,9 +124,13 @@ impl Remembered {
     }
 
     async fn write<R: Runtime>(&mut self, addresses: Vec<Address>) {
-        let (path, text) = (self.path.clone(), file::text_of(&addresses));
+        let path = self.path.clone();
+        let text = file::text_of(&addresses);
         match blocking::<R, _>(move || file::replace(&path, &text)).await {
-            Ok(()) => (self.addresses, self.next) = (addresses, 0),
+            Ok(()) => {
+                self.addresses = addresses;
+                self.next = 0;
+            }
             Err(error) => warn!(path = %shown_path(&self.path), %error, "cannot store members; the node continues"),
         }
     }

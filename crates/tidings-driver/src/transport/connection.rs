@@ -54,12 +54,13 @@ impl Failure {
     /// Classifies the error of a name lookup. A resolver that is out of file descriptors often reports the name as
     /// unknown, so this also checks whether the process can open a file.
     pub(crate) fn of_lookup(error: io::Error) -> Failure {
-        let is_lack =
-            |error: &io::Error| cfg!(unix) && error.raw_os_error().is_some_and(|code| NO_DESCRIPTORS.contains(&code));
-        if is_lack(&error) {
+        if lacks_descriptors(&error) {
             return Failure::Unreached(error);
         }
-        File::open("/dev/null").err().filter(is_lack).map_or(Failure::Unresolved(error), Failure::Unreached)
+        match File::open("/dev/null") {
+            Err(lack) if lacks_descriptors(&lack) => Failure::Unreached(lack),
+            _ => Failure::Unresolved(error),
+        }
     }
 
     /// Classifies the error of [`Network::connect`](crate::network::Network::connect), as its documentation says.
@@ -120,9 +121,14 @@ impl Failure {
     }
 }
 
+fn lacks_descriptors(error: &io::Error) -> bool {
+    cfg!(unix) && error.raw_os_error().is_some_and(|code| NO_DESCRIPTORS.contains(&code))
+}
+
 /// Formats the reason for a failed dial as one line that begins with the standard text of `outcome`.
 pub(crate) fn in_words(outcome: Outcome, detail: &impl fmt::Display) -> String {
-    let (outcome, detail) = (outcome.to_string(), detail.to_string());
+    let outcome = outcome.to_string();
+    let detail = detail.to_string();
     let (kind, _) = outcome.split_once(':').unwrap_or((&outcome, ""));
     if detail.starts_with(kind) { detail } else { format!("{kind}: {detail}") }
 }
@@ -241,7 +247,7 @@ impl Connection {
     /// has been sent. Returns the stream if the peer's TLS close notification still has to be read.
     pub(crate) async fn finish(mut self, shared: &Shared) -> Option<Stream> {
         let _ = self.stream.close().await;
-        Some(self.stream).filter(|_| shared.protection.has_goodbyes())
+        if shared.protection.has_goodbyes() { Some(self.stream) } else { None }
     }
 
     /// Returns the stream, which carries no more packets.

@@ -96,7 +96,8 @@ impl<'a> Carrier<'a> {
         loop {
             if self.received >= MOST {
                 R::sleep_until(self.slice_ends).await;
-                (self.slice_ends, self.received) = (R::now() + SLICE, 0);
+                self.slice_ends = R::now() + SLICE;
+                self.received = 0;
             }
             // During a flood the socket is always ready, so yield to let other tasks run.
             if std::mem::take(&mut self.must_yield) {
@@ -108,13 +109,15 @@ impl<'a> Carrier<'a> {
                 self.port.with_udp(|socket| socket.poll_receive(context, &mut self.incoming)).unwrap_or(Poll::Pending)
             });
             let next = next.await;
-            (self.received, self.must_yield) = (self.received + 1, polls == 1);
+            self.received += 1;
+            self.must_yield = polls == 1;
             match next {
                 Ok(received) => return received,
                 Err(error) if concerns_one_datagram(&error, cfg!(windows)) => {}
                 Err(error) => {
                     warn!(%error, "cannot receive datagrams; trying again after a pause");
-                    (self.slice_ends, self.received) = (R::now() + PAUSE, MOST);
+                    self.slice_ends = R::now() + PAUSE;
+                    self.received = MOST;
                 }
             }
         }
@@ -170,7 +173,7 @@ pub(crate) fn note(shared: &Shared, carried: &Carried, is_seed: bool) {
             Outcome::Cancelled => ExchangeOutcome::Cancelled,
             _ => ExchangeOutcome::Failed,
         },
-        failure: Some(carried.outcome).filter(|outcome| *outcome != Outcome::Done),
+        failure: if carried.outcome == Outcome::Done { None } else { Some(carried.outcome) },
         ended: shared.clock.system_now(),
         duration: shared.clock.now().saturating_duration_since(carried.began),
         bytes_sent: carried.sent,

@@ -38,9 +38,10 @@ impl<S: AsyncRead + Unpin> ReadAhead<S> {
 
 impl<S: AsyncRead + Unpin> AsyncRead for ReadAhead<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
-        match self.ahead.is_empty() {
-            true => Pin::new(&mut self.stream).poll_read(cx, buffer),
-            false => Poll::Ready(self.ahead.read(buffer)),
+        if self.ahead.is_empty() {
+            Pin::new(&mut self.stream).poll_read(cx, buffer)
+        } else {
+            Poll::Ready(self.ahead.read(buffer))
         }
     }
 }

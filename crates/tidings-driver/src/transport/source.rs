@@ -24,19 +24,27 @@ impl Source {
         let ip = address.ip().to_canonical();
         address.set_ip(ip);
         address.set_port(0);
-        Source((!ip.is_unspecified() && !ip.is_loopback()).then_some(address))
+        if ip.is_unspecified() || ip.is_loopback() { Source(None) } else { Source(Some(address)) }
     }
 
     /// Connects to `to` from this source, or else from the address that the system chooses. The caller gives up after
     /// `timeout`.
     pub(crate) async fn connect<R: Runtime>(self, to: SocketAddr, timeout: Duration) -> io::Result<R::Stream> {
-        // A bound socket reserves a local port exclusively, so bind only if the route would use another source.
-        let differs = |source: &SocketAddr| R::route_source(to).ok().is_none_or(|route| route.ip() != source.ip());
-        let can_reach = |source: &SocketAddr| source.is_ipv4() == to.is_ipv4() && !to.ip().is_loopback();
-        match self.0.filter(can_reach).filter(differs) {
+        match self.address_to_bind::<R>(to) {
             Some(source) => Box::pin(connect_from::<R>(source, to, LONGEST_PATIENCE.min(timeout / 3))).await,
             None => R::connect(to).await,
         }
+    }
+
+    /// Returns the local address from which to dial `to`, or `None` to let the system choose.
+    fn address_to_bind<R: Runtime>(self, to: SocketAddr) -> Option<SocketAddr> {
+        let source = self.0?;
+        if source.is_ipv4() != to.is_ipv4() || to.ip().is_loopback() {
+            return None;
+        }
+        // A bound socket reserves a local port exclusively, so bind only if the route would use another source.
+        let is_chosen_anyway = R::route_source(to).is_ok_and(|route| route.ip() == source.ip());
+        if is_chosen_anyway { None } else { Some(source) }
     }
 }
 

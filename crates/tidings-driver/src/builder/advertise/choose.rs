@@ -189,12 +189,15 @@ impl Host<'_> {
             .iter()
             .filter(|address| self.listens_at(address.ip()))
             .partition(|address| address.is_ipv4() == self.listening.is_ipv4());
-        let (setting, listening) = (self.setting, self.listening);
-        let (reason, candidates) = match (&*if same.is_empty() { other } else { same }, fitting.first()) {
+        let setting = self.setting;
+        let listening = self.listening;
+        let usable = if same.is_empty() { other } else { same };
+        let (reason, candidates) = match (usable.as_slice(), fitting.first()) {
             ([one], _) => return Ok(*one),
             ([], None) => (format!("no address of this host fits {setting}; {WAY_OUT}"), self.interfaces.clone()),
             ([], Some(first)) => {
-                let (any, port) = (if first.is_ipv4() { "0.0.0.0" } else { "[::]" }, listening.port());
+                let any = if first.is_ipv4() { "0.0.0.0" } else { "[::]" };
+                let port = listening.port();
                 let reason = format!(
                     "{setting} finds no address on which this node listens, at {listening}; set listen to {any}:{port}"
                 );

@@ -8,13 +8,16 @@ use crate::runtime::Runtime;
 
 /// Warns if the host name is `auto` or the name of an interface. Returns whether a warning was logged.
 pub(crate) fn warn_of_keyword<R: Runtime>(address: &Address) -> bool {
+    if address.to_socket_addr().is_some() {
+        return false;
+    }
     let host = address.host();
-    let is_interface = || R::interfaces().is_ok_and(|all| all.iter().any(|(name, _)| name == host));
-    let meant = match host {
-        _ if address.to_socket_addr().is_some() => return false,
-        "auto" => "for an address that the node chooses, write auto without a port".to_owned(),
-        _ if is_interface() => format!("for the address of that interface, write interface:{host}"),
-        _ => return false,
+    let meant = if host == "auto" {
+        "for an address that the node chooses, write auto without a port".to_owned()
+    } else if R::interfaces().is_ok_and(|all| all.iter().any(|(name, _)| name == host)) {
+        format!("for the address of that interface, write interface:{host}")
+    } else {
+        return false;
     };
     warn!("advertise: {address} tells other nodes to resolve the host name {host:?}; {meant}");
     true

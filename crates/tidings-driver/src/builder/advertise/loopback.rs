@@ -17,7 +17,10 @@ pub(crate) fn warn(advertised: &Address, seeds: &[Address]) {
 
 /// Returns a non-loopback seed, if `advertised` is a loopback address.
 fn elsewhere<'a>(advertised: &Address, seeds: &'a [Address]) -> Option<&'a Address> {
-    seeds.iter().find(|seed| is_loopback(advertised) && !is_loopback(seed))
+    if !is_loopback(advertised) {
+        return None;
+    }
+    seeds.iter().find(|seed| !is_loopback(seed))
 }
 
 fn is_loopback(address: &Address) -> bool {

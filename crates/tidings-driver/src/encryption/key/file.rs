@@ -23,10 +23,7 @@ impl KeyFile {
     /// Reads the keys, and wipes the text.
     pub(super) fn read(&self) -> Result<Keys, KeyError> {
         let path = || self.path.clone();
-        let unreadable = |source| match is_secret_path(&self.path) {
-            true => KeyError::KeyAsPath,
-            false => KeyError::File { path: path(), source },
-        };
+        let unreadable = |source| self.unreadable(source);
         let metadata = fs::metadata(&self.path).map_err(unreadable)?;
         if metadata.is_dir() {
             return Err(KeyError::Directory { path: path() });
@@ -49,11 +46,21 @@ impl KeyFile {
         })
     }
 
+    /// Returns the error for a file that cannot be read. It leaves out a path that looks like a key.
+    fn unreadable(&self, source: io::Error) -> KeyError {
+        if is_secret_path(&self.path) {
+            KeyError::KeyAsPath
+        } else {
+            KeyError::File { path: self.path.clone(), source }
+        }
+    }
+
     /// Returns whether the file is world-writable, or world-readable without permission.
     #[cfg(unix)]
     fn is_public(&self, metadata: &Metadata) -> bool {
         use std::os::unix::fs::PermissionsExt;
-        metadata.permissions().mode() & if self.allows_world_readable { 0o002 } else { 0o006 } != 0
+        let forbidden = if self.allows_world_readable { 0o002 } else { 0o006 };
+        metadata.permissions().mode() & forbidden != 0
     }
 
     #[cfg(not(unix))]

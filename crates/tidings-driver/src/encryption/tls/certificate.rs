@@ -42,7 +42,8 @@ pub(super) fn validity_of(certificate: &CertificateDer<'_>) -> Result<[SystemTim
 /// certificate.
 pub(super) fn names_of(certificate: &CertificateDer<'_>) -> Result<CertificateNames, Error> {
     let certificate = Certificate::from_der(certificate)?;
-    let (mut dns_names, mut ip_addresses) = (Vec::new(), Vec::new());
+    let mut dns_names = Vec::new();
+    let mut ip_addresses = Vec::new();
     if let Some((_critical, SubjectAltName(names))) = certificate.tbs_certificate().get_extension()? {
         for name in names {
             match name {

@@ -41,21 +41,26 @@ pub(super) fn fault_of(
     };
     let faults = ways.into_iter().take(1 + usize::from(as_client)).filter_map(|(usage, unfit)| {
         let verified = own.verify_for_usage(algorithms, &roots.roots, others, at, usage, None, None);
-        Some(match verified.err()? {
-            Error::RequiredEkuNotFoundContext(_) => Fault::Unfit(unfit),
-            Error::CaUsedAsEndEntity => {
-                Fault::Unfit("is for an authority (CA:TRUE, as 'openssl req -x509' makes it) and not for a node")
-            }
-            Error::CertExpired { not_after, .. } => {
-                Fault::Expired(SystemTime::UNIX_EPOCH + Duration::from_secs(not_after.as_secs()))
-            }
-            // A recreated authority often keeps its name, so the mismatch shows up as a bad signature.
-            Error::UnknownIssuer | Error::InvalidSignatureForPublicKey => Fault::UnknownIssuer,
-            error => Fault::Other(error),
-        })
+        Some(fault_from(verified.err()?, unfit))
     });
     // Prefer a fault of the certificate itself to an unknown issuer.
     faults.reduce(|first, second| if first == Fault::UnknownIssuer { second } else { first })
+}
+
+/// Interprets a failed verification. `unfit` describes a certificate that lacks the key usage that was checked.
+fn fault_from(error: Error, unfit: &'static str) -> Fault {
+    match error {
+        Error::RequiredEkuNotFoundContext(_) => Fault::Unfit(unfit),
+        Error::CaUsedAsEndEntity => {
+            Fault::Unfit("is for an authority (CA:TRUE, as 'openssl req -x509' makes it) and not for a node")
+        }
+        Error::CertExpired { not_after, .. } => {
+            Fault::Expired(SystemTime::UNIX_EPOCH + Duration::from_secs(not_after.as_secs()))
+        }
+        // A recreated authority often keeps its name, so the mismatch shows up as a bad signature.
+        Error::UnknownIssuer | Error::InvalidSignatureForPublicKey => Fault::UnknownIssuer,
+        error => Fault::Other(error),
+    }
 }
 
 /// Returns the authorities of which a peer must trust one to accept the chain `certificates`: each of `roots` that

@@ -72,7 +72,9 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Coalescing<S> {
             ready!(self.poll_send(cx))?;
         }
         self.has_time = false;
-        slices.iter().for_each(|slice| self.waiting.extend_from_slice(slice));
+        for slice in slices {
+            self.waiting.extend_from_slice(slice);
+        }
         Poll::Ready(Ok(slices.iter().map(|slice| slice.len()).sum()))
     }
 

@@ -63,7 +63,9 @@ impl Current {
 /// Strips the service and protocol labels from an SRV name. The peer's certificate must contain the result, not the
 /// target's name, which a forged DNS answer could choose.
 fn domain_of(mut name: &str) -> &str {
-    while let Some((_, rest)) = name.split_once('.').filter(|_| name.starts_with('_')) {
+    while name.starts_with('_')
+        && let Some((_, rest)) = name.split_once('.')
+    {
         name = rest;
     }
     name
@@ -76,7 +78,9 @@ impl Endpoint {
         if tls_name.is_none() && !tls.server_auth_only {
             return Err(TlsError::NoTlsName);
         }
-        tls_name.as_ref().map(|name| server_name("tls_name", name)).transpose()?;
+        if let Some(name) = &tls_name {
+            server_name("tls_name", name)?;
+        }
         let default = tls.default_server_name.as_ref();
         let default_server_name = default.map(|name| server_name("default_server_name", name)).transpose()?;
         let peer_authorities = Arc::default();
@@ -290,7 +294,11 @@ impl Endpoint {
     fn limit_sessions(&self, validities: &[[SystemTime; 2]]) {
         let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
         let now = now();
-        current.sessions = current.sessions.map(|span| validities.iter().fold(span, |span, it| span.within(*it, now)));
+        if let Some(span) = &mut current.sessions {
+            for validity in validities {
+                *span = span.within(*validity, now);
+            }
+        }
     }
 }
 
@@ -305,7 +313,8 @@ fn checked(loaded: Loaded, tls_name: Option<&str>) -> Result<Current, TlsError> 
 
 /// Returns the error for a certificate that peers would reject if they trust the same authorities as this node.
 fn doubtful(own: &Own, files: &PemFiles) -> Option<TlsError> {
-    let (certificates, authorities) = (files.certificates.clone(), files.authorities.clone());
+    let certificates = files.certificates.clone();
+    let authorities = files.authorities.clone();
     let reason = own.doubt.clone()?;
     Some(TlsError::UntrustedCertificate { certificates, authorities, reason })
 }

@@ -21,10 +21,7 @@ pub(super) fn private_key_in(path: &Path) -> Result<PrivateKeyDer<'static>, TlsE
 
 /// Builds the error for an unreadable file. Omits a path that looks like a private key, because `Debug` would print it.
 fn unreadable(path: &Path, source: pem::Error) -> TlsError {
-    match is_secret_path(path) {
-        true => TlsError::KeyAsPath,
-        false => TlsError::File { path: path.to_owned(), source },
-    }
+    if is_secret_path(path) { TlsError::KeyAsPath } else { TlsError::File { path: path.to_owned(), source } }
 }
 
 /// Returns whether a PEM key is password-protected, by its label or by the legacy `Proc-Type` header.
@@ -36,9 +33,10 @@ fn is_encrypted(text: &str) -> bool {
 pub(super) fn certificates_in(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let certificates = sections_in(path).and_then(|text| CertificateDer::pem_slice_iter(text.as_bytes()).collect());
     let certificates: Vec<_> = certificates.map_err(|source| unreadable(path, source))?;
-    match certificates.is_empty() {
-        true => Err(TlsError::NoCertificate { path: path.to_owned() }),
-        false => Ok(certificates.into_iter().map(alone).collect()),
+    if certificates.is_empty() {
+        Err(TlsError::NoCertificate { path: path.to_owned() })
+    } else {
+        Ok(certificates.into_iter().map(alone).collect())
     }
 }
 

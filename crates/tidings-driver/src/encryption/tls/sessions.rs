@@ -73,9 +73,15 @@ impl Span {
 
     /// Narrows the period so that it crosses neither the start nor the end of a certificate's validity.
     pub(super) fn within(self, [begin, end]: [SystemTime; 2], now: SystemTime) -> Span {
-        let limits = [(begin, begin <= now), (end, end + RECENT <= now)];
-        let those = |are_past| limits.into_iter().filter(move |(_, is_past)| *is_past == are_past).map(|(at, _)| at);
-        Span { begin: those(true).chain(self.begin).max(), end: those(false).chain(self.end).min() }
+        let mut span = self;
+        for (limit, is_past) in [(begin, begin <= now), (end, end + RECENT <= now)] {
+            if is_past {
+                span.begin = span.begin.max(Some(limit));
+            } else if span.end.is_none_or(|end| limit < end) {
+                span.end = Some(limit);
+            }
+        }
+        span
     }
 }
 

@@ -28,14 +28,17 @@ pub(super) fn read(path: &Path) -> io::Result<Vec<Address>> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         Err(error) => return Err(error),
     };
-    parse(&bytes).map_err(|what| {
-        let kept = beside(path, ".damaged");
-        let kept = match fs::rename(path, &kept) {
-            Ok(()) => format!("the file was kept as {}", kept.display()),
-            Err(error) => format!("the file could not be kept as {} ({error})", kept.display()),
-        };
-        io::Error::new(io::ErrorKind::InvalidData, format!("{what}; {kept}"))
-    })
+    parse(&bytes).map_err(|what| set_aside(path, &what))
+}
+
+/// Renames a damaged file, and returns an error that says `what` is wrong with it and where it is now.
+fn set_aside(path: &Path, what: &str) -> io::Error {
+    let kept = beside(path, ".damaged");
+    let kept = match fs::rename(path, &kept) {
+        Ok(()) => format!("the file was kept as {}", kept.display()),
+        Err(error) => format!("the file could not be kept as {} ({error})", kept.display()),
+    };
+    io::Error::new(io::ErrorKind::InvalidData, format!("{what}; {kept}"))
 }
 
 fn parse(bytes: &[u8]) -> Result<Vec<Address>, String> {
@@ -47,9 +50,11 @@ fn parse(bytes: &[u8]) -> Result<Vec<Address>, String> {
     if lines.next() != Some(FIRST_LINE) {
         return Err(format!("the first line is not {FIRST_LINE:?}"));
     }
+    let end = lines.next_back().unwrap_or_default();
     let lines: Vec<&str> = lines.collect();
-    let is_whole = |(end, lines): &(&&str, &[&str])| **end == format!("end of {}", lines.len());
-    let (_, lines) = lines.split_last().filter(is_whole).ok_or("the end is missing")?;
+    if end != format!("end of {}", lines.len()) {
+        return Err("the end is missing".to_owned());
+    }
     lines.iter().map(|line| line.parse().map_err(|error| format!("{error}"))).collect()
 }
 

@@ -30,6 +30,7 @@ mod forget;
 mod hear;
 #[cfg(feature = "record")]
 mod in_order;
+mod inherit;
 mod listed;
 mod names;
 mod peer;

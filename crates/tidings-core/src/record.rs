@@ -346,6 +346,14 @@ impl Recorder {
         self.step(now, || Input::SetTransferRate { rate }, |node| node.set_transfer_rate(now, rate))
     }
 
+    /// See [`Node::fetch_ended_within`].
+    ///
+    /// # Errors
+    /// As there.
+    pub fn fetch_ended_within(&mut self, now: Instant, window: Duration) -> Result<(), ConfigError> {
+        self.step(now, || Input::FetchEndedWithin { window }, |node| node.fetch_ended_within(now, window))
+    }
+
     /// See [`Node::ask_for_copies`].
     pub fn ask_for_copies(&mut self, now: Instant, version: u64, count: usize) {
         self.step(now, || Input::AskForCopies { version, count }, |node| node.ask_for_copies(now, version, count));

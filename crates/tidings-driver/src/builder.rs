@@ -77,6 +77,7 @@ pub struct Builder<R> {
     event_buffer: usize,
     replication_interval: Option<Duration>,
     transfer_rate: Option<u64>,
+    fetch_ended_within: Option<Duration>,
     predicate: Option<LivenessPredicate>,
     tls_name: Option<String>,
     #[cfg(feature = "tls-no-provider")]
@@ -113,6 +114,7 @@ impl<R: Runtime> Builder<R> {
             event_buffer: DEFAULT_EVENT_BUFFER,
             replication_interval: None,
             transfer_rate: None,
+            fetch_ended_within: None,
             predicate: None,
             tls_name: None,
             #[cfg(feature = "tls-no-provider")]
@@ -338,6 +340,16 @@ impl<R: Runtime> Builder<R> {
     /// from 64 KiB to 64 GiB. Default: 64 MiB.
     pub fn transfer_rate(mut self, bytes_per_second: u64) -> Self {
         self.transfer_rate = Some(bytes_per_second);
+        self
+    }
+
+    /// Also fetches the members that died or left within `window` before this node's start, with their key-values. The
+    /// window is at most 365 days. Default: zero, which fetches none.
+    ///
+    /// They arrive after the node is synced, as far as other members still list them. They are listed as dead or left, and
+    /// cause `KeyChanged` but no `NodeJoined`.
+    pub fn fetch_ended_within(mut self, window: Duration) -> Self {
+        self.fetch_ended_within = Some(window);
         self
     }
 

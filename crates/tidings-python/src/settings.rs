@@ -39,6 +39,7 @@ struct Settings {
     reuse_connections: Option<bool>,
     replication_interval: Option<f64>,
     transfer_rate: Option<u64>,
+    fetch_ended_within: Option<f64>,
     remember_members: Option<PathBuf>,
     resolve_interval: Option<f64>,
     leave_timeout: Option<f64>,
@@ -138,6 +139,7 @@ impl Settings {
         let interval = time("replication_interval", self.replication_interval)?;
         let builder = set(builder, interval, Builder::replication_interval);
         let builder = set(builder, self.transfer_rate, Builder::transfer_rate);
+        let builder = set(builder, time("fetch_ended_within", self.fetch_ended_within)?, Builder::fetch_ended_within);
         let builder = set(builder, self.remember_members, Builder::remember_members);
         let builder = set(builder, time("resolve_interval", self.resolve_interval)?, Builder::resolve_interval);
         let builder = set(builder, time("leave_timeout", self.leave_timeout)?, Builder::leave_timeout);

@@ -106,6 +106,8 @@ def test_blocking_writer_replicates_with_custom_replication_settings() -> None:
         blocking.Cluster("one", replication_interval=60).start()
     with pytest.raises(SettingError, match="transfer_rate"):
         blocking.Cluster("one", transfer_rate=1).start()
+    with pytest.raises(SettingError, match="fetch_ended_within"):
+        blocking.Cluster("one", fetch_ended_within=timedelta(days=366)).start()
 
 
 @in_loop

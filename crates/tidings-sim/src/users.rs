@@ -39,6 +39,8 @@ pub enum Guarantee {
     Messages,
     Leaving,
     Limits,
+    LastWrites,
+    EndedMembers,
 }
 
 impl fmt::Display for Guarantee {
@@ -57,6 +59,8 @@ impl fmt::Display for Guarantee {
             Guarantee::Messages => "Messages",
             Guarantee::Leaving => "Leaving",
             Guarantee::Limits => "Limits",
+            Guarantee::LastWrites => "Last writes",
+            Guarantee::EndedMembers => "Ended members",
         };
         write!(f, "guarantee {} ({title})", *self as u8)
     }

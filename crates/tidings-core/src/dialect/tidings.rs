@@ -19,7 +19,9 @@ mod busy;
 mod detection;
 mod exchange;
 mod hear;
+mod inheritance;
 mod key_values;
+mod last_writes;
 mod membership;
 mod messages;
 mod news;
@@ -50,7 +52,9 @@ use crate::wire::tidings::{Extras, NodeHash, Versions};
 
 use detection::{Detection, Prober};
 pub(crate) use exchange::{Opened, Progress, Step};
+use inheritance::Inheritance;
 pub(crate) use key_values::MOST_DATAGRAMS;
+use last_writes::LastWrites;
 use membership::{Membership, Moved};
 pub(crate) use messages::Messenger;
 use news::{Change, News, Origin};
@@ -71,6 +75,8 @@ pub(crate) struct Tidings {
     pub(crate) detection: Detection,
     pub(crate) replication: Replication,
     news: News,
+    last_writes: LastWrites,
+    inheritance: Inheritance,
 }
 
 /// A member's hash together with its id.
@@ -239,7 +245,8 @@ impl Tidings {
                 self.detection.follow_account(&mut self.news, &knowledge.config, at, hash, peer, None);
                 let counted = self.membership.counted(at, peer);
                 self.membership.table.put(hash, id, counted);
-                if counted.is_none() || peer.heard_version <= peer.complete_version {
+                self.last_writes.follow(hash, peer, counted.is_some());
+                if (counted.is_none() && !peer.has_ended()) || peer.heard_version <= peer.complete_version {
                     self.replication.lacking.remove(&hash);
                 }
                 !was_known
@@ -247,6 +254,7 @@ impl Tidings {
             None => {
                 let is_told = was_known && !self.detection.suspects.is_lone(hash);
                 self.replication.forget(hash);
+                self.last_writes.forget(hash);
                 self.membership.table.remove(hash);
                 self.detection.dismiss(hash);
                 self.detection.one_way.forget(hash);
@@ -289,13 +297,16 @@ impl Tidings {
     pub(crate) fn has_more(&self, purpose: Purpose) -> bool {
         use Purpose::{Deliver, Fetch, Keep, Probe, Relay, Transfer};
         let is_followed = !matches!(purpose, Probe(_) | Relay { .. } | Deliver(_) | Fetch(_) | Keep(_) | Transfer(_));
-        is_followed && (self.news.rumours.aged() > 0 || self.detection.suspects.awaiting_verdict_len() > 0)
+        is_followed
+            && !purpose.is_about_ended()
+            && (self.news.rumours.aged() > 0 || self.detection.suspects.awaiting_verdict_len() > 0)
     }
 
     /// Handles the end of a pause of this process that began at `stopped_at`.
     pub(crate) fn woke(&mut self, knowledge: &Knowledge, at: Moment, stopped_at: Instant) {
         self.detection.cases.wake(at.now);
         self.detection.refusals = Refusals::default();
+        self.last_writes.hurry();
         if at.now >= stopped_at + knowledge.config.failure_detector.dead_node_grace_period {
             self.membership.stopped_at = Some(stopped_at);
             for (id, _) in knowledge.members.iter() {

@@ -35,6 +35,10 @@ pub(crate) enum Purpose {
     /// Reports the result of a relayed probe to the member that asked for it. `at` is when `target` was alive, or when
     /// the unanswered probe was sent.
     Report { to: NodeHash, target: NodeHash, is_alive: bool, at: Instant },
+    /// Compares the copies of ended members that have the numbers `first..=last` here.
+    CompareEnded { with: NodeHash, first: u64, last: u64 },
+    /// Asks this member for a page of the ended members that it lists.
+    ListEnded(NodeHash),
 }
 
 /// The order in which waiting dials are opened.
@@ -69,6 +73,7 @@ impl Purpose {
             Purpose::Offer { .. } | Purpose::Transfer(_) => Priority::Data,
             Purpose::Relay { .. } | Purpose::Report { .. } => Priority::Relay,
             Purpose::Try | Purpose::Keep(_) | Purpose::Fetch(_) => Priority::Repair,
+            Purpose::CompareEnded { .. } | Purpose::ListEnded(_) => Priority::Repair,
         }
     }
 
@@ -91,6 +96,8 @@ impl Purpose {
             | Purpose::Offer { to: hash, .. }
             | Purpose::Transfer(hash)
             | Purpose::Fetch(hash)
+            | Purpose::CompareEnded { with: hash, .. }
+            | Purpose::ListEnded(hash)
             | Purpose::Keep(hash) => Some(hash),
             Purpose::Relay { target, .. } => Some(target),
             Purpose::Ask { helper, .. } => Some(helper),
@@ -101,6 +108,7 @@ impl Purpose {
     /// Returns whether the packets of both sides nearly always fit in datagrams.
     pub(crate) fn is_brief(self) -> bool {
         self.is_in_probe_budget()
+            || self.is_about_ended()
             || matches!(
                 self,
                 Purpose::Round(_)
@@ -123,6 +131,11 @@ impl Purpose {
             self,
             Purpose::Round(_) | Purpose::Try | Purpose::Farewell { .. } | Purpose::Deliver(_) | Purpose::Transfer(_)
         )
+    }
+
+    /// Returns whether the exchange only asks about ended members.
+    pub(crate) fn is_about_ended(self) -> bool {
+        matches!(self, Purpose::CompareEnded { .. } | Purpose::ListEnded(_))
     }
 
     /// Returns whether the exchange only asks whether the dialled member is alive.

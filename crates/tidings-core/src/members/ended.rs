@@ -254,7 +254,7 @@ impl EndedRuns {
     }
 
     /// Returns whether a later generation of `id`'s name is remembered.
-    fn has_later(&self, id: &NodeId) -> bool {
+    pub(super) fn has_later(&self, id: &NodeId) -> bool {
         // Few ids share a generation (they differ in address, say), so a short scan is enough.
         const MOST_SCANNED: usize = 4;
         let of_name = self.rows_from(id).take_while(|(other, _)| other.id.name() == id.name());

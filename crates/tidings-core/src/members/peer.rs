@@ -100,6 +100,8 @@ pub(crate) struct ColdFields {
     pub(super) connection_failure: Option<Failure>,
     /// Whether the peer was forgotten and has come back.
     pub(super) has_returned: bool,
+    /// Whether the peer had ended when this node learned of it.
+    pub(super) is_inherited: bool,
     /// The version up to which the peer's key-values may be sent to unmarked peers.
     released_version: Option<u64>,
     /// How much of this node's state the peer has, by its own last report.
@@ -121,6 +123,7 @@ impl ColdFields {
                 failure: None,
                 connection_failure: None,
                 has_returned: false,
+                is_inherited: false,
                 released_version: None,
                 holding: None,
                 relayed_at: None,
@@ -332,7 +335,7 @@ impl Peer {
 
     /// Returns whether the peer was heard of but has not been live yet.
     pub(crate) fn was_never_live(&self) -> bool {
-        self.liveness() == Liveness::Dead && !self.was_live
+        self.liveness() == Liveness::Dead && !self.has_ended()
     }
 
     /// Returns whether the peer is live, and nothing puts that in question.
@@ -488,7 +491,7 @@ impl Peer {
 
     /// Returns how long ago the peer ended. Without relayed heartbeats, the last sign of life known here may be much
     /// older than that, so a standing accusation gives the start of the silence.
-    pub(super) fn gone_for(&self, now: Instant) -> Duration {
+    pub(crate) fn gone_for(&self, now: Instant) -> Duration {
         // A node that missed a farewell may find the member silent much later.
         if self.liveness() != Liveness::Left
             && let Some(accusation) = self.account().standing()

@@ -6,7 +6,6 @@ use alloc::vec::Vec;
 use crate::config::Config;
 use crate::members::{Env, Members, NodeReport, Peer, Provenance};
 use crate::status::event::EventKind;
-use crate::status::snapshot::Liveness;
 
 /// Nodes that were never live here get at most one in this many places.
 const UNPROVEN_PART: usize = 4;
@@ -65,6 +64,11 @@ impl Members {
         Some(position)
     }
 
+    /// Returns whether half of all places, and half of those for nodes that were never live here, are free.
+    pub(super) fn has_spare_places(&self, config: &Config) -> bool {
+        self.peers.len() < config.limits.max_nodes / 2 && self.unproven.len() < most_unproven(config) / 2
+    }
+
     /// Picks an unproven node to evict, and returns its position.
     ///
     /// A host that has reported fewer unproven nodes than another takes a place from that one, so no host can fill all
@@ -95,7 +99,7 @@ impl Members {
             return;
         }
         let least = env.config.max_interval() * DEPARTED_INTERVALS;
-        let departed = self.peers.iter().filter(|(_, peer)| peer.was_live() && peer.liveness() != Liveness::Live);
+        let departed = self.peers.iter().filter(|(_, peer)| peer.has_ended());
         let silences = departed.map(|(id, peer)| (peer.gone_for(env.now), id)).filter(|(silence, _)| *silence >= least);
         let mut silences: Vec<_> = silences.map(|(silence, id)| (silence, id.clone())).collect();
         silences.sort_unstable_by(|a, b| b.cmp(a));

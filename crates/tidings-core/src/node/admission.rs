@@ -7,9 +7,8 @@ use crate::basics::id::{Address, NodeId, Run};
 use crate::basics::identity::{PeerIdentity, Proof};
 use crate::basics::time::Moment;
 use crate::exchange::{Rejected, Via};
-use crate::members::{NodeReport, Peer};
+use crate::members::NodeReport;
 use crate::status::event::EventKind;
-use crate::status::snapshot::Liveness;
 
 /// The most foreign cluster ids to report to the user. Further ones cause no event.
 const MAX_OTHER_CLUSTERS: usize = 64;
@@ -89,8 +88,7 @@ impl Node {
             return false;
         }
         let members = &self.knowledge.members;
-        let is_former = |peer: &Peer| peer.was_live() && peer.liveness() != Liveness::Live;
-        let is_known = members.at(dialled).any(|(_, peer)| !is_former(peer));
+        let is_known = members.at(dialled).any(|(_, peer)| !peer.has_ended());
         let is_named = members.holder(got.name()).is_some_and(|holder| holder.gossip_advertise_addr() == dialled);
         is_known && !is_named
     }

@@ -6,7 +6,7 @@ use core::time::Duration;
 use super::Node;
 use crate::basics::error::{ConfigError, within};
 use crate::basics::protobuf::Fields;
-use crate::basics::time::{Instant, Moment};
+use crate::basics::time::{Instant, LastSeen, Moment};
 use crate::exchange::{ExchangeId, Outcome, Purpose};
 use crate::knowledge::EventRoom;
 use crate::knowledge::confirmation::MAX_COPIES;
@@ -43,6 +43,22 @@ impl Node {
                 tidings.replication.follow_transfer_rate(&node.knowledge);
             }
         });
+        Ok(())
+    }
+
+    /// Has this node fetch the members that died or left within `window` before its start, with their key-values. The
+    /// window is at most 365 days. Default: zero, which fetches none. Call it before the node joins. Only in
+    /// [`Dialect::Tidings`](crate::Dialect).
+    ///
+    /// They arrive after the node [is synced](Node::is_synced), as far as other members still list them. They are listed
+    /// as dead or left, and cause `KeyChanged` but no `NodeJoined`.
+    ///
+    /// # Errors
+    /// Returns an error if the window is out of range. Nothing changes in that case.
+    pub fn fetch_ended_within(&mut self, now: Instant, window: Duration) -> Result<(), ConfigError> {
+        within("fetch_ended_within", window, Duration::ZERO..=Duration::from_secs(365 * 24 * 3_600))?;
+        let since = if window.is_zero() { None } else { Some(LastSeen::reported(self.started_at, window)) };
+        self.input(now, |node, _| node.knowledge.replication_settings.ended_since = since);
         Ok(())
     }
 

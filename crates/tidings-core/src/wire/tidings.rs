@@ -18,6 +18,7 @@ use crate::reconcile::Delta;
 
 mod decode;
 mod encode;
+mod ended;
 mod extras;
 mod keep;
 mod origin;
@@ -30,6 +31,7 @@ pub use decode::{Decoded, decode};
 pub(crate) use decode::{decode_known, holds_message};
 pub use encode::encode;
 pub(crate) use encode::{encode_with, entry_len};
+pub(crate) use ended::Ended;
 pub(crate) use extras::{BusyMember, Extras, MOST_BUSY, SyncedMember, Told, Unsynced};
 pub(crate) use keep::{keep_field, with_keep_field};
 pub(crate) use origin::{CLOCK_LEN, Origin, with_clock};

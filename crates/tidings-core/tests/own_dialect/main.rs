@@ -4,6 +4,7 @@
 mod budgets;
 mod callers;
 mod detection;
+mod ended;
 mod evidence;
 mod giving;
 mod lies;

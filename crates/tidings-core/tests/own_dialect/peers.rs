@@ -3,6 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
+use bytes::Bytes;
 use tidings_core::reconcile::{Delta, NodeDelta};
 use tidings_core::wire::tidings::{Entry, Kind, Message, Named, NodeHash, Packet, Status, decode, encode, hash_of};
 use tidings_core::{
@@ -44,6 +45,8 @@ pub(crate) struct Peer {
     pub(crate) is_silent: bool,
     /// It has left, and says so in its answers.
     pub(crate) farewell: Option<NodeDelta>,
+    /// Encoded fields that follow the message in each of its answers.
+    pub(crate) appendix: Vec<u8>,
 }
 
 impl Peer {
@@ -59,6 +62,7 @@ impl Peer {
             sums: Vec::new(),
             is_silent: false,
             farewell: None,
+            appendix: Vec::new(),
         }
     }
 
@@ -119,6 +123,8 @@ pub(crate) struct World {
     pub(crate) node: Node,
     pub(crate) now: Instant,
     pub(crate) peers: Vec<Peer>,
+    /// The first packet of each exchange that the node has opened.
+    pub(crate) opened: Vec<Bytes>,
 }
 
 pub(crate) fn packed(message: Message) -> Vec<u8> {
@@ -142,7 +148,7 @@ impl World {
         change(&mut config);
         let now = Instant::from_secs(1_000);
         let node = Node::new(config, now, [1; 32]).expect("a valid config");
-        let mut world = World { node, now, peers };
+        let mut world = World { node, now, peers, opened: Vec::new() };
         (0..world.peers.len()).for_each(|peer| drop(world.call(peer)));
         world.pass(Duration::from_secs(20));
         assert_eq!(world.node.live_nodes().len(), 1 + world.peers.len());
@@ -152,7 +158,11 @@ impl World {
     }
 
     pub(crate) fn give(&mut self, via: Via, message: Message) -> Option<Message> {
-        let reply = self.node.handle_packet(self.now, via, &packed(message), &PeerIdentity::default());
+        self.give_packet(via, &packed(message))
+    }
+
+    fn give_packet(&mut self, via: Via, packet: &[u8]) -> Option<Message> {
+        let reply = self.node.handle_packet(self.now, via, packet, &PeerIdentity::default());
         assert_eq!(reply.rejected, None);
         reply.packet.map(|packet| read(&packet))
     }
@@ -196,6 +206,7 @@ impl World {
             // Its callers have one timer, and would be late.
             assert!(is_due || self.node.stats().exchanges_opened == opened, "what was due then was not told of");
             while let Some(transmit) = self.node.poll_transmit() {
+                self.opened.push(transmit.packet.clone());
                 let peer = self.peers.iter_mut().find(|peer| *peer.id.gossip_advertise_addr() == transmit.to);
                 let answering = peer.and_then(|peer| {
                     peer.heard.push(read(&transmit.packet));
@@ -205,8 +216,9 @@ impl World {
                     self.node.handle_closed(self.now, transmit.exchange, Outcome::Failed);
                     continue;
                 };
-                let answer = peer.message(Kind::Answer);
-                let more = self.give(Via::Dialled(transmit.exchange), answer);
+                let mut answer = packed(peer.message(Kind::Answer));
+                answer.extend(&peer.appendix);
+                let more = self.give_packet(Via::Dialled(transmit.exchange), &answer);
                 let peer = self.peers.iter_mut().find(|peer| *peer.id.gossip_advertise_addr() == transmit.to);
                 peer.into_iter().for_each(|peer| peer.heard.extend(more.clone()));
                 self.node.handle_closed(self.now, transmit.exchange, Outcome::Done);

@@ -218,6 +218,9 @@ impl<R: Runtime> Builder<R> {
         if let Some(rate) = self.transfer_rate {
             node.set_transfer_rate(clock.now(), rate)?;
         }
+        if let Some(window) = self.fetch_ended_within {
+            node.fetch_ended_within(clock.now(), window)?;
+        }
         for (key, value) in protection.published().into_iter().chain(mem::take(&mut self.key_values)) {
             if let Err(source) = node.set(clock.now(), &key, &value, Lifetime::Forever) {
                 return Err(StartError::KeyValue { key, source });

@@ -1,6 +1,7 @@
 //! Holds the history against the guarantees. The conditions and time bounds are those of `docs/guarantees.md`.
 
 mod key_values;
+mod last_writes;
 mod membership;
 mod messages;
 mod placement;
@@ -42,6 +43,7 @@ impl History {
             }
             self.check_members(me);
             self.check_delivery(me);
+            self.check_ended(me);
             self.check_kept_out(me);
             self.check_expiry(me, &snapshot);
             self.check_sync_time(me);
@@ -78,6 +80,7 @@ impl History {
                     self.processes[me].lost_member_at = elapsed();
                 }
                 self.check_liveness(me, other, old.as_ref().map(|old| old.member.liveness), member.liveness);
+                self.check_ghost(me, other, member.liveness);
             }
             let listed = self.follow(me, other, old, member);
             self.processes[me].listed.insert(other, listed);

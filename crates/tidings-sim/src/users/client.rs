@@ -9,7 +9,7 @@ use tidings_driver::{StartError, WriteError};
 
 use super::check::PATIENCE;
 use super::history::{Shared, Stop};
-use super::settings::{Habits, LONG};
+use super::settings::{Habits, LONG, ended_window};
 use super::writes::Write;
 use super::{Guarantee, millis, one_of, readers, secs};
 use crate::random::Random;
@@ -36,7 +36,7 @@ pub(super) async fn main(history: Shared, host: usize, random: Random) -> Result
         let process = &history.processes[me];
         (me, process.habits, history.settings.builder(&process.name))
     };
-    let node = builder.event_buffer(habits.event_buffer).start().await?;
+    let node = builder.event_buffer(habits.event_buffer).fetch_ended_within(ended_window(me)).start().await?;
     history.lock().by_id.insert(node.id(), me);
     history.lock().processes[me].node = Some(node.clone());
     let mut client = Client { node, history, me, habits, random };
@@ -141,7 +141,7 @@ impl Client {
         unique + &padding
     }
 
-    fn set(&mut self, key: &str, length: usize, lifetime: Lifetime) {
+    pub(super) fn set(&mut self, key: &str, length: usize, lifetime: Lifetime) {
         let value = self.new_value(length);
         let before = self.node.get_versioned(key);
         match self.node.set_with(key, &value, lifetime) {

@@ -3,7 +3,10 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
+use tidings_core::Lifetime;
+
 use super::check::RECOVERY;
+use super::client::Client;
 use super::history::{Process, Shared, Stop};
 use super::settings::{Habits, SERVICE, Seeds, Settings, Shortage, THIN, host_name};
 use super::{client, millis, one_of, secs};
@@ -80,6 +83,9 @@ impl Operator {
             self.wait(self.heal_at.saturating_sub(self.sim.elapsed()));
             let rest = one_of(&mut self.random, [secs(2), secs(12), RECOVERY + secs(5)]);
             self.wait(if remaining == 0 { RECOVERY + secs(5) } else { rest });
+        }
+        if self.random.chance(0.4) {
+            self.lose_writer();
         }
     }
 
@@ -248,6 +254,33 @@ impl Operator {
         self.wait_up_to(longest);
         let newcomer = self.history.lock().processes.len() - 1;
         self.begin_fault(Some(newcomer));
+    }
+
+    /// Lets a member write and stop during a fault, so that its last write may reach only some of the others. The fault
+    /// is often prolonged.
+    fn lose_writer(&mut self) {
+        let running = self.shuffled();
+        let Some(me) = running.iter().copied().find(|process| !self.is_pinned(*process)) else { return };
+        let history = self.history.lock();
+        let Process { node: Some(node), habits, .. } = &history.processes[me] else { return };
+        if running.len() <= 2 {
+            return;
+        }
+        let random = self.random.fork();
+        let mut writer = Client { node: node.clone(), history: self.history.clone(), me, habits: *habits, random };
+        drop(history);
+        self.begin_fault(None);
+        if !self.history.lock().processes[me].is_paused {
+            writer.set("last", one_of(&mut self.random, [10, 5_000]), Lifetime::Forever);
+        }
+        drop(writer);
+        self.wait_up_to(secs(2));
+        let how = one_of(&mut self.random, [Stop::Leave, Stop::Kill, Stop::Vanish]);
+        self.stop(me, how);
+        self.update_service();
+        // For 25 s, the fingerprint would still show who lacks the write.
+        self.heal_at = self.heal_at.max(self.sim.elapsed() + one_of(&mut self.random, [secs(0), secs(30), secs(30)]));
+        self.wait(self.heal_at.saturating_sub(self.sim.elapsed()) + RECOVERY + secs(5));
     }
 
     /// Begins a fault of 1 to 120 s. It hits `victim`, or else up to half of the members.

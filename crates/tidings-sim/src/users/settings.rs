@@ -129,6 +129,11 @@ impl Settings {
     }
 }
 
+/// Returns the setting `fetch_ended_within` of the process with this index.
+pub(super) fn ended_window(process: usize) -> Duration {
+    secs([600, 0, 20][process % 3])
+}
+
 pub(super) fn host_name(host: usize) -> String {
     format!("host{host}")
 }

@@ -3,6 +3,7 @@
 mod arrival;
 mod batches;
 mod copies;
+mod ended;
 mod room;
 mod subscribers;
 

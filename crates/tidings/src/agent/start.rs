@@ -74,6 +74,7 @@ fn builder(settings: &Settings) -> Builder {
         .event_buffer(settings.event_buffer)
         .replication_interval(settings.replication_interval)
         .transfer_rate(settings.transfer_rate as u64)
+        .fetch_ended_within(settings.fetch_ended_within)
         .config(move |config| {
             let seeds = std::mem::take(&mut config.seeds);
             *config = protocol;

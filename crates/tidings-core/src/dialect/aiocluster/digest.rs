@@ -173,7 +173,7 @@ impl<'a> Page<'a> {
             unmarked::versions_to_show(peer, || self.may_be_anyone || self.is_for(id));
         // The tidings dialect relays no heartbeats, so after a switch each node has a different last heartbeat of a
         // dead member. Send 0, because a peer would take a higher one for a sign of life.
-        let has_died = peer.was_live() && peer.liveness() == Liveness::Dead && !self.is_for(id);
+        let has_died = peer.has_ended() && peer.liveness() == Liveness::Dead && !self.is_for(id);
         NodeDigest {
             node_id: id.clone(),
             heartbeat: if has_died { 0 } else { peer.pulse.heartbeat() },

@@ -105,7 +105,7 @@ impl Detection {
         by: Option<Accuser<'_>>,
     ) {
         let status = MemberStatus { account: &peer.account(), is_dead: peer.liveness() == Liveness::Dead };
-        if peer.liveness() == Liveness::Left {
+        if peer.liveness() == Liveness::Left || peer.is_inherited() {
             self.dismiss(hash);
         } else if self.suspects.follow(&mut self.cases, at.now, hash, status, by, config) {
             news.note(at, hash, Change::Judged);

@@ -178,7 +178,10 @@ impl Tidings {
             message.messages = knowledge.messages.outbox.batch(to, at.now, room);
             // Name the recipient, because its address may have passed to another process.
             message.rumours.extend(self.view().opening_entry(knowledge, at, to));
-        } else if kind == Kind::Open && !matches!(purpose, Purpose::Fetch(_) | Purpose::Transfer(_)) {
+        } else if kind == Kind::Open
+            && !purpose.is_about_ended()
+            && !matches!(purpose, Purpose::Fetch(_) | Purpose::Transfer(_))
+        {
             message.more = self.has_more(purpose);
             let most_bytes = room_for_news(&message).saturating_sub(versions.lists.as_ref().map_or(0, Lists::body_len));
             let reader = Reader { has_sent: None, may_have_missed: Missed::None, most_bytes };
@@ -214,6 +217,10 @@ impl Tidings {
         }
         if let Some(size) = from.versions.pull {
             return self.serve_piece(knowledge, at, from, message, size, answer);
+        }
+        if let Some(question) = &from.versions.ended {
+            let ended = Some(self.answer_about_ended(knowledge, at, from, question));
+            return Step { versions: Versions { ended, ..Versions::NONE }, ..Step::last(answer) };
         }
         let request = message.request(self.membership.own);
         if !matches!(request, Request::Probe { .. }) {
@@ -320,6 +327,11 @@ impl Tidings {
         self.membership.note_agreement(from, message);
         if let Some(Purpose::Transfer(server)) = purpose {
             return self.pull_on(knowledge, at, from, server, message);
+        }
+        if let Some(purpose) = answered
+            && !message.who
+        {
+            self.hear_about_ended(knowledge, at, from, purpose);
         }
         if let Some(Purpose::Probe(hash)) = answered {
             self.hear_no_farewell(knowledge, at, hash, from, message);
@@ -435,7 +447,9 @@ impl Tidings {
         }
         if message.fingerprint == self.membership.table.fingerprint() {
             // Hearsay about newer versions may have been a lie. If it is true, some peer's table will differ.
-            self.replication.lacking.retain(|_, lacking| lacking.is_sure);
+            self.replication
+                .lacking
+                .retain(|owner, lacking| lacking.is_sure || !self.membership.table.is_counted(*owner));
             knowledge.own_is_confirmed(at, from.id, Complete(knowledge.own.state().max_version()));
         }
         if self.membership.agrees(from, message) {

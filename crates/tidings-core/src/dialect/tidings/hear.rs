@@ -345,7 +345,7 @@ fn shown(origin: Origin) -> Shown {
 }
 
 /// Converts the entry of `from` about the node `id` to a report. `seen_ms` is the age of that node's last sign of life.
-fn report_of<'a>(entry: &Entry, id: &'a NodeId, from: Sender<'_>, seen_ms: Option<u64>) -> NodeReport<'a> {
+pub(super) fn report_of<'a>(entry: &Entry, id: &'a NodeId, from: Sender<'_>, seen_ms: Option<u64>) -> NodeReport<'a> {
     NodeReport {
         id,
         run: Some(entry.run),

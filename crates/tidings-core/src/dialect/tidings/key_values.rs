@@ -47,7 +47,12 @@ impl Tidings {
                 let mut replicator = self.replicator(knowledge, at);
                 versions.pull = replicator.ask_for_piece(server, message);
                 versions.deletions_known = replicator.deletions_known(message);
+                self.show_wanted_ended(knowledge, at, message, &mut versions);
             }
+            Purpose::CompareEnded { first, last, .. } => {
+                versions.ended = Some(self.show_ended(knowledge, at, first, last))
+            }
+            Purpose::ListEnded(member) => versions.ended = self.ask_for_page(knowledge, at, member),
             Purpose::Farewell { .. } => versions.members = None,
             // If anything differs, the acceptor then reads on, and this node can ask for its table.
             _ if purpose.reconciles() && knowledge.catch_up.is_seeking() => versions.members = None,
@@ -91,6 +96,7 @@ impl Tidings {
         }
         if step.versions.pull.is_some() {
             step.versions.deletions_known = self.replicator(knowledge, at).deletions_known(reply);
+            self.show_wanted_ended(knowledge, at, reply, &mut step.versions);
         }
         if !from.reads_lists && message.kind == Kind::Open && message.wants.is_empty() && reply.next.is_none() {
             self.replicator(knowledge, at).add_changes(from.hash, reply);
@@ -185,7 +191,7 @@ impl Tidings {
     }
 
     /// Records that `source` holds `version` of `owner`.
-    fn hear_version(
+    pub(super) fn hear_version(
         &mut self,
         knowledge: &mut Knowledge,
         at: Moment,
@@ -240,6 +246,8 @@ impl Tidings {
             if follows && !knowledge.members.waits_for_room(id) {
                 return;
             }
+        } else if peer.is_inherited() {
+            // The other members heard of this before this node joined.
         } else if peer.is_leaving() {
             let above = self.replication.changes.earlier(owner).unwrap_or(from).min(from);
             self.news.note(at, owner, Change::Left { above });

@@ -83,6 +83,7 @@ impl Tidings {
         let is_alone =
             !has_peers && !self.detection.one_way.unreachable().any(|hash| self.membership.table.is_live(hash));
         self.replicator(knowledge, at).fetch_short();
+        self.ask_about_ended(knowledge, at);
         if is_alone {
             self.membership.cursor = Some(NodeHash(0));
         } else if let Some(seed) = self.seed_to_try(knowledge, seeds, avoided) {

@@ -220,6 +220,11 @@ impl Table {
         rows.into_iter().flatten().filter(|(_, row)| row.digest != 0).map(|(hash, row)| (*hash, &row.id))
     }
 
+    /// Returns all nodes from the hash `from` on, counted or not.
+    pub(super) fn rows_from(&self, from: NodeHash) -> impl Iterator<Item = (NodeHash, &NodeId)> {
+        self.rows.range(from..).map(|(hash, row)| (*hash, &row.id))
+    }
+
     /// Returns up to `count` live nodes after `hash` in hash order, wrapping around at the end.
     pub(super) fn successors(&self, hash: NodeHash, count: usize) -> impl Iterator<Item = (NodeHash, &NodeId)> {
         let behind = self.rows.range(hash..).filter(move |(other, _)| **other != hash);

@@ -211,7 +211,7 @@ pub struct TidingsPacketPb {
 ///            key; the value's length; the value.
 ///            The tail: the version that the reader reaches, minus that of the last key-value; sender_complete_version,
 ///            minus the version reached; last_gc_version. Without a tail, all three numbers are 0.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct VersionsPb {
     /// The fingerprint of the membership alone, without key-value versions. If the dialler sends this field, all messages
     /// of the exchange carry it, and their bucket sums refer to this fingerprint.
@@ -257,6 +257,28 @@ pub struct VersionsPb {
     /// holds no key that was deleted up to that version, so a collection up to there need not start the transfer again.
     #[prost(bytes = "vec", tag = "14")]
     pub deletions_known: ::prost::alloc::vec::Vec<u8>,
+    /// In an opening message, a question about ended members, and in the answer its reply. With pull_bytes, it shows what
+    /// the sender holds of the ended members in `wants`.
+    #[prost(message, optional, tag = "20")]
+    pub ended: ::core::option::Option<EndedPb>,
+}
+/// Members that are dead or have left. Nothing in here is a sign of life or an accusation. A list has at most 100 items.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EndedPb {
+    /// The sender's copies, as DEAD or LEFT. seen_ms is the age of the last sign of life, and failed_ms that of a dead
+    /// member's end. A question without a cursor is answered with those of the reader's copies that are ahead.
+    #[prost(message, repeated, tag = "1")]
+    pub entries: ::prost::alloc::vec::Vec<EntryPb>,
+    /// Requests a page of the reader's ended members, with their full ids, from this hash on. In the answer, the hash at
+    /// which the next page begins. Absent on the last page.
+    #[prost(fixed64, optional, tag = "2")]
+    pub cursor: ::core::option::Option<u64>,
+    /// The page is to hold the members that ended within this many milliseconds.
+    #[prost(uint64, tag = "3")]
+    pub within_ms: u64,
+    /// The 8-byte hashes of members to leave out, in rising order. If there are 100, the page ends with the last.
+    #[prost(bytes = "vec", tag = "4")]
+    pub known: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TidingsPb {

@@ -80,7 +80,7 @@ fn body() -> impl Strategy<Value = Bytes> {
     vec(any::<u8>(), 0..40).prop_map(Bytes::from)
 }
 
-fn entry() -> impl Strategy<Value = Entry> {
+pub(super) fn entry() -> impl Strategy<Value = Entry> {
     let node = prop_oneof![node_id().prop_map(Named::Id), hash().prop_map(Named::Hash)];
     (node, run(), version(), status(), version(), version()).prop_map(
         |(node, run, incarnation, status, max_version, last_gc_version)| Entry {

@@ -227,7 +227,7 @@ fn numbers(bytes: &[u8], most: usize) -> (impl Iterator<Item = u64>, usize) {
     (taken.iter().copied().map(u64::from_le_bytes), whole.len() - taken.len() + usize::from(!rest.is_empty()))
 }
 
-fn entry(body: &[u8], limits: &DecodeLimits, known: KnownIds<'_>) -> Result<Option<Entry>, DecodeError> {
+pub(super) fn entry(body: &[u8], limits: &DecodeLimits, known: KnownIds<'_>) -> Result<Option<Entry>, DecodeError> {
     let mut id = Cow::Borrowed(&[][..]);
     let mut hash = NodeHash(0);
     let mut run = None;

@@ -26,6 +26,14 @@ pub(super) mod versions {
     pub(crate) const REFERRALS: u32 = 12;
     pub(crate) const SHORT_TABLE: u32 = 13;
     pub(crate) const DELETIONS_KNOWN: u32 = 14;
+    pub(crate) const ENDED: u32 = 20;
+}
+
+pub(super) mod ended {
+    pub(crate) const ENTRIES: u32 = 1;
+    pub(crate) const CURSOR: u32 = 2;
+    pub(crate) const WITHIN_MS: u32 = 3;
+    pub(crate) const KNOWN: u32 = 4;
 }
 
 pub(super) mod message {

@@ -7,7 +7,7 @@ mod tests;
 use alloc::vec::Vec;
 
 use crate::state::KeyValueUpdate;
-use crate::wire::tidings::NodeHash;
+use crate::wire::tidings::{Ended, NodeHash};
 
 /// The most entries of one list, and the most members that a slice may have.
 pub(crate) const MOST_LISTED: usize = 512;
@@ -33,6 +33,8 @@ pub(crate) struct Versions {
     pub(crate) referrals: Option<Vec<NodeHash>>,
     /// Asks for a piece of the table that fits into one packet of any path.
     pub(crate) short_table: bool,
+    /// A question about ended members, or its answer. With `pull`: what the sender holds of those that it wants.
+    pub(crate) ended: Option<Ended>,
 }
 
 impl Versions {
@@ -44,6 +46,7 @@ impl Versions {
         deletions_known: Vec::new(),
         referrals: None,
         short_table: false,
+        ended: None,
     };
 }
 

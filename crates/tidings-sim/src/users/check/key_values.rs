@@ -14,7 +14,7 @@ const DELIVERY: Duration = secs(5);
 /// How long a member that is listed as dead or left may take up room that a live one needs.
 const EVICTION: Duration = secs(10);
 /// The least that a node fetches per second while it waits for a slow subscriber.
-const SLOWEST_FETCH: u64 = 120 << 10;
+pub(super) const SLOWEST_FETCH: u64 = 120 << 10;
 /// The bytes by which members may be behind and still get a batch whole, less the writer's name and host.
 const WHOLE: usize = 400 - 12;
 

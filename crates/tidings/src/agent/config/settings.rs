@@ -40,6 +40,7 @@ pub(crate) struct Settings {
     pub(crate) event_buffer: usize,
     pub(crate) replication_interval: Duration,
     pub(crate) transfer_rate: usize,
+    pub(crate) fetch_ended_within: Duration,
     pub(crate) reuses_connections: bool,
     pub(crate) tls: TlsSettings,
     pub(crate) http: HttpSettings,
@@ -136,6 +137,7 @@ impl Default for Settings {
             event_buffer: 10_000,
             replication_interval: second / 5,
             transfer_rate: 64 << 20,
+            fetch_ended_within: Duration::ZERO,
             reuses_connections: true,
             tls: TlsSettings { is_watched: true, ..TlsSettings::default() },
             http: HttpSettings {

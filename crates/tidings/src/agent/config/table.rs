@@ -160,6 +160,8 @@ pub(crate) const SETTINGS: &[Setting] = &[
         Time(|s| &mut s.replication_interval)),
     row("transfer_rate", "Maximum bytes per second of key-values served to members that join or are far behind, 64 KiB to 64 GiB.",
         Count(|s| &mut s.transfer_rate)),
+    row("fetch_ended_within", "Also fetch the members that died or left within this time before the start, with their keys, up to 365days. 0s fetches none.",
+        Time(|s| &mut s.fetch_ended_within)),
     row("marked_for_deletion_grace_period", "How long deleted keys are remembered, 1ms to 365days. A node that is cut off for longer receives all keys again.",
         Time(|s| &mut s.protocol.marked_for_deletion_grace_period)),
     row("max_payload_size", "Maximum size of a packet in bytes, 4096 to 16 MiB (512 with dialect = aiocluster). Use the same value on all nodes.",

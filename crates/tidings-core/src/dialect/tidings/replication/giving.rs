@@ -81,9 +81,11 @@ impl Replicator<'_> {
         let (before, behind) = lacking.split_at(random.index(lacking.len()));
         let news = behind.iter().chain(before);
         let deletions_known: BTreeMap<NodeHash, u64> = reader.versions.deletions_known.iter().copied().collect();
+        let ended = reader.versions.ended.as_ref().map(|ended| by_hash(&ended.entries)).unwrap_or_default();
         let news = news.filter_map(|(owner, known)| {
+            let known = ended.get(owner).copied().map_or(*known, known_of);
             let knows_deletions_to = deletions_known.get(owner).copied().unwrap_or(0);
-            news_for(self.view.membership, self.knowledge, *owner, Known { knows_deletions_to, ..*known })
+            news_for(self.view.membership, self.knowledge, *owner, Known { knows_deletions_to, ..known })
         });
         let (mut delta, mut len, mut large, mut left_out) = (Delta::default(), 0, Vec::new(), 0);
         for news in news {

@@ -1,5 +1,6 @@
 //! The owners of which this node lacks key-values.
 
+use alloc::vec::Vec;
 use core::time::Duration;
 
 use crate::basics::id::NodeId;
@@ -12,6 +13,9 @@ use super::Replication;
 
 /// The wait for short key-values that the exchange which showed the lack may still bring.
 const REST_OF_EXCHANGE: Duration = Duration::from_millis(50);
+
+/// After this many fruitless transfers in a row, a node stops asking for an ended member's key-values.
+const ATTEMPTS_FOR_ENDED: u8 = 3;
 
 /// The record of a member that has written more than this node holds.
 #[derive(Clone, Copy, Debug)]
@@ -71,11 +75,16 @@ impl Replication {
         Witness { hash: source, is_sure }: Witness,
         shown: Shown,
     ) {
-        let peer = membership.peer(knowledge, owner).filter(|peer| peer.heard_version > peer.complete_version);
-        if peer.is_none()
-            || !membership.table.is_counted(owner)
-            || membership.declined_version(knowledge, at, owner).is_some()
-        {
+        let Some((id, peer)) = membership.table.id_of(owner).and_then(|id| knowledge.members.get_full(id)) else {
+            return;
+        };
+        if peer.heard_version <= peer.complete_version {
+            return;
+        }
+        // Nobody makes room for an ended member.
+        let is_wanted =
+            membership.table.is_counted(owner) || (peer.has_ended() && !knowledge.members.waits_for_room(id));
+        if !is_wanted || membership.declined_version(knowledge, at, owner).is_some() {
             return;
         }
         let due = match shown {
@@ -95,6 +104,20 @@ impl Replication {
             lacking.source = source;
         }
         self.transfers.look_at(lacking.due);
+    }
+
+    /// Stops asking for the key-values of ended members that no peer serves, and returns these members. They cannot correct
+    /// a false report of their versions.
+    pub(in super::super) fn give_up_ended(&mut self, membership: &Membership) -> Vec<NodeHash> {
+        let mut owners = Vec::new();
+        self.lacking.retain(|owner, lacking| {
+            let is_hopeless = lacking.failures >= ATTEMPTS_FOR_ENDED && !membership.table.is_counted(*owner);
+            if is_hopeless {
+                owners.push(*owner);
+            }
+            !is_hopeless
+        });
+        owners
     }
 
     /// Returns the live member whose newer key-values this node has awaited longest, and for how long.

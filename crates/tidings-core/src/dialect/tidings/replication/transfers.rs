@@ -143,7 +143,7 @@ impl Replicator<'_> {
         }
     }
 
-    /// Returns the owners that a transfer may ask for now, those that lack the fewest versions first.
+    /// Returns the owners that a transfer may ask for now: live ones first, then by the versions that they lack.
     fn due_owners(&mut self) -> Vec<NodeHash> {
         let (membership, now) = (self.view.membership, self.at.now);
         let first = NodeHash(self.knowledge.rounds.reverse_bits());
@@ -156,14 +156,14 @@ impl Replicator<'_> {
                 && membership.declined_version(self.knowledge, self.at, *owner).is_none()
                 && let Some(peer) = membership.peer(self.knowledge, *owner)
             {
-                owners.push((peer.heard_version.saturating_sub(peer.complete_version), *owner));
+                owners.push((peer.has_ended(), peer.heard_version.saturating_sub(peer.complete_version), *owner));
             }
         }
         if let Some(next) = next {
             self.replication.transfers.look_at(next);
         }
         owners.sort_unstable();
-        owners.into_iter().map(|(_, owner)| owner).collect()
+        owners.into_iter().map(|(_, _, owner)| owner).collect()
     }
 
     /// Returns a member that this node can dial.
@@ -258,7 +258,9 @@ impl Replicator<'_> {
     fn want(&self, owner: NodeHash, message: &mut Message) {
         let Some(entry) = self.view.opening_entry(self.knowledge, self.at, owner) else { return };
         message.wants.push(owner);
-        if !message.rumours.iter().any(|other| other.node == entry.node) {
+        // The entry says "live". The versions of members that have left the fingerprint go into `Ended` instead.
+        if self.view.membership.table.is_counted(owner) && !message.rumours.iter().any(|other| other.node == entry.node)
+        {
             message.rumours.push(entry);
         }
     }

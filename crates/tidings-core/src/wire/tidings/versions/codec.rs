@@ -12,8 +12,8 @@ use crate::config::limits::{DecodeLimits, MAX_VERSION};
 use crate::state::{KeyValueUpdate, ValueStatus};
 use crate::wire::DecodeError;
 use crate::wire::reader::{Value, read_fields};
-use crate::wire::tidings::NodeHash;
 use crate::wire::tidings::tag::{VERSIONS, versions as tag};
+use crate::wire::tidings::{Ended, NodeHash};
 
 const MESSAGE: &str = "VersionsPb";
 const INVALID: DecodeError = DecodeError::NotProtobuf { message: MESSAGE };
@@ -41,6 +41,9 @@ impl Fields for Versions {
         out.uint(tag::SHORT_TABLE, u64::from(self.short_table));
         if !self.deletions_known.is_empty() {
             out.nested(tag::DELETIONS_KNOWN, &Named { items: &self.deletions_known, by_place: false });
+        }
+        if let Some(ended) = &self.ended {
+            out.nested(tag::ENDED, ended);
         }
     }
 }
@@ -226,6 +229,7 @@ impl Versions {
                     versions.deletions_known =
                         named(list, false, |owner, rest| Some((NodeHash(owner), rest.above(0)?)))?;
                 }
+                (tag::ENDED, Value::Bytes(body)) => versions.ended = Some(Ended::decode(body, limits)?),
                 (tag::REFERRALS, Value::Bytes(list)) => {
                     let hashes = list.as_chunks().0.iter().take(MOST_REFERRALS);
                     versions.referrals = Some(hashes.map(|hash| NodeHash(u64::from_le_bytes(*hash))).collect());

@@ -9,6 +9,7 @@ use super::*;
 use crate::basics::protobuf::Fields;
 use crate::config::limits::DecodeLimits;
 use crate::state::ValueStatus;
+use crate::wire::tidings::arbitrary::entry;
 
 fn hint() -> impl Strategy<Value = Hint> {
     prop_oneof![any::<u64>().prop_map(Hint::low), (0..1_u64 << 62).prop_map(Hint::Exact)]
@@ -34,6 +35,12 @@ fn update() -> impl Strategy<Value = Update> {
     })
 }
 
+fn ended() -> impl Strategy<Value = Ended> {
+    let hash = || any::<u64>().prop_map(NodeHash);
+    (list(entry(), 0..3), option::of(hash()), any::<u64>(), list(hash(), 0..3))
+        .prop_map(|(entries, cursor, within_ms, known)| Ended { entries, cursor, within_ms, known })
+}
+
 fn versions() -> impl Strategy<Value = Versions> {
     let offer = option::of(prop_oneof![list(hint(), 0..9).prop_map(Offer::All), listed().prop_map(Offer::Changed)]);
     let slice = (any::<u64>(), 0..8_u32).prop_map(|(hash, bits)| Slice::of(NodeHash(hash), bits));
@@ -45,8 +52,8 @@ fn versions() -> impl Strategy<Value = Versions> {
     let pull = any::<(usize, Option<usize>)>().prop_map(|(bytes, key_values)| PieceSize { bytes, key_values });
     let pull = (option::of(pull), list((any::<u64>().prop_map(NodeHash), 0..1_u64 << 62), 0..4));
     let referrals = list(any::<u64>().prop_map(NodeHash), 0..=MOST_REFERRALS);
-    (any::<(Option<u32>, bool)>(), 0..1_u64 << 62, option::of(lists), pull, option::of(referrals)).prop_map(
-        |((members, short_table), your_version, lists, (pull, deletions_known), referrals)| Versions {
+    (any::<(Option<u32>, bool)>(), 0..1_u64 << 62, option::of(lists), pull, option::of(referrals), option::of(ended()))
+        .prop_map(|((members, short_table), your_version, lists, (pull, deletions_known), referrals, ended)| Versions {
             members,
             your_version,
             lists,
@@ -54,8 +61,8 @@ fn versions() -> impl Strategy<Value = Versions> {
             deletions_known,
             referrals,
             short_table,
-        },
-    )
+            ended,
+        })
 }
 
 proptest! {

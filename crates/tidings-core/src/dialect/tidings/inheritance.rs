@@ -1,0 +1,158 @@
+//! Fetches the members that ended shortly before this node started. See
+//! [`Node::fetch_ended_within`](crate::Node::fetch_ended_within).
+//!
+//! Any one member may be new itself, so this node asks several. Each request names the members that it has already.
+
+use alloc::collections::BTreeMap;
+use core::time::Duration;
+
+use crate::basics::time::{Moment, millis};
+use crate::exchange::Purpose;
+use crate::knowledge::Knowledge;
+use crate::status::snapshot::Liveness;
+use crate::wire::tidings::{Ended, Entry, Named, NodeHash, Status, entry_len};
+
+use super::hear::report_of;
+use super::last_writes::Turn;
+use super::{Sender, Tidings};
+
+/// The search ends when this many members have listed all their ended members.
+const SOURCES: u8 = 16;
+
+/// It also ends after this many pages, because a peer can announce further ones for ever.
+const MOST_PAGES: u16 = 1_024;
+
+/// The size limit of a page.
+const PAGE: usize = 8 << 10;
+
+/// The most members to examine for a request or a page.
+const MOST_EXAMINED: usize = 512;
+
+/// The progress of the search.
+#[derive(Clone, Debug, Default)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(super) struct Inheritance {
+    /// Where the next page of each member that has answered begins. `None` after its last one.
+    cursors: BTreeMap<NodeHash, Option<NodeHash>>,
+    sources: u8,
+    pages: u16,
+    turn: Turn,
+}
+
+impl Inheritance {
+    fn cursor(&self, member: NodeHash) -> Option<NodeHash> {
+        self.cursors.get(&member).copied().unwrap_or(Some(NodeHash(0)))
+    }
+}
+
+impl Tidings {
+    /// Chooses the member to ask for a page. Live members' key-values come first, so an unsynced node asks nobody.
+    pub(super) fn next_page(&mut self, knowledge: &mut Knowledge) -> Option<Purpose> {
+        let is_over = self.inheritance.sources >= SOURCES || self.inheritance.pages >= MOST_PAGES;
+        if knowledge.replication_settings.ended_since.is_none() || is_over || !knowledge.catch_up.is_done() {
+            return None;
+        }
+        let has_more = |member| self.inheritance.cursor(member).is_some();
+        self.inheritance.turn = self.next_turn(knowledge, self.inheritance.turn, has_more)?;
+        Some(Purpose::ListEnded(self.inheritance.turn.member))
+    }
+
+    /// Returns the request for the next page of `member`.
+    pub(super) fn ask_for_page(&self, knowledge: &Knowledge, at: Moment, member: NodeHash) -> Option<Ended> {
+        let since = knowledge.replication_settings.ended_since?;
+        let cursor = self.inheritance.cursor(member)?;
+        let rows = self.membership.table.rows_from(cursor).take(MOST_EXAMINED);
+        let known = rows.filter(|(_, id)| knowledge.members.get(id).is_some_and(|peer| peer.shown() != Liveness::Live));
+        Some(Ended {
+            cursor: Some(cursor),
+            within_ms: millis(since.silence(at.now)),
+            known: known.map(|(hash, _)| hash).take(Ended::MOST_ITEMS).collect(),
+            ..Ended::default()
+        })
+    }
+
+    /// Returns a page of ended members from `cursor` on, within this round's budget for tables.
+    pub(super) fn serve_page(
+        &mut self,
+        knowledge: &mut Knowledge,
+        at: Moment,
+        from: Sender<'_>,
+        cursor: NodeHash,
+        request: &Ended,
+    ) -> Ended {
+        let room = PAGE.min(knowledge.config.max_payload_size / 2).min(self.replication.service.for_table(from.source));
+        let within = Duration::from_millis(request.within_ms).saturating_add(from.transit);
+        let last = request.known.get(Ended::MOST_ITEMS - 1).copied().unwrap_or(NodeHash(u64::MAX));
+        let mut page = Ended::default();
+        let mut len = 0;
+        for (examined, (hash, id)) in self.membership.table.rows_from(cursor).enumerate() {
+            if examined == MOST_EXAMINED || hash > last || page.entries.len() == Ended::MOST_ITEMS {
+                page.cursor.get_or_insert(hash);
+                break;
+            }
+            knowledge.stats.work.visit(1);
+            let Some(peer) = knowledge.members.get(id) else { continue };
+            if request.known.binary_search(&hash).is_ok() {
+                continue;
+            }
+            // A newcomer does not learn of suspects from the table either, so it has to ask again after the verdict.
+            if peer.shown() == Liveness::Suspect {
+                page.cursor.get_or_insert(hash);
+            }
+            if peer.gone_for(at.now) > within {
+                continue;
+            }
+            let Some(entry) = self.ended_entry(knowledge, at, hash) else { continue };
+            let entry = Entry { node: Named::Id(id.clone()), ..entry };
+            if len + entry_len(&entry) > room {
+                page.cursor.get_or_insert(hash);
+                break;
+            }
+            len += entry_len(&entry);
+            page.entries.push(entry);
+        }
+        self.replication.service.serve(from.source, len);
+        page
+    }
+
+    /// Handles the answer to a request for a page.
+    pub(super) fn hear_page(&mut self, knowledge: &mut Knowledge, at: Moment, from: Sender<'_>) {
+        self.inheritance.pages = self.inheritance.pages.saturating_add(1);
+        let Some(page) = &from.versions.ended else {
+            // Older versions do not know the request.
+            self.inheritance.cursors.insert(from.hash, None);
+            return;
+        };
+        self.inheritance.cursors.insert(from.hash, page.cursor);
+        if page.cursor.is_none() {
+            self.inheritance.sources = self.inheritance.sources.saturating_add(1);
+        }
+        let members_before = knowledge.members.len();
+        for entry in &page.entries {
+            self.inherit(knowledge, at, from, entry);
+        }
+        self.inheritance.turn.continues = page.cursor.is_some() && knowledge.members.len() > members_before;
+        self.follow(knowledge, at);
+    }
+
+    /// Admits the member of a page's entry, and plans the transfer of its key-values.
+    fn inherit(&mut self, knowledge: &mut Knowledge, at: Moment, from: Sender<'_>, entry: &Entry) {
+        let Named::Id(id) = &entry.node else { return };
+        let (seen_ms, ended_ms) = match entry.status {
+            Status::Left { seen_ms } => (seen_ms, seen_ms),
+            Status::Dead { silent_ms, failed_ms } => (silent_ms, failed_ms),
+            Status::Live { .. } | Status::Suspect { .. } | Status::Replaced { .. } => return,
+        };
+        let ended_at = from.instant(ended_ms);
+        if knowledge.replication_settings.ended_since.is_none_or(|since| ended_at < since) {
+            return;
+        }
+        let (members, mut env) = knowledge.members_told_by(at, from.id, from.source);
+        if members.inherit(&mut env, &report_of(entry, id, from, Some(seen_ms)), ended_at) {
+            let hash = knowledge.hash_of(id);
+            // With a row, `follow` does not spread the member as a newcomer.
+            self.membership.table.enter(hash, id);
+            self.hear_of_copy(knowledge, at, from, hash, entry);
+        }
+    }
+}

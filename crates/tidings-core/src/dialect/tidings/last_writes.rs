@@ -1,0 +1,315 @@
+//! Compares the copies of ended members, which the fingerprint no longer covers.
+//!
+//! A copy that may lack its owner's last writes gets a number, and a new one whenever it changes. This node shows each
+//! number once to each live member. Whichever of the two is behind then pulls the rest in a transfer. A copy that ends
+//! with its owner's farewell lacks nothing, so members that leave cost no bytes.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use crate::basics::time::{Moment, millis};
+use crate::exchange::Purpose;
+use crate::knowledge::Knowledge;
+use crate::members::Peer;
+use crate::pacer::Dial;
+use crate::state::LEFT_KEY;
+use crate::status::snapshot::Liveness;
+use crate::wire::tidings::{Ended, Entry, Message, Named, NodeHash, Status, Versions};
+
+use super::exchange::by_hash;
+use super::membership::{MOST_LOOKED_AT, is_wanted};
+use super::replication::Shown;
+use super::{Sender, Tidings};
+
+/// The most copies in one question, which then fits in a datagram.
+const MOST_SHOWN: usize = 24;
+
+/// In a large cluster, a node asks once in this many rounds unless it has reason to expect a difference.
+const QUIET_ROUNDS: u64 = 60;
+
+/// With such a reason, it asks in every round until it has compared all copies with this many members.
+const URGENT_MEMBERS: u8 = 8;
+
+/// The copies to compare, and how far that has got with each live member.
+#[derive(Clone, Debug, Default)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(super) struct LastWrites {
+    /// The owners, by the numbers of their copies.
+    owners: BTreeMap<u64, NodeHash>,
+    copies: BTreeMap<NodeHash, NumberedCopy>,
+    next_number: u64,
+    /// The first and the last number that each live member has answered.
+    compared: BTreeMap<NodeHash, (u64, u64)>,
+    /// How many of `URGENT_MEMBERS` remain.
+    urgent: u8,
+    turn: Turn,
+}
+
+#[derive(Clone, Copy, Debug)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+struct NumberedCopy {
+    number: u64,
+    version: u64,
+}
+
+/// Whose turn it is to be asked.
+#[derive(Clone, Copy, Debug, Default)]
+#[cfg_attr(feature = "record", derive(serde::Serialize, serde::Deserialize))]
+pub(super) struct Turn {
+    /// The member that was asked last.
+    pub(super) member: NodeHash,
+    /// Whether it has answered, and should get the next question too.
+    pub(super) continues: bool,
+}
+
+impl LastWrites {
+    /// Follows a change of a member. `is_counted` says whether the member is part of the fingerprint.
+    pub(super) fn follow(&mut self, hash: NodeHash, peer: &Peer, is_counted: bool) {
+        if !peer.has_ended() {
+            // A member that returns after so long was cut off, along with whatever its side has heard.
+            if self.remove(hash) {
+                self.hurry();
+            }
+            return;
+        }
+        self.compared.remove(&hash);
+        let version = peer.complete_version;
+        let before = self.copies.get(&hash).map(|copy| copy.version);
+        if is_counted || before == Some(version) {
+            return;
+        }
+        // What this node gets late, others may lack too.
+        let is_late = before.is_some() && !peer.is_inherited();
+        if is_late {
+            self.hurry();
+        }
+        let is_final = peer.state.get_versioned(LEFT_KEY).is_some_and(|farewell| farewell.version <= version);
+        if is_final && !is_late {
+            self.remove(hash);
+        } else {
+            self.renumber(hash, version);
+        }
+    }
+
+    /// Drops all that is recorded of a member.
+    pub(super) fn forget(&mut self, member: NodeHash) {
+        self.remove(member);
+        self.compared.remove(&member);
+    }
+
+    /// Records that copies are likely to differ.
+    pub(super) fn hurry(&mut self) {
+        self.urgent = URGENT_MEMBERS;
+    }
+
+    fn renumber(&mut self, owner: NodeHash, version: u64) {
+        self.remove(owner);
+        self.owners.insert(self.next_number, owner);
+        self.copies.insert(owner, NumberedCopy { number: self.next_number, version });
+        self.next_number = self.next_number.saturating_add(1);
+    }
+
+    /// Returns whether the copy had a number.
+    fn remove(&mut self, owner: NodeHash) -> bool {
+        let Some(copy) = self.copies.remove(&owner) else { return false };
+        self.owners.remove(&copy.number);
+        true
+    }
+
+    /// Returns the next question for a member, if any. It adjoins the numbers that the member has answered, and recent
+    /// ones come first.
+    fn question(&self, with: NodeHash) -> Option<Purpose> {
+        let mut end = self.next_number;
+        if let Some((first, last)) = self.compared.get(&with) {
+            let above = last.saturating_add(1);
+            if let Some((last, _)) = self.owners.range(above..).take(MOST_SHOWN).last() {
+                return Some(Purpose::CompareEnded { with, first: above, last: *last });
+            }
+            end = *first;
+        }
+        let (first, _) = self.owners.range(..end).rev().take(MOST_SHOWN).last()?;
+        Some(Purpose::CompareEnded { with, first: *first, last: end - 1 })
+    }
+
+    fn note_answer(&mut self, member: NodeHash, first: u64, last: u64) {
+        let compared = self.compared.entry(member).or_insert((first, last));
+        *compared = (compared.0.min(first), compared.1.max(last));
+        let continues = self.question(member).is_some();
+        if !continues {
+            self.urgent = self.urgent.saturating_sub(1);
+        }
+        self.turn.continues = continues && self.urgent > 0;
+    }
+}
+
+impl Tidings {
+    /// Queues this round's question about ended members, if one is due.
+    pub(super) fn ask_about_ended(&mut self, knowledge: &mut Knowledge, at: Moment) {
+        // The member that showed these versions may be gone, or may have lied. Find out anew who has them.
+        for owner in self.replication.give_up_ended(&self.membership) {
+            if let Some(copy) = self.last_writes.copies.get(&owner) {
+                self.last_writes.renumber(owner, copy.version);
+                self.last_writes.hurry();
+            }
+        }
+        if self.detection.is_isolated {
+            self.last_writes.hurry();
+        }
+        if knowledge.catch_up.is_seeking() || knowledge.own.has_left() {
+            return;
+        }
+        let question = if knowledge.rounds.is_multiple_of(2) {
+            self.next_comparison(knowledge).or_else(|| self.next_page(knowledge))
+        } else {
+            self.next_page(knowledge).or_else(|| self.next_comparison(knowledge))
+        };
+        if let Some(purpose) = question
+            && let Some((id, _)) = self.membership.dialled(knowledge, purpose)
+        {
+            let dial = Dial::to(id, purpose);
+            knowledge.pacer.want(at.now, dial);
+        }
+    }
+
+    fn next_comparison(&mut self, knowledge: &mut Knowledge) -> Option<Purpose> {
+        let is_due = self.is_small() || self.last_writes.urgent > 0 || knowledge.rounds.is_multiple_of(QUIET_ROUNDS);
+        if self.last_writes.owners.is_empty() || !is_due {
+            return None;
+        }
+        let has_question = |member| self.last_writes.question(member).is_some();
+        self.last_writes.turn = self.next_turn(knowledge, self.last_writes.turn, has_question)?;
+        self.last_writes.question(self.last_writes.turn.member)
+    }
+
+    /// Returns whether the members are so few that this node can ask all of them in turn.
+    fn is_small(&self) -> bool {
+        self.membership.table.live() <= MOST_LOOKED_AT
+    }
+
+    /// Chooses a member that answers this node: the next in hash order, or a random one in a large cluster.
+    pub(super) fn next_turn(
+        &self,
+        knowledge: &mut Knowledge,
+        last: Turn,
+        has_question: impl Fn(NodeHash) -> bool,
+    ) -> Option<Turn> {
+        let after = if last.continues {
+            NodeHash(last.member.0.wrapping_sub(1))
+        } else if self.is_small() {
+            last.member
+        } else {
+            NodeHash(knowledge.random.below(u64::MAX))
+        };
+        let (member, _) = self.membership.table.successors(after, MOST_LOOKED_AT).find(|(member, id)| {
+            has_question(*member)
+                && !self.detection.is_in_doubt(*member)
+                && !self.detection.one_way.is_unreachable(*member)
+                && knowledge.members.get(id).is_some_and(|peer| is_wanted(&knowledge.config, id, peer))
+        })?;
+        Some(Turn { member, continues: false })
+    }
+
+    /// Returns the question that shows the copies with the numbers `first..=last`.
+    pub(super) fn show_ended(&self, knowledge: &Knowledge, at: Moment, first: u64, last: u64) -> Ended {
+        let owners = self.last_writes.owners.range(first..).take_while(|(number, _)| **number <= last);
+        let entries = owners.filter_map(|(_, owner)| self.ended_entry(knowledge, at, *owner)).collect();
+        Ended { entries, ..Ended::default() }
+    }
+
+    /// Adds to a request for a piece what this node holds of the ended members that it wants.
+    pub(super) fn show_wanted_ended(
+        &self,
+        knowledge: &Knowledge,
+        at: Moment,
+        request: &Message,
+        versions: &mut Versions,
+    ) {
+        for owner in request.wants.iter().filter(|owner| !self.membership.table.is_counted(**owner)) {
+            if let Some(entry) = self.ended_entry(knowledge, at, *owner) {
+                versions.ended.get_or_insert_default().entries.push(entry);
+            }
+        }
+    }
+
+    /// Answers a question about ended members.
+    pub(super) fn answer_about_ended(
+        &mut self,
+        knowledge: &mut Knowledge,
+        at: Moment,
+        from: Sender<'_>,
+        question: &Ended,
+    ) -> Ended {
+        if let Some(cursor) = question.cursor {
+            return self.serve_page(knowledge, at, from, cursor, question);
+        }
+        let mut entries = Vec::new();
+        for (owner, theirs) in by_hash(&question.entries).into_iter().take(MOST_SHOWN) {
+            self.hear_of_copy(knowledge, at, from, owner, theirs);
+            entries.extend(self.ended_entry(knowledge, at, owner).filter(|ours| is_ahead(ours, theirs)));
+        }
+        Ended { entries, ..Ended::default() }
+    }
+
+    /// Handles the answer in an exchange for `purpose`, if that was a question about ended members.
+    pub(super) fn hear_about_ended(
+        &mut self,
+        knowledge: &mut Knowledge,
+        at: Moment,
+        from: Sender<'_>,
+        purpose: Purpose,
+    ) {
+        let is_asked = |member| member == from.hash && self.membership.table.is_live(member);
+        match purpose {
+            Purpose::ListEnded(member) if is_asked(member) => self.hear_page(knowledge, at, from),
+            Purpose::CompareEnded { with, first, last } if is_asked(with) => {
+                self.last_writes.note_answer(with, first, last);
+                let Some(answer) = &from.versions.ended else { return };
+                for (owner, theirs) in by_hash(&answer.entries) {
+                    self.hear_of_copy(knowledge, at, from, owner, theirs);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Plans a transfer if the sender's copy of an ended member is ahead.
+    pub(super) fn hear_of_copy(
+        &mut self,
+        knowledge: &mut Knowledge,
+        at: Moment,
+        from: Sender<'_>,
+        owner: NodeHash,
+        theirs: &Entry,
+    ) {
+        knowledge.stats.work.visit(1);
+        if self.ended_entry(knowledge, at, owner).is_some_and(|ours| is_ahead(theirs, &ours)) {
+            self.hear_version(knowledge, at, owner, theirs.max_version, from.hash, Shown::AsLong);
+        }
+    }
+
+    /// Returns the entry of a member for [`Ended`], or `None` unless the member has ended.
+    pub(super) fn ended_entry(&self, knowledge: &Knowledge, at: Moment, member: NodeHash) -> Option<Entry> {
+        let peer = self.membership.peer(knowledge, member).filter(|peer| peer.has_ended())?;
+        let seen_ms = millis(peer.silence(at.now));
+        let status = if peer.liveness() == Liveness::Left {
+            Status::Left { seen_ms }
+        } else {
+            Status::Dead { silent_ms: seen_ms, failed_ms: millis(peer.gone_for(at.now)) }
+        };
+        Some(Entry {
+            node: Named::Hash(member),
+            run: peer.run()?,
+            incarnation: 0,
+            status,
+            max_version: peer.complete_version,
+            last_gc_version: peer.last_gc_version,
+        })
+    }
+}
+
+/// Returns whether `copy` can extend `other`. It cannot if it predates a collection that `other` has followed.
+fn is_ahead(copy: &Entry, other: &Entry) -> bool {
+    copy.run == other.run
+        && copy.max_version > other.max_version
+        && copy.max_version.max(copy.last_gc_version) >= other.last_gc_version
+}

@@ -1,6 +1,7 @@
 //! Delivers events from the node to its subscribers.
 
 pub(crate) mod death;
+mod feed;
 pub(crate) mod hooks;
 mod pace;
 pub(crate) mod watch;
@@ -8,18 +9,19 @@ pub(crate) mod watch;
 use std::collections::VecDeque;
 use std::fmt;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::task::{Context, Poll, ready};
 
 use async_broadcast::{InactiveReceiver, Receiver, RecvError, Sender, TryRecvError};
 use futures_core::Stream;
 use futures_lite::stream;
-use tidings_core::{Event, EventKind, EventRoom, Instant, Member, NodeId, Snapshot};
+use tidings_core::{Event, EventKind, EventRoom, Instant, Snapshot};
 
 use crate::changes::Readers;
+use crate::events::feed::Feed;
 use crate::events::pace::{Cursor, Pace};
 use crate::node::Shared;
-use crate::stats::{Counter, EventStats, HookCounters};
+use crate::stats::{Counter, EventStats};
 
 /// Delivers each event to every subscriber and counts it. It never waits for a subscriber.
 pub(crate) struct EventBus {
@@ -29,6 +31,7 @@ pub(crate) struct EventBus {
     /// Notified after each event, and when the bus is closed.
     pub(crate) changes: event_listener::Event,
     pub(crate) readers: Readers,
+    feed: OnceLock<Weak<Feed>>,
     counters: EventCounters,
     waiting: Mutex<Waiting>,
 }
@@ -91,6 +94,7 @@ impl EventBus {
             _inactive: receiver.deactivate(),
             changes: event_listener::Event::new(),
             readers: Readers::default(),
+            feed: OnceLock::new(),
             counters: EventCounters::default(),
             waiting: Mutex::new(Waiting { max_bytes, ..Waiting::default() }),
         }
@@ -122,6 +126,13 @@ impl EventBus {
         // the event.
         if self.sender.try_broadcast(Arc::clone(event)).is_ok() {
             self.drop_oldest(event);
+            self.notify_hooks();
+        }
+    }
+
+    fn notify_hooks(&self) {
+        if let Some(feed) = self.feed.get().and_then(Weak::upgrade) {
+            feed.notify();
         }
     }
 
@@ -157,6 +168,7 @@ impl EventBus {
     /// Closes the bus. Subscribers can still read the remaining events.
     pub(crate) fn close(&self) {
         self.sender.close();
+        self.notify_hooks();
         self.readers.close();
         self.changes.notify(usize::MAX);
     }
@@ -277,21 +289,6 @@ impl Subscription {
         self.cursor.position()
     }
 
-    /// Takes a new snapshot, which reflects all events up to its sequence number.
-    pub(crate) fn current(&self) -> Snapshot {
-        self.shared.between_events(|node, now| node.snapshot(now))
-    }
-
-    /// Returns the member's current state, unless its name now belongs to another id.
-    pub(crate) fn member(&self, id: &NodeId) -> Option<Member> {
-        self.shared.read(|node, now| node.member(now, id.name())).filter(|member| member.id == *id)
-    }
-
-    /// The counters for hooks, which read events like any other subscriber.
-    pub(crate) fn hook_counters(&self) -> &HookCounters {
-        &self.shared.counters.hooks
-    }
-
     /// Converts a received event into the subscriber's item, if there is one. Events are missing if this subscriber is
     /// slow, or if one call has caused more of them than the node queues.
     fn item(&mut self, event: Arc<Event>) -> Option<Result<Event, Lagged>> {
@@ -358,7 +355,7 @@ impl fmt::Debug for Subscription {
 
 #[cfg(test)]
 mod tests {
-    use tidings_core::Address;
+    use tidings_core::{Address, NodeId};
 
     use super::*;
 

@@ -17,7 +17,6 @@ use crate::cluster::Cluster;
 use crate::encryption::Protection;
 use crate::encryption::key::Keyring;
 use crate::encryption::tls::Endpoint;
-use crate::events::Subscription;
 use crate::names::Names;
 use crate::names::lookups::check_seeds;
 use crate::node::background::{BackgroundTasks, while_running};
@@ -116,7 +115,7 @@ impl<R: Runtime> Builder<R> {
             record.write_in_background::<R>(&shared)?;
         }
         if !self.hooks.is_empty() {
-            let hooks = self.hooks.run(Subscription::new(&shared, None));
+            let hooks = self.hooks.subscribe(&shared);
             BackgroundTasks::spawn_blocking::<R>(&shared, hooks).map_err(StartError::Hooks)?;
         }
         shared.expect_members(remembered.as_ref().is_some_and(Remembered::has_members));

@@ -2,15 +2,19 @@
 
 use std::any::Any;
 use std::collections::BTreeSet;
+use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 
 use futures_lite::future::yield_now;
 use tidings_core::{EventKind, Liveness, Member, NodeId, VersionedValue};
 use tracing::{error, warn};
 
 use crate::cluster::live;
+use crate::events::Lagged;
 use crate::events::death::Death;
-use crate::events::{Lagged, Subscription};
+use crate::events::feed::Feed;
+use crate::node::Shared;
 use crate::stats::HookCounters;
 
 type OnNode = Box<dyn FnMut(&NodeId) + Send>;
@@ -36,16 +40,36 @@ impl Hooks {
         self.join.is_empty() && self.leave.is_empty() && self.death.is_empty() && self.key_change.is_empty()
     }
 
-    /// Calls the hooks for every event, until the node has stopped and all events are handled.
-    pub(crate) async fn run(mut self, mut events: Subscription) {
-        while let Some(item) = events.next().await {
+    /// Returns a task that calls the hooks for every event from now on, until the node has stopped and all events are
+    /// handled.
+    pub(crate) fn subscribe(self, shared: &Arc<Shared>) -> impl Future<Output = ()> + use<> {
+        let feed = Feed::new(shared, Box::new(self.filter()));
+        self.run(Arc::clone(shared), feed)
+    }
+
+    /// Returns a test of whether an event concerns these hooks. Any hook for members needs all joins and departures.
+    fn filter(&self) -> impl Fn(&EventKind) -> bool + use<> {
+        use EventKind::{KeyChanged, NodeDied, NodeJoined, NodeLeft, NodeMoved, NodeRestarted};
+        let follows_members = !(self.join.is_empty() && self.leave.is_empty() && self.death.is_empty());
+        let prefixes: Vec<String> = self.key_change.iter().map(|(prefix, _)| prefix.clone()).collect();
+        move |event| match event {
+            NodeJoined { .. } | NodeLeft { .. } | NodeDied { .. } | NodeRestarted { .. } | NodeMoved { .. } => {
+                follows_members
+            }
+            KeyChanged { key, .. } => prefixes.iter().any(|prefix| key.starts_with(prefix.as_str())),
+            _ => false,
+        }
+    }
+
+    async fn run(mut self, shared: Arc<Shared>, feed: Arc<Feed>) {
+        while let Some(item) = poll_fn(|context| feed.poll_next(context)).await {
             match item {
                 Ok(event) => {
                     if event.sequence > self.members_until || matches!(event.kind, EventKind::KeyChanged { .. }) {
-                        self.tell(&event.kind, |node| events.member(node), events.hook_counters());
+                        self.tell(&event.kind, |node| member(&shared, node), &shared.counters.hooks);
                     }
                 }
-                Err(lagged) => self.catch_up(&events, lagged),
+                Err(lagged) => self.catch_up(&shared, &feed, lagged),
             }
             // Yield after each event, because there may be many, and hooks may be slow.
             yield_now().await;
@@ -104,10 +128,10 @@ impl Hooks {
 
     /// Recovers from lost events: compares the live members with those reported to the hooks, and reports the
     /// differences. The subscription is kept, so that buffered key changes are still delivered.
-    fn catch_up(&mut self, events: &Subscription, Lagged(lost): Lagged) {
-        let counters = events.hook_counters();
+    fn catch_up(&mut self, shared: &Shared, feed: &Feed, Lagged(lost): Lagged) {
+        let counters = &shared.counters.hooks;
         counters.lost.add(lost);
-        if events.position() <= self.members_until {
+        if feed.position() <= self.members_until {
             return;
         }
         warn!(
@@ -115,7 +139,7 @@ impl Hooks {
             "hooks are too slow, and events were lost; make them return faster, or raise event_buffer and \
              limits.max_queued_event_bytes"
         );
-        let snapshot = &events.current();
+        let snapshot = &shared.between_events(|node, now| node.snapshot(now));
         self.members_until = snapshot.sequence;
         let others = live(snapshot).filter(|member| member.id != snapshot.self_id);
         let now: BTreeSet<NodeId> = others.map(|member| member.id.clone()).collect();
@@ -137,6 +161,11 @@ impl Hooks {
 
 fn readable_text(value: &VersionedValue) -> Option<&str> {
     if value.is_readable() { Some(&value.value) } else { None }
+}
+
+/// Returns the member's current state, unless its name now belongs to another id.
+fn member(shared: &Shared, id: &NodeId) -> Option<Member> {
+    shared.read(|node, now| node.member(now, id.name())).filter(|member| member.id == *id)
 }
 
 /// Calls a hook, and logs and counts a panic instead of propagating it.

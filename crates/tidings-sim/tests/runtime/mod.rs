@@ -5,6 +5,7 @@ mod conformance;
 mod delays;
 mod deploys;
 mod ending;
+mod hooks;
 mod key;
 mod network;
 mod pods;

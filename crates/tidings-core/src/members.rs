@@ -59,6 +59,7 @@ pub(crate) use names::Question;
 pub(crate) use peer::Holding;
 pub(crate) use peer::Peer;
 use peers::Peers;
+use positions::Positions;
 pub(crate) use precedence::Provenance;
 pub(crate) use rank::Rank;
 pub(crate) use report::NodeReport;
@@ -119,8 +120,8 @@ pub(crate) struct Members {
     ending: Timers<NodeId>,
     /// The members that were never live here.
     unproven: Unproven,
-    /// The number of live members. The door keeps it up to date.
-    live: usize,
+    /// The live members. The door keeps them up to date.
+    live: Positions,
     /// Whether a newcomer was refused for lack of a place since the last `free_places`.
     is_crowded: bool,
     listed: Listed,
@@ -145,7 +146,7 @@ impl Members {
             room: Room::default(),
             ending: Timers::default(),
             unproven: Unproven::default(),
-            live: 0,
+            live: Positions::default(),
             is_crowded: false,
             listed: Listed::default(),
             no_state: Arc::default(),
@@ -209,7 +210,12 @@ impl Members {
 
     /// Returns the number of live members.
     pub(crate) fn live_len(&self) -> usize {
-        self.live
+        self.live.len()
+    }
+
+    /// Returns the live member at `index`, which counts up to `live_len` in no particular order.
+    pub(crate) fn nth_live(&self, index: usize) -> Option<(&NodeId, &Peer)> {
+        self.peers.at(self.live.get(index)?)
     }
 
     /// Returns how many once-live members have died since `then` and are not forgotten yet.
@@ -303,8 +309,9 @@ impl Members {
         if !self.unproven.is_consistent() || !self.peers.peers().enumerate().all(is_placed) {
             return Err("the set of unproven nodes does not match the nodes that were never live");
         }
-        if self.live != self.with_liveness(Liveness::Live).count() {
-            return Err("the count of live members is wrong");
+        let are_live = self.live.is_consistent() && self.live.iter().all(|position| self.is_live_at(position));
+        if !are_live || self.live.len() != self.with_liveness(Liveness::Live).count() {
+            return Err("the set of live members is wrong");
         }
         if self.state_bytes != self.peers.peers().map(|peer| peer.state.bytes()).sum::<usize>() {
             return Err("the byte count of the key-values is wrong");

@@ -86,6 +86,11 @@ impl Dial {
         Dial { priority, ..self }
     }
 
+    /// Returns when the dial is dropped, if it has waited since `since`.
+    fn expiry(&self, since: Instant) -> Instant {
+        self.lifetime().map_or(Instant::FAR_FUTURE, |lifetime| since + lifetime)
+    }
+
     /// Returns how long the dial is worth opening. Its caller has queued a newer one by then, if it still needs one.
     fn lifetime(&self) -> Option<Duration> {
         match self.purpose {
@@ -110,6 +115,8 @@ struct Queue {
 pub(crate) struct Pacer {
     /// Indexed by [`Priority`].
     queues: [Queue; Priority::COUNT],
+    /// No waiting dial expires before this time, so most inputs need not look at them.
+    next_expiry: Instant,
     allowance: Allowance,
     /// Holds probes to `detection.probe_budget`.
     probes: Bucket,
@@ -128,16 +135,22 @@ impl Pacer {
         let dials = &mut self.queues[dial.priority as usize].dials;
         let is_same = |(_, other): &(Instant, Dial)| other.purpose == dial.purpose && other.to == dial.to;
         if dial.lifetime().is_none() || (dials.len() < MOST_WAITING && !dials.iter().any(is_same)) {
+            self.next_expiry = self.next_expiry.min(dial.expiry(now));
             dials.push_back((now, dial));
         }
     }
 
     /// Drops the dials that have waited for too long, and returns their number.
     pub(crate) fn expire(&mut self, now: Instant) -> u64 {
+        if now < self.next_expiry {
+            return 0;
+        }
         let before = self.waiting();
         for queue in &mut self.queues {
-            queue.dials.retain(|(since, dial)| dial.lifetime().is_none_or(|lifetime| now < *since + lifetime));
+            queue.dials.retain(|(since, dial)| now < dial.expiry(*since));
         }
+        let dials = self.queues.iter().flat_map(|queue| &queue.dials);
+        self.next_expiry = dials.map(|(since, dial)| dial.expiry(*since)).min().unwrap_or(Instant::FAR_FUTURE);
         (before - self.waiting()) as u64
     }
 
@@ -213,9 +226,14 @@ impl Pacer {
         if allowed_at <= now && probes_at <= now {
             return None;
         }
-        let dials = self.queues.iter().skip(1).flat_map(|queue| &queue.dials);
-        let due = |dial: &Dial| if dial.purpose.is_in_probe_budget() { allowed_at.max(probes_at) } else { allowed_at };
-        dials.map(|(_, dial)| due(dial)).filter(|due| *due > now).min()
+        let dials = || self.queues.iter().skip(1).flat_map(|queue| &queue.dials).map(|(_, dial)| dial);
+        if allowed_at > now && dials().any(|dial| probes_at <= allowed_at || !dial.purpose.is_in_probe_budget()) {
+            Some(allowed_at)
+        } else if dials().any(|dial| dial.purpose.is_in_probe_budget()) {
+            Some(probes_at)
+        } else {
+            None
+        }
     }
 
     /// Returns whether this node's own probes have been waiting since before `now`. With still more cases, none would

@@ -14,7 +14,7 @@ use crate::wire::tidings::NodeHash;
 use super::Tidings;
 use super::membership::is_wanted;
 use super::news::NEWS_TO;
-use super::view::{NEVER, View};
+use super::view::{Among, NEVER, View};
 
 /// A seed is tried about once in this many rounds, in case the cluster has split.
 const SEED_ROUNDS: usize = 60;
@@ -195,7 +195,7 @@ impl Tidings {
         // Whoever reports all other members as busy must not be the only one that this node compares tables with.
         if knowledge.rounds.is_multiple_of(UNSPARING_ROUNDS)
             && self.detection.busy.has_any()
-            && let Some((hash, id)) = view.draw(knowledge, &[], one_in, |_, _| true)
+            && let Some((hash, id)) = view.draw(knowledge, &[], one_in, Among::All)
         {
             knowledge.pacer.want(at.now, Dial::to(&id, Purpose::Round(hash)).with(Priority::Repair));
         }

@@ -51,6 +51,24 @@ struct World {
     news_at: Instant,
 }
 
+/// Returns a proved node's first report about itself.
+fn first_report(id: &NodeId, run: Run, now: Instant) -> NodeReport<'_> {
+    NodeReport {
+        id,
+        run: Some(run),
+        provenance: Provenance::Own(Proof::Address),
+        written: now,
+        silence: Some(Duration::ZERO),
+        allowance: Duration::ZERO,
+        is_declared_live: true,
+        heartbeat: 1,
+        max_version: 0,
+        complete_version: 0,
+        last_gc_version: 0,
+        released_version: None,
+    }
+}
+
 impl World {
     fn new(seed: u64) -> World {
         let now = secs(1_000);
@@ -67,20 +85,7 @@ impl World {
         let at = Moment { now, active: now };
         for Party { id: own, knowledge, tidings } in &mut parties {
             for (id, run) in known.iter().filter(|(id, _)| id != own) {
-                let report = NodeReport {
-                    id,
-                    run: Some(*run),
-                    provenance: Provenance::Own(Proof::Address),
-                    written: now,
-                    silence: Some(Duration::ZERO),
-                    allowance: Duration::ZERO,
-                    is_declared_live: true,
-                    heartbeat: 1,
-                    max_version: 0,
-                    complete_version: 0,
-                    last_gc_version: 0,
-                    released_version: None,
-                };
+                let report = first_report(id, *run, now);
                 let (members, mut env) = knowledge.members(at);
                 members.hear_of_stranger(&mut env, &report);
                 tidings.membership.table.enter(knowledge.hash_of(id), id);
@@ -274,4 +279,29 @@ fn member_views_converge_and_rumours_stop() {
         assert!(world.news_at + Duration::from_secs(15) < world.now, "seed {seed}: there is still news");
     }
     assert!(ends.contains(&Liveness::Live) && ends.contains(&Liveness::Dead), "{ends:?}");
+}
+
+#[test]
+fn draw_examines_few_members_if_most_are_busy_or_not_live() {
+    for are_live in [true, false] {
+        let World { mut parties, now, .. } = World::new(1);
+        let Party { knowledge, tidings, .. } = &mut parties[0];
+        for number in 0..2_000 {
+            let id = id(&alloc::format!("n{number}"), 1);
+            let mut report = first_report(&id, Run::FIRST, now);
+            if !are_live {
+                report = NodeReport { provenance: Provenance::Relay, silence: None, is_declared_live: false, ..report };
+            }
+            let (members, mut env) = knowledge.members(Moment { now, active: now });
+            members.hear_of_stranger(&mut env, &report);
+            tidings.detection.busy.hear_own(now, knowledge.hash_of(&id), Some(Duration::ZERO));
+        }
+        assert!(knowledge.members.len() > 1_000);
+        let before = knowledge.stats.work;
+        for _ in 0..100 {
+            assert!(tidings.view().draw_live(knowledge, now, &[], view::NEVER).is_some());
+        }
+        let per_draw = (knowledge.stats.work - before).visited / 100;
+        assert!((1..=if are_live { 65 } else { 1 }).contains(&per_draw), "{per_draw}");
+    }
 }

@@ -24,6 +24,19 @@ const MOST_UNANSWERED: u8 = 5;
 /// would otherwise turn to the seed.
 const FIRST_ROUNDS: u64 = 60;
 
+/// A draw gives up after this many busy members. On a machine that is used up, all members are busy.
+const MOST_BUSY_DRAWN: usize = 64;
+
+/// The live members that a draw may return.
+#[derive(Clone, Copy)]
+pub(super) enum Among {
+    All,
+    /// Those that are not busy at this time.
+    Idle(Instant),
+    /// Those that also have proved themselves.
+    IdleAndProved(Instant),
+}
+
 /// Read access to the members and to the evidence against them.
 #[derive(Clone, Copy)]
 pub(crate) struct View<'a> {
@@ -161,19 +174,21 @@ impl View<'_> {
     /// Returns the first member after `of` in hash order that answers this node, skipping `skipped` such members. `of`
     /// calls the first member that answers its own dials, which may be a different one.
     pub(super) fn answering_successor(&self, knowledge: &Knowledge, of: NodeHash, skipped: usize) -> Option<Drawn> {
-        let mut answering = self.membership.table.successors(of, MOST_LOOKED_AT).filter(|(hash, id)| {
+        self.answering_successors(knowledge, of).nth(skipped).map(|(hash, id)| (hash, id.clone()))
+    }
+
+    fn answering_successors(&self, knowledge: &Knowledge, of: NodeHash) -> impl Iterator<Item = (NodeHash, &NodeId)> {
+        self.membership.table.successors(of, MOST_LOOKED_AT).filter(move |(hash, id)| {
             let is_other = ![self.membership.own, of].contains(hash) && !self.detection.one_way.is_unreachable(*hash);
             let answers = is_other && !self.detection.is_in_doubt(*hash);
             answers && knowledge.members.get(id).is_some_and(|peer| is_wanted(&knowledge.config, id, peer))
-        });
-        answering.nth(skipped).map(|(hash, id)| (hash, id.clone()))
+        })
     }
 
     /// Returns the first member after this node that answers it and is not busy.
     pub(super) fn idle_successor(&self, knowledge: &Knowledge, now: Instant) -> Option<Drawn> {
-        let mut successors =
-            (0..MOST_LOOKED_AT).map_while(|skipped| self.answering_successor(knowledge, self.membership.own, skipped));
-        successors.find(|(hash, _)| !self.detection.busy.is_spared(now, *hash))
+        let mut successors = self.answering_successors(knowledge, self.membership.own);
+        successors.find(|(hash, _)| !self.detection.busy.is_spared(now, *hash)).map(|(hash, id)| (hash, id.clone()))
     }
 
     /// Returns this node's watcher: the member that it calls in each round, and that keeps a connection to it.
@@ -206,7 +221,7 @@ impl View<'_> {
         but: &[NodeHash],
         one_in: usize,
     ) -> Option<Drawn> {
-        self.draw_idle(knowledge, now, but, one_in).or_else(|| self.draw(knowledge, but, one_in, |_, _| true))
+        self.draw_idle(knowledge, now, but, one_in).or_else(|| self.draw(knowledge, but, one_in, Among::All))
     }
 
     /// Like `draw_live`, but never returns a busy member.
@@ -217,40 +232,53 @@ impl View<'_> {
         but: &[NodeHash],
         one_in: usize,
     ) -> Option<Drawn> {
-        let is_idle = |hash, _: &Peer| !self.detection.busy.is_spared(now, hash);
-        let is_proved = |hash, peer: &Peer| is_idle(hash, peer) && peer.has_proved_itself();
-        let proved = self.is_mostly_unanswered(knowledge).then(|| self.draw(knowledge, but, one_in, is_proved));
-        proved.flatten().or_else(|| self.draw(knowledge, but, one_in, is_idle))
+        if self.is_mostly_unanswered(knowledge)
+            && let Some(proved) = self.draw(knowledge, but, one_in, Among::IdleAndProved(now))
+        {
+            return Some(proved);
+        }
+        self.draw(knowledge, but, one_in, Among::Idle(now))
     }
 
-    /// Like `draw_live`, among the members that are eligible.
+    /// Like `draw_live`, among the given members.
     pub(super) fn draw(
         &self,
         knowledge: &mut Knowledge,
         but: &[NodeHash],
         one_in: usize,
-        is_eligible: impl Fn(NodeHash, &Peer) -> bool,
+        among: Among,
     ) -> Option<Drawn> {
-        // Nearly all members are usually live, so the first draw usually succeeds.
+        // The first draw usually succeeds. After this many, the live members are examined in turn.
         const DRAWS: usize = 24;
-        let (len, one_way) = (knowledge.members.len(), &self.detection.one_way);
+        let len = knowledge.members.live_len();
+        let one_way = &self.detection.one_way;
         let takes_unreachable = one_in > 0 && !one_way.is_empty() && knowledge.random.chance(1, one_in);
-        let take = |knowledge: &Knowledge, position| {
-            let (id, peer) = knowledge.members.at_position(position)?;
-            let hash = is_wanted(&knowledge.config, id, peer).then(|| knowledge.hash_of(id))?;
-            let is_drawn = !but.contains(&hash) && (takes_unreachable || !one_way.is_unreachable(hash));
-            (is_drawn && is_eligible(hash, peer)).then(|| (hash, id.clone()))
-        };
-        for _ in 0..DRAWS {
-            let position = knowledge.random.index(len);
-            let (id, _) = knowledge.members.at_position(position)?;
-            knowledge.stats.dials_refused += u64::from(!knowledge.config.allows_dial(id.gossip_advertise_addr()));
-            if let Some(drawn) = take(knowledge, position) {
-                return Some(drawn);
+        let mut index = 0;
+        let mut busy = 0;
+        for attempt in 0..DRAWS + len {
+            index = if attempt <= DRAWS { knowledge.random.index(len) } else { (index + 1) % len };
+            let (id, peer) = knowledge.members.nth_live(index)?;
+            knowledge.stats.work.visit(1);
+            if attempt < DRAWS && !knowledge.config.allows_dial(id.gossip_advertise_addr()) {
+                knowledge.stats.dials_refused += 1;
+            }
+            let lacks_proof = matches!(among, Among::IdleAndProved(_)) && !peer.has_proved_itself();
+            if lacks_proof || !is_wanted(&knowledge.config, id, peer) {
+                continue;
+            }
+            let hash = knowledge.hash_of(id);
+            if let Among::Idle(now) | Among::IdleAndProved(now) = among
+                && self.detection.busy.is_spared(now, hash)
+            {
+                busy += 1;
+                if busy == MOST_BUSY_DRAWN {
+                    break;
+                }
+            } else if !but.contains(&hash) && (takes_unreachable || !one_way.is_unreachable(hash)) {
+                return Some((hash, id.clone()));
             }
         }
-        let first = knowledge.random.index(len);
-        (first..len).chain(0..first).find_map(|position| take(knowledge, position))
+        None
     }
 
     /// Returns a random live member that has answered lately, is not busy, and is not in `but`.

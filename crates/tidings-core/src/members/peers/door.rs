@@ -11,12 +11,6 @@ use crate::members::{Env, Members, Peer};
 use crate::state::{KeyChange, NodeState};
 use crate::status::snapshot::Liveness;
 
-/// Returns a member's share of the count of live members.
-#[inline]
-fn count_live(peer: &Peer) -> usize {
-    usize::from(peer.liveness() == Liveness::Live)
-}
-
 impl Members {
     /// Changes the member at `position`. Returns `None` if there is no such member.
     #[inline]
@@ -26,9 +20,8 @@ impl Members {
         change: impl FnOnce(&NodeId, &mut Peer) -> T,
     ) -> Option<T> {
         let (id, peer) = self.peers.at_mut(position)?;
-        self.live -= count_live(peer);
         let result = change(id, peer);
-        self.live += count_live(peer);
+        self.live.set(position, peer.liveness() == Liveness::Live);
         Some(result)
     }
 
@@ -79,7 +72,7 @@ impl Members {
     pub(in crate::members) fn push(&mut self, env: &Env<'_>, id: NodeId, peer: Peer) {
         let position = self.peers.len();
         self.addresses.insert(id.gossip_advertise_addr(), position);
-        self.live += count_live(&peer);
+        self.live.set(position, peer.liveness() == Liveness::Live);
         self.peers.push(id, peer);
         self.count_keys(env, position);
     }
@@ -93,9 +86,9 @@ impl Members {
         peer: Peer,
     ) -> Option<(NodeId, Peer)> {
         let address = id.gossip_advertise_addr().clone();
-        let live = count_live(&peer);
+        let is_live = peer.liveness() == Liveness::Live;
         let (old_id, old) = self.peers.replace(position, id, peer)?;
-        self.live += live;
+        self.live.set(position, is_live);
         self.unlist(position, &old_id, &old);
         self.addresses.insert(&address, position);
         self.count_keys(env, position);
@@ -107,6 +100,7 @@ impl Members {
         let (id, peer) = self.peers.swap_remove(position)?;
         let last = self.peers.len();
         self.unlist(position, &id, &peer);
+        self.live.swap_removed(position, last);
         self.unproven.swap_removed(position, last);
         self.listed.swap_removed(position, last);
         if let Some((moved, _)) = self.peers.at(position) {
@@ -129,7 +123,6 @@ impl Members {
     /// Removes the member that was at `position` from the totals, timers and indexes.
     fn unlist(&mut self, position: usize, id: &NodeId, peer: &Peer) {
         self.state_bytes -= peer.state.bytes();
-        self.live -= count_live(peer);
         self.room.forget(id);
         self.conflicts.remove(id);
         self.ending.cancel(id);

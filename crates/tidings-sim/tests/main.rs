@@ -6,6 +6,7 @@ mod carriers;
 mod changeover;
 mod common;
 mod crowds;
+mod deploy_costs;
 mod detection;
 mod dialect;
 mod exhaustive;

@@ -27,8 +27,9 @@ pub struct Event {
 #[non_exhaustive]
 pub enum EventKind {
     /// The node is live. In [`Dialect::Tidings`](crate::Dialect), this node or another member has exchanged messages with
-    /// it. In [`Dialect::Aiocluster`](crate::Dialect), two new heartbeats have been seen. Its key-values often arrive
-    /// later, in a large cluster after a second or two; [`KeyChanged`](EventKind::KeyChanged) reports each of them.
+    /// it. In [`Dialect::Aiocluster`](crate::Dialect), two new heartbeats have been seen. A newcomer's initial
+    /// key-values are usually there if they are short. Others may arrive a second or two later;
+    /// [`KeyChanged`](EventKind::KeyChanged) reports each of them.
     NodeJoined {
         /// The node.
         node: NodeId,

@@ -8,7 +8,7 @@ use crate::runtime::Runtime;
 
 impl<R: Runtime> Builder<R> {
     /// Calls `hook` when a node joins, that is, becomes live. Every join is followed by a leave or a death before the
-    /// node joins again. The node's key-values often arrive later: use [`on_key_change`](Builder::on_key_change) for
+    /// node joins again. The node's key-values may arrive later: use [`on_key_change`](Builder::on_key_change) for
     /// work that depends on them.
     ///
     /// A separate thread calls the hooks one at a time, in the order of events, so they never delay gossip, even if they

@@ -17,6 +17,7 @@ use crate::reconcile::Delta;
 use crate::state::{Complete, LEFT_KEY};
 use crate::wire::tidings::{
     Entry, FollowUp, Kind, Lists, Message, Named, NodeHash, Packet, REVISION, Report, Request, Versions, encode_with,
+    entry_len,
 };
 
 use super::hear::Heard;
@@ -36,7 +37,7 @@ pub(super) const ENVELOPE: usize = 100;
 
 /// The size limit of a message that requests a relayed probe or reports its result. There are many of these when many
 /// members vanish at once.
-const BRIEF: usize = 240;
+pub(super) const BRIEF: usize = 240;
 
 /// One in this many messages carries this node's settings, as does every message that introduces it.
 const TELLS_SETTINGS: u64 = 16;
@@ -192,7 +193,23 @@ impl Tidings {
 
     fn tell_news(&mut self, knowledge: &mut Knowledge, at: Moment, reader: Reader<'_>, message: &mut Message) {
         let view = View { membership: &self.membership, detection: &self.detection };
-        self.replication.service.tell(self.news.tell(view, knowledge, at, reader, message));
+        let packed = self.news.tell(view, knowledge, at, reader, message);
+        self.replication.service.tell(packed.bytes);
+        for owner in packed.keys_to_offer {
+            self.replication.changes.note(knowledge, at.now, owner, 0);
+        }
+    }
+
+    /// Returns which retired rumours go into the answer to the opening `message`.
+    fn missed_by(&self, knowledge: &Knowledge, at: Moment, from: Sender<'_>, message: &Message) -> Missed<'static> {
+        if self.membership.agrees(from, message) {
+            Missed::None
+        } else if self.detection.loses_much() || from.extras.busy_for.is_some() || knowledge.pacer.is_busy(at.now) {
+            // Comparisons are rare, or seldom complete.
+            Missed::All
+        } else {
+            Missed::Numbers
+        }
     }
 
     /// Handles a message that opens an exchange, and builds the answer.
@@ -288,7 +305,7 @@ impl Tidings {
         if answer.next.is_none() {
             // While many nodes join through this one, it leaves spreading news to the other members.
             let most_bytes = if self.replication.service.is_crowded() { 0 } else { room_for_news(message) };
-            let may_have_missed = if self.membership.agrees(from, message) { Missed::None } else { Missed::All };
+            let may_have_missed = self.missed_by(knowledge, at, from, message);
             self.tell_news(knowledge, at, Reader { may_have_missed, ..Reader::of(message, most_bytes) }, &mut answer);
         }
         // An opening message may be a second old. If the sender is unreachable, only a reply shows that it is alive
@@ -320,6 +337,8 @@ impl Tidings {
         }
         let asked = match answered {
             _ if message.kind != Kind::Answer => Asked::All,
+            // A short table is passed on. If many nodes are starting, the first ones would otherwise know only the seed.
+            _ if table_request.is_some() && message.rumours.iter().map(entry_len).sum::<usize>() > USUAL => Asked::All,
             Some(Purpose::Fetch(_)) => Asked::ShortKeys,
             _ => Asked::Nothing,
         };
@@ -377,6 +396,7 @@ impl Tidings {
         more.own = Some(self.membership.own_entry(knowledge, true));
         more.known = u32::try_from(self.membership.table.live()).unwrap_or(u32::MAX);
         more.cursor = self.membership.cursor;
+        self.add_own_keys(knowledge, &mut more);
         self.tell_news(knowledge, at, Reader::of(message, USUAL), &mut more);
         Step::new(more, true)
     }

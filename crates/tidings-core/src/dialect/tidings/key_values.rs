@@ -13,7 +13,7 @@ use crate::wire::tidings::{Hint, Kind, Lists, Message, NodeHash, Offer, PieceSiz
 
 use super::exchange::USUAL;
 use super::news::Change;
-use super::replication::{Reply, Room, Roster, Shown, Witness};
+use super::replication::{Reply, Room, Roster, Shown, Witness, add_short_state};
 use super::{Sender, Step, Tidings};
 
 /// The most datagrams of one reply.
@@ -62,10 +62,18 @@ impl Tidings {
             _ => versions.members = None,
         }
         versions.short_table = message.cursor.is_some() && self.membership.wants_short_table;
-        if !self.membership.has_joined() && message.own.is_some() && purpose.reconciles() {
-            self.replicator(knowledge, at).add_own_keys(message);
+        let is_joining = !self.membership.has_joined() && purpose.reconciles();
+        // A newcomer's first transfers are ahead of the news of its join.
+        let is_early = matches!(purpose, Purpose::Transfer(_)) && knowledge.rounds <= 1;
+        if message.own.is_some() && (is_joining || is_early) {
+            self.add_own_keys(knowledge, message);
         }
         versions
+    }
+
+    /// Adds this node's key-values to a `message` that introduces it, if they are short.
+    pub(super) fn add_own_keys(&self, knowledge: &Knowledge, message: &mut Message) {
+        add_short_state(&self.membership, knowledge, self.membership.own, USUAL, message);
     }
 
     /// Handles the lists of `message`, and completes the `step` that replies to it.
@@ -251,7 +259,7 @@ impl Tidings {
         } else if peer.is_leaving() {
             let above = self.replication.changes.earlier(owner).unwrap_or(from).min(from);
             self.news.note(at, owner, Change::Left { above });
-        } else if from > 0 || knowledge.catch_up.is_synced() {
+        } else if from > 0 || (knowledge.catch_up.is_synced() && !self.news.rumours.carry_keys(owner)) {
             // What a joining node fetches is news to nobody else.
             self.replication.changes.note(knowledge, at.now, owner, from.min(version));
         }

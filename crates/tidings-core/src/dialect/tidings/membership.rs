@@ -21,6 +21,9 @@ use super::table::{Counted, CountedAs, FADE, Table};
 /// A node is quiet after this many rounds in which no peer showed a different fingerprint.
 const QUIET_ROUNDS: u8 = 3;
 
+/// A node is up to date if this many messages in a row have shown its fingerprint.
+const AGREEING_MESSAGES: u8 = 2;
+
 /// A node is never quiet in this many first rounds, in which it measures its links.
 const FIRST_FULL_ROUNDS: u64 = 20;
 
@@ -49,6 +52,8 @@ pub(crate) struct Membership {
     pub(super) wants_short_table: bool,
     /// The number of rounds since a peer last showed a different fingerprint.
     pub(super) agreed: u8,
+    /// The number of messages since then.
+    pub(super) agreeing_messages: u8,
     /// The position in the member list at which the next sweep starts.
     pub(super) swept: usize,
     /// The start of a pause of this process that lasted a whole grace period. Members not heard of since then may be
@@ -215,6 +220,11 @@ impl Membership {
         self.agreed >= QUIET_ROUNDS && knowledge.rounds >= FIRST_FULL_ROUNDS
     }
 
+    /// Returns whether the latest messages show that this node has nothing to catch up on.
+    pub(super) fn is_up_to_date(&self, knowledge: &Knowledge) -> bool {
+        self.agreeing_messages >= AGREEING_MESSAGES && knowledge.rounds >= FIRST_FULL_ROUNDS
+    }
+
     /// Returns whether the sender of `message` shows the same fingerprint, in the scope that the exchange compares.
     pub(super) fn agrees(&self, from: Sender<'_>, message: &Message) -> bool {
         match from.versions.members {
@@ -225,8 +235,11 @@ impl Membership {
 
     /// Resets the count of quiet rounds if the sender's fingerprint differs.
     pub(super) fn note_agreement(&mut self, from: Sender<'_>, message: &Message) {
-        if !self.agrees(from, message) {
+        if self.agrees(from, message) {
+            self.agreeing_messages = self.agreeing_messages.saturating_add(1);
+        } else {
             self.agreed = 0;
+            self.agreeing_messages = 0;
         }
     }
 

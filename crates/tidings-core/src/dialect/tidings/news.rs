@@ -2,7 +2,7 @@
 
 mod change;
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::basics::protobuf::Fields;
@@ -10,11 +10,12 @@ use crate::basics::time::{Instant, Moment};
 use crate::exchange::Priority;
 use crate::knowledge::Knowledge;
 use crate::pacer::Carrier;
-use crate::wire::tidings::{Entry, Message, NodeHash, entry_len};
+use crate::wire::tidings::{Entry, Message, Named, NodeHash, entry_len};
 
-use super::exchange::{ENVELOPE, USUAL, by_hash, says_the_same};
+use super::exchange::{BRIEF, ENVELOPE, USUAL, says_the_same};
 use super::membership::NEWS_KEYS;
 use super::reconcile::range_len;
+use super::replication::add_short_state;
 use super::rumours::{self, Rumour, Rumours};
 use super::view::View;
 pub(super) use change::{Change, Origin};
@@ -42,9 +43,9 @@ pub(crate) struct News {
 /// The reader of a message with news.
 #[derive(Clone, Copy)]
 pub(super) struct Reader<'a> {
-    /// The entries that the reader has just sent, which are not repeated. `None` if the message opens an exchange: its
-    /// time in transit is unknown, so it carries no news that depends on an age.
-    pub(super) has_sent: Option<&'a [Entry]>,
+    /// What the reader has just sent, which is not repeated. `None` if the message opens an exchange: its time in
+    /// transit is unknown, so it carries no news that depends on an age.
+    pub(super) has_sent: Option<&'a Message>,
     pub(super) may_have_missed: Missed<'a>,
     /// The size limit of the message.
     pub(super) most_bytes: usize,
@@ -56,19 +57,30 @@ pub(super) enum Missed<'a> {
     None,
     /// Those of the nodes in these buckets of the fingerprint.
     Buckets(&'a [usize]),
+    /// Those of incarnations and versions. Joins and farewells are long, and a deploy has dozens that the reader knows.
+    Numbers,
     All,
+}
+
+/// The result of adding news to a message.
+pub(super) struct Packed {
+    /// The bytes added, without those of broadcasts.
+    pub(super) bytes: usize,
+    /// The newcomers whose key-values were left to the news, and did not fit.
+    pub(super) keys_to_offer: Vec<NodeHash>,
 }
 
 impl<'a> Reader<'a> {
     /// Returns the reader of a reply to `message`.
     pub(super) fn of(message: &'a Message, most_bytes: usize) -> Reader<'a> {
-        Reader { has_sent: Some(&message.rumours), may_have_missed: Missed::None, most_bytes }
+        Reader { has_sent: Some(message), may_have_missed: Missed::None, most_bytes }
     }
 
-    fn may_have_missed(&self, hash: NodeHash) -> bool {
+    fn may_have_missed(&self, hash: NodeHash, rumour: Rumour) -> bool {
         match self.may_have_missed {
             Missed::None => false,
             Missed::Buckets(buckets) => buckets.contains(&hash.bucket()),
+            Missed::Numbers => rumour.is_entry && !rumour.is_in_full,
             Missed::All => true,
         }
     }
@@ -96,7 +108,7 @@ impl News {
     }
 
     /// Adds news to `message`: first the queued rumours, least told first; then recent rumours that the reader may have
-    /// missed; then every suspect without a verdict. Returns the bytes added, without those of broadcasts.
+    /// missed; then every suspect without a verdict. Key-values of newcomers take the room that is left.
     pub(super) fn tell(
         &mut self,
         view: View<'_>,
@@ -104,15 +116,20 @@ impl News {
         at: Moment,
         reader: Reader<'_>,
         message: &mut Message,
-    ) -> usize {
+    ) -> Packed {
         let room = reader.most_bytes.saturating_sub(ENVELOPE + knowledge.config.cluster_id.len() + taken(message));
-        let heard = reader.has_sent.map(by_hash);
-        let mut packer = Packer { view, at, message, heard, room, keys_len: 0, named: Vec::new() };
+        let heard = reader.has_sent.map(|sent| Heard::of(view, knowledge, sent));
+        let mut packer =
+            Packer { view, at, message, heard, room, keys_len: 0, named: Vec::new(), newcomers: Vec::new() };
         let mut told = Vec::new();
-        let missed = self.rumours.recent(at.now).filter(|(hash, _)| reader.may_have_missed(*hash));
+        let missed = self.rumours.recent(at.now).filter(|(hash, rumour)| reader.may_have_missed(*hash, *rumour));
         for (hash, rumour) in self.rumours.iter().take(MOST_CONSIDERED).chain(missed) {
             if packer.room < SMALLEST_ENTRY {
                 break;
+            }
+            // A brief message has no room for a newcomer's key-values, and the join would spread without them.
+            if rumour.is_join() && reader.most_bytes <= BRIEF {
+                continue;
             }
             // A recent rumour may be in the queue again, and so come up twice.
             if !told.contains(&hash) && packer.add_rumour(knowledge, hash, rumour) {
@@ -120,8 +137,15 @@ impl News {
             }
         }
         packer.add_suspects(knowledge);
+        knowledge.pacer.charge_news(at.now, room - packer.room);
+        let mut keys_to_offer = Vec::new();
+        for hash in core::mem::take(&mut packer.newcomers) {
+            let is_carried = self.rumours.are_few() && packer.add_keys(knowledge, hash);
+            if !is_carried && self.rumours.release_keys(hash) {
+                keys_to_offer.push(hash);
+            }
+        }
         let bytes = room - packer.room;
-        knowledge.pacer.charge_news(at.now, bytes);
         let most = rumours::times(view.membership.table.live());
         for hash in told {
             self.rumours.count(at.now, hash, 1, most);
@@ -129,7 +153,7 @@ impl News {
         if reader.most_bytes >= USUAL {
             message.broadcasts = knowledge.messages.broadcasts.tell(at.now, most);
         }
-        bytes
+        Packed { bytes, keys_to_offer }
     }
 }
 
@@ -142,29 +166,69 @@ fn taken(message: &Message) -> usize {
     entries_len + 4 * message.sums.len() + 8 * message.wants.len() + ranges_len + keys_len
 }
 
+/// What a reader's last message shows that it knows.
+struct Heard<'a> {
+    entries: BTreeMap<NodeHash, &'a Entry>,
+    farewells: BTreeSet<NodeHash>,
+    has_same_fingerprint: bool,
+}
+
+impl<'a> Heard<'a> {
+    fn of(view: View<'_>, knowledge: &Knowledge, message: &'a Message) -> Heard<'a> {
+        let hash_of = |entry: &Entry| match &entry.node {
+            Named::Hash(hash) => *hash,
+            Named::Id(id) => knowledge.hash_of(id),
+        };
+        let farewells = message.delta.node_deltas.iter().filter(|delta| delta.has_farewell());
+        Heard {
+            entries: message.rumours.iter().map(|entry| (hash_of(entry), entry)).collect(),
+            farewells: farewells.map(|delta| knowledge.hash_of(&delta.node_id)).collect(),
+            has_same_fingerprint: message.fingerprint == view.membership.table.fingerprint(),
+        }
+    }
+
+    /// Returns whether the rumour is only of a join or a farewell, and the reader has shown that it knows of that.
+    fn knows(&self, hash: NodeHash, rumour: Rumour) -> bool {
+        if rumour.is_entry {
+            rumour.is_join() && self.has_same_fingerprint
+        } else {
+            self.has_same_fingerprint || self.farewells.contains(&hash)
+        }
+    }
+}
+
 /// Fills one message with news, within one budget.
 struct Packer<'a> {
     view: View<'a>,
     at: Moment,
     message: &'a mut Message,
     /// See [`Reader::has_sent`].
-    heard: Option<BTreeMap<NodeHash, &'a Entry>>,
+    heard: Option<Heard<'a>>,
     /// The bytes that are left.
     room: usize,
     /// The bytes of the key-values added so far.
     keys_len: usize,
     /// The nodes whose entries were added, or are known to the reader.
     named: Vec<NodeHash>,
+    /// The nodes whose joins were added.
+    newcomers: Vec<NodeHash>,
 }
 
 impl Packer<'_> {
     /// Adds as much of a rumour as fits. Returns whether the rumour counts as told.
     fn add_rumour(&mut self, knowledge: &mut Knowledge, hash: NodeHash, rumour: Rumour) -> bool {
+        if self.heard.as_ref().is_some_and(|heard| heard.knows(hash, rumour)) {
+            return true;
+        }
         let mut is_told = false;
         if rumour.is_entry && (self.heard.is_some() || !rumour.is_aged) {
             let entry = self.new_entry(knowledge, hash, rumour.is_in_full);
             let replacement = entry.as_ref().and_then(|_| self.view.replacement_of(knowledge, self.at, hash));
+            let is_join = entry.is_some() && rumour.is_join();
             is_told = self.add_entries(hash, [entry, replacement]);
+            if is_told && is_join {
+                self.newcomers.push(hash);
+            }
         }
         let room = NEWS_KEYS.saturating_sub(self.keys_len).min(self.room);
         let keys = rumour.farewell_from.and_then(|from| self.view.membership.keys_above(knowledge, hash, from, room));
@@ -175,6 +239,13 @@ impl Packer<'_> {
             self.keys_len += len;
         }
         is_told
+    }
+
+    /// Adds a newcomer's key-values if they are short, so that `NodeJoined` finds them. Returns whether it did.
+    fn add_keys(&mut self, knowledge: &Knowledge, hash: NodeHash) -> bool {
+        let len = add_short_state(self.view.membership, knowledge, hash, self.room, self.message);
+        self.room -= len;
+        len > 0
     }
 
     /// Adds the suspects that the message does not name yet, unless it opens an exchange.
@@ -195,7 +266,7 @@ impl Packer<'_> {
 
     /// Returns a node's entry, unless the reader has just sent the same.
     fn new_entry(&self, knowledge: &Knowledge, hash: NodeHash, is_in_full: bool) -> Option<Entry> {
-        let theirs = self.heard.as_ref().and_then(|heard| heard.get(&hash));
+        let theirs = self.heard.as_ref().and_then(|heard| heard.entries.get(&hash));
         let entry = self.view.entry(knowledge, self.at, hash, is_in_full)?;
         theirs.is_none_or(|theirs| !says_the_same(theirs, &entry)).then_some(entry)
     }

@@ -24,7 +24,7 @@ use crate::wire::tidings::NodeHash;
 use super::view::View;
 use changes::Changes;
 use copies::WantedCopies;
-pub(super) use giving::wants_of;
+pub(super) use giving::{add_short_state, wants_of};
 pub(super) use lacking::{Lacking, Shown, Witness};
 pub(super) use lists::{Reply, Room};
 pub(super) use roster::Roster;

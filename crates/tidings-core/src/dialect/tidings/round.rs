@@ -97,7 +97,10 @@ impl Tidings {
     /// every round. The others are with random members, so that news reaches all nodes; a quiet node needs few of them.
     fn exchanges_of_round(&self, knowledge: &mut Knowledge) -> usize {
         let count = knowledge.config.gossip_count;
-        if !self.membership.is_quiet(knowledge) {
+        // Fingerprints differ for a moment with each join or leave. Further exchanges would find nothing.
+        let is_healthy = self.detection.undecided_len() == 0 && !self.detection.loses_much();
+        let has_caught_up = is_healthy && self.membership.is_up_to_date(knowledge);
+        if !self.membership.is_quiet(knowledge) && !has_caught_up {
             return count;
         }
         let random = count.saturating_sub(1).max(1);

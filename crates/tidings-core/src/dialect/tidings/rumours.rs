@@ -16,6 +16,9 @@ const MAX_RUMOURS: usize = 2_048;
 const MOST_RECENT: usize = 64;
 const RECENT: Duration = Duration::from_secs(60);
 
+/// With more queued rumours than this, messages have no room for the key-values of all newcomers.
+const FEW: usize = 8;
+
 /// What is new in a node's entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Topic {
@@ -39,10 +42,19 @@ pub(super) struct Rumour {
     pub(super) is_entry: bool,
     /// Whether the entry carries the full id, because readers may not know the node.
     pub(super) is_in_full: bool,
+    /// Whether the newcomer's key-values rely on this rumour, and are not offered.
+    carries_keys: bool,
     /// Whether the news depends on an exact age. Such news is sent only in messages whose transit time is known.
     pub(super) is_aged: bool,
     /// The node has left. Its key-values above this version are news, and end with its farewell.
     pub(super) farewell_from: Option<u64>,
+}
+
+impl Rumour {
+    /// Returns whether the news is of a join, and the member has been neither accused nor seen to leave since.
+    pub(super) fn is_join(self) -> bool {
+        self.is_in_full && !self.is_aged && self.farewell_from.is_none()
+    }
 }
 
 /// The queue of rumours, least told first.
@@ -158,6 +170,25 @@ impl Rumours {
     /// Returns whether any queued rumour is about a member that has just joined.
     pub(super) fn has_newcomers(&self) -> bool {
         self.of.values().any(|rumour| rumour.is_in_full)
+    }
+
+    /// Returns whether there is so little news that joins carry their members' short key-values.
+    pub(super) fn are_few(&self) -> bool {
+        self.of.len() <= FEW
+    }
+
+    /// Leaves a member's first key-values to the news of its join, if that has yet to be passed on. Returns whether it
+    /// did.
+    pub(super) fn carry_keys(&mut self, hash: NodeHash) -> bool {
+        let are_few = self.are_few();
+        let Some(rumour) = self.of.get_mut(&hash) else { return false };
+        rumour.carries_keys = are_few && rumour.is_join() && !rumour.is_passed_on;
+        rumour.carries_keys
+    }
+
+    /// Takes back [`Rumours::carry_keys`]. Returns whether the key-values had relied on the rumour.
+    pub(super) fn release_keys(&mut self, hash: NodeHash) -> bool {
+        self.of.get_mut(&hash).is_some_and(|rumour| core::mem::take(&mut rumour.carries_keys))
     }
 
     /// Returns how many queued rumours depend on an exact age.

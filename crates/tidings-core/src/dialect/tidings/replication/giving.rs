@@ -32,6 +32,24 @@ pub(super) fn news_for<'a>(
     news_of(id, peer.run(), &peer.state, Some(known))
 }
 
+/// Adds all key-values of an owner to `message`, if they are short, fit in `room`, and it has none of them yet. Returns
+/// the bytes added.
+pub(in super::super) fn add_short_state(
+    membership: &Membership,
+    knowledge: &Knowledge,
+    owner: NodeHash,
+    room: usize,
+    message: &mut Message,
+) -> usize {
+    let Some(news) = news_for(membership, knowledge, owner, Known::default()) else { return 0 };
+    let Some((delta, len)) = pack_whole(&news, room.min(NEWS_KEYS), &Sizes) else { return 0 };
+    if message.delta.node_deltas.iter().any(|other| other.node_id == delta.node_id) {
+        return 0;
+    }
+    message.delta.node_deltas.push(delta);
+    len
+}
+
 /// Returns the owners in a message's `wants`, each once, with the versions that its sender holds.
 pub(in super::super) fn wants_of(message: &Message) -> Vec<(NodeHash, Known)> {
     let shown = by_hash(&message.rumours);

@@ -105,13 +105,6 @@ impl Replicator<'_> {
         }
     }
 
-    /// Adds all of this node's key-values to `message` if they are short, so that a seed gets them with the member.
-    pub(in super::super) fn add_own_keys(&self, message: &mut Message) {
-        let news = news_for(self.view.membership, self.knowledge, self.view.membership.own, Known::default());
-        let whole = news.and_then(|news| pack_whole(&news, NEWS_KEYS, &Sizes));
-        message.delta.node_deltas.extend(whole.map(|(delta, _)| delta));
-    }
-
     /// Returns the places of the owners that have changed recently.
     fn changed<'a>(&'a self, roster: &'a Roster) -> impl Iterator<Item = (usize, &'a Change)> {
         let seats = roster.seats.iter().enumerate();

@@ -18,8 +18,12 @@ fn peers(names: &[&str]) -> Vec<Peer> {
 
 /// The first peer tells the node of more new members than one message can pass on.
 fn hear_of_newcomers(world: &mut World) {
+    hear_of_newcomers_at(world, 0);
+}
+
+fn hear_of_newcomers_at(world: &mut World, incarnation: u64) {
     let run = world.peers[0].run;
-    let newcomer = |number| entry(&id(&format!("{}-{number}", "newcomer".repeat(10)), 1), run, 0, LIVE);
+    let newcomer = |number| entry(&id(&format!("{}-{number}", "newcomer".repeat(10)), 1), run, incarnation, LIVE);
     world.peers[0].says = (0..10).map(newcomer).collect();
     world.call(0);
 }
@@ -159,8 +163,12 @@ fn exhausted_round_budget_defers_serving_the_table() {
     };
     hear_of_newcomers(&mut world);
     assert!(is_served(&mut world));
-    // The second peer's fingerprint differs, so the node tells it the news again in each answer.
-    let told: usize = (0..300).map(|_| packed(world.call(1)).len()).sum();
+    // Each new incarnation keeps the newcomers in the news.
+    let mut told = 0;
+    for incarnation in 1..=300 {
+        hear_of_newcomers_at(&mut world, incarnation);
+        told += packed(world.call(1)).len();
+    }
     assert!(told > A_ROUND / 2, "{told} bytes");
     assert!(!is_served(&mut world));
     world.pass(Duration::from_millis(1_500));

@@ -31,11 +31,18 @@ fn tell(world: &mut World, status: Status, max_version: u64) {
 
 /// Between two rounds, the witness says that the member has just failed to answer.
 fn accuse(world: &mut World) {
-    let rounds = world.node.stats().rounds;
-    while world.node.stats().rounds == rounds {
-        world.pass(STEP);
+    // If a transfer asks the member in the meantime, its answer refutes the accusation. So try the next round.
+    for _ in 0..10 {
+        let rounds = world.node.stats().rounds;
+        while world.node.stats().rounds == rounds {
+            world.pass(STEP);
+        }
+        let dials = world.peers[MEMBER].heard.len();
+        world.pass(UNDER_WAY);
+        if world.peers[MEMBER].heard.len() == dials {
+            break;
+        }
     }
-    world.pass(UNDER_WAY);
     world.events();
     tell(world, Status::Suspect { silent_ms: 0, failed_ms: 0 }, 0);
     let events = world.events();

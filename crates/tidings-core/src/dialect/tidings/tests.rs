@@ -283,25 +283,28 @@ fn member_views_converge_and_rumours_stop() {
 
 #[test]
 fn draw_examines_few_members_if_most_are_busy_or_not_live() {
-    for are_live in [true, false] {
+    for (live, busy, most_visits) in [(2_000, 2_000, 65), (3, 0, 1)] {
         let World { mut parties, now, .. } = World::new(1);
         let Party { knowledge, tidings, .. } = &mut parties[0];
+        let at = Moment { now, active: now };
         for number in 0..2_000 {
             let id = id(&alloc::format!("n{number}"), 1);
-            let mut report = first_report(&id, Run::FIRST, now);
-            if !are_live {
-                report = NodeReport { provenance: Provenance::Relay, silence: None, is_declared_live: false, ..report };
+            let hash = knowledge.hash_of(&id);
+            let (members, mut env) = knowledge.members(at);
+            members.hear_of_stranger(&mut env, &first_report(&id, Run::FIRST, now));
+            if number < live {
+                let account = members.get(&id).expect("a member").account();
+                tidings.prober(knowledge, at).hear_account(MemberRef { hash, id: &id }, account, None, None);
             }
-            let (members, mut env) = knowledge.members(Moment { now, active: now });
-            members.hear_of_stranger(&mut env, &report);
-            tidings.detection.busy.hear_own(now, knowledge.hash_of(&id), Some(Duration::ZERO));
+            if number < busy {
+                tidings.detection.busy.hear_own(now, hash, Some(Duration::ZERO));
+            }
         }
         assert!(knowledge.members.len() > 1_000);
+        assert_eq!(knowledge.members.live_len(), live);
         let before = knowledge.stats.work;
-        for _ in 0..100 {
-            assert!(tidings.view().draw_live(knowledge, now, &[], view::NEVER).is_some());
-        }
-        let per_draw = (knowledge.stats.work - before).visited / 100;
-        assert!((1..=if are_live { 65 } else { 1 }).contains(&per_draw), "{per_draw}");
+        assert!(tidings.view().draw_live(knowledge, now, &[], view::NEVER).is_some());
+        let visits = (knowledge.stats.work - before).visited;
+        assert!((1..=most_visits).contains(&visits), "{visits}");
     }
 }
